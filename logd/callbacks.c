@@ -5,8 +5,9 @@
 #include "logd/base/core.h"
 #include "logd/catalog/client.h"
 #include "logd/consumers/groups.h"
-#include "logd/consumers/outputs.h"
+#include "logd/txn/outputs.h"
 #include "logd/stream/body.h"
+#include "logd/txn/txn.h"
 
 static const struct logd_callbacks CALLBACKS = {
     .dispatch = logd_dispatch,
@@ -16,12 +17,17 @@ static const struct logd_callbacks CALLBACKS = {
     .load_copy = recovery_load_copy,
 };
 
+static struct groups *groups_with_txns(struct stream *stream)
+{
+    return groups_new(stream, &TXN_LISTENERS);
+}
+
 static const struct stream_listeners LISTENERS = {
     .append_applied = append_applied,
     .append_follow = append_follow,
     .append_cut = append_cut,
     .append_forget = append_forget,
-    .groups_new = groups_new,
+    .groups_new = groups_with_txns,
     .groups_destroy = groups_destroy,
     .groups_apply = groups_apply,
     .groups_before_trim = groups_before_trim,

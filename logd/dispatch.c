@@ -1,40 +1,28 @@
-/* dispatch: passes messages from the bus to their handlers. For each link, it remembers which
- * streams had members there: only these streams are told when the link gets credit or is lost. */
+/* dispatch: passes messages from the bus to their handlers (handlers.h). For each link, it
+ * remembers which streams had members there: only these streams are told when the link gets credit
+ * or is lost. */
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/bus/nodes.h"
-#include "common/daemon/freshness.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/log.pb-c.h"
 #include "common/wire/log.view.h"
 #include "logd/base/answer.h"
 #include "logd/append/append.h"
 #include "logd/catalog/client.h"
-#include "logd/catalog/confirm.h"
 #include "logd/base/events.h"
 #include "logd/cluster/leads.h"
-#include "logd/cluster/fetch.h"
 #include "logd/cluster/fitness.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/cluster/replicas.h"
-#include "logd/consumers/dead_move.h"
-#include "logd/consumers/elsewhere.h"
-#include "logd/consumers/forward.h"
 #include "logd/consumers/groups.h"
+#include "logd/handlers.h"
 #include "logd/stream/read_index.h"
-#include "logd/stream/dedup.h"
-#include "logd/stream/info.h"
 #include "logd/catalog/parking.h"
-#include "logd/recovery/release.h"
-#include "logd/repair/reports.h"
 #include "logd/ship/ship.h"
 #include "logd/stream/ends.h"
-#include "logd/stream/readers.h"
 #include "logd/stream/restore.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
-#include "logd/stream/trim.h"
-#include "logd/stream/verify.h"
 
 struct link_streams {
     uint64_t link_id;
@@ -71,35 +59,10 @@ static uint64_t request_revision(const struct bus_message *message)
     }
 }
 
-static void dispatch_attach(struct logd *self, struct bus_link *link, struct bus_message *message,
-                            struct stream *stream)
-{
-    catalog_client_note_revision(self->catalog, request_revision(message));
-    if (self->draining) {
-        answer_error(self, message->ticket,
-                     &(struct answer_error){.error = stream_leave_error(stream)});
-        return;
-    }
-    links_note(self, link, stream);
-    groups_handle_attach(stream->groups, link, message);
-}
-
-/* May a request of this type go to a stream that is being restored? */
-static bool is_for_restoring(uint16_t type)
-{
-    return type == RAILGUN__BUS_TYPE__BUS_LOG_RESTORE ||
-           type == RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO ||
-           type == RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO ||
-           type == RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL;
-}
-
 /* Handle requests that name a stream by its log group. */
 static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus_message *message)
 {
-    if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_VERIFY) {
-        verify_answer(self, message); /* followers answer, too */
-        return;
-    }
+    unsigned flags = handler_of(message->type)->flags;
     struct stream *stream = streams_find(self, message->subject);
     bool is_publish = message->type == RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH;
     if (stream != NULL && stream->follows && place_refuse(stream, message->ticket)) {
@@ -128,53 +91,24 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
         answer_error(self, message->ticket, &(struct answer_error){.error = error});
         return;
     }
-    if (stream->is_restoring && !is_for_restoring(message->type)) {
+    if (stream->is_restoring && (flags & WHILE_RESTORING) == 0) {
         answer_error(self, message->ticket,
                      &(struct answer_error){.error = ERR_READ_ONLY, .detail = STREAM_IS_RESTORING});
         return;
     }
-    if (read_index_request(stream, link, message)) {
+    if ((flags & CONFIRMED) != 0 && read_index_request(stream, link, message)) {
         return;
     }
-    switch (message->type) {
-    case RAILGUN__BUS_TYPE__BUS_LOG_RESTORE:
-        restore_handle(self, message, stream);
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_READ:
-        readers_handle(self->readers, link, message, stream);
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_ATTACH:
-        dispatch_attach(self, link, message, stream);
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_DEDUP:
-        ids_handle(stream, message);
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO:
-        shipper_take_request(self->shipper, stream, message->meta);
-        info_answer_stream(stream, message, release_pinned_bytes(self->release, stream));
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_PURGE:
-        purge_handle(self, message, stream);
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO:
-        groups_handle_info(stream->groups, message);
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL:
-        groups_handle_control(stream->groups, message);
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_DEAD_LETTERS:
-        groups_handle_dead(stream->groups, message);
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_SETTLE:
-        groups_handle_settle(stream->groups, message);
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_TXN_LEASED:
-        groups_handle_txn(stream->groups, link, message);
-        break;
-    default:
-        groups_handle_pending(stream->groups, message);
-        break;
+    if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_ATTACH) {
+        catalog_client_note_revision(self->catalog, request_revision(message));
+        if (self->draining) {
+            answer_error(self, message->ticket,
+                         &(struct answer_error){.error = stream_leave_error(stream)});
+            return;
+        }
+        links_note(self, link, stream);
     }
+    handler_run((struct request){self, link, message, .stream = stream, .groups = stream->groups});
 }
 
 /* --- messages of a consumer --- */
@@ -195,155 +129,28 @@ static void dispatch_member(struct logd *self, struct bus_link *link, struct bus
         }
         return;
     }
-    if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_DETACH) {
-        member_handle_detach(member, message);
-    } else if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_EXTEND) {
-        member_handle_extend(member, message);
-    } else if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_TXN) {
-        member_handle_txn(member, message);
-    } else if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_END_CREDIT) {
-        member_handle_end_credit(member, message);
-    } else if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_CREDIT) {
-        member_handle_credit(member, message);
-    } else {
-        member_handle_ack(member, message);
-    }
-}
-
-/* Handle a message of a type that only the logd of another node may send. Returns false if the
- * message has another type. */
-static bool dispatch_node(struct logd *self, struct bus_link *link, struct bus_message *message)
-{
-    if (neighbours_receive(self->neighbours, link, message)) {
-        return true;
-    }
-    if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_FETCH && message->is_request) {
-        fetch_answer(self, message);
-        return true;
-    }
-    if ((message->type == RAILGUN__BUS_TYPE__BUS_LOG_BURY ||
-         message->type == RAILGUN__BUS_TYPE__BUS_LOG_FORWARD) &&
-        message->is_request) {
-        forward_answer(self->forwarder, message);
-        return true;
-    }
-    if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_PASS && message->is_request) {
-        elsewhere_pass(deadletter_elsewheres(self->deadletter), bus_link_node(link), message);
-        return true;
-    }
-    if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_FITNESS && message->is_request) {
-        fitness_answer(self->fitness, link, message);
-        return true;
-    }
-    return false;
-}
-
-/* Handle an event that concerns no consumer. Returns false if it is of another type. */
-static bool dispatch_event(struct logd *self, struct bus_link *link,
-                           const struct bus_message *message)
-{
-    switch (message->type) {
-    case RAILGUN__BUS_TYPE__BUS_LOG_UNWATCH:
-        events_handle_unwatch(self->events, link, message);
-        return true;
-    case RAILGUN__BUS_TYPE__BUS_LOG_WATCH_END:
-        ends_watch(self, link, message);
-        return true;
-    case RAILGUN__BUS_TYPE__BUS_TIER_STATE:
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_STORE:
-        shipper_receive(self->shipper, message);
-        return true;
-    case RAILGUN__BUS_TYPE__BUS_REVISION:
-        if (self->freshness != NULL) {
-            freshness_hear(self->freshness, message->meta);
-        }
-        return true;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_CHANGES:
-        catalog_client_on_changes(self->catalog, link, message->meta);
-        return true;
-    default:
-        return false;
-    }
+    handler_of(message->type)->of_member(member, message);
 }
 
 void logd_dispatch(struct logd *self, struct bus_link *link, struct bus_message *message)
 {
-    if ((bus_link_node(link) != 0 && dispatch_node(self, link, message)) ||
-        (!message->is_request && dispatch_event(self, link, message))) {
+    bool is_from_node = bus_link_node(link) != 0;
+    if (is_from_node && neighbours_receive(self->neighbours, link, message)) {
         return;
     }
-    switch (message->type) {
-    case RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH:
-    case RAILGUN__BUS_TYPE__BUS_LOG_READ:
-    case RAILGUN__BUS_TYPE__BUS_LOG_ATTACH:
-    case RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO:
-    case RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO:
-    case RAILGUN__BUS_TYPE__BUS_LOG_PENDING:
-    case RAILGUN__BUS_TYPE__BUS_LOG_PURGE:
-    case RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL:
-    case RAILGUN__BUS_TYPE__BUS_LOG_DEDUP:
-    case RAILGUN__BUS_TYPE__BUS_LOG_DEAD_LETTERS:
-    case RAILGUN__BUS_TYPE__BUS_LOG_SETTLE:
-    case RAILGUN__BUS_TYPE__BUS_LOG_TXN_LEASED:
-    case RAILGUN__BUS_TYPE__BUS_LOG_VERIFY:
-    case RAILGUN__BUS_TYPE__BUS_LOG_RESTORE:
-        if (message->is_request) {
-            dispatch_stream(self, link, message);
-            return;
-        }
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_DETACH:
-    case RAILGUN__BUS_TYPE__BUS_LOG_ACK:
-    case RAILGUN__BUS_TYPE__BUS_LOG_TXN:
-        if (message->is_request) {
-            dispatch_member(self, link, message);
-            return;
-        }
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_END_CREDIT:
-    case RAILGUN__BUS_TYPE__BUS_LOG_EXTEND:
-        dispatch_member(self, link, message);
-        return;
-    case RAILGUN__BUS_TYPE__BUS_LOG_ACK_ONEWAY:
-    case RAILGUN__BUS_TYPE__BUS_LOG_CREDIT:
-        if (!message->is_request) {
-            dispatch_member(self, link, message);
-            return;
-        }
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_COUNTS:
-        if (message->is_request) {
-            if (!read_index_counts(self, link, message)) {
-                info_answer_counts(self, message);
-            }
-            return;
-        }
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_REPAIR:
-        if (message->is_request) {
-            reports_answer(self->reports, message);
-            return;
-        }
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_SEEN:
-        if (message->is_request) {
-            confirm_answer(self, link, message);
-            return;
-        }
-        break;
-    case RAILGUN__BUS_TYPE__BUS_LOG_WATCH:
-        if (message->is_request) {
-            events_handle_watch(self->events, link, message);
-            return;
-        }
-        break;
-    default:
-        break;
-    }
-    if (message->is_request) {
+    const struct handler *handler = handler_of(message->type);
+    bool is_known = (handler->flags & (message->is_request ? AS_REQUEST : AS_EVENT)) != 0 &&
+                    (is_from_node || (handler->flags & FROM_NODE) == 0);
+    if (!is_known && message->is_request) {
         answer_error(self, message->ticket, &(struct answer_error){.error = ERR_UNKNOWN_FRAME});
-    } else {
+    } else if (!is_known) {
         (*self->count.unknown_events)++;
+    } else if (handler->of_member != NULL) {
+        dispatch_member(self, link, message);
+    } else if ((handler->flags & TO_LEADER) != 0) {
+        dispatch_stream(self, link, message);
+    } else {
+        handler_run((struct request){.logd = self, .link = link, .message = message});
     }
 }
 

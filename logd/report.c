@@ -13,7 +13,7 @@
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/fitness.h"
 #include "logd/consumers/groups.h"
-#include "logd/consumers/outputs.h"
+#include "logd/txn/outputs.h"
 #include "logd/ship/lag.h"
 #include "logd/ship/leave.h"
 #include "logd/stream/body.h"

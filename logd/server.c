@@ -28,10 +28,11 @@
 #include "logd/cluster/replicas.h"
 #include "logd/cluster/removed.h"
 #include "logd/cluster/stopped.h"
+#include "logd/consumers/elsewhere.h"
 #include "logd/records/cold.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/forward.h"
-#include "logd/consumers/outputs.h"
+#include "logd/txn/outputs.h"
 #include "logd/base/clocks.h"
 #include "logd/base/events.h"
 #include "logd/consumers/groups.h"
@@ -695,8 +696,9 @@ static struct logd *logd_new(const struct logd_options *options)
     self->gatherer = gatherer_new(self);
     self->lag = lag_new(self);
     self->events = events_new(self, stream_path, stream_reports);
+    self->elsewheres = elsewheres_new(self);
     self->deadletter = deadletter_new(self);
-    self->forwarder = forwarder_new(self, deadletter_elsewheres(self->deadletter));
+    self->forwarder = forwarder_new(self, self->elsewheres);
     return self;
 }
 

@@ -220,6 +220,7 @@ struct logd {
     struct catalog_progress catalog_progress;
     struct freshness *freshness; /* belongs to `catalog`; NULL without it */
     struct events *events;
+    struct elsewheres *elsewheres;
     struct deadletter *deadletter;
     struct forwarder *forwarder;
     uint64_t outbox_bytes; /* memory of the outboxes of all streams */

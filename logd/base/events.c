@@ -12,7 +12,6 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "common/wire/scan.h"
 #include "logd/base/answer.h"
 #include "logd/base/clocks.h"
 #include "logd/base/core.h"
@@ -190,36 +189,37 @@ static char *text_of(const char *text)
     return text != NULL && text[0] != '\0' ? mem_strdup(text) : NULL;
 }
 
-void events_handle_watch(struct events *self, struct bus_link *link, struct bus_message *message)
+void events_handle_watch(const struct request *request)
 {
-    LOCAL_MESSAGE(Railgun__Watch, watch);
-    int error = SCAN_UNPACK(message->meta, railgun__watch, &watch);
-    if (error == 0 && watcher_find(self, link, message->subject) != NULL) {
+    struct events *self = request->logd->events;
+    const Railgun__Watch *watch = request->fields;
+    int error = 0;
+    if (watcher_find(self, request->link, request->message->subject) != NULL) {
         error = ERR_BAD_REQUEST; /* a frontd must give each watcher its own number */
-    } else if (error == 0 && self->count >= EVENTS_WATCHERS_MAX) {
+    } else if (self->count >= EVENTS_WATCHERS_MAX) {
         error = ERR_QUOTA;
     }
     if (error != 0) {
-        answer_error(self->logd, message->ticket, &(struct answer_error){.error = error});
+        answer_error(self->logd, request->message->ticket, &(struct answer_error){.error = error});
         return;
     }
     struct watcher *watcher = MEM_NEW(struct watcher);
     list_init(&watcher->node);
-    watcher->link = link;
-    watcher->number = message->subject;
+    watcher->link = request->link;
+    watcher->number = request->message->subject;
     watcher->namespace_ =
         mem_strdup(watch->namespace_ != NULL ? watch->namespace_ : NAME_NAMESPACE);
     watcher->stream = text_of(watch->stream);
     watcher->group = text_of(watch->group);
     list_push_back(&self->watchers, &watcher->node);
     self->count++;
-    answer_ok(self->logd, message->ticket, message->type, (struct span){0}, NULL);
+    answer_ok(self->logd, request->message->ticket, request->message->type, (struct span){0}, NULL);
 }
 
-void events_handle_unwatch(struct events *self, struct bus_link *link,
-                           const struct bus_message *message)
+void events_handle_unwatch(const struct request *request)
 {
-    struct watcher *watcher = watcher_find(self, link, message->subject);
+    struct events *self = request->logd->events;
+    struct watcher *watcher = watcher_find(self, request->link, request->message->subject);
     if (watcher != NULL) {
         watcher_destroy(self, watcher);
     }

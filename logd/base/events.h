@@ -10,6 +10,7 @@
 #include "common/base/span.h"
 #include "common/bus/bus.h"
 #include "common/wire/client.pb-c.h"
+#include "logd/base/request.h"
 
 struct events;
 struct logd;
@@ -43,9 +44,8 @@ void events_note(struct events *self, const struct stream *stream, const struct 
 void events_flush(struct events *self);
 
 /* Handle BUS_LOG_WATCH and BUS_LOG_UNWATCH. */
-void events_handle_watch(struct events *self, struct bus_link *link, struct bus_message *message);
-void events_handle_unwatch(struct events *self, struct bus_link *link,
-                           const struct bus_message *message);
+void events_handle_watch(const struct request *request);
+void events_handle_unwatch(const struct request *request);
 void events_link_ready(struct events *self, struct bus_link *link);
 void events_link_down(struct events *self, struct bus_link *link);
 

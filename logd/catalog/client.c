@@ -24,7 +24,7 @@
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/elsewhere.h"
 #include "logd/consumers/groups.h"
-#include "logd/consumers/outputs.h"
+#include "logd/txn/outputs.h"
 #include "logd/stream/group_index.h"
 #include "logd/catalog/deleted.h"
 #include "logd/catalog/grace.h"
@@ -384,10 +384,9 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
                          CATALOG_LATER_MS + hash64_count(self->later) / 4);
     }
     if (place != PLACE_ALONE) {
-        elsewhere_put(deadletter_elsewheres(logd->deadletter), told.log_group, told.path, bytes,
-                      self->node);
+        elsewhere_put(logd->elsewheres, told.log_group, told.path, bytes, self->node);
     } else {
-        elsewhere_remove(deadletter_elsewheres(logd->deadletter), told.log_group);
+        elsewhere_remove(logd->elsewheres, told.log_group);
     }
     if (next != PLACE_OPENS || place == PLACE_ELSEWHERE) {
         if (place == PLACE_ELSEWHERE) {
@@ -465,7 +464,7 @@ static void catalog_delete_stream(struct catalog_client *self, uint64_t log_grou
 {
     later_free(hash64_remove(self->later, log_group));
     (void) hash64_remove(self->progress->log_groups, log_group); /* it may be absent */
-    elsewhere_remove(deadletter_elsewheres(self->logd->deadletter), log_group);
+    elsewhere_remove(self->logd->elsewheres, log_group);
     struct stream *stream = streams_find(self->logd, log_group);
     if (stream != NULL) {
         deleted_add(self->deleted, stream);
@@ -561,7 +560,7 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
     struct logd *logd = self->logd;
     self->progress->went_back = !catalog_may_forget(self, revision);
     if (!self->progress->went_back) {
-        elsewhere_keep(deadletter_elsewheres(logd->deadletter), self->named_streams);
+        elsewhere_keep(logd->elsewheres, self->named_streams);
         size_t cursor = 0;
         struct stream *stream;
         while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {

@@ -56,28 +56,26 @@ static void on_other(void *ud, enum bus_outcome outcome, const struct bus_messag
 }
 
 /* Does this LogSeen want the daemon at the other end of the link to be asked? */
-static bool is_meant(struct span seen, const struct bus_link *link)
+static bool is_meant(const struct log_seen_view *seen, const struct bus_link *link)
 {
     bool is_frontd = strncmp(bus_link_name(link), "frontd-", 7) == 0;
-    bool has_nodes = false;
-    struct pb_field field;
-    while (pb_next(&seen, &field) == 1) {
-        if (field.number == LOG_SEEN__NODES && field.type == PB_VARINT) {
-            has_nodes = true;
-            if (field.value == bus_link_node(link)) {
-                return is_frontd || strcmp(bus_link_name(link), "logd-0") == 0;
-            }
+    struct view_list nodes = seen->nodes;
+    for (uint64_t node; view_next_number(&nodes, &node);) {
+        if (node == bus_link_node(link)) {
+            return is_frontd || strcmp(bus_link_name(link), "logd-0") == 0;
         }
     }
-    return !has_nodes && is_frontd && bus_link_node(link) == 0;
+    return nodes.count == 0 && is_frontd && bus_link_node(link) == 0;
 }
 
-static void ask_others(struct confirmation *self, const struct bus_link *from, struct span seen)
+static void ask_others(struct confirmation *self, const struct bus_link *from,
+                       const struct log_seen_view *seen)
 {
     LOCAL_BUF(meta);
     struct bus_link *link;
     struct pb_field field;
-    for (struct span rest = seen, from_here = seen; pb_next(&rest, &field) == 1; from_here = rest) {
+    for (struct span rest = seen->encoded, from_here = rest; pb_next(&rest, &field) == 1;
+         from_here = rest) {
         if (field.number != LOG_SEEN__NODES) {
             buf_append(&meta, span_make(from_here.data, from_here.size - rest.size));
         }
@@ -95,14 +93,14 @@ static void ask_others(struct confirmation *self, const struct bus_link *from, s
     }
 }
 
-void confirm_answer(struct logd *logd, const struct bus_link *from,
-                    const struct bus_message *message)
+void confirm_answer(const struct request *request)
 {
+    struct logd *logd = request->logd;
     struct confirmation *self = MEM_NEW(struct confirmation);
-    *self = (struct confirmation){.logd = logd, .ticket = message->ticket, .open = 1};
-    ask_others(self, from, message->meta);
+    *self = (struct confirmation){.logd = logd, .ticket = request->message->ticket, .open = 1};
+    ask_others(self, request->link, request->fields);
     if (logd->freshness != NULL) {
-        freshness_wait(logd->freshness, message->meta, on_own, self);
+        freshness_wait(logd->freshness, request->message->meta, on_own, self);
     } else {
         part_over(self);
     }

@@ -4,12 +4,11 @@
 #ifndef LOGD_CATALOG_CONFIRM_H
 #define LOGD_CATALOG_CONFIRM_H
 
-struct bus_link;
-struct bus_message;
+#include "logd/base/request.h"
+
 struct logd;
 
 /* Answer BUS_LOG_SEEN. */
-void confirm_answer(struct logd *logd, const struct bus_link *from,
-                    const struct bus_message *message);
+void confirm_answer(const struct request *request);
 
 #endif

@@ -568,41 +568,36 @@ static bool copy_may_wait(const struct stream *stream)
 }
 
 /* Read what the other replica asks for. */
-static int read_piece(struct stream *stream, struct span ask, struct buf *meta, struct buf *out)
+static int read_piece(struct stream *stream, const struct log_fetch_view *ask, struct buf *meta,
+                      struct buf *out)
 {
     bool is_last = false;
     bool may_wait = copy_may_wait(stream);
-    uint64_t after = log_fetch_view(ask).after;
-    struct span ids = log_fetch_view(ask).ids;
-    uint64_t records = log_fetch_view(ask).records;
     uint64_t damaged = 0;
     int error;
-    if (records != 0) {
-        bool no_heads = log_fetch_view(ask).no_heads;
-        error = no_heads ? piece_find_evicted(stream, records, &damaged)
-                         : piece_read_heads(stream, records, PIECE_BYTES, out);
+    if (ask->records != 0) {
+        error = ask->no_heads ? piece_find_evicted(stream, ask->records, &damaged)
+                              : piece_read_heads(stream, ask->records, PIECE_BYTES, out);
         if (error == 0 && out->size != 0) {
             pb_append_varint(meta, LOG_FETCH_OK__HEADS, 1);
         } else if (error == 0) {
-            error = piece_read_records(stream, records, PIECE_BYTES, out, &damaged);
+            error = piece_read_records(stream, ask->records, PIECE_BYTES, out, &damaged);
         }
         if (error == ERR_CORRUPT) {
             pb_append_varint(meta, LOG_FETCH_OK__DAMAGED, damaged);
             error = 0;
         }
         error = error == ERR_AGAIN ? 0 : error; /* asked again: the object store sends them */
-    } else if (ids.data != NULL) {
+    } else if (ask->ids.data != NULL) {
         struct ids_place place;
-        error = ids_place_read(ids, &place);
-        error = error == 0 ? read_ids(stream, after, &place, out, &is_last) : error;
+        error = ids_place_read(ask->ids, &place);
+        error = error == 0 ? read_ids(stream, ask->after, &place, out, &is_last) : error;
         ids_place_append(&place, LOG_FETCH_OK__IDS, meta);
     } else {
-        bool skips_lost = log_fetch_view(ask).skip_lost;
-        error = piece_read(stream, after, skips_lost, may_wait ? SLOW_PIECE_BYTES : PIECE_BYTES,
-                           out, &is_last);
+        error = piece_read(stream, ask->after, ask->skip_lost,
+                           may_wait ? SLOW_PIECE_BYTES : PIECE_BYTES, out, &is_last);
         /* if nothing follows the lost entries, a snapshot follows them soon */
-        uint64_t lacks =
-            skips_lost && out->size == 0 ? stream->applied_index : log_fetch_view(ask).lacks;
+        uint64_t lacks = ask->skip_lost && out->size == 0 ? stream->applied_index : ask->lacks;
         is_last = is_last && !needs_snapshot(stream, lacks);
     }
     stream->sent_bytes += out->size;
@@ -612,21 +607,23 @@ static int read_piece(struct stream *stream, struct span ask, struct buf *meta, 
     return error;
 }
 
-void fetch_answer(struct logd *logd, const struct bus_message *message)
+void fetch_answer(const struct request *request)
 {
-    struct stream *stream = streams_find(logd, message->subject);
+    struct logd *logd = request->logd;
+    struct stream *stream = streams_find(logd, request->message->subject);
     LOCAL_BUF(piece);
     LOCAL_BUF(meta);
     int error = stream == NULL || stream->replica == NULL || stream->is_stopped
                     ? ERR_NOT_FOUND
-                    : read_piece(stream, message->meta, &meta, &piece);
+                    : read_piece(stream, request->fields, &meta, &piece);
     struct payload *copy = error == 0 ? payload_copy(buf_span(&piece)) : NULL;
     if (copy == NULL) {
-        answer_error(logd, message->ticket,
+        answer_error(logd, request->message->ticket,
                      &(struct answer_error){.error = error != 0 ? error : ERR_NO_MEMORY});
     } else {
         struct slice body = {copy, payload_span(copy)};
-        answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_FETCH, buf_span(&meta), &body);
+        answer_ok(logd, request->message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_FETCH, buf_span(&meta),
+                  &body);
         payload_unref(&copy);
     }
 }

@@ -13,7 +13,8 @@
 #ifndef LOGD_CLUSTER_FETCH_H
 #define LOGD_CLUSTER_FETCH_H
 
-struct bus_message;
+#include "logd/base/request.h"
+
 struct fetcher;
 struct logd;
 struct stream;
@@ -29,6 +30,6 @@ void fetch_begin(struct fetcher *self, struct stream *stream);
 void fetch_ask_snapshot(const struct stream *stream);
 
 /* BUS_LOG_FETCH: answer with the next piece. */
-void fetch_answer(struct logd *logd, const struct bus_message *message);
+void fetch_answer(const struct request *request);
 
 #endif

@@ -190,16 +190,17 @@ static void peer_take(struct peer *self, unsigned problems, bool rests)
     handover_hurry(logd->handover);
 }
 
-void fitness_answer(struct fitness *self, const struct bus_link *link,
-                    const struct bus_message *message)
+void fitness_answer(const struct request *request)
 {
+    struct fitness *self = request->logd->fitness;
+    const struct log_fitness_view *told = request->fields;
     struct logd *logd = self->logd;
-    peer_take(peer_get(self, bus_link_node(link)),
-              (unsigned) (log_fitness_view(message->meta).problems & PROBLEMS_MASK),
-              log_fitness_view(message->meta).rests);
+    peer_take(peer_get(self, bus_link_node(request->link)),
+              (unsigned) (told->problems & PROBLEMS_MASK), told->rests);
     buf_reset(&logd->scratch);
     pb_append_fixed64(&logd->scratch, LOG_FITNESS_OK__REAL_US, timesource_real_us(logd->time));
-    answer_ok(logd, message->ticket, message->type, buf_span(&logd->scratch), NULL);
+    answer_ok(logd, request->message->ticket, request->message->type, buf_span(&logd->scratch),
+              NULL);
 }
 
 unsigned fitness_problems_of(const struct fitness *self, uint32_t node)

@@ -8,8 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct bus_link;
-struct bus_message;
+#include "logd/base/request.h"
+
 struct fitness;
 struct logd;
 
@@ -37,7 +37,6 @@ uint64_t fitness_well_since_ms(const struct fitness *self, uint32_t node);
 void fitness_on_up(struct fitness *self, struct bus_link *link);
 void fitness_on_down(struct fitness *self, const struct bus_link *link);
 /* Handle BUS_LOG_FITNESS. */
-void fitness_answer(struct fitness *self, const struct bus_link *link,
-                    const struct bus_message *message);
+void fitness_answer(const struct request *request);
 
 #endif

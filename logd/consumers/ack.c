@@ -6,7 +6,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/base/logd.h"
 #include "logd/stream/stream.h"
 

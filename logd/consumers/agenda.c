@@ -5,7 +5,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.view.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/stream/pick.h"
 
 enum {

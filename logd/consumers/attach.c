@@ -13,94 +13,31 @@
 #include "common/wire/log.pb-c.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
-#include "common/wire/scan.h"
-#include "logd/consumers/outputs.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/base/kinds.h"
 #include "logd/base/logd.h"
 #include "logd/consumers/start.h"
 #include "logd/stream/stream.h"
 
-/* The content of a LogAttach; the spans point into the message. */
-struct wish {
-    uint64_t consumer;
-    uint64_t group_id;
-    struct span group;
-    struct span spec;
-    bool has_spec;
-    struct start start;
-    enum start_gap on_gap;
-    struct span name;
-    struct span address;
-    uint64_t credit_messages;
-    uint64_t credit_bytes;
-    uint64_t revision;
-    uint32_t priority;
-    struct comeback comeback;
-    bool is_in_memory;
-    bool takes_skips;
-};
-
-static int wish_read(struct span meta, struct wish *ret_wish)
-{
-    struct wish *wish = ret_wish;
-    struct span start = {0};
-    uint64_t on_gap = 0;
-    *wish = (struct wish){0};
-    /* This checks the types of all known fields. */
-    int error = scan_check(meta, &railgun__log_attach__descriptor, NULL);
-    if (error == 0) {
-        error = PB_READ(meta, PB_TO(LOG_ATTACH__CONSUMER, &wish->consumer),
-                        PB_TO(LOG_ATTACH__GROUP_ID, &wish->group_id),
-                        PB_TO(LOG_ATTACH__GROUP, &wish->group),
-                        PB_TO(LOG_ATTACH__SPEC, &wish->spec), PB_TO(LOG_ATTACH__START, &start),
-                        PB_TO(LOG_ATTACH__ON_GAP, &on_gap), PB_TO(LOG_ATTACH__NAME, &wish->name),
-                        PB_TO(LOG_ATTACH__ADDRESS, &wish->address),
-                        PB_TO(LOG_ATTACH__CREDIT_MESSAGES, &wish->credit_messages),
-                        PB_TO(LOG_ATTACH__CREDIT_BYTES, &wish->credit_bytes),
-                        PB_TO(LOG_ATTACH__REVISION, &wish->revision),
-                        PB_TO(LOG_ATTACH__PRIORITY, &wish->priority),
-                        PB_TO(LOG_ATTACH__EPHEMERAL, &wish->is_in_memory));
-    }
-    struct span comeback = log_attach_view(meta).comeback;
-    wish->comeback = (struct comeback){.is_back = comeback.size != 0,
-                                       .is_planned = comeback_view(comeback).planned,
-                                       .epoch = comeback_view(comeback).epoch};
-    wish->takes_skips = log_attach_view(meta).takes_skips;
-    wish->has_spec = wish->spec.data != NULL;
-    wish->on_gap = (enum start_gap) on_gap;
-    bool is_named =
-        wish->is_in_memory ? wish->group_id == 0 : wish->group_id != 0 && wish->group.size > 0;
-    bool is_good = error == 0 && start_read(start, &wish->start) == 0 &&
-                   on_gap <= START_GAP_LATEST && is_named;
-    return is_good ? 0 : ERR_BAD_REQUEST;
-}
-
 /* Let the request wait for the entry `index`. */
 static struct attach *attach_new(struct groups *self, const struct bus_message *message,
                                  const struct wish *wish, uint64_t index)
 {
+    struct comeback_view comeback = comeback_view(wish->ask.comeback);
     struct attach *attach = MEM_NEW(struct attach);
     *attach = (struct attach){
         .ticket = message->ticket,
         .type = message->type,
         .index = index,
-        .group_id = wish->group_id,
-        .consumer = wish->consumer,
-        .credit_messages = wish->credit_messages,
-        .credit_bytes = wish->credit_bytes,
-        .revision = wish->revision,
-        .priority = wish->priority,
-        .comeback = wish->comeback,
-        .takes_skips = wish->takes_skips,
-        .counts_remaining = log_attach_view(message->meta).counts_remaining,
-        .tells_busy = log_attach_view(message->meta).tells_busy,
-        .name = mem_text(wish->name.data, wish->name.size),
-        .address = mem_text(wish->address.data, wish->address.size),
-        .is_transactional = log_attach_view(message->meta).transactional,
+        .ask = wish->ask,
+        .comeback = {.is_back = comeback.encoded.size != 0,
+                     .is_planned = comeback.planned,
+                     .epoch = comeback.epoch},
+        .name = mem_text(wish->ask.name.data, wish->ask.name.size),
+        .address = mem_text(wish->ask.address.data, wish->ask.address.size),
         .start_given = wish->start.at != START_DEFAULT,
     };
-    buf_append(&attach->spec, wish->spec);
+    buf_append(&attach->spec, wish->ask.spec);
     list_push_back(&self->attaches, &attach->node);
     self->attach_count++;
     return attach;
@@ -127,7 +64,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
                       "the group was not used for long and is being deleted");
         return;
     }
-    if (group_replicated(hosted->group)->limits.has_gaps && !attach->takes_skips) {
+    if (group_replicated(hosted->group)->limits.has_gaps && !attach->ask.takes_skips) {
         groups_refuse(
             self, attach->ticket, ERR_UNSUPPORTED,
             "the group is keyed or has a filter: this client's library is too old for it");
@@ -137,53 +74,53 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
         groups_refuse(self, attach->ticket, ERR_QUOTA, "too many consumers of this stream");
         return;
     }
-    if (members_find(logd_members(logd), attach->link, attach->consumer) != NULL) {
+    if (members_find(logd_members(logd), attach->link, attach->ask.consumer) != NULL) {
         groups_refuse(self, attach->ticket, ERR_BAD_REQUEST, "this consumer id is in use");
         return;
     }
-    struct member *member =
-        member_new(self, hosted, attach->link, attach->consumer, &attach->name, &attach->address);
-    member->takes_skips = attach->takes_skips;
-    member->share.tells_busy = attach->tells_busy;
-    member->share.is_jetstream = attach->counts_remaining; /* no other client asks for that */
-    if (attach->counts_remaining) { /* JetStream: max_ack_pending keeps the order during delays */
+    struct member *member = member_new(self, hosted, attach->link, attach->ask.consumer,
+                                       &attach->name, &attach->address);
+    member->takes_skips = attach->ask.takes_skips;
+    member->share.tells_busy = attach->ask.tells_busy;
+    member->share.is_jetstream = attach->ask.counts_remaining; /* no other client asks for that */
+    if (attach->ask
+            .counts_remaining) { /* JetStream: max_ack_pending keeps the order during delays */
         group_count_delayed(hosted->group);
     }
-    group_member_set_standing(hosted->group, &member->share, attach->priority,
+    group_member_set_standing(hosted->group, &member->share, attach->ask.priority,
                               span_of(member->name[0] != 0 ? member->name : member->address));
-    member->share.is_transactional = attach->is_transactional && !hosted->is_in_memory;
-    outputs_hold_group(self, hosted);
+    member->share.is_transactional = attach->ask.transactional && !hosted->is_in_memory;
+    self->txns.listeners->joined(self, hosted);
     groups_exclusive_joined(self, member, &attach->comeback);
-    group_grant(hosted->group, &member->share, attach->credit_messages, attach->credit_bytes);
-    if (attach->revision > hosted->spec_revision) {
-        hosted->spec_revision = attach->revision;
+    group_grant(hosted->group, &member->share, attach->ask.credit_messages,
+                attach->ask.credit_bytes);
+    if (attach->ask.revision > hosted->spec_revision) {
+        hosted->spec_revision = attach->ask.revision;
     }
     struct group_numbers numbers;
     group_numbers(hosted->group, &numbers);
+    const struct group_state *state = group_replicated(hosted->group);
+    struct consume_ok_view ok = {
+        WITH(member, member->share.number),
+        WITH(created, attach->created),
+        WITH(start_ignored, attach->start_given && !attach->created),
+        WITH(floor, numbers.floor),
+        WITH(end_offset, stream_next_offset(self->stream)),
+        WITH(spec, buf_span(&state->spec)),
+        WITH(stream_id, uuid_span(stream_id(self->stream))),
+        WITH(paused, group_is_paused(hosted->group)),
+        .group = span_of(hosted->is_in_memory ? state->name : ""),
+        .transactional = member->share.is_transactional,
+    };
     struct buf *meta = &self->meta;
     buf_reset(meta);
-    pb_append_varint(meta, CONSUME_OK__MEMBER, member->share.number);
-    if (group_replicated(hosted->group)->limits.is_exclusive) {
-        pb_append_varint(meta, CONSUME_OK__EPOCH, group_replicated(hosted->group)->epoch.epoch);
-        /* an event follows when the consumer is active */
-        pb_append_varint(meta, CONSUME_OK__ACTIVE, 0);
+    consume_ok_view_write(meta, &ok);
+    if (state->limits.is_exclusive) { /* an event follows when the consumer is active */
+        VIEW_WRITE(meta, consume_ok, WITH(epoch, state->epoch.epoch), WITH(active, false));
     }
-    if (hosted->is_in_memory) {
-        pb_append_bytes(meta, CONSUME_OK__GROUP, span_of(group_replicated(hosted->group)->name));
-    }
-    if (member->share.is_transactional) {
-        pb_append_varint(meta, CONSUME_OK__TRANSACTIONAL, 1);
-    }
-    VIEW_WRITE(meta, consume_ok, WITH(created, attach->created),
-               WITH(start_ignored, attach->start_given && !attach->created));
-    if (attach->counts_remaining) {
+    if (attach->ask.counts_remaining) {
         pb_append_varint(meta, CONSUME_OK__ACKED_TOTAL, hosted->acked_total);
     }
-    VIEW_WRITE(meta, consume_ok, WITH(floor, numbers.floor),
-               WITH(end_offset, stream_next_offset(self->stream)),
-               WITH(spec, buf_span(&group_replicated(hosted->group)->spec)),
-               WITH(stream_id, uuid_span(stream_id(self->stream))),
-               WITH(paused, group_is_paused(hosted->group)));
     groups_answer(self, attach->ticket, attach->type,
                   meta); /* if the link is lost, groups_link_down removes the member */
     groups_tell_paused(self, member);
@@ -195,7 +132,7 @@ void groups_attach_applied(struct groups *self, uint64_t group_id, struct hosted
 {
     LIST_FOREACH (&self->attaches, node) {
         struct attach *attach = LIST_ENTRY(node, struct attach, node);
-        if (attach->group_id != group_id || attach->index > index) {
+        if (attach->ask.group_id != group_id || attach->index > index) {
             continue;
         }
         if (hosted != NULL && attach->control.size > 0) {
@@ -220,9 +157,9 @@ static struct attach *attach_alike(const struct groups *self, const struct wish 
     *ret_is_opening = false;
     LIST_FOREACH (&self->attaches, node) {
         struct attach *attach = LIST_ENTRY(node, struct attach, node);
-        if (attach->group_id == wish->group_id) {
+        if (attach->ask.group_id == wish->ask.group_id) {
             *ret_is_opening = true;
-            if (span_equal(buf_span(&attach->spec), wish->spec)) {
+            if (span_equal(buf_span(&attach->spec), wish->ask.spec)) {
                 return attach;
             }
         }
@@ -235,15 +172,15 @@ static int group_propose(struct groups *self, const struct wish *wish, uint64_t 
 {
     struct buf *meta = &self->meta;
     buf_reset(meta);
-    VIEW_WRITE(meta, entry_group, WITH(group_id, wish->group_id), WITH(name, wish->group),
-               WITH(floor, floor), WITH(spec, wish->spec));
+    VIEW_WRITE(meta, entry_group, WITH(group_id, wish->ask.group_id), WITH(name, wish->ask.group),
+               WITH(floor, floor), WITH(spec, wish->ask.spec));
     return stream_propose_control(self->stream, LOG_KIND_GROUP, buf_span(meta), ret_index);
 }
 
 int groups_propose_config(struct groups *self, uint64_t group_id, struct span name,
                           struct span spec)
 {
-    const struct wish wish = {.group_id = group_id, .group = name, .spec = spec};
+    const struct wish wish = {.ask = {.group_id = group_id, .group = name, .spec = spec}};
     uint64_t index;
     return group_propose(self, &wish, 0, &index);
 }
@@ -269,7 +206,7 @@ static int start_of(const struct wish *wish, struct start *ret_start)
         *ret_start = wish->start;
         return 0;
     }
-    return start_of_spec(wish->spec, ret_start);
+    return start_of_spec(wish->ask.spec, ret_start);
 }
 
 /* Propose the entry, or find the one already proposed. */
@@ -291,7 +228,7 @@ static int attach_prepare(struct groups *self, const struct wish *wish, struct h
         }
         int error = start_of(wish, &start);
         if (error == 0) {
-            error = groups_start_floor(self, &start, wish->on_gap, &floor);
+            error = groups_start_floor(self, &start, wish->ask.on_gap, &floor);
         }
         if (error != 0) {
             return error;
@@ -309,14 +246,14 @@ static int attach_prepare(struct groups *self, const struct wish *wish, struct h
 static int wish_check(const struct groups *self, const struct wish *wish, const char **ret_detail)
 {
     struct group_state probe;
-    group_state_init(&probe, wish->group_id);
-    int error = group_state_configure(&probe, wish->group, wish->spec);
+    group_state_init(&probe, wish->ask.group_id);
+    int error = group_state_configure(&probe, wish->ask.group, wish->ask.spec);
     group_state_release(&probe);
     *ret_detail = NULL;
     if (error != 0) {
         return ERR_BAD_REQUEST;
     }
-    if (groups_is_dropped(self, wish->group_id)) {
+    if (groups_is_dropped(self, wish->ask.group_id)) {
         *ret_detail = "the group was deleted";
         return ERR_NOT_FOUND;
     }
@@ -326,24 +263,17 @@ static int wish_check(const struct groups *self, const struct wish *wish, const 
     return 0;
 }
 
-int groups_open(struct groups *self, const struct bus_message *message,
-                const struct groups_opening *opening, const char **ret_detail)
+int groups_open(struct groups *self, const struct bus_message *message, const struct wish *wish,
+                const char **ret_detail)
 {
-    const struct wish wish = {
-        .group_id = opening->group_id,
-        .group = opening->group,
-        .spec = opening->spec,
-        .start = opening->start,
-        .on_gap = opening->on_gap,
-    };
     uint64_t index = 0;
     bool created = false;
-    int error = wish_check(self, &wish, ret_detail);
+    int error = wish_check(self, wish, ret_detail);
     if (error == 0) {
-        error = attach_prepare(self, &wish, NULL, &index, &created);
+        error = attach_prepare(self, wish, NULL, &index, &created);
     }
     if (error == 0) {
-        buf_append(&attach_new(self, message, &wish, index)->control, opening->control);
+        buf_append(&attach_new(self, message, wish, index)->control, message->meta);
     }
     return error;
 }
@@ -357,44 +287,46 @@ static void attach_remove_earlier(struct groups *self, struct bus_link *link, ui
     }
 }
 
-void groups_handle_attach(struct groups *self, struct bus_link *link, struct bus_message *message)
+void groups_handle_attach(const struct request *request)
 {
-    struct wish wish = {0};
+    struct groups *self = request->groups;
+    const struct log_attach_view *ask = request->fields;
+    struct wish wish = {.ask = *ask};
     const char *detail = "LogAttach";
-    int error = wish_read(message->meta, &wish);
-    if (error == 0) {
-        error = wish_check(self, &wish, &detail);
-    }
+    bool is_named = ask->ephemeral ? ask->group_id == 0 : ask->group_id != 0 && ask->group.size > 0;
+    bool is_good =
+        is_named && ask->on_gap <= START_GAP_LATEST && start_read(ask->start, &wish.start) == 0;
+    int error = is_good ? wish_check(self, &wish, &detail) : ERR_BAD_REQUEST;
     if (error != 0) {
-        groups_refuse(self, message->ticket, error, detail);
+        groups_refuse(self, request->message->ticket, error, detail);
         return;
     }
-    attach_remove_earlier(self, link, wish.consumer);
-    struct hosted *hosted = groups_find(self, wish.group_id);
+    attach_remove_earlier(self, request->link, ask->consumer);
+    struct hosted *hosted = groups_find(self, ask->group_id);
     bool is_newer = hosted == NULL;
-    if (hosted != NULL && wish.has_spec && wish.revision >= hosted->spec_revision) {
-        is_newer = !span_equal(buf_span(&group_replicated(hosted->group)->spec), wish.spec);
+    if (hosted != NULL && ask->has_spec && ask->revision >= hosted->spec_revision) {
+        is_newer = !span_equal(buf_span(&group_replicated(hosted->group)->spec), ask->spec);
     }
     uint64_t index = 0;
     bool created = false;
-    if (wish.is_in_memory) {
-        struct memory_group_wish open = {wish.group, wish.spec, wish.start, wish.on_gap};
+    if (ask->ephemeral) {
+        struct memory_group_wish open = {ask->group, ask->spec, wish.start, ask->on_gap};
         is_newer = false;
         error = memory_groups_open(self, &open, &hosted, &created);
     }
-    if (is_newer && hosted != NULL && groups_changes_queue_filter(self, hosted, wish.spec)) {
-        (void) groups_configure(self, wish.group_id, wish.group, wish.spec, wish.revision);
+    if (is_newer && hosted != NULL && groups_changes_queue_filter(self, hosted, ask->spec)) {
+        (void) groups_configure(self, ask->group_id, ask->group, ask->spec, ask->revision);
         is_newer = false;
     }
     if (is_newer) {
         error = attach_prepare(self, &wish, hosted, &index, &created);
     }
     if (error != 0) {
-        groups_refuse(self, message->ticket, error, NULL);
+        groups_refuse(self, request->message->ticket, error, NULL);
         return;
     }
-    struct attach *attach = attach_new(self, message, &wish, index);
-    attach->link = link;
+    struct attach *attach = attach_new(self, request->message, &wish, index);
+    attach->link = request->link;
     attach->created = created;
     if (!is_newer) {
         attach_join(self, attach, hosted);

@@ -8,7 +8,7 @@
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/base/logd.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/retention.h"
@@ -48,7 +48,7 @@ void groups_configure_forget(struct groups *self, uint64_t group_id)
 bool groups_is_opening(const struct groups *self, uint64_t group_id)
 {
     LIST_FOREACH (&self->attaches, node) {
-        if (LIST_ENTRY(node, struct attach, node)->group_id == group_id) {
+        if (LIST_ENTRY(node, struct attach, node)->ask.group_id == group_id) {
             return true;
         }
     }

@@ -7,84 +7,39 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/hot.h"
 #include "common/wire/log.pb-c.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
-#include "common/wire/scan.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
 #include "logd/consumers/start.h"
 
+/* A GroupControl, with what its nested messages mean. */
 struct control {
-    uint64_t group_id;
-    struct span group;
-    struct span spec;
-    bool has_spec;
-    bool has_range;
-    bool accepts_loss;
-    uint64_t op;
+    struct group_control_view ask;
     struct start to;
     enum start_gap on_gap;
-    struct hot_range range;
-    uint64_t member;
-    struct span report;
-    struct span note;
-    uint64_t keep_ms;
-    uint64_t kafka; /* a LogGroupControl.Kafka; 0: none */
+    struct offset_range_view range; /* all offsets, if the request has no range */
 };
 
-/* Setting the floor is a seek to the offset after it. Without a floor, `to` is START_DEFAULT. */
-static void floor_as_seek(struct span request, struct control *control)
+static int control_read(struct span bytes, struct control *control)
 {
-    struct pb_field field;
-    control->to = (struct start){0};
-    control->on_gap = START_GAP_FIRST;
-    while (pb_next(&request, &field) == 1) {
-        if (field.number == GROUP_CONTROL__FLOOR) {
-            control->to = (struct start){.at = START_OFFSET, .offset = field.value + 1};
-        }
-    }
-}
-
-static int control_read(struct span meta, struct control *ret_control)
-{
-    struct control control = {.range = {1, GROUP_OFFSET_MAX}};
-    struct span inner = {0};
-    struct span to = {0};
-    struct span range = {0};
-    uint64_t on_gap = 0;
-    int error = scan_check(meta, &railgun__log_group_control__descriptor, NULL);
-    if (error == 0) {
-        error = PB_READ(meta, PB_TO(LOG_GROUP_CONTROL__GROUP_ID, &control.group_id),
-                        PB_TO(LOG_GROUP_CONTROL__CONTROL, &inner),
-                        PB_TO(LOG_GROUP_CONTROL__SPEC, &control.spec));
-    }
-    if (error == 0) {
-        error = PB_READ(
-            inner, PB_TO(GROUP_CONTROL__GROUP, &control.group),
-            PB_TO(GROUP_CONTROL__OP, &control.op), PB_TO(GROUP_CONTROL__TO, &to),
-            PB_TO(GROUP_CONTROL__RANGE, &range), PB_TO(GROUP_CONTROL__MEMBER, &control.member),
-            PB_TO(GROUP_CONTROL__ON_GAP, &on_gap), PB_TO(GROUP_CONTROL__REPORT, &control.report));
-    }
-    control.note = group_control_view(inner).note;
-    control.keep_ms = group_control_view(inner).keep_ms;
-    control.kafka = log_group_control_view(meta).kafka;
-    control.accepts_loss = group_control_view(inner).accept_loss;
-    control.has_spec = control.spec.data != NULL;
-    control.has_range = range.data != NULL;
-    control.on_gap = (enum start_gap) on_gap;
-    if (error == 0 && control.has_range) {
-        error = hot_range_read(range, &control.range);
-    }
-    if (error != 0 || start_read(to, &control.to) != 0 || on_gap > START_GAP_LATEST ||
-        control.range.first > control.range.last) {
+    const struct group_control_view *ask = &control->ask;
+    control->ask = group_control_view(bytes);
+    control->on_gap = (enum start_gap) ask->on_gap;
+    control->range = ask->has_range
+                         ? offset_range_view(ask->range)
+                         : (struct offset_range_view){.first = 1, .last = GROUP_OFFSET_MAX};
+    if (start_read(ask->to, &control->to) != 0 || ask->on_gap > START_GAP_LATEST ||
+        control->range.first > control->range.last) {
         return ERR_BAD_REQUEST;
     }
-    if (control.op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR) {
-        floor_as_seek(inner, &control);
+    if (ask->op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR) {
+        /* This is a seek to the offset after the floor. Without a floor, `to` is START_DEFAULT. */
+        control->to = ask->has_floor ? (struct start){.at = START_OFFSET, .offset = ask->floor + 1}
+                                     : (struct start){0};
+        control->on_gap = START_GAP_FIRST;
     }
-    *ret_control = control;
     return 0;
 }
 
@@ -149,14 +104,14 @@ static int control_set_floor(struct groups *self, struct hosted *hosted,
         return error;
     }
     LOCAL_BUF(note);
-    pb_append_bytes(&note, GROUP_NOTE__TEXT, control->note);
+    pb_append_bytes(&note, GROUP_NOTE__TEXT, control->ask.note);
     if (has_floor) {
         pb_append_varint(&note, GROUP_NOTE__FLOOR, control->to.offset - 1);
         group_numbers(hosted->group, &numbers);
         pb_append_varint(&note, GROUP_NOTE__SETTLED,
                          numbers.floor - group_replicated(hosted->group)->gap_records);
     }
-    groups_keep(self, control->keep_ms, &note);
+    groups_keep(self, control->ask.keep_ms, &note);
     group_set_note(hosted->group, buf_span(&note));
     groups_idle(self, hosted); /* the group is in use: inactive_ttl begins again */
     return 0;
@@ -171,7 +126,7 @@ static bool control_resume(struct groups *self, struct hosted *hosted,
     if (group_replicated(hosted->group)->limits.is_push && numbers.delayed != 0) {
         (void) group_release_range(hosted->group, 0, 1, GROUP_OFFSET_MAX);
     }
-    if (control->accepts_loss) {
+    if (control->ask.accept_loss) {
         push_report_accept_loss(hosted->group);
     }
     return groups_pause(self, hosted, RAILGUN__GROUP_PAUSE__NOT_PAUSED);
@@ -181,14 +136,14 @@ static bool control_resume(struct groups *self, struct hosted *hosted,
  * valid. */
 static const char *control_problem(const struct control *control)
 {
-    if (control->op < RAILGUN__GROUP_CONTROL__OP__PAUSE ||
-        control->op > RAILGUN__GROUP_CONTROL__OP__SET_FLOOR) {
+    if (control->ask.op < RAILGUN__GROUP_CONTROL__OP__PAUSE ||
+        control->ask.op > RAILGUN__GROUP_CONTROL__OP__SET_FLOOR) {
         return "op: PAUSE, RESUME, SEEK or RELEASE is needed";
     }
-    if (control->op == RAILGUN__GROUP_CONTROL__OP__SEEK && control->to.at == START_DEFAULT) {
+    if (control->ask.op == RAILGUN__GROUP_CONTROL__OP__SEEK && control->to.at == START_DEFAULT) {
         return "to: a seek needs a position"; /* a seek has no default position */
     }
-    if (control->op == RAILGUN__GROUP_CONTROL__OP__SEEK && control->to.at == START_OFFSET &&
+    if (control->ask.op == RAILGUN__GROUP_CONTROL__OP__SEEK && control->to.at == START_OFFSET &&
         control->to.offset == 0) {
         return "to: offsets begin with 1";
     }
@@ -202,7 +157,7 @@ static int control_do(struct groups *self, struct hosted *hosted, const struct c
     int error = 0;
     *ret_released = 0;
     *ret_changed = true;
-    switch (control->op) {
+    switch (control->ask.op) {
     case RAILGUN__GROUP_CONTROL__OP__PAUSE:
         *ret_changed = groups_pause(self, hosted, RAILGUN__GROUP_PAUSE__PAUSED_BY_OPERATOR);
         break;
@@ -219,19 +174,19 @@ static int control_do(struct groups *self, struct hosted *hosted, const struct c
         error = control_set_floor(self, hosted, control, ret_changed);
         break;
     case RAILGUN__GROUP_CONTROL__OP__RELEASE:
-        if (control->member != 0 && !control->has_range &&
-            groups_put_back(self, hosted, control->member, ret_released)) {
+        if (control->ask.member != 0 && !control->ask.has_range &&
+            groups_put_back(self, hosted, control->ask.member, ret_released)) {
             break;
         }
-        *ret_released = group_release_range(hosted->group, control->member, control->range.first,
-                                            control->range.last);
+        *ret_released = group_release_range(hosted->group, control->ask.member,
+                                            control->range.first, control->range.last);
         *ret_changed = *ret_released > 0;
         break;
     case RAILGUN__GROUP_CONTROL__OP__REPORT:
-        if (control->report.size != 0) {
-            push_report_take(hosted->group, control->report);
+        if (control->ask.report.size != 0) {
+            push_report_take(hosted->group, control->ask.report);
         }
-        *ret_changed = push_report_view(control->report).pause &&
+        *ret_changed = push_report_view(control->ask.report).pause &&
                        groups_pause(self, hosted, RAILGUN__GROUP_PAUSE__PAUSED_BY_RECEIVER);
         break;
     default:
@@ -259,7 +214,7 @@ static void control_answer(struct groups *self, struct hosted *hosted,
     group_numbers(hosted->group, &numbers);
     VIEW_WRITE(&reply, group_control_ok, WITH(floor, numbers.floor), WITH(released, released),
                WITH(changed, changed));
-    if (control->op == RAILGUN__GROUP_CONTROL__OP__REPORT) {
+    if (control->ask.op == RAILGUN__GROUP_CONTROL__OP__REPORT) {
         pb_append_bytes(&reply, GROUP_CONTROL_OK__REPORT, push_report_of(hosted->group));
     }
     groups_sync_wait(self, ticket, type, &reply);
@@ -268,19 +223,17 @@ static void control_answer(struct groups *self, struct hosted *hosted,
 /* The group has no position yet. A pause or seek creates it; a resume or release has nothing to
  * do. */
 static int control_unopened(struct groups *self, const struct control *control,
-                            const struct bus_message *message, const char **ret_detail)
+                            const struct request *request, const char **ret_detail)
 {
-    struct groups_opening opening = {
-        .group_id = control->group_id,
-        .group = control->group,
-        .spec = control->spec,
-        .control = message->meta,
-    };
-    switch (control->op) {
+    const struct log_group_control_view *outer = request->fields;
+    const struct bus_message *message = request->message;
+    struct wish opening = {
+        .ask = {.group_id = outer->group_id, .group = control->ask.group, .spec = outer->spec}};
+    switch (control->ask.op) {
     case RAILGUN__GROUP_CONTROL__OP__SEEK:
     case RAILGUN__GROUP_CONTROL__OP__SET_FLOOR:
         opening.start = control->to;
-        opening.on_gap = control->on_gap;
+        opening.ask.on_gap = control->on_gap;
         return groups_open(self, message, &opening, ret_detail);
     case RAILGUN__GROUP_CONTROL__OP__PAUSE:
         return groups_open(self, message, &opening, ret_detail);
@@ -297,7 +250,7 @@ void groups_control_opened(struct groups *self, struct hosted *hosted, uint64_t 
                            uint16_t type, struct span meta)
 {
     struct control control = {0};
-    int error = control_read(meta, &control);
+    int error = control_read(log_group_control_view(meta).control, &control);
     if (error == 0 && self->sync_count >= GROUPS_SYNCS_MAX) {
         error = ERR_OVERLOADED;
     }
@@ -308,14 +261,17 @@ void groups_control_opened(struct groups *self, struct hosted *hosted, uint64_t 
     control_answer(self, hosted, &control, ticket, type);
 }
 
-void groups_handle_control(struct groups *self, struct bus_message *message)
+void groups_handle_control(const struct request *request)
 {
+    struct groups *self = request->groups;
+    const struct log_group_control_view *outer = request->fields;
+    const struct bus_message *message = request->message;
     struct control control = {0};
     const char *detail = "op, to, range or on_gap: not valid";
-    int error = control_read(message->meta, &control);
+    int error = control_read(outer->control, &control);
     struct hosted *hosted = NULL;
-    if (error == 0 && control.kafka != 0) {
-        groups_hear_gateway(self, groups_find(self, control.group_id), control.kafka);
+    if (error == 0 && outer->kafka != 0) {
+        groups_hear_gateway(self, groups_find(self, outer->group_id), outer->kafka);
         groups_answer(self, message->ticket, message->type, NULL);
         return;
     }
@@ -324,17 +280,17 @@ void groups_handle_control(struct groups *self, struct bus_message *message)
         detail = control_problem(&control);
     }
     if (error == 0) {
-        hosted = control.group_id != 0 ? groups_find(self, control.group_id)
-                                       : memory_groups_find(self, control.group);
+        hosted = outer->group_id != 0 ? groups_find(self, outer->group_id)
+                                      : memory_groups_find(self, control.ask.group);
     }
-    if (error == 0 && hosted == NULL && !control.has_spec) {
+    if (error == 0 && hosted == NULL && !outer->has_spec) {
         error = ERR_NOT_FOUND;
         detail = "no such group";
     } else if (error == 0 && self->sync_count >= GROUPS_SYNCS_MAX) {
         error = ERR_OVERLOADED;
         detail = "too many requests wait";
     } else if (error == 0 && hosted == NULL) {
-        error = control_unopened(self, &control, message, &detail);
+        error = control_unopened(self, &control, request, &detail);
     } else if (error == 0) {
         control_answer(self, hosted, &control, message->ticket, message->type);
     }

@@ -6,55 +6,24 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/hot.h"
 #include "common/wire/log.pb-c.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
-#include "common/wire/scan.h"
 #include "logd/consumers/dead_move.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/group/keys.h"
 #include "logd/stream/body.h"
 
 enum { LIST_DEFAULT = 1000, LIST_MAX = 4000, RANGES_MAX = 65536 };
 
-struct ask {
-    uint64_t group_id;
-    uint64_t op;
-    struct span body; /* the DeadLetters message, which has the ranges */
-    bool all;
-    unsigned ranges;
-    uint64_t after;
-    uint64_t limit;
-};
-
-static int ask_read(struct span meta, struct ask *ret_ask)
+static int ranges_check_all(struct view_list ranges)
 {
-    struct ask ask = {0};
-    struct pb_field field;
-    struct hot_range range;
-    int error = scan_check(meta, &railgun__log_dead_letters__descriptor, NULL);
-    if (error == 0) {
-        error = PB_READ(meta, PB_TO(LOG_DEAD_LETTERS__GROUP_ID, &ask.group_id),
-                        PB_TO(LOG_DEAD_LETTERS__ASK, &ask.body));
-    }
-    if (error == 0) {
-        error =
-            PB_READ(ask.body, PB_TO(DEAD_LETTERS__OP, &ask.op), PB_TO(DEAD_LETTERS__ALL, &ask.all),
-                    PB_TO(DEAD_LETTERS__AFTER, &ask.after), PB_TO(DEAD_LETTERS__LIMIT, &ask.limit));
-    }
-    struct span rest = ask.body;
-    while (error == 0 && pb_next(&rest, &field) > 0) {
-        if (field.number == DEAD_LETTERS__RANGES &&
-            (hot_range_read(field.bytes, &range) < 0 || range.first == 0 ||
-             range.first > range.last || ++ask.ranges > RANGES_MAX)) {
-            error = ERR_BAD_REQUEST;
+    VIEW_EACH (offset_range, range, ranges) {
+        if (range.first == 0 || range.first > range.last) {
+            return ERR_BAD_REQUEST;
         }
     }
-    if (error != 0) {
-        return ERR_BAD_REQUEST;
-    }
-    *ret_ask = ask;
-    return 0;
+    return ranges.count > RANGES_MAX ? ERR_BAD_REQUEST : 0;
 }
 
 /* --- listing --- */
@@ -111,8 +80,8 @@ static void letters_list(struct groups *self, struct hosted *hosted, uint64_t af
 
 /* Answer with the list. `hosted` is NULL if nobody has consumed yet: then there are no dead
  * letters. */
-static void list_answer(struct groups *self, struct hosted *hosted, const struct ask *ask,
-                        const struct bus_message *message)
+static void list_answer(struct groups *self, struct hosted *hosted,
+                        const struct dead_letters_view *ask, const struct bus_message *message)
 {
     uint64_t limit = ask->limit == 0 ? LIST_DEFAULT : ask->limit;
     buf_reset(&self->meta);
@@ -141,25 +110,20 @@ static uint64_t change_range(struct hosted *hosted, uint64_t op, uint64_t first,
     return count;
 }
 
-static uint64_t change_all(struct hosted *hosted, const struct ask *ask, uint64_t op)
+static uint64_t change_all(struct hosted *hosted, const struct dead_letters_view *ask, uint64_t op)
 {
     if (ask->all) {
         return change_range(hosted, op, 1, GROUP_OFFSET_MAX);
     }
     uint64_t changed = 0;
-    struct span rest = ask->body;
-    struct pb_field field;
-    struct hot_range range;
-    while (pb_next(&rest, &field) > 0) {
-        if (field.number == DEAD_LETTERS__RANGES && hot_range_read(field.bytes, &range) == 0) {
-            changed += change_range(hosted, op, range.first, range.last);
-        }
+    VIEW_EACH (offset_range, range, ask->ranges) {
+        changed += change_range(hosted, op, range.first, range.last);
     }
     return changed;
 }
 
-static void change_answer(struct groups *self, struct hosted *hosted, const struct ask *ask,
-                          const struct bus_message *message)
+static void change_answer(struct groups *self, struct hosted *hosted,
+                          const struct dead_letters_view *ask, const struct bus_message *message)
 {
     const struct group_state *state = group_replicated(hosted->group);
     LOCAL_BUF(reply);
@@ -180,19 +144,21 @@ static void change_answer(struct groups *self, struct hosted *hosted, const stru
     groups_sync_wait(self, message->ticket, message->type, &reply);
 }
 
-void groups_handle_dead(struct groups *self, struct bus_message *message)
+void groups_handle_dead(const struct request *request)
 {
-    struct ask ask = {0};
+    struct groups *self = request->groups;
+    const struct log_dead_letters_view *outer = request->fields;
+    struct dead_letters_view ask = dead_letters_view(outer->ask);
     const char *detail = "LogDeadLetters";
-    int error = ask_read(message->meta, &ask);
-    struct hosted *hosted = error == 0 ? groups_find(self, ask.group_id) : NULL;
+    int error = ranges_check_all(ask.ranges);
+    struct hosted *hosted = groups_find(self, outer->group_id);
     bool is_list = ask.op == RAILGUN__DEAD_LETTERS__OP__LIST;
     bool is_change =
         ask.op == RAILGUN__DEAD_LETTERS__OP__REPLAY || ask.op == RAILGUN__DEAD_LETTERS__OP__DROP;
     if (error == 0 && !is_list && !is_change) {
         error = ERR_BAD_REQUEST;
         detail = "op";
-    } else if (error == 0 && is_change && ask.all == (ask.ranges > 0)) {
+    } else if (error == 0 && is_change && ask.all == (ask.ranges.count > 0)) {
         error = ERR_BAD_REQUEST;
         detail = "either ranges or all";
     } else if (error == 0 && self->sync_count >= GROUPS_SYNCS_MAX) {
@@ -200,10 +166,10 @@ void groups_handle_dead(struct groups *self, struct bus_message *message)
         detail = "too many requests wait";
     }
     if (error != 0) {
-        groups_refuse(self, message->ticket, error, detail);
+        groups_refuse(self, request->message->ticket, error, detail);
     } else if (is_list || hosted == NULL) {
-        list_answer(self, hosted, &ask, message);
+        list_answer(self, hosted, &ask, request->message);
     } else {
-        change_answer(self, hosted, &ask, message);
+        change_answer(self, hosted, &ask, request->message);
     }
 }

@@ -15,7 +15,7 @@
 #include "common/wire/pb.h"
 #include "logd/consumers/dead_elsewhere.h"
 #include "logd/consumers/forward.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
 
@@ -45,7 +45,7 @@ struct deadletter *deadletter_new(struct logd *logd)
 {
     struct deadletter *self = MEM_NEW(struct deadletter);
     self->logd = logd;
-    self->elsewheres = elsewheres_new(logd);
+    self->elsewheres = logd->elsewheres;
     self->answers = dead_answers_new(logd, self->elsewheres);
     return self;
 }
@@ -58,11 +58,6 @@ void deadletter_destroy(struct deadletter **self)
     dead_answers_destroy(&(*self)->answers);
     elsewheres_destroy(&(*self)->elsewheres);
     MEM_FREE(*self);
-}
-
-struct elsewheres *deadletter_elsewheres(struct deadletter *self)
-{
-    return self->elsewheres;
 }
 
 /* --- names --- */

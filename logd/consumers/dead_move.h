@@ -29,9 +29,6 @@ struct stream_page;
 struct deadletter *deadletter_new(struct logd *logd);
 void deadletter_destroy(struct deadletter **self); /* call it after append_destroy; accepts NULL */
 
-/* The streams that the catalogue has on other nodes only: dead letters may go there. */
-struct elsewheres *deadletter_elsewheres(struct deadletter *self);
-
 /* Continue moving messages of this group. Returns the loop time of the next call; UINT64_MAX: after
  * the next event. */
 uint64_t deadletter_move(struct groups *groups, struct hosted *hosted, uint64_t now_ms);

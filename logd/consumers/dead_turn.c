@@ -6,11 +6,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/log.pb-c.h"
 #include "logd/consumers/dead_move.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/base/logd.h"
 #include "logd/stream/stream.h"
 

@@ -13,7 +13,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "logd/consumers/dead_move.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/base/logd.h"
 #include "logd/stream/pace.h"
 #include "logd/stream/stream.h"

@@ -6,44 +6,29 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
 #include "logd/base/logd.h"
 #include "logd/stream/stream.h"
 
 enum { INFO_MEMBERS_MAX = 1000, PENDING_DEFAULT = 1000, PENDING_MAX = 4000 };
 
-struct group_ref {
-    uint64_t group_id;
-    uint64_t after;
-    uint64_t limit;
-    struct span group; /* name of an in-memory group */
-};
-
-static int group_ref_read(struct span meta, struct group_ref *ret_ref)
-{
-    *ret_ref = (struct group_ref){0};
-    int error = PB_READ(meta, PB_TO(LOG_GROUP_REF__GROUP_ID, &ret_ref->group_id),
-                        PB_TO(LOG_GROUP_REF__AFTER, &ret_ref->after),
-                        PB_TO(LOG_GROUP_REF__LIMIT, &ret_ref->limit),
-                        PB_TO(LOG_GROUP_REF__GROUP, &ret_ref->group));
-    return error == 0 && (ret_ref->group_id != 0 || ret_ref->group.size != 0) ? 0 : ERR_BAD_REQUEST;
-}
-
 /* Find the group that a request means; *ret_hosted is NULL if nobody has consumed yet. Returns
  * false if the request was refused. */
-static bool group_ref_find(struct groups *self, const struct bus_message *message,
-                           struct group_ref *ret_ref, struct hosted **ret_hosted)
+static bool group_ref_find(struct groups *self, const struct request *request,
+                           struct hosted **ret_hosted)
 {
-    if (group_ref_read(message->meta, ret_ref) < 0) {
-        groups_refuse(self, message->ticket, ERR_BAD_REQUEST, "LogGroupRef");
+    const struct log_group_ref_view *ref = request->fields;
+    if (ref->group_id == 0 && ref->group.size == 0) {
+        groups_refuse(self, request->message->ticket, ERR_BAD_REQUEST, "LogGroupRef");
         return false;
     }
-    *ret_hosted = ret_ref->group_id != 0 ? groups_find(self, ret_ref->group_id)
-                                         : memory_groups_find(self, ret_ref->group);
-    if (*ret_hosted == NULL && ret_ref->group_id == 0) {
-        groups_refuse(self, message->ticket, ERR_NOT_FOUND, "no such group");
+    *ret_hosted = ref->group_id != 0 ? groups_find(self, ref->group_id)
+                                     : memory_groups_find(self, ref->group);
+    if (*ret_hosted == NULL && ref->group_id == 0) {
+        groups_refuse(self, request->message->ticket, ERR_NOT_FOUND, "no such group");
         return false;
     }
     buf_reset(&self->meta);
@@ -200,11 +185,11 @@ static void info_append(struct groups *self, struct hosted *hosted)
     push_report_append_info(hosted->group, meta);
 }
 
-void groups_handle_info(struct groups *self, struct bus_message *message)
+void groups_handle_info(const struct request *request)
 {
-    struct group_ref ref;
+    struct groups *self = request->groups;
     struct hosted *hosted;
-    if (!group_ref_find(self, message, &ref, &hosted)) {
+    if (!group_ref_find(self, request, &hosted)) {
         return;
     }
     if (hosted != NULL) {
@@ -213,7 +198,7 @@ void groups_handle_info(struct groups *self, struct bus_message *message)
     } else {
         pb_append_varint(&self->meta, GROUP_INFO__LAG, unused_lag(self));
     }
-    groups_answer(self, message->ticket, message->type, &self->meta);
+    groups_answer(self, request->message->ticket, request->message->type, &self->meta);
 }
 
 /* --- pending --- */
@@ -263,21 +248,22 @@ static void pending_append(void *ud, const struct group_pending *pending)
     pb_end(meta, range);
 }
 
-void groups_handle_pending(struct groups *self, struct bus_message *message)
+void groups_handle_pending(const struct request *request)
 {
-    struct group_ref ref;
+    struct groups *self = request->groups;
+    const struct log_group_ref_view *ref = request->fields;
     struct hosted *hosted;
-    if (!group_ref_find(self, message, &ref, &hosted)) {
+    if (!group_ref_find(self, request, &hosted)) {
         return;
     }
-    size_t limit = ref.limit == 0 ? PENDING_DEFAULT : PENDING_MAX;
-    limit = ref.limit != 0 && ref.limit < PENDING_MAX ? (size_t) ref.limit : limit;
+    size_t limit = ref->limit == 0 ? PENDING_DEFAULT : PENDING_MAX;
+    limit = ref->limit != 0 && ref->limit < PENDING_MAX ? (size_t) ref->limit : limit;
     if (hosted != NULL) {
         groups_tick(self, hosted);
-        if (!group_pending_list(hosted->group, ref.after, limit, pending_append, self)) {
+        if (!group_pending_list(hosted->group, ref->after, limit, pending_append, self)) {
             pb_append_varint(&self->meta, PENDING_OK__MORE, 1);
         }
         group_rest(hosted->group);
     }
-    groups_answer(self, message->ticket, message->type, &self->meta);
+    groups_answer(self, request->message->ticket, request->message->type, &self->meta);
 }

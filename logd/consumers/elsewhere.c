@@ -304,17 +304,17 @@ void elsewhere_ask(struct elsewheres *self, const struct elsewhere *stream,
     ask_next(question);
 }
 
-void elsewhere_pass(struct elsewheres *self, uint32_t from, const struct bus_message *message)
+void elsewhere_pass(const struct request *request)
 {
+    const struct log_pass_view *pass = request->fields;
     struct question *question = MEM_NEW(struct question);
-    *question =
-        (struct question){.table = self,
-                          .log_group = message->subject,
-                          .type = (uint16_t) log_pass_view(message->meta).type,
-                          .body = slice_ref(&message->body),
-                          .hops = (unsigned) min_u64(log_pass_view(message->meta).hops, HOPS_MAX),
-                          .from = from,
-                          .ticket = message->ticket};
-    buf_append(&question->meta, log_pass_view(message->meta).meta);
+    *question = (struct question){.table = request->logd->elsewheres,
+                                  .log_group = request->message->subject,
+                                  .type = (uint16_t) pass->type,
+                                  .body = slice_ref(&request->message->body),
+                                  .hops = (unsigned) min_u64(pass->hops, HOPS_MAX),
+                                  .from = bus_link_node(request->link),
+                                  .ticket = request->message->ticket};
+    buf_append(&question->meta, pass->meta);
     ask_next(question);
 }

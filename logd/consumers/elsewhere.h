@@ -10,6 +10,7 @@
 #include "common/base/hash.h"
 #include "common/base/uuid.h"
 #include "common/bus/bus.h"
+#include "logd/base/request.h"
 
 struct logd;
 
@@ -54,7 +55,7 @@ bool elsewhere_has_id(const struct elsewheres *self, const struct uuid *id);
  * is called once, maybe inside this call: with BUS_FAILED if no replica could be asked. */
 void elsewhere_ask(struct elsewheres *self, const struct elsewhere *stream,
                    const struct bus_outgoing *request, bus_done_fn *done, void *ud);
-/* Handle BUS_LOG_PASS from the logd of this node. */
-void elsewhere_pass(struct elsewheres *self, uint32_t from, const struct bus_message *message);
+/* Handle BUS_LOG_PASS from the logd of another node. */
+void elsewhere_pass(const struct request *request);
 
 #endif

@@ -9,7 +9,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "logd/base/events.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/stream/stream.h"
 
 /* How long a group without an active member waits: */

@@ -10,8 +10,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
-#include "logd/consumers/outputs.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/base/kinds.h"
 #include "logd/base/logd.h"
 #include "logd/stream/read_index.h"
@@ -255,8 +254,7 @@ static uint64_t acks_flush(struct groups *self, uint64_t now_ms)
 
 uint64_t groups_flush(struct groups *self, uint64_t now_ms)
 {
-    uint64_t txns_again = txns_turn(self);
-    txns_again = min_u64(txns_again, outputs_turn(self, now_ms));
+    uint64_t txns_again = self->txns.listeners->turn(self, now_ms);
     if (self->deliver_more) {
         groups_wake(self);
     }

@@ -132,10 +132,10 @@ static struct flight *flight_new(struct forwarder *owner, uint16_t type)
 }
 
 /* Why the stream cannot take a Forward now; 0: it can. */
-static int forward_check(const struct stream *stream, struct span meta)
+static int forward_check(const struct stream *stream, struct span stream_id)
 {
     struct logd *logd = stream->logd;
-    if (!span_equal(forward_view(meta).stream_id, uuid_span(&stream->id))) {
+    if (!span_equal(stream_id, uuid_span(&stream->id))) {
         return ERR_NOT_FOUND; /* a new replica does not know its ID yet */
     }
     if (logd->draining || !stream_leads(stream)) {
@@ -148,9 +148,9 @@ static int forward_check(const struct stream *stream, struct span meta)
 static void flight_store(struct flight *self, struct stream *stream, struct span meta,
                          const struct slice *batch)
 {
+    struct forward_view forward = forward_view(meta);
     struct logd *logd = self->owner->logd;
-    struct forwarded forwarded = {.index = forward_view(meta).last};
-    uint64_t first = forward_view(meta).first;
+    struct forwarded forwarded = {.index = forward.last};
     int error = stream == NULL ? ERR_NOT_FOUND : 0;
     self->here = stream;
     loop_timer_start(logd->loop, &self->timer, PATIENCE_MS);
@@ -158,9 +158,9 @@ static void flight_store(struct flight *self, struct stream *stream, struct span
         append_own(logd->append, stream, batch, on_stored, self);
         return;
     }
-    error = error == 0 ? forward_check(stream, meta) : error;
-    if (error == 0 && (first == 0 || first > forwarded.index ||
-                       uuid_from_bytes(forward_view(meta).sender, &self->sender) != 0)) {
+    error = error == 0 ? forward_check(stream, forward.stream_id) : error;
+    if (error == 0 && (forward.first == 0 || forward.first > forwarded.index ||
+                       uuid_from_bytes(forward.sender, &self->sender) != 0)) {
         error = ERR_BAD_REQUEST;
     }
     if (error != 0) {
@@ -168,7 +168,7 @@ static void flight_store(struct flight *self, struct stream *stream, struct span
         return;
     }
     forwarded.sender = self->sender;
-    append_outputs(logd->append, stream, &forwarded, first, batch, on_stored, self);
+    append_outputs(logd->append, stream, &forwarded, forward.first, batch, on_stored, self);
 }
 
 void forward_send(struct forwarder *self, struct forward_target target,
@@ -184,8 +184,10 @@ void forward_send(struct forwarder *self, struct forward_target target,
     }
 }
 
-void forward_answer(struct forwarder *self, const struct bus_message *message)
+void forward_answer(const struct request *request)
 {
+    struct forwarder *self = request->logd->forwarder;
+    const struct bus_message *message = request->message;
     struct flight *flight = flight_new(self, message->type);
     flight->ticket = message->ticket;
     flight_store(flight, streams_find(self->logd, message->subject), message->meta, &message->body);

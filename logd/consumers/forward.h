@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "common/bus/bus.h"
+#include "logd/base/request.h"
 
 struct elsewhere;
 struct elsewheres;
@@ -36,6 +37,6 @@ void forward_send(struct forwarder *self, struct forward_target target,
                   const struct bus_outgoing *request, forward_done_fn *done, void *ud);
 
 /* Handle such a request of another node. */
-void forward_answer(struct forwarder *self, const struct bus_message *message);
+void forward_answer(const struct request *request);
 
 #endif

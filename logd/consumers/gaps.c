@@ -3,12 +3,11 @@
  * delivery: a new leader may find skipped records among the pending ones. */
 #include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/stream/pick.h"
 
 enum {

@@ -12,14 +12,14 @@
 #include "common/run/log.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
 #include "logd/base/logd.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/stream.h"
 
-struct groups *groups_new(struct stream *stream)
+struct groups *groups_new(struct stream *stream, const struct txn_listeners *listeners)
 {
     struct groups *self = MEM_NEW(struct groups);
     struct metrics *metrics = logd_metrics(stream_logd(stream));
@@ -37,7 +37,9 @@ struct groups *groups_new(struct stream *stream)
     list_init(&self->configures);
     memory_groups_init(&self->memory_groups);
     agenda_init(&self->agenda);
-    txns_init(&self->txns);
+    self->txns.listeners = listeners;
+    list_init(&self->txns.waiting);
+    list_init(&self->txns.open);
     self->count = (struct groups_counters){
         .delivered = metrics_counter(metrics, "railgun_group_delivered_records_total",
                                      "Records delivered to members of consumer groups."),
@@ -149,7 +151,7 @@ void groups_destroy(struct groups **self)
         return;
     }
     groups->is_closing = true;
-    txns_end(groups);
+    groups->txns.listeners->end(groups);
     size_t cursor = 0;
     struct hosted *hosted;
     while ((hosted = hash64_next(groups->hosted, &cursor)) != NULL) {
@@ -430,7 +432,7 @@ static int groups_apply_acks(struct groups *self, uint64_t index, struct span pa
     }
     self->acks_applied = index;
     groups_sync_applied(self, index);
-    txns_part_settled(self, index, true);
+    self->txns.listeners->part_settled(self, index, true);
     return 0;
 }
 
@@ -529,7 +531,7 @@ void groups_drop(struct groups *self, uint64_t group_id)
 {
     bool is_opening = false;
     LIST_FOREACH (&self->attaches, node) {
-        is_opening = is_opening || LIST_ENTRY(node, struct attach, node)->group_id == group_id;
+        is_opening = is_opening || LIST_ENTRY(node, struct attach, node)->ask.group_id == group_id;
     }
     ranges_add_lazy(&self->dropped, group_id);
     groups_configure_forget(self, group_id);
@@ -575,7 +577,7 @@ void groups_link_ready(struct groups *self, struct bus_link *link)
 void groups_link_down(struct groups *self, struct bus_link *link)
 {
     groups_keep_for_return(self);
-    txns_link_down(self, link);
+    self->txns.listeners->link_down(self, link);
     LIST_FOREACH (&self->active, node) {
         struct group *group = LIST_ENTRY(node, struct hosted, active)->group;
         struct group_member *next;

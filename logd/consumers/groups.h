@@ -14,13 +14,15 @@
 #include "common/base/buf.h"
 #include "common/base/span.h"
 #include "common/bus/bus.h"
+#include "logd/base/request.h"
 
 struct groups;
 struct stream;
+struct txn_listeners;
 
 /* --- called by the stream (stream/listeners.h) --- */
 
-struct groups *groups_new(struct stream *stream);
+struct groups *groups_new(struct stream *stream, const struct txn_listeners *listeners);
 void groups_destroy(struct groups **self);
 
 /* Apply a committed entry of kind GROUP or ACKS, also during recovery. Must give the same result on
@@ -126,13 +128,12 @@ void groups_unsettle(struct groups *self);
 
 /* Requests from the bus (bus.proto). Each sends its own answer, now or when its entry is
  * applied. */
-void groups_handle_attach(struct groups *self, struct bus_link *link, struct bus_message *message);
-void groups_handle_info(struct groups *self, struct bus_message *message);
-void groups_handle_pending(struct groups *self, struct bus_message *message);
-void groups_handle_dead(struct groups *self, struct bus_message *message);
-void groups_handle_control(struct groups *self, struct bus_message *message);
-void groups_handle_settle(struct groups *self, struct bus_message *message);
-void groups_handle_txn(struct groups *self, struct bus_link *link, struct bus_message *message);
+void groups_handle_attach(const struct request *request);
+void groups_handle_info(const struct request *request);
+void groups_handle_pending(const struct request *request);
+void groups_handle_dead(const struct request *request);
+void groups_handle_control(const struct request *request);
+void groups_handle_settle(const struct request *request);
 
 /* The numbers of one group. groups_list visits the groups that have a position here, but not those
  * that exist only in memory. */
@@ -151,7 +152,6 @@ void member_handle_detach(struct member *member,
 /* the message may be a request or a one-way event */
 void member_handle_ack(struct member *member, struct bus_message *message);
 void member_handle_extend(struct member *member, struct bus_message *message);
-void member_handle_txn(struct member *member, struct bus_message *message);
 void member_handle_credit(struct member *member, struct bus_message *message);
 void member_handle_end_credit(struct member *member, struct bus_message *message);
 

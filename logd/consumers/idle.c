@@ -6,11 +6,10 @@
 
 #include <inttypes.h>
 
-#include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/run/log.h"
 #include "common/wire/client.view.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/base/logd.h"
 #include "logd/stream/stream.h"
 

@@ -8,7 +8,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/group/keys.h"
 #include "logd/stream/body.h"
 #include "logd/stream/pace.h"

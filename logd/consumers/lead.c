@@ -5,8 +5,7 @@
 
 #include "common/base/err.h"
 #include "logd/base/logd.h"
-#include "logd/consumers/outputs.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/stream/stream.h"
 
 /* After this time, frontd has passed a message on to its client, or has given it back. */
@@ -60,7 +59,7 @@ bool groups_settle(struct groups *self)
         group_numbers(LIST_ENTRY(node, struct hosted, active)->group, &numbers);
         is_settled = is_settled && numbers.held == 0;
     }
-    return is_settled && txns_are_settled(self);
+    return is_settled && self->txns.listeners->are_settled(self);
 }
 
 void groups_unsettle(struct groups *self)
@@ -77,8 +76,8 @@ void groups_follow(struct groups *self)
     size_t cursor = 0;
     struct hosted *hosted;
     memory_groups_follow(self);
-    txns_end(self);
-    outputs_follow(self->stream);
+    self->txns.listeners->end(self);
+    self->txns.listeners->follow(self->stream);
     groups_detach_all(self, ERR_NOT_LEADER);
     groups_sync_refuse(self, UINT64_MAX, ERR_NOT_LEADER);
     while ((hosted = hash64_next(self->hosted, &cursor)) != NULL) {

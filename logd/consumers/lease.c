@@ -12,8 +12,7 @@
 #include "common/wire/log.pb-c.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
-#include "common/wire/scan.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/stream/stream.h"
 
 enum {
@@ -258,11 +257,12 @@ static void settle_answer(struct groups *self, struct hosted *hosted, const Rail
     groups_sync_wait(self, message->ticket, message->type, &reply);
 }
 
-void groups_handle_settle(struct groups *self, struct bus_message *message)
+void groups_handle_settle(const struct request *request)
 {
-    LOCAL_MESSAGE(Railgun__LogSettle, request);
-    int error = SCAN_UNPACK(message->meta, railgun__log_settle, &request);
-    const Railgun__Settle *settle = error == 0 ? request->settle : NULL;
+    struct groups *self = request->groups;
+    const struct bus_message *message = request->message;
+    const Railgun__LogSettle *ask = request->fields;
+    const Railgun__Settle *settle = ask->settle;
     if (settle == NULL || !settle->has_op || settle->op < RAILGUN__SETTLE__OP__ACK ||
         settle->op > RAILGUN__SETTLE__OP__EXTEND) {
         groups_refuse(self, message->ticket, ERR_BAD_REQUEST, "op: ACK, NACK, REJECT or EXTEND");
@@ -273,6 +273,6 @@ void groups_handle_settle(struct groups *self, struct bus_message *message)
     } else if (self->sync_count >= GROUPS_SYNCS_MAX) {
         groups_refuse(self, message->ticket, ERR_OVERLOADED, "too many requests wait");
     } else {
-        settle_answer(self, groups_find(self, request->group_id), settle, message);
+        settle_answer(self, groups_find(self, ask->group_id), settle, message);
     }
 }

@@ -11,7 +11,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/hot.h"
 #include "common/wire/log.view.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/base/logd.h"
 #include "logd/stream/stream.h"
 

@@ -5,7 +5,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/stream/pick.h"
 
 enum { LOOK_AHEAD_PAGES = 64 };

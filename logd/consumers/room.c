@@ -13,7 +13,7 @@
 #include "common/wire/log.pb-c.h"
 #include "common/wire/pb.h"
 #include "logd/base/logd.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/stream/body.h"
 #include "logd/stream/retention.h"
 

@@ -10,7 +10,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
 #include "common/wire/pb.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/base/logd.h"
 #include "logd/stream/stream.h"
 

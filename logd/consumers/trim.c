@@ -7,7 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
 #include "logd/base/logd.h"
 #include "logd/stream/pick.h"

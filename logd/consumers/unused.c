@@ -4,7 +4,7 @@
 
 #include "common/base/mem.h"
 #include "common/wire/log.view.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 
 struct unused {
     uint64_t group_id;

@@ -13,7 +13,6 @@
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/repair.view.h"
-#include "common/wire/scan.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
 #include "logd/cluster/replicas.h"
@@ -415,22 +414,21 @@ static int run(struct reports *self, const Railgun__Repair *request, uint64_t ti
     return 0;
 }
 
-void reports_answer(struct reports *self, const struct bus_message *message)
+void reports_answer(const struct request *request)
 {
+    struct reports *self = request->logd->reports;
     struct logd *logd = self->logd;
-    LOCAL_MESSAGE(Railgun__Repair, request);
-    struct answer_error refusal = {.error = SCAN_UNPACK(message->meta, railgun__repair, &request)};
-    if (refusal.error != 0) {
-        refusal.error = ERR_BAD_REQUEST;
-    } else if (!logd_has_read_catalog(logd) || state_revision(logd->state) < request->revision) {
+    const Railgun__Repair *repair = request->fields;
+    struct answer_error refusal = {0};
+    if (!logd_has_read_catalog(logd) || state_revision(logd->state) < repair->revision) {
         /* Replicas that it has not opened yet would count as lost. */
         refusal.error = ERR_NO_QUORUM;
         refusal.detail = "logd does not have the newest catalogue yet";
     } else {
-        refusal.error = run(self, request, message->ticket);
+        refusal.error = run(self, repair, request->message->ticket);
     }
     if (refusal.error != 0) {
-        answer_error(logd, message->ticket, &refusal);
+        answer_error(logd, request->message->ticket, &refusal);
     }
     loop_timer_start(logd->loop, &self->timer, LOOK_MS);
 }

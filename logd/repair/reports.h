@@ -4,7 +4,8 @@
 #ifndef LOGD_REPAIR_REPORTS_H
 #define LOGD_REPAIR_REPORTS_H
 
-struct bus_message;
+#include "logd/base/request.h"
+
 struct logd;
 struct reports;
 
@@ -12,6 +13,6 @@ struct reports *reports_new(struct logd *logd);
 void reports_destroy(struct reports **self); /* accepts NULL */
 
 /* Answer a BUS_LOG_REPAIR. */
-void reports_answer(struct reports *self, const struct bus_message *message);
+void reports_answer(const struct request *request);
 
 #endif

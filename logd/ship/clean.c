@@ -226,8 +226,7 @@ static bool begin_source(struct cleaner *self, const struct stream *stream)
         const struct uuid *id = &stream->shipped.marks[self->source++].stream;
         const struct stream *other = hash_get(self->logd->stream_ids, uuid_span(id));
         if (!uuid_equal(id, &self->id) && !uuid_equal(id, &stream->id) &&
-            (other == NULL || other->deleted) &&
-            !elsewhere_has_id(deadletter_elsewheres(self->logd->deadletter), id)) {
+            (other == NULL || other->deleted) && !elsewhere_has_id(self->logd->elsewheres, id)) {
             begin_folder(self, id);
             return true;
         }
@@ -451,7 +450,7 @@ static bool is_known_here(const struct logd *logd, uint64_t log_group)
  * also at deleted ones: they may be undeleted. Then delete the objects. */
 static void look_for_successor(struct cleaner *self, const struct stream *stream)
 {
-    const struct elsewheres *all = deadletter_elsewheres(self->logd->deadletter);
+    const struct elsewheres *all = self->logd->elsewheres;
     const struct elsewhere *successor;
     do {
         successor = elsewhere_next(all, stream_path(stream), self->successor);

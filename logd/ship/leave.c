@@ -164,8 +164,7 @@ static void on_report(void *ud, enum bus_outcome outcome, const struct bus_messa
 static void ask_next(struct leaver *self)
 {
     struct logd *logd = self->logd;
-    const struct elsewhere *away =
-        elsewhere_find_any(deadletter_elsewheres(logd->deadletter), self->stream->log_group);
+    const struct elsewhere *away = elsewhere_find_any(logd->elsewheres, self->stream->log_group);
     LOCAL_BUF(meta);
     bool is_sent = false;
     VIEW_WRITE(&meta, repair, WITH(step, RAILGUN__REPAIR__STEP__REPORT),

@@ -133,10 +133,8 @@ uint64_t shipper_round_ms(const struct shipper *self)
     return self->began_ms;
 }
 
-void shipper_take_request(struct shipper *self, struct stream *stream, struct span request)
+void shipper_take_request(struct shipper *self, struct stream *stream, bool ships, uint32_t check)
 {
-    bool ships = log_stream_info_view(request).ship;
-    uint64_t check = log_stream_info_view(request).check;
     if (ships) {
         shipper_ship(self, stream);
     }
@@ -145,13 +143,14 @@ void shipper_take_request(struct shipper *self, struct stream *stream, struct sp
     }
 }
 
-void shipper_receive(struct shipper *self, const struct bus_message *message)
+void shipper_receive(const struct request *request)
 {
-    if (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_STORE) {
+    struct shipper *self = request->logd->shipper;
+    if (request->message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_STORE) {
         store_ask_settings(self->store);
         return;
     }
-    store_take_state(self->store, message->meta);
+    store_take_state(self->store, request->message->meta);
     evictor_forget(self->evictor);
     leaver_forget(self->leaver);
     auditor_forget(self->auditor);

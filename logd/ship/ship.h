@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "common/bus/bus.h"
+#include "logd/base/request.h"
 
 struct logd;
 struct shipper;
@@ -31,9 +32,9 @@ void shipper_begin_round(struct shipper *self);
 uint64_t shipper_round_ms(const struct shipper *self);
 
 /* Begin the upload or the check that a LogStreamInfo asks for. */
-void shipper_take_request(struct shipper *self, struct stream *stream, struct span request);
+void shipper_take_request(struct shipper *self, struct stream *stream, bool ships, uint32_t check);
 /* Handle a message of tierd or raftd. */
-void shipper_receive(struct shipper *self, const struct bus_message *message);
+void shipper_receive(const struct request *request);
 /* A session has begun or ended. */
 struct store *shipper_store(const struct shipper *self);
 void shipper_on_up(struct shipper *self, const struct bus_link *link);

@@ -11,27 +11,11 @@
 #include "logd/base/kinds.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
+#include "logd/stream/read_index.h"
 
 enum { ID_BYTES_MAX = 128 };
 
-struct dedup {
-    struct span id;
-    bool has_id;
-    bool forget;
-    bool all;
-};
-
-static int dedup_read(struct span meta, struct dedup *ret_dedup)
-{
-    *ret_dedup = (struct dedup){0};
-    int error =
-        PB_READ(meta, PB_TO(DEDUP__ID, &ret_dedup->id), PB_TO(DEDUP__FORGET, &ret_dedup->forget),
-                PB_TO(DEDUP__ALL, &ret_dedup->all));
-    ret_dedup->has_id = ret_dedup->id.data != NULL;
-    return error;
-}
-
-static const char *dedup_problem(const struct dedup *dedup)
+static const char *dedup_problem(const struct dedup_view *dedup)
 {
     if (dedup->has_id && (dedup->id.size == 0 || dedup->id.size > ID_BYTES_MAX)) {
         return "id: 1 to 128 bytes";
@@ -63,7 +47,7 @@ static int dedup_put_id(const struct stream *stream, struct span id, struct buf 
 }
 
 static void dedup_show(struct stream *stream, struct bus_message *message,
-                       const struct dedup *dedup)
+                       const struct dedup_view *dedup)
 {
     struct logd *logd = stream->logd;
     struct buf *meta = &logd->scratch;
@@ -83,7 +67,7 @@ static void dedup_show(struct stream *stream, struct bus_message *message,
 }
 
 static int dedup_forget(struct stream *stream, struct bus_message *message,
-                        const struct dedup *dedup)
+                        const struct dedup_view *dedup)
 {
     struct ids *ids = stream->ids;
     if (ids == NULL) {
@@ -108,24 +92,24 @@ static int dedup_forget(struct stream *stream, struct bus_message *message,
     return 0;
 }
 
-void ids_handle(struct stream *stream, struct bus_message *message)
+void dedup_handle(const struct request *request)
 {
-    struct dedup dedup;
-    struct answer_error refusal = {0};
-    if (dedup_read(message->meta, &dedup) != 0) {
-        refusal = (struct answer_error){.error = ERR_BAD_REQUEST, .detail = "Dedup"};
-    } else {
-        refusal.detail = dedup_problem(&dedup);
-        refusal.error = refusal.detail != NULL ? ERR_BAD_REQUEST : 0;
+    const struct dedup_view *dedup = request->fields;
+    /* Forgetting must not wait: it writes an entry, before later publishes. */
+    if (!dedup->forget && read_index_request(request->stream, request->link, request->message)) {
+        return;
     }
-    if (refusal.error == 0 && dedup.forget) {
-        refusal.error = dedup_forget(stream, message, &dedup);
+    struct answer_error refusal = {.detail = dedup_problem(dedup)};
+    if (refusal.detail != NULL) {
+        refusal.error = ERR_BAD_REQUEST;
+    } else if (dedup->forget) {
+        refusal.error = dedup_forget(request->stream, request->message, dedup);
         refusal.detail =
             refusal.error == ERR_BAD_REQUEST ? "the stream has no deduplication" : NULL;
-    } else if (refusal.error == 0) {
-        dedup_show(stream, message, &dedup);
+    } else {
+        dedup_show(request->stream, request->message, dedup);
     }
     if (refusal.error != 0) {
-        answer_error(stream->logd, message->ticket, &refusal);
+        answer_error(request->logd, request->message->ticket, &refusal);
     }
 }

@@ -2,10 +2,11 @@
 #ifndef LOGD_STREAM_DEDUP_H
 #define LOGD_STREAM_DEDUP_H
 
-struct bus_message;
+#include "logd/base/request.h"
+
 struct stream;
 
 /* BUS_LOG_DEDUP: shows what is remembered, or forgets IDs. */
-void ids_handle(struct stream *stream, struct bus_message *message);
+void dedup_handle(const struct request *request);
 
 #endif

@@ -40,19 +40,20 @@ static const struct stream *served_stream(struct logd *logd, uint64_t log_group)
     return stream != NULL && stream_leads(stream) && !stream_is_gone(stream) ? stream : NULL;
 }
 
-void ends_watch(struct logd *logd, struct bus_link *link, const struct bus_message *message)
+void ends_watch(const struct request *request)
 {
-    const struct stream *stream = served_stream(logd, message->subject);
-    struct watcher *self = watcher_of(logd, link);
+    const struct read_ok_view *known = request->fields;
+    const struct stream *stream = served_stream(request->logd, request->message->subject);
+    struct watcher *self = watcher_of(request->logd, request->link);
     if (self == NULL) {
         self = MEM_NEW(struct watcher);
-        *self = (struct watcher){.link = link, .watched = hash64_new()};
-        list_push_back(&logd->end_watchers, &self->node);
+        *self = (struct watcher){.link = request->link, .watched = hash64_new()};
+        list_push_back(&request->logd->end_watchers, &self->node);
     }
-    (void) hash64_put(self->watched, message->subject, self); /* only the key matters */
-    if (stream == NULL || stream->first_offset != read_ok_view(message->meta).first_offset ||
-        stream->next_offset != read_ok_view(message->meta).end_offset) {
-        watcher_note(self, message->subject);
+    (void) hash64_put(self->watched, request->message->subject, self); /* only the key matters */
+    if (stream == NULL || stream->first_offset != known->first_offset ||
+        stream->next_offset != known->end_offset) {
+        watcher_note(self, request->message->subject);
     }
 }
 

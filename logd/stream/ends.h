@@ -4,12 +4,13 @@
 #define LOGD_STREAM_ENDS_H
 
 #include "common/bus/bus.h"
+#include "logd/base/request.h"
 
 struct logd;
 struct stream;
 
 /* Handle a BUS_LOG_WATCH_END. */
-void ends_watch(struct logd *logd, struct bus_link *link, const struct bus_message *message);
+void ends_watch(const struct request *request);
 /* The stream's offsets have changed, or this node stops serving the stream. */
 void ends_note(const struct stream *stream);
 /* Send what the links can take. Call it at the end of each turn. */

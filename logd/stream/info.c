@@ -15,6 +15,7 @@
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
+#include "logd/stream/read_index.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/trim.h"
 
@@ -123,12 +124,12 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
     answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO, buf_span(meta), NULL);
 }
 
-/* `question` is a LogCount. */
-static void info_put_count(struct buf *item, struct logd *logd, struct span question)
+static void info_put_count(struct buf *item, struct logd *logd,
+                           const struct log_count_view *question)
 {
-    const struct stream *stream = streams_find(logd, log_count_view(question).log_group);
-    uint64_t group_id = log_count_view(question).group_id;
-    bool is_any = log_count_view(question).any_replica;
+    const struct stream *stream = streams_find(logd, question->log_group);
+    uint64_t group_id = question->group_id;
+    bool is_any = question->any_replica;
     if (stream == NULL || (is_any ? stream->deleted : stream_is_gone(stream))) {
         return;
     }
@@ -147,23 +148,19 @@ static void info_put_count(struct buf *item, struct logd *logd, struct span ques
     }
 }
 
-/* Write what `count` namespaces use, for frontds of older releases. One pass over the streams is
+/* Write what the namespaces use, for frontds of older releases. One pass over the streams is
  * enough for all of them. Streams that can still be undeleted count, too. */
-static void info_put_used(struct buf *meta, const struct logd *logd, const struct span *namespaces,
-                          size_t count)
+static void info_put_used(struct buf *meta, const struct logd *logd, struct view_list namespaces)
 {
-    struct used {
-        uint64_t streams;
-        uint64_t groups;
-        uint64_t bytes;
-    } *all = MEM_NEW_ARRAY(count, struct used);
+    struct quota_view *all = MEM_NEW_ARRAY(namespaces.count, struct quota_view);
+    struct span name;
     struct hash *by_namespace = hash_new();
     const struct stream *stream;
-    for (size_t i = 0; i < count; i++) {
-        (void) hash_put(by_namespace, namespaces[i], &all[i]); /* no namespace comes twice */
+    for (size_t i = 0; view_next_bytes(&namespaces, &name); i++) {
+        (void) hash_put(by_namespace, name, &all[i]); /* no namespace comes twice */
     }
     for (size_t cursor = 0; (stream = hash64_next(logd->streams, &cursor)) != NULL;) {
-        struct used *used = hash_get(by_namespace, name_path_namespace(stream_path(stream)));
+        struct quota_view *used = hash_get(by_namespace, name_path_namespace(stream_path(stream)));
         if (used != NULL && !stream->deleted && stream_leads(stream)) {
             used->streams++;
             used->groups +=
@@ -171,35 +168,32 @@ static void info_put_used(struct buf *meta, const struct logd *logd, const struc
             used->bytes += trim_live_bytes(stream);
         }
     }
-    for (size_t i = 0; i < count; i++) {
-        size_t item = pb_begin(meta, LOG_USED__NAMESPACES);
-        VIEW_WRITE(meta, quota, WITH(streams, all[i].streams), WITH(groups, all[i].groups));
-        pb_append_varint(meta, QUOTA__BYTES, all[i].bytes);
-        pb_end(meta, item);
+    for (size_t i = 0; i < namespaces.count; i++) {
+        VIEW_WRITE(meta, log_used,
+                   WITH_MESSAGE(namespaces, quota, WITH(streams, all[i].streams),
+                                WITH(bytes, all[i].bytes), WITH(groups, all[i].groups)));
     }
     hash_destroy(&by_namespace);
     mem_free(all);
 }
 
-void info_answer_counts(struct logd *logd, struct bus_message *message)
+void info_answer_counts(const struct request *request)
 {
+    struct logd *logd = request->logd;
+    const struct log_counts_view *counts = request->fields;
     struct buf *meta = &logd->scratch;
-    struct span rest = message->meta;
-    struct pb_field field;
-    LOCAL_BUF(namespaces); /* of struct span */
+    if (read_index_counts(request)) {
+        return;
+    }
     buf_reset(meta);
-    while (pb_next(&rest, &field) == 1) {
-        if (field.type == PB_BYTES && field.number == LOG_COUNTS__NAMESPACES) {
-            buf_append(&namespaces, span_make(&field.bytes, sizeof(field.bytes)));
-        } else if (field.type == PB_BYTES && field.number == LOG_COUNTS__ITEMS) {
-            size_t item = pb_begin(meta, LIST_OK__ITEMS);
-            info_put_count(meta, logd, field.bytes);
-            pb_end(meta, item);
-        }
+    VIEW_EACH (log_count, question, counts->items) {
+        size_t item = pb_begin(meta, LIST_OK__ITEMS);
+        info_put_count(meta, logd, &question);
+        pb_end(meta, item);
     }
-    if (namespaces.size != 0) {
-        info_put_used(meta, logd, (const struct span *) (const void *) namespaces.data,
-                      namespaces.size / sizeof(struct span));
+    if (counts->namespaces.count != 0) {
+        info_put_used(meta, logd, counts->namespaces);
     }
-    answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_COUNTS, buf_span(meta), NULL);
+    answer_ok(logd, request->message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_COUNTS, buf_span(meta),
+              NULL);
 }

@@ -4,7 +4,8 @@
 
 #include <stdint.h>
 
-struct bus_message;
+#include "logd/base/request.h"
+
 struct logd;
 struct stream;
 
@@ -15,6 +16,6 @@ uint64_t info_records(const struct stream *stream);
  * sender knows. `pinned_bytes`: see release_pinned_bytes. */
 void info_answer_stream(struct stream *stream, struct bus_message *message, uint64_t pinned_bytes);
 /* Answer BUS_LOG_COUNTS: a few numbers of many streams or groups, none for unknown ones. */
-void info_answer_counts(struct logd *logd, struct bus_message *message);
+void info_answer_counts(const struct request *request);
 
 #endif

@@ -5,8 +5,6 @@
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
@@ -19,24 +17,8 @@ struct purge {
     uint64_t index;
 };
 
-struct purge_meta {
-    uint64_t before; /* 0: absent */
-    uint64_t keep;
-    bool forget_ids;
-    struct span stream_id;
-};
-
-static int purge_read(struct span bytes, struct purge_meta *ret_meta)
-{
-    *ret_meta = (struct purge_meta){0};
-    return PB_READ(bytes, PB_TO(PURGE__BEFORE, &ret_meta->before),
-                   PB_TO(PURGE__KEEP, &ret_meta->keep),
-                   PB_TO(PURGE__FORGET_IDS, &ret_meta->forget_ids),
-                   PB_TO(PURGE__STREAM_ID, &ret_meta->stream_id));
-}
-
 /* The new first offset; never below the current one. */
-static uint64_t purge_target(const struct stream *stream, const struct purge_meta *meta)
+static uint64_t purge_target(const struct stream *stream, const struct purge_view *meta)
 {
     uint64_t end = stream->next_proposed;
     uint64_t target = meta->before;
@@ -47,7 +29,7 @@ static uint64_t purge_target(const struct stream *stream, const struct purge_met
     return target > stream->first_offset ? target : stream->first_offset;
 }
 
-static void purge_check(const struct stream *stream, const struct purge_meta *meta,
+static void purge_check(const struct stream *stream, const struct purge_view *meta,
                         struct answer_error *ret_error)
 {
     if (stream->logd->draining) {
@@ -64,37 +46,34 @@ static void purge_check(const struct stream *stream, const struct purge_meta *me
     }
 }
 
-void purge_handle(struct logd *logd, struct bus_message *message, struct stream *stream)
+void purge_handle(const struct request *request)
 {
-    struct purge_meta meta;
+    struct stream *stream = request->stream;
+    const struct purge_view *meta = request->fields;
     struct answer_error refusal = {0};
     struct trim trim = {.purge = true};
     uint64_t index = 0;
-    if (purge_read(message->meta, &meta) != 0) {
-        refusal = (struct answer_error){.error = ERR_BAD_REQUEST, .detail = "Purge"};
-    } else {
-        purge_check(stream, &meta, &refusal);
-    }
+    purge_check(stream, meta, &refusal);
     if (refusal.error == 0) {
         /* Propose an entry even if nothing is removed, so that the answer is sent only when all
          * earlier entries are applied. */
-        trim.first_offset = purge_target(stream, &meta);
-        trim.forget_ids = meta.forget_ids;
+        trim.first_offset = purge_target(stream, meta);
+        trim.forget_ids = meta->forget_ids;
         refusal.error = trim_propose(stream, &trim, &index);
     }
     if (refusal.error == ERR_OUT_OF_RANGE) {
-        read_index_error(stream, message->ticket, &refusal);
+        read_index_error(stream, request->message->ticket, &refusal);
         return;
     }
     if (refusal.error != 0) {
         if (refusal.error == ERR_AGAIN) {
             refusal.error = ERR_OVERLOADED;
         }
-        answer_error(logd, message->ticket, &refusal);
+        answer_error(request->logd, request->message->ticket, &refusal);
         return;
     }
     struct purge *purge = MEM_NEW(struct purge);
-    purge->ticket = message->ticket;
+    purge->ticket = request->message->ticket;
     purge->index = index;
     list_init(&purge->link);
     list_push_back(&stream->purges, &purge->link);

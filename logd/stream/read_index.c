@@ -7,9 +7,7 @@
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/stream/body.h"
 
@@ -118,43 +116,24 @@ void read_index_error(struct stream *stream, uint64_t ticket, const struct answe
     }
 }
 
-static bool must_wait(const struct bus_message *message)
-{
-    switch (message->type) {
-    case RAILGUN__BUS_TYPE__BUS_LOG_ATTACH:
-    case RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO:
-    case RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO:
-    case RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL:
-    case RAILGUN__BUS_TYPE__BUS_LOG_PENDING:
-    case RAILGUN__BUS_TYPE__BUS_LOG_DEAD_LETTERS:
-        return true;
-    case RAILGUN__BUS_TYPE__BUS_LOG_DEDUP: /* forgetting writes an entry, before later publishes */
-        return !dedup_view(message->meta).forget;
-    default:
-        return false;
-    }
-}
-
 bool read_index_request(struct stream *stream, const struct bus_link *link,
                         const struct bus_message *message)
 {
     struct held *held = NULL;
-    if (must_wait(message) && !stream->logd->read_index->is_dispatching) {
+    if (!stream->logd->read_index->is_dispatching) {
         wait_for(stream, message, bus_link_id(link), &held);
     }
     return held != NULL;
 }
 
-bool read_index_counts(struct logd *logd, const struct bus_link *link,
-                       const struct bus_message *message)
+bool read_index_counts(const struct request *request)
 {
+    const struct log_counts_view *counts = request->fields;
     struct held *held = NULL;
-    struct span rest = message->meta;
-    struct span item;
-    while (!logd->read_index->is_dispatching && pb_next_bytes(&rest, LOG_COUNTS__ITEMS, &item)) {
-        struct stream *stream = streams_find(logd, log_count_view(item).log_group);
-        if (stream != NULL) {
-            wait_for(stream, message, bus_link_id(link), &held);
+    VIEW_EACH (log_count, item, counts->items) {
+        struct stream *stream = streams_find(request->logd, item.log_group);
+        if (stream != NULL && !request->logd->read_index->is_dispatching) {
+            wait_for(stream, request->message, bus_link_id(request->link), &held);
         }
     }
     return held != NULL;

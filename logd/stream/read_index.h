@@ -11,10 +11,9 @@
 
 #include "common/base/payload.h"
 #include "common/base/span.h"
+#include "logd/base/request.h"
 
 struct answer_error;
-struct bus_link;
-struct bus_message;
 struct read_index;
 struct logd;
 struct stream;
@@ -34,8 +33,7 @@ void read_index_error(struct stream *stream, uint64_t ticket, const struct answe
 bool read_index_request(struct stream *stream, const struct bus_link *link,
                         const struct bus_message *message);
 /* The same for BUS_LOG_COUNTS, which is about many streams and never refused. */
-bool read_index_counts(struct logd *logd, const struct bus_link *link,
-                       const struct bus_message *message);
+bool read_index_counts(const struct request *request);
 
 /* A round has ended (replica_handlers.confirmed). */
 void read_index_done(void *group_ud, uint64_t round);

@@ -316,38 +316,12 @@ void readers_forget(struct stream *stream)
 
 /* --- the request --- */
 
-struct read_meta {
-    uint64_t at;
-    uint64_t offset;
-    uint64_t ts_us;
-    uint64_t bytes_max;
-    uint64_t records_max;
-    uint64_t wait_ms;
-    struct span stream_id;
-};
-
-static int read_meta_read(struct span bytes, struct read_meta *ret_meta)
-{
-    struct span start = {0};
-    *ret_meta = (struct read_meta){0};
-    int error = PB_READ(
-        bytes, PB_TO(READ__START, &start), PB_TO(READ__MAX_RECORDS, &ret_meta->records_max),
-        PB_TO(READ__MAX_BYTES, &ret_meta->bytes_max), PB_TO(READ__WAIT_MS, &ret_meta->wait_ms),
-        PB_TO(READ__STREAM_ID, &ret_meta->stream_id));
-    if (error == 0) {
-        error =
-            PB_READ(start, PB_TO(START__AT, &ret_meta->at), PB_TO(START__OFFSET, &ret_meta->offset),
-                    PB_TO(START__TS_US, &ret_meta->ts_us));
-    }
-    return error;
-}
-
-static int read_find_start(struct stream *stream, const struct read_meta *meta,
+static int read_find_start(struct stream *stream, const struct start_view *start,
                            uint64_t *ret_offset)
 {
-    switch ((Railgun__Start__At) meta->at) {
+    switch ((Railgun__Start__At) start->at) {
     case RAILGUN__START__AT__AT_DEFAULT:
-        *ret_offset = meta->offset != 0 ? meta->offset : stream->first_offset;
+        *ret_offset = start->offset != 0 ? start->offset : stream->first_offset;
         return 0;
     case RAILGUN__START__AT__AT_FIRST:
         *ret_offset = stream->first_offset;
@@ -357,14 +331,14 @@ static int read_find_start(struct stream *stream, const struct read_meta *meta,
         return 0;
     case RAILGUN__START__AT__AT_LAST_N: {
         uint64_t kept = stream->next_offset - stream->first_offset;
-        *ret_offset = stream->next_offset - (meta->offset < kept ? meta->offset : kept);
+        *ret_offset = stream->next_offset - (start->offset < kept ? start->offset : kept);
         return 0;
     }
     case RAILGUN__START__AT__AT_OFFSET:
-        *ret_offset = meta->offset;
+        *ret_offset = start->offset;
         return 0;
     case RAILGUN__START__AT__AT_TIMESTAMP:
-        return stream_find_time(stream, meta->ts_us, ret_offset);
+        return stream_find_time(stream, start->ts_us, ret_offset);
     case _RAILGUN__START__AT_IS_INT_SIZE:
     default:
         return ERR_BAD_REQUEST;
@@ -448,48 +422,50 @@ void readers_turn(struct readers *self)
     }
 }
 
-void readers_handle(struct readers *self, const struct bus_link *link, struct bus_message *message,
-                    struct stream *stream)
+void readers_handle(const struct request *request)
 {
+    struct readers *self = request->logd->readers;
+    struct stream *stream = request->stream;
+    const struct read_view *read = request->fields;
     struct logd *logd = self->logd;
     (*logd->count.reads)++;
-    struct read_meta meta;
+    struct start_view start;
     const char *problem = NULL;
     char detail[100];
     struct answer_error refusal = {0};
-    struct reader reader = {.stream = stream, .ticket = message->ticket};
-    if (read_meta_read(message->meta, &meta) != 0) {
+    struct reader reader = {.stream = stream, .ticket = request->message->ticket};
+    if (start_view_read(read->start, &start) != 0) {
         refusal = (struct answer_error){.error = ERR_BAD_REQUEST, .detail = "Read"};
-    } else if ((problem = search_init(&reader.search, message->meta)) != NULL) {
+    } else if ((problem = search_init(&reader.search, read)) != NULL) {
         (void) snprintf(detail, sizeof(detail), "filter or key: %s", problem);
         refusal = (struct answer_error){.error = ERR_BAD_REQUEST, .detail = detail};
     } else if (stream_is_gone(stream)) {
         refusal.error = ERR_STREAM_DELETED;
-    } else if (stream_is_other(stream, meta.stream_id)) {
+    } else if (stream_is_other(stream, read->stream_id)) {
         refusal =
             (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)};
     } else {
-        refusal.error = read_find_start(stream, &meta, &reader.offset);
+        refusal.error = read_find_start(stream, &start, &reader.offset);
         reader.is_from_time = refusal.error == ERR_AGAIN;
-        reader.is_from_end = meta.at == RAILGUN__START__AT__AT_LAST_N;
-        reader.is_from_first = meta.at == RAILGUN__START__AT__AT_FIRST ||
-                               (meta.at == RAILGUN__START__AT__AT_DEFAULT && meta.offset == 0);
+        reader.is_from_end = start.at == RAILGUN__START__AT__AT_LAST_N;
+        reader.is_from_first = start.at == RAILGUN__START__AT__AT_FIRST ||
+                               (start.at == RAILGUN__START__AT__AT_DEFAULT && start.offset == 0);
         reader.is_relative = reader.is_from_first || reader.is_from_end ||
-                             meta.at == RAILGUN__START__AT__AT_TIMESTAMP;
-        reader.from_ts_us = meta.ts_us;
+                             start.at == RAILGUN__START__AT__AT_TIMESTAMP;
+        reader.from_ts_us = start.ts_us;
         refusal.error = reader.is_from_time ? 0 : refusal.error;
     }
     if (refusal.error != 0) {
-        answer_error(logd, message->ticket, &refusal);
+        answer_error(logd, request->message->ticket, &refusal);
         search_release(&reader.search);
         return;
     }
     reader.records_max =
-        (uint32_t) read_bounded(meta.records_max, READ_RECORDS_DEFAULT, READ_RECORDS_MAX);
-    reader.bytes_max = read_bounded(meta.bytes_max, READ_BYTES_DEFAULT, READ_BYTES_MAX);
-    reader.wait_ms = (uint32_t) read_bounded(meta.wait_ms, 0, READ_WAIT_MS_MAX);
+        (uint32_t) read_bounded(read->max_records, READ_RECORDS_DEFAULT, READ_RECORDS_MAX);
+    reader.bytes_max = read_bounded(read->max_bytes, READ_BYTES_DEFAULT, READ_BYTES_MAX);
+    reader.wait_ms = (uint32_t) read_bounded(read->wait_ms, 0, READ_WAIT_MS_MAX);
     reader.may_wait = reader.wait_ms != 0 && !logd->draining;
-    reader.account = (unsigned) (bus_link_id(link) % UNSENT_ACCOUNTS);
+    reader.account = (unsigned) (bus_link_id(request->link) % UNSENT_ACCOUNTS);
     if (reader.offset == stream->next_offset || reader_has_room(&reader)) {
         readers_begin(self, &reader);
     } else {

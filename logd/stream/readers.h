@@ -3,6 +3,7 @@
 #define LOGD_STREAM_READERS_H
 
 #include "common/bus/bus.h"
+#include "logd/base/request.h"
 
 struct logd;
 struct readers;
@@ -14,8 +15,7 @@ void readers_destroy(struct readers **self);
 
 /* Answer the read as soon as there is something to read, at the latest when its waiting time is
  * over. */
-void readers_handle(struct readers *self, const struct bus_link *link, struct bus_message *message,
-                    struct stream *stream);
+void readers_handle(const struct request *request);
 /* Go on with the reads that have waited for room (unsent.h). Call it in each turn. */
 void readers_turn(struct readers *self);
 

@@ -256,32 +256,33 @@ static void answer(const struct stream *stream, uint64_t ticket)
     answer_ok(stream->logd, ticket, RAILGUN__BUS_TYPE__BUS_LOG_RESTORE, buf_span(meta), NULL);
 }
 
-void restore_handle(struct logd *logd, struct bus_message *message, struct stream *stream)
+void restore_handle(const struct request *request)
 {
+    struct stream *stream = request->stream;
     struct restoring restoring = {.stream = stream};
     struct answer_error refusal = {0};
-    if (logd->draining) {
+    if (request->logd->draining) {
         refusal.error = stream_leave_error(stream);
     } else if (!stream->is_restoring) {
         refusal.error = ERR_BAD_REQUEST;
         refusal.detail = "the stream was not created for a backup, or it is complete";
     } else {
-        refusal.error = restore_read(message->meta, &restoring, &refusal);
+        refusal.error = restore_read(request->message->meta, &restoring, &refusal);
     }
     if (refusal.error == 0) {
         refusal.error = restore_propose(&restoring);
     }
     if (restoring.index != 0) { /* a part is proposed: the sender continues after it */
         struct restore *restore = MEM_NEW(struct restore);
-        restore->ticket = message->ticket;
+        restore->ticket = request->message->ticket;
         restore->index = restoring.index;
         list_init(&restore->link);
         list_push_back(&stream->restores, &restore->link);
     } else if (refusal.error != 0) {
         refusal.error = refusal.error == ERR_AGAIN ? ERR_OVERLOADED : refusal.error;
-        answer_error(logd, message->ticket, &refusal);
+        answer_error(request->logd, request->message->ticket, &refusal);
     } else {
-        answer(stream, message->ticket);
+        answer(stream, request->message->ticket);
     }
 }
 

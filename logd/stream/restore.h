@@ -6,13 +6,14 @@
 #include <stdint.h>
 
 #include "common/bus/bus.h"
+#include "logd/base/request.h"
 
 struct journal_entry;
 struct logd;
 struct stream;
 
 /* Handle BUS_LOG_RESTORE. Answers when the records are durable. */
-void restore_handle(struct logd *logd, struct bus_message *message, struct stream *stream);
+void restore_handle(const struct request *request);
 /* Apply the part of an EntryShipped that is only for a stream that is being restored. Returns 0 or
  * ERR_BAD_FORMAT. */
 int restore_apply(struct stream *stream, const struct journal_entry *entry);

@@ -4,8 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 #include "logd/stream/body.h"
 #include "logd/stream/last_keys.h"
 #include "logd/stream/pace.h"
@@ -17,26 +16,20 @@ enum {
     SMALL_TABLE_BYTES = 2 << 20, /* is read faster than SCAN_BYTES of records */
 };
 
-const char *search_init(struct search *self, struct span read)
+const char *search_init(struct search *self, const struct read_view *read)
 {
-    struct span filter = {0};
-    struct span key = {0};
-    bool is_highest = false;
-    uint64_t reaches_ms = UINT64_MAX;
-    *self = (struct search){0};
-    (void) PB_READ(read, PB_TO(READ__FILTER, &filter), PB_TO(READ__KEY, &key),
-                   PB_TO(READ__REACHES_MS, &reaches_ms), PB_TO(READ__HIGHEST, &is_highest),
-                   PB_TO(READ__LAST_PER_KEY, &self->last_per_key)); /* the caller has read it */
-    self->is_by_time = is_highest || reaches_ms != UINT64_MAX;
-    self->wanted_ms = is_highest ? PEAKS_HIGHEST : reaches_ms;
-    if (self->is_by_time && (filter.size != 0 || key.size != 0 || self->last_per_key)) {
+    uint64_t reaches_ms = read->has_reaches_ms ? read->reaches_ms : UINT64_MAX;
+    *self = (struct search){.last_per_key = read->last_per_key,
+                            .is_by_time = read->highest || reaches_ms != UINT64_MAX,
+                            .wanted_ms = read->highest ? PEAKS_HIGHEST : reaches_ms};
+    if (self->is_by_time && (read->filter.size != 0 || read->key.size != 0 || self->last_per_key)) {
         return "not with a search by time";
     }
-    const char *problem = key.size > KEY_READ_SIZE_MAX ? "the key is longer than 4,096 bytes"
-                                                       : key_filter_check(filter);
+    const char *problem = read->key.size > KEY_READ_SIZE_MAX ? "the key is longer than 4,096 bytes"
+                                                             : key_filter_check(read->filter);
     if (problem == NULL) {
-        self->filter = key_filter_new(filter);
-        buf_append(&self->key, key);
+        self->filter = key_filter_new(read->filter);
+        buf_append(&self->key, read->key);
     }
     return problem;
 }

@@ -4,6 +4,7 @@
 #define LOGD_STREAM_SEARCH_H
 
 #include "common/base/key_filter.h"
+#include "common/wire/client.view.h"
 #include "logd/stream/pick.h"
 
 struct search {
@@ -16,7 +17,7 @@ struct search {
 };
 
 /* Read the fields of a Read. Returns NULL, or what is wrong with them. */
-const char *search_init(struct search *self, struct span read);
+const char *search_init(struct search *self, const struct read_view *read);
 void search_release(struct search *self);
 /* Does it leave out any records? */
 bool search_is_set(const struct search *self);

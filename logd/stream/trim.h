@@ -10,6 +10,7 @@
 #include "common/base/span.h"
 #include "common/base/uuid.h"
 #include "common/bus/bus.h"
+#include "logd/base/request.h"
 
 struct journal_entry;
 struct logd;
@@ -47,7 +48,7 @@ uint64_t trim_live_bytes(const struct stream *stream);
 uint64_t trim_offset_after(const struct stream *stream, uint64_t bytes);
 
 /* Handle BUS_LOG_PURGE. Answers when the purge is durable. */
-void purge_handle(struct logd *logd, struct bus_message *message, struct stream *stream);
+void purge_handle(const struct request *request);
 /* The entry of a purge was applied, and removed this many records. */
 void purge_applied(struct stream *stream, uint64_t index, uint64_t removed);
 /* End the purges that wait for the entry `from` or a later one: with this error, or without an

@@ -8,8 +8,6 @@
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/origin.h"
 #include "logd/chunk/chunks.h"
@@ -173,26 +171,22 @@ static void read_damaged(struct stream *stream, uint64_t offset)
     }
 }
 
-void verify_answer(struct logd *logd, const struct bus_message *message)
+void verify_answer(const struct request *request)
 {
-    struct stream *stream = streams_find(logd, message->subject);
-    struct span id = {0};
-    uint64_t first = 0;
-    uint64_t before = 0;
-    int error = PB_READ(message->meta, PB_TO(VERIFY__STREAM_ID, &id), PB_TO(VERIFY__FIRST, &first),
-                        PB_TO(VERIFY__BEFORE, &before));
-    struct verify_part part = {.first = first, .next = first};
-    bool is_here = stream != NULL && !stream_is_other(stream, id);
-    if (error != 0) {
-        error = ERR_BAD_REQUEST;
-    } else if (is_here) { /* otherwise the replica is new, and has no records yet */
-        error = verify_read(stream, first, before, &part);
+    struct logd *logd = request->logd;
+    const struct verify_view *verify = request->fields;
+    struct stream *stream = streams_find(logd, request->message->subject);
+    struct verify_part part = {.first = verify->first, .next = verify->first};
+    bool is_here = stream != NULL && !stream_is_other(stream, verify->stream_id);
+    int error = 0;
+    if (is_here) { /* otherwise the replica is new, and has no records yet */
+        error = verify_read(stream, verify->first, verify->before, &part);
         if (part.is_damaged) {
             read_damaged(stream, part.first);
         }
     }
     if (error != 0) {
-        answer_error(logd, message->ticket, &(struct answer_error){.error = error});
+        answer_error(logd, request->message->ticket, &(struct answer_error){.error = error});
         return;
     }
     struct buf *meta = &logd->scratch;
@@ -200,5 +194,6 @@ void verify_answer(struct logd *logd, const struct bus_message *message)
     VIEW_WRITE(meta, verify_ok, WITH(first, part.first), WITH(next, part.next),
                WITH(checksum, part.checksum), WITH(damaged, part.is_damaged),
                WITH(unusable, is_here && stream->is_damaged));
-    answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_VERIFY, buf_span(meta), NULL);
+    answer_ok(logd, request->message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_VERIFY, buf_span(meta),
+              NULL);
 }

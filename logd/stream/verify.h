@@ -7,7 +7,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct bus_message;
+#include "logd/base/request.h"
+
 struct logd;
 struct stream;
 
@@ -24,6 +25,6 @@ int verify_read(const struct stream *stream, uint64_t first, uint64_t before,
                 struct verify_part *ret_part);
 
 /* Answer a BUS_LOG_VERIFY message. */
-void verify_answer(struct logd *logd, const struct bus_message *message);
+void verify_answer(const struct request *request);
 
 #endif

@@ -9,7 +9,7 @@
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/stream/lead.h"
 #include "tests/lib/test.h"
 

@@ -4,7 +4,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/records/tail.h"
 #include "logd/stream/pace.h"
 #include "tests/lib/test.h"

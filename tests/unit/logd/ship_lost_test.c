@@ -52,9 +52,7 @@ static bool has_object(const struct depot *depot, const struct chunk_object *obj
 
 static void ask_check(struct stream *stream, unsigned check)
 {
-    struct buf request CLOSED_BY(buf_release) = {0};
-    pb_append_varint(&request, LOG_STREAM_INFO__CHECK, check);
-    shipper_take_request(stream->logd->shipper, stream, buf_span(&request));
+    shipper_take_request(stream->logd->shipper, stream, false, check);
 }
 
 static bool is_quiet(void *ud)

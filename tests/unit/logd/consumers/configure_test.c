@@ -31,7 +31,7 @@ static uint64_t max_in_flight_now(void)
     pb_append_varint(&meta, 1, FAKE_GROUP);
     struct bus_message in =
         fake_message(RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO, 1024, buf_span(&meta), true);
-    groups_handle_info(fake.stream.groups, &in);
+    fake_request(NULL, &in);
     return fake_number(fake_bytes(talk_expect_reply(0), INFO_SPEC), SPEC_MAX_IN_FLIGHT);
 }
 

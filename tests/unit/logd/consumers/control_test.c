@@ -36,7 +36,7 @@ static void control_as(int op, uint64_t to, Railgun__GroupSpec *spec)
     scan_pack(&meta, &message.base);
     struct bus_message in =
         fake_message(RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL, 1024, buf_span(&meta), true);
-    groups_handle_control(fake.stream.groups, &in);
+    fake_request(NULL, &in);
 }
 
 static void control(int op, uint64_t to)

@@ -11,10 +11,12 @@
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
-#include "logd/consumers/outputs.h"
+#include "logd/txn/outputs.h"
+#include "logd/handlers.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/pace.h"
 #include "logd/stream/read_index.h"
+#include "logd/txn/txn.h"
 #include "tests/lib/test.h"
 
 struct fake fake;
@@ -372,7 +374,7 @@ void fake_start(void)
     fake.flush_at = UINT64_MAX;
     fake.stream.first = 1;
     fake.stream.next = 1;
-    fake.stream.groups = groups_new(&fake.stream);
+    fake.stream.groups = groups_new(&fake.stream, &TXN_LISTENERS);
 }
 
 static void sent_forget(void)
@@ -387,7 +389,7 @@ static void sent_forget(void)
 void fake_restart(size_t entries)
 {
     groups_destroy(&fake.stream.groups);
-    fake.stream.groups = groups_new(&fake.stream);
+    fake.stream.groups = groups_new(&fake.stream, &TXN_LISTENERS);
     sent_forget();
     for (size_t i = entries; i < fake.log_count; i++) {
         buf_release(&fake.log[i].payload);
@@ -465,6 +467,11 @@ struct bus_message fake_message(uint16_t type, uint64_t subject, struct span met
                                 .meta = meta,
                                 .ticket = ++fake.ticket_last,
                                 .is_request = is_request};
+}
+
+void fake_request(struct bus_link *link, struct bus_message *message)
+{
+    handler_run((struct request){.link = link, .message = message, .groups = fake.stream.groups});
 }
 
 uint64_t fake_number(struct span meta, uint32_t field)

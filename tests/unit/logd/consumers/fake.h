@@ -92,6 +92,8 @@ const struct fake_sent *fake_next(void);
 /* Make a request or event as the bus delivers it. */
 struct bus_message fake_message(uint16_t type, uint64_t subject, struct span meta, bool is_request);
 
+/* Decode a request about the stream, and pass it to its handler. */
+void fake_request(struct bus_link *link, struct bus_message *message);
 uint64_t fake_number(struct span meta, uint32_t field);
 struct span fake_bytes(struct span meta, uint32_t field);
 uint64_t fake_counter(const char *name);

@@ -102,10 +102,10 @@ TEST(a_malformed_attach_is_refused)
 {
     struct bus_message in =
         fake_message(RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, 1024, span_make("\x0a", 1), true);
-    groups_handle_attach(fake.stream.groups, &talk_front, &in);
+    fake_request(&talk_front, &in);
     (void) talk_expect_reply(ERR_BAD_REQUEST);
     in.meta = span_make(NULL, 0);
-    groups_handle_attach(fake.stream.groups, &talk_front, &in);
+    fake_request(&talk_front, &in);
     (void) talk_expect_reply(ERR_BAD_REQUEST);
 }
 
@@ -393,7 +393,7 @@ TEST(a_group_with_too_many_holes_reports_it_once)
     pb_append_varint(&meta, 10, 100000);
     struct bus_message in =
         fake_message(RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, 1024, buf_span(&meta), true);
-    groups_handle_attach(fake.stream.groups, &talk_front, &in);
+    fake_request(&talk_front, &in);
     buf_release(&meta);
     buf_release(&spec);
     fake_settle();
@@ -668,7 +668,7 @@ TEST(info_and_pending_show_which_member_holds_what)
     pb_append_varint(&meta, 3, 3);
     struct bus_message in =
         fake_message(RAILGUN__BUS_TYPE__BUS_LOG_PENDING, 1024, buf_span(&meta), true);
-    groups_handle_pending(fake.stream.groups, &in);
+    fake_request(NULL, &in);
     struct span reply = talk_expect_reply(0);
     Railgun__PendingOk *ok = railgun__pending_ok__unpack(NULL, reply.size, reply.data);
     ck_assert_ptr_nonnull(ok);

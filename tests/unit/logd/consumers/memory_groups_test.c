@@ -52,7 +52,7 @@ static uint64_t attach(struct wish wish)
     scan_pack(&meta, &message.base);
     struct bus_message in =
         fake_message(RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, 1024, buf_span(&meta), true);
-    groups_handle_attach(fake.stream.groups, &front, &in);
+    fake_request(&front, &in);
     return in.ticket;
 }
 

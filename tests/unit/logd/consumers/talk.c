@@ -42,7 +42,7 @@ void talk_attach(struct bus_link *link, uint64_t consumer, struct talk_want want
     scan_pack(&meta, &message.base);
     struct bus_message in =
         fake_message(RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, 1024, buf_span(&meta), true);
-    groups_handle_attach(fake.stream.groups, link, &in);
+    fake_request(link, &in);
 }
 
 void talk_attach_with(struct bus_link *link, uint64_t consumer, uint64_t messages,
@@ -63,7 +63,7 @@ void talk_attach_with(struct bus_link *link, uint64_t consumer, uint64_t message
     scan_pack(&meta, &message.base);
     struct bus_message in =
         fake_message(RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, 1024, buf_span(&meta), true);
-    groups_handle_attach(fake.stream.groups, link, &in);
+    fake_request(link, &in);
     buf_release(&meta);
     fake_settle();
 }
@@ -205,6 +205,6 @@ uint64_t talk_info(uint32_t field)
     pb_append_varint(&meta, 1, FAKE_GROUP);
     struct bus_message in =
         fake_message(RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO, 1024, buf_span(&meta), true);
-    groups_handle_info(fake.stream.groups, &in);
+    fake_request(NULL, &in);
     return fake_number(talk_expect_reply(0), field);
 }

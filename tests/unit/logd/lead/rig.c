@@ -565,8 +565,8 @@ static void name_nodes(unsigned number, uint64_t log_group)
         pb_append_varint(&told, CATALOG_REPLICA__NODE, i + 1);
         pb_end(&told, founder);
     }
-    elsewhere_put(deadletter_elsewheres(rig.node[number].logd->deadletter), log_group,
-                  span_of(name_of(log_group)), buf_span(&told), number + 1);
+    elsewhere_put(rig.node[number].logd->elsewheres, log_group, span_of(name_of(log_group)),
+                  buf_span(&told), number + 1);
 }
 
 /* --- starting and stopping nodes --- */

@@ -17,7 +17,7 @@
 #include "logd/base/kinds.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/groups.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/ids/ids.h"
 #include "logd/recovery/database.h"
 #include "logd/recovery/snapshot.h"

@@ -10,7 +10,7 @@
 #include "logd/append/append.h"
 #include "logd/base/kinds.h"
 #include "logd/base/range.h"
-#include "logd/consumers/outputs.h"
+#include "logd/txn/outputs.h"
 #include "logd/recovery/snapshot.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/lead/talk.h"

@@ -1,8 +1,8 @@
 /* outputs: the leader of a stream empties its outbox (logd/records/outbox.h). It forwards each
  * target's oldest outputs, one batch at a time, and logs what the target has stored.
  * @thread loop */
-#ifndef LOGD_CONSUMERS_OUTPUTS_H
-#define LOGD_CONSUMERS_OUTPUTS_H
+#ifndef LOGD_TXN_OUTPUTS_H
+#define LOGD_TXN_OUTPUTS_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,13 +1,13 @@
-/* groups_private: struct groups, and functions shared by the files of this folder. */
-#ifndef LOGD_CONSUMERS_PRIVATE_H
-#define LOGD_CONSUMERS_PRIVATE_H
+/* body: struct groups, and functions shared by the files of this folder and of logd/txn. */
+#ifndef LOGD_CONSUMERS_BODY_H
+#define LOGD_CONSUMERS_BODY_H
 
 #include "common/base/hash.h"
 #include "common/base/list.h"
 #include "common/run/log.h"
+#include "common/wire/log.view.h"
 #include "logd/base/retry.h"
 #include "logd/consumers/agenda.h"
-#include "logd/consumers/txn.h"
 #include "logd/group/ack_result.h"
 #include "logd/consumers/memory_groups.h"
 #include "logd/base/events.h"
@@ -91,22 +91,13 @@ struct attach {
     struct bus_link *link;
     uint64_t ticket;
     uint16_t type;
-    uint64_t index; /* index of the entry */
-    uint64_t group_id;
-    uint64_t consumer;
-    uint64_t credit_messages;
-    uint64_t credit_bytes;
-    uint64_t revision;
-    struct buf spec; /* the configuration in the entry */
+    uint64_t index;             /* index of the entry */
+    struct log_attach_view ask; /* only its numbers: its spans point into the past message */
+    struct buf spec;            /* the configuration in the entry */
     char *name;
     char *address;
     bool created;
     bool start_given;
-    bool takes_skips;
-    bool counts_remaining;
-    bool tells_busy;
-    bool is_transactional;
-    uint32_t priority;
     struct comeback comeback;
     struct buf control; /* the LogGroupControl, if an operator sent the request */
 };
@@ -127,6 +118,29 @@ struct groups_counters { /* pointers into the metrics */
     uint64_t *scanned, *filtered, *passed_over;
     uint64_t *txns, *txns_refused, *outputs, *outputs_dropped, *output_errors;
     struct histogram *ages; /* histogram of the age of delivered records */
+};
+
+/* What groups call in logd/txn, which stands above them. */
+struct txn_listeners {
+    /* Returns the loop time of the next call; UINT64_MAX: after the next event. */
+    uint64_t (*turn)(struct groups *groups, uint64_t now_ms);
+    void (*joined)(struct groups *groups, struct hosted *hosted);
+    void (*part_settled)(struct groups *groups, uint64_t index, bool is_stored);
+    bool (*are_settled)(const struct groups *groups); /* is none about to be answered? */
+    void (*link_down)(struct groups *groups, const struct bus_link *link);
+    /* This replica leads no more, or the stream ends: answer everything. */
+    void (*end)(struct groups *groups);
+    void (*follow)(struct stream *stream);
+};
+
+/* The state of logd/txn. In the leader's memory only. */
+struct txns {
+    const struct txn_listeners *listeners;
+    struct list waiting;     /* for room in the log, oldest first */
+    struct list open;        /* proposed and not answered; oldest first */
+    struct hash64 *by_index; /* the open ones; NULL: there was none yet */
+    uint64_t log_at_ms;      /* when to log the answers of targets; 0: there are none */
+    bool holds_groups;       /* some get no messages, because their outputs wait */
 };
 
 struct groups {
@@ -318,18 +332,15 @@ bool groups_pause(struct groups *self, struct hosted *hosted, uint32_t how);
 void groups_control_opened(struct groups *self, struct hosted *hosted, uint64_t ticket,
                            uint16_t type, struct span meta);
 
-/* In attach.c: an operator's request to change a group that has no position yet. */
-struct groups_opening {
-    uint64_t group_id;
-    struct span group;
-    struct span spec;
-    struct start start; /* where the group begins; START_DEFAULT: as in `spec` */
-    enum start_gap on_gap;
-    struct span control;
+/* In attach.c: a LogAttach, or the like of it for an operator's request to change a group that has
+ * no position yet. */
+struct wish {
+    struct log_attach_view ask;
+    struct start start; /* where the group begins; START_DEFAULT: as in its `spec` */
 };
-/* Create the group, then carry out `control`. If it returns 0, the request will be answered. */
-int groups_open(struct groups *self, const struct bus_message *message,
-                const struct groups_opening *opening, const char **ret_detail);
+/* Create the group, then carry out the LogGroupControl. If it returns 0, an answer will follow. */
+int groups_open(struct groups *self, const struct bus_message *message, const struct wish *wish,
+                const char **ret_detail);
 /* Get the floor of a group that begins at `start`. May return ERR_OUT_OF_RANGE, ERR_BAD_REQUEST,
  * ERR_CORRUPT or ERR_IO. */
 int groups_start_floor(struct groups *self, const struct start *start, enum start_gap on_gap,

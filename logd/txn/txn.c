@@ -1,6 +1,6 @@
 /* txn: see the header. Owns the requests that are not answered. Checks and proposes in one step, so
  * a refused transaction changes nothing. Once it is proposed, the only error is TIMEOUT. */
-#include "logd/consumers/txn.h"
+#include "logd/txn/txn.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -19,8 +19,8 @@
 #include "logd/base/kinds.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/elsewhere.h"
-#include "logd/consumers/outputs.h"
-#include "logd/consumers/private.h"
+#include "logd/txn/outputs.h"
+#include "logd/consumers/body.h"
 #include "logd/group/txn.h"
 #include "logd/ids/key.h"
 #include "logd/stream/body.h"
@@ -32,7 +32,7 @@ enum {
     OUTPUT_HEAD_BYTES_MAX = 64,
 };
 
-struct request {
+struct txn_request {
     struct list node;
     const struct bus_link *link; /* NULL: it has receipts */
     uint64_t consumer;
@@ -63,7 +63,7 @@ struct claim {
 /* One try to propose a request. */
 struct attempt {
     struct groups *groups;
-    const struct request *request;
+    const struct txn_request *request;
     struct txn txn;
     struct hosted *hosted;
     struct claim *claims; /* in rising order */
@@ -83,7 +83,7 @@ static int refuse(struct attempt *self, int error, const char *detail)
 
 static int claim_ranges(struct attempt *self)
 {
-    const struct request *request = self->request;
+    const struct txn_request *request = self->request;
     struct member *member = members_find(logd_members(stream_logd(self->groups->stream)),
                                          request->link, request->consumer);
     struct span rest = request->body.bytes;
@@ -175,7 +175,7 @@ static bool is_reserved(const struct logd *logd, struct span id)
     }
     const struct stream *origin = hash_get(logd->stream_ids, uuid_span(&stream_id));
     return origin != NULL ? !origin->deleted && !origin->deleting
-                          : elsewhere_has_id(deadletter_elsewheres(logd->deadletter), &stream_id);
+                          : elsewhere_has_id(logd->elsewheres, &stream_id);
 }
 
 static int check_ids(struct attempt *self, struct span batch, bool are_required)
@@ -338,7 +338,7 @@ static void proposed(struct attempt *self, uint64_t index)
 }
 
 /* Returns false if the request must wait: then nothing has changed. */
-static bool try_request(struct groups *groups, const struct request *request)
+static bool try_request(struct groups *groups, const struct txn_request *request)
 {
     struct attempt attempt = {.groups = groups, .request = request};
     struct logd *logd = stream_logd(groups->stream);
@@ -374,10 +374,10 @@ static bool try_request(struct groups *groups, const struct request *request)
 
 /* --- requests --- */
 
-void groups_handle_txn(struct groups *self, struct bus_link *link, struct bus_message *message)
+static void take_request(struct groups *self, struct bus_link *link, struct bus_message *message)
 {
-    struct request request = {
-        .link = message->type == RAILGUN__BUS_TYPE__BUS_LOG_TXN ? link : NULL,
+    struct txn_request request = {
+        .link = link,
         .consumer = message->subject,
         .ticket = message->ticket,
         .type = message->type,
@@ -389,7 +389,8 @@ void groups_handle_txn(struct groups *self, struct bus_link *link, struct bus_me
     if (list_is_empty(&self->txns.waiting) && try_request(self, &request)) {
         return;
     }
-    struct request *own = mem_new(sizeof(request) + request.meta.size); /* the meta follows it */
+    struct txn_request *own =
+        mem_new(sizeof(request) + request.meta.size); /* the meta follows it */
     *own = request;
     if (request.meta.size != 0) {
         own->meta.data = memcpy(own + 1, request.meta.data, request.meta.size);
@@ -399,12 +400,17 @@ void groups_handle_txn(struct groups *self, struct bus_link *link, struct bus_me
     logd_mark_dirty(stream_logd(self->stream), self->stream);
 }
 
-void member_handle_txn(struct member *member, struct bus_message *message)
+void txns_handle_leased(const struct request *request)
 {
-    groups_handle_txn(member->groups, member->link, message);
+    take_request(request->groups, NULL, request->message);
 }
 
-static void request_free(struct request *request)
+void member_handle_txn(struct member *member, struct bus_message *message)
+{
+    take_request(member->groups, member->link, message);
+}
+
+static void request_free(struct txn_request *request)
 {
     list_remove(&request->node);
     slice_release(&request->body);
@@ -435,11 +441,11 @@ void txns_part_settled(struct groups *groups, uint64_t index, bool is_stored)
     }
 }
 
-uint64_t txns_turn(struct groups *groups)
+static uint64_t txns_turn(struct groups *groups)
 {
     struct txns *self = &groups->txns;
     LIST_FOREACH (&self->waiting, node) {
-        struct request *request = LIST_ENTRY(node, struct request, node);
+        struct txn_request *request = LIST_ENTRY(node, struct txn_request, node);
         if (!try_request(groups, request)) {
             return groups_now_ms(groups) + 1;
         }
@@ -455,7 +461,7 @@ uint64_t txns_turn(struct groups *groups)
     return UINT64_MAX;
 }
 
-bool txns_are_settled(const struct groups *groups)
+static bool txns_are_settled(const struct groups *groups)
 {
     const struct list *open = &groups->txns.open;
     return list_is_empty(open) ||
@@ -465,27 +471,21 @@ bool txns_are_settled(const struct groups *groups)
 
 /* --- life --- */
 
-void txns_init(struct txns *self)
-{
-    list_init(&self->waiting);
-    list_init(&self->open);
-}
-
-void txns_link_down(struct groups *groups, const struct bus_link *link)
+static void txns_link_down(struct groups *groups, const struct bus_link *link)
 {
     LIST_FOREACH (&groups->txns.waiting, node) {
-        struct request *request = LIST_ENTRY(node, struct request, node);
+        struct txn_request *request = LIST_ENTRY(node, struct txn_request, node);
         if (request->link == link) {
             request_free(request);
         }
     }
 }
 
-void txns_end(struct groups *groups)
+static void txns_end(struct groups *groups)
 {
     struct txns *self = &groups->txns;
     LIST_FOREACH (&self->waiting, node) {
-        struct request *request = LIST_ENTRY(node, struct request, node);
+        struct txn_request *request = LIST_ENTRY(node, struct txn_request, node);
         answer_release(stream_logd(groups->stream), request->ticket);
         groups_refuse(groups, request->ticket, ERR_STALE_DELIVERY, "the stream's leader has ended");
         request_free(request);
@@ -497,3 +497,19 @@ void txns_end(struct groups *groups)
     hash64_destroy(&self->by_index);
     self->log_at_ms = 0;
 }
+
+static uint64_t turn(struct groups *groups, uint64_t now_ms)
+{
+    uint64_t again_ms = txns_turn(groups);
+    return min_u64(again_ms, outputs_turn(groups, now_ms));
+}
+
+const struct txn_listeners TXN_LISTENERS = {
+    .turn = turn,
+    .joined = outputs_hold_group,
+    .part_settled = txns_part_settled,
+    .are_settled = txns_are_settled,
+    .link_down = txns_link_down,
+    .end = txns_end,
+    .follow = outputs_follow,
+};

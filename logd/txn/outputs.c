@@ -1,6 +1,6 @@
 /* outputs: see the header. Owns only the progress of each target. Must never drop outputs because a
  * node does not know their target: it may be new, or have moved. */
-#include "logd/consumers/outputs.h"
+#include "logd/txn/outputs.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -19,9 +19,10 @@
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/elsewhere.h"
 #include "logd/consumers/forward.h"
-#include "logd/consumers/private.h"
+#include "logd/consumers/body.h"
 #include "logd/group/txn.h"
 #include "logd/stream/body.h"
+#include "logd/txn/txn.h"
 
 enum {
     /* Of a batch with the outputs of several transactions. A target gets one for each sync. */
@@ -50,8 +51,7 @@ struct sending {
 static struct span target_name(const struct stream *stream, const struct outbox_target *target)
 {
     const struct logd *logd = stream->logd;
-    const struct elsewhere *away =
-        elsewhere_find_any(deadletter_elsewheres(logd->deadletter), target->log_group);
+    const struct elsewhere *away = elsewhere_find_any(logd->elsewheres, target->log_group);
     const struct stream *here = streams_find(logd, target->log_group);
     if (away != NULL) {
         return name_path_name(buf_span(&away->path));

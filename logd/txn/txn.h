@@ -1,0 +1,15 @@
+/* txn: accepts transactions, and answers them when their outputs are stored (outputs.h). */
+#ifndef LOGD_TXN_TXN_H
+#define LOGD_TXN_TXN_H
+
+#include "logd/consumers/groups.h"
+
+extern const struct txn_listeners TXN_LISTENERS; /* for groups_new */
+
+/* A transaction with receipts, and one of an attached consumer. */
+void txns_handle_leased(const struct request *request);
+void member_handle_txn(struct member *member, struct bus_message *message);
+/* The entry `index` was applied, or one of its outputs was stored or dropped. */
+void txns_part_settled(struct groups *groups, uint64_t index, bool is_stored);
+
+#endif
