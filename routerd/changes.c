@@ -61,11 +61,10 @@ static void changes_make_all(struct changes *self, struct exchange *exchange)
     exchange->is_changed_all = true;
     self->bytes -= old.size;
     self->batch++; /* invalidates `recent`: the texts it points to have moved */
-    struct span rest = buf_span(&old);
-    struct pb_field field;
-    while (pb_next(&rest, &field) > 0) {
-        if (matcher_is_special(field.bytes)) {
-            changes_add_matcher(self, exchange, field.bytes);
+    struct view_list matchers = route_change_view(buf_span(&old)).matchers;
+    for (struct span matcher; view_next_bytes(&matchers, &matcher);) {
+        if (matcher_is_special(matcher)) {
+            changes_add_matcher(self, exchange, matcher);
         }
     }
     changes_add_matcher(self, exchange, span_of("#"));

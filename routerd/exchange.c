@@ -11,8 +11,7 @@
 #include "common/base/rand.h"
 
 #include "routerd/matcher/matcher.h"
-
-enum { NAME_MAX_BYTES = 255 };
+#include "routerd/names.h"
 
 struct exchanges {
     struct table *table;
@@ -113,7 +112,7 @@ int exchange_subscribe(struct exchanges *self, struct exchange *exchange,
                        const struct subscription_spec *spec, struct subscription **ret_subscription)
 {
     INVARIANT(spec->matchers.size > 0 && spec->matchers.size <= MATCHERS_SIZE_MAX);
-    INVARIANT(spec->group.size <= NAME_MAX_BYTES);
+    INVARIANT(spec->group.size <= NAME_BYTES_MAX);
     bool has_group = spec->group.size > 0;
     struct group *group = has_group ? group_find(exchange, spec->group) : NULL;
     if (group != NULL && group->is_sticky != spec->is_sticky) {
@@ -188,34 +187,18 @@ bool exchange_is_same(const struct exchange *self, const struct subscription *su
 
 /* --- exchanges --- */
 
-/* Make the key of an exchange: one byte for the length of the namespace, the namespace, the
- * name. */
-static struct span exchange_key(struct span namespace_, struct span name,
-                                uint8_t out[1 + 2 * NAME_MAX_BYTES])
-{
-    INVARIANT(namespace_.size <= NAME_MAX_BYTES && name.size <= NAME_MAX_BYTES);
-    out[0] = (uint8_t) namespace_.size;
-    if (namespace_.size > 0) {
-        memcpy(out + 1, namespace_.data, namespace_.size);
-    }
-    if (name.size > 0) {
-        memcpy(out + 1 + namespace_.size, name.data, name.size);
-    }
-    return span_make(out, 1 + namespace_.size + name.size);
-}
-
 struct exchange *exchanges_find(const struct exchanges *self, struct span namespace_,
                                 struct span name)
 {
-    uint8_t key[1 + 2 * NAME_MAX_BYTES];
-    return (struct exchange *) hash_get(self->by_key, exchange_key(namespace_, name, key));
+    uint8_t key[NAME_KEY_MAX];
+    return (struct exchange *) hash_get(self->by_key, name_key(namespace_, name, key));
 }
 
 int exchanges_make(struct exchanges *self, struct span namespace_, struct span name,
                    struct exchange **ret_exchange)
 {
-    uint8_t bytes[1 + 2 * NAME_MAX_BYTES];
-    struct span key = exchange_key(namespace_, name, bytes);
+    uint8_t bytes[NAME_KEY_MAX];
+    struct span key = name_key(namespace_, name, bytes);
     struct exchange *exchange = (struct exchange *) hash_get(self->by_key, key);
     if (exchange == NULL) {
         if (self->counts.exchanges >= self->limits->exchanges_max) {
@@ -273,11 +256,8 @@ void exchanges_destroy(struct exchanges **self)
     struct exchange *exchange;
     while ((exchange = (struct exchange *) hash_next((*self)->by_key, &cursor)) != NULL) {
         size_t at = 0;
-        while (exchange->groups != NULL) {
-            struct group *group = (struct group *) hash_next(exchange->groups, &at);
-            if (group == NULL) {
-                break;
-            }
+        struct group *group;
+        while (exchange->groups != NULL && (group = hash_next(exchange->groups, &at)) != NULL) {
             mem_free(group);
         }
         exchange_free(exchange);

@@ -6,26 +6,18 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
 
-enum { INFO_GROUPS_MAX = 1000, NAME_BYTES_MAX = 255 };
+enum { INFO_GROUPS_MAX = 1000 };
 
-int handle_read_exchange(struct span bytes, struct span *ret_namespace, struct span *ret_name)
+int handle_read_exchange(struct span bytes, struct route_exchange_view *ret_exchange)
 {
-    struct span namespace_ = {0};
-    struct span name = {0};
-    int result = PB_READ(bytes, PB_TO(ROUTE_EXCHANGE__NAMESPACE, &namespace_),
-                         PB_TO(ROUTE_EXCHANGE__NAME, &name));
-    if (result < 0 || namespace_.size > NAME_BYTES_MAX || name.size > NAME_BYTES_MAX ||
-        !pb_is_text(namespace_) || !pb_is_text(name)) {
-        return ERR_PROTOCOL;
-    }
-    *ret_namespace = namespace_;
-    *ret_name = name;
-    return 0;
+    bool is_valid = route_exchange_view_check(bytes, ret_exchange) == 0 &&
+                    ret_exchange->namespace_.size <= NAME_BYTES_MAX &&
+                    ret_exchange->name.size <= NAME_BYTES_MAX;
+    return is_valid ? 0 : ERR_PROTOCOL;
 }
 
 static int info_compare(const void *a, const void *b)
@@ -62,15 +54,13 @@ static void info_put_groups(const struct exchange *exchange, struct buf *out)
 
 int handle_info(struct router *self, const struct router_message *message)
 {
-    struct span namespace_;
-    struct span name;
-    int result = handle_read_exchange(message->meta, &namespace_, &name);
-    if (result < 0) {
-        return result;
+    struct route_exchange_view asked;
+    if (handle_read_exchange(message->meta, &asked) != 0) {
+        return ERR_PROTOCOL;
     }
-    const struct exchange *exchange = exchanges_find(self->exchanges, namespace_, name);
+    const struct exchange *exchange = exchanges_find(self->exchanges, asked.namespace_, asked.name);
     LOCAL_BUF(meta);
-    VIEW_WRITE(&meta, exchange_info, WITH(name, name),
+    VIEW_WRITE(&meta, exchange_info, WITH(name, asked.name),
                WITH(subscriptions, exchange != NULL ? exchange->subscriptions : 0),
                WITH(matchers, exchange != NULL ? exchange->matchers : 0));
     if (exchange != NULL) {

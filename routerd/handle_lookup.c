@@ -6,6 +6,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/route.h"
+#include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
 
@@ -14,40 +15,17 @@ enum {
     FOUND_PER_WORK = 32,      /* finding this many subscriptions takes as long as a lookup */
 };
 
-struct lookup {
-    uint64_t number;
-    struct span namespace_;
-    struct span name;
-    uint32_t topics;
-};
-
-static int lookup_read(struct span rest, struct lookup *ret_lookup)
+static bool topics_are_valid(struct view_list topics)
 {
-    struct lookup lookup = {0};
-    struct pb_field field;
-    int result;
-    while ((result = pb_next(&rest, &field)) > 0) {
-        if (field.number == ROUTE_LOOKUP__NUMBER && field.type == PB_VARINT) {
-            lookup.number = field.value;
-        } else if (field.number == ROUTE_LOOKUP__EXCHANGE && field.type == PB_BYTES) {
-            result = handle_read_exchange(field.bytes, &lookup.namespace_, &lookup.name);
-        } else if (field.number == ROUTE_LOOKUP__TOPICS) {
-            bool is_good = field.type == PB_BYTES && lookup.topics < ROUTE_TOPICS_MAX &&
-                           topic_check(field.bytes) == NULL;
-            result = is_good ? 0 : ERR_PROTOCOL;
-            lookup.topics++;
-        }
-        if (result < 0) {
-            return result;
+    for (struct span topic; view_next_bytes(&topics, &topic);) {
+        if (topic_check(topic) != NULL) {
+            return false;
         }
     }
-    if (result == 0) {
-        *ret_lookup = lookup;
-    }
-    return result;
+    return topics.count <= ROUTE_TOPICS_MAX;
 }
 
-static void lookup_begin(struct router *self, const struct lookup *lookup)
+static void lookup_begin(struct router *self, const struct route_lookup_view *lookup)
 {
     buf_reset(&self->answer);
     pb_append_varint(&self->answer, ROUTE_ROUTES__NUMBER, lookup->number);
@@ -60,20 +38,20 @@ static void lookup_send(struct router *self, struct frontd *frontd)
 
 /* Answer the next topics of a lookup. *done counts the topics that have been answered. Returns
  * false if some are left. */
-static bool lookup_answer(struct router *self, struct frontd *frontd, const struct lookup *lookup,
-                          struct span rest, uint32_t *done)
+static bool lookup_answer(struct router *self, struct frontd *frontd,
+                          const struct route_lookup_view *lookup, struct exchange *exchange,
+                          uint32_t *done)
 {
-    struct exchange *exchange = exchanges_find(self->exchanges, lookup->namespace_, lookup->name);
+    struct view_list topics = lookup->topics;
     uint32_t at = 0;
-    bool is_open = lookup->topics == 0; /* a lookup without topics gets an answer, too */
-    struct pb_field field;
+    bool is_open = topics.count == 0; /* a lookup without topics gets an answer, too */
     lookup_begin(self, lookup);
-    while (pb_next(&rest, &field) > 0) {
-        if (field.number != ROUTE_LOOKUP__TOPICS || at++ < *done) {
+    for (struct span topic; view_next_bytes(&topics, &topic);) {
+        if (at++ < *done) {
             continue;
         }
-        uint64_t found = route_make(self->maker, exchange, field.bytes, self->options.entities_max,
-                                    &self->answer);
+        uint64_t found =
+            route_make(self->maker, exchange, topic, self->options.entities_max, &self->answer);
         self->work += 1 + found / FOUND_PER_WORK;
         self->counts.lookups++;
         is_open = true;
@@ -83,8 +61,7 @@ static bool lookup_answer(struct router *self, struct frontd *frontd, const stru
             lookup_begin(self, lookup);
             is_open = false;
         }
-        if (*done < lookup->topics &&
-            (!frontd_has_room(frontd) || router_has_worked_enough(self))) {
+        if (*done < topics.count && (!frontd_has_room(frontd) || router_has_worked_enough(self))) {
             break;
         }
     }
@@ -94,19 +71,21 @@ static bool lookup_answer(struct router *self, struct frontd *frontd, const stru
     if (self->answer.capacity > 8 * (size_t) ANSWER_BYTES) {
         buf_release(&self->answer);
     }
-    return *done == lookup->topics;
+    return *done == topics.count;
 }
 
 int handle_lookup(struct router *self, struct frontd *frontd, struct span meta, uint32_t *done,
                   bool *ret_is_whole)
 {
-    struct lookup lookup = {0};
+    struct route_lookup_view lookup;
+    struct route_exchange_view named;
     uint64_t begin_us = self->out.clock_us != NULL ? self->out.clock_us(self->out.ud) : 0;
-    int result = lookup_read(meta, &lookup);
-    if (result < 0) {
-        return result;
+    if (route_lookup_view_check(meta, &lookup) != 0 ||
+        handle_read_exchange(lookup.exchange, &named) != 0 || !topics_are_valid(lookup.topics)) {
+        return ERR_PROTOCOL;
     }
-    *ret_is_whole = lookup_answer(self, frontd, &lookup, meta, done);
+    struct exchange *exchange = exchanges_find(self->exchanges, named.namespace_, named.name);
+    *ret_is_whole = lookup_answer(self, frontd, &lookup, exchange, done);
     if (self->out.clock_us != NULL) {
         uint64_t took_us = self->out.clock_us(self->out.ud) - begin_us;
         self->counts.lookup_us += took_us;

@@ -1,31 +1,16 @@
 /* handle_name: RouteClaim, RouteRelease and RouteResolve: the names of response streams. */
 #include "common/base/err.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
 
-enum { NAME_BYTES_MAX = 255 };
-
-struct naming {
-    struct span namespace_;
-    struct span name;
-    uint64_t request;
-};
-
-static int naming_read(struct span rest, struct naming *ret_naming)
+/* RouteRelease and RouteResolve have the fields of RouteClaim. */
+static int naming_read(struct span meta, struct route_claim_view *ret_naming)
 {
-    struct naming naming = {0};
-    int result = PB_READ(rest, PB_TO(ROUTE_CLAIM__NAMESPACE, &naming.namespace_),
-                         PB_TO(ROUTE_CLAIM__NAME, &naming.name),
-                         PB_TO(ROUTE_CLAIM__REQUEST, &naming.request));
-    if (result < 0 || naming.namespace_.size > NAME_BYTES_MAX || naming.name.size == 0 ||
-        naming.name.size > NAME_BYTES_MAX) {
-        return ERR_PROTOCOL;
-    }
-    *ret_naming = naming;
-    return 0;
+    bool is_valid = route_claim_view_read(meta, ret_naming) == 0 &&
+                    ret_naming->namespace_.size <= NAME_BYTES_MAX && ret_naming->name.size != 0 &&
+                    ret_naming->name.size <= NAME_BYTES_MAX;
+    return is_valid ? 0 : ERR_PROTOCOL;
 }
 
 static bool name_make_room(struct router *self)
@@ -39,7 +24,7 @@ static bool name_make_room(struct router *self)
 
 int handle_claim(struct router *self, struct frontd *frontd, const struct router_message *message)
 {
-    struct naming naming = {0};
+    struct route_claim_view naming;
     int result = naming_read(message->meta, &naming);
     if (result < 0) {
         return result;
@@ -56,7 +41,7 @@ int handle_claim(struct router *self, struct frontd *frontd, const struct router
 
 int handle_release(struct router *self, struct frontd *frontd, struct span meta)
 {
-    struct naming naming = {0};
+    struct route_claim_view naming;
     int result = naming_read(meta, &naming);
     if (result < 0) {
         return result;
@@ -68,7 +53,7 @@ int handle_release(struct router *self, struct frontd *frontd, struct span meta)
 
 int handle_resolve(struct router *self, const struct router_message *message)
 {
-    struct naming naming = {0};
+    struct route_claim_view naming;
     struct name_owner owner;
     int result = naming_read(message->meta, &naming);
     if (result < 0) {

@@ -1,13 +1,10 @@
-/* handle_subscribe: handles RouteSubscribe. Registering an unchanged subscription again in a new
- * session changes nothing. A refusal is sent at once, so it arrives before the confirmation of the
- * same serial. */
+/* handle_subscribe: handles RouteSubscribe and RouteUnsubscribe. Registering an unchanged
+ * subscription again in a new session changes nothing. A refusal is sent at once, so it arrives
+ * before the confirmation of the same serial. */
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/topic.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/route.h"
 #include "common/wire/router.view.h"
 
@@ -18,53 +15,35 @@ enum { GROUP_SIZE_MAX = 255, REAP_TURNS_MAX = 8 };
 struct one { /* a RouteSubscription */
     struct subscription_spec spec;
     uint64_t serial;
-    uint64_t exchange;
     bool is_too_large; /* the matchers are too large in total */
 };
 
-struct named {
-    struct span namespace_;
-    struct span name;
-};
-
-static int one_add_matcher(struct one *self, struct buf *set, struct span matcher)
-{
-    if (topic_check_matcher(matcher) != NULL) {
-        return ERR_PROTOCOL;
-    }
-    if (set->size + 1 + matcher.size > MATCHERS_SIZE_MAX) {
-        self->is_too_large = true;
-        return 0;
-    }
-    buf_append_byte(set, (uint8_t) matcher.size);
-    buf_append(set, matcher);
-    return 0;
-}
-
 /* Read one subscription. Its matchers are written to `set`. */
-static int one_read(struct span rest, struct buf *set, struct one *ret_one)
+static int one_read(const struct route_subscription_view *asked, struct buf *set,
+                    struct one *ret_one)
 {
-    struct one one = {0};
-    struct pb_field field;
-    int result = PB_READ(rest, PB_TO(ROUTE_SUBSCRIPTION__ID, &one.spec.id),
-                         PB_TO(ROUTE_SUBSCRIPTION__SERIAL, &one.serial),
-                         PB_TO(ROUTE_SUBSCRIPTION__EXCHANGE, &one.exchange),
-                         PB_TO(ROUTE_SUBSCRIPTION__GROUP, &one.spec.group),
-                         PB_TO(ROUTE_SUBSCRIPTION__STICKY_BY_KEY, &one.spec.is_sticky),
-                         PB_TO(ROUTE_SUBSCRIPTION__EXCHANGE_MAX, &one.spec.exchange_max));
+    struct view_list matchers = asked->matchers;
+    *ret_one = (struct one){.serial = asked->serial};
     buf_reset(set);
-    while (result == 0 && pb_next(&rest, &field) > 0) {
-        if (field.number == ROUTE_SUBSCRIPTION__MATCHERS) {
-            result = one_add_matcher(&one, set, field.bytes);
+    for (struct span matcher; view_next_bytes(&matchers, &matcher);) {
+        if (topic_check_matcher(matcher) != NULL) {
+            return ERR_PROTOCOL;
+        }
+        if (set->size + 1 + matcher.size > MATCHERS_SIZE_MAX) {
+            ret_one->is_too_large = true;
+        } else {
+            buf_append_byte(set, (uint8_t) matcher.size);
+            buf_append(set, matcher);
         }
     }
-    if (result < 0 || set->size == 0 || one.spec.group.size > GROUP_SIZE_MAX ||
-        (one.spec.group.size > 0 && !pb_is_text(one.spec.group))) {
-        return ERR_PROTOCOL;
-    }
-    one.spec.matchers = buf_span(set);
-    *ret_one = one;
-    return 0;
+    ret_one->spec = (struct subscription_spec){
+        .id = asked->id,
+        .matchers = buf_span(set),
+        .group = asked->group,
+        .is_sticky = asked->sticky_by_key,
+        .exchange_max = asked->exchange_max,
+    };
+    return set->size != 0 && asked->group.size <= GROUP_SIZE_MAX ? 0 : ERR_PROTOCOL;
 }
 
 static void subscribe_reject(struct router *self, struct frontd *frontd, const struct one *one,
@@ -78,8 +57,8 @@ static void subscribe_reject(struct router *self, struct frontd *frontd, const s
 }
 
 /* If there is no room, remove subscriptions of lost sessions and try again. */
-static int subscribe_try(struct router *self, const struct one *one, const struct named *named,
-                         const char **ret_detail)
+static int subscribe_try(struct router *self, const struct one *one,
+                         const struct route_exchange_view *named, const char **ret_detail)
 {
     struct exchange *exchange = NULL;
     struct subscription *subscription = NULL;
@@ -101,7 +80,7 @@ static int subscribe_try(struct router *self, const struct one *one, const struc
 }
 
 static void subscribe_one(struct router *self, struct frontd *frontd, struct one *one,
-                          const struct named *named)
+                          const struct route_exchange_view *named)
 {
     const char *detail = "too many or too long matchers in one subscription";
     struct subscription *known = table_find(self->table, one->spec.id);
@@ -137,62 +116,47 @@ static void subscribe_one(struct router *self, struct frontd *frontd, struct one
     }
 }
 
-static int subscribe_read_exchanges(struct span rest, struct named **ret_named, size_t *ret_count)
-{
-    struct named *named = NULL;
-    size_t count = 0;
-    size_t capacity = 0;
-    struct pb_field field;
-    int result;
-    while ((result = pb_next(&rest, &field)) > 0) {
-        if (field.number != ROUTE_SUBSCRIBE__EXCHANGES) {
-            continue;
-        }
-        if (field.type != PB_BYTES || count == ROUTE_SUBSCRIPTIONS_MAX) {
-            result = ERR_PROTOCOL;
-            break;
-        }
-        MEM_GROW(named, count, capacity, 4); /* limited by the size of a message */
-        result = handle_read_exchange(field.bytes, &named[count].namespace_, &named[count].name);
-        if (result < 0) {
-            break;
-        }
-        count++;
-    }
-    if (result < 0) {
-        mem_free(named);
-        return ERR_PROTOCOL;
-    }
-    *ret_named = named;
-    *ret_count = count;
-    return 0;
-}
-
 int handle_subscribe(struct router *self, struct frontd *frontd, struct span meta)
 {
-    struct named *named = NULL;
-    size_t count = 0;
-    size_t done = 0;
-    struct pb_field field;
-    int result = subscribe_read_exchanges(meta, &named, &count);
-    if (result < 0) {
-        return result;
+    struct route_subscribe_view subscribe;
+    LOCAL_BUF(array);
+    if (route_subscribe_view_check(meta, &subscribe) != 0 ||
+        subscribe.exchanges.count > ROUTE_SUBSCRIPTIONS_MAX ||
+        subscribe.subscriptions.count > ROUTE_SUBSCRIPTIONS_MAX) {
+        return ERR_PROTOCOL;
     }
-    while ((result = pb_next(&meta, &field)) > 0) {
-        if (field.number != ROUTE_SUBSCRIBE__SUBSCRIPTIONS) {
-            continue;
+    for (struct span bytes; view_next_bytes(&subscribe.exchanges, &bytes);) {
+        struct route_exchange_view named;
+        if (handle_read_exchange(bytes, &named) != 0) {
+            return ERR_PROTOCOL;
         }
-        struct one one = {0};
-        if (field.type != PB_BYTES || ++done > ROUTE_SUBSCRIPTIONS_MAX ||
-            one_read(field.bytes, &self->set, &one) < 0 || one.exchange >= count) {
-            result = ERR_PROTOCOL;
-            break;
+        buf_append(&array, span_make(&named, sizeof(named)));
+    }
+    const struct route_exchange_view *exchanges = (const void *) array.data;
+    VIEW_EACH (route_subscription, asked, subscribe.subscriptions) {
+        struct one one;
+        if (one_read(&asked, &self->set, &one) != 0 ||
+            asked.exchange >= array.size / sizeof(*exchanges)) {
+            return ERR_PROTOCOL;
         }
-        subscribe_one(self, frontd, &one, &named[one.exchange]);
+        subscribe_one(self, frontd, &one, &exchanges[asked.exchange]);
         if (changes_are_many(&self->changes)) {
             changes_tell(self);
         }
     }
-    mem_free(named);
-    return result < 0 ? ERR_PROTOCOL : 0;
+    return 0;
+}
+
+/* Unknown IDs are ignored: their subscriptions were refused or never arrived. */
+int handle_unsubscribe(struct router *self, struct frontd *frontd, struct span meta)
+{
+    struct route_unsubscribe_view unsubscribe;
+    int result = route_unsubscribe_view_check(meta, &unsubscribe);
+    for (uint64_t id = 0; view_next_number(&unsubscribe.ids, &id); self->work++) {
+        struct subscription *subscription = table_find(self->table, id);
+        if (subscription != NULL && subscription_frontd(subscription) == frontd->instance) {
+            router_unsubscribe(self, subscription);
+        }
+    }
+    return result;
 }

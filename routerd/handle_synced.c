@@ -1,8 +1,7 @@
 /* handle_synced: handles RouteSynced and RouteApplied, which say what a frontd has sent and
  * applied. */
 #include "common/base/err.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
 
@@ -20,35 +19,30 @@ static void synced_expect(struct router *self, const struct frontd *frontd, uint
 
 int handle_synced(struct router *self, struct frontd *frontd, struct span meta)
 {
-    uint64_t round = 0;
-    uint64_t frontds = 0;
-    int result =
-        PB_READ(meta, PB_TO(ROUTE_SYNCED__ROUND, &round), PB_TO(ROUTE_SYNCED__FRONTDS, &frontds));
-    if (result < 0) {
-        return result;
+    struct route_synced_view synced;
+    if (route_synced_view_read(meta, &synced) != 0) {
+        return ERR_PROTOCOL;
     }
     /* Subscriptions of earlier sessions that the frontd did not register again are removed. */
     router_set_floor(self, frontd, frontd->generation);
-    synced_expect(self, frontd, frontds);
+    synced_expect(self, frontd, synced.frontds);
     frontd->is_synced = true;
     frontd->wants_ready = true;
-    frontd->round = round != 0 ? round : frontd->round;
+    frontd->round = synced.round != 0 ? synced.round : frontd->round;
     if (self->is_ready) {
         self->changes.is_wanted = true;
     }
     return 0;
 }
 
-int handle_applied(struct router *self, struct frontd *frontd, struct span meta)
+int handle_applied(struct frontd *frontd, struct span meta)
 {
-    (void) self;
-    uint64_t seq = 0;
-    int result = PB_READ(meta, PB_TO(ROUTE_APPLIED__SEQ, &seq));
-    if (result < 0 || seq > frontd->sent) {
+    struct route_applied_view applied;
+    if (route_applied_view_read(meta, &applied) != 0 || applied.seq > frontd->sent) {
         return ERR_PROTOCOL; /* the frontd confirms a change that was never sent */
     }
-    if (seq > frontd->applied) {
-        frontd->applied = seq;
+    if (applied.seq > frontd->applied) {
+        frontd->applied = applied.seq;
     }
     return 0;
 }

@@ -10,8 +10,6 @@
 #include "common/base/list.h"
 #include "common/base/mem.h"
 
-enum { NAME_BYTES_MAX = 255, KEY_MAX = 1 + 2 * NAME_BYTES_MAX };
-
 struct name {
     struct list of_row;
     struct name_owner owner;
@@ -58,7 +56,7 @@ void names_destroy(struct names **self)
     MEM_FREE(*self);
 }
 
-static struct span name_key(struct span namespace_, struct span name, uint8_t out[KEY_MAX])
+struct span name_key(struct span namespace_, struct span name, uint8_t out[NAME_KEY_MAX])
 {
     INVARIANT(namespace_.size <= NAME_BYTES_MAX && name.size <= NAME_BYTES_MAX);
     out[0] = (uint8_t) namespace_.size;
@@ -84,7 +82,7 @@ static bool name_is_of(const struct name *name, const struct name_owner *owner)
 int names_claim(struct names *self, struct span namespace_, struct span name,
                 const struct name_owner *owner, uint32_t generation)
 {
-    uint8_t bytes[KEY_MAX];
+    uint8_t bytes[NAME_KEY_MAX];
     struct span key = name_key(namespace_, name, bytes);
     struct name *found = (struct name *) hash_get(self->by_key, key);
     if (found != NULL && !name_is_dead(self, found) && !name_is_of(found, owner)) {
@@ -116,7 +114,7 @@ int names_claim(struct names *self, struct span namespace_, struct span name,
 void names_release(struct names *self, struct span namespace_, struct span name,
                    const struct name_owner *owner)
 {
-    uint8_t bytes[KEY_MAX];
+    uint8_t bytes[NAME_KEY_MAX];
     struct name *found = (struct name *) hash_get(self->by_key, name_key(namespace_, name, bytes));
     if (found != NULL && name_is_of(found, owner)) {
         name_remove(self, found);
@@ -126,7 +124,7 @@ void names_release(struct names *self, struct span namespace_, struct span name,
 int names_resolve(const struct names *self, struct span namespace_, struct span name,
                   struct name_owner *ret_owner)
 {
-    uint8_t bytes[KEY_MAX];
+    uint8_t bytes[NAME_KEY_MAX];
     const struct name *found =
         (const struct name *) hash_get(self->by_key, name_key(namespace_, name, bytes));
     if (found == NULL || name_is_dead(self, found)) {

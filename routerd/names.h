@@ -11,6 +11,12 @@
 
 #include "routerd/table.h"
 
+enum { NAME_BYTES_MAX = 255, NAME_KEY_MAX = 1 + 2 * NAME_BYTES_MAX };
+
+/* Make the key of a name, also of an exchange: one byte for the length of the namespace, the
+ * namespace, the name. */
+struct span name_key(struct span namespace_, struct span name, uint8_t out[NAME_KEY_MAX]);
+
 struct names;
 /* Borrows `floors`. */
 struct names *names_new(const uint32_t *floors, uint64_t names_max);

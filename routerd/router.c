@@ -234,7 +234,7 @@ static int router_dispatch(struct router *self, struct frontd *frontd,
     case RAILGUN__BUS_TYPE__BUS_ROUTE_SYNCED:
         return handle_synced(self, frontd, message->meta);
     case RAILGUN__BUS_TYPE__BUS_ROUTE_APPLIED:
-        return handle_applied(self, frontd, message->meta);
+        return handle_applied(frontd, message->meta);
     case RAILGUN__BUS_TYPE__BUS_ROUTE_RELEASE:
         return handle_release(self, frontd, message->meta);
     case RAILGUN__BUS_TYPE__BUS_ROUTE_LOOKUP:
@@ -431,9 +431,6 @@ void router_count(const struct router *self, struct router_counts *ret_counts)
     ret_counts->exchanges = counts.exchanges;
     ret_counts->names = names_count(self->names);
     ret_counts->seq = self->changes.seq;
-    ret_counts->frontds = 0;
-    ret_counts->unconfirmed = 0;
-    ret_counts->outbound_bytes = 0;
     for (unsigned i = 0; i < self->frontd_count; i++) {
         const struct frontd *frontd = &self->frontds[i];
         ret_counts->frontds += frontd->is_up;

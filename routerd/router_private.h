@@ -5,6 +5,7 @@
 #include "common/base/buf.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/router.view.h"
 
 #include "routerd/changes.h"
 #include "routerd/exchange.h"
@@ -71,7 +72,7 @@ void router_unsubscribe(struct router *self, struct subscription *subscription);
 int handle_subscribe(struct router *self, struct frontd *frontd, struct span meta);
 int handle_unsubscribe(struct router *self, struct frontd *frontd, struct span meta);
 int handle_synced(struct router *self, struct frontd *frontd, struct span meta);
-int handle_applied(struct router *self, struct frontd *frontd, struct span meta);
+int handle_applied(struct frontd *frontd, struct span meta);
 int handle_release(struct router *self, struct frontd *frontd, struct span meta);
 /* Answer the next topics of a lookup. *done counts the topics that have been answered.
  * *ret_is_whole is false if some are left, because there was too much work or no space. */
@@ -82,7 +83,7 @@ int handle_resolve(struct router *self, const struct router_message *message);
 int handle_info(struct router *self, const struct router_message *message);
 
 /* Read namespace and name. Returns 0 or ERR_PROTOCOL. */
-int handle_read_exchange(struct span bytes, struct span *ret_namespace, struct span *ret_name);
+int handle_read_exchange(struct span bytes, struct route_exchange_view *ret_exchange);
 /* Send each frontd the last serial that all frontds have applied. */
 void router_confirm(struct router *self);
 

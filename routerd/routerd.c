@@ -4,7 +4,6 @@
 #include <stddef.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/daemon/daemon.h"
 #include "common/run/log.h"
 
@@ -55,19 +54,14 @@ static const struct conf_table settings_table = {
     .size = sizeof(struct settings),
 };
 
-struct routerd {
-    struct daemon_context *context;
-    struct serve *serve;
-};
-
 /* --- metrics --- */
 
 static void put_metrics(void *ud, const struct metrics_out *out)
 {
-    const struct routerd *self = ud;
+    const struct router *router = serve_router(ud);
     struct router_counts counts;
-    router_count(serve_router(self->serve), &counts);
-    metrics_put(out, "railgun_routes_ready", router_is_ready(serve_router(self->serve)),
+    router_count(router, &counts);
+    metrics_put(out, "railgun_routes_ready", router_is_ready(router),
                 "1 if all frontds have sent their subscriptions, otherwise 0.");
     metrics_put(out, "railgun_routes_subscriptions", counts.subscriptions, "Subscriptions.");
     metrics_put(out, "railgun_routes_matchers", counts.matchers,
@@ -105,46 +99,23 @@ static void put_metrics(void *ud, const struct metrics_out *out)
 
 static void routerd_on_ready(void *ud, const char *reason)
 {
-    struct routerd *self = (struct routerd *) ud;
+    struct daemon_context *context = ud;
     if (reason == NULL) {
-        daemon_ready(self->context);
+        daemon_ready(context);
     } else {
-        daemon_not_ready(self->context, reason);
+        daemon_not_ready(context, reason);
     }
-}
-
-static void routerd_on_up(void *ud, struct bus_link *link)
-{
-    serve_on_up(((struct routerd *) ud)->serve, link);
-}
-
-static void routerd_on_down(void *ud, struct bus_link *link)
-{
-    serve_on_down(((struct routerd *) ud)->serve, link);
-}
-
-static void routerd_on_message(void *ud, struct bus_link *link, struct bus_message *message)
-{
-    serve_on_message(((struct routerd *) ud)->serve, link, message);
-}
-
-static void routerd_on_credit(void *ud, struct bus_link *link)
-{
-    serve_on_credit(((struct routerd *) ud)->serve, link);
 }
 
 static void routerd_stop(void *ud)
 {
-    struct routerd *self = (struct routerd *) ud;
-    if (self != NULL) {
-        serve_destroy(&self->serve);
-        mem_free(self);
-    }
+    struct serve *serve = ud;
+    serve_destroy(&serve);
 }
 
-static int routerd_open(struct routerd *self)
+static int routerd_start(struct daemon_context *context, void **ret_self)
 {
-    const struct settings *settings = (const struct settings *) daemon_values(self->context);
+    const struct settings *settings = (const struct settings *) daemon_values(context);
     struct router_options options = {
         .subscriptions_max = settings->subscriptions_max,
         .exchanges_max = settings->exchanges_max,
@@ -153,11 +124,11 @@ static int routerd_open(struct routerd *self)
         .held_bytes_max = settings->held_bytes_max,
         .outbound_bytes_max = settings->outbound_bytes_max,
     };
-    struct serve_events events = {routerd_on_ready, self};
-    struct bus *bus = daemon_bus(self->context);
-    self->serve =
-        serve_new(daemon_loop(self->context), bus, settings->daemon.run_dir, &options, &events);
-    if (self->serve == NULL) {
+    struct serve_events events = {routerd_on_ready, context};
+    struct bus *bus = daemon_bus(context);
+    struct serve *serve =
+        serve_new(daemon_loop(context), bus, settings->daemon.run_dir, &options, &events);
+    if (serve == NULL) {
         log_error("the run directory cannot be watched", "run_dir=\"%s\"",
                   settings->daemon.run_dir);
         return ERR_IO;
@@ -165,22 +136,12 @@ static int routerd_open(struct routerd *self)
     int result = bus_bind(bus);
     if (result != 0) {
         log_error("cannot bind the bus", "error=%s", err_name(result));
-    }
-    return result;
-}
-
-static int routerd_start(struct daemon_context *context, void **ret_self)
-{
-    struct routerd *self = MEM_NEW(struct routerd);
-    self->context = context;
-    int result = routerd_open(self);
-    if (result < 0) {
-        routerd_stop(self);
+        serve_destroy(&serve);
         return result;
     }
-    metrics_source(daemon_metrics(self->context), put_metrics, self);
-    *ret_self = self;
-    serve_start(self->serve);
+    metrics_source(daemon_metrics(context), put_metrics, serve);
+    *ret_self = serve;
+    serve_start(serve);
     return 0;
 }
 
@@ -192,8 +153,7 @@ int main(int argc, char **argv)
         .table = &settings_table,
         .start = routerd_start,
         .stop = routerd_stop,
-        .handlers = {routerd_on_up, routerd_on_down, routerd_on_message, routerd_on_credit, NULL,
-                     NULL},
+        .handlers = {serve_on_up, serve_on_down, serve_on_message, serve_on_credit, NULL, NULL},
     };
     return daemon_main(argc, argv, &program);
 }

@@ -12,6 +12,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/switch/switch.h"
@@ -177,9 +178,7 @@ static void tell_send(struct given_set *self, unsigned neighbour, struct buf *nu
         return;
     }
     pb_append_bytes(&meta, RS_LOST__REQUESTS, buf_span(numbers));
-    if (is_undelivered) {
-        pb_append_varint(&meta, RS_LOST__UNDELIVERED, 1);
-    }
+    VIEW_WRITE(&meta, rs_lost, .undelivered = is_undelivered);
     /* fails without a session: then the other frontd has no open requests to be told about */
     (void) neighbours_tell(self->frontd->neighbours, neighbour, RAILGUN__BUS_TYPE__BUS_RS_LOST,
                            buf_span(&meta));

@@ -9,8 +9,6 @@
 #include "common/base/mem.h"
 #include "common/bus/presence.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/router.view.h"
 
 #include "frontd/responses/reply_to.h"
@@ -103,15 +101,20 @@ void responses_delivered(struct responses *self, struct session *responder, unsi
     given_add(self->given, responder, &key, of_request, timeout_ms);
 }
 
+static void lost_one(struct responses *self, unsigned from, uint64_t request, bool is_undelivered)
+{
+    struct asked *asked = asked_find(self->asked, request);
+    if (asked != NULL) {
+        asked_receivers_gone(asked, from, 1, is_undelivered);
+    }
+}
+
 void responses_undelivered(struct responses *self, unsigned origin, uint64_t request)
 {
     if (origin != ROUTE_LOCAL) {
         given_tell_undelivered(self->given, origin, request);
-        return;
-    }
-    struct asked *asked = asked_find(self->asked, request);
-    if (asked != NULL) {
-        asked_receivers_gone(asked, ROUTE_LOCAL, 1, true);
+    } else {
+        lost_one(self, ROUTE_LOCAL, request, true);
     }
 }
 
@@ -159,11 +162,8 @@ void responses_gone_from_here(struct responses *self, const struct run *run)
 {
     if (run->origin != ROUTE_LOCAL) {
         given_tell_lost(self->given, run->origin, run->request);
-        return;
-    }
-    struct asked *asked = asked_find(self->asked, run->request);
-    if (asked != NULL) {
-        asked_receivers_gone(asked, ROUTE_LOCAL, 1, false);
+    } else {
+        lost_one(self, ROUTE_LOCAL, run->request, false);
     }
 }
 
@@ -224,40 +224,25 @@ int responses_take_reply(struct responses *self, uint64_t request, const uint64_
     return asked_reply(asked, message, ret_is_more_wanted);
 }
 
-/* Read an RsReply. Returns 0 or ERR_PROTOCOL. */
-static int reply_read(struct span meta, uint64_t *ret_request, uint64_t *ret_secret,
-                      bool *ret_has_secret)
+/* Like responses_take_reply, for an RsReply. May also return ERR_PROTOCOL. */
+static int reply_take(struct responses *self, const struct bus_message *message,
+                      bool *ret_is_more_wanted)
 {
-    struct pb_field field;
-    int result = 0;
-    *ret_request = 0;
-    *ret_has_secret = false;
-    while ((result = pb_next(&meta, &field)) == 1) {
-        if (field.number == RS_REPLY__REQUEST && field.type == PB_FIXED64) {
-            *ret_request = field.value;
-        } else if (field.number == RS_REPLY__SECRET) {
-            if (field.type != PB_BYTES || field.bytes.size != NUMBER_SIZE) {
-                return ERR_PROTOCOL;
-            }
-            *ret_secret = bytes_get_u64(field.bytes.data);
-            *ret_has_secret = true;
-        }
+    struct rs_reply_view reply;
+    if (rs_reply_view_check(message->meta, &reply) != 0 ||
+        (reply.has_secret && reply.secret.size != NUMBER_SIZE)) {
+        return ERR_PROTOCOL;
     }
-    return result;
+    uint64_t secret = reply.has_secret ? bytes_get_u64(reply.secret.data) : 0;
+    return responses_take_reply(self, reply.request, reply.has_secret ? &secret : NULL,
+                                &message->body, ret_is_more_wanted);
 }
 
 void responses_on_reply(struct responses *self, struct bus_message *message)
 {
     struct bus *bus = self->frontd->bus;
-    uint64_t request = 0;
-    uint64_t secret = 0;
-    bool has_secret = false;
     bool is_more_wanted = false;
-    int result = reply_read(message->meta, &request, &secret, &has_secret);
-    if (result == 0) {
-        result = responses_take_reply(self, request, has_secret ? &secret : NULL, &message->body,
-                                      &is_more_wanted);
-    }
+    int result = reply_take(self, message, &is_more_wanted);
     /* The asking frontd may be gone; then it needs no answer. */
     if (result != 0) {
         (void) bus_reply_error(bus, message->ticket, result, NULL);
@@ -270,31 +255,11 @@ void responses_on_reply(struct responses *self, struct bus_message *message)
     (void) bus_reply(bus, message->ticket, &out);
 }
 
-static void lost_one(struct responses *self, unsigned from, uint64_t request, bool is_undelivered)
-{
-    struct asked *asked = asked_find(self->asked, request);
-    if (asked != NULL) {
-        asked_receivers_gone(asked, from, 1, is_undelivered);
-    }
-}
-
 void responses_on_lost(struct responses *self, unsigned from, const struct bus_message *message)
 {
-    bool is_undelivered = rs_lost_view(message->meta).undelivered;
-    struct span rest = message->meta;
-    struct pb_field field;
     /* If the rest is malformed, ignore it: the requests in it end with their timeout. */
-    while (pb_next(&rest, &field) == 1) {
-        if (field.number != RS_LOST__REQUESTS) {
-            continue;
-        }
-        if (field.type == PB_FIXED64) {
-            lost_one(self, from, field.value, is_undelivered);
-            continue;
-        }
-        for (size_t at = 0; field.type == PB_BYTES && at + NUMBER_SIZE <= field.bytes.size;
-             at += NUMBER_SIZE) {
-            lost_one(self, from, bytes_get_u64(field.bytes.data + at), is_undelivered);
-        }
+    struct rs_lost_view lost = rs_lost_view(message->meta);
+    for (uint64_t request = 0; view_next_number(&lost.requests, &request);) {
+        lost_one(self, from, request, lost.undelivered);
     }
 }

@@ -11,6 +11,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 #include "common/wire/scan.h"
 
 #include "frontd/catalog/peers.h"
@@ -91,10 +92,9 @@ static void matchers_add(struct buf *out, struct span matcher)
 {
     char normal[TOPIC_SIZE_MAX + 1];
     struct span one = span_make(normal, topic_normalise(matcher, normal));
-    struct span rest = buf_span(out);
-    struct pb_field field;
-    while (pb_next(&rest, &field) == 1) {
-        if (span_equal(field.bytes, one)) {
+    struct view_list matchers = route_subscription_view(buf_span(out)).matchers;
+    for (struct span other; view_next_bytes(&matchers, &other);) {
+        if (span_equal(other, one)) {
             return;
         }
     }
@@ -208,7 +208,7 @@ static int subscribe_open(struct session *self, const struct frame_view *view,
     struct exchange *exchange = NULL;
     struct subscription_options options = {0};
     struct problem problem = {0};
-    struct buf matchers = {0};
+    LOCAL_BUF(matchers);
     int result = 0;
     if (view->corr == 0) {
         return session_refuse(self, view, ERR_BAD_REQUEST, "this request needs a corr");
@@ -216,8 +216,7 @@ static int subscribe_open(struct session *self, const struct frame_view *view,
     if (!subscribe_channel(self, view, &problem) ||
         !subscribe_options(self, view, subscribe, &options, &problem) ||
         !subscribe_matchers(self, subscribe, &matchers, &problem)) {
-        result = session_refuse(self, view, problem.error, problem.text);
-        goto out;
+        return session_refuse(self, view, problem.error, problem.text);
     }
     for (size_t i = 0; result == 0 && i < subscribe->n_matchers; i++) {
         if (!topic_is_plain(span_of(subscribe->matchers[i])) &&
@@ -228,22 +227,18 @@ static int subscribe_open(struct session *self, const struct frame_view *view,
     }
     result = result == 0 ? subscribe_exchange(self, view, subscribe, &exchange) : result;
     if (result != 0) {
-        result = result == ERR_AGAIN ? ERR_AGAIN : 0;
-        goto out;
+        return result == ERR_AGAIN ? ERR_AGAIN : 0;
     }
     if (!subscribe_quota(self, exchange, &problem)) {
         exchanges_unref(self->frontd->exchanges, &exchange);
-        result = session_refuse(self, view, problem.error, problem.text);
-        goto out;
+        return session_refuse(self, view, problem.error, problem.text);
     }
     options.matchers = buf_span(&matchers);
     if (options.policy == SUBSCRIPTION_WAIT) {
         conn_allow_outbound(self->conn, PACE_OUTBOUND_BYTES_MAX);
     }
     subscription_open(self, exchange, &options);
-out:
-    buf_release(&matchers);
-    return result;
+    return 0;
 }
 
 int handle_es_subscribe(struct session *self, const struct frame_view *view, struct payload *owner)

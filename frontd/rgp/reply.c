@@ -39,6 +39,7 @@ static int reply_publish(struct session *self, const struct frame_view *view,
     struct span subject = span_make(reply->reply_to.data + 1, reply->reply_to.size - 1);
     struct span key;
     struct span topic = topic_split_inbox(subject, &key);
+    struct es_message_view message = es_message_view(reply->message);
     struct span rest = reply->message;
     struct span name;
     struct span value;
@@ -50,9 +51,8 @@ static int reply_publish(struct session *self, const struct frame_view *view,
     while (es_header_next(&rest, &name, &value) == 1) {
         es_header_append(&headers, name, value);
     }
-    es_append(&body, topic, es_message_view(reply->message).payload,
-              topic_is_inbox(topic) ? key : es_message_view(reply->message).key, buf_span(&headers),
-              (struct span){0});
+    es_append(&body, topic, message.payload, topic_is_inbox(topic) ? key : message.key,
+              buf_span(&headers), (struct span){0});
     struct payload *owner = payload_copy(buf_span(&body));
     int result = ERR_OVERLOADED;
     if (owner != NULL) {

@@ -7,6 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/base/name.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -184,14 +185,12 @@ static int request_step(struct session *session, const struct frame_view *view,
                         struct payload *owner)
 {
     struct asked *asked = asked_first_unsent(session);
-    struct request_view request;
+    struct request_view request = request_view(view->body); /* handle_request has checked it */
     const char *problem = NULL;
-    int result = request_view_check(view->body, &request);
     (void) owner; /* the message is sent as a copy, with its address */
-    INVARIANT(result == 0);
     INVARIANT(asked != NULL);
     if (asked->sm.state == ASKED_UNSENT) {
-        result = request_go(asked, &request, &problem);
+        int result = request_go(asked, &request, &problem);
         if (result == 0) {
             return 0;
         }
@@ -285,11 +284,11 @@ int handle_request(struct session *self, const struct frame_view *view, struct p
 int handle_request_cancel(struct session *self, const struct frame_view *view,
                           struct payload *owner)
 {
-    uint64_t corr = 0;
+    struct request_cancel_view cancel;
     (void) owner;
-    int result = PB_READ(view->body, PB_TO(REQUEST_CANCEL__REQUEST, &corr));
+    int result = request_cancel_view_read(view->body, &cancel);
     if (result == 0) {
-        asked_cancel(self, corr); /* the request may have ended already */
+        asked_cancel(self, cancel.request); /* the request may have ended already */
     }
     return result;
 }

@@ -14,18 +14,9 @@ static void claim_done(struct request *request, enum bus_outcome outcome,
 
 static void claim_ask(struct claim *self, struct router *router)
 {
-    struct frontd *frontd = router->routers->frontd;
-    struct request *request = request_take(frontd->requests);
-    struct bus_outgoing out = {
-        .type = RAILGUN__BUS_TYPE__BUS_ROUTE_CLAIM,
-        .meta = buf_span(&self->meta),
-    };
-    request->frontd = frontd;
-    request->done = claim_done;
-    request->number = self->id;
-    request->is_session_bound = true;
     bits_add(&self->asked, router->index);
-    upstream_ask(router->upstream, request, &out, frontd->settings->request_timeout_ms);
+    router_ask(router, RAILGUN__BUS_TYPE__BUS_ROUTE_CLAIM, buf_span(&self->meta), claim_done,
+               self->id);
 }
 
 /* Release the name at every routerd that has granted it or may still do so. The release is sent

@@ -4,8 +4,6 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/run/loop.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/router.view.h"
 
 #include "frontd/routers/private.h"
@@ -46,18 +44,14 @@ static void resolve_end(struct routers *self, struct resolve *resolve, int resul
 static void resolve_answered(struct routers *self, struct resolve *resolve,
                              const struct bus_message *reply)
 {
-    uint64_t frontd = 0;
-    uint64_t request = 0;
-    int result = reply->status;
-    if (result == 0) {
-        result = PB_READ(reply->meta, PB_TO(ROUTE_RESOLVE_OK__FRONTD, &frontd),
-                         PB_TO(ROUTE_RESOLVE_OK__REQUEST, &request));
-    }
-    int number = numbers_get(&self->frontd->frontds, (uint32_t) frontd);
+    struct route_resolve_ok_view found = {0};
+    int result =
+        reply->status != 0 ? reply->status : route_resolve_ok_view_read(reply->meta, &found);
+    int number = numbers_get(&self->frontd->frontds, found.frontd);
     if (result == 0 && number < 0) {
         result = ERR_NOT_FOUND;
     }
-    resolve_end(self, resolve, result, (unsigned) number, request);
+    resolve_end(self, resolve, result, (unsigned) number, found.request);
 }
 
 static void resolve_done(struct request *request, enum bus_outcome outcome,
@@ -75,21 +69,6 @@ static void resolve_done(struct request *request, enum bus_outcome outcome,
         resolve->is_asked = false; /* ask another routerd, while there is time */
         routers_defer(self);
     }
-}
-
-static void resolve_ask(struct routers *self, struct resolve *resolve, struct router *router)
-{
-    struct request *request = request_take(self->frontd->requests);
-    struct bus_outgoing out = {
-        .type = RAILGUN__BUS_TYPE__BUS_ROUTE_RESOLVE,
-        .meta = buf_span(&resolve->meta),
-    };
-    request->frontd = self->frontd;
-    request->done = resolve_done;
-    request->number = resolve->id;
-    request->is_session_bound = true;
-    resolve->is_asked = true;
-    upstream_ask(router->upstream, request, &out, self->frontd->settings->request_timeout_ms);
 }
 
 void routers_resolve(struct routers *self, struct span namespace_, struct span name,
@@ -123,7 +102,9 @@ void routers_resolves_go_on(struct routers *self)
         if (now_ms >= resolve->deadline_ms) {
             resolve_end(self, resolve, ERR_NO_QUORUM, 0, 0);
         } else if (router != NULL) {
-            resolve_ask(self, resolve, router);
+            resolve->is_asked = true;
+            router_ask(router, RAILGUN__BUS_TYPE__BUS_ROUTE_RESOLVE, buf_span(&resolve->meta),
+                       resolve_done, resolve->id);
         }
     }
 }

@@ -158,6 +158,9 @@ void router_open_source(struct router *self);
 void router_close_source(struct router *self);
 /* Send an event. Returns 0, or an error of bus_event. Do not call it while is_starved is true. */
 int router_send(struct router *self, uint16_t type, struct span meta);
+/* Send a request that ends with the session. `done` finds `number` in the request. */
+void router_ask(struct router *self, uint16_t type, struct span meta, request_done_fn *done,
+                uint64_t number);
 
 /* --- register.c --- */
 void router_register_reset(struct router *self);

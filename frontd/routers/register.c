@@ -136,11 +136,9 @@ static void registration_encode(const struct registration *self, uint32_t exchan
     VIEW_WRITE(out, route_subscription, WITH(id, self->id), WITH(serial, self->serial),
                WITH(exchange, exchange));
     buf_append(out, self->matchers);
-    VIEW_WRITE(out, route_subscription, .group = self->group, .sticky_by_key = self->sticky_by_key);
     /* Send the limit only for new subscriptions: a lowered limit does not end existing ones. */
-    if (!self->is_confirmed && self->exchange->subscriptions_max != 0) {
-        pb_append_varint(out, ROUTE_SUBSCRIPTION__EXCHANGE_MAX, self->exchange->subscriptions_max);
-    }
+    VIEW_WRITE(out, route_subscription, .group = self->group, .sticky_by_key = self->sticky_by_key,
+               .exchange_max = self->is_confirmed ? 0 : self->exchange->subscriptions_max);
 }
 
 /* Send the registrations after the cursor, as many as fit into one message. */
@@ -281,10 +279,10 @@ void router_tell(struct router *self)
 
 int router_on_confirmed(struct router *self, struct span meta)
 {
-    uint64_t serial = 0;
-    int result = PB_READ(meta, PB_TO(ROUTE_CONFIRMED__SERIAL, &serial));
-    if (result == 0 && serial > self->confirmed) {
-        self->confirmed = serial < self->told ? serial : self->told;
+    struct route_confirmed_view confirmed;
+    int result = route_confirmed_view_read(meta, &confirmed);
+    if (result == 0 && confirmed.serial > self->confirmed) {
+        self->confirmed = confirmed.serial < self->told ? confirmed.serial : self->told;
         router_cut_may_end(self);
     }
     return result;
@@ -320,16 +318,13 @@ void routers_confirm(struct routers *self)
 int router_on_rejected(struct router *self, struct span meta)
 {
     struct routers *routers = self->routers;
-    struct span detail = {0};
-    uint64_t id = 0;
-    uint64_t code = 0;
-    int result = PB_READ(meta, PB_TO(ROUTE_REJECTED__ID, &id), PB_TO(ROUTE_REJECTED__CODE, &code),
-                         PB_TO(ROUTE_REJECTED__DETAIL, &detail));
-    int error = code == (uint64_t) -ERR_DIFFERS ? ERR_DIFFERS : ERR_QUOTA;
-    struct registration *registration = hash64_get(routers->by_id, id);
+    struct route_rejected_view rejected;
+    int result = route_rejected_view_read(meta, &rejected);
+    int error = rejected.code == (uint32_t) -ERR_DIFFERS ? ERR_DIFFERS : ERR_QUOTA;
+    struct registration *registration = hash64_get(routers->by_id, rejected.id);
     if (result == 0 && registration != NULL) {
         routers_take_out(routers, registration, self);
-        routers->events.on_rejected(routers->events.ud, registration, error, detail);
+        routers->events.on_rejected(routers->events.ud, registration, error, rejected.detail);
     }
     return result;
 }

@@ -13,8 +13,6 @@
 #include "common/bus/nodes.h"
 #include "common/run/log.h"
 #include "common/run/loop.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/router.view.h"
 
 #include "frontd/routers/private.h"
@@ -288,6 +286,19 @@ int router_send(struct router *self, uint16_t type, struct span meta)
     return result;
 }
 
+void router_ask(struct router *self, uint16_t type, struct span meta, request_done_fn *done,
+                uint64_t number)
+{
+    struct frontd *frontd = self->routers->frontd;
+    struct request *request = request_take(frontd->requests);
+    struct bus_outgoing out = {.type = type, .meta = meta};
+    request->frontd = frontd;
+    request->done = done;
+    request->number = number;
+    request->is_session_bound = true;
+    upstream_ask(self->upstream, request, &out, frontd->settings->request_timeout_ms);
+}
+
 bool routers_on_up(struct routers *self, struct bus_link *link)
 {
     for (unsigned i = 0; i < self->known_count; i++) {
@@ -372,42 +383,32 @@ static void router_is_ready_now(struct router *self)
 
 static int router_on_changes(struct router *self, struct span meta)
 {
-    struct pb_field field;
-    uint64_t round = 0;
-    bool is_ready = false;
-    int result = 0;
-    while ((result = pb_next(&meta, &field)) == 1) {
-        if (field.number == ROUTE_CHANGES__SEQ && field.type == PB_VARINT) {
-            self->seq = field.value;
-        } else if (field.number == ROUTE_CHANGES__CHANGES && field.type == PB_BYTES) {
-            result = routes_change(self->routers->frontd->routes, self->source, field.bytes);
-        } else if (field.number == ROUTE_CHANGES__READY && field.type == PB_VARINT) {
-            is_ready = field.value != 0;
-        } else if (field.number == ROUTE_CHANGES__ROUND && field.type == PB_VARINT) {
-            round = field.value;
-        }
-        if (result < 0) {
-            break;
+    struct route_changes_view changes;
+    int result = route_changes_view_read(meta, &changes);
+    self->seq = changes.has_seq ? changes.seq : self->seq;
+    for (struct span change; view_next_bytes(&changes.changes, &change);) {
+        if (routes_change(self->routers->frontd->routes, self->source, change) != 0) {
+            return ERR_PROTOCOL;
         }
     }
     if (result < 0) {
         return ERR_PROTOCOL;
     }
-    if (is_ready) {
+    if (changes.ready) {
         router_is_ready_now(self);
     }
-    if (round > self->round_done && round <= self->round_sent) {
-        self->round_done = round;
+    if (changes.round > self->round_done && changes.round <= self->round_sent) {
+        self->round_done = changes.round;
     }
     return 0; /* RouteApplied follows at the end of the turn */
 }
 
 static int router_on_routes(struct router *self, struct span meta)
 {
-    uint64_t number = 0;
-    int result = PB_READ(meta, PB_TO(ROUTE_ROUTES__NUMBER, &number));
+    struct route_routes_view answer;
+    int result = route_routes_view_read(meta, &answer);
     if (result == 0 && self->source != 0) {
-        routes_answer(self->routers->frontd->routes, self->source, number, meta);
+        routes_answer(self->routers->frontd->routes, self->source, answer.number, meta);
     }
     return result;
 }

@@ -8,8 +8,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/topic.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 enum { RING_MIN = 16 };
 
@@ -138,26 +137,17 @@ static void table_change(struct routes *self, struct route_table *table, uint64_
     }
 }
 
-/* Read the exchange's names and check the whole message, before anything is changed. */
-static int change_read(struct span change, struct span *ret_namespace, struct span *ret_name)
+/* Check the whole message, before anything is changed. */
+static int change_read(struct span bytes, struct route_change_view *ret_change)
 {
-    struct pb_field field;
-    bool has_exchange = false;
-    int result = 0;
-    while ((result = pb_next(&change, &field)) == 1) {
-        if (field.number == ROUTE_CHANGE__EXCHANGE && field.type == PB_BYTES) {
-            has_exchange = true;
-            result = PB_READ(field.bytes, PB_TO(ROUTE_EXCHANGE__NAMESPACE, ret_namespace),
-                             PB_TO(ROUTE_EXCHANGE__NAME, ret_name));
-        } else if (field.number == ROUTE_CHANGE__MATCHERS &&
-                   (field.type != PB_BYTES || topic_check_matcher(field.bytes) != NULL)) {
-            result = ERR_PROTOCOL;
-        }
-        if (result < 0) {
-            return result;
+    int result = route_change_view_check(bytes, ret_change);
+    struct view_list matchers = ret_change->matchers;
+    for (struct span matcher; view_next_bytes(&matchers, &matcher);) {
+        if (topic_check_matcher(matcher) != NULL) {
+            return ERR_PROTOCOL;
         }
     }
-    return result == 0 && !has_exchange ? ERR_PROTOCOL : result;
+    return ret_change->has_exchange ? result : ERR_PROTOCOL;
 }
 
 /* Make all routes stale, including those that are being looked up. */
@@ -172,22 +162,19 @@ static void routes_drop_all(struct routes *self)
 
 int routes_change(struct routes *self, uint64_t source, struct span change)
 {
-    struct span namespace_ = {0};
-    struct span name = {0};
-    struct pb_field field;
-    int result = change_read(change, &namespace_, &name);
+    struct route_change_view changed;
+    int result = change_read(change, &changed);
     if (result != 0) {
         routes_drop_all(self);
         return result;
     }
-    struct route_table *table = routes_find_table(self, namespace_, name);
+    struct route_exchange_view named = route_exchange_view(changed.exchange);
+    struct route_table *table = routes_find_table(self, named.namespace_, named.name);
     if (table == NULL) {
         return 0; /* this frontd has not used the exchange */
     }
-    while (pb_next(&change, &field) == 1) {
-        if (field.number == ROUTE_CHANGE__MATCHERS) {
-            table_change(self, table, source, field.bytes);
-        }
+    for (struct span matcher; view_next_bytes(&changed.matchers, &matcher);) {
+        table_change(self, table, source, matcher);
     }
     return 0;
 }

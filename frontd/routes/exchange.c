@@ -10,8 +10,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/run/loop.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/catalog/catalog.h"
 #include "frontd/base/frontd.h"
@@ -147,13 +146,11 @@ static struct exchange_node *exchange_node_new(struct span key, size_t namespace
 
 static void exchange_take_spec(struct exchange *self, struct span spec)
 {
-    self->subscriptions_max = 0;
-    self->topics_max = 0;
-    self->fanout_max = 0;
-    /* cannot fail: the catalogue has checked the specification */
-    (void) PB_READ(spec, PB_TO(EXCHANGE_SPEC__MAX_SUBSCRIPTIONS, &self->subscriptions_max),
-                   PB_TO(EXCHANGE_SPEC__MAX_TOPICS, &self->topics_max),
-                   PB_TO(EXCHANGE_SPEC__MAX_FANOUT, &self->fanout_max));
+    /* the catalogue has checked the specification */
+    struct exchange_spec_view limits = exchange_spec_view(spec);
+    self->subscriptions_max = limits.max_subscriptions;
+    self->topics_max = limits.max_topics;
+    self->fanout_max = limits.max_fanout;
 }
 
 /* May an exchange with this name be used? Sets *ret_spec for named ones only. */

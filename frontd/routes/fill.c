@@ -5,12 +5,12 @@
 
 #include <stdlib.h>
 
-#include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "frontd/routes/tags.h"
 
@@ -23,7 +23,6 @@ enum {
      * answer can be used. */
     AGAIN_MAX = 2,
     ROUTE_ALIGNMENT = 8,
-    ID_SIZE = 8,
 };
 
 /* --- asking --- */
@@ -124,109 +123,37 @@ void routes_distrust_answers(struct routes *self)
 
 /* Sizes of the parts of an entry. */
 struct route_sizes {
-    uint32_t code;
-    size_t plain;
+    size_t members;
     size_t groups;
-    size_t group_members;
     size_t ids;
     size_t names; /* bytes of the names */
 };
 
-struct members_view {
-    uint32_t frontd; /* number of the frontd (common/bus/numbers.h) */
-    size_t count;
-    struct span bytes; /* an encoded RouteMembers */
-};
-
-static int members_read(struct span bytes, struct members_view *ret_view)
+/* Count the RouteMembers that have ids, and their ids. Returns false if there is none. */
+static bool sizes_add_members(struct route_sizes *sizes, struct view_list list)
 {
-    struct members_view view = {.bytes = bytes};
-    struct pb_field field;
-    int result = 0;
-    while ((result = pb_next(&bytes, &field)) == 1) {
-        if (field.number == ROUTE_MEMBERS__FRONTD && field.type == PB_VARINT) {
-            view.frontd = (uint32_t) field.value;
-        } else if (field.number == ROUTE_MEMBERS__IDS && field.type == PB_BYTES &&
-                   field.bytes.size % ID_SIZE == 0) {
-            view.count += field.bytes.size / ID_SIZE;
-        } else if (field.number == ROUTE_MEMBERS__IDS) {
-            return ERR_PROTOCOL;
-        }
+    size_t before = sizes->members;
+    VIEW_EACH (route_members, members, list) {
+        sizes->members += members.ids.count != 0 ? 1 : 0;
+        sizes->ids += members.ids.count;
     }
-    if (result == 0) {
-        *ret_view = view;
-    }
-    return result;
+    return sizes->members != before;
 }
 
-/* Count the RouteMembers that have ids, and their ids. `number` is the number of the field that
- * holds RouteMembers. */
-static int sizes_add_members(struct span bytes, uint32_t number, size_t *members, size_t *ids)
-{
-    struct pb_field field;
-    int result = 0;
-    while ((result = pb_next(&bytes, &field)) == 1) {
-        struct members_view view;
-        if (field.number != number || field.type != PB_BYTES) {
-            continue;
-        }
-        result = members_read(field.bytes, &view);
-        if (result != 0) {
-            return result;
-        }
-        *members += view.count != 0 ? 1 : 0;
-        *ids += view.count;
-    }
-    return result;
-}
-
-static int sizes_add_group(struct span bytes, struct route_sizes *sizes)
-{
-    struct pb_field field;
-    size_t members = 0;
-    size_t names = 0;
-    int result = sizes_add_members(bytes, ROUTE_GROUP__MEMBERS, &members, &sizes->ids);
-    if (result != 0) {
-        return result;
-    }
-    while ((result = pb_next(&bytes, &field)) == 1) {
-        if (field.number == ROUTE_GROUP__NAME && field.type == PB_BYTES) {
-            names += field.bytes.size;
-        }
-    }
-    if (members != 0) {
-        sizes->groups++;
-        sizes->group_members += members;
-        sizes->names += names;
-    }
-    return result;
-}
-
-static int route_measure(struct span bytes, struct route_sizes *ret_sizes)
+static struct route_sizes route_measure(const struct route_view *route)
 {
     struct route_sizes sizes = {0};
-    struct pb_field field;
-    int result = sizes_add_members(bytes, ROUTE__PLAIN, &sizes.plain, &sizes.ids);
-    if (result != 0) {
-        return result;
+    if (route->code != 0) {
+        return sizes; /* a route with an error has no other parts */
     }
-    while ((result = pb_next(&bytes, &field)) == 1) {
-        if (field.number == ROUTE__GROUPS && field.type == PB_BYTES) {
-            result = sizes_add_group(field.bytes, &sizes);
-        } else if (field.number == ROUTE__CODE && field.type == PB_VARINT) {
-            sizes.code = (uint32_t) field.value;
-        }
-        if (result < 0) {
-            return result;
+    (void) sizes_add_members(&sizes, route->plain);
+    VIEW_EACH (route_group, group, route->groups) {
+        if (sizes_add_members(&sizes, group.members)) {
+            sizes.groups++;
+            sizes.names += group.name.size;
         }
     }
-    if (result == 0) {
-        if (sizes.code != 0) { /* a route with an error has no other parts */
-            sizes = (struct route_sizes){.code = sizes.code};
-        }
-        *ret_sizes = sizes;
-    }
-    return result;
+    return sizes;
 }
 
 /* --- building an entry --- */
@@ -248,69 +175,54 @@ static int id_order(const void *a, const void *b)
     return (one > other) - (one < other);
 }
 
-static void build_members(struct route_builder *builder, const struct members_view *view)
+static void build_members(struct route_builder *builder, const struct route_members_view *view)
 {
-    struct span bytes = view->bytes;
-    struct pb_field field;
+    struct view_list ids = view->ids;
     uint32_t tagged = 0;
     struct route_members *members = builder->members++;
     *members = (struct route_members){
         .frontd = (uint32_t) numbers_get(builder->frontds, view->frontd),
         .is_local = view->frontd == builder->local,
-        .count = (uint32_t) view->count,
+        .count = ids.count,
         .ids = builder->ids,
     };
-    while (pb_next(&bytes, &field) == 1) {
-        if (field.number == ROUTE_MEMBERS__IDS) {
-            for (size_t at = 0; at < field.bytes.size; at += ID_SIZE) {
-                *builder->ids = bytes_get_u64(field.bytes.data + at);
-                tagged += *builder->ids++ >> TAG_SHIFT >= TAG_MIN;
-            }
-        }
+    for (uint64_t id = 0; view_next_number(&ids, &id);) {
+        *builder->ids++ = id;
+        tagged += id >> TAG_SHIFT >= TAG_MIN;
     }
     if (tagged > 1 && name_instance(view->frontd) < NUMBERS_OWN_MAX) {
         members->tagged = tagged;
-        qsort(builder->ids - view->count, view->count, sizeof(uint64_t), id_order);
+        qsort(builder->ids - ids.count, ids.count, sizeof(uint64_t), id_order);
     }
 }
 
-/* Build all members, local ones first. `number` is the number of the field that holds them. Returns
- * how many ids they have. */
-static uint32_t build_all_members(struct route_builder *builder, struct span bytes, uint32_t number)
+/* Build all members, local ones first. Returns how many ids they have. */
+static uint32_t build_all_members(struct route_builder *builder, struct view_list list)
 {
     uint32_t ids = 0;
     for (int pass = 0; pass < 2; pass++) {
-        struct span rest = bytes;
-        struct span item;
-        while (pb_next_bytes(&rest, number, &item)) {
-            struct members_view view;
-            if (members_read(item, &view) == 0 && view.count != 0 &&
-                (view.frontd == builder->local) == (pass == 0)) {
+        VIEW_EACH (route_members, view, list) {
+            if (view.ids.count != 0 && (view.frontd == builder->local) == (pass == 0)) {
                 build_members(builder, &view);
-                ids += (uint32_t) view.count;
+                ids += view.ids.count;
             }
         }
     }
     return ids;
 }
 
-static void build_group(struct route_builder *builder, struct span bytes)
+static void build_group(struct route_builder *builder, const struct route_group_view *view)
 {
-    struct route_group group = {.members = builder->members};
-    struct pb_field field;
-    group.member_count = build_all_members(builder, bytes, ROUTE_GROUP__MEMBERS);
+    struct route_group group = {.members = builder->members, .sticky_by_key = view->sticky_by_key};
+    group.member_count = build_all_members(builder, view->members);
     if (group.member_count == 0) {
         return;
     }
     group.count = (uint32_t) (builder->members - group.members);
-    while (pb_next(&bytes, &field) == 1) {
-        if (field.number == ROUTE_GROUP__NAME && field.type == PB_BYTES && field.bytes.size != 0) {
-            group.name = span_make(builder->names, field.bytes.size);
-            memcpy(builder->names, field.bytes.data, field.bytes.size);
-            builder->names += field.bytes.size;
-        } else if (field.number == ROUTE_GROUP__STICKY_BY_KEY && field.type == PB_VARINT) {
-            group.sticky_by_key = field.value != 0;
-        }
+    if (view->name.size != 0) {
+        group.name = span_make(builder->names, view->name.size);
+        memcpy(builder->names, view->name.data, view->name.size);
+        builder->names += view->name.size;
     }
     *builder->groups++ = group;
 }
@@ -324,18 +236,17 @@ static size_t route_parts_at(const struct route_entry *entry)
 
 static size_t route_parts_size(const struct route_sizes *sizes)
 {
-    return (sizes->plain + sizes->group_members) * sizeof(struct route_members) +
+    return sizes->members * sizeof(struct route_members) +
            sizes->groups * sizeof(struct route_group) + sizes->ids * sizeof(uint64_t) +
            sizes->names;
 }
 
 static void route_build(struct route_entry *entry, const struct route_sizes *sizes,
-                        struct span bytes, unsigned local, struct numbers *frontds)
+                        const struct route_view *view, unsigned local, struct numbers *frontds)
 {
-    struct span item;
     uint8_t *at = (uint8_t *) entry + route_parts_at(entry);
     struct route_members *members = (void *) at;
-    struct route_group *groups = (void *) (members + sizes->plain + sizes->group_members);
+    struct route_group *groups = (void *) (members + sizes->members);
     uint64_t *ids = (void *) (groups + sizes->groups);
     struct route_builder builder = {
         .local = local,
@@ -346,15 +257,15 @@ static void route_build(struct route_entry *entry, const struct route_sizes *siz
         .names = (void *) (ids + sizes->ids),
     };
     struct route route = {.plain = members, .groups = groups};
-    if (sizes->code != 0) {
-        bool is_ours = sizes->code <= INT32_MAX && err_find((int) sizes->code) != NULL;
-        entry->route = (struct route){.error = is_ours ? -(int) sizes->code : ERR_INTERNAL};
+    if (view->code != 0) {
+        bool is_ours = view->code <= INT32_MAX && err_find((int) view->code) != NULL;
+        entry->route = (struct route){.error = is_ours ? -(int) view->code : ERR_INTERNAL};
         return;
     }
-    route.entities = build_all_members(&builder, bytes, ROUTE__PLAIN);
+    route.entities = build_all_members(&builder, view->plain);
     route.plain_count = (uint32_t) (builder.members - members);
-    while (pb_next_bytes(&bytes, ROUTE__GROUPS, &item)) {
-        build_group(&builder, item);
+    VIEW_EACH (route_group, group, view->groups) {
+        build_group(&builder, &group);
     }
     route.group_count = (uint32_t) (builder.groups - groups);
     route.entities += route.group_count;
@@ -366,11 +277,11 @@ static void route_build(struct route_entry *entry, const struct route_sizes *siz
 static int routes_fill(struct routes *self, const struct lookup *lookup, struct route_entry *entry,
                        struct span bytes)
 {
-    struct route_sizes sizes;
-    int result = route_measure(bytes, &sizes);
-    if (result != 0) {
-        return result;
+    struct route_view route;
+    if (route_view_check(bytes, &route) != 0) {
+        return ERR_PROTOCOL;
     }
+    struct route_sizes sizes = route_measure(&route);
     size_t size = route_parts_at(entry) + route_parts_size(&sizes);
     struct route_entry *filled = size <= UINT32_MAX ? mem_try_new(size) : NULL;
     if (filled == NULL) {
@@ -383,7 +294,7 @@ static int routes_fill(struct routes *self, const struct lookup *lookup, struct 
     filled->changes = entry->table->changes;
     filled->age = 0;
     list_init(&filled->link);
-    route_build(filled, &sizes, bytes, self->instance, &self->frontd->frontds);
+    route_build(filled, &sizes, &route, self->instance, &self->frontd->frontds);
     routes_replace(self, entry, filled);
     return 0;
 }
@@ -415,15 +326,13 @@ static void lookup_take_one(struct routes *self, struct lookup *lookup, struct s
 void routes_answer(struct routes *self, uint64_t source, uint64_t number, struct span answer)
 {
     struct lookup *lookup = hash64_get(self->lookups, number);
-    struct pb_field field;
-    int result = 0;
+    struct route_routes_view answered;
     if (lookup == NULL || lookup->source != source) {
         return; /* another session was asked in the meantime */
     }
-    while ((result = pb_next(&answer, &field)) == 1) {
-        if (field.number == ROUTE_ROUTES__ROUTES && field.type == PB_BYTES) {
-            lookup_take_one(self, lookup, field.bytes);
-        }
+    int result = route_routes_view_read(answer, &answered);
+    for (struct span route; view_next_bytes(&answered.routes, &route);) {
+        lookup_take_one(self, lookup, route);
     }
     struct list *node = NULL;
     while (result < 0 && (node = list_pop_front(&lookup->entries)) != NULL) {

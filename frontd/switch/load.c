@@ -6,6 +6,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/router.view.h"
 
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/switch/inlet.h"
@@ -120,41 +121,14 @@ static void load_put(struct switch_state *self, unsigned from, uint64_t id, uint
     load->has_credit = has_credit;
 }
 
-/* The next varint of a packed field. */
-static bool packed_next(struct span *rest, uint64_t *ret_value)
-{
-    uint64_t value = 0;
-    for (unsigned shift = 0; rest->size != 0 && shift < 64; shift += 7) {
-        uint8_t byte = rest->data[0];
-        *rest = span_make(rest->data + 1, rest->size - 1);
-        value |= (uint64_t) (byte & 0x7f) << shift;
-        if (byte < 0x80) {
-            *ret_value = value;
-            return true;
-        }
-    }
-    return false;
-}
-
 void switch_on_load(struct frontd *frontd, unsigned from, const struct bus_message *message)
 {
-    struct span parts[ES_LOAD__HAS_CREDIT + 1] = {{0}};
-    struct span rest = message->meta;
-    struct pb_field field;
-    while (pb_next(&rest, &field) == 1) {
-        if (field.number <= ES_LOAD__HAS_CREDIT && field.type == PB_BYTES) {
-            parts[field.number] = field.bytes;
-        }
-    }
-    while (parts[ES_LOAD__IDS].size >= 8) {
-        uint64_t queued = 0;
-        uint64_t has_credit = 0;
-        uint64_t id = bytes_get_u64(parts[ES_LOAD__IDS].data);
-        parts[ES_LOAD__IDS] = span_make(parts[ES_LOAD__IDS].data + 8, parts[ES_LOAD__IDS].size - 8);
-        if (!packed_next(&parts[ES_LOAD__QUEUED], &queued) ||
-            !packed_next(&parts[ES_LOAD__HAS_CREDIT], &has_credit)) {
-            return;
-        }
+    struct es_load_view loads = es_load_view(message->meta);
+    uint64_t id = 0;
+    uint64_t queued = 0;
+    uint64_t has_credit = 0;
+    while (view_next_number(&loads.ids, &id) && view_next_number(&loads.queued, &queued) &&
+           view_next_number(&loads.has_credit, &has_credit)) {
         load_put(frontd->switching, from, id, queued, has_credit != 0);
     }
 }
