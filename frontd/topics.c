@@ -52,27 +52,30 @@ static const struct request_events request_events = {
 
 void ephemeral_build(struct frontd *frontd)
 {
-    frontd->exchanges = exchanges_new(frontd, subscriptions_exchange_gone);
-    frontd->inlets = inlets_new(frontd);
-    frontd->routes =
-        routes_new(frontd, &(struct routes_events){.on_progress = routes_came,
-                                                   .ud = frontd,
-                                                   .look_up = routers_lookup,
-                                                   .check_pause = routers_check_pause});
-    frontd->responses = responses_new(frontd);
+    struct owner *owner = owner_new(frontd->loop);
+    frontd->topics_owner = owner;
+    frontd->exchanges = exchanges_new(owner, frontd, subscriptions_exchange_gone);
+    frontd->inlets = inlets_new(owner, frontd);
+    frontd->routes = routes_new(owner, frontd,
+                                &(struct routes_events){.on_progress = routes_came,
+                                                        .ud = frontd,
+                                                        .look_up = routers_lookup,
+                                                        .check_pause = routers_check_pause});
+    frontd->responses = responses_new(owner, frontd);
     frontd->request_events = &request_events;
-    frontd->switching = switch_new(frontd);
-    frontd->subscriptions = subscriptions_new(frontd);
-    frontd->neighbours =
-        neighbours_new(frontd, &(struct neighbours_events){.on_up = neighbour_up,
-                                                           .on_lost = neighbour_lost,
-                                                           .on_room = neighbour_has_room,
-                                                           .ud = frontd});
+    frontd->switching = switch_new(owner, frontd);
+    frontd->subscriptions = subscriptions_new(owner, frontd);
+    frontd->neighbours = neighbours_new(owner, frontd,
+                                        &(struct neighbours_events){.on_up = neighbour_up,
+                                                                    .on_lost = neighbour_lost,
+                                                                    .on_room = neighbour_has_room,
+                                                                    .ud = frontd});
     frontd->routers =
-        routers_new(frontd, &(struct routers_events){.on_confirmed = subscriptions_on_confirmed,
-                                                     .on_rejected = subscriptions_on_rejected,
-                                                     .on_cut = subscriptions_on_cut,
-                                                     .ud = frontd->subscriptions});
+        routers_new(owner, frontd,
+                    &(struct routers_events){.on_confirmed = subscriptions_on_confirmed,
+                                             .on_rejected = subscriptions_on_rejected,
+                                             .on_cut = subscriptions_on_cut,
+                                             .ud = frontd->subscriptions});
 }
 
 void ephemeral_bus_closed(struct frontd *frontd)
@@ -83,14 +86,7 @@ void ephemeral_bus_closed(struct frontd *frontd)
 
 void ephemeral_destroy(struct frontd *frontd)
 {
-    responses_destroy(&frontd->responses);
-    routers_destroy(&frontd->routers);
-    neighbours_destroy(&frontd->neighbours);
-    subscriptions_destroy(&frontd->subscriptions);
-    switch_destroy(&frontd->switching);
-    routes_destroy(&frontd->routes);
-    inlets_destroy(&frontd->inlets);
-    exchanges_destroy(&frontd->exchanges);
+    owner_destroy(&frontd->topics_owner);
 }
 
 void ephemeral_nodes_changed(struct frontd *frontd)

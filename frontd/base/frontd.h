@@ -57,6 +57,7 @@ struct frontd {
     /* ephemeral messages */
     struct exchanges *exchanges;
     struct routers *routers;
+    struct owner *topics_owner; /* ends the parts for topics, before those for streams */
     struct routes *routes;
     struct neighbours *neighbours;
     struct subscriptions *subscriptions;

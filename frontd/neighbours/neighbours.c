@@ -153,7 +153,23 @@ static void neighbours_meet(struct neighbours *self, int number)
     }
 }
 
-static void neighbour_forget(struct neighbour *self);
+static void neighbour_drop_first(struct neighbour *self)
+{
+    struct unsent *unsent = LIST_ENTRY(list_pop_front(&self->unsent), struct unsent, of_neighbour);
+    self->unsent_count--;
+    buf_release(&unsent->meta);
+    slice_release(&unsent->body);
+    mem_free(unsent);
+}
+
+static void neighbour_forget(struct neighbour *self)
+{
+    while (!list_is_empty(&self->unsent)) {
+        neighbour_drop_first(self);
+    }
+    self->turn_bytes = 0;
+    buf_release(&self->gathered);
+}
 
 static void neighbour_destroy(struct neighbour **self)
 {
@@ -184,40 +200,6 @@ void neighbours_nodes_changed(struct neighbours *self)
     }
 }
 
-struct neighbours *neighbours_new(struct frontd *frontd, const struct neighbours_events *events)
-{
-    struct neighbours *self = MEM_NEW(struct neighbours);
-    self->frontd = frontd;
-    self->events = *events;
-    self->own = presence_instance("frontd", frontd->name);
-    list_init(&self->failing);
-    wheel_timer_init(&self->failing_timer, failing_fire, self);
-    wheel_timer_init(&self->away_timer, away_fire, self);
-    self->presence = presence_new(frontd->loop, frontd->settings->daemon.run_dir, "frontd",
-                                  neighbours_presence, self);
-    if (self->presence == NULL) {
-        log_error("cannot look for other frontds",
-                  "run_dir=%s action=\"clients of others are not reached\"",
-                  frontd->settings->daemon.run_dir);
-    }
-    loop_on_turn_end(frontd->loop, neighbours_turn_end, self);
-    return self;
-}
-
-static void neighbour_forget(struct neighbour *self)
-{
-    struct list *node = NULL;
-    while ((node = list_pop_front(&self->unsent)) != NULL) {
-        struct unsent *unsent = LIST_ENTRY(node, struct unsent, of_neighbour);
-        buf_release(&unsent->meta);
-        slice_release(&unsent->body);
-        mem_free(unsent);
-    }
-    self->unsent_count = 0;
-    self->turn_bytes = 0;
-    buf_release(&self->gathered);
-}
-
 void neighbours_bus_closed(struct neighbours *self)
 {
     presence_destroy(&self->presence); /* no new neighbours from now on */
@@ -228,22 +210,37 @@ void neighbours_bus_closed(struct neighbours *self)
     }
 }
 
-void neighbours_destroy(struct neighbours **self)
+static void neighbours_end(void *ud)
 {
-    struct neighbours *neighbours = *self;
-    *self = NULL;
-    if (neighbours == NULL) {
-        return;
+    struct neighbours *self = ud;
+    presence_destroy(&self->presence);
+    failing_fire(&self->failing_timer, self);
+    for (unsigned i = 0; i < numbers_end(&self->frontd->frontds); i++) {
+        neighbour_destroy(&self->all[i]);
     }
-    presence_destroy(&neighbours->presence);
-    failing_fire(&neighbours->failing_timer, neighbours);
-    wheel_cancel(loop_wheel(neighbours->frontd->loop), &neighbours->failing_timer);
-    wheel_cancel(loop_wheel(neighbours->frontd->loop), &neighbours->away_timer);
-    for (unsigned i = 0; i < numbers_end(&neighbours->frontd->frontds); i++) {
-        neighbour_destroy(&neighbours->all[i]);
+    numbers_clear(&self->frontd->frontds);
+}
+
+struct neighbours *neighbours_new(struct owner *owner, struct frontd *frontd,
+                                  const struct neighbours_events *events)
+{
+    struct neighbours *self = OWNER_NEW(owner, struct neighbours);
+    self->frontd = frontd;
+    self->events = *events;
+    self->own = presence_instance("frontd", frontd->name);
+    list_init(&self->failing);
+    owner_timer(owner, &self->failing_timer, failing_fire, self);
+    owner_timer(owner, &self->away_timer, away_fire, self);
+    self->presence = presence_new(frontd->loop, frontd->settings->daemon.run_dir, "frontd",
+                                  neighbours_presence, self);
+    if (self->presence == NULL) {
+        log_error("cannot look for other frontds",
+                  "run_dir=%s action=\"clients of others are not reached\"",
+                  frontd->settings->daemon.run_dir);
     }
-    numbers_clear(&neighbours->frontd->frontds);
-    mem_free(neighbours);
+    loop_on_turn_end(frontd->loop, neighbours_turn_end, self);
+    owner_on_end(owner, neighbours_end, self);
+    return self;
 }
 
 static struct neighbour *neighbour_at(const struct neighbours *self, unsigned frontd)
@@ -378,11 +375,7 @@ static void neighbour_drain(struct neighbour *self)
             ERR_AGAIN) {
             return;
         }
-        list_remove(&unsent->of_neighbour);
-        self->unsent_count--;
-        buf_release(&unsent->meta);
-        slice_release(&unsent->body);
-        mem_free(unsent);
+        neighbour_drop_first(self);
     }
 }
 

@@ -10,6 +10,7 @@
 #include "common/base/span.h"
 #include "common/bus/bus.h"
 
+#include "common/run/owner.h"
 #include "frontd/base/frontd.h"
 
 struct neighbours;
@@ -24,8 +25,8 @@ struct neighbours_events {
     void *ud;
 };
 
-struct neighbours *neighbours_new(struct frontd *frontd, const struct neighbours_events *events);
-void neighbours_destroy(struct neighbours **self);
+struct neighbours *neighbours_new(struct owner *owner, struct frontd *frontd,
+                                  const struct neighbours_events *events);
 /* Call when the nodes of the cluster may have changed. */
 void neighbours_nodes_changed(struct neighbours *self);
 void neighbours_bus_closed(struct neighbours *self);

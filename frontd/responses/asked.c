@@ -45,18 +45,6 @@ struct asked_set {
     unsigned secret_count; /* how many prepared secrets are unused */
 };
 
-struct asked_set *asked_set_new(struct frontd *frontd)
-{
-    struct asked_set *self = MEM_NEW(struct asked_set);
-    self->frontd = frontd;
-    self->by_number = hash64_new();
-    self->by_name = hash_new();
-    list_init(&self->spare);
-    /* Start above all numbers that earlier processes of this frontd can have used. */
-    self->last_number = (timesource_real_us(timesource_system()) / 1000000) << 32;
-    return self;
-}
-
 static void asked_free(struct asked *self)
 {
     mem_free(self->remotes);
@@ -64,22 +52,27 @@ static void asked_free(struct asked *self)
     mem_free(self);
 }
 
-void asked_set_destroy(struct asked_set **self)
+static void asked_set_end(void *ud)
 {
-    struct asked_set *set = *self;
-    struct list *node = NULL;
-    *self = NULL;
-    if (set == NULL) {
-        return;
-    }
-    INVARIANT(hash64_count(set->by_number) == 0);
-    while ((node = list_pop_front(&set->spare)) != NULL) {
+    struct asked_set *self = ud;
+    INVARIANT(hash64_count(self->by_number) == 0);
+    LIST_FOREACH (&self->spare, node) {
         asked_free(LIST_ENTRY(node, struct asked, of_session));
     }
-    buf_release(&set->scratch);
-    hash64_destroy(&set->by_number);
-    hash_destroy(&set->by_name);
-    mem_free(set);
+}
+
+struct asked_set *asked_set_new(struct owner *owner, struct frontd *frontd)
+{
+    struct asked_set *self = OWNER_NEW(owner, struct asked_set);
+    self->frontd = frontd;
+    self->by_number = owner_hash64(owner, NULL);
+    self->by_name = owner_hash(owner, NULL);
+    list_init(&self->spare);
+    /* Start above all numbers that earlier processes of this frontd can have used. */
+    self->last_number = (timesource_real_us(timesource_system()) / 1000000) << 32;
+    owner_buf(owner, &self->scratch);
+    owner_on_end(owner, asked_set_end, self);
+    return self;
 }
 
 void asked_set_count(const struct asked_set *self, struct responses_counts *ret_counts)

@@ -18,6 +18,8 @@
 #include "common/base/payload.h"
 #include "common/base/sm.h"
 #include "common/base/wheel.h"
+#include "common/run/owner.h"
+#include "common/wire/client.view.h"
 #include "common/wire/es.h"
 
 #include "frontd/base/frontd.h"
@@ -62,9 +64,8 @@ struct asked {
     struct claim *claim;
 };
 
-struct asked_set *asked_set_new(struct frontd *frontd);
-/* all requests must have ended with their sessions */
-void asked_set_destroy(struct asked_set **self);
+/* The owner must end after the sessions. */
+struct asked_set *asked_set_new(struct owner *owner, struct frontd *frontd);
 void asked_set_count(const struct asked_set *self, struct responses_counts *ret_counts);
 
 /* --- from the requester --- */

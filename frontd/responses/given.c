@@ -41,39 +41,33 @@ struct given_set {
 
 static void tell_all(void *ud);
 
-struct given_set *given_set_new(struct frontd *frontd)
+static void given_set_end(void *ud)
 {
-    struct given_set *self = MEM_NEW(struct given_set);
-    self->frontd = frontd;
-    self->by_key = hash_new();
-    list_init(&self->by_age);
-    list_init(&self->spare);
-    return self;
-}
-
-void given_set_destroy(struct given_set **self)
-{
-    struct given_set *set = *self;
-    struct list *node = NULL;
-    *self = NULL;
-    if (set == NULL) {
-        return;
+    struct given_set *self = ud;
+    loop_defer_cancel(self->frontd->loop, tell_all, self);
+    LIST_FOREACH (&self->by_age, node) {
+        given_forget(LIST_ENTRY(node, struct given, of_age));
     }
-    loop_defer_cancel(set->frontd->loop, tell_all, set);
-    LIST_FOREACH (&set->by_age, old) {
-        given_forget(LIST_ENTRY(old, struct given, of_age));
-    }
-    while ((node = list_pop_front(&set->spare)) != NULL) {
+    LIST_FOREACH (&self->spare, node) {
         mem_free(LIST_ENTRY(node, struct given, of_age));
     }
-    for (unsigned i = 0; i < set->tell_count; i++) {
-        buf_release(&set->tells[i].lost);
-        buf_release(&set->tells[i].undelivered);
+    for (unsigned i = 0; i < self->tell_count; i++) {
+        buf_release(&self->tells[i].lost);
+        buf_release(&self->tells[i].undelivered);
     }
-    mem_free(set->tells);
-    bits_release(&set->to_tell);
-    hash_destroy(&set->by_key);
-    mem_free(set);
+    mem_free(self->tells);
+    bits_release(&self->to_tell);
+}
+
+struct given_set *given_set_new(struct owner *owner, struct frontd *frontd)
+{
+    struct given_set *self = OWNER_NEW(owner, struct given_set);
+    self->frontd = frontd;
+    self->by_key = owner_hash(owner, NULL);
+    list_init(&self->by_age);
+    list_init(&self->spare);
+    owner_on_end(owner, given_set_end, self);
+    return self;
 }
 
 uint64_t given_set_count(const struct given_set *self)

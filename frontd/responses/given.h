@@ -13,6 +13,7 @@
 #include "common/base/span.h"
 #include "common/base/wheel.h"
 
+#include "common/run/owner.h"
 #include "frontd/base/frontd.h"
 #include "frontd/session/session.h"
 
@@ -37,8 +38,7 @@ struct given {
 };
 
 struct given_set;
-struct given_set *given_set_new(struct frontd *frontd);
-void given_set_destroy(struct given_set **self);
+struct given_set *given_set_new(struct owner *owner, struct frontd *frontd);
 uint64_t given_set_count(const struct given_set *self);
 
 /* The session has received the request (again). A local request has a list of its entries, which is

@@ -6,7 +6,6 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/base/mem.h"
 #include "common/bus/presence.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/router.view.h"
@@ -17,41 +16,33 @@
 
 enum { NUMBER_SIZE = 8 };
 
-struct responses *responses_new(struct frontd *frontd)
-{
-    struct responses *self = MEM_NEW(struct responses);
-    int instance = presence_instance("frontd", frontd->name);
-    INVARIANT(instance >= 0);
-    self->frontd = frontd;
-    self->instance = (unsigned) instance;
-    self->asked = asked_set_new(frontd);
-    self->given = given_set_new(frontd);
-    self->resolving = hash64_new();
-    return self;
-}
-
 static void wake(void *ud)
 {
     (void) ud; /* nothing to do: this is only called to start another turn */
 }
 
-void responses_destroy(struct responses **self)
+static void responses_end(void *ud)
 {
-    struct responses *responses = *self;
-    size_t cursor = 0;
+    struct responses *self = ud;
     struct request *request = NULL;
-    *self = NULL;
-    if (responses == NULL) {
-        return;
+    loop_defer_cancel(self->frontd->loop, wake, self);
+    for (size_t cursor = 0; (request = hash64_next(self->resolving, &cursor)) != NULL;) {
+        frontd_request_end(self->frontd, request);
     }
-    loop_defer_cancel(responses->frontd->loop, wake, responses);
-    while ((request = hash64_next(responses->resolving, &cursor)) != NULL) {
-        frontd_request_end(responses->frontd, request);
-    }
-    hash64_destroy(&responses->resolving);
-    asked_set_destroy(&responses->asked);
-    given_set_destroy(&responses->given);
-    mem_free(responses);
+}
+
+struct responses *responses_new(struct owner *owner, struct frontd *frontd)
+{
+    struct responses *self = OWNER_NEW(owner, struct responses);
+    int instance = presence_instance("frontd", frontd->name);
+    INVARIANT(instance >= 0);
+    self->frontd = frontd;
+    self->instance = (unsigned) instance;
+    self->asked = asked_set_new(owner, frontd);
+    self->given = given_set_new(owner, frontd);
+    self->resolving = owner_hash64(owner, NULL);
+    owner_on_end(owner, responses_end, self);
+    return self;
 }
 
 struct reply_to responses_address(const struct responses *self, uint64_t request, uint64_t secret)

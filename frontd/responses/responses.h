@@ -11,6 +11,7 @@
 #include "common/base/span.h"
 #include "common/bus/bus.h"
 
+#include "common/run/owner.h"
 #include "frontd/base/frontd.h"
 #include "frontd/responses/reply_to.h"
 #include "frontd/session/session.h"
@@ -18,8 +19,7 @@
 
 struct asked_set;
 struct responses;
-struct responses *responses_new(struct frontd *frontd);
-void responses_destroy(struct responses **self);
+struct responses *responses_new(struct owner *owner, struct frontd *frontd);
 
 /* The address for replies to a request of this frontd. */
 struct reply_to responses_address(const struct responses *self, uint64_t request, uint64_t secret);

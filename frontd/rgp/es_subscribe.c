@@ -21,7 +21,7 @@
 #include "frontd/routes/exchange.h"
 #include "frontd/responses/reply_to.h"
 #include "frontd/session/auth.h"
-#include "frontd/switch/pace.h"
+#include "frontd/switch/slow_subscriber.h"
 #include "frontd/switch/subscription.h"
 #include "frontd/switch/subscription_queue.h"
 
@@ -235,7 +235,7 @@ static int subscribe_open(struct session *self, const struct frame_view *view,
     }
     options.matchers = buf_span(&matchers);
     if (options.policy == SUBSCRIPTION_WAIT) {
-        conn_allow_outbound(self->conn, PACE_OUTBOUND_BYTES_MAX);
+        conn_allow_outbound(self->conn, WAIT_OUTBOUND_BYTES_MAX);
     }
     subscription_open(self, exchange, &options);
     return 0;

@@ -117,7 +117,7 @@ static void claim_done(struct request *request, enum bus_outcome outcome,
                        const struct bus_message *reply)
 {
     struct routers *self = request->frontd->routers;
-    struct claim *claim = self != NULL ? hash64_get(self->claims_by_id, request->number) : NULL;
+    struct claim *claim = hash64_get(self->claims_by_id, request->number);
     if (claim == NULL) {
         return; /* the claim was released */
     }
@@ -188,30 +188,20 @@ struct claim *routers_claim(struct routers *self, struct span namespace_, struct
     return claim;
 }
 
-static void claim_free(struct routers *self, struct claim *claim)
+void routers_claim_free(void *claim)
 {
-    list_remove(&claim->of_claims);
-    (void) hash64_remove(self->claims_by_id, claim->id);
-    bits_release(&claim->asked);
-    bits_release(&claim->granted);
-    buf_release(&claim->meta);
-    mem_free(claim);
+    struct claim *self = claim;
+    bits_release(&self->asked);
+    bits_release(&self->granted);
+    buf_release(&self->meta);
+    mem_free(self);
 }
 
 void routers_release(struct routers *self, struct claim **claim)
 {
     claim_give_back(self, *claim);
-    claim_free(self, *claim);
+    list_remove(&(*claim)->of_claims);
+    (void) hash64_remove(self->claims_by_id, (*claim)->id);
+    routers_claim_free(*claim);
     *claim = NULL;
-}
-
-void routers_claims_destroy(struct routers *self)
-{
-    while (!list_is_empty(&self->claims_open)) {
-        claim_free(self, LIST_ENTRY(self->claims_open.next, struct claim, of_claims));
-    }
-    while (!list_is_empty(&self->claims_held)) {
-        claim_free(self, LIST_ENTRY(self->claims_held.next, struct claim, of_claims));
-    }
-    hash64_destroy(&self->claims_by_id);
 }

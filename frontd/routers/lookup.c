@@ -31,14 +31,19 @@ uint64_t routers_lookup(struct routers *self, const struct exchange *exchange, u
 
 /* --- names --- */
 
+void routers_resolve_free(void *resolve)
+{
+    buf_release(&((struct resolve *) resolve)->meta);
+    mem_free(resolve);
+}
+
 static void resolve_end(struct routers *self, struct resolve *resolve, int result, unsigned frontd,
                         uint64_t request)
 {
     list_remove(&resolve->of_resolves);
     (void) hash64_remove(self->resolves_by_id, resolve->id);
     resolve->done(resolve->ud, resolve->token, result, frontd, request);
-    buf_release(&resolve->meta);
-    mem_free(resolve);
+    routers_resolve_free(resolve);
 }
 
 static void resolve_answered(struct routers *self, struct resolve *resolve,
@@ -58,8 +63,7 @@ static void resolve_done(struct request *request, enum bus_outcome outcome,
                          const struct bus_message *reply)
 {
     struct routers *self = request->frontd->routers;
-    struct resolve *resolve =
-        self != NULL ? hash64_get(self->resolves_by_id, request->number) : NULL;
+    struct resolve *resolve = hash64_get(self->resolves_by_id, request->number);
     if (resolve == NULL) {
         return;
     }
@@ -107,17 +111,6 @@ void routers_resolves_go_on(struct routers *self)
                        resolve_done, resolve->id);
         }
     }
-}
-
-void routers_resolves_destroy(struct routers *self)
-{
-    struct list *node = NULL;
-    while ((node = list_pop_front(&self->resolves)) != NULL) {
-        struct resolve *resolve = LIST_ENTRY(node, struct resolve, of_resolves);
-        buf_release(&resolve->meta);
-        mem_free(resolve);
-    }
-    hash64_destroy(&self->resolves_by_id);
 }
 
 /* --- information for users --- */

@@ -199,11 +199,11 @@ void router_renew_claims(struct router *self);
  * granted. */
 void router_forget_claims(struct router *self);
 void routers_claims_go_on(struct routers *self);
-void routers_claims_destroy(struct routers *self);
+void routers_claim_free(void *claim);
 
 /* --- lookup.c --- */
 void routers_resolves_go_on(struct routers *self);
 void routers_fail_asked(struct routers *self);
-void routers_resolves_destroy(struct routers *self);
+void routers_resolve_free(void *resolve);
 
 #endif

@@ -35,9 +35,31 @@ static void router_destroy(struct router **self);
 
 /* --- life cycle --- */
 
-struct routers *routers_new(struct frontd *frontd, const struct routers_events *events)
+void routers_bus_closed(struct routers *self)
 {
-    struct routers *self = MEM_NEW(struct routers);
+    self->is_stopping = true;
+    for (unsigned i = 0; i < self->known_count; i++) {
+        upstream_bus_closed(self->known[i]->upstream);
+    }
+}
+
+static void routers_end(void *ud)
+{
+    struct routers *self = ud;
+    self->is_stopping = true;
+    loop_defer_cancel(self->frontd->loop, routers_end_turn, self);
+    presence_destroy(&self->presence);
+    routers_fail_asked(self);
+    for (unsigned i = 0; i < self->known_count; i++) {
+        router_destroy(&self->known[i]);
+    }
+    mem_free(self->known);
+}
+
+struct routers *routers_new(struct owner *owner, struct frontd *frontd,
+                            const struct routers_events *events)
+{
+    struct routers *self = OWNER_NEW(owner, struct routers);
     self->frontd = frontd;
     self->events = *events;
     self->is_trusted = true;
@@ -48,9 +70,9 @@ struct routers *routers_new(struct frontd *frontd, const struct routers_events *
     list_init(&self->claims_held);
     list_init(&self->resolves);
     list_init(&self->failed);
-    self->by_id = hash64_new();
-    self->claims_by_id = hash64_new();
-    self->resolves_by_id = hash64_new();
+    self->by_id = owner_hash64(owner, NULL);
+    self->claims_by_id = owner_hash64(owner, routers_claim_free);
+    self->resolves_by_id = owner_hash64(owner, routers_resolve_free);
     self->presence = presence_new(frontd->loop, frontd->settings->daemon.run_dir, "routerd",
                                   routers_on_presence, self);
     if (self->presence == NULL) {
@@ -58,39 +80,10 @@ struct routers *routers_new(struct frontd *frontd, const struct routers_events *
                   frontd->settings->daemon.run_dir);
         routers_on_presence(self, 0, true);
     }
-    wheel_timer_init(&self->timer, routers_tick, self);
+    owner_timer(owner, &self->timer, routers_tick, self);
     loop_timer_start(frontd->loop, &self->timer, ROUTERS_TICK_MS);
+    owner_on_end(owner, routers_end, self);
     return self;
-}
-
-void routers_bus_closed(struct routers *self)
-{
-    self->is_stopping = true;
-    for (unsigned i = 0; i < self->known_count; i++) {
-        upstream_bus_closed(self->known[i]->upstream);
-    }
-}
-
-void routers_destroy(struct routers **self)
-{
-    struct routers *routers = *self;
-    if (routers == NULL) {
-        return;
-    }
-    routers->is_stopping = true;
-    loop_defer_cancel(routers->frontd->loop, routers_end_turn, routers);
-    wheel_cancel(loop_wheel(routers->frontd->loop), &routers->timer);
-    presence_destroy(&routers->presence);
-    routers_fail_asked(routers);
-    for (unsigned i = 0; i < routers->known_count; i++) {
-        router_destroy(&routers->known[i]);
-    }
-    *self = NULL;
-    routers_claims_destroy(routers);
-    routers_resolves_destroy(routers);
-    hash64_destroy(&routers->by_id);
-    mem_free(routers->known);
-    mem_free(routers);
 }
 
 /* --- turns --- */

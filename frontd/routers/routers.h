@@ -11,6 +11,7 @@
 #include "common/base/span.h"
 #include "common/bus/bus.h"
 
+#include "common/run/owner.h"
 #include "frontd/routes/exchange.h"
 #include "frontd/base/frontd.h"
 
@@ -45,9 +46,8 @@ struct routers_events {
 struct routers;
 /* Create after the routes, the exchanges and the pool of requests. The result must be stored in
  * frontd->routers. */
-struct routers *routers_new(struct frontd *frontd, const struct routers_events *events);
-/* Destroy before the routes, but after all parts that use this one. Accepts NULL. */
-void routers_destroy(struct routers **self);
+struct routers *routers_new(struct owner *owner, struct frontd *frontd,
+                            const struct routers_events *events);
 /* Call when the bus is closed. */
 void routers_bus_closed(struct routers *self);
 

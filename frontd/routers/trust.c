@@ -10,12 +10,10 @@
 #include <inttypes.h>
 
 #include "common/base/clock.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/bus/mesh.h"
 #include "common/run/log.h"
 #include "common/run/loop.h"
-#include "common/wire/pb.h"
 #include "common/wire/route_lease.h"
 
 #include "frontd/routers/private.h"
@@ -56,7 +54,7 @@ static void probe_done(struct request *request, enum bus_outcome outcome,
 {
     struct routers *self = request->frontd->routers;
     (void) reply;
-    if (self == NULL || self->is_stopping) {
+    if (self->is_stopping) {
         return;
     }
     for (unsigned i = 0; i < self->known_count; i++) {

@@ -53,17 +53,6 @@ static struct span exchange_node_key(const struct exchange_node *node)
 
 static void exchanges_look(struct wheel_timer *timer, void *ud);
 
-struct exchanges *exchanges_new(struct frontd *frontd, exchange_gone_fn *on_gone)
-{
-    struct exchanges *self = MEM_NEW(struct exchanges);
-    self->frontd = frontd;
-    self->on_gone = on_gone;
-    self->by_key = hash_new();
-    list_init(&self->idle);
-    wheel_timer_init(&self->timer, exchanges_look, self);
-    return self;
-}
-
 /* Add the exchange's counters to the totals. Queued messages are not added: they stay with the
  * exchange until they are delivered or dropped. */
 static void exchanges_forget_counts(struct exchanges *self, struct exchange *exchange)
@@ -87,22 +76,16 @@ static void exchanges_free(struct exchanges *self, struct exchange_node *node)
     mem_free(node);
 }
 
-void exchanges_destroy(struct exchanges **self)
+struct exchanges *exchanges_new(struct owner *owner, struct frontd *frontd,
+                                exchange_gone_fn *on_gone)
 {
-    struct exchanges *exchanges = *self;
-    *self = NULL;
-    if (exchanges == NULL) {
-        return;
-    }
-    size_t cursor = 0;
-    struct exchange_node *node = NULL;
-    while ((node = hash_next(exchanges->by_key, &cursor)) != NULL) {
-        INVARIANT(node->exchange.routes == NULL);
-        exchanges_free(exchanges, node);
-    }
-    hash_destroy(&exchanges->by_key);
-    wheel_cancel(loop_wheel(exchanges->frontd->loop), &exchanges->timer);
-    mem_free(exchanges);
+    struct exchanges *self = OWNER_NEW(owner, struct exchanges);
+    self->frontd = frontd;
+    self->on_gone = on_gone;
+    self->by_key = owner_hash(owner, mem_free);
+    list_init(&self->idle);
+    owner_timer(owner, &self->timer, exchanges_look, self);
+    return self;
 }
 
 /* --- finding and creating --- */

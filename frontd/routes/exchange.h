@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "common/base/span.h"
+#include "common/run/owner.h"
 
 struct exchange;
 struct frontd;
@@ -44,8 +45,8 @@ struct exchanges;
  * subscriptions_exchange_gone. */
 typedef void exchange_gone_fn(struct subscriptions *subscriptions, struct exchange *exchange,
                               int error);
-struct exchanges *exchanges_new(struct frontd *frontd, exchange_gone_fn *on_gone);
-void exchanges_destroy(struct exchanges **self);
+struct exchanges *exchanges_new(struct owner *owner, struct frontd *frontd,
+                                exchange_gone_fn *on_gone);
 
 /* Get a reference to an exchange. Returns 0; ERR_BAD_REQUEST if the name is invalid; or ERR_QUOTA
  * if too many namespaces are in use. For named exchanges also ERR_NOT_FOUND; ERR_AGAIN while the

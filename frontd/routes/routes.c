@@ -44,24 +44,6 @@ static void routes_tick(struct wheel_timer *timer, void *ud)
     }
 }
 
-struct routes *routes_new(struct frontd *frontd, const struct routes_events *events)
-{
-    struct routes *self = MEM_NEW(struct routes);
-    int instance = presence_instance("frontd", frontd->name);
-    self->frontd = frontd;
-    self->events = *events;
-    self->seed = entropy_u64();
-    self->instance = instance >= 0 ? (unsigned) instance : UINT32_MAX;
-    self->is_trusted = true;
-    list_init(&self->tables);
-    list_init(&self->tables_wanted);
-    list_init(&self->clock);
-    list_init(&self->garbage);
-    self->lookups = hash64_new();
-    wheel_timer_init(&self->timer, routes_tick, self);
-    return self;
-}
-
 void routes_account(struct routes *self, size_t taken, size_t given)
 {
     self->counts.bytes = self->counts.bytes + taken - given;
@@ -215,26 +197,34 @@ static void routes_free_garbage(struct routes *self)
     }
 }
 
-void routes_destroy(struct routes **self)
+static void routes_end(void *ud)
 {
-    struct routes *routes = *self;
-    *self = NULL;
-    if (routes == NULL) {
-        return;
-    }
-    loop_defer_cancel(routes->frontd->loop, routes_end_turn, routes);
-    wheel_cancel(loop_wheel(routes->frontd->loop), &routes->timer);
-    LIST_FOREACH (&routes->tables, node) {
+    struct routes *self = ud;
+    loop_defer_cancel(self->frontd->loop, routes_end_turn, self);
+    LIST_FOREACH (&self->tables, node) {
         routes_free_table(LIST_ENTRY(node, struct route_table, of_routes));
     }
-    routes_free_garbage(routes);
-    size_t cursor = 0;
-    struct lookup *lookup = NULL;
-    while ((lookup = hash64_next(routes->lookups, &cursor)) != NULL) {
-        mem_free(lookup);
-    }
-    hash64_destroy(&routes->lookups);
-    mem_free(routes);
+    routes_free_garbage(self);
+}
+
+struct routes *routes_new(struct owner *owner, struct frontd *frontd,
+                          const struct routes_events *events)
+{
+    struct routes *self = OWNER_NEW(owner, struct routes);
+    int instance = presence_instance("frontd", frontd->name);
+    self->frontd = frontd;
+    self->events = *events;
+    self->seed = entropy_u64();
+    self->instance = instance >= 0 ? (unsigned) instance : UINT32_MAX;
+    self->is_trusted = true;
+    list_init(&self->tables);
+    list_init(&self->tables_wanted);
+    list_init(&self->clock);
+    list_init(&self->garbage);
+    self->lookups = owner_hash64(owner, mem_free);
+    owner_timer(owner, &self->timer, routes_tick, self);
+    owner_on_end(owner, routes_end, self);
+    return self;
 }
 
 /* --- in and out --- */

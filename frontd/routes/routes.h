@@ -22,6 +22,7 @@
 
 #include "common/base/span.h"
 
+#include "common/run/owner.h"
 #include "frontd/routes/exchange.h"
 #include "frontd/base/frontd.h"
 
@@ -67,9 +68,8 @@ struct routes_events {
                         struct span topics);
     void (*check_pause)(struct routers *routers);
 };
-struct routes *routes_new(struct frontd *frontd, const struct routes_events *events);
-/* Call it before the exchanges are destroyed. Removes their tables. */
-void routes_destroy(struct routes **self);
+struct routes *routes_new(struct owner *owner, struct frontd *frontd,
+                          const struct routes_events *events);
 
 /* Find the subscribers of a topic. ROUTES_FOUND: *ret_route is valid until the end of the loop's
  * turn. ROUTES_BAD_TOPIC: see below. There may be any number of topics: the least recently

@@ -8,7 +8,7 @@
 #include "common/base/crc32c.h"
 
 /* A tag is the upper 16 bits of an id. Only frontds with an instance below NUMBERS_OWN_MAX give
- * tags: their other ids begin with less than TAG_MIN. Tags include PACE_ID_BIT. */
+ * tags: their other ids begin with less than TAG_MIN. Tags include WAIT_ID_BIT. */
 enum { TAG_SHIFT = 48, TAG_MIN = 0xc000 };
 
 /* Other nodes and versions must get the same result. */

@@ -78,7 +78,7 @@ struct session {
     struct list subscriptions; /* struct subscription */
     uint64_t subscription_count;
     struct hash64 *subscription_by_number;
-    uint64_t slow_since_ms; /* these two: see switch/pace.c */
+    uint64_t slow_since_ms; /* these two: see switch/slow_subscriber.c */
     uint64_t slowed_bytes;
     /* used by responses: */
     struct list asked; /* this client's requests that were sent and have no result */

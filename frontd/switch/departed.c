@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/wire/es.h"
 #include "common/wire/route_lease.h"
+#include "common/wire/router.view.h"
 
 #include "frontd/switch/messages.h"
 #include "frontd/switch/switch.h"
@@ -113,23 +114,22 @@ static void departed_fire(struct wheel_timer *timer, void *ud)
     }
 }
 
-struct departed *departed_new(struct frontd *frontd)
+static void departed_end(void *ud)
 {
-    struct departed *self = MEM_NEW(struct departed);
-    self->frontd = frontd;
-    self->by_id = hash64_new();
-    list_init(&self->all);
-    list_init(&self->waiting);
-    wheel_timer_init(&self->timer, departed_fire, self);
-    return self;
+    struct departed *self = ud;
+    forget_until(self, UINT64_MAX);
 }
 
-void departed_destroy(struct departed **self)
+struct departed *departed_new(struct owner *owner, struct frontd *frontd)
 {
-    wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
-    forget_until(*self, UINT64_MAX);
-    hash64_destroy(&(*self)->by_id);
-    MEM_FREE(*self);
+    struct departed *self = OWNER_NEW(owner, struct departed);
+    self->frontd = frontd;
+    self->by_id = owner_hash64(owner, NULL);
+    list_init(&self->all);
+    list_init(&self->waiting);
+    owner_timer(owner, &self->timer, departed_fire, self);
+    owner_on_end(owner, departed_end, self);
+    return self;
 }
 
 void departed_add(struct departed *self, const struct registration *member)

@@ -4,11 +4,11 @@
 #ifndef FRONTD_SWITCH_DEPARTED_H
 #define FRONTD_SWITCH_DEPARTED_H
 
+#include "common/run/owner.h"
 #include "frontd/switch/subscription.h"
 
 struct departed;
-struct departed *departed_new(struct frontd *frontd);
-void departed_destroy(struct departed **self);
+struct departed *departed_new(struct owner *owner, struct frontd *frontd);
 
 void departed_add(struct departed *self, const struct registration *member);
 /* Copy a run that was sent to this member, and pass it on soon. If too much waits, it is counted as

@@ -4,7 +4,7 @@
 
 #include "frontd/switch/messages.h"
 #include "frontd/neighbours/neighbours.h"
-#include "frontd/switch/pace.h"
+#include "frontd/switch/slow_subscriber.h"
 #include "frontd/switch/private.h"
 
 /* When a run is split, a member gets nothing if its queue is longer than twice the shortest queue
@@ -101,7 +101,7 @@ static uint32_t gather(struct frontd *frontd, const struct route_group *group,
 static bool group_waits(const struct route_group *group)
 {
     for (uint32_t i = 0; i < group->count; i++) {
-        if (group->members[i].count != 0 && (group->members[i].ids[0] & PACE_ID_BIT) != 0) {
+        if (group->members[i].count != 0 && (group->members[i].ids[0] & WAIT_ID_BIT) != 0) {
             return true;
         }
     }
@@ -146,7 +146,7 @@ static uint32_t give(struct frontd *frontd, const struct switch_pick *pick, stru
                                   run->request, run->timeout_ms, run->messages)) {
         taken = run->count;
         result->is_forwarded = true;
-        pace_forwarded(run, &pick->id, 1);
+        slow_subscriber_forwarded(run, &pick->id, 1);
         if (run->request != 0) {
             frontd->request_events->on_forwarded(frontd->responses, run->request, pick->frontd, 1);
         }
@@ -324,7 +324,7 @@ static bool give_evenly(struct frontd *frontd, const struct route_group *group, 
                         struct switch_result *result)
 {
     uint64_t queued_max = frontd->settings->es_outbound_bytes / 2 + 1;
-    for (; queued_max <= PACE_OUTBOUND_BYTES_MAX; queued_max *= 2) {
+    for (; queued_max <= WAIT_OUTBOUND_BYTES_MAX; queued_max *= 2) {
         if (spread(frontd, group, queued_max, run, result)) {
             return true;
         }

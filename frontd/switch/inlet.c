@@ -65,31 +65,25 @@ static void inlets_turn_end(void *ud)
     self->turn++;
 }
 
-struct inlets *inlets_new(struct frontd *frontd)
+static void inlets_end(void *ud)
 {
-    struct inlets *self = MEM_NEW(struct inlets);
+    struct inlets *self = ud;
+    INVARIANT(list_is_empty(&self->waiting)); /* all inlets were closed with their sessions */
+}
+
+struct inlets *inlets_new(struct owner *owner, struct frontd *frontd)
+{
+    struct inlets *self = OWNER_NEW(owner, struct inlets);
     self->frontd = frontd;
     self->turn = 1;
     list_init(&self->waiting);
     list_init(&self->blocked);
     list_init(&self->paused);
-    wheel_timer_init(&self->run_timer, inlets_run_fire, self);
-    wheel_timer_init(&self->late_timer, inlets_late_fire, self);
+    owner_timer(owner, &self->run_timer, inlets_run_fire, self);
+    owner_timer(owner, &self->late_timer, inlets_late_fire, self);
     loop_on_turn_end(frontd->loop, inlets_turn_end, self);
+    owner_on_end(owner, inlets_end, self);
     return self;
-}
-
-void inlets_destroy(struct inlets **self)
-{
-    struct inlets *inlets = *self;
-    *self = NULL;
-    if (inlets == NULL) {
-        return;
-    }
-    INVARIANT(list_is_empty(&inlets->waiting)); /* all inlets were closed with their sessions */
-    wheel_cancel(loop_wheel(inlets->frontd->loop), &inlets->run_timer);
-    wheel_cancel(loop_wheel(inlets->frontd->loop), &inlets->late_timer);
-    mem_free(inlets);
 }
 
 uint64_t inlets_waiting_bytes(const struct inlets *self)

@@ -6,6 +6,7 @@
 #define FRONTD_SWITCH_INLET_H
 
 #include "common/base/payload.h"
+#include "common/run/owner.h"
 #include "common/wire/frame.h"
 
 #include "frontd/session/session.h"
@@ -48,9 +49,8 @@ void inlet_pause(struct session *session, uint64_t cause, uint64_t ms);
 
 /* All inlets with waiting frames. */
 struct inlets;
-struct inlets *inlets_new(struct frontd *frontd);
-/* Call when the sessions are closed. */
-void inlets_destroy(struct inlets **self);
+/* The owner must end after the sessions. */
+struct inlets *inlets_new(struct owner *owner, struct frontd *frontd);
 /* There are new routes or there is room: retry all waiting frames in the next turn. */
 void inlets_progress(void *inlets);
 void inlets_resume(struct inlets *self, uint64_t cause);

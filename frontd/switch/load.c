@@ -10,7 +10,7 @@
 
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/switch/inlet.h"
-#include "frontd/switch/pace.h"
+#include "frontd/switch/slow_subscriber.h"
 #include "frontd/switch/private.h"
 
 enum {
@@ -46,45 +46,19 @@ static void tell_fire(struct wheel_timer *timer, void *ud)
     switch_tell_loads(self->frontd);
 }
 
-struct switch_state *switch_new(struct frontd *frontd)
+struct switch_state *switch_new(struct owner *owner, struct frontd *frontd)
 {
-    struct switch_state *self = MEM_NEW(struct switch_state);
+    struct switch_state *self = OWNER_NEW(owner, struct switch_state);
     self->frontd = frontd;
     prng_init(&self->prng, entropy_u64());
-    self->loads = hash64_new();
-    self->departed = departed_new(frontd);
+    self->loads = owner_hash64(owner, mem_free);
+    self->departed = departed_new(owner, frontd);
     list_init(&self->changed);
     list_init(&self->told);
-    wheel_timer_init(&self->timer, tell_fire, self);
+    owner_timer(owner, &self->timer, tell_fire, self);
+    owner_buf(owner, &self->gone);
+    owner_buf(owner, &self->scratch);
     return self;
-}
-
-static void loads_forget(struct switch_state *self, int neighbour)
-{
-    size_t cursor = 0;
-    struct switch_load *load = NULL;
-    while ((load = (struct switch_load *) hash64_next(self->loads, &cursor)) != NULL) {
-        if (neighbour < 0 || load->frontd == (unsigned) neighbour) {
-            (void) hash64_remove(self->loads, load->id);
-            mem_free(load);
-        }
-    }
-}
-
-void switch_destroy(struct switch_state **self)
-{
-    struct switch_state *state = *self;
-    *self = NULL;
-    if (state == NULL) {
-        return;
-    }
-    wheel_cancel(loop_wheel(state->frontd->loop), &state->timer);
-    departed_destroy(&state->departed);
-    loads_forget(state, -1);
-    hash64_destroy(&state->loads);
-    buf_release(&state->gone);
-    buf_release(&state->scratch);
-    mem_free(state);
 }
 
 /* --- members on other frontds --- */
@@ -251,7 +225,7 @@ void switch_load_changed(struct frontd *frontd, struct subscription *member)
     if (!list_is_linked(&load->of_changed)) {
         list_push_back(&self->changed, &load->of_changed);
     }
-    if ((subscription_id(member) & PACE_ID_BIT) != 0 && !self->is_urgent) {
+    if ((subscription_id(member) & WAIT_ID_BIT) != 0 && !self->is_urgent) {
         self->is_urgent = true;
         loop_timer_start(frontd->loop, &self->timer, TELL_URGENT_MS);
     }
@@ -290,5 +264,11 @@ void switch_neighbour_up(struct frontd *frontd, unsigned neighbour)
 
 void switch_neighbour_lost(struct frontd *frontd, unsigned neighbour)
 {
-    loads_forget(frontd->switching, (int) neighbour);
+    struct hash64 *loads = frontd->switching->loads;
+    struct switch_load *load = NULL;
+    for (size_t cursor = 0; (load = hash64_next(loads, &cursor)) != NULL;) {
+        if (load->frontd == neighbour) {
+            mem_free(hash64_remove(loads, load->id));
+        }
+    }
 }

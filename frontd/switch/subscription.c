@@ -7,15 +7,13 @@
 #include <stdio.h>
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
 #include "frontd/routes/exchange.h"
 #include "frontd/switch/messages.h"
-#include "frontd/switch/pace.h"
+#include "frontd/switch/slow_subscriber.h"
 #include "frontd/switch/subscription_private.h"
 #include "frontd/switch/switch.h"
 
@@ -179,7 +177,7 @@ static void subscription_put(struct subscription *self, struct run *run, size_t 
     subscription_account_out(self, size, count);
     subscription_tell_request(self, run->origin, run->request, run->timeout_ms);
     if (self->policy == SUBSCRIPTION_WAIT) {
-        pace_sent(self->session, run, size);
+        slow_subscriber_sent(self->session, run, size);
         if (self->session->slow_since_ms != 0) {
             subscription_track_load(self);
             subscription_check_load(self);
@@ -582,7 +580,7 @@ void subscriptions_session_room(struct session *session)
     struct subscription *last = NULL;
     list_init(&due);
     list_init(&stuck);
-    if (pace_room(session)) {
+    if (slow_subscriber_has_caught_up(session)) {
         LIST_FOREACH (&session->subscriptions, each) {
             subscription_check_load(LIST_ENTRY(each, struct subscription, of_session));
         }

@@ -21,6 +21,7 @@
 #include "common/base/payload.h"
 #include "common/base/span.h"
 
+#include "common/run/owner.h"
 #include "frontd/base/frontd.h"
 #include "frontd/routers/routers.h"
 
@@ -37,9 +38,8 @@ struct request_events {
                          uint32_t receivers);
 };
 
-struct subscriptions *subscriptions_new(struct frontd *frontd);
-/* Call when the sessions are closed. */
-void subscriptions_destroy(struct subscriptions **self);
+/* The owner must end after the sessions. */
+struct subscriptions *subscriptions_new(struct owner *owner, struct frontd *frontd);
 
 /* What EsSubscribe asks for, checked. */
 struct subscription_options {

@@ -1,6 +1,6 @@
 /* subscriptions: the table of all subscriptions: ids, opening and removing, answers to EsSubscribe,
  * and local members of groups. Owns the subscriptions and the pool of their queues. An id has 16
- * bits for PACE_ID_BIT and this process (its instance and a random part), 24 for the generation and
+ * bits for WAIT_ID_BIT and this process (its instance and a random part), 24 for the generation and
  * 24 for the slot, so it is found without a search. A slot is retired when it has used all its
  * generations. A tag (frontd/routes/tags.h) replaces the first 16 bits. */
 #include "frontd/switch/subscription.h"
@@ -20,7 +20,7 @@
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/routes/exchange.h"
 #include "frontd/routes/tags.h"
-#include "frontd/switch/pace.h"
+#include "frontd/switch/slow_subscriber.h"
 #include "frontd/switch/private.h"
 #include "frontd/switch/subscription_private.h"
 #include "frontd/switch/switch.h"
@@ -44,37 +44,31 @@ static void request_dropped(void *ud, unsigned origin, uint64_t request)
     self->frontd->request_events->on_undelivered(self->frontd->responses, origin, request);
 }
 
-struct subscriptions *subscriptions_new(struct frontd *frontd)
+static void subscriptions_end(void *ud)
 {
-    struct subscriptions *self = MEM_NEW(struct subscriptions);
+    struct subscriptions *self = ud;
+    INVARIANT(self->counts.count == 0); /* all subscriptions were removed with their sessions */
+    subscription_queue_pool_destroy(&self->pool);
+    mem_free(self->tombstones);
+    mem_free(self->slots);
+}
+
+struct subscriptions *subscriptions_new(struct owner *owner, struct frontd *frontd)
+{
+    struct subscriptions *self = OWNER_NEW(owner, struct subscriptions);
     int instance = presence_instance("frontd", frontd->name);
     uint64_t chance = entropy_u64();
     self->frontd = frontd;
     self->pool = subscription_queue_pool_new(&frontd->settings->es_queued_total_bytes_max,
                                              request_dropped, self);
     uint64_t part = chance % ((1U << RANDOM_BITS) - 1) + 1; /* never 0, so that no id is 0 */
-    self->id_base = ((uint64_t) instance << RANDOM_BITS | part) << 48 & ~PACE_ID_BIT;
+    self->id_base = ((uint64_t) instance << RANDOM_BITS | part) << 48 & ~WAIT_ID_BIT;
     self->generation_base = (uint32_t) (chance >> 32);
     list_init(&self->pendings);
-    wheel_timer_init(&self->pending_timer, pending_fire, self);
-    self->groups = hash_new();
+    owner_timer(owner, &self->pending_timer, pending_fire, self);
+    self->groups = owner_hash(owner, NULL);
+    owner_on_end(owner, subscriptions_end, self);
     return self;
-}
-
-void subscriptions_destroy(struct subscriptions **self)
-{
-    struct subscriptions *table = *self;
-    *self = NULL;
-    if (table == NULL) {
-        return;
-    }
-    INVARIANT(table->counts.count == 0); /* all subscriptions were removed with their sessions */
-    wheel_cancel(loop_wheel(table->frontd->loop), &table->pending_timer);
-    hash_destroy(&table->groups);
-    subscription_queue_pool_destroy(&table->pool);
-    mem_free(table->tombstones);
-    mem_free(table->slots);
-    mem_free(table);
 }
 
 void subscriptions_count(const struct subscriptions *self, struct subscriptions_counts *ret_counts)
@@ -117,7 +111,7 @@ static uint64_t slot_id(const struct session *session, uint32_t slot,
 {
     const struct subscriptions *self = session->frontd->subscriptions;
     uint64_t generation = (self->generation_base + self->slots[slot].uses) % GENERATIONS;
-    uint64_t base = self->id_base | (options->policy == SUBSCRIPTION_WAIT ? PACE_ID_BIT : 0);
+    uint64_t base = self->id_base | (options->policy == SUBSCRIPTION_WAIT ? WAIT_ID_BIT : 0);
     if (session->outlet->key_start != NULL && options->group.size == 0 &&
         presence_instance("frontd", self->frontd->name) < NUMBERS_OWN_MAX) {
         struct span words = session->outlet->key_start(session, options->number);

@@ -2,17 +2,17 @@
  * on the number of messages. */
 #include "frontd/switch/switch.h"
 
-#include "common/base/mem.h"
 #include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/wire/es.h"
+#include "common/wire/router.view.h"
 
 #include "frontd/base/foreign_name.h"
 #include "frontd/routes/tags.h"
 #include "frontd/switch/messages.h"
 #include "frontd/neighbours/neighbours.h"
-#include "frontd/switch/pace.h"
+#include "frontd/switch/slow_subscriber.h"
 #include "frontd/switch/private.h"
 
 bool switch_has_room(struct frontd *frontd, const struct route *route)
@@ -55,7 +55,7 @@ static void switch_remote(struct frontd *frontd, struct exchange *exchange,
         result->receivers += members->count;
         result->outputs++;
         result->is_forwarded = true;
-        pace_forwarded(run, members->ids, members->count);
+        slow_subscriber_forwarded(run, members->ids, members->count);
         if (run->request != 0) {
             frontd->request_events->on_forwarded(frontd->responses, run->request, members->frontd,
                                                  members->count);

@@ -15,6 +15,7 @@
 #include "common/base/payload.h"
 #include "common/base/span.h"
 
+#include "common/run/owner.h"
 #include "frontd/routes/exchange.h"
 #include "frontd/routes/routes.h"
 #include "frontd/switch/subscription.h"
@@ -45,8 +46,7 @@ void switch_on_forward(struct frontd *frontd, unsigned from, const struct bus_me
 void switch_on_load(struct frontd *frontd, unsigned from, const struct bus_message *message);
 
 struct switch_state; /* the load of group members on all frontds */
-struct switch_state *switch_new(struct frontd *frontd);
-void switch_destroy(struct switch_state **self);
+struct switch_state *switch_new(struct owner *owner, struct frontd *frontd);
 /* A local member of a group has become idle (empty queue, and credit), or is not idle any more. */
 void switch_load_changed(struct frontd *frontd, struct subscription *member);
 /* The member is being removed. */

@@ -136,11 +136,12 @@ static void side_open(unsigned at, uint64_t window_bytes)
     self->frontd.requests = request_pool_new();
     struct neighbours_events events = {
         .on_up = on_neighbour_up, .on_lost = on_lost, .on_room = on_room, .ud = self};
-    self->neighbours = neighbours_new(&self->frontd, &events);
+    self->frontd.topics_owner = owner_new(self->frontd.loop);
+    self->neighbours = neighbours_new(self->frontd.topics_owner, &self->frontd, &events);
 }
 
 /* Closed objects must exist as long as the loop, which calls them at the end of a turn. */
-static struct neighbours *closed[8];
+static struct owner *closed[8];
 static struct request_pool *pools[8];
 static unsigned closed_count;
 
@@ -149,7 +150,7 @@ static void side_close(unsigned at)
     struct side *self = &sides[at];
     bus_close(&self->frontd.bus);
     neighbours_bus_closed(self->neighbours);
-    closed[closed_count] = self->neighbours;
+    closed[closed_count] = self->frontd.topics_owner;
     pools[closed_count++] = self->frontd.requests;
     buf_release(&self->types);
 }
@@ -179,7 +180,7 @@ static void close_both(void)
     side_close(0);
     side_close(1);
     while (closed_count != 0) {
-        neighbours_destroy(&closed[--closed_count]);
+        owner_destroy(&closed[--closed_count]);
         request_pool_destroy(&pools[closed_count]);
     }
     loop_destroy(&loop);

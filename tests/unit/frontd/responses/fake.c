@@ -27,14 +27,15 @@ static void node_start(unsigned index)
     frontd->requests = request_pool_new();
     frontd->neighbours = &node->neighbours;
     frontd->routers = &node->routers;
-    frontd->responses = responses_new(frontd);
+    frontd->topics_owner = owner_new(frontd->loop);
+    frontd->responses = responses_new(frontd->topics_owner, frontd);
     node->is_up = true;
 }
 
 static void node_stop(unsigned index)
 {
     struct frontd *frontd = &world.nodes[index].frontd;
-    responses_destroy(&frontd->responses);
+    owner_destroy(&frontd->topics_owner);
     request_pool_destroy(&frontd->requests);
     buf_release(&frontd->scratch);
     world.nodes[index].is_up = false;

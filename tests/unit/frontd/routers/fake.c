@@ -243,17 +243,21 @@ void test_begin(void)
     for (unsigned i = 0; i < FAKE_ROUTERS; i++) {
         fake.peers[i].credit = UINT_MAX;
     }
-    fake.frontd.exchanges = exchanges_new(&fake.frontd, subscriptions_exchange_gone);
+    fake.frontd.topics_owner = owner_new(fake.frontd.loop);
+    fake.frontd.exchanges =
+        exchanges_new(fake.frontd.topics_owner, &fake.frontd, subscriptions_exchange_gone);
     fake.routes = fake.frontd.routes =
-        routes_new(&fake.frontd, &(struct routes_events){.on_progress = fake_progress,
-                                                         .ud = &fake,
-                                                         .look_up = routers_lookup,
-                                                         .check_pause = routers_check_pause});
+        routes_new(fake.frontd.topics_owner, &fake.frontd,
+                   &(struct routes_events){.on_progress = fake_progress,
+                                           .ud = &fake,
+                                           .look_up = routers_lookup,
+                                           .check_pause = routers_check_pause});
     fake.routers = fake.frontd.routers =
-        routers_new(&fake.frontd, &(struct routers_events){.on_confirmed = fake_confirmed,
-                                                           .on_rejected = fake_rejected,
-                                                           .on_cut = fake_cut,
-                                                           .ud = &fake});
+        routers_new(fake.frontd.topics_owner, &fake.frontd,
+                    &(struct routers_events){.on_confirmed = fake_confirmed,
+                                             .on_rejected = fake_rejected,
+                                             .on_cut = fake_cut,
+                                             .ud = &fake});
     ck_assert_int_eq(
         exchanges_ref(fake.frontd.exchanges, span_of("default"), (struct span){0}, &fake.exchange),
         0);
@@ -267,9 +271,7 @@ void test_end(void)
         }
     }
     routers_bus_closed(fake.routers);
-    routers_destroy(&fake.frontd.routers);
-    routes_destroy(&fake.frontd.routes);
-    exchanges_destroy(&fake.frontd.exchanges);
+    owner_destroy(&fake.frontd.topics_owner);
     catalog_destroy(&fake.frontd.catalog);
     request_pool_destroy(&fake.frontd.requests);
     buf_release(&fake.frontd.scratch);

@@ -62,12 +62,15 @@ void fake_start(void)
         .name = "frontd-3",
         .catalog = catalog_new(),
     };
-    fake.frontd.exchanges = exchanges_new(&fake.frontd, subscriptions_exchange_gone);
+    fake.frontd.topics_owner = owner_new(fake.frontd.loop);
+    fake.frontd.exchanges =
+        exchanges_new(fake.frontd.topics_owner, &fake.frontd, subscriptions_exchange_gone);
     fake.routes = fake.frontd.routes =
-        routes_new(&fake.frontd, &(struct routes_events){.on_progress = fake_progress,
-                                                         .ud = &fake,
-                                                         .look_up = routers_lookup,
-                                                         .check_pause = routers_check_pause});
+        routes_new(fake.frontd.topics_owner, &fake.frontd,
+                   &(struct routes_events){.on_progress = fake_progress,
+                                           .ud = &fake,
+                                           .look_up = routers_lookup,
+                                           .check_pause = routers_check_pause});
     ck_assert_int_eq(
         exchanges_ref(fake.frontd.exchanges, span_of("default"), (struct span){0}, &fake.exchange),
         0);
@@ -75,8 +78,7 @@ void fake_start(void)
 
 void fake_stop(void)
 {
-    routes_destroy(&fake.frontd.routes);
-    exchanges_destroy(&fake.frontd.exchanges);
+    owner_destroy(&fake.frontd.topics_owner);
     catalog_destroy(&fake.frontd.catalog);
     buf_release(&fake.frontd.scratch);
     for (size_t i = 0; i < fake.ask_count; i++) {

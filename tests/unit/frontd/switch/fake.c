@@ -564,9 +564,10 @@ void fake_start(void)
     fake.frontd.name = "frontd-0";
     fake.frontd.counters.errors = &fake.errors;
     fake.frontd.request_events = &request_events;
-    fake.frontd.subscriptions = subscriptions_new(&fake.frontd);
-    fake.frontd.switching = switch_new(&fake.frontd);
-    fake.frontd.inlets = inlets_new(&fake.frontd);
+    fake.frontd.topics_owner = owner_new(fake.frontd.loop);
+    fake.frontd.subscriptions = subscriptions_new(fake.frontd.topics_owner, &fake.frontd);
+    fake.frontd.switching = switch_new(fake.frontd.topics_owner, &fake.frontd);
+    fake.frontd.inlets = inlets_new(fake.frontd.topics_owner, &fake.frontd);
     fake.frontd.watchers = watchers_new(&fake.frontd);
 }
 
@@ -581,10 +582,8 @@ void fake_stop(void)
     ck_assert_uint_eq(fake.exchange.queued, 0);
     ck_assert_uint_eq(fake.exchange.counts.matched,
                       fake.exchange.counts.delivered + fake.exchange.counts.dropped);
-    inlets_destroy(&fake.frontd.inlets);
+    owner_destroy(&fake.frontd.topics_owner);
     watchers_destroy(&fake.frontd.watchers);
-    subscriptions_destroy(&fake.frontd.subscriptions);
-    switch_destroy(&fake.frontd.switching);
     ck_assert_uint_eq(fake.exchange.references, 0);
     buf_release(&fake.frontd.scratch);
     for (unsigned i = 0; i < FAKE_NEIGHBOURS; i++) {

@@ -1,5 +1,6 @@
-/* pace: see the header. Must never stop a publisher for long: one subscriber would stop all. */
-#include "frontd/switch/pace.h"
+/* slow_subscriber: see the header. Must never stop a publisher for long: one subscriber would stop
+ * all. */
+#include "frontd/switch/slow_subscriber.h"
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
@@ -47,7 +48,7 @@ static void close_slowest(const struct session *slowest)
     conn_abort(slowest->conn);
 }
 
-void pace_sent(struct session *subscriber, const struct run *run, uint64_t bytes)
+void slow_subscriber_sent(struct session *subscriber, const struct run *run, uint64_t bytes)
 {
     const struct frontd *frontd = subscriber->frontd;
     struct conn *conn = subscriber->conn;
@@ -74,22 +75,22 @@ void pace_sent(struct session *subscriber, const struct run *run, uint64_t bytes
     } else if (run->publisher != NULL) {
         slow_down(run->publisher, subscriber->publisher, bytes, unread);
     } else if (run->origin != ROUTE_LOCAL) {
-        conn_allow_outbound(conn, PACE_OUTBOUND_BYTES_MAX + IN_FLIGHT_BYTES_MAX);
+        conn_allow_outbound(conn, WAIT_OUTBOUND_BYTES_MAX + IN_FLIGHT_BYTES_MAX);
     }
 }
 
-void pace_forwarded(const struct run *run, const uint64_t *ids, uint32_t count)
+void slow_subscriber_forwarded(const struct run *run, const uint64_t *ids, uint32_t count)
 {
     for (uint32_t i = 0; i < count && run->publisher != NULL; i++) {
         uint64_t unread = 0;
-        if ((ids[i] & PACE_ID_BIT) != 0 &&
+        if ((ids[i] & WAIT_ID_BIT) != 0 &&
             switch_load_of(run->publisher->frontd->switching, ids[i], &unread) && unread != 0) {
             slow_down(run->publisher, ids[i], run->messages.size, unread);
         }
     }
 }
 
-bool pace_room(struct session *subscriber)
+bool slow_subscriber_has_caught_up(struct session *subscriber)
 {
     uint64_t slow_bytes = subscriber->frontd->settings->es_outbound_bytes;
     if (subscriber->slow_since_ms == 0) {

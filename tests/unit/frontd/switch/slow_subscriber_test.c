@@ -3,10 +3,10 @@
 #include "common/base/err.h"
 #include "common/wire/es.h"
 #include "common/wire/route_lease.h"
-#include "frontd/switch/pace.h"
+#include "frontd/switch/slow_subscriber.h"
 #include "tests/unit/frontd/switch/fake.h"
 
-static const uint64_t far_ids[] = {PACE_ID_BIT | 1001, PACE_ID_BIT | 1002};
+static const uint64_t far_ids[] = {WAIT_ID_BIT | 1001, WAIT_ID_BIT | 1002};
 
 /* Publish 100 messages of 1,000 bytes. */
 static int publish(struct conn *publisher)
