@@ -120,6 +120,15 @@ $(B)/frontd/dashboard/page.o: $(wildcard frontd/dashboard/page/*)
 # So are the parts of the OpenAPI description.
 $(call objects,frontd/web) $(call objects,frontd/api) $(call objects,frontd/dashboard): $(wildcard frontd/*/*.json)
 
+# adminctl's commands are rows in many files. The folders change when a file is deleted.
+$(GEN)/adminctl/commands.c: adminctl/commands.awk $(sort $(wildcard adminctl/*.c adminctl/*/*.c adminctl/*/.))
+	@mkdir -p $(@D)
+	$(Q)awk -f $< $(filter %.c,$^) > $@
+$(B)/adminctl/commands.o: $(GEN)/adminctl/commands.c | $(PB_HDR)
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(CFLAGS_ALL) $(WARN) -c $< -o $@
+$(call archive,adminctl): $(B)/adminctl/commands.o
+
 define archive_rule
 $(call archive,$(1)): $(call objects,$(1)) $(call modules,$(1)) $(if $(filter common/wire,$(1)),$(PB_OBJ))
 	@mkdir -p $$(@D)

@@ -13,10 +13,7 @@
 static void print_help(const struct option_spec *specs, size_t spec_count)
 {
     (void) printf("Usage: adminctl [OPTIONS] COMMAND ...\n\nCommands (each has --help):\n");
-    const struct manual_command *command = NULL;
-    for (size_t i = 0; (command = manual_command_at(i)) != NULL; i++) {
-        (void) printf("  %-10s %s\n", command->name, command->summary);
-    }
+    verbs_print(NULL);
     (void) printf("\nOptions of all commands, allowed anywhere:\n");
     options_print(specs, spec_count);
     (void) printf("      --version, --help\n\n%s\n", manual_exit_codes);
@@ -57,12 +54,12 @@ static int run(struct ctl *ctl, const struct option_spec *specs, size_t spec_cou
         (void) printf("adminctl %s\n", RAILGUN_VERSION);
         return CTL_OK;
     }
-    const struct manual_command *command = manual_command_find(argv[at]);
+    const struct command *command = verbs_find(NULL, argv[at]);
     if (command == NULL) {
         return manual_refuse(argv[at]);
     }
     ctl_set_command(argv[at], NULL);
-    result = command->run(ctl, argc - at, argv + at);
+    result = verbs_run(command, ctl, argc - at, argv + at);
     rg_close(&ctl->client);
     return result;
 }
@@ -87,7 +84,6 @@ int main(int argc, char **argv)
     (void) signal(SIGXFSZ, SIG_IGN);
     ctl_errors_as(wants_json(argc, argv) ? OUTPUT_JSON : OUTPUT_TABLE);
     options_set_common(specs, OPTIONS_COUNT(specs));
-    manual_set_common(specs, OPTIONS_COUNT(specs));
     int result = run(&ctl, specs, OPTIONS_COUNT(specs), argc, argv);
     int lost = output_close();
     if (lost != 0) {

@@ -4,13 +4,13 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
-#include "adminctl/base/ctl.h"
 #include "adminctl/manual.h"
 
 enum { NAMES_TIMEOUT_MS = 300 };
@@ -105,9 +105,9 @@ static void offer_values(struct completing *self, const char *value_name, const 
             at += size + 1;
         }
     } else if (strncmp(value_name, "COMMAND", length) == 0) {
-        const struct manual_command *command = NULL;
-        for (size_t i = 0; (command = manual_command_at(i)) != NULL; i++) {
-            offer(self, "", command->name, command->summary);
+        struct verb commands[VERBS_MAX];
+        for (size_t i = 0, count = verbs_list(NULL, commands); i < count; i++) {
+            offer(self, "", commands[i].name, commands[i].row->summary);
         }
     } else if ((strncmp(value_name, "GROUP", length) == 0 ||
                 strncmp(value_name, "PUSH", length) == 0) &&
@@ -163,14 +163,14 @@ static const struct option_spec *option_without_value(const struct option_spec *
     return spec != NULL && spec->type != OPTION_FLAG && !has_value ? spec : NULL;
 }
 
-static void complete_command(void *ud, const char *name, const struct command_help *help,
-                             const struct option_spec *specs, size_t spec_count)
+static void complete_command(struct completing *self, const char *name, const struct command *row)
 {
-    struct completing *self = ud;
+    struct option_spec specs[COMMAND_OPTIONS_MAX];
+    size_t spec_count = command_options(row, specs);
     bool is_verb = strcmp(name, self->command) != 0;
     if (is_verb && (self->verb == NULL || strcmp(self->verb, name) != 0)) {
         if (self->verb == NULL) {
-            offer(self, "", name, help->summary);
+            offer(self, "", name, row->help);
         }
         return;
     }
@@ -193,7 +193,7 @@ static void complete_command(void *ud, const char *name, const struct command_he
         offer_options(self, specs, spec_count);
         offer_options(self, self->common, self->common_count);
     } else {
-        const char *argument = argument_name(help->usage + strlen("adminctl "), arguments);
+        const char *argument = argument_name(row->usage + strlen("adminctl "), arguments);
         if (argument != NULL) {
             offer_values(self, argument, first);
         }
@@ -206,7 +206,7 @@ static void complete(struct completing *self, int argc, char **argv)
     int ignored = 0;
     int last = argc - 1;
     self->typed = argv[last];
-    self->common = manual_common(&self->common_count);
+    self->common = options_common(&self->common_count);
     for (int i = last - 1; i > 0; i--) { /* the options that select the node may be anywhere */
         (void) options_take_common(last - i + 1, argv + i - 1, &ignored);
     }
@@ -222,40 +222,46 @@ static void complete(struct completing *self, int argc, char **argv)
         offer_options(self, self->common, self->common_count);
         return;
     }
-    const struct manual_command *command = manual_command_find(argv[at]);
+    const struct command *command = verbs_find(NULL, argv[at]);
     if (command == NULL) {
         return;
     }
-    self->command = command->name;
+    self->command = argv[at];
     int skipped = options_take_common(last - at, argv + at, &ignored);
     self->verb = skipped > 0 && at + skipped < last ? argv[at + skipped] : NULL;
     self->argc = last - at;
     self->argv = argv + at + 1;
-    manual_visit(self->ctl, command, complete_command, self);
+    struct verb verbs[VERBS_MAX];
+    for (size_t i = 0, count = verbs_list(command, verbs); i < count; i++) {
+        complete_command(self, verbs[i].name, verbs[i].row);
+    }
 }
 
-int cmd_completion(struct ctl *ctl, int argc, char **argv)
+static int cmd_completion(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl completion bash|zsh",
-        "Print a script that completes commands, options, and names of streams and groups.\nTo use "
-        "it in the current shell: source <(adminctl completion bash)"};
-    struct options_result args;
-    if (!options_read(&help, NULL, 0, argc, argv, 1, OPTIONS_ARGUMENTS_MAX, &args)) {
-        return args.exit_code;
-    }
-    const char *what = args.arguments[0];
-    if (strcmp(what, "words") == 0 && args.count > 1) { /* the completion scripts call this */
+    const char *what = ctl->arguments[0];
+    if (strcmp(what, "words") == 0 &&
+        ctl->argument_count > 1) { /* the completion scripts call this */
         struct completing self = {.ctl = ctl, .command = ""};
-        complete(&self, argc - 2, argv + 2);      /* argv[2] is "--" */
+        complete(&self, ctl->argument_count, (char **) (uintptr_t) ctl->arguments); /* only read */
         (void) output_write(buf_span(&self.out)); /* main reports a failed write */
         buf_release(&self.out);
         return CTL_OK;
     }
-    if (args.count > 1 || (strcmp(what, "bash") != 0 && strcmp(what, "zsh") != 0)) {
+    if (ctl->argument_count > 1 || (strcmp(what, "bash") != 0 && strcmp(what, "zsh") != 0)) {
         return ctl_usage("completion is for bash or zsh, not '%s'", what);
     }
     return output_write(span_of(strcmp(what, "bash") == 0 ? bash_script : zsh_script)) == ERR_IO
                ? CTL_FAILED
                : CTL_OK;
 }
+
+const struct command completion_commands[] = {
+    {.usage = "adminctl completion bash|zsh",
+     .summary = "print the completion script for bash or zsh",
+     .help = "Print a script that completes commands, options, and names of streams and "
+             "groups.\nTo use it in the current shell: source <(adminctl completion bash)",
+     .arguments = {1, OPTIONS_ARGUMENTS_MAX},
+     .run = cmd_completion},
+    {0},
+};

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -19,7 +20,6 @@
 #include "adminctl/backup/manifest.h"
 #include "adminctl/records/message.h"
 #include "adminctl/base/new_file.h"
-#include "adminctl/base/options.h"
 #include "adminctl/base/progress.h"
 
 enum { RUN_BYTES = 128 << 10, RESTARTS_MAX = 3 };
@@ -357,27 +357,29 @@ static int write_file(struct writing *self, const char *path)
     return result == 0 ? show(self, path) : result;
 }
 
-int stream_backup(struct ctl *ctl, int argc, char **argv)
+static int stream_backup(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl stream backup NAME FILE.tar",
-        "Write a stream to a new file, or with - to standard output: records with offsets, times "
-        "and IDs, the configuration, and the groups with their positions. `stream restore` makes a "
-        "stream of it.\nThe backup ends where the stream ended when it began. If retention "
-        "removes records before they are read, it begins again, and says which offsets it has."};
-    struct options_result args;
-    if (!options_read(&help, NULL, 0, argc, argv, 2, 2, &args)) {
-        return args.exit_code;
-    }
     struct writing self = {.ctl = ctl};
-    self.backup.name = mem_strdup(args.arguments[0]);
+    self.backup.name = mem_strdup(ctl->arguments[0]);
     self.archive.now_s = timesource_real_us(timesource_system()) / 1000000;
     int result = ctl_connect(ctl);
     result = result == 0 ? describe(&self) : result;
-    result = result == 0 ? write_file(&self, args.arguments[1]) : result;
+    result = result == 0 ? write_file(&self, ctl->arguments[1]) : result;
     chunk_writer_destroy(&self.chunk);
     archive_writer_release(&self.archive);
     backup_release(&self.backup);
     buf_release(&self.run);
     return result;
 }
+
+const struct command backup_commands[] = {
+    {.usage = "adminctl stream backup NAME FILE.tar",
+     .summary = "write a stream with its groups to a file",
+     .help =
+         "Write a stream to a new file, or with - to standard output: records with offsets, times "
+         "and IDs, the configuration, and the groups with their positions. `stream restore` makes "
+         "a stream of it.\nThe backup ends where the stream ended when it began. If retention "
+         "removes records before they are read, it begins again, and says which offsets it has.",
+     .run = stream_backup},
+    {0},
+};

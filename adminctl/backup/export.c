@@ -1,7 +1,5 @@
 /* export, import: write the records of a stream to a file, and publish them from there. One record
  * a line: as JSON, as `adminctl read -o json` prints it, or only the payload. */
-#include "adminctl/backup/export.h"
-
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -9,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
@@ -16,7 +15,6 @@
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
 #include "adminctl/base/new_file.h"
-#include "adminctl/base/options.h"
 #include "adminctl/records/printing.h"
 #include "adminctl/messages/pub.h"
 
@@ -97,40 +95,33 @@ static int export_run(struct ctl *ctl, const char *stream, const char *path,
     return result;
 }
 
-int stream_export(struct ctl *ctl, int argc, char **argv)
+static unsigned given_format = FORMAT_JSONL;
+static const char *given_from = "first";
+static const char *given_to;
+static const struct option_spec stream_export_specs[] = {
+    {"format", 0, OPTION_CHOICE, &given_format, FORMAT_WORDS, FORMAT_HELP},
+    {"from", 0, OPTION_TEXT, &given_from, "WHERE", "where to begin: " CTL_START_FORMS},
+    {"to", 0, OPTION_TEXT, &given_to, "WHERE",
+     "stop before this place, given as for --from; default: the end of the stream when the "
+     "export begins"},
+};
+
+static int stream_export(struct ctl *ctl)
 {
-    const char *from = "first";
-    const char *to = NULL;
-    unsigned format = FORMAT_JSONL;
-    const struct option_spec specs[] = {
-        {"format", 0, OPTION_CHOICE, &format, FORMAT_WORDS, FORMAT_HELP},
-        {"from", 0, OPTION_TEXT, &from, "WHERE", "where to begin: " CTL_START_FORMS},
-        {"to", 0, OPTION_TEXT, &to, "WHERE",
-         "stop before this place, given as for --from; default: the end of the stream when the "
-         "export begins"},
-    };
-    const struct command_help help = {
-        "adminctl stream export NAME [FILE] [options]",
-        "Write the records of a stream to a new file or to standard output, one a line. `stream "
-        "import` reads them.\nWith --format raw, payloads should have no newlines."};
-    struct options_result args;
     struct rg_start places[2] = {0};
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 2, &args)) {
-        return args.exit_code;
+    if (ctl_start_parse(given_from, &places[0]) < 0) {
+        return ctl_usage("stream export: --from is %s, not '%s'", CTL_START_FORMS, given_from);
     }
-    if (ctl_start_parse(from, &places[0]) < 0) {
-        return ctl_usage("stream export: --from is %s, not '%s'", CTL_START_FORMS, from);
-    }
-    if (to != NULL && ctl_start_parse(to, &places[1]) < 0) {
-        return ctl_usage("stream export: --to is %s, not '%s'", CTL_START_FORMS, to);
+    if (given_to != NULL && ctl_start_parse(given_to, &places[1]) < 0) {
+        return ctl_usage("stream export: --to is %s, not '%s'", CTL_START_FORMS, given_to);
     }
     const char *path =
-        args.count == 2 && strcmp(args.arguments[1], "-") != 0 ? args.arguments[1] : NULL;
+        ctl->argument_count == 2 && strcmp(ctl->arguments[1], "-") != 0 ? ctl->arguments[1] : NULL;
     int result = ctl_connect(ctl);
     return result != 0 ? result
-                       : export_run(ctl, args.arguments[0], path, &places[0], &places[1],
-                                    format == FORMAT_JSONL);
+                       : export_run(ctl, ctl->arguments[0], path, &places[0], &places[1],
+                                    given_format == FORMAT_JSONL);
 }
 
 /* --- import --- */
@@ -157,41 +148,31 @@ static int check_stream(struct ctl *ctl, const char *stream)
     return result;
 }
 
-int stream_import(struct ctl *ctl, int argc, char **argv)
+static uint64_t given_skip = UINT64_MAX;
+static const struct option_spec stream_import_specs[] = {
+    {"format", 0, OPTION_CHOICE, &given_format, FORMAT_WORDS, FORMAT_HELP},
+    {"skip", 0, OPTION_NUMBER, &given_skip, "N",
+     "leave out the first N lines, because they are stored"},
+};
+
+static int stream_import(struct ctl *ctl)
 {
-    unsigned format = FORMAT_JSONL;
-    uint64_t skip = UINT64_MAX;
-    const struct option_spec specs[] = {
-        {"format", 0, OPTION_CHOICE, &format, FORMAT_WORDS, FORMAT_HELP},
-        {"skip", 0, OPTION_NUMBER, &skip, "N",
-         "leave out the first N lines, because they are stored"},
-    };
-    const struct command_help help = {
-        "adminctl stream import NAME [FILE] [options]",
-        "Publish the records of a file, or of standard input, that `stream export` has written. "
-        "They get new offsets and times. Each is stored exactly once, even if servers fail.\nIf "
-        "the import is interrupted, repeat the command: a stream with deduplication leaves out "
-        "what it has. For other streams, the error says how to continue."};
-    struct options_result args;
     struct lines lines = {0};
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 2, &args)) {
-        return args.exit_code;
-    }
-    const char *path = args.count == 2 ? args.arguments[1] : "-";
+    const char *path = ctl->argument_count == 2 ? ctl->arguments[1] : "-";
     struct pub pub = {.ctl = ctl,
-                      .stream = args.arguments[0],
+                      .stream = ctl->arguments[0],
                       .source = strcmp(path, "-") != 0 ? path : NULL,
-                      .is_json = format == FORMAT_JSONL,
+                      .is_json = given_format == FORMAT_JSONL,
                       .once = true,
                       .may_share = true,
-                      .skip = skip != UINT64_MAX ? skip : 0};
+                      .skip = given_skip != UINT64_MAX ? given_skip : 0};
     int result = pub_open(path, &lines);
     if (result != 0) {
         return result;
     }
     lines.is_text = pub.is_json;
-    result = skip == UINT64_MAX ? check_stream(ctl, pub.stream) : 0;
+    result = given_skip == UINT64_MAX ? check_stream(ctl, pub.stream) : 0;
     if (result == 0) {
         result = pub_run(&pub, &(struct rg_expect){0}, &lines);
         uint64_t stored = pub.stored_line != 0 ? pub.stored_line : pub.skip;
@@ -211,3 +192,22 @@ int stream_import(struct ctl *ctl, int argc, char **argv)
     pub_close(&lines);
     return result;
 }
+
+const struct command export_commands[] = {
+    {.usage = "adminctl stream export NAME [FILE] [options]",
+     .summary = "write the records to a file",
+     .help = "Write the records of a stream to a new file or to standard output, one a line. "
+             "`stream import` reads them.\nWith --format raw, payloads should have no newlines.",
+     OPTIONS(stream_export_specs),
+     .run = stream_export},
+    {.usage = "adminctl stream import NAME [FILE] [options]",
+     .summary = "publish the records of a file",
+     .help =
+         "Publish the records of a file, or of standard input, that `stream export` has written. "
+         "They get new offsets and times. Each is stored exactly once, even if servers fail.\nIf "
+         "the import is interrupted, repeat the command: a stream with deduplication leaves out "
+         "what it has. For other streams, the error says how to continue.",
+     OPTIONS(stream_import_specs),
+     .run = stream_import},
+    {0},
+};

@@ -54,8 +54,4 @@ struct backup_group *backup_add_group(struct backup *self);
 void backup_write(const struct backup *self, struct buf *out);
 int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem);
 
-/* The verbs. */
-int stream_backup(struct ctl *ctl, int argc, char **argv);
-int stream_restore(struct ctl *ctl, int argc, char **argv);
-
 #endif

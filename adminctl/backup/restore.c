@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -20,7 +21,6 @@
 #include "adminctl/base/request.h"
 #include "adminctl/backup/manifest.h"
 #include "adminctl/records/message.h"
-#include "adminctl/base/options.h"
 #include "adminctl/base/progress.h"
 #include "adminctl/backup/rebuild.h"
 
@@ -352,33 +352,22 @@ static int restore_run(struct restoring *self)
     return result == 0 ? show(self) : result;
 }
 
-int stream_restore(struct ctl *ctl, int argc, char **argv)
+static const char *given_name;
+static uint64_t given_max_age_ms = UINT64_MAX;
+static const struct option_spec stream_restore_specs[] = {
+    {"as", 0, OPTION_TEXT, &given_name, "NAME",
+     "name of the new stream; default: as in the backup"},
+    {"max-age", 0, OPTION_DURATION, &given_max_age_ms, "TIME",
+     "max_age of the new stream, 0: none; default: as in the backup, but none if all records "
+     "would expire at once"},
+};
+
+static int stream_restore(struct ctl *ctl)
 {
-    const char *name = NULL;
-    uint64_t max_age_ms = UINT64_MAX;
-    const struct option_spec specs[] = {
-        {"as", 0, OPTION_TEXT, &name, "NAME", "name of the new stream; default: as in the backup"},
-        {"max-age", 0, OPTION_DURATION, &max_age_ms, "TIME",
-         "max_age of the new stream, 0: none; default: as in the backup, but none if all records "
-         "would expire at once"},
-    };
-    const struct command_help help = {
-        "adminctl stream restore FILE.tar [--as NAME] [--max-age TIME]",
-        "Make a new stream from a file of `stream backup`, or with - "
-        "from standard input. It has the "
-        "same offsets, times, IDs, configuration, groups and "
-        "positions. The file is checked first.\n"
-        "Nobody else can use the stream until it is complete. If the "
-        "command is interrupted, repeat "
-        "it: it continues."};
-    struct options_result args;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    struct restoring self = {.ctl = ctl, .path = args.arguments[0], .max_age_ms = max_age_ms};
+    struct restoring self = {.ctl = ctl, .path = ctl->arguments[0], .max_age_ms = given_max_age_ms};
     int result = read_backup(&self);
     if (result == 0) {
-        self.stream = mem_strdup(name != NULL ? name : self.backup.name);
+        self.stream = mem_strdup(given_name != NULL ? given_name : self.backup.name);
         result = ctl_connect(ctl);
         result = result == 0 ? restore_run(&self) : result;
         archive_close(&self.archive);
@@ -391,3 +380,15 @@ int stream_restore(struct ctl *ctl, int argc, char **argv)
     buf_release(&self.batch);
     return result;
 }
+
+const struct command backup_restore_commands[] = {
+    {.usage = "adminctl stream restore FILE.tar [--as NAME] [--max-age TIME]",
+     .summary = "make a stream from such a file",
+     .help = "Make a new stream from a file of `stream backup`, or with - from standard input. It "
+             "has the same offsets, times, IDs, configuration, groups and positions. The file is "
+             "checked first.\nNobody else can use the stream until it is complete. If the command "
+             "is interrupted, repeat it: it continues.",
+     OPTIONS(stream_restore_specs),
+     .run = stream_restore},
+    {0},
+};

@@ -28,6 +28,12 @@ struct ctl {
     struct rg_client *client; /* NULL until ctl_connect */
     bool tells_state;         /* print when the connection is lost, and when it is back */
     bool is_quiet;            /* ctl_fail prints nothing, because the caller tries again */
+    /* The running command (command.h). */
+    const char *noun;             /* "stream" */
+    const char *verb;             /* "ls"; NULL: it has none */
+    const char *const *arguments; /* those that were not given are NULL */
+    int argument_count;
+    const char *what; /* for errors: "cannot <what>" */
 };
 
 /* Connect as the options say. The connection is kept in ctl->client, so a second call does nothing.
@@ -79,43 +85,5 @@ uint64_t ctl_now_ms(void);
 /* Does frontd reach all daemons of the node? Prints nothing; returns false if frontd does not
  * answer. */
 bool ctl_node_is_up(struct ctl *ctl);
-
-/* The commands. argv[0] is the command's name; options and arguments follow. They return an exit
- * code. */
-int cmd_up(struct ctl *ctl, int argc, char **argv);
-int cmd_down(struct ctl *ctl, int argc, char **argv);
-int cmd_status(struct ctl *ctl, int argc, char **argv);
-int cmd_top(struct ctl *ctl, int argc, char **argv);
-int cmd_doctor(struct ctl *ctl, int argc, char **argv);
-int cmd_debug(struct ctl *ctl, int argc, char **argv);
-int cmd_cluster(struct ctl *ctl, int argc, char **argv);
-int cmd_node(struct ctl *ctl, int argc, char **argv);
-int cmd_store(struct ctl *ctl, int argc, char **argv);
-int cmd_restore(struct ctl *ctl, int argc, char **argv);
-int cmd_cert(struct ctl *ctl, int argc, char **argv);
-int cmd_user(struct ctl *ctl, int argc, char **argv);
-int cmd_quota(struct ctl *ctl, int argc, char **argv);
-int cmd_auth(struct ctl *ctl, int argc, char **argv);
-int cmd_login(struct ctl *ctl, int argc, char **argv);
-int cmd_stream(struct ctl *ctl, int argc, char **argv);
-int cmd_group(struct ctl *ctl, int argc, char **argv);
-int cmd_push(struct ctl *ctl, int argc, char **argv);
-int cmd_pub(struct ctl *ctl, int argc, char **argv);
-int cmd_read(struct ctl *ctl, int argc, char **argv);
-int cmd_get(struct ctl *ctl, int argc, char **argv);
-int cmd_consume(struct ctl *ctl, int argc, char **argv);
-int cmd_pipe(struct ctl *ctl, int argc, char **argv);
-int cmd_dlq(struct ctl *ctl, int argc, char **argv);
-int cmd_dedup(struct ctl *ctl, int argc, char **argv);
-int cmd_events(struct ctl *ctl, int argc, char **argv);
-int cmd_es(struct ctl *ctl, int argc, char **argv);
-int cmd_req(struct ctl *ctl, int argc, char **argv);
-int cmd_reply(struct ctl *ctl, int argc, char **argv);
-int cmd_explain(struct ctl *ctl, int argc, char **argv);
-int cmd_inspect(struct ctl *ctl, int argc, char **argv);
-int cmd_fsck(struct ctl *ctl, int argc, char **argv);
-int cmd_bench(struct ctl *ctl, int argc, char **argv);
-int cmd_help(struct ctl *ctl, int argc, char **argv);
-int cmd_completion(struct ctl *ctl, int argc, char **argv);
 
 #endif

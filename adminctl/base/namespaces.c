@@ -5,14 +5,13 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
-#include "adminctl/base/options.h"
-#include "adminctl/base/verbs.h"
 
 enum { FAILURES_MAX = 5 }; /* in a row; each may have taken the whole timeout */
 
@@ -226,16 +225,8 @@ static void put_namespace(struct output *out, const Railgun__ListItem *item)
     }
 }
 
-static int namespace_ls(struct ctl *ctl, int argc, char **argv)
+static int namespace_ls(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl namespace ls",
-        "List the namespaces that have streams, exchanges, users or a quota. Without the role "
-        "operator, you see only your own."};
-    struct options_result args;
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
     int result = ctl_connect(ctl);
     if (result == 0 && is_too_old(ctl)) {
         result = ctl_refuse(ERR_UNKNOWN_FRAME, "this node cannot list namespaces: upgrade it");
@@ -244,10 +235,12 @@ static int namespace_ls(struct ctl *ctl, int argc, char **argv)
     return result != 0 ? result : ask_list(ctl, &request, "list the namespaces", put_namespace);
 }
 
-int cmd_namespace(struct ctl *ctl, int argc, char **argv)
-{
-    static const struct verb verbs[] = {
-        {"ls", namespace_ls, "list the namespaces"},
-    };
-    return VERBS_RUN("namespace", verbs, ctl, argc, argv);
-}
+const struct command namespaces_commands[] = {
+    {.usage = "adminctl namespace VERB ...", .summary = "list the namespaces"},
+    {.usage = "adminctl namespace ls",
+     .summary = "list the namespaces",
+     .help = "List the namespaces that have streams, exchanges, users or a quota. Without the role "
+             "operator, you see only your own.",
+     .run = namespace_ls},
+    {0},
+};

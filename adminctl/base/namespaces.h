@@ -44,6 +44,4 @@ enum { NAMESPACES_WHAT_SIZE = 600 };
 const char *namespaces_what(const struct ctl *ctl, const char *verb, const char *stream,
                             char out[NAMESPACES_WHAT_SIZE]);
 
-int cmd_namespace(struct ctl *ctl, int argc, char **argv);
-
 #endif

@@ -18,8 +18,6 @@ enum { SECONDS_MEANT = 100 };
 
 static const struct option_spec *common_specs;
 static size_t common_count;
-static options_visit_fn *visitor;
-static void *visitor_ud;
 
 void options_set_common(const struct option_spec *specs, size_t spec_count)
 {
@@ -27,15 +25,10 @@ void options_set_common(const struct option_spec *specs, size_t spec_count)
     common_count = spec_count;
 }
 
-void options_visit(options_visit_fn *visit, void *ud)
+const struct option_spec *options_common(size_t *ret_count)
 {
-    visitor = visit;
-    visitor_ud = ud;
-}
-
-bool options_is_visited(void)
-{
-    return visitor != NULL;
+    *ret_count = common_count;
+    return common_specs;
 }
 
 static void print_help(const struct command_help *help, const struct option_spec *specs,
@@ -296,10 +289,6 @@ bool options_read(const struct command_help *help, const struct option_spec *spe
 {
     struct options_result *self = ret_result;
     *self = (struct options_result){.exit_code = CTL_OK};
-    if (visitor != NULL) {
-        visitor(visitor_ud, argv[0], help, specs, spec_count);
-        return false;
-    }
     bool is_behind = false; /* after "--" all words are arguments */
     for (int i = 1; i < argc; i++) {
         if (!is_behind && strcmp(argv[i], "--") == 0) {

@@ -60,6 +60,7 @@ void options_print(const struct option_spec *specs, size_t spec_count);
 
 /* Set the options that all commands share. Borrowed for the rest of the process. */
 void options_set_common(const struct option_spec *specs, size_t spec_count);
+const struct option_spec *options_common(size_t *ret_count);
 /* Print that no command has this option, and suggest a similar one. Returns CTL_USAGE. */
 int options_refuse(const char *word);
 /* Parse the common options from argv[1] on, up to the first other word. Returns its index (argc if
@@ -70,12 +71,5 @@ int options_take_common(int argc, char **argv, int *ret_exit);
  * common ones. Returns NULL if there is none. *ret_has_value: the word contains the value. */
 const struct option_spec *options_find(const struct option_spec *specs, size_t spec_count,
                                        const char *word, bool *ret_has_value);
-
-/* While a visitor is set, options_read parses nothing: it calls the visitor with the command's
- * help and options, and returns false with CTL_OK. NULL removes the visitor. */
-typedef void options_visit_fn(void *ud, const char *name, const struct command_help *help,
-                              const struct option_spec *specs, size_t spec_count);
-void options_visit(options_visit_fn *visit, void *ud);
-bool options_is_visited(void);
 
 #endif

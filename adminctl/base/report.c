@@ -61,14 +61,12 @@ void report_columns(struct output *out, const ProtobufCMessage *message, const c
 {
     for (struct span rest = span_of(columns); rest.size != 0;) {
         char title[64];
-        char name[64];
         struct span form = str_take(&rest, ' ');
         struct span names = str_take(&form, ':');
-        (void) str_copy(title, sizeof(title), str_take(&names, '=')); /* both fit */
-        (void) str_copy(name, sizeof(name), names.size != 0 ? names : span_of(title));
-        const ProtobufCFieldDescriptor *field =
-            protobuf_c_message_descriptor_get_field_by_name(message->descriptor, name);
-        INVARIANT(field != NULL && field->label == PROTOBUF_C_LABEL_OPTIONAL);
+        (void) str_copy(title, sizeof(title), str_take(&names, '=')); /* it fits */
+        struct span name = names.size != 0 ? names : span_of(title);
+        const ProtobufCFieldDescriptor *field = field_named(message->descriptor, name);
+        INVARIANT(field->label == PROTOBUF_C_LABEL_OPTIONAL);
         if (field->type == PROTOBUF_C_TYPE_STRING) {
             output_text(out, title, span_or_empty(MEMBER_AT(char *, message, field->offset)));
         } else if (field->type == PROTOBUF_C_TYPE_BOOL) {
@@ -79,12 +77,8 @@ void report_columns(struct output *out, const ProtobufCMessage *message, const c
                         span_of(report_word(field->descriptor,
                                             MEMBER_AT(int, message, field->offset), word)));
         } else {
-            bool is_wide =
-                field->type == PROTOBUF_C_TYPE_UINT64 || field->type == PROTOBUF_C_TYPE_FIXED64;
-            INVARIANT(is_wide || field->type == PROTOBUF_C_TYPE_UINT32);
             put_number(out, title, form, MEMBER_AT(int, message, field->quantifier_offset),
-                       is_wide ? MEMBER_AT(uint64_t, message, field->offset)
-                               : MEMBER_AT(uint32_t, message, field->offset));
+                       field_number(message, name));
         }
     }
 }
@@ -136,4 +130,24 @@ struct span span_or_empty(const char *text)
 struct span bytes_of(ProtobufCBinaryData bytes)
 {
     return span_make(bytes.data, bytes.len);
+}
+
+const ProtobufCFieldDescriptor *field_named(const ProtobufCMessageDescriptor *type,
+                                            struct span name)
+{
+    const ProtobufCFieldDescriptor *field = type->fields;
+    while (!span_is(name, field->name)) {
+        field++;
+        INVARIANT(field < type->fields + type->n_fields);
+    }
+    return field;
+}
+
+uint64_t field_number(const ProtobufCMessage *message, struct span name)
+{
+    const ProtobufCFieldDescriptor *field = field_named(message->descriptor, name);
+    INVARIANT(field->type < PROTOBUF_C_TYPE_STRING);
+    return field->type == PROTOBUF_C_TYPE_UINT64 || field->type == PROTOBUF_C_TYPE_FIXED64
+               ? MEMBER_AT(uint64_t, message, field->offset)
+               : MEMBER_AT(uint32_t, message, field->offset);
 }

@@ -29,6 +29,10 @@ void report_time(struct output *out, const char *name, uint64_t time_us);
 const char *or_empty(const char *text);
 struct span span_or_empty(const char *text);
 struct span bytes_of(ProtobufCBinaryData bytes);
+/* The field must exist. For field_number it must be a number, a flag or an enum. */
+const ProtobufCFieldDescriptor *field_named(const ProtobufCMessageDescriptor *type,
+                                            struct span name);
+uint64_t field_number(const ProtobufCMessage *message, struct span name);
 /* The member of a message at an offset that its descriptor names. */
 #define MEMBER_AT(type, message, offset)                                                           \
     (*(type const *) (const void *) ((const char *) (message) + (offset)))

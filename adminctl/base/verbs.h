@@ -1,23 +1,24 @@
-/* verbs: runs commands that have verbs ("adminctl stream ls"). */
+/* verbs: finds commands, and the verbs of a noun ("adminctl stream ls"), among all rows. */
 #ifndef ADMINCTL_BASE_VERBS_H
 #define ADMINCTL_BASE_VERBS_H
 
-#include <stddef.h>
+#include "adminctl/base/command.h"
 
-#include "adminctl/base/ctl.h"
-
+enum { VERBS_MAX = 64 };
 struct verb {
-    const char *name;
-    int (*run)(struct ctl *ctl, int argc, char **argv);
-    const char *summary;
+    char name[32];
+    const struct command *row;
 };
 
-/* Run the verb in argv[1]; options that all commands share may come before it. Returns its exit
- * code. Without a verb, or with an unknown one, lists the verbs. `name`: name of the command. */
-int verbs_run(const char *name, const struct verb *verbs, size_t count, struct ctl *ctl, int argc,
-              char **argv);
-
-#define VERBS_RUN(name, verbs, ctl, argc, argv)                                                    \
-    verbs_run((name), (verbs), sizeof(verbs) / sizeof((verbs)[0]), (ctl), (argc), (argv))
+/* List the verbs of a noun, or with NULL the first words of all commands, in the order of --help.
+ * A command without verbs gives itself. Returns their number. */
+size_t verbs_list(const struct command *noun, struct verb verbs[VERBS_MAX]);
+/* Print them with their summaries. */
+void verbs_print(const struct command *noun);
+/* Returns NULL if none has this name. */
+const struct command *verbs_find(const struct command *noun, const char *name);
+/* Run the command that argv[0] names, or its verb; options that all commands share may come before
+ * the verb. Returns the exit code. Without a verb, or with an unknown one, lists the verbs. */
+int verbs_run(const struct command *command, struct ctl *ctl, int argc, char **argv);
 
 #endif

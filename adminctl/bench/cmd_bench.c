@@ -2,11 +2,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/key_filter.h"
 
 #include "adminctl/bench/bench.h"
-#include "adminctl/base/options.h"
 
 enum {
     EPHEMERAL_INFLIGHT_BYTES = 1 << 20,
@@ -163,84 +163,86 @@ static int complete(const struct work *work, struct bench_options *bench)
     return 0;
 }
 
-static const struct command_help bench_help = {
-    "adminctl bench publish|consume|keyed|filtered|commit|read|ephemeral|request STREAM "
-    "[options]",
-    "Measure speed, and check the count, order and payload of all records. publish creates its "
-    "streams. consume, commit and read expect new streams, filled by a publish with the same "
-    "--count, "
-    "--size, --batch and --streams; keyed and filtered also need the same --keys and "
-    "--blocked. commit copies STREAM to STREAM.copy with transactions. ephemeral and request "
-    "use STREAM as the topic."};
+static struct bench_options given_bench = {.group = "bench",
+                                           .filter = "",
+                                           .count = 1000000,
+                                           .size = 100,
+                                           .inflight = INFLIGHT_OF_WORK,
+                                           .batch = BATCH_BY_SIZE,
+                                           .streams = 1,
+                                           .members = 1,
+                                           .subs = 1,
+                                           .topics = 1};
+static bool given_json;
+static const struct option_spec bench_specs[] = {
+    {"count", 'n', OPTION_NUMBER, &given_bench.count, "N", "records (default 1,000,000)"},
+    {"size", 0, OPTION_SIZE, &given_bench.size, "BYTES", "payload size, at least 16 (default 100)"},
+    {"inflight", 0, OPTION_NUMBER, &given_bench.inflight, "N",
+     "records in flight at the same time (default 65,536; ephemeral: 8,192 or 1 MiB; request: "
+     "1)"},
+    {"batch", 0, OPTION_NUMBER, &given_bench.batch, "N",
+     "records in a publish request (default 520, fewer if they are over 2 MiB)"},
+    {"streams", 0, OPTION_NUMBER, &given_bench.streams, "N",
+     "spread batches over STREAM-0 .. STREAM-(N-1)"},
+    {"group", 'g', OPTION_TEXT, &given_bench.group, "GROUP",
+     "group to consume with (default bench)"},
+    {"members", 0, OPTION_NUMBER, &given_bench.members, "N", "consumers of the group (default 1)"},
+    {"ids", 0, OPTION_FLAG, &given_bench.ids, NULL, "give each record a random 16-byte id"},
+    {"keys", 0, OPTION_NUMBER, &given_bench.keys, "N",
+     "give each record a random one of the keys k.(n % 100).n, for n below N"},
+    {"blocked", 0, OPTION_FLAG, &given_bench.blocked, NULL,
+     "every tenth record has one more key, which always fails"},
+    {"filter", 0, OPTION_TEXT, &given_bench.filter, "MATCHERS",
+     "the filter of the group (default: keyed has none; filtered has k.7.*)"},
+    {"subs", 0, OPTION_NUMBER, &given_bench.subs, "N",
+     "ephemeral: subscribers; each gets every message (default 1)"},
+    {"topics", 0, OPTION_NUMBER, &given_bench.topics, "N",
+     "ephemeral: spread messages over N topics; subscriber i has the wildcard STREAM.i.*"},
+    {"groups", 0, OPTION_NUMBER, &given_bench.groups, "N",
+     "ephemeral: divide the subscribers among N groups"},
+    {"json", 0, OPTION_FLAG, &given_json, NULL, "print the result as one JSON object (as -o json)"},
+};
 
-int cmd_bench(struct ctl *ctl, int argc, char **argv)
+static int cmd_bench(struct ctl *ctl)
 {
-    struct bench_options bench = {.group = "bench",
-                                  .filter = "",
-                                  .count = 1000000,
-                                  .size = 100,
-                                  .inflight = INFLIGHT_OF_WORK,
-                                  .batch = BATCH_BY_SIZE,
-                                  .streams = 1,
-                                  .members = 1,
-                                  .subs = 1,
-                                  .topics = 1};
-    bool json = false;
-    const struct option_spec specs[] = {
-        {"count", 'n', OPTION_NUMBER, &bench.count, "N", "records (default 1,000,000)"},
-        {"size", 0, OPTION_SIZE, &bench.size, "BYTES", "payload size, at least 16 (default 100)"},
-        {"inflight", 0, OPTION_NUMBER, &bench.inflight, "N",
-         "records in flight at the same time (default 65,536; ephemeral: 8,192 or 1 MiB; request: "
-         "1)"},
-        {"batch", 0, OPTION_NUMBER, &bench.batch, "N",
-         "records in a publish request (default 520, fewer if they are over 2 MiB)"},
-        {"streams", 0, OPTION_NUMBER, &bench.streams, "N",
-         "spread batches over STREAM-0 .. STREAM-(N-1)"},
-        {"group", 'g', OPTION_TEXT, &bench.group, "GROUP", "group to consume with (default bench)"},
-        {"members", 0, OPTION_NUMBER, &bench.members, "N", "consumers of the group (default 1)"},
-        {"ids", 0, OPTION_FLAG, &bench.ids, NULL, "give each record a random 16-byte id"},
-        {"keys", 0, OPTION_NUMBER, &bench.keys, "N",
-         "give each record a random one of the keys k.(n % 100).n, for n below N"},
-        {"blocked", 0, OPTION_FLAG, &bench.blocked, NULL,
-         "every tenth record has one more key, which always fails"},
-        {"filter", 0, OPTION_TEXT, &bench.filter, "MATCHERS",
-         "the filter of the group (default: keyed has none; filtered has k.7.*)"},
-        {"subs", 0, OPTION_NUMBER, &bench.subs, "N",
-         "ephemeral: subscribers; each gets every message (default 1)"},
-        {"topics", 0, OPTION_NUMBER, &bench.topics, "N",
-         "ephemeral: spread messages over N topics; subscriber i has the wildcard STREAM.i.*"},
-        {"groups", 0, OPTION_NUMBER, &bench.groups, "N",
-         "ephemeral: divide the subscribers among N groups"},
-        {"json", 0, OPTION_FLAG, &json, NULL, "print the result as one JSON object (as -o json)"},
-    };
-    struct options_result args;
     struct bench_result result = {0};
 
-    if (!options_read(&bench_help, specs, OPTIONS_COUNT(specs), argc, argv, 2, 2, &args)) {
-        return args.exit_code;
-    }
-    const struct work *work = work_find(args.arguments[0]);
+    const struct work *work = work_find(ctl->arguments[0]);
     if (work == NULL) {
         return ctl_usage("bench: choose publish, consume, keyed, filtered, commit, read, ephemeral "
                          "or request, not '%s'",
-                         args.arguments[0]);
+                         ctl->arguments[0]);
     }
-    bench.stream = args.arguments[1];
-    if (work->run == bench_filtered && bench.filter[0] == '\0') {
-        bench.filter = "k.7.*";
+    given_bench.stream = ctl->arguments[1];
+    if (work->run == bench_filtered && given_bench.filter[0] == '\0') {
+        given_bench.filter = "k.7.*";
     }
-    if (complete(work, &bench) != 0) {
+    if (complete(work, &given_bench) != 0) {
         return CTL_USAGE;
     }
-    ctl->format = json ? OUTPUT_JSON : ctl->format;
+    ctl->format = given_json ? OUTPUT_JSON : ctl->format;
     int error = ctl_connect(ctl);
     if (error != 0) {
         return error;
     }
-    error = work->run(ctl, &bench, &result);
+    error = work->run(ctl, &given_bench, &result);
     if (error < 0) {
         return CTL_FAIL_CALL(ctl, error, "bench %s ended after %llu records", work->name,
                              (unsigned long long) (result.count - result.lost));
     }
     return show(ctl, &result);
 }
+
+const struct command bench_commands[] = {
+    {.usage = "adminctl bench publish|consume|keyed|filtered|commit|read|ephemeral|request STREAM "
+              "[options]",
+     .summary = "measure publishing, consuming, reading, ephemeral messages, requests",
+     .help = "Measure speed, and check the count, order and payload of all records. publish "
+             "creates its streams. consume, commit and read expect new streams, filled by a "
+             "publish with the same --count, --size, --batch and --streams; keyed and filtered "
+             "also need the same --keys and --blocked. commit copies STREAM to STREAM.copy with "
+             "transactions. ephemeral and request use STREAM as the topic.",
+     OPTIONS(bench_specs),
+     .run = cmd_bench},
+    {0},
+};

@@ -1,18 +1,17 @@
-/* balance: see the header. Only shows what the catalogue's leader answers. */
-#include "adminctl/cluster/balance.h"
-
+/* cluster plan and cluster set: how the cluster moves replicas by itself.
+ * Only shows what the catalogue's leader answers. */
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
-#include "adminctl/base/options.h"
 #include "adminctl/base/request.h"
 
 enum { TRIES = 30, AGAIN_MS = 100 }; /* while a new leader collects the reports */
@@ -166,19 +165,10 @@ static int plan_show(const struct ctl *ctl, const Railgun__ClusterOk *answer)
     return output_is_lost() ? CTL_FAILED : CTL_OK;
 }
 
-int cluster_plan(struct ctl *ctl, int argc, char **argv)
+static int cluster_plan(struct ctl *ctl)
 {
     static const char what[] = "get the plan of the cluster";
-    const struct command_help help = {
-        "adminctl cluster plan",
-        "Show which replicas the cluster is moving, and why others wait. It changes nothing. The "
-        "numbers of each node count the moves as done. `load` is in percent of the mean; `down` "
-        "counts towards repair_after."};
-    struct options_result args;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
     int result = send_request(ctl, RAILGUN__CLUSTER__OP__PLAN, NULL, what, &answer);
     for (int i = 0; result == 0 && (answer->plan == NULL || answer->plan->n_nodes == 0); i++) {
         SCAN_FREE(&answer);
@@ -218,31 +208,20 @@ static bool setting_read(const char *word, Railgun__ClusterSettings *settings)
     return true;
 }
 
-int cluster_set(struct ctl *ctl, int argc, char **argv)
+static int cluster_set(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl cluster set [repair_after=TIME] [balance=on|off] [leaves=N]",
-        "Change settings of the whole cluster, and show all of them.\nrepair_after: the replicas "
-        "of "
-        "a node that has been down for this long are replaced; 1s to 72h (default 15m).\nbalance: "
-        "move replicas and leaders so that the nodes have equal loads (default on).\nleaves: how "
-        "many nodes each node talks to directly; an even number from 2 to 1000 (default 16)."};
-    struct options_result args;
     Railgun__ClusterSettings settings = RAILGUN__CLUSTER_SETTINGS__INIT;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    if (!options_read(&help, NULL, 0, argc, argv, 0, OPTIONS_ARGUMENTS_MAX, &args)) {
-        return args.exit_code;
-    }
-    for (int i = 0; i < args.count; i++) {
-        if (!setting_read(args.arguments[i], &settings)) {
+    for (int i = 0; i < ctl->argument_count; i++) {
+        if (!setting_read(ctl->arguments[i], &settings)) {
             return ctl_usage("cluster set: give repair_after=TIME, balance=on, balance=off or "
                              "leaves=N, not '%s'",
-                             args.arguments[i]);
+                             ctl->arguments[i]);
         }
     }
-    int result =
-        send_request(ctl, RAILGUN__CLUSTER__OP__SET, &settings,
-                     args.count != 0 ? "change the settings" : "get the settings", &answer);
+    int result = send_request(ctl, RAILGUN__CLUSTER__OP__SET, &settings,
+                              ctl->argument_count != 0 ? "change the settings" : "get the settings",
+                              &answer);
     if (result != 0) {
         return result;
     }
@@ -250,3 +229,22 @@ int cluster_set(struct ctl *ctl, int argc, char **argv)
     put_settings(out, ctl, answer->settings);
     return report_end(&out);
 }
+
+const struct command balance_commands[] = {
+    {.usage = "adminctl cluster plan",
+     .summary = "show which replicas move, and why others wait",
+     .help = "Show which replicas the cluster is moving, and why others wait. It changes nothing. "
+             "The numbers of each node count the moves as done. `load` is in percent of the mean; "
+             "`down` counts towards repair_after.",
+     .run = cluster_plan},
+    {.usage = "adminctl cluster set [repair_after=TIME] [balance=on|off] [leaves=N]",
+     .summary = "show or change repair_after, balance and leaves",
+     .help = "Change settings of the whole cluster, and show all of them.\nrepair_after: the "
+             "replicas of a node that has been down for this long are replaced; 1s to 72h (default "
+             "15m).\nbalance: move replicas and leaders so that the nodes have equal loads "
+             "(default on).\nleaves: how many nodes each node talks to directly; an even number "
+             "from 2 to 1000 (default 16).",
+     .arguments = {0, OPTIONS_ARGUMENTS_MAX},
+     .run = cluster_set},
+    {0},
+};

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "adminctl/base/command.h"
 #include "client/base/url.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
@@ -14,12 +15,9 @@
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/request.h"
-#include "adminctl/base/ctl.h"
 #include "adminctl/records/lines.h"
 #include "adminctl/base/login.h"
 #include "adminctl/base/node_folder.h"
-#include "adminctl/base/options.h"
-#include "adminctl/base/verbs.h"
 
 static int show_who(struct ctl *ctl)
 {
@@ -42,38 +40,22 @@ static int show_who(struct ctl *ctl)
     return report_end(&out);
 }
 
-static int auth_whoami(struct ctl *ctl, int argc, char **argv)
-{
-    const struct command_help help = {"adminctl auth whoami",
-                                      "Show which user you are and your roles. Programs on the "
-                                      "machine of the node need no user."};
-    struct options_result args;
-    return options_read(&help, NULL, 0, argc, argv, 0, 0, &args) ? show_who(ctl) : args.exit_code;
-}
+static const char *given_user;
+static const struct option_spec auth_can_specs[] = {
+    {"user", 0, OPTION_TEXT, &given_user, "NAME", "ask about this user instead of yourself"},
+};
 
-static int auth_can(struct ctl *ctl, int argc, char **argv)
+static int auth_can(struct ctl *ctl)
 {
-    const char *user = NULL;
-    const struct option_spec specs[] = {
-        {"user", 0, OPTION_TEXT, &user, "NAME", "ask about this user instead of yourself"},
-    };
-    const struct command_help help = {
-        "adminctl auth can-i VERB stream:NAME[@GROUP]|topic:TOPIC [--user NAME]",
-        "Say whether this is allowed, and which role or rule decides. VERB is pub, sub, consume, "
-        "ensure or manage. Exit code 6: it is not."};
-    struct options_result args;
     LOCAL_MESSAGE(Railgun__AccessOk, answer);
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 2, 2, &args)) {
-        return args.exit_code;
-    }
     Railgun__Access request = {
         MESSAGE(access),
         WITH(op, RAILGUN__ACCESS__OP__CAN),
-        .user = borrowed(user),
-        .verb = borrowed(args.arguments[0]),
-        .resource = borrowed(args.arguments[1]),
+        .user = borrowed(given_user),
+        .verb = borrowed(ctl->arguments[0]),
+        .resource = borrowed(ctl->arguments[1]),
     };
-    int result = user != NULL ? access_connect_root(ctl, NULL) : 0;
+    int result = given_user != NULL ? access_connect_root(ctl, NULL) : 0;
     if (result == 0) {
         result = ASK(ctl, &request, "ask what is allowed", &answer);
     }
@@ -87,15 +69,6 @@ static int auth_can(struct ctl *ctl, int argc, char **argv)
     output_text(out, "reason", span_or_empty(answer->reason));
     result = report_end(&out);
     return result != CTL_OK || is_allowed ? result : CTL_DENIED;
-}
-
-int cmd_auth(struct ctl *ctl, int argc, char **argv)
-{
-    static const struct verb verbs[] = {
-        {"whoami", auth_whoami, "show which user you are, and your roles"},
-        {"can-i", auth_can, "say whether something is allowed, and by which rule"},
-    };
-    return VERBS_RUN("auth", verbs, ctl, argc, argv);
 }
 
 /* --- login --- */
@@ -163,29 +136,20 @@ static int login(struct ctl *ctl, const char *text)
     return result != CTL_OK ? result : keep(text);
 }
 
-int cmd_login(struct ctl *ctl, int argc, char **argv)
+static bool given_forget;
+static const struct option_spec login_specs[] = {
+    {"forget", 0, OPTION_FLAG, &given_forget, NULL, "remove the string that is kept"},
+};
+
+static int cmd_login(struct ctl *ctl)
 {
-    bool is_forget = false;
-    const struct option_spec specs[] = {
-        {"forget", 0, OPTION_FLAG, &is_forget, NULL, "remove the string that is kept"},
-    };
-    const struct command_help help = {
-        "adminctl login [--forget]",
-        "Read a connection string (`adminctl user add`) from standard input, try it, and keep it "
-        "for all later commands that name no server. It is in ~/.config/railgun/server, which only "
-        "you "
-        "can read."};
-    struct options_result args;
     char text[URL_SIZE_MAX + 2];
     const char *problem = NULL;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 1, &args)) {
-        return args.exit_code;
-    }
-    if (args.count != 0) { /* never print the argument: it may contain a token */
+    if (ctl->argument_count != 0) { /* never print the argument: it may contain a token */
         return ctl_usage("login: the connection string is not an argument, because others can read "
                          "those: adminctl login < FILE");
     }
-    if (is_forget) {
+    if (given_forget) {
         return forget();
     }
     int result = read_string(text, &problem)
@@ -194,3 +158,27 @@ int cmd_login(struct ctl *ctl, int argc, char **argv)
     explicit_bzero(text, sizeof(text));
     return result;
 }
+
+const struct command auth_commands[] = {
+    {.usage = "adminctl login [--forget]",
+     .summary = "keep a connection string for all later commands",
+     .help = "Read a connection string (`adminctl user add`) from standard input, try it, and keep "
+             "it for all later commands that name no server. It is in ~/.config/railgun/server, "
+             "which only you can read.",
+     .arguments = {0, 1},
+     OPTIONS(login_specs),
+     .run = cmd_login},
+    {.usage = "adminctl auth VERB ...", .summary = "show who you are, and what you may do"},
+    {.usage = "adminctl auth whoami",
+     .summary = "show which user you are, and your roles",
+     .help = "Show which user you are and your roles. Programs on the machine of the node need no "
+             "user.",
+     .run = show_who},
+    {.usage = "adminctl auth can-i VERB stream:NAME[@GROUP]|topic:TOPIC [--user NAME]",
+     .summary = "say whether something is allowed, and by which rule",
+     .help = "Say whether this is allowed, and which role or rule decides. VERB is pub, sub, "
+             "consume, ensure or manage. Exit code 6: it is not.",
+     OPTIONS(auth_can_specs),
+     .run = auth_can},
+    {0},
+};

@@ -1,15 +1,15 @@
 /* cert: the certificate authorities of the cluster. */
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/request.h"
-#include "adminctl/base/ctl.h"
-#include "adminctl/base/options.h"
-#include "adminctl/base/verbs.h"
+
+static const char columns[] = "pin created=created_us:time";
 
 static int cert_ask(struct ctl *ctl, Railgun__Cluster__Op op, const char *pin, const char *what,
                     Railgun__ClusterOk **ret_answer)
@@ -31,37 +31,15 @@ static int cert_show(struct ctl *ctl, Railgun__Cluster__Op op, const char *pin, 
     for (size_t i = 0; i < answer->n_authorities; i++) {
         const Railgun__AuthorityInfo *one = answer->authorities[i];
         output_object(out, NULL);
-        report_columns(out, &one->base, "pin created=created_us:time");
+        report_columns(out, &one->base, columns);
         output_end(out);
     }
     return report_end(&out);
 }
 
-static int cert_ls(struct ctl *ctl, int argc, char **argv)
+static int cert_ca(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl cert ls",
-        "List the certificate authorities of the cluster, the oldest first. Connection strings "
-        "name one by its pin: railgun://HOST:PORT/?ca=PIN."};
-    struct options_result args;
-    return !options_read(&help, NULL, 0, argc, argv, 0, 0, &args)
-               ? args.exit_code
-               : cert_show(ctl, RAILGUN__CLUSTER__OP__AUTHORITIES, NULL,
-                           "list the certificate authorities");
-}
-
-static int cert_ca(struct ctl *ctl, int argc, char **argv)
-{
-    const struct command_help help = {
-        "adminctl cert ca",
-        "Print the certificates of the authorities (PEM), for clients that do not use our library: "
-        "they must trust these. The certificates of the nodes name their host, their advertised "
-        "addresses, and localhost."};
-    struct options_result args;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
     int result = cert_ask(ctl, RAILGUN__CLUSTER__OP__AUTHORITIES, NULL,
                           "get the certificates of the authorities", &answer);
     if (result != 0) {
@@ -74,17 +52,9 @@ static int cert_ca(struct ctl *ctl, int argc, char **argv)
     return result;
 }
 
-static int cert_rotate(struct ctl *ctl, int argc, char **argv)
+static int cert_rotate(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl cert rotate",
-        "Add a certificate authority, and list all. Connection strings with the pin of an older "
-        "one go on working until you retire it: adminctl cert retire PIN."};
-    struct options_result args;
-    return !options_read(&help, NULL, 0, argc, argv, 0, 0, &args)
-               ? args.exit_code
-               : cert_show(ctl, RAILGUN__CLUSTER__OP__ADD_AUTHORITY, NULL,
-                           "add a certificate authority");
+    return cert_show(ctl, RAILGUN__CLUSTER__OP__ADD_AUTHORITY, NULL, "add a certificate authority");
 }
 
 /* Is this the newest authority? New connection strings have its pin. Returns 0 or an exit code. */
@@ -100,27 +70,19 @@ static int find_newest(struct ctl *ctl, const char *pin, bool *ret_is_newest)
     return result;
 }
 
-static int cert_retire(struct ctl *ctl, int argc, char **argv)
+static const char *given_confirm;
+static const struct option_spec cert_retire_specs[] = {
+    {"yes", 'y', OPTION_TEXT, &given_confirm, "PIN", "repeat the pin, to end even the newest one"},
+};
+
+static int cert_retire(struct ctl *ctl)
 {
-    const char *confirm = NULL;
-    const struct option_spec specs[] = {
-        {"yes", 'y', OPTION_TEXT, &confirm, "PIN", "repeat the pin, to end even the newest one"},
-    };
-    const struct command_help help = {
-        "adminctl cert retire PIN [--yes PIN]",
-        "End a certificate authority for ever, and list the others. Clients whose connection "
-        "string has its pin cannot connect any more; open connections stay. The newest one, whose "
-        "pin new connection strings have, needs --yes PIN."};
-    struct options_result args;
     bool is_newest = false;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    const char *pin = args.arguments[0];
-    if (confirm != NULL && strcmp(confirm, pin) != 0) {
+    const char *pin = ctl->arguments[0];
+    if (given_confirm != NULL && strcmp(given_confirm, pin) != 0) {
         return ctl_usage("cert retire: --yes is not the same pin as %s", pin);
     }
-    int result = confirm == NULL ? find_newest(ctl, pin, &is_newest) : 0;
+    int result = given_confirm == NULL ? find_newest(ctl, pin, &is_newest) : 0;
     if (result != 0) {
         return result;
     }
@@ -133,13 +95,34 @@ static int cert_retire(struct ctl *ctl, int argc, char **argv)
                      "retire the certificate authority");
 }
 
-int cmd_cert(struct ctl *ctl, int argc, char **argv)
-{
-    static const struct verb verbs[] = {
-        {"ls", cert_ls, "list the certificate authorities of the cluster"},
-        {"ca", cert_ca, "print their certificates"},
-        {"rotate", cert_rotate, "add an authority"},
-        {"retire", cert_retire, "end an authority"},
-    };
-    return VERBS_RUN("cert", verbs, ctl, argc, argv);
-}
+const struct command cert_commands[] = {
+    {.usage = "adminctl cert VERB ...",
+     .summary = "list and change the certificate authorities for TLS"},
+    {.usage = "adminctl cert ls",
+     .summary = "list the certificate authorities of the cluster",
+     .help = "List the certificate authorities of the cluster, the oldest first. Connection "
+             "strings name one by its pin: railgun://HOST:PORT/?ca=PIN.",
+     .what = "list the certificate authorities",
+     .request = "cluster op=authorities",
+     .part = "authorities",
+     .columns = columns},
+    {.usage = "adminctl cert ca",
+     .summary = "print their certificates",
+     .help = "Print the certificates of the authorities (PEM), for clients that do not use our "
+             "library: they must trust these. The certificates of the nodes name their host, their "
+             "advertised addresses, and localhost.",
+     .run = cert_ca},
+    {.usage = "adminctl cert rotate",
+     .summary = "add an authority",
+     .help = "Add a certificate authority, and list all. Connection strings with the pin of an "
+             "older one go on working until you retire it: adminctl cert retire PIN.",
+     .run = cert_rotate},
+    {.usage = "adminctl cert retire PIN [--yes PIN]",
+     .summary = "end an authority",
+     .help = "End a certificate authority for ever, and list the others. Clients whose connection "
+             "string has its pin cannot connect any more; open connections stay. The newest one, "
+             "whose pin new connection strings have, needs --yes PIN.",
+     OPTIONS(cert_retire_specs),
+     .run = cert_retire},
+    {0},
+};

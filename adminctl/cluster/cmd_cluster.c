@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/mode.h"
@@ -12,14 +13,7 @@
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/request.h"
-#include "adminctl/cluster/balance.h"
-#include "adminctl/cluster/recover.h"
-#include "adminctl/base/ctl.h"
-#include "adminctl/cluster/drain.h"
 #include "adminctl/base/health.h"
-#include "adminctl/base/options.h"
-#include "adminctl/cluster/restored.h"
-#include "adminctl/base/verbs.h"
 
 enum { WAIT_AGAIN_MS = 250 };
 
@@ -113,28 +107,20 @@ static Railgun__ClusterOk *wait_for_ok(struct ctl *ctl, uint64_t timeout_ms)
     return answer;
 }
 
-static int cluster_status(struct ctl *ctl, int argc, char **argv)
+static bool given_waits;
+static uint64_t given_timeout_ms = UINT64_C(10) * 60 * 1000;
+static const struct option_spec cluster_status_specs[] = {
+    {"wait", 0, OPTION_FLAG, &given_waits, NULL, "wait until the state is ok"},
+    {"timeout", 0, OPTION_DURATION, &given_timeout_ms, "TIME",
+     "with --wait: for at most this time (default 10m)"},
+};
+
+static int cluster_status(struct ctl *ctl)
 {
     static const char what[] = "get the state of the cluster";
-    bool waits = false;
-    uint64_t timeout_ms = UINT64_C(10) * 60 * 1000;
-    const struct option_spec specs[] = {
-        {"wait", 0, OPTION_FLAG, &waits, NULL, "wait until the state is ok"},
-        {"timeout", 0, OPTION_DURATION, &timeout_ms, "TIME",
-         "with --wait: for at most this time (default 10m)"},
-    };
-    const struct command_help help = {
-        "adminctl cluster status [--wait [--timeout TIME]]",
-        "Show whether the cluster works, its nodes, and what is wrong, with remedies. Exit code 0: "
-        "\"ok\"; 3: \"degraded\", it works, but something is down, drained or catching up; 5: \"no "
-        "quorum\", a stream cannot be used, or the catalogue cannot be changed from here."};
-    struct options_result args;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
-    Railgun__ClusterOk *answer = waits ? wait_for_ok(ctl, timeout_ms) : NULL;
+    Railgun__ClusterOk *answer = given_waits ? wait_for_ok(ctl, given_timeout_ms) : NULL;
     int result = answer != NULL ? 0
-                 : waits        ? health_ask_once(ctl, what, &answer)
+                 : given_waits  ? health_ask_once(ctl, what, &answer)
                                 : health_ask(ctl, what, &answer);
     if (result != 0) {
         return result;
@@ -150,14 +136,9 @@ static int cluster_status(struct ctl *ctl, int argc, char **argv)
     return result;
 }
 
-static int node_ls(struct ctl *ctl, int argc, char **argv)
+static int node_ls(struct ctl *ctl)
 {
-    const struct command_help help = {"adminctl node ls", "List the nodes of the cluster."};
-    struct options_result args;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
     int result = health_ask_once(ctl, "list the nodes", &answer);
     if (result != 0) {
         return result;
@@ -233,62 +214,59 @@ static int token_revoke(struct ctl *ctl, const char *id)
     return report_end(&out);
 }
 
-static int cluster_token(struct ctl *ctl, int argc, char **argv)
+static uint64_t given_ttl_ms = UINT64_C(24) * 3600 * 1000;
+static uint64_t given_uses = USES_ANY;
+static const struct option_spec cluster_token_specs[] = {
+    {"ttl", 0, OPTION_DURATION, &given_ttl_ms, "TIME", "how long the token is valid (default 24h)"},
+    {"uses", 0, OPTION_NUMBER, &given_uses, "N", "for at most N nodes (default: any number)"},
+};
+
+static int cluster_token(struct ctl *ctl)
 {
-    uint64_t ttl_ms = UINT64_C(24) * 3600 * 1000;
-    uint64_t uses = USES_ANY;
-    const struct option_spec specs[] = {
-        {"ttl", 0, OPTION_DURATION, &ttl_ms, "TIME", "how long the token is valid (default 24h)"},
-        {"uses", 0, OPTION_NUMBER, &uses, "N", "for at most N nodes (default: any number)"},
-    };
-    const struct command_help help = {
-        "adminctl cluster token [ls|revoke ID] [--ttl TIME] [--uses N]",
-        "Print a token with which other machines join this cluster: adminctl up --join TOKEN. Keep "
-        "it secret. `ls` lists the valid tokens, `revoke` ends one.\nThe first token opens the "
-        "cluster ports of this node (`adminctl up --cluster-port`), and "
-        "older versions can no longer read its catalogue."};
-    struct options_result args;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 2, &args)) {
-        return args.exit_code;
-    }
-    if (args.count == 0) {
-        return ttl_ms == 0 || uses == 0 || (uses > UINT32_MAX && uses != USES_ANY)
+    if (ctl->argument_count == 0) {
+        return given_ttl_ms == 0 || given_uses == 0 ||
+                       (given_uses > UINT32_MAX && given_uses != USES_ANY)
                    ? ctl_usage(
                          "cluster token: --ttl and --uses are more than 0, and --uses at most %u",
                          UINT32_MAX)
-                   : token_make(ctl, ttl_ms, uses);
+                   : token_make(ctl, given_ttl_ms, given_uses);
     }
-    if (args.count == 1 && span_is(span_of(args.arguments[0]), "ls")) {
+    if (ctl->argument_count == 1 && span_is(span_of(ctl->arguments[0]), "ls")) {
         return token_ls(ctl);
     }
-    if (args.count == 2 && span_is(span_of(args.arguments[0]), "revoke")) {
-        return token_revoke(ctl, args.arguments[1]);
+    if (ctl->argument_count == 2 && span_is(span_of(ctl->arguments[0]), "revoke")) {
+        return token_revoke(ctl, ctl->arguments[1]);
     }
     return ctl_usage("cluster token: the argument must be `ls` or `revoke ID`");
 }
 
-int cmd_cluster(struct ctl *ctl, int argc, char **argv)
-{
-    static const struct verb verbs[] = {
-        {"status", cluster_status, "show whether the cluster works, and why not"},
-        {"plan", cluster_plan, "show which replicas move, and why others wait"},
-        {"set", cluster_set, "show or change repair_after, balance and leaves"},
-        {"token", cluster_token, "print a token with which other machines join"},
-        {"upgrade", cluster_upgrade, "raise the level, when all nodes have this version"},
-        {"recover", cluster_recover, "continue after the catalogue has lost its majority"},
-        {"resume", cluster_resume, "end the hold after a recovery"},
-    };
-    return VERBS_RUN("cluster", verbs, ctl, argc, argv);
-}
-
-int cmd_node(struct ctl *ctl, int argc, char **argv)
-{
-    static const struct verb verbs[] = {
-        {"ls", node_ls, "list the nodes of the cluster"},
-        {"drain", drain_node, "let other nodes lead, before a stop"},
-        {"undrain", undrain_node, "let a drained node lead again"},
-        {"remove", remove_node, "remove a node from the cluster"},
-        {"restored", restored_node, "say that a stopped node's data come from a backup"},
-    };
-    return VERBS_RUN("node", verbs, ctl, argc, argv);
-}
+const struct command cluster_commands[] = {
+    {.usage = "adminctl cluster VERB ...",
+     .summary = "show the nodes of a cluster; invite others",
+     .order = "status plan set token upgrade recover resume"},
+    {.usage = "adminctl cluster status [--wait [--timeout TIME]]",
+     .summary = "show whether the cluster works, and why not",
+     .help =
+         "Show whether the cluster works, its nodes, and what is wrong, with remedies. Exit code "
+         "0: \"ok\"; 3: \"degraded\", it works, but something is down, drained or catching up; 5: "
+         "\"no quorum\", a stream cannot be used, or the catalogue cannot be changed from here.",
+     OPTIONS(cluster_status_specs),
+     .run = cluster_status},
+    {.usage = "adminctl cluster token [ls|revoke ID] [--ttl TIME] [--uses N]",
+     .summary = "print a token with which other machines join",
+     .help = "Print a token with which other machines join this cluster: adminctl up --join TOKEN. "
+             "Keep it secret. `ls` lists the valid tokens, `revoke` ends one.\nThe first token "
+             "opens the cluster ports of this node (`adminctl up --cluster-port`), and older "
+             "versions can no longer read its catalogue.",
+     .arguments = {0, 2},
+     OPTIONS(cluster_token_specs),
+     .run = cluster_token},
+    {.usage = "adminctl node VERB ...",
+     .summary = "list and remove nodes of a cluster",
+     .order = "ls drain undrain remove restored"},
+    {.usage = "adminctl node ls",
+     .summary = "list the nodes of the cluster",
+     .help = "List the nodes of the cluster.",
+     .run = node_ls},
+    {0},
+};

@@ -1,15 +1,13 @@
 /* quota: shows and sets the limits of namespaces. */
 #include <stdio.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/name.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/request.h"
-#include "adminctl/base/ctl.h"
-#include "adminctl/base/options.h"
-#include "adminctl/base/verbs.h"
 
 /* Connect, and get the quota of a namespace, or with NULL all. An older node always sends all.
  * Returns 0 with *ret_answer, or an exit code. */
@@ -21,17 +19,9 @@ static int quota_fetch(struct ctl *ctl, const char *namespace_, Railgun__AccessO
     return result != 0 ? result : access_fetch(ctl, &request, "list the quotas", ret_answer);
 }
 
-static int quota_ls(struct ctl *ctl, int argc, char **argv)
+static int quota_ls(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl quota ls",
-        "List the namespaces that have limits, and how much of them is used. Streams, groups "
-        "and bytes are counted every 10 s; connections are those of the frontd that answers."};
-    struct options_result args;
     LOCAL_MESSAGE(Railgun__AccessOk, answer);
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
     int result = quota_fetch(ctl, NULL, &answer);
     if (result != 0) {
         return result;
@@ -106,39 +96,32 @@ static void take_limit(uint64_t given, protobuf_c_boolean *has, uint64_t *limit)
     *has = *limit != 0;
 }
 
-static int quota_set(struct ctl *ctl, int argc, char **argv)
+static uint64_t given_streams = UINT64_MAX;
+static uint64_t given_groups = UINT64_MAX;
+static uint64_t given_bytes = UINT64_MAX;
+static uint64_t given_connections = UINT64_MAX;
+static uint64_t given_publish_rate = UINT64_MAX;
+static const struct option_spec quota_set_specs[] = {
+    {"streams", 0, OPTION_NUMBER, &given_streams, "N", "streams, deleted ones included"},
+    {"groups", 0, OPTION_NUMBER, &given_groups, "N",
+     "consumer groups, those of deleted streams included"},
+    {"bytes", 0, OPTION_SIZE, &given_bytes, "SIZE", "bytes that its streams store"},
+    {"connections", 0, OPTION_NUMBER, &given_connections, "N", "connections of its users"},
+    {"publish-rate", 0, OPTION_SIZE, &given_publish_rate, "SIZE",
+     "bytes a second that its users publish; faster ones are slowed down"},
+};
+
+static int quota_set(struct ctl *ctl)
 {
-    uint64_t streams = UINT64_MAX;
-    uint64_t groups = UINT64_MAX;
-    uint64_t connections = UINT64_MAX;
-    uint64_t publish_rate = UINT64_MAX;
-    uint64_t bytes = UINT64_MAX;
-    const struct option_spec specs[] = {
-        {"streams", 0, OPTION_NUMBER, &streams, "N", "streams, deleted ones included"},
-        {"groups", 0, OPTION_NUMBER, &groups, "N",
-         "consumer groups, those of deleted streams included"},
-        {"bytes", 0, OPTION_SIZE, &bytes, "SIZE", "bytes that its streams store"},
-        {"connections", 0, OPTION_NUMBER, &connections, "N", "connections of its users"},
-        {"publish-rate", 0, OPTION_SIZE, &publish_rate, "SIZE",
-         "bytes a second that its users publish; faster ones are slowed down"},
-    };
-    const struct command_help help = {
-        "adminctl quota set NAMESPACE [--streams N] [--groups N] [--bytes SIZE] "
-        "[--connections N] [--publish-rate SIZE]",
-        "Limit what may be used in a namespace. 0 removes a limit; the others stay as they are. "
-        "What exists already stays, even if it is more."};
-    struct options_result args;
     Railgun__Quota quota = RAILGUN__QUOTA__INIT;
     char what[320];
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    const char *name = args.arguments[0];
+    const char *name = ctl->arguments[0];
     const char *problem = name_check(span_of(name));
     if (problem != NULL) {
         return ctl_usage("quota set: '%s': %s", name, problem);
     }
-    if ((streams & groups & bytes & connections & publish_rate) == UINT64_MAX) {
+    if ((given_streams & given_groups & given_bytes & given_connections & given_publish_rate) ==
+        UINT64_MAX) {
         return ctl_usage("quota set: give --streams, --groups, --bytes, --connections or "
                          "--publish-rate");
     }
@@ -146,11 +129,11 @@ static int quota_set(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    take_limit(streams, &quota.has_streams, &quota.streams);
-    take_limit(groups, &quota.has_groups, &quota.groups);
-    take_limit(connections, &quota.has_connections, &quota.connections);
-    take_limit(publish_rate, &quota.has_publish_rate, &quota.publish_rate);
-    take_limit(bytes, &quota.has_bytes, &quota.bytes);
+    take_limit(given_streams, &quota.has_streams, &quota.streams);
+    take_limit(given_groups, &quota.has_groups, &quota.groups);
+    take_limit(given_connections, &quota.has_connections, &quota.connections);
+    take_limit(given_publish_rate, &quota.has_publish_rate, &quota.publish_rate);
+    take_limit(given_bytes, &quota.has_bytes, &quota.bytes);
     quota.namespace_ = borrowed(name);
     Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__SET_QUOTA),
                                .quota = &quota};
@@ -168,11 +151,19 @@ static int quota_set(struct ctl *ctl, int argc, char **argv)
     return report_end(&out);
 }
 
-int cmd_quota(struct ctl *ctl, int argc, char **argv)
-{
-    static const struct verb verbs[] = {
-        {"ls", quota_ls, "list the limits of namespaces"},
-        {"set", quota_set, "limit what may be used in a namespace"},
-    };
-    return VERBS_RUN("quota", verbs, ctl, argc, argv);
-}
+const struct command quota_commands[] = {
+    {.usage = "adminctl quota VERB ...", .summary = "limit what may be used in a namespace"},
+    {.usage = "adminctl quota ls",
+     .summary = "list the limits of namespaces",
+     .help = "List the namespaces that have limits, and how much of them is used. Streams, groups "
+             "and bytes are counted every 10 s; connections are those of the frontd that answers.",
+     .run = quota_ls},
+    {.usage = "adminctl quota set NAMESPACE [--streams N] [--groups N] [--bytes SIZE] "
+              "[--connections N] [--publish-rate SIZE]",
+     .summary = "limit what may be used in a namespace",
+     .help = "Limit what may be used in a namespace. 0 removes a limit; the others stay as they "
+             "are. What exists already stays, even if it is more.",
+     OPTIONS(quota_set_specs),
+     .run = quota_set},
+    {0},
+};

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 #include "common/access/roles.h"
 #include "common/access/rules.h"
@@ -16,9 +17,6 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
-#include "adminctl/base/ctl.h"
-#include "adminctl/base/options.h"
-#include "adminctl/base/verbs.h"
 
 enum { ROLES_MAX = 8 };
 
@@ -174,75 +172,41 @@ static int change_roles(struct ctl *ctl, const char *name, const char *roles_tex
     return result;
 }
 
-static int user_add(struct ctl *ctl, int argc, char **argv)
+static const char *given_role;
+static struct option_texts given_rules;
+static uint64_t given_ttl_ms;
+static const struct option_spec user_add_specs[] = {
+    {"role", 0, OPTION_TEXT, &given_role, "ROLE[,ROLE]", "what it may do: " ROLES_TEXT},
+    {"rule", 0, OPTION_TEXTS, &given_rules, "RULE", RULE_HELP},
+    {"ttl", 0, OPTION_DURATION, &given_ttl_ms, "TIME",
+     "how long its token is valid (default: until it is revoked)"},
+};
+
+static int user_add(struct ctl *ctl)
 {
-    const char *role = NULL;
-    struct option_texts rules = {.count = 0};
-    uint64_t ttl_ms = 0;
-    const struct option_spec specs[] = {
-        {"role", 0, OPTION_TEXT, &role, "ROLE[,ROLE]", "what it may do: " ROLES_TEXT},
-        {"rule", 0, OPTION_TEXTS, &rules, "RULE", RULE_HELP},
-        {"ttl", 0, OPTION_DURATION, &ttl_ms, "TIME",
-         "how long its token is valid (default: until it is revoked)"},
-    };
-    const struct command_help help = {
-        "adminctl user add NAME [--role ROLE[,ROLE]] [--rule RULE]... [--ttl TIME]",
-        "Add a user, and print the connection string with its token. It is shown only now: keep it "
-        "secret. Programs take it as their server; people pass it to `adminctl login`.\nwrite: "
-        "publish and send requests. read: read and subscribe. consume: read, also as a member of a "
-        "group. admin: create, change and delete streams, groups and exchanges. operator: all of "
-        "these, and the nodes. root: also the users."};
-    struct options_result args;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    return role == NULL && rules.count == 0
+    return given_role == NULL && given_rules.count == 0
                ? ctl_usage("user add: say what it may do: --role with " ROLES_TEXT ", or --rule")
-               : change_roles(ctl, args.arguments[0], role, &rules, true, ttl_ms);
+               : change_roles(ctl, ctl->arguments[0], given_role, &given_rules, true, given_ttl_ms);
 }
 
-static int user_set(struct ctl *ctl, int argc, char **argv)
+static const struct option_spec user_set_specs[] = {
+    {"role", 0, OPTION_TEXT, &given_role, "ROLE[,ROLE]", "instead of the roles that it has"},
+    {"rule", 0, OPTION_TEXTS, &given_rules, "RULE", RULE_HELP},
+};
+
+static int user_set(struct ctl *ctl)
 {
-    const char *role = NULL;
-    struct option_texts rules = {.count = 0};
-    const struct option_spec specs[] = {
-        {"role", 0, OPTION_TEXT, &role, "ROLE[,ROLE]", "instead of the roles that it has"},
-        {"rule", 0, OPTION_TEXTS, &rules, "RULE", RULE_HELP},
-    };
-    const struct command_help help = {
-        "adminctl user set NAME [--role ROLE[,ROLE]] [--rule RULE]...",
-        "Give a user other roles and rules, instead of all that it has. They count at once. If it "
-        "loses a role or its rules change, its connections are closed; "
-        "clients connect again by themselves."};
-    struct options_result args;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    return role == NULL && rules.count == 0
+    return given_role == NULL && given_rules.count == 0
                ? ctl_usage("user set: give --role with " ROLES_TEXT ", or --rule")
-               : change_roles(ctl, args.arguments[0], role, &rules, false, 0);
+               : change_roles(ctl, ctl->arguments[0], given_role, &given_rules, false, 0);
 }
 
-static int user_delete(struct ctl *ctl, int argc, char **argv)
+static int user_delete(struct ctl *ctl)
 {
-    const char *confirm = NULL;
-    const struct option_spec specs[] = {
-        {"yes", 'y', OPTION_TEXT, &confirm, "NAME", "repeat the name to confirm"},
-    };
-    const struct command_help help = {
-        "adminctl user delete NAME --yes NAME",
-        "Delete a user with its tokens. Its connections end at once, on all nodes."};
-    struct options_result args;
     char what[320];
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    if (confirm == NULL || strcmp(confirm, args.arguments[0]) != 0) {
-        return ctl_usage("user delete: repeat the name to confirm: --yes %s", args.arguments[0]);
-    }
     Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__DELETE_USER),
-                               .user = borrowed(args.arguments[0])};
-    (void) snprintf(what, sizeof(what), "delete user '%s'", args.arguments[0]);
+                               .user = borrowed(ctl->arguments[0])};
+    (void) snprintf(what, sizeof(what), "delete user '%s'", ctl->arguments[0]);
     return access_change_and_say(ctl, &request, what, "deleted");
 }
 
@@ -258,13 +222,8 @@ static void put_user(struct output *out, const Railgun__User *user)
     output_end(out);
 }
 
-static int user_ls(struct ctl *ctl, int argc, char **argv)
+static int user_ls(struct ctl *ctl)
 {
-    const struct command_help help = {"adminctl user ls", "List the users."};
-    struct options_result args;
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
     return access_list(ctl, NULL, put_user);
 }
 
@@ -304,43 +263,60 @@ static int token_add(struct ctl *ctl, const char *name, uint64_t ttl_ms)
     return add_and_print(ctl, &request, ttl_ms, what);
 }
 
-static int user_token(struct ctl *ctl, int argc, char **argv)
+static const struct option_spec user_token_specs[] = {
+    {"ttl", 0, OPTION_DURATION, &given_ttl_ms, "TIME",
+     "how long a new one is valid (default: until it is revoked)"},
+};
+
+static int user_token(struct ctl *ctl)
 {
-    uint64_t ttl_ms = 0;
-    const struct option_spec specs[] = {
-        {"ttl", 0, OPTION_DURATION, &ttl_ms, "TIME",
-         "how long a new one is valid (default: until it is revoked)"},
-    };
-    const struct command_help help = {
-        "adminctl user token add NAME [--ttl TIME] | ls [NAME] | revoke NAME ID",
-        "A user can have several tokens, so that a new one works before the old one is revoked. "
-        "`add` prints a connection string with a new one, only once. `ls` lists them without their "
-        "secrets. `revoke` ends one, and its connections on all nodes."};
-    struct options_result args;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 3, &args)) {
-        return args.exit_code;
+    struct span verb = span_of(ctl->arguments[0]);
+    if (span_is(verb, "add") && ctl->argument_count == 2) {
+        return token_add(ctl, ctl->arguments[1], given_ttl_ms);
     }
-    struct span verb = span_of(args.arguments[0]);
-    if (span_is(verb, "add") && args.count == 2) {
-        return token_add(ctl, args.arguments[1], ttl_ms);
+    if (span_is(verb, "ls") && ctl->argument_count <= 2) {
+        return access_list(ctl, ctl->argument_count == 2 ? ctl->arguments[1] : NULL, put_tokens);
     }
-    if (span_is(verb, "ls") && args.count <= 2) {
-        return access_list(ctl, args.count == 2 ? args.arguments[1] : NULL, put_tokens);
-    }
-    if (span_is(verb, "revoke") && args.count == 3) {
-        return token_revoke(ctl, args.arguments[1], args.arguments[2]);
+    if (span_is(verb, "revoke") && ctl->argument_count == 3) {
+        return token_revoke(ctl, ctl->arguments[1], ctl->arguments[2]);
     }
     return ctl_usage("user token: give `add NAME`, `ls [NAME]` or `revoke NAME ID`");
 }
 
-int cmd_user(struct ctl *ctl, int argc, char **argv)
-{
-    static const struct verb verbs[] = {
-        {"add", user_add, "add a user, and print its connection string"},
-        {"ls", user_ls, "list the users"},
-        {"set", user_set, "change the roles of a user"},
-        {"delete", user_delete, "delete a user, and end its connections"},
-        {"token", user_token, "make, list and revoke the tokens of a user"},
-    };
-    return VERBS_RUN("user", verbs, ctl, argc, argv);
-}
+const struct command user_commands[] = {
+    {.usage = "adminctl user VERB ...", .summary = "add, list and delete users and their tokens"},
+    {.usage = "adminctl user add NAME [--role ROLE[,ROLE]] [--rule RULE]... [--ttl TIME]",
+     .summary = "add a user, and print its connection string",
+     .help = "Add a user, and print the connection string with its token. It is shown only now: "
+             "keep it secret. Programs take it as their server; people pass it to `adminctl "
+             "login`.\nwrite: publish and send requests. read: read and subscribe. consume: read, "
+             "also as a member of a group. admin: create, change and delete streams, groups and "
+             "exchanges. operator: all of these, and the nodes. root: also the users.",
+     OPTIONS(user_add_specs),
+     .run = user_add},
+    {.usage = "adminctl user ls",
+     .summary = "list the users",
+     .help = "List the users.",
+     .run = user_ls},
+    {.usage = "adminctl user set NAME [--role ROLE[,ROLE]] [--rule RULE]...",
+     .summary = "change the roles of a user",
+     .help = "Give a user other roles and rules, instead of all that it has. They count at once. "
+             "If it loses a role or its rules change, its connections are closed; clients connect "
+             "again by themselves.",
+     OPTIONS(user_set_specs),
+     .run = user_set},
+    {.usage = "adminctl user delete NAME --yes NAME",
+     .summary = "delete a user, and end its connections",
+     .help = "Delete a user with its tokens. Its connections end at once, on all nodes.",
+     .confirm = "repeat the name to confirm",
+     .run = user_delete},
+    {.usage = "adminctl user token add NAME [--ttl TIME] | ls [NAME] | revoke NAME ID",
+     .summary = "make, list and revoke the tokens of a user",
+     .help = "A user can have several tokens, so that a new one works before the old one is "
+             "revoked. `add` prints a connection string with a new one, only once. `ls` lists them "
+             "without their secrets. `revoke` ends one, and its connections on all nodes.",
+     .arguments = {1, 3},
+     OPTIONS(user_token_specs),
+     .run = user_token},
+    {0},
+};

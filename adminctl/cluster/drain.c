@@ -1,22 +1,20 @@
-/* drain: see the header. The request only marks the node as drained in the catalogue. The node's
+/* drain: adminctl node drain, undrain and remove.
+ * The request only marks the node as drained in the catalogue. The node's
  * daemons then hand over what they lead, and this command waits until they lead nothing. */
-#include "adminctl/cluster/drain.h"
-
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
-#include "adminctl/base/ctl.h"
 #include "adminctl/base/health.h"
 #include "adminctl/records/message.h"
-#include "adminctl/base/options.h"
 
 enum {
     LOOK_MS = 100,
@@ -223,41 +221,30 @@ static int ask_to_drain(struct ctl *ctl, uint64_t node, bool until_start, bool i
                      ret_answer);
 }
 
-int drain_node(struct ctl *ctl, int argc, char **argv)
+static bool given_local;
+static bool given_forced;
+static uint64_t given_timeout_ms = 60000;
+static const struct option_spec drain_node_specs[] = {
+    {"local", 0, OPTION_FLAG, &given_local, NULL,
+     "the node to which this command connects, until that has started again"},
+    {"force", 0, OPTION_FLAG, &given_forced, NULL,
+     "also if streams or the catalogue would have no majority without the node"},
+    {"timeout", 0, OPTION_DURATION, &given_timeout_ms, "TIME",
+     "how long to wait for replicas, and until the node leads nothing (default 60s)"},
+};
+
+static int drain_node(struct ctl *ctl)
 {
-    bool is_local = false;
-    bool is_forced = false;
-    uint64_t timeout_ms = 60000;
-    const struct option_spec specs[] = {
-        {"local", 0, OPTION_FLAG, &is_local, NULL,
-         "the node to which this command connects, until that has started again"},
-        {"force", 0, OPTION_FLAG, &is_forced, NULL,
-         "also if streams or the catalogue would have no majority without the node"},
-        {"timeout", 0, OPTION_DURATION, &timeout_ms, "TIME",
-         "how long to wait for replicas, and until the node leads nothing (default 60s)"},
-    };
-    const struct command_help help = {
-        "adminctl node drain NODE|--local [--force] [--timeout TIME]",
-        "Prepare a node for a stop: other nodes take over the streams that it leads, so that "
-        "nobody notices the stop. It leads nothing until `adminctl node undrain NODE`, also after "
-        "a restart.\nWith --local that ends when the node has started again: use this before an "
-        "automatic restart.\nThe command waits for replicas that are catching up. It is refused if "
-        "a stream or the catalogue would have no majority without this node and the other drained "
-        "ones. It returns when the node leads nothing, and names the streams that cannot be used "
-        "while it is down."};
-    struct options_result args;
     uint64_t node = 0;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 1, &args)) {
-        return args.exit_code;
-    }
-    if (is_local == (args.count == 1)) {
+    if (given_local == (ctl->argument_count == 1)) {
         return ctl_usage("node drain: give the number of a node, or --local");
     }
-    int result = is_local ? node_local(ctl, &node) : node_parse(args.arguments[0], &node);
+    int result = given_local ? node_local(ctl, &node) : node_parse(ctl->arguments[0], &node);
     message_catch_stop(); /* from now on the node may be drained: never end without saying it */
-    uint64_t until_ms = ctl_now_ms() + timeout_ms;
-    result = result != 0 ? result : ask_to_drain(ctl, node, is_local, is_forced, until_ms, &answer);
+    uint64_t until_ms = ctl_now_ms() + given_timeout_ms;
+    result = result != 0 ? result
+                         : ask_to_drain(ctl, node, given_local, given_forced, until_ms, &answer);
     if (result != 0) {
         return result;
     }
@@ -288,25 +275,17 @@ static int let_lead(struct ctl *ctl, Railgun__Cluster__Op op, uint64_t node, con
     return report_end(&out);
 }
 
-int undrain_node(struct ctl *ctl, int argc, char **argv)
+static const struct option_spec undrain_node_specs[] = {
+    {"local", 0, OPTION_FLAG, &given_local, NULL, "the node to which this command connects"},
+};
+
+static int undrain_node(struct ctl *ctl)
 {
-    bool is_local = false;
-    const struct option_spec specs[] = {
-        {"local", 0, OPTION_FLAG, &is_local, NULL, "the node to which this command connects"},
-    };
-    const struct command_help help = {
-        "adminctl node undrain NODE|--local",
-        "Let a drained node lead streams again. It takes over its share when it has been up for "
-        "half a minute. This also cancels its removal."};
-    struct options_result args;
     uint64_t node = 0;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 1, &args)) {
-        return args.exit_code;
-    }
-    if (is_local == (args.count == 1)) {
+    if (given_local == (ctl->argument_count == 1)) {
         return ctl_usage("node undrain: give the number of a node, or --local");
     }
-    int result = is_local ? node_local(ctl, &node) : node_parse(args.arguments[0], &node);
+    int result = given_local ? node_local(ctl, &node) : node_parse(ctl->arguments[0], &node);
     return result != 0
                ? result
                : let_lead(ctl, RAILGUN__CLUSTER__OP__UNDRAIN_NODE, node, "undrain", "undrained");
@@ -378,49 +357,38 @@ static int ask_to_remove(struct ctl *ctl, uint64_t node, bool accepts_loss, uint
         &answer);
 }
 
-int remove_node(struct ctl *ctl, int argc, char **argv)
+static const char *given_confirm;
+static bool given_accepts_loss;
+static uint64_t given_remove_timeout_ms = UINT64_C(10) * 60 * 1000;
+static bool given_cancels;
+static const struct option_spec remove_node_specs[] = {
+    {"yes", 'y', OPTION_TEXT, &given_confirm, "NODE", "repeat the number, to avoid a mistake"},
+    {"accept-loss", 0, OPTION_FLAG, &given_accepts_loss, NULL,
+     "at once, also if streams lose their records or their majority"},
+    {"timeout", 0, OPTION_DURATION, &given_remove_timeout_ms, "TIME",
+     "how long to wait for replicas (default 10m)"},
+    {"local", 0, OPTION_FLAG, &given_local, NULL, "the node to which this command connects"},
+    {"cancel", 0, OPTION_FLAG, &given_cancels, NULL, "keep a node that is being emptied"},
+};
+
+static int remove_node(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl node remove NODE|--local [--yes NODE] [--accept-loss] [--timeout TIME] "
-        "[--cancel]",
-        "Remove a node from the cluster, by its number. Its key is refused from now on. To come "
-        "back it joins with a new folder, as a new node. --yes refuses another number than NODE.\n"
-        "If the node runs, it is drained, and its replicas move to other nodes first; the command "
-        "waits for that. If you interrupt it, the removal goes on. It is refused if a stream would "
-        "lose its records or its majority."};
-    const char *confirm = NULL;
-    bool accepts_loss = false;
-    bool cancels = false;
-    bool is_local = false;
-    uint64_t timeout_ms = UINT64_C(10) * 60 * 1000;
-    const struct option_spec specs[] = {
-        {"yes", 'y', OPTION_TEXT, &confirm, "NODE", "repeat the number, to avoid a mistake"},
-        {"accept-loss", 0, OPTION_FLAG, &accepts_loss, NULL,
-         "at once, also if streams lose their records or their majority"},
-        {"timeout", 0, OPTION_DURATION, &timeout_ms, "TIME",
-         "how long to wait for replicas (default 10m)"},
-        {"local", 0, OPTION_FLAG, &is_local, NULL, "the node to which this command connects"},
-        {"cancel", 0, OPTION_FLAG, &cancels, NULL, "keep a node that is being emptied"},
-    };
-    struct options_result args;
     uint64_t node = 0;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 1, &args)) {
-        return args.exit_code;
-    }
-    if (is_local == (args.count == 1) || (is_local && confirm != NULL)) {
+    if (given_local == (ctl->argument_count == 1) || (given_local && given_confirm != NULL)) {
         return ctl_usage("node remove: give the number of a node, or only --local");
     }
-    if (confirm != NULL && strcmp(confirm, args.arguments[0]) != 0) {
-        return ctl_usage("node remove: --yes is not the same number as %s", args.arguments[0]);
+    if (given_confirm != NULL && strcmp(given_confirm, ctl->arguments[0]) != 0) {
+        return ctl_usage("node remove: --yes is not the same number as %s", ctl->arguments[0]);
     }
-    if (cancels && accepts_loss) {
+    if (given_cancels && given_accepts_loss) {
         return ctl_usage("node remove: give --cancel or --accept-loss, not both");
     }
-    int result = is_local ? node_local(ctl, &node) : node_parse(args.arguments[0], &node);
-    if (result == 0 && cancels) {
+    int result = given_local ? node_local(ctl, &node) : node_parse(ctl->arguments[0], &node);
+    if (result == 0 && given_cancels) {
         return let_lead(ctl, RAILGUN__CLUSTER__OP__KEEP_NODE, node, "keep", "kept");
     }
-    result = result != 0 ? result : ask_to_remove(ctl, node, accepts_loss, timeout_ms);
+    result = result != 0 ? result
+                         : ask_to_remove(ctl, node, given_accepts_loss, given_remove_timeout_ms);
     if (result != 0) {
         return result;
     }
@@ -428,7 +396,7 @@ int remove_node(struct ctl *ctl, int argc, char **argv)
     output_number(out, "node", node);
     output_text(out, "result", span_of("removed"));
     result = report_end(&out);
-    if (accepts_loss) {
+    if (given_accepts_loss) {
         ctl_note("keep node %" PRIu64
                  " switched off: if it runs and is cut off, it may acknowledge "
                  "publishes that the cluster never gets",
@@ -437,3 +405,34 @@ int remove_node(struct ctl *ctl, int argc, char **argv)
     tell_rest(ctl);
     return result;
 }
+
+const struct command drain_commands[] = {
+    {.usage = "adminctl node drain NODE|--local [--force] [--timeout TIME]",
+     .summary = "let other nodes lead, before a stop",
+     .help = "Prepare a node for a stop: other nodes take over the streams that it leads, so that "
+             "nobody notices the stop. It leads nothing until `adminctl node undrain NODE`, also "
+             "after a restart.\nWith --local that ends when the node has started again: use this "
+             "before an automatic restart.\nThe command waits for replicas that are catching up. "
+             "It is refused if a stream or the catalogue would have no majority without this node "
+             "and the other drained ones. It returns when the node leads nothing, and names the "
+             "streams that cannot be used while it is down.",
+     OPTIONS(drain_node_specs),
+     .run = drain_node},
+    {.usage = "adminctl node undrain NODE|--local",
+     .summary = "let a drained node lead again",
+     .help = "Let a drained node lead streams again. It takes over its share when it has been up "
+             "for half a minute. This also cancels its removal.",
+     OPTIONS(undrain_node_specs),
+     .run = undrain_node},
+    {.usage = "adminctl node remove NODE|--local [--yes NODE] [--accept-loss] [--timeout TIME] "
+              "[--cancel]",
+     .summary = "remove a node from the cluster",
+     .help = "Remove a node from the cluster, by its number. Its key is refused from now on. To "
+             "come back it joins with a new folder, as a new node. --yes refuses another number "
+             "than NODE.\nIf the node runs, it is drained, and its replicas move to other nodes "
+             "first; the command waits for that. If you interrupt it, the removal goes on. It is "
+             "refused if a stream would lose its records or its majority.",
+     OPTIONS(remove_node_specs),
+     .run = remove_node},
+    {0},
+};

@@ -1,12 +1,11 @@
 /* cluster upgrade, recover and resume: see the header. Must never send a recovery with accept_loss
  * again after one has begun: it only asks until all nodes have the new catalogue. */
-#include "adminctl/cluster/recover.h"
-
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/cluster.h"
@@ -17,7 +16,6 @@
 #include "adminctl/cluster/aftermath.h"
 #include "adminctl/base/request.h"
 #include "adminctl/repair/command.h"
-#include "adminctl/base/options.h"
 
 enum {
     PAUSE_MS = 200,
@@ -76,43 +74,23 @@ static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *wha
     return result;
 }
 
-int cluster_upgrade(struct ctl *ctl, int argc, char **argv)
+static int cluster_upgrade(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl cluster upgrade",
-        "Raise the level of the cluster, after all nodes have got this version. New features need "
-        "that. All nodes must be up.\nThis cannot be undone: older versions can no longer read the "
-        "data of any node, or join."};
-    struct options_result args;
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
     int result = access_connect_root(ctl, NULL);
     return result != 0
                ? result
                : change_mode(ctl, RAILGUN__CLUSTER__OP__UPGRADE, "upgrade the cluster", "upgraded");
 }
 
-int cluster_resume(struct ctl *ctl, int argc, char **argv)
+static bool given_forced;
+static const struct option_spec cluster_resume_specs[] = {
+    {"force", 0, OPTION_FLAG, &given_forced, NULL, "also while streams need a repair"},
+};
+
+static int cluster_resume(struct ctl *ctl)
 {
-    bool is_forced = false;
-    const struct option_spec specs[] = {
-        {"force", 0, OPTION_FLAG, &is_forced, NULL, "also while streams need a repair"},
-    };
-    const struct command_help help = {
-        "adminctl cluster resume [--force]",
-        "End the hold that `adminctl cluster recover` has begun: accept all clients, move "
-        "replicas, remove deleted streams and change the object store again.\n"
-        "First run `adminctl stream repair --all`, and check users, tokens, fences and deleted "
-        "streams.\n"
-        "Exit code 4: a stream needs a repair. With --force, it may lose old replicas that a "
-        "repair could have used."};
-    struct options_result args;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
     int result = access_connect_root(ctl, NULL);
-    result = result != 0 || is_forced ? result : stream_repair_check_hold(ctl);
+    result = result != 0 || given_forced ? result : stream_repair_check_hold(ctl);
     return result != 0
                ? result
                : change_mode(ctl, RAILGUN__CLUSTER__OP__RESUME, "resume the cluster", "resumed");
@@ -265,39 +243,58 @@ static int recover(struct ctl *ctl, const Railgun__Cluster *request)
     return result;
 }
 
-int cluster_recover(struct ctl *ctl, int argc, char **argv)
+static struct option_texts given_lists;
+static bool given_accepts_loss;
+static const struct option_spec cluster_recover_specs[] = {
+    {"lost", 0, OPTION_TEXTS, &given_lists, "NODES", "the nodes that never return, such as 2,3"},
+    {"accept-loss", 0, OPTION_FLAG, &given_accepts_loss, NULL,
+     "do it; otherwise only show the result"},
+};
+
+static int cluster_recover(struct ctl *ctl)
 {
-    struct option_texts lists = {0};
-    bool accepts_loss = false;
-    const struct option_spec specs[] = {
-        {"lost", 0, OPTION_TEXTS, &lists, "NODES", "the nodes that never return, such as 2,3"},
-        {"accept-loss", 0, OPTION_FLAG, &accepts_loss, NULL,
-         "do it; otherwise only show the result"},
-    };
-    const struct command_help help = {
-        "adminctl cluster recover [--lost NODES] [--accept-loss]",
-        "Continue with the newest catalogue that is left, after its majority was lost for good, or "
-        "after `adminctl node restored` on all nodes. Run it on the machine of a node, as the "
-        "node's user or with sudo. Every node must run, or be named in --lost.\nThe lost nodes and "
-        "all join tokens are removed, the level is raised, and the cluster is on hold until "
-        "`adminctl cluster resume`. If the command is interrupted, run it again."};
-    struct options_result args;
     uint32_t lost[CLUSTER_NODES_MAX];
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
-    for (size_t i = 0; i < lists.count; i++) {
-        if (!read_lost(lists.values[i], lost, &request.n_lost)) {
+    for (size_t i = 0; i < given_lists.count; i++) {
+        if (!read_lost(given_lists.values[i], lost, &request.n_lost)) {
             return ctl_usage("cluster recover: --lost takes numbers of nodes, such as 2,3 "
                              "(`adminctl node ls`), not '%s'",
-                             lists.values[i]);
+                             given_lists.values[i]);
         }
     }
     request.has_op = 1;
     request.op = RAILGUN__CLUSTER__OP__RECOVER;
     request.lost = lost;
     request.has_accept_loss = 1;
-    request.accept_loss = accepts_loss;
+    request.accept_loss = given_accepts_loss;
     return recover(ctl, &request);
 }
+
+const struct command recover_commands[] = {
+    {.usage = "adminctl cluster upgrade",
+     .summary = "raise the level, when all nodes have this version",
+     .help = "Raise the level of the cluster, after all nodes have got this version. New features "
+             "need that. All nodes must be up.\nThis cannot be undone: older versions can no "
+             "longer read the data of any node, or join.",
+     .run = cluster_upgrade},
+    {.usage = "adminctl cluster recover [--lost NODES] [--accept-loss]",
+     .summary = "continue after the catalogue has lost its majority",
+     .help =
+         "Continue with the newest catalogue that is left, after its majority was lost for good, "
+         "or after `adminctl node restored` on all nodes. Run it on the machine of a node, as the "
+         "node's user or with sudo. Every node must run, or be named in --lost.\nThe lost nodes "
+         "and all join tokens are removed, the level is raised, and the cluster is on hold until "
+         "`adminctl cluster resume`. If the command is interrupted, run it again.",
+     OPTIONS(cluster_recover_specs),
+     .run = cluster_recover},
+    {.usage = "adminctl cluster resume [--force]",
+     .summary = "end the hold after a recovery",
+     .help = "End the hold that `adminctl cluster recover` has begun: accept all clients, move "
+             "replicas, remove deleted streams and change the object store again.\nFirst run "
+             "`adminctl stream repair --all`, and check users, tokens, fences and deleted "
+             "streams.\nExit code 4: a stream needs a repair. With --force, it may lose old "
+             "replicas that a repair could have used.",
+     OPTIONS(cluster_resume_specs),
+     .run = cluster_resume},
+    {0},
+};

@@ -1,8 +1,6 @@
 /* restored: declares the data directories of a stopped node old copies. Snapshots of all nodes from
  * one moment look like a power failure, so no node could find that out by itself. Must never change
  * a directory while its daemon runs, which would not notice. */
-#include "adminctl/cluster/restored.h"
-
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
@@ -10,14 +8,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/daemon/witness.h"
 #include "common/store/fs.h"
 
-#include "adminctl/base/ctl.h"
 #include "adminctl/base/node_folder.h"
 #include "adminctl/base/node_conf.h"
-#include "adminctl/base/options.h"
 
 enum { FOLDERS_MAX = 2 };
 
@@ -99,21 +96,10 @@ static int declare(struct ctl *ctl, struct folders *self)
     return report_end(&out);
 }
 
-int restored_node(struct ctl *ctl, int argc, char **argv)
+static int restored_node(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl node restored DIR",
-        "Say that the data of a stopped node were put back from a snapshot or backup. They then "
-        "count as an old copy: the node's replicas take no part, so that no offset is used again "
-        "unnoticed. They are replaced where the other nodes have a majority; the rest waits for "
-        "`cluster recover` and `stream repair`.\n"
-        "DIR is the node's folder, or the data directory of logd or raftd."};
-    struct options_result args;
     struct folders folders = {0};
-    if (!options_read(&help, NULL, 0, argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    const char *dir = args.arguments[0];
+    const char *dir = ctl->arguments[0];
     find_folders(&folders, dir);
     if (folders.count == 0) {
         return ctl_refuse(ERR_USAGE,
@@ -133,3 +119,15 @@ int restored_node(struct ctl *ctl, int argc, char **argv)
     }
     return result;
 }
+
+const struct command restored_commands[] = {
+    {.usage = "adminctl node restored DIR",
+     .summary = "say that a stopped node's data come from a backup",
+     .help = "Say that the data of a stopped node were put back from a snapshot or backup. They "
+             "then count as an old copy: the node's replicas take no part, so that no offset is "
+             "used again unnoticed. They are replaced where the other nodes have a majority; the "
+             "rest waits for `cluster recover` and `stream repair`.\nDIR is the node's folder, or "
+             "the data directory of logd or raftd.",
+     .run = restored_node},
+    {0},
+};

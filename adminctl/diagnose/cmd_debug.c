@@ -7,17 +7,15 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/run/conf_text.h"
 
 #include "adminctl/backup/archive.h"
 #include "adminctl/diagnose/bundle.h"
-#include "adminctl/base/ctl.h"
 #include "adminctl/records/exec.h"
 #include "adminctl/base/node_folder.h"
-#include "adminctl/base/options.h"
 #include "adminctl/node/locate.h"
-#include "adminctl/base/verbs.h"
 
 enum { PART_BYTES_MAX = 64 << 20, CONFIG_BYTES_MAX = 1 << 20 };
 
@@ -136,27 +134,17 @@ static int print(const struct ctl *ctl, const char *path, const struct buf *arch
     return report_end(&out);
 }
 
-static int debug_bundle(struct ctl *ctl, int argc, char **argv)
+static int debug_bundle(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl debug bundle [FILE]",
-        "Write what others need to help you into one file, FILE or railgun-debug-TIME.tar.gz: "
-        "status, counters, names of streams and groups, configuration, the last lines of the logs, "
-        "versions, limits.\nIt contains no payloads, keys or tokens. It works without a running "
-        "node, too."};
-    struct options_result args;
     struct place place = {0};
     LOCAL_BUF(tar);
     LOCAL_BUF(archive);
     char path[NODE_PATH_MAX];
     time_t now_s = time(NULL);
     struct tm parts_of_now;
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 1, &args)) {
-        return args.exit_code;
-    }
     (void) strftime(path, sizeof(path), "railgun-debug-%Y%m%dT%H%M%SZ.tar.gz",
                     gmtime_r(&now_s, &parts_of_now));
-    const char *file = args.count > 0 ? args.arguments[0] : path;
+    const char *file = ctl->argument_count > 0 ? ctl->arguments[0] : path;
     int result = place_find(ctl, &place);
     if (result < 0) {
         return ctl_fail(ctl, result, NULL, "cannot find the folders of the node");
@@ -177,10 +165,15 @@ static int debug_bundle(struct ctl *ctl, int argc, char **argv)
     return result;
 }
 
-int cmd_debug(struct ctl *ctl, int argc, char **argv)
-{
-    static const struct verb verbs[] = {
-        {"bundle", debug_bundle, "collect state, configuration and logs in one file, for others"},
-    };
-    return VERBS_RUN("debug", verbs, ctl, argc, argv);
-}
+const struct command debug_commands[] = {
+    {.usage = "adminctl debug VERB ...",
+     .summary = "collect status, configuration and logs for others who help"},
+    {.usage = "adminctl debug bundle [FILE]",
+     .summary = "collect state, configuration and logs in one file, for others",
+     .help = "Write what others need to help you into one file, FILE or railgun-debug-TIME.tar.gz: "
+             "status, counters, names of streams and groups, configuration, the last lines of the "
+             "logs, versions, limits.\nIt contains no payloads, keys or tokens. It works without a "
+             "running node, too.",
+     .run = debug_bundle},
+    {0},
+};

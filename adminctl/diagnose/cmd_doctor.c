@@ -5,6 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/wire/client.pb-c.h"
@@ -13,12 +14,10 @@
 #include "adminctl/base/request.h"
 #include "adminctl/node/certificate.h"
 #include "adminctl/node/child.h"
-#include "adminctl/base/ctl.h"
 #include "adminctl/diagnose/doctor.h"
 #include "adminctl/base/health.h"
 #include "adminctl/base/node_folder.h"
 #include "adminctl/base/node_conf.h"
-#include "adminctl/base/options.h"
 #include "adminctl/node/locate.h"
 #include "adminctl/node/removed.h"
 #include "adminctl/base/scale.h"
@@ -283,22 +282,11 @@ static int print(const struct ctl *ctl, struct doctor *doctor)
     return output_finish(&out);
 }
 
-int cmd_doctor(struct ctl *ctl, int argc, char **argv)
+static int cmd_doctor(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl doctor",
-        "Show what is wrong on this machine, and what to do: limits, clock, disks, permissions, "
-        "port, daemons, and the health of its cluster. It needs no running node. Exit code 0 if "
-        "nothing is wrong, else 1.\n"
-        "`adminctl -d DIR doctor` checks the node in DIR. Without -d it is the one in the folder "
-        "'run', or the installed services."};
-    struct options_result args;
     struct place place = {0};
     struct doctor doctor = {0};
     LOCAL_MESSAGE(Railgun__ClusterOk, status);
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
     int result = place_find(ctl, &place);
     if (result < 0) {
         return ctl_fail(ctl, result, NULL, "cannot find the folders of the node");
@@ -333,3 +321,14 @@ int cmd_doctor(struct ctl *ctl, int argc, char **argv)
     doctor_release(&doctor);
     return result == 0 ? exit_code : CTL_FAILED;
 }
+
+const struct command doctor_commands[] = {
+    {.usage = "adminctl doctor",
+     .summary = "show what is wrong on this machine, and what to do",
+     .help = "Show what is wrong on this machine, and what to do: limits, clock, disks, "
+             "permissions, port, daemons, and the health of its cluster. It needs no running node. "
+             "Exit code 0 if nothing is wrong, else 1.\n`adminctl -d DIR doctor` checks the node "
+             "in DIR. Without -d it is the one in the folder 'run', or the installed services.",
+     .run = cmd_doctor},
+    {0},
+};

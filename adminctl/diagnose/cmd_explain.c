@@ -4,12 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/span.h"
 #include "common/base/str.h"
 
-#include "adminctl/base/ctl.h"
-#include "adminctl/base/options.h"
 #include "common/show/suggest.h"
 
 static const char *class_text(enum err_class class_)
@@ -59,19 +58,12 @@ static const char *nearest_name(const char *typed)
     return suggest.best;
 }
 
-int cmd_explain(struct ctl *ctl, int argc, char **argv)
+static int cmd_explain(struct ctl *ctl)
 {
-    const struct command_help help = {"adminctl explain [CODE|NAME]",
-                                      "Show what an error means, whether to retry, and what to do. "
-                                      "Without an argument: list all errors."};
-    struct options_result args;
     uint64_t number = 0;
     size_t count = 0;
 
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 1, &args)) {
-        return args.exit_code;
-    }
-    if (args.count == 0) {
+    if (ctl->argument_count == 0) {
         const struct err_info *list = err_list(&count);
         struct output *all = report_list(ctl);
         for (size_t i = 0; i < count; i++) {
@@ -80,7 +72,7 @@ int cmd_explain(struct ctl *ctl, int argc, char **argv)
         output_end(all);
         return output_finish(&all) < 0 ? CTL_FAILED : CTL_OK;
     }
-    const char *word = args.arguments[0];
+    const char *word = ctl->arguments[0];
     word += word[0] == '-'; /* accept negative codes, too, as the library returns them */
     const struct err_info *info = NULL;
     if (str_to_u64(span_of(word), &number) == 0) {
@@ -99,3 +91,12 @@ int cmd_explain(struct ctl *ctl, int argc, char **argv)
     put(out, info);
     return report_end(&out);
 }
+
+const struct command explain_commands[] = {
+    {.usage = "adminctl explain [CODE|NAME]",
+     .summary = "explain an error code and what to do",
+     .help = "Show what an error means, whether to retry, and what to do. Without an argument: "
+             "list all errors.",
+     .run = cmd_explain},
+    {0},
+};

@@ -5,13 +5,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 
-#include "adminctl/base/ctl.h"
 #include "adminctl/diagnose/fsck.h"
 #include "adminctl/base/node_folder.h"
 #include "adminctl/base/node_conf.h"
-#include "adminctl/base/options.h"
 
 enum { FOLDERS_MAX = 2 };
 
@@ -79,23 +78,11 @@ static int refuse(const struct ctl *ctl, int error, const char *dir, int pid)
     return ctl_fail(ctl, error, err_reason(error), "cannot check '%s'", dir);
 }
 
-int cmd_fsck(struct ctl *ctl, int argc, char **argv)
+static int cmd_fsck(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl fsck DIR",
-        "Check the data of a stopped node: every record, and all other files. Prints a line for "
-        "each damage: the file, the stream and the offsets of its records, and what happens at the "
-        "next start or what to do. Changes nothing.\n"
-        "DIR is the node's folder, or the data directory of logd or raftd.\n"
-        "Exit code 0: no record is missing, and nothing else is damaged; 1: damage; others: the "
-        "check was not possible."};
-    struct options_result args;
     struct folders folders = {0};
     struct stat info;
-    if (!options_read(&help, NULL, 0, argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    const char *dir = args.arguments[0];
+    const char *dir = ctl->arguments[0];
     if (stat(dir, &info) < 0) {
         return ctl_refuse(err_from_errno(errno), "cannot open '%s': %s", dir, strerror(errno));
     }
@@ -130,3 +117,15 @@ int cmd_fsck(struct ctl *ctl, int argc, char **argv)
     int result = output_finish(&findings.out);
     return result < 0 || findings.has_harm ? CTL_FAILED : CTL_OK;
 }
+
+const struct command fsck_commands[] = {
+    {.usage = "adminctl fsck DIR",
+     .summary = "check the data of a stopped node",
+     .help = "Check the data of a stopped node: every record, and all other files. Prints a line "
+             "for each damage: the file, the stream and the offsets of its records, and what "
+             "happens at the next start or what to do. Changes nothing.\nDIR is the node's folder, "
+             "or the data directory of logd or raftd.\nExit code 0: no record is missing, and "
+             "nothing else is damaged; 1: damage; others: the check was not possible.",
+     .run = cmd_fsck},
+    {0},
+};

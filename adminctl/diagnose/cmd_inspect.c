@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -15,9 +16,6 @@
 #include "common/replica/replica.h"
 #include "common/store/fs.h"
 #include "common/store/journal_format.h"
-
-#include "adminctl/base/ctl.h"
-#include "adminctl/base/options.h"
 
 enum { PREVIEW_BYTES = 48 };
 
@@ -177,27 +175,19 @@ static int inspect_journal(struct ctl *ctl, struct inspecting *self)
     return self->damaged == 0 ? CTL_OK : CTL_FAILED;
 }
 
-int cmd_inspect(struct ctl *ctl, int argc, char **argv)
+static struct inspecting inspecting = {.limit = 10000};
+static const struct option_spec inspect_specs[] = {
+    {"group", 'g', OPTION_NUMBER, &inspecting.only_group, "N",
+     "only frames of this log group (shown by `stream info`)"},
+    {"limit", 'n', OPTION_NUMBER, &inspecting.limit, "N",
+     "show at most N frames (default 10,000; all are checked)"},
+};
+
+static int cmd_inspect(struct ctl *ctl)
 {
-    struct inspecting self = {.limit = 10000};
-    const struct option_spec specs[] = {
-        {"group", 'g', OPTION_NUMBER, &self.only_group, "N",
-         "only frames of this log group (shown by `stream info`)"},
-        {"limit", 'n', OPTION_NUMBER, &self.limit, "N",
-         "show at most N frames (default 10,000; all are checked)"},
-    };
-    const struct command_help help = {
-        "adminctl inspect FILE.jnl [--group N] [--limit N]",
-        "Show the frames of a journal file (DATA_DIR/journal/*.jnl of logd and raftd), and check "
-        "all checksums. Changes nothing, and works while the daemon runs. Exit code 1 if something "
-        "is damaged."};
-    struct options_result args;
     struct stat info;
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    const char *path = args.arguments[0];
+    const char *path = ctl->arguments[0];
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &info) < 0) {
         int cause = errno;
@@ -209,16 +199,27 @@ int cmd_inspect(struct ctl *ctl, int argc, char **argv)
         (void) close(fd);
         return ctl_refuse(ERR_USAGE, "'%s' is a folder: give one of its files", path);
     }
-    self.size = S_ISREG(info.st_mode) ? (uint64_t) info.st_size : 0;
-    uint8_t *data = self.size <= UINT64_C(1) << 30 ? mem_try_new(self.size) : NULL;
-    int error = data == NULL ? ERR_TOO_LARGE : fs_pread_all(NULL, fd, data, self.size, 0);
+    inspecting.size = S_ISREG(info.st_mode) ? (uint64_t) info.st_size : 0;
+    uint8_t *data = inspecting.size <= UINT64_C(1) << 30 ? mem_try_new(inspecting.size) : NULL;
+    int error = data == NULL ? ERR_TOO_LARGE : fs_pread_all(NULL, fd, data, inspecting.size, 0);
     (void) close(fd);
     if (error < 0) {
         mem_free(data);
         return ctl_fail(ctl, error, "a journal file is at most 1 GiB", "cannot read '%s'", path);
     }
-    self.data = data;
-    int result = inspect_journal(ctl, &self);
+    inspecting.data = data;
+    int result = inspect_journal(ctl, &inspecting);
     mem_free(data);
     return result;
 }
+
+const struct command inspect_commands[] = {
+    {.usage = "adminctl inspect FILE.jnl [--group N] [--limit N]",
+     .summary = "show a journal file of a data directory",
+     .help = "Show the frames of a journal file (DATA_DIR/journal/*.jnl of logd and raftd), and "
+             "check all checksums. Changes nothing, and works while the daemon runs. Exit code 1 "
+             "if something is damaged.",
+     OPTIONS(inspect_specs),
+     .run = cmd_inspect},
+    {0},
+};

@@ -3,14 +3,13 @@
 #include <poll.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/buf.h"
 #include "common/base/str.h"
 
-#include "adminctl/base/ctl.h"
 #include "adminctl/messages/member.h"
 #include "adminctl/records/format.h"
 #include "adminctl/records/message.h"
-#include "adminctl/base/options.h"
 #include "adminctl/base/progress.h"
 
 enum {
@@ -208,47 +207,50 @@ static int check(struct consuming *self, const char *nack_delay)
     return 0;
 }
 
-static const struct command_help consume_help = {
-    "adminctl consume STREAM -g GROUP [options]",
-    "Join a group and print its messages, or run a command for each. Messages are acknowledged "
-    "when they are printed, or when the command ends with exit code 0. Runs until Ctrl-C.\nIf the "
-    "command fails, the message is delivered again later. Other messages are delivered in the "
-    "meantime, except "
-    "in an exclusive group with strict order."};
+static struct consuming consuming = {.member = {.verb = "consume", .count = UINT64_MAX},
+                                     .format = "%p\\n"};
+static const char *given_nack_delay;
+static const struct option_spec consume_specs[] = {
+    MEMBER_OPTIONS(&consuming.member),
+    {"exec", 'e', OPTION_TEXT, &consuming.member.command, "CMD",
+     "run CMD for each message (payload on its input): exit code 0 acknowledges it, any other "
+     "returns it to the group"},
+    {"ephemeral", 0, OPTION_FLAG, &consuming.member.options.ephemeral, NULL,
+     "join an in-memory group, deleted 5 s after its last consumer left; -g is optional"},
+    {"nack-every", 0, OPTION_NUMBER, &consuming.nack_every, "N",
+     "nack every Nth message once, to test redelivery"},
+    {"nack-delay", 0, OPTION_TEXT, &given_nack_delay, "TIME",
+     "delay before a nacked message is delivered again: 0 (at once), 250ms, 5s, ... (at most "
+     "7d), or backoff (as the group is configured). Default: 0; with --exec the group's "
+     "back-off if one is configured, else 100ms, doubled with each attempt, at most 1m"},
+    {"reject", 0, OPTION_FLAG, &consuming.nack.reject, NULL,
+     "make nacked messages dead letters at once; without --exec and --nack-every: all "
+     "messages"},
+    {"reason", 0, OPTION_TEXT, &consuming.nack.reason, "TEXT", "reason of the nacks, for people"},
+    {"format", 'f', OPTION_TEXT, &consuming.format, "TEXT",
+     "as for `read`, and %a attempt %e epoch; default '%p\\n'"},
+};
 
-int cmd_consume(struct ctl *ctl, int argc, char **argv)
+static int cmd_consume(struct ctl *ctl)
 {
-    const char *nack_delay = NULL;
-    struct consuming self = {.member = {.ctl = ctl, .verb = "consume", .count = UINT64_MAX},
-                             .format = "%p\\n"};
-    const struct option_spec specs[] = {
-        MEMBER_OPTIONS(&self.member),
-        {"exec", 'e', OPTION_TEXT, &self.member.command, "CMD",
-         "run CMD for each message (payload on its input): exit code 0 acknowledges it, any other "
-         "returns it to the group"},
-        {"ephemeral", 0, OPTION_FLAG, &self.member.options.ephemeral, NULL,
-         "join an in-memory group, deleted 5 s after its last consumer left; -g is optional"},
-        {"nack-every", 0, OPTION_NUMBER, &self.nack_every, "N",
-         "nack every Nth message once, to test redelivery"},
-        {"nack-delay", 0, OPTION_TEXT, &nack_delay, "TIME",
-         "delay before a nacked message is delivered again: 0 (at once), 250ms, 5s, ... (at most "
-         "7d), or backoff (as the group is configured). Default: 0; with --exec the group's "
-         "back-off if one is configured, else 100ms, doubled with each attempt, at most 1m"},
-        {"reject", 0, OPTION_FLAG, &self.nack.reject, NULL,
-         "make nacked messages dead letters at once; without --exec and --nack-every: all "
-         "messages"},
-        {"reason", 0, OPTION_TEXT, &self.nack.reason, "TEXT", "reason of the nacks, for people"},
-        {"format", 'f', OPTION_TEXT, &self.format, "TEXT",
-         "as for `read`, and %a attempt %e epoch; default '%p\\n'"},
-    };
-    struct options_result args;
-
-    if (!options_read(&consume_help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    if (self.member.group == NULL && !self.member.options.ephemeral) {
+    consuming.member.ctl = ctl;
+    if (consuming.member.group == NULL && !consuming.member.options.ephemeral) {
         return ctl_usage("consume: -g GROUP is missing (to read without a group: adminctl read %s)",
-                         args.arguments[0]);
+                         ctl->arguments[0]);
     }
-    return check(&self, nack_delay) != 0 ? CTL_USAGE : run(&self, args.arguments[0]);
+    return check(&consuming, given_nack_delay) != 0 ? CTL_USAGE
+                                                    : run(&consuming, ctl->arguments[0]);
 }
+
+const struct command consume_commands[] = {
+    {.usage = "adminctl consume STREAM -g GROUP [options]",
+     .summary = "consume messages as a member of a group",
+     .help =
+         "Join a group and print its messages, or run a command for each. Messages are "
+         "acknowledged when they are printed, or when the command ends with exit code 0. Runs "
+         "until Ctrl-C.\nIf the command fails, the message is delivered again later. Other "
+         "messages are delivered in the meantime, except in an exclusive group with strict order.",
+     OPTIONS(consume_specs),
+     .run = cmd_consume},
+    {0},
+};

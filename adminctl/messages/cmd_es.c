@@ -5,16 +5,15 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 
 #include "adminctl/base/access.h"
-#include "adminctl/spec/exchange.h"
 #include "adminctl/records/format.h"
 #include "adminctl/records/lines.h"
 #include "adminctl/records/message.h"
 #include "adminctl/base/progress.h"
-#include "adminctl/base/verbs.h"
 
 enum { WRITE_AT_BYTES = 64 << 10, LOOK_MS = 100, ASK_EVERY_MS = 1000 };
 
@@ -103,16 +102,15 @@ static int pub_show(struct pub *self, uint64_t us)
     return report_end(&out);
 }
 
-static int pub_run(struct pub *self, const struct options_result *args, uint64_t count,
-                   uint64_t rate)
+static int pub_run(struct pub *self, uint64_t count, uint64_t rate)
 {
     struct ctl *ctl = self->ctl;
     const char *topic = self->message.topic;
     message_catch_stop();
-    pace_start(&self->pace, "published", args->count == 2 ? count : 0, rate);
+    pace_start(&self->pace, "published", self->ctl->argument_count == 2 ? count : 0, rate);
     int error = 0;
-    if (args->count == 2) {
-        struct rg_bytes payload = {args->arguments[1], strlen(args->arguments[1])};
+    if (self->ctl->argument_count == 2) {
+        struct rg_bytes payload = {self->ctl->arguments[1], strlen(self->ctl->arguments[1])};
         for (uint64_t i = 0; i < count && error == 0 && !message_is_stopped(); i++) {
             error = publish(self, payload);
         }
@@ -138,54 +136,47 @@ static int pub_run(struct pub *self, const struct options_result *args, uint64_t
                      : result;
 }
 
-static int es_pub(struct ctl *ctl, int argc, char **argv)
-{
-    const char *exchange = NULL;
-    const char *key = NULL;
-    const char *reply_topic = NULL;
-    uint64_t count = 1;
-    uint64_t rate = 0;
-    bool receipt = false;
-    struct option_texts texts = {0};
-    struct rg_header headers[MESSAGE_HEADERS_MAX + 1];
-    const struct option_spec specs[] = {
-        {"exchange", 'x', OPTION_TEXT, &exchange, "NAME",
-         "exchange (default: the namespace's own)"},
-        {"header", 'H', OPTION_TEXTS, &texts, "NAME=VALUE",
-         "header of the message; may be given several times"},
-        {"key", 'k', OPTION_TEXT, &key, "KEY", "key, for groups with --sticky"},
-        {"reply-topic", 0, OPTION_TEXT, &reply_topic, "TOPIC", "replies are published there"},
-        {"count", 'n', OPTION_NUMBER, &count, "N", "publish PAYLOAD N times (default 1)"},
-        {"rate", 'r', OPTION_NUMBER, &rate, "N", "at most N messages a second"},
-        {"receipt", 0, OPTION_FLAG, &receipt, NULL,
-         "wait for the server, and print how many subscriptions and groups matched"},
-    };
-    const struct command_help help = {
-        "adminctl es pub TOPIC [PAYLOAD] [options]",
-        "Publish PAYLOAD, or each line of standard input, to those who subscribe now. It is not "
-        "stored: without a subscriber it is lost."};
-    struct options_result args;
+static const char *given_exchange;
+static struct option_texts given_texts;
+static const char *given_key;
+static const char *given_reply_topic;
+static uint64_t given_count = 1;
+static uint64_t given_rate;
+static bool given_receipt;
+static const struct option_spec es_pub_specs[] = {
+    {"exchange", 'x', OPTION_TEXT, &given_exchange, "NAME",
+     "exchange (default: the namespace's own)"},
+    {"header", 'H', OPTION_TEXTS, &given_texts, "NAME=VALUE",
+     "header of the message; may be given several times"},
+    {"key", 'k', OPTION_TEXT, &given_key, "KEY", "key, for groups with --sticky"},
+    {"reply-topic", 0, OPTION_TEXT, &given_reply_topic, "TOPIC", "replies are published there"},
+    {"count", 'n', OPTION_NUMBER, &given_count, "N", "publish PAYLOAD N times (default 1)"},
+    {"rate", 'r', OPTION_NUMBER, &given_rate, "N", "at most N messages a second"},
+    {"receipt", 0, OPTION_FLAG, &given_receipt, NULL,
+     "wait for the server, and print how many subscriptions and groups matched"},
+};
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 2, &args)) {
-        return args.exit_code;
-    }
-    if (message_headers(&texts, headers) != 0) {
+static int es_pub(struct ctl *ctl)
+{
+    struct rg_header headers[MESSAGE_HEADERS_MAX + 1];
+
+    if (message_headers(&given_texts, headers) != 0) {
         return CTL_USAGE;
     }
     int result = ctl_connect(ctl);
     if (result != 0) {
         return result;
     }
-    headers[texts.count] = rg_with_reply_topic(reply_topic);
+    headers[given_texts.count] = rg_with_reply_topic(given_reply_topic);
     struct pub self = {.ctl = ctl,
-                       .exchange = exchange,
-                       .message = {.topic = args.arguments[0],
-                                   .key = message_bytes(key),
+                       .exchange = given_exchange,
+                       .message = {.topic = ctl->arguments[0],
+                                   .key = message_bytes(given_key),
                                    .headers = headers,
-                                   .header_count = texts.count + (reply_topic != NULL)},
-                       .has_reply_topic = reply_topic != NULL,
-                       .receipt = receipt};
-    return pub_run(&self, &args, count, rate);
+                                   .header_count = given_texts.count + (given_reply_topic != NULL)},
+                       .has_reply_topic = given_reply_topic != NULL,
+                       .receipt = given_receipt};
+    return pub_run(&self, given_count, given_rate);
 }
 
 /* --- sub --- */
@@ -234,62 +225,53 @@ static int print_all(struct sub *self, uint64_t count, uint64_t idle_ms)
     return result < 0 ? result : flushed;
 }
 
-static int es_sub(struct ctl *ctl, int argc, char **argv)
-{
-    unsigned policy = RG_DROP_OLD;
-    const char *format = "%T %p\\n";
-    uint64_t count = UINT64_MAX;
-    uint64_t idle_ms = 0;
-    uint64_t max_messages = 0;
-    struct rg_subscribe_options options = {.on_event = message_on_event};
-    const struct option_spec specs[] = {
-        {"exchange", 'x', OPTION_TEXT, &options.exchange, "NAME",
-         "exchange (default: the namespace's own)"},
-        {"group", 'g', OPTION_TEXT, &options.group, "GROUP",
-         "join a group: one of its members gets each message"},
-        {"sticky", 0, OPTION_FLAG, &options.sticky_by_key, NULL,
-         "send messages with the same key to the same member of the group"},
-        {"count", 'n', OPTION_NUMBER, &count, "N", "end after N messages"},
-        {"idle", 0, OPTION_DURATION, &idle_ms, "TIME", "end after TIME without a message"},
-        {"policy", 0, OPTION_CHOICE, &policy, "drop-old|drop-new|conflate|disconnect|wait",
-         "what the server does if we are too slow (default: drop-old)"},
-        {"queue", 0, OPTION_NUMBER, &max_messages, "N",
-         "size of the queue in the server (default and maximum: 10,000)"},
-        {"name", 0, OPTION_TEXT, &options.name, "TEXT", "name of this subscriber, for people"},
-        {"format", 'f', OPTION_TEXT, &format, "TEXT",
-         "%T topic %p payload %k key %h headers %s size %r reply address; default '%T %p\\n'"},
-    };
-    const struct command_help help = {
-        "adminctl es sub [MATCHER...] [options]",
-        "Print ephemeral messages whose topic matches, until Ctrl-C. A topic is words with dots "
-        "between them; in a MATCHER `*` stands for one word, `#` for any number. Without a "
-        "MATCHER: all messages. With -o json: one object a line."};
-    struct options_result args;
+static struct rg_subscribe_options given_options = {.on_event = message_on_event};
+static uint64_t given_es_count = UINT64_MAX;
+static uint64_t given_idle_ms;
+static unsigned given_policy = RG_DROP_OLD;
+static uint64_t given_max_messages;
+static const char *given_format = "%T %p\\n";
+static const struct option_spec es_sub_specs[] = {
+    {"exchange", 'x', OPTION_TEXT, &given_options.exchange, "NAME",
+     "exchange (default: the namespace's own)"},
+    {"group", 'g', OPTION_TEXT, &given_options.group, "GROUP",
+     "join a group: one of its members gets each message"},
+    {"sticky", 0, OPTION_FLAG, &given_options.sticky_by_key, NULL,
+     "send messages with the same key to the same member of the group"},
+    {"count", 'n', OPTION_NUMBER, &given_es_count, "N", "end after N messages"},
+    {"idle", 0, OPTION_DURATION, &given_idle_ms, "TIME", "end after TIME without a message"},
+    {"policy", 0, OPTION_CHOICE, &given_policy, "drop-old|drop-new|conflate|disconnect|wait",
+     "what the server does if we are too slow (default: drop-old)"},
+    {"queue", 0, OPTION_NUMBER, &given_max_messages, "N",
+     "size of the queue in the server (default and maximum: 10,000)"},
+    {"name", 0, OPTION_TEXT, &given_options.name, "TEXT", "name of this subscriber, for people"},
+    {"format", 'f', OPTION_TEXT, &given_format, "TEXT",
+     "%T topic %p payload %k key %h headers %s size %r reply address; default '%T %p\\n'"},
+};
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, OPTIONS_ARGUMENTS_MAX,
-                      &args)) {
-        return args.exit_code;
-    }
-    if (format_check_delivery(format) != NULL) {
-        return ctl_usage("es sub: --format: %s", format_check_delivery(format));
+static int es_sub(struct ctl *ctl)
+{
+    if (format_check_delivery(given_format) != NULL) {
+        return ctl_usage("es sub: --format: %s", format_check_delivery(given_format));
     }
     int result = ctl_connect(ctl);
     if (result != 0) {
         return result;
     }
-    struct sub self = {.ctl = ctl, .format = format};
+    struct sub self = {.ctl = ctl, .format = given_format};
     /* the choices of --policy have the same order as the enum */
-    options.policy = (enum rg_slow_policy) policy;
-    options.matchers = args.arguments;
-    options.matcher_count = (size_t) args.count;
-    options.max_messages = max_messages > UINT32_MAX ? UINT32_MAX : (uint32_t) max_messages;
+    given_options.policy = (enum rg_slow_policy) given_policy;
+    given_options.matchers = ctl->arguments;
+    given_options.matcher_count = (size_t) ctl->argument_count;
+    given_options.max_messages =
+        given_max_messages > UINT32_MAX ? UINT32_MAX : (uint32_t) given_max_messages;
     message_catch_stop();
-    result = rg_subscribe(ctl->client, &options, &self.subscription);
+    result = rg_subscribe(ctl->client, &given_options, &self.subscription);
     if (result < 0) {
         return CTL_FAIL_CALL(ctl, result, "cannot subscribe");
     }
     ctl_note("subscribed");
-    result = print_all(&self, count, idle_ms);
+    result = print_all(&self, given_es_count, given_idle_ms);
     const char *detail = rg_last_error(ctl->client);
     rg_subscription_close(&self.subscription);
     buf_release(&self.out);
@@ -303,15 +285,22 @@ static int es_sub(struct ctl *ctl, int argc, char **argv)
     return CTL_OK;
 }
 
-int cmd_es(struct ctl *ctl, int argc, char **argv)
-{
-    static const struct verb verbs[] = {
-        {"pub", es_pub, "publish to a topic"},
-        {"sub", es_sub, "subscribe to topics"},
-        {"ls", exchange_ls, "list exchanges"},
-        {"info", exchange_info, "show subscriptions and counters of an exchange"},
-        {"ensure", exchange_ensure, "create an exchange, or check its configuration"},
-        {"delete", exchange_delete, "delete an exchange"},
-    };
-    return VERBS_RUN("es", verbs, ctl, argc, argv);
-}
+const struct command es_commands[] = {
+    {.usage = "adminctl es VERB ...",
+     .summary = "publish and subscribe to ephemeral messages; manage exchanges",
+     .order = "pub sub ls info ensure delete"},
+    {.usage = "adminctl es pub TOPIC [PAYLOAD] [options]",
+     .summary = "publish to a topic",
+     .help = "Publish PAYLOAD, or each line of standard input, to those who subscribe now. It is "
+             "not stored: without a subscriber it is lost.",
+     OPTIONS(es_pub_specs),
+     .run = es_pub},
+    {.usage = "adminctl es sub [MATCHER...] [options]",
+     .summary = "subscribe to topics",
+     .help = "Print ephemeral messages whose topic matches, until Ctrl-C. A topic is words with "
+             "dots between them; in a MATCHER `*` stands for one word, `#` for any number. Without "
+             "a MATCHER: all messages. With -o json: one object a line.",
+     OPTIONS(es_sub_specs),
+     .run = es_sub},
+    {0},
+};

@@ -2,12 +2,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/json.h"
 
-#include "adminctl/base/ctl.h"
 #include "adminctl/records/message.h"
-#include "adminctl/base/options.h"
 
 enum { LOOK_MS = 200 };
 
@@ -126,50 +125,56 @@ static bool is_event_name(const char *name)
     return false;
 }
 
-int cmd_events(struct ctl *ctl, int argc, char **argv)
+static const char *given_group;
+static struct showing given_showing = {.count = UINT64_MAX};
+static uint64_t given_for_ms = UINT64_MAX; /* no time limit */
+static const struct option_spec events_specs[] = {
+    {"group", 'g', OPTION_TEXT, &given_group, "GROUP", "only events of this group"},
+    {"event", 'e', OPTION_TEXT, &given_showing.only, "EVENT",
+     "only this kind of event, such as GAP"},
+    {"count", 'n', OPTION_NUMBER, &given_showing.count, "N", "stop after N events"},
+    {"for", 0, OPTION_DURATION, &given_for_ms, "TIME", "stop after this time, such as 30s"},
+};
+
+static int cmd_events(struct ctl *ctl)
 {
-    const char *group = NULL;
-    uint64_t for_ms = UINT64_MAX; /* no time limit */
-    struct showing showing = {.ctl = ctl, .count = UINT64_MAX};
-    const struct option_spec specs[] = {
-        {"group", 'g', OPTION_TEXT, &group, "GROUP", "only events of this group"},
-        {"event", 'e', OPTION_TEXT, &showing.only, "EVENT", "only this kind of event, such as GAP"},
-        {"count", 'n', OPTION_NUMBER, &showing.count, "N", "stop after N events"},
-        {"for", 0, OPTION_DURATION, &for_ms, "TIME", "stop after this time, such as 30s"},
-    };
-    const struct command_help help = {
-        "adminctl events [STREAM] [options]",
-        "Print events of STREAM, or of all streams of the namespace, from now on: GAP, DEADLINE, "
-        "DUPLICATE_MISMATCH, BREAKER, EPOCH, PAUSED, RESUMED, DEAD_LETTER, DEDUP_FULL, TRIMMED ... "
-        "With -o json: one object a line.\nLOST: events are missing because this command read too "
-        "slowly, or because the server or the connection was lost."};
-    struct options_result args;
     struct rg_watch *watch = NULL;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 1, &args)) {
-        return args.exit_code;
-    }
-    const char *stream = args.count > 0 ? args.arguments[0] : NULL;
-    if (group != NULL && stream == NULL) {
+    given_showing.ctl = ctl;
+    const char *stream = ctl->argument_count > 0 ? ctl->arguments[0] : NULL;
+    if (given_group != NULL && stream == NULL) {
         return ctl_usage("events: --group needs its STREAM");
     }
-    if (showing.only != NULL && !is_event_name(showing.only)) {
+    if (given_showing.only != NULL && !is_event_name(given_showing.only)) {
         return ctl_usage("events: --event: unknown event '%s'; events are named like GAP, EPOCH, "
                          "DUPLICATE_MISMATCH",
-                         showing.only);
+                         given_showing.only);
     }
     ctl->tells_state = true;
     int result = ctl_connect(ctl);
     if (result != 0) {
         return result;
     }
-    result = rg_watch_open(ctl->client, stream, group, &watch);
+    result = rg_watch_open(ctl->client, stream, given_group, &watch);
     if (result < 0) {
         return CTL_FAIL_CALL(ctl, result, "cannot watch %s",
                              stream != NULL ? stream : "the streams");
     }
     message_catch_stop();
-    showing.until_ms = for_ms != UINT64_MAX ? ctl_now_ms() + for_ms : 0;
-    result = events_show(&showing, watch);
+    given_showing.until_ms = given_for_ms != UINT64_MAX ? ctl_now_ms() + given_for_ms : 0;
+    result = events_show(&given_showing, watch);
     rg_watch_close(&watch);
     return result;
 }
+
+const struct command events_commands[] = {
+    {.usage = "adminctl events [STREAM] [options]",
+     .summary = "print events of streams and groups",
+     .help =
+         "Print events of STREAM, or of all streams of the namespace, from now on: GAP, DEADLINE, "
+         "DUPLICATE_MISMATCH, BREAKER, EPOCH, PAUSED, RESUMED, DEAD_LETTER, DEDUP_FULL, TRIMMED "
+         "... With -o json: one object a line.\nLOST: events are missing because this command read "
+         "too slowly, or because the server or the connection was lost.",
+     OPTIONS(events_specs),
+     .run = cmd_events},
+    {0},
+};

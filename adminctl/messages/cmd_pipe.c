@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -251,44 +252,46 @@ static int run(struct stage *self)
                             : member_report(member, result);
 }
 
-static const struct command_help pipe_help = {
-    "adminctl pipe SOURCE -g GROUP --to TARGET [--exec CMD [--lines]] [options]",
-    "Copy the messages of a group to another stream, or what a command prints for each of them. "
-    "A message is acknowledged together with its outputs, so they are stored exactly once, even if "
-    "this program or a server is killed. Outputs have the key and the headers of their message. "
-    "Runs until Ctrl-C.\nThe command may run more than once for a message. If it fails, the "
-    "message is delivered again later."};
+static struct stage stage = {.member = {.verb = "pipe", .count = UINT64_MAX}};
+static const struct option_spec pipe_specs[] = {
+    {"to", 0, OPTION_TEXT, &stage.target, "TARGET", "the stream for the outputs; it must exist"},
+    {"exec", 'e', OPTION_TEXT, &stage.member.command, "CMD",
+     "run CMD for each message (payload on its input); what it prints becomes one record, and "
+     "no output only acknowledges the message"},
+    {"lines", 0, OPTION_FLAG, &stage.by_lines, NULL,
+     "with --exec: each printed line becomes a record, without its line end"},
+    MEMBER_OPTIONS(&stage.member),
+};
 
-int cmd_pipe(struct ctl *ctl, int argc, char **argv)
+static int cmd_pipe(struct ctl *ctl)
 {
-    struct stage self = {.member = {.ctl = ctl, .verb = "pipe", .count = UINT64_MAX}};
-    const struct option_spec specs[] = {
-        {"to", 0, OPTION_TEXT, &self.target, "TARGET", "the stream for the outputs; it must exist"},
-        {"exec", 'e', OPTION_TEXT, &self.member.command, "CMD",
-         "run CMD for each message (payload on its input); what it prints becomes one record, and "
-         "no output only acknowledges the message"},
-        {"lines", 0, OPTION_FLAG, &self.by_lines, NULL,
-         "with --exec: each printed line becomes a record, without its line end"},
-        MEMBER_OPTIONS(&self.member),
-    };
-    struct options_result args;
-
-    if (!options_read(&pipe_help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
+    stage.member.ctl = ctl;
+    stage.source = ctl->arguments[0];
+    if (stage.member.group == NULL || stage.target == NULL) {
+        return ctl_usage("pipe: %s is missing", stage.target == NULL ? "--to TARGET" : "-g GROUP");
     }
-    self.source = args.arguments[0];
-    if (self.member.group == NULL || self.target == NULL) {
-        return ctl_usage("pipe: %s is missing", self.target == NULL ? "--to TARGET" : "-g GROUP");
-    }
-    if (strcmp(self.source, self.target) == 0) {
+    if (strcmp(stage.source, stage.target) == 0) {
         return ctl_usage("pipe: the target must not be the source");
     }
-    if (self.by_lines && self.member.command == NULL) {
+    if (stage.by_lines && stage.member.command == NULL) {
         return ctl_usage("pipe: --lines needs --exec");
     }
-    int code = member_check(&self.member) != 0 ? CTL_USAGE : run(&self);
-    buf_release(&self.printed);
-    buf_release(&self.headers);
-    buf_release(&self.messages);
+    int code = member_check(&stage.member) != 0 ? CTL_USAGE : run(&stage);
+    buf_release(&stage.printed);
+    buf_release(&stage.headers);
+    buf_release(&stage.messages);
     return code;
 }
+
+const struct command pipe_commands[] = {
+    {.usage = "adminctl pipe SOURCE -g GROUP --to TARGET [--exec CMD [--lines]] [options]",
+     .summary = "consume from one stream and publish to another, exactly once",
+     .help = "Copy the messages of a group to another stream, or what a command prints for each of "
+             "them. A message is acknowledged together with its outputs, so they are stored "
+             "exactly once, even if this program or a server is killed. Outputs have the key and "
+             "the headers of their message. Runs until Ctrl-C.\nThe command may run more than once "
+             "for a message. If it fails, the message is delivered again later.",
+     OPTIONS(pipe_specs),
+     .run = cmd_pipe},
+    {0},
+};

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
@@ -20,7 +21,6 @@
 
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
-#include "adminctl/base/options.h"
 #include "adminctl/messages/pub.h"
 
 enum { PUB_RETRY_MS = 60000, DELIMITER_MAX = 32 };
@@ -495,83 +495,88 @@ static int open_lines(const struct pub_options *options, struct lines *lines)
     return 0;
 }
 
-int cmd_pub(struct ctl *ctl, int argc, char **argv)
+static struct pub_options given_options = {.next_offset = UINT64_MAX};
+static const struct option_spec pub_specs[] = {
+    {"file", 'f', OPTION_TEXT, &given_options.path, "FILE",
+     "publish the lines of FILE; - or nothing: of standard input"},
+    {"whole", 'w', OPTION_FLAG, &given_options.whole, NULL,
+     "publish the file, or all of standard input, as one record"},
+    {"delimiter", 'D', OPTION_TEXT, &given_options.delimiter, "TEXT",
+     "text that ends a record instead of a newline: ';' or '\\0' or '\\r\\n'"},
+    {"key-delimiter", 'K', OPTION_TEXT, &given_options.key_delimiter, "TEXT",
+     "lines begin with a key that ends with this text: with ':' the line k:text has the key k"},
+    {"once", '1', OPTION_FLAG, &given_options.once, NULL,
+     "store each line exactly once, even if the server fails; nobody else may publish to the "
+     "stream meanwhile"},
+    {"id", 'i', OPTION_TEXT, &given_options.id, "PATTERN",
+     "message ID of each record: {n} is the line's number, {hash} a hash of the line, {line} "
+     "the line itself"},
+    {"key", 'k', OPTION_TEXT, &given_options.key, "KEY", "key of every record"},
+    {"header", 'H', OPTION_TEXTS, &given_options.headers, "NAME=VALUE",
+     "header of every record; may be given several times"},
+    {"expect-offset", 0, OPTION_NUMBER, &given_options.next_offset, "N",
+     "store only if the first line gets this offset and the others follow without a gap"},
+    {"expect-no-stream", 0, OPTION_FLAG, &given_options.no_stream, NULL,
+     "store only if the stream never had a record"},
+    {"expect-last-id", 0, OPTION_TEXT, &given_options.last_id, "ID",
+     "store only if the newest record has this ID"},
+    {"fence", 0, OPTION_TEXT, &given_options.fence, "TEXT",
+     "the fence of the stream, if it has one"},
+    {"rate", 'r', OPTION_NUMBER, &given_options.rate, "N", "at most N lines a second"},
+};
+
+static int cmd_pub(struct ctl *ctl)
 {
-    struct pub_options options = {.next_offset = UINT64_MAX};
-    const struct option_spec specs[] = {
-        {"file", 'f', OPTION_TEXT, &options.path, "FILE",
-         "publish the lines of FILE; - or nothing: of standard input"},
-        {"whole", 'w', OPTION_FLAG, &options.whole, NULL,
-         "publish the file, or all of standard input, as one record"},
-        {"delimiter", 'D', OPTION_TEXT, &options.delimiter, "TEXT",
-         "text that ends a record instead of a newline: ';' or '\\0' or '\\r\\n'"},
-        {"key-delimiter", 'K', OPTION_TEXT, &options.key_delimiter, "TEXT",
-         "lines begin with a key that ends with this text: with ':' the line k:text has the key k"},
-        {"once", '1', OPTION_FLAG, &options.once, NULL,
-         "store each line exactly once, even if the server fails; nobody else may publish to the "
-         "stream meanwhile"},
-        {"id", 'i', OPTION_TEXT, &options.id, "PATTERN",
-         "message ID of each record: {n} is the line's number, {hash} a hash of the line, {line} "
-         "the line itself"},
-        {"key", 'k', OPTION_TEXT, &options.key, "KEY", "key of every record"},
-        {"header", 'H', OPTION_TEXTS, &options.headers, "NAME=VALUE",
-         "header of every record; may be given several times"},
-        {"expect-offset", 0, OPTION_NUMBER, &options.next_offset, "N",
-         "store only if the first line gets this offset and the others follow without a gap"},
-        {"expect-no-stream", 0, OPTION_FLAG, &options.no_stream, NULL,
-         "store only if the stream never had a record"},
-        {"expect-last-id", 0, OPTION_TEXT, &options.last_id, "ID",
-         "store only if the newest record has this ID"},
-        {"fence", 0, OPTION_TEXT, &options.fence, "TEXT", "the fence of the stream, if it has one"},
-        {"rate", 'r', OPTION_NUMBER, &options.rate, "N", "at most N lines a second"},
-    };
-    const struct command_help help = {
-        "adminctl pub STREAM [TEXT] [options]",
-        "Publish TEXT as one record. Without TEXT, or with '-', publish each line of a file or of "
-        "standard input. Exit code 0 means that all records are on stable storage.\nPublishing "
-        "ends at the first record that cannot be stored: the error names its line, and the output "
-        "says how many were stored, failed and were not tried.\nIn a stream with deduplication, a "
-        "record with a known ID is not stored again; this is no error."};
-    struct options_result args;
     struct rg_header headers[MESSAGE_HEADERS_MAX];
     struct rg_expect expect = {0};
     struct span delimiter = {0};
     struct lines lines = {0};
     char ends[2][DELIMITER_MAX];
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 2, &args)) {
-        return args.exit_code;
-    }
-    options.text =
-        args.count == 2 && strcmp(args.arguments[1], "-") != 0 ? args.arguments[1] : NULL;
+    given_options.text =
+        ctl->argument_count == 2 && strcmp(ctl->arguments[1], "-") != 0 ? ctl->arguments[1] : NULL;
     struct pub self = {
         .ctl = ctl,
-        .stream = args.arguments[0],
-        .id = options.id,
-        .source = options.text != NULL ? "the text" : options.path,
-        .is_one = options.text != NULL || options.whole,
-        .once = options.once,
-        .pace = {.rate = options.rate},
-        .template = {.key = message_bytes(options.key),
+        .stream = ctl->arguments[0],
+        .id = given_options.id,
+        .source = given_options.text != NULL ? "the text" : given_options.path,
+        .is_one = given_options.text != NULL || given_options.whole,
+        .once = given_options.once,
+        .pace = {.rate = given_options.rate},
+        .template = {.key = message_bytes(given_options.key),
                      .headers = headers,
-                     .header_count = options.headers.count},
+                     .header_count = given_options.headers.count},
     };
-    int result = check_options(&options);
-    result = result == 0 ? message_headers(&options.headers, headers) : result;
-    result = result == 0 ? take_expect(&options, &expect) : result;
-    result =
-        result == 0 ? take_delimiter("delimiter", options.delimiter, ends[0], &delimiter) : result;
-    result = result == 0 ? take_delimiter("key-delimiter", options.key_delimiter, ends[1],
+    int result = check_options(&given_options);
+    result = result == 0 ? message_headers(&given_options.headers, headers) : result;
+    result = result == 0 ? take_expect(&given_options, &expect) : result;
+    result = result == 0 ? take_delimiter("delimiter", given_options.delimiter, ends[0], &delimiter)
+                         : result;
+    result = result == 0 ? take_delimiter("key-delimiter", given_options.key_delimiter, ends[1],
                                           &self.key_delimiter)
                          : result;
-    result = result == 0 ? open_lines(&options, &lines) : result;
+    result = result == 0 ? open_lines(&given_options, &lines) : result;
     if (result != 0) {
         return result;
     }
-    if (options.whole || options.delimiter != NULL) {
+    if (given_options.whole || given_options.delimiter != NULL) {
         lines.delimiter = delimiter;
     }
     result = pub_run(&self, &expect, &lines);
     pub_close(&lines);
     return result;
 }
+
+const struct command pub_commands[] = {
+    {.usage = "adminctl pub STREAM [TEXT] [options]",
+     .summary = "publish a text, the lines of a file or of standard input",
+     .help =
+         "Publish TEXT as one record. Without TEXT, or with '-', publish each line of a file or of "
+         "standard input. Exit code 0 means that all records are on stable storage.\nPublishing "
+         "ends at the first record that cannot be stored: the error names its line, and the output "
+         "says how many were stored, failed and were not tried.\nIn a stream with deduplication, a "
+         "record with a known ID is not stored again; this is no error.",
+     OPTIONS(pub_specs),
+     .run = cmd_pub},
+    {0},
+};

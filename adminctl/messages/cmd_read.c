@@ -1,7 +1,6 @@
 /* read, get: print the records of a stream in order, without a group, or the last one of a key. */
-#include "adminctl/base/ctl.h"
+#include "adminctl/base/command.h"
 #include "adminctl/records/format.h"
-#include "adminctl/base/options.h"
 #include "adminctl/records/printing.h"
 #include "common/base/err.h"
 #include "common/base/key_filter.h"
@@ -12,91 +11,79 @@
             "%o offset %p payload %t time %k key %i id %h headers %s size; default '%p\\n'"        \
     }
 
-int cmd_read(struct ctl *ctl, int argc, char **argv)
+static const char *given_from = "first";
+static uint64_t given_count = UINT64_MAX;
+static bool given_follow;
+static struct rg_read_options given_options;
+static const char *given_key;
+static const char *given_format = "%p\\n";
+static const struct option_spec read_specs[] = {
+    {"from", 0, OPTION_TEXT, &given_from, "WHERE", "where to begin: " CTL_START_FORMS},
+    {"count", 'n', OPTION_NUMBER, &given_count, "N", "at most N records"},
+    {"follow", 'F', OPTION_FLAG, &given_follow, NULL, "at the end, wait for new records"},
+    {"filter", 0, OPTION_TEXT, &given_options.filter, "MATCHERS",
+     "only records whose keys match, as in 'eu.*.paid,us.#': * is one word, # any number"},
+    {"key", 'k', OPTION_TEXT, &given_key, "KEY", "only records with exactly this key"},
+    {"last-per-key", 0, OPTION_FLAG, &given_options.last_per_key, NULL,
+     "only the newest record of each key"},
+    FORMAT_OPTION(&given_format),
+};
+
+static int cmd_read(struct ctl *ctl)
 {
-    const char *from = "first";
-    const char *format = "%p\\n";
-    uint64_t count = UINT64_MAX;
-    bool follow = false;
-    const char *key = NULL;
-    struct rg_read_options options = {0};
-    const struct option_spec specs[] = {
-        {"from", 0, OPTION_TEXT, &from, "WHERE", "where to begin: " CTL_START_FORMS},
-        {"count", 'n', OPTION_NUMBER, &count, "N", "at most N records"},
-        {"follow", 'F', OPTION_FLAG, &follow, NULL, "at the end, wait for new records"},
-        {"filter", 0, OPTION_TEXT, &options.filter, "MATCHERS",
-         "only records whose keys match, as in 'eu.*.paid,us.#': * is one word, # any number"},
-        {"key", 'k', OPTION_TEXT, &key, "KEY", "only records with exactly this key"},
-        {"last-per-key", 0, OPTION_FLAG, &options.last_per_key, NULL,
-         "only the newest record of each key"},
-        FORMAT_OPTION(&format),
-    };
-    const struct command_help help = {
-        "adminctl read STREAM [--from WHERE] [options]",
-        "Print records in order, to the end of the stream. With -o json: one object a line.\nExit "
-        "code 1 if not all output could be written."};
-    struct options_result args;
     struct rg_start start;
     struct rg_reader *reader = NULL;
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
+    if (ctl_start_parse(given_from, &start) < 0) {
+        return ctl_usage("read: --from is %s, not '%s'", CTL_START_FORMS, given_from);
     }
-    if (ctl_start_parse(from, &start) < 0) {
-        return ctl_usage("read: --from is %s, not '%s'", CTL_START_FORMS, from);
+    if (format_check(given_format) != NULL) {
+        return ctl_usage("read: --format: %s", format_check(given_format));
     }
-    if (format_check(format) != NULL) {
-        return ctl_usage("read: --format: %s", format_check(format));
-    }
-    const char *problem = options.filter != NULL ? key_filter_check(span_of(options.filter)) : NULL;
+    const char *problem =
+        given_options.filter != NULL ? key_filter_check(span_of(given_options.filter)) : NULL;
     if (problem != NULL) {
         return ctl_usage("read: --filter: %s", problem);
     }
-    if ((key != NULL && key[0] == 0) || (options.filter != NULL && options.filter[0] == 0)) {
+    if ((given_key != NULL && given_key[0] == 0) ||
+        (given_options.filter != NULL && given_options.filter[0] == 0)) {
         return ctl_usage("read: --key and --filter must not be empty");
     }
-    options.key = (struct rg_bytes){key, key != NULL ? strlen(key) : 0};
-    ctl->tells_state = follow;
+    given_options.key = (struct rg_bytes){given_key, given_key != NULL ? strlen(given_key) : 0};
+    ctl->tells_state = given_follow;
     int result = ctl_connect(ctl);
     if (result != 0) {
         return result;
     }
-    result = rg_reader_open_with(ctl->client, args.arguments[0], start, &options, &reader);
+    result = rg_reader_open_with(ctl->client, ctl->arguments[0], start, &given_options, &reader);
     if (result < 0) {
-        return CTL_FAIL_CALL(ctl, result, "cannot read stream '%s'", args.arguments[0]);
+        return CTL_FAIL_CALL(ctl, result, "cannot read stream '%s'", ctl->arguments[0]);
     }
-    struct printing printing = {.format = format,
+    struct printing printing = {.format = given_format,
                                 .json = ctl->format == OUTPUT_JSON,
-                                .count = count,
-                                .follow = follow,
-                                .is_selective =
-                                    key != NULL || options.filter != NULL || options.last_per_key};
+                                .count = given_count,
+                                .follow = given_follow,
+                                .is_selective = given_key != NULL || given_options.filter != NULL ||
+                                                given_options.last_per_key};
     result = printing_run(&printing, ctl, reader);
     rg_reader_close(&reader);
     return result;
 }
 
-int cmd_get(struct ctl *ctl, int argc, char **argv)
+static const struct option_spec get_specs[] = {FORMAT_OPTION(&given_format)};
+
+static int cmd_get(struct ctl *ctl)
 {
-    const char *format = "%p\\n";
-    const struct option_spec specs[] = {FORMAT_OPTION(&format)};
-    const struct command_help help = {
-        "adminctl get STREAM KEY [--format TEXT]",
-        "Print the newest record with this key. Exit code 3 if the stream has none."};
-    struct options_result args;
     struct rg_record *record = NULL;
     LOCAL_BUF(out);
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 2, 2, &args)) {
-        return args.exit_code;
-    }
-    const char *stream = args.arguments[0];
-    const char *key = args.arguments[1];
+    const char *stream = ctl->arguments[0];
+    const char *key = ctl->arguments[1];
     if (key[0] == 0) {
         return ctl_usage("get: the key must not be empty");
     }
-    if (format_check(format) != NULL) {
-        return ctl_usage("get: --format: %s", format_check(format));
+    if (format_check(given_format) != NULL) {
+        return ctl_usage("get: --format: %s", format_check(given_format));
     }
     int result = ctl_connect(ctl);
     if (result != 0) {
@@ -115,9 +102,24 @@ int cmd_get(struct ctl *ctl, int argc, char **argv)
     if (ctl->format == OUTPUT_JSON) {
         format_json(&out, record);
     } else {
-        format_record(&out, format, record);
+        format_record(&out, given_format, record);
     }
     result = output_write(buf_span(&out));
     rg_record_free(&record);
     return result != 0 ? CTL_FAILED : CTL_OK;
 }
+
+const struct command read_commands[] = {
+    {.usage = "adminctl read STREAM [--from WHERE] [options]",
+     .summary = "print the records of a stream in order, without a group",
+     .help = "Print records in order, to the end of the stream. With -o json: one object a "
+             "line.\nExit code 1 if not all output could be written.",
+     OPTIONS(read_specs),
+     .run = cmd_read},
+    {.usage = "adminctl get STREAM KEY [--format TEXT]",
+     .summary = "print the newest record of a key",
+     .help = "Print the newest record with this key. Exit code 3 if the stream has none.",
+     OPTIONS(get_specs),
+     .run = cmd_get},
+    {0},
+};

@@ -1,6 +1,7 @@
 /* reply: answers requests with the output of a command, with a text, or with their own payload. */
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 
 #include "adminctl/records/exec.h"
@@ -106,69 +107,72 @@ static int reply_once(struct ctl *ctl, const char *to, const char *text)
     return result < 0 ? CTL_FAIL_CALL(ctl, result, "cannot reply to '%s'", to) : CTL_OK;
 }
 
-int cmd_reply(struct ctl *ctl, int argc, char **argv)
-{
-    struct answering self = {.ctl = ctl};
-    const char *to = NULL;
-    bool echo = false;
-    uint64_t count = UINT64_MAX;
-    uint64_t idle_ms = 0;
-    struct rg_subscribe_options options = {.on_event = message_on_event};
-    const struct option_spec specs[] = {
-        {"exec", 'e', OPTION_TEXT, &self.command, "CMD",
-         "run CMD for each request (payload on its input, RAILGUN_TOPIC, RAILGUN_KEY); its output "
-         "is the reply"},
-        {"text", 't', OPTION_TEXT, &self.text, "TEXT", "reply with this text"},
-        {"echo", 0, OPTION_FLAG, &echo, NULL, "send the request's payload back"},
-        {"group", 'g', OPTION_TEXT, &options.group, "GROUP",
-         "join a group: one of its members gets each request"},
-        {"exchange", 'x', OPTION_TEXT, &options.exchange, "NAME",
-         "exchange (default: the namespace's own)"},
-        {"count", 'n', OPTION_NUMBER, &count, "N", "end after N replies"},
-        {"idle", 0, OPTION_DURATION, &idle_ms, "TIME", "end after TIME without a request"},
-        {"to", 0, OPTION_TEXT, &to, "NAME",
-         "answer a single request by the name of its response stream; with --text"},
-    };
-    const struct command_help help = {
-        "adminctl reply MATCHER... --exec CMD | --text TEXT | --echo [options]",
-        "Answer the requests whose topic matches, until Ctrl-C. adminctl reply --to NAME --text "
-        "TEXT answers a single one.\nIf CMD fails, the reply has its output and the header "
-        "rg-error."};
-    struct options_result args;
+static struct answering answering;
+static bool given_echo;
+static struct rg_subscribe_options given_options = {.on_event = message_on_event};
+static uint64_t given_count = UINT64_MAX;
+static uint64_t given_idle_ms;
+static const char *given_to;
+static const struct option_spec reply_specs[] = {
+    {"exec", 'e', OPTION_TEXT, &answering.command, "CMD",
+     "run CMD for each request (payload on its input, RAILGUN_TOPIC, RAILGUN_KEY); its output "
+     "is the reply"},
+    {"text", 't', OPTION_TEXT, &answering.text, "TEXT", "reply with this text"},
+    {"echo", 0, OPTION_FLAG, &given_echo, NULL, "send the request's payload back"},
+    {"group", 'g', OPTION_TEXT, &given_options.group, "GROUP",
+     "join a group: one of its members gets each request"},
+    {"exchange", 'x', OPTION_TEXT, &given_options.exchange, "NAME",
+     "exchange (default: the namespace's own)"},
+    {"count", 'n', OPTION_NUMBER, &given_count, "N", "end after N replies"},
+    {"idle", 0, OPTION_DURATION, &given_idle_ms, "TIME", "end after TIME without a request"},
+    {"to", 0, OPTION_TEXT, &given_to, "NAME",
+     "answer a single request by the name of its response stream; with --text"},
+};
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, OPTIONS_ARGUMENTS_MAX,
-                      &args)) {
-        return args.exit_code;
-    }
-    if ((self.command != NULL) + (self.text != NULL) + echo != 1) {
+static int cmd_reply(struct ctl *ctl)
+{
+    answering.ctl = ctl;
+    if ((answering.command != NULL) + (answering.text != NULL) + given_echo != 1) {
         return ctl_usage("reply: give one of --exec CMD, --text TEXT and --echo");
     }
-    if (to != NULL) {
-        return self.text == NULL || args.count > 0
+    if (given_to != NULL) {
+        return answering.text == NULL || ctl->argument_count > 0
                    ? ctl_usage("reply: --to needs --text and takes no MATCHER")
-                   : reply_once(ctl, to, self.text);
+                   : reply_once(ctl, given_to, answering.text);
     }
-    if (args.count == 0) {
+    if (ctl->argument_count == 0) {
         return ctl_usage("reply: give the topics as a MATCHER, as for `es sub`");
     }
     int result = ctl_connect(ctl);
     if (result != 0) {
         return result;
     }
-    options.matchers = args.arguments;
-    options.matcher_count = (size_t) args.count;
+    given_options.matchers = ctl->arguments;
+    given_options.matcher_count = (size_t) ctl->argument_count;
     message_catch_stop();
-    result = rg_subscribe(ctl->client, &options, &self.subscription);
+    result = rg_subscribe(ctl->client, &given_options, &answering.subscription);
     if (result < 0) {
         return CTL_FAIL_CALL(ctl, result, "cannot subscribe");
     }
     ctl_note("subscribed");
-    result = answer_all(&self, count, idle_ms);
+    result = answer_all(&answering, given_count, given_idle_ms);
     const char *detail = rg_last_error(ctl->client);
-    rg_subscription_close(&self.subscription);
-    buf_release(&self.out);
+    rg_subscription_close(&answering.subscription);
+    buf_release(&answering.out);
     ctl_note("answered %llu (command failed %llu), too late %llu, ignored %llu",
-             (unsigned long long) self.answered, (unsigned long long) self.failed,
-             (unsigned long long) self.late, (unsigned long long) self.ignored);
+             (unsigned long long) answering.answered, (unsigned long long) answering.failed,
+             (unsigned long long) answering.late, (unsigned long long) answering.ignored);
     return result < 0 ? ctl_fail(ctl, result, detail, "answering ended") : CTL_OK;
 }
+
+const struct command reply_commands[] = {
+    {.usage = "adminctl reply MATCHER... --exec CMD | --text TEXT | --echo [options]",
+     .summary = "answer requests with a command, a text, or an echo",
+     .help = "Answer the requests whose topic matches, until Ctrl-C. adminctl reply --to NAME "
+             "--text TEXT answers a single one.\nIf CMD fails, the reply has its output and the "
+             "header rg-error.",
+     .arguments = {0, OPTIONS_ARGUMENTS_MAX},
+     OPTIONS(reply_specs),
+     .run = cmd_reply},
+    {0},
+};

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "adminctl/records/format.h"
 #include "adminctl/records/message.h"
 
@@ -109,55 +110,49 @@ static int ask_and_print(struct ctl *ctl, const struct rg_es_message *message,
     return result;
 }
 
-int cmd_req(struct ctl *ctl, int argc, char **argv)
-{
-    const char *format = "%p\\n";
-    const char *key = NULL;
-    uint64_t wait_ms = 5000;
-    uint64_t replies = 1;
-    struct option_texts texts = {0};
-    struct rg_header headers[MESSAGE_HEADERS_MAX];
-    struct rg_request_options options = {0};
-    const struct option_spec specs[] = {
-        {"exchange", 'x', OPTION_TEXT, &options.exchange, "NAME",
-         "exchange (default: the namespace's own)"},
-        {"wait", 'w', OPTION_DURATION, &wait_ms, "TIME",
-         "how long the server waits for replies (default 5s, at most 10m)"},
-        {"replies", 'n', OPTION_NUMBER, &replies, "N", "number of replies to wait for (default 1)"},
-        {"name", 0, OPTION_TEXT, &options.response, "NAME",
-         "name of the response stream, for `reply --to` (default: the server makes one)"},
-        {"header", 'H', OPTION_TEXTS, &texts, "NAME=VALUE",
-         "header of the request; may be given several times"},
-        {"key", 'k', OPTION_TEXT, &key, "KEY", "key, for groups with --sticky"},
-        {"format", 'f', OPTION_TEXT, &format, "TEXT",
-         "%p payload %h headers %s size; default '%p\\n'"},
-    };
-    const struct command_help help = {
-        "adminctl req TOPIC [PAYLOAD] [options]",
-        "Send a request to those who subscribe to TOPIC, and print the reply. Without PAYLOAD, or "
-        "with '-', standard input is sent.\nExit code 5 if nobody answers: NO_RESPONDERS (at "
-        "once), RS_TIMEOUT or RESPONDER_LOST."};
-    struct options_result args;
+static struct rg_request_options given_options;
+static uint64_t given_wait_ms = 5000;
+static uint64_t given_replies = 1;
+static struct option_texts given_texts;
+static const char *given_key;
+static const char *given_format = "%p\\n";
+static const struct option_spec req_specs[] = {
+    {"exchange", 'x', OPTION_TEXT, &given_options.exchange, "NAME",
+     "exchange (default: the namespace's own)"},
+    {"wait", 'w', OPTION_DURATION, &given_wait_ms, "TIME",
+     "how long the server waits for replies (default 5s, at most 10m)"},
+    {"replies", 'n', OPTION_NUMBER, &given_replies, "N",
+     "number of replies to wait for (default 1)"},
+    {"name", 0, OPTION_TEXT, &given_options.response, "NAME",
+     "name of the response stream, for `reply --to` (default: the server makes one)"},
+    {"header", 'H', OPTION_TEXTS, &given_texts, "NAME=VALUE",
+     "header of the request; may be given several times"},
+    {"key", 'k', OPTION_TEXT, &given_key, "KEY", "key, for groups with --sticky"},
+    {"format", 'f', OPTION_TEXT, &given_format, "TEXT",
+     "%p payload %h headers %s size; default '%p\\n'"},
+};
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 2, &args)) {
-        return args.exit_code;
-    }
-    if (message_headers(&texts, headers) != 0) {
+static int cmd_req(struct ctl *ctl)
+{
+    struct rg_header headers[MESSAGE_HEADERS_MAX];
+
+    if (message_headers(&given_texts, headers) != 0) {
         return CTL_USAGE;
     }
-    if (format_check_delivery(format) != NULL) {
-        return ctl_usage("req: --format: %s", format_check_delivery(format));
+    if (format_check_delivery(given_format) != NULL) {
+        return ctl_usage("req: --format: %s", format_check_delivery(given_format));
     }
-    if (replies == 0 || replies > 65535 || wait_ms == 0 || wait_ms > 600000) {
+    if (given_replies == 0 || given_replies > 65535 || given_wait_ms == 0 ||
+        given_wait_ms > 600000) {
         return ctl_usage("req: --replies is 1 to 65535, --wait 1ms to 10m");
     }
     LOCAL_BUF(keep);
-    struct rg_es_message message = {.topic = args.arguments[0],
-                                    .key = message_bytes(key),
+    struct rg_es_message message = {.topic = ctl->arguments[0],
+                                    .key = message_bytes(given_key),
                                     .headers = headers,
-                                    .header_count = texts.count};
-    int error =
-        message_payload(args.count == 2 ? args.arguments[1] : NULL, &keep, &message.payload);
+                                    .header_count = given_texts.count};
+    int error = message_payload(ctl->argument_count == 2 ? ctl->arguments[1] : NULL, &keep,
+                                &message.payload);
     if (error < 0) {
         return ctl_fail(ctl, error, NULL, "cannot read standard input");
     }
@@ -165,7 +160,18 @@ int cmd_req(struct ctl *ctl, int argc, char **argv)
     if (result != 0) {
         return result;
     }
-    options.timeout_ms = (uint32_t) wait_ms;
-    options.max_replies = (uint32_t) replies;
-    return ask_and_print(ctl, &message, &options, format);
+    given_options.timeout_ms = (uint32_t) given_wait_ms;
+    given_options.max_replies = (uint32_t) given_replies;
+    return ask_and_print(ctl, &message, &given_options, given_format);
 }
+
+const struct command req_commands[] = {
+    {.usage = "adminctl req TOPIC [PAYLOAD] [options]",
+     .summary = "send a request and print the replies",
+     .help = "Send a request to those who subscribe to TOPIC, and print the reply. Without "
+             "PAYLOAD, or with '-', standard input is sent.\nExit code 5 if nobody answers: "
+             "NO_RESPONDERS (at once), RS_TIMEOUT or RESPONDER_LOST.",
+     OPTIONS(req_specs),
+     .run = cmd_req},
+    {0},
+};

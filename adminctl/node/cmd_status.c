@@ -3,15 +3,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/uuid.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/request.h"
-#include "adminctl/base/ctl.h"
 #include "adminctl/base/health.h"
-#include "adminctl/base/options.h"
 #include "adminctl/node/locate.h"
 #include "adminctl/node/removed.h"
 
@@ -96,29 +95,17 @@ static bool tell_failing(const struct ctl *ctl, const Railgun__NodeInfo *node)
     return is_failing;
 }
 
-int cmd_status(struct ctl *ctl, int argc, char **argv)
+static bool given_counters;
+static const struct option_spec status_specs[] = {
+    {"counters", 'c', OPTION_FLAG, &given_counters, NULL, "show all counters, too"},
+};
+
+static int cmd_status(struct ctl *ctl)
 {
-    bool counters = false;
-    const struct option_spec specs[] = {
-        {"counters", 'c', OPTION_FLAG, &counters, NULL, "show all counters, too"},
-    };
-    const struct command_help help = {
-        "adminctl status [--counters]",
-        "Show the daemons of the node: state, pid, uptime, memory. "
-        "`health` is the state of the cluster, as in `cluster status`. "
-        "`lost_records` are damaged, and no other copy exists. "
-        "`records_checked` says when all records on this disk were "
-        "last read completely. "
-        "Exit code 5 if a daemon is down or waits for other "
-        "nodes, or if the node was removed from its cluster."};
-    struct options_result args;
     char text[UUID_TEXT_SIZE] = "";
     struct uuid cluster;
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
     int result = ask_describe(ctl, NULL, NULL, "get the node's state", &answer);
     if (result != 0) {
         return result;
@@ -145,12 +132,12 @@ int cmd_status(struct ctl *ctl, int argc, char **argv)
     bool all_up = true;
     for (size_t i = 0; i < node->n_daemons; i++) {
         const char *state = node->daemons[i]->state;
-        put_daemon(out, node->daemons[i], counters && ctl->format == OUTPUT_JSON);
+        put_daemon(out, node->daemons[i], given_counters && ctl->format == OUTPUT_JSON);
         all_up =
             all_up && state != NULL && strcmp(state, "down") != 0 && strcmp(state, "waiting") != 0;
     }
     output_end(out);
-    if (counters && ctl->format == OUTPUT_TABLE) {
+    if (given_counters && ctl->format == OUTPUT_TABLE) {
         put_counters(out, node);
     }
     result = health_finish(ctl, &out, cluster_state);
@@ -165,3 +152,16 @@ int cmd_status(struct ctl *ctl, int argc, char **argv)
     }
     return all_up && refusing == 0 ? CTL_OK : CTL_UNAVAILABLE;
 }
+
+const struct command status_commands[] = {
+    {.usage = "adminctl status [--counters]",
+     .summary = "show the daemons of a node: state, pid, memory, counters",
+     .help = "Show the daemons of the node: state, pid, uptime, memory. `health` is the state of "
+             "the cluster, as in `cluster status`. `lost_records` are damaged, and no other copy "
+             "exists. `records_checked` says when all records on this disk were last read "
+             "completely. Exit code 5 if a daemon is down or waits for other nodes, or if the node "
+             "was removed from its cluster.",
+     OPTIONS(status_specs),
+     .run = cmd_status},
+    {0},
+};

@@ -7,15 +7,14 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/name.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
-#include "adminctl/base/ctl.h"
 #include "adminctl/records/message.h"
 #include "adminctl/base/namespaces.h"
-#include "adminctl/base/options.h"
 #include "adminctl/node/top.h"
 
 enum {
@@ -217,31 +216,35 @@ static int show_live(struct ctl *ctl, uint64_t interval_ms)
     return CTL_OK;
 }
 
-int cmd_top(struct ctl *ctl, int argc, char **argv)
+static bool given_once;
+static uint64_t given_interval_ms = 1000;
+static const struct option_spec top_specs[] = {
+    {"once", 0, OPTION_FLAG, &given_once, NULL, "print the tables once and end"},
+    {"interval", 'i', OPTION_DURATION, &given_interval_ms, "TIME",
+     "how often to look, and for how long rates are measured (default 1s)"},
+};
+
+static int cmd_top(struct ctl *ctl)
 {
-    bool once = false;
-    uint64_t interval_ms = 1000;
-    const struct option_spec specs[] = {
-        {"once", 0, OPTION_FLAG, &once, NULL, "print the tables once and end"},
-        {"interval", 'i', OPTION_DURATION, &interval_ms, "TIME",
-         "how often to look, and for how long rates are measured (default 1s)"},
-    };
-    const struct command_help help = {
-        "adminctl top [--once] [--interval TIME]",
-        "Show streams, groups and daemons with their rates, the busiest first, until you press q.\n"
-        "It covers all namespaces, and shows NAMESPACE/STREAM for others than default; with -N, "
-        "only that one. If the output is no terminal, or with -o json, it is printed once."};
-    struct options_result args;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
-    if (interval_ms < INTERVAL_MIN_MS || interval_ms > INT32_MAX) {
+    if (given_interval_ms < INTERVAL_MIN_MS || given_interval_ms > INT32_MAX) {
         return ctl_usage("top: --interval is 100ms or more");
     }
-    if (once || ctl->format == OUTPUT_JSON || isatty(STDIN_FILENO) == 0 ||
+    if (given_once || ctl->format == OUTPUT_JSON || isatty(STDIN_FILENO) == 0 ||
         isatty(STDOUT_FILENO) == 0) {
-        return show_once(ctl, interval_ms);
+        return show_once(ctl, given_interval_ms);
     }
     ctl->timeout_ms = ctl->timeout_ms < ANSWER_MS ? ctl->timeout_ms : ANSWER_MS;
-    return show_live(ctl, interval_ms);
+    return show_live(ctl, given_interval_ms);
 }
+
+const struct command top_commands[] = {
+    {.usage = "adminctl top [--once] [--interval TIME]",
+     .summary = "show the busiest streams and groups, live",
+     .help =
+         "Show streams, groups and daemons with their rates, the busiest first, until you press "
+         "q.\nIt covers all namespaces, and shows NAMESPACE/STREAM for others than default; with "
+         "-N, only that one. If the output is no terminal, or with -o json, it is printed once.",
+     OPTIONS(top_specs),
+     .run = cmd_top},
+    {0},
+};

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/bus/presence.h"
@@ -29,12 +30,10 @@
 
 #include "adminctl/base/access.h"
 #include "adminctl/node/certificate.h"
-#include "adminctl/base/ctl.h"
 #include "adminctl/base/health.h"
 #include "adminctl/node/join.h"
 #include "adminctl/base/node_folder.h"
 #include "adminctl/base/node_conf.h"
-#include "adminctl/base/options.h"
 #include "adminctl/node/removed.h"
 #include "adminctl/node/supervisor.h"
 
@@ -697,64 +696,52 @@ static bool needs_start(const struct up_options *up)
            up->peer != NULL || up->zone != NULL || names_gateway(up);
 }
 
-static const struct command_help up_help = {
-    "adminctl up [--dir DIR] [--port PORT] [--listen ADDRESS] [--frontd N] [--routerd N] "
-    "[--nats] [--kafka] [--nats-port PORT] [--kafka-port PORT] "
-    "[--join TOKEN] [--cluster-port PORT] [--zone NAME] [--peer HOST] [--detach] [--timeout "
-    "TIME]",
-    "Start a node on this machine: frontd, routerd, logd, tierd, raftd, pushd. Daemons that "
-    "die are "
-    "restarted.\nWithout --detach it runs until Ctrl-C. Configuration files are written to "
-    "DIR/etc once; edit them as you like.\nOn a running node, --frontd and --routerd change "
-    "the number of these daemons."};
+static const char *given_dir;
+static struct up_options given_options = {.timeout_ms = READY_TIMEOUT_MS};
+static const struct option_spec up_specs[] = {
+    {"dir", 'd', OPTION_TEXT, &given_dir, "DIR",
+     "folder of the node: etc, run, data, log (default ./run)"},
+    {"port", 'p', OPTION_TEXT, &given_options.port, "PORT",
+     "client port; 0: any free one (default: as last time, at first 7470)"},
+    {"listen", 0, OPTION_TEXT, &given_options.listen, "ADDRESS",
+     "where clients connect; 0.0.0.0: from everywhere (default: as last time, at first "
+     "127.0.0.1; with --join 0.0.0.0 if the cluster listens there)"},
+    {"frontd", 0, OPTION_TEXT, &given_options.frontd, "N",
+     "number of frontds, which share the port: 1 to 16 (default: as last time, at first 1)"},
+    {"routerd", 0, OPTION_TEXT, &given_options.routerd, "N",
+     "number of routerds: 1 to 16 (default: as last time, at first 1)"},
+    {"nats", 0, OPTION_FLAG, &given_options.gateway[0], NULL, "serve NATS clients, from now on"},
+    {"kafka", 0, OPTION_FLAG, &given_options.gateway[1], NULL, "serve Kafka clients, from now on"},
+    {"nats-port", 0, OPTION_TEXT, &given_options.gateway_port[0], "PORT",
+     "like --nats, at this port instead of 4222; 0: any free one; off: serve them no more"},
+    {"kafka-port", 0, OPTION_TEXT, &given_options.gateway_port[1], "PORT",
+     "like --kafka, at this port instead of 9092; 0 and off as above"},
+    {"join", 0, OPTION_TEXT, &given_options.join, "TOKEN",
+     "become a node of the cluster that made this token (`adminctl cluster token`)"},
+    {"cluster-port", 0, OPTION_TEXT, &given_options.cluster_port, "PORT",
+     "the first of 100 ports for other nodes (default: as last time, at first 7480)"},
+    {"zone", 0, OPTION_TEXT, &given_options.zone, "NAME",
+     "nodes that may fail together have the same zone (default: as last time, at first none)"},
+    {"peer", 0, OPTION_TEXT, &given_options.peer, "HOST[:PORT]",
+     "where another node of the cluster is now, after all addresses have changed"},
+    {"detach", 'D', OPTION_FLAG, &given_options.detach, NULL,
+     "run in the background; return when the node is ready"},
+    {"timeout", 0, OPTION_DURATION, &given_options.timeout_ms, "TIME",
+     "how long --detach waits for that (default 60s); the node goes on starting"},
+};
 
-int cmd_up(struct ctl *ctl, int argc, char **argv)
+static int cmd_up(struct ctl *ctl)
 {
-    struct up_options up = {.timeout_ms = READY_TIMEOUT_MS};
-    const struct option_spec specs[] = {
-        {"dir", 'd', OPTION_TEXT, &ctl->dir, "DIR",
-         "folder of the node: etc, run, data, log (default ./run)"},
-        {"port", 'p', OPTION_TEXT, &up.port, "PORT",
-         "client port; 0: any free one (default: as last time, at first 7470)"},
-        {"listen", 0, OPTION_TEXT, &up.listen, "ADDRESS",
-         "where clients connect; 0.0.0.0: from everywhere (default: as last time, at first "
-         "127.0.0.1; with --join 0.0.0.0 if the cluster listens there)"},
-        {"frontd", 0, OPTION_TEXT, &up.frontd, "N",
-         "number of frontds, which share the port: 1 to 16 (default: as last time, at first 1)"},
-        {"routerd", 0, OPTION_TEXT, &up.routerd, "N",
-         "number of routerds: 1 to 16 (default: as last time, at first 1)"},
-        {"nats", 0, OPTION_FLAG, &up.gateway[0], NULL, "serve NATS clients, from now on"},
-        {"kafka", 0, OPTION_FLAG, &up.gateway[1], NULL, "serve Kafka clients, from now on"},
-        {"nats-port", 0, OPTION_TEXT, &up.gateway_port[0], "PORT",
-         "like --nats, at this port instead of 4222; 0: any free one; off: serve them no more"},
-        {"kafka-port", 0, OPTION_TEXT, &up.gateway_port[1], "PORT",
-         "like --kafka, at this port instead of 9092; 0 and off as above"},
-        {"join", 0, OPTION_TEXT, &up.join, "TOKEN",
-         "become a node of the cluster that made this token (`adminctl cluster token`)"},
-        {"cluster-port", 0, OPTION_TEXT, &up.cluster_port, "PORT",
-         "the first of 100 ports for other nodes (default: as last time, at first 7480)"},
-        {"zone", 0, OPTION_TEXT, &up.zone, "NAME",
-         "nodes that may fail together have the same zone (default: as last time, at first none)"},
-        {"peer", 0, OPTION_TEXT, &up.peer, "HOST[:PORT]",
-         "where another node of the cluster is now, after all addresses have changed"},
-        {"detach", 'D', OPTION_FLAG, &up.detach, NULL,
-         "run in the background; return when the node is ready"},
-        {"timeout", 0, OPTION_DURATION, &up.timeout_ms, "TIME",
-         "how long --detach waits for that (default 60s); the node goes on starting"},
-    };
-    struct options_result args;
     struct scale asked = {0};
     char dir[NODE_PATH_MAX];
     int owner = 0;
 
-    if (!options_read(&up_help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
-    int exit_code = check_options(ctl, &up, &asked);
+    ctl->dir = given_dir != NULL ? given_dir : ctl->dir;
+    int exit_code = check_options(ctl, &given_options, &asked);
     if (exit_code != 0) {
         return exit_code;
     }
-    if (up.detach) {
+    if (given_options.detach) {
         /* Close all other descriptors. Otherwise the node would keep files of our caller open, such
          * as the lock file of a script. */
         (void) close_range(STDERR_FILENO + 1, ~0U, 0);
@@ -768,12 +755,12 @@ int cmd_up(struct ctl *ctl, int argc, char **argv)
                         "cannot make the folder '%s', choose another with --dir", dir);
     }
     int lock_fd = dirlock_take(dir, &owner);
-    bool may_scale = up.frontd != NULL || up.routerd != NULL;
+    bool may_scale = given_options.frontd != NULL || given_options.routerd != NULL;
     for (int i = 0; lock_fd == ERR_LOCKED && !may_scale && i < ENDING_MS / LOOK_MS; i++) {
         (void) poll(NULL, 0, LOOK_MS); /* a node that was killed takes a moment to end */
         lock_fd = dirlock_take(dir, &owner);
     }
-    if (lock_fd == ERR_LOCKED && may_scale && !needs_start(&up)) {
+    if (lock_fd == ERR_LOCKED && may_scale && !needs_start(&given_options)) {
         return scale_running(ctl, dir, &asked);
     }
     if (lock_fd == ERR_LOCKED) {
@@ -786,23 +773,18 @@ int cmd_up(struct ctl *ctl, int argc, char **argv)
         return ctl_fail(ctl, path_error(lock_fd), err_reason(lock_fd), "cannot write into '%s'",
                         dir);
     }
-    return run(ctl, dir, &up, &asked, lock_fd);
+    return run(ctl, dir, &given_options, &asked, lock_fd);
 }
 
-int cmd_down(struct ctl *ctl, int argc, char **argv)
+static const struct option_spec down_specs[] = {
+    {"dir", 'd', OPTION_TEXT, &given_dir, "DIR", "folder of the node (default ./run)"},
+};
+
+static int cmd_down(struct ctl *ctl)
 {
-    const struct option_spec specs[] = {
-        {"dir", 'd', OPTION_TEXT, &ctl->dir, "DIR", "folder of the node (default ./run)"},
-    };
-    const struct command_help help = {"adminctl down [--dir DIR]",
-                                      "Stop the node that `adminctl up` started in DIR. Each "
-                                      "daemon finishes its open work first, for at most 30 s."};
-    struct options_result args;
     char dir[NODE_PATH_MAX];
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
+    ctl->dir = given_dir != NULL ? given_dir : ctl->dir;
     if (ctl->dir != NULL && ctl->dir[0] == 0) {
         return ctl_usage("down: --dir is empty");
     }
@@ -834,3 +816,23 @@ int cmd_down(struct ctl *ctl, int argc, char **argv)
     output_text(out, "dir", span_of(dir));
     return report_end(&out);
 }
+
+const struct command up_commands[] = {
+    {.usage = "adminctl up [--dir DIR] [--port PORT] [--listen ADDRESS] [--frontd N] [--routerd N] "
+              "[--nats] [--kafka] [--nats-port PORT] [--kafka-port PORT] [--join TOKEN] "
+              "[--cluster-port PORT] [--zone NAME] [--peer HOST] [--detach] [--timeout TIME]",
+     .summary = "start a node on this machine",
+     .help = "Start a node on this machine: frontd, routerd, logd, tierd, raftd, pushd. Daemons "
+             "that die are restarted.\nWithout --detach it runs until Ctrl-C. Configuration files "
+             "are written to DIR/etc once; edit them as you like.\nOn a running node, --frontd and "
+             "--routerd change the number of these daemons.",
+     OPTIONS(up_specs),
+     .run = cmd_up},
+    {.usage = "adminctl down [--dir DIR]",
+     .summary = "stop a node",
+     .help = "Stop the node that `adminctl up` started in DIR. Each daemon finishes its open work "
+             "first, for at most 30 s.",
+     OPTIONS(down_specs),
+     .run = cmd_down},
+    {0},
+};

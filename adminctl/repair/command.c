@@ -6,13 +6,13 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
-#include "adminctl/base/options.h"
 #include "adminctl/repair/repair.h"
 #include "adminctl/store/store.h"
 
@@ -275,50 +275,37 @@ static int run(struct repairing *self, bool without_store)
     return result != 0 ? result : printed;
 }
 
-int stream_repair(struct ctl *ctl, int argc, char **argv)
+static bool given_all;
+static struct repairing repairing;
+static uint64_t given_from = UINT64_MAX;
+static bool given_without_store;
+static const struct option_spec stream_repair_specs[] = {
+    {"all", 0, OPTION_FLAG, &given_all, NULL, "all streams of all namespaces that need it"},
+    {"accept-loss", 0, OPTION_FLAG, &repairing.census.accepts_loss, NULL,
+     "repair; without it, only show what would be kept"},
+    {"from", 0, OPTION_NUMBER, &given_from, "NODE", "continue with the replica on this node"},
+    {"without-store", 0, OPTION_FLAG, &given_without_store, NULL,
+     "do not ask the object store for records that the replicas lack"},
+};
+
+static int stream_repair(struct ctl *ctl)
 {
-    struct repairing self = {.census = {.ctl = ctl}};
-    bool all = false;
-    bool without_store = false;
-    uint64_t from = UINT64_MAX;
-    const struct option_spec specs[] = {
-        {"all", 0, OPTION_FLAG, &all, NULL, "all streams of all namespaces that need it"},
-        {"accept-loss", 0, OPTION_FLAG, &self.census.accepts_loss, NULL,
-         "repair; without it, only show what would be kept"},
-        {"from", 0, OPTION_NUMBER, &from, "NODE", "continue with the replica on this node"},
-        {"without-store", 0, OPTION_FLAG, &without_store, NULL,
-         "do not ask the object store for records that the replicas lack"},
-    };
-    const struct command_help help = {
-        "adminctl stream repair NAME|--all [--accept-loss] [--from NODE] [--without-store]",
-        "Let a stream whose majority of replicas is lost for good continue with the best replica "
-        "that is left, and with what the object store has more. Streams with a majority are not "
-        "changed. Each node with a replica must answer, or have been removed.\n"
-        "Records from the offset `lost_from` on are lost, and their offsets are used again. So the "
-        "stream gets a new ID, and readers get STREAM_CHANGED. Groups keep their positions. The "
-        "stream then gets its other replicas again.\n"
-        "After `cluster recover`, it also enters streams and groups that the catalogue has lost.\n"
-        "Exit code 4: streams need a repair, but --accept-loss was not given. The command can be "
-        "interrupted and repeated."};
-    struct options_result args;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 1, &args)) {
-        return args.exit_code;
-    }
-    if (all == (args.count != 0)) {
+    repairing.census.ctl = ctl;
+    if (given_all == (ctl->argument_count != 0)) {
         return ctl_usage("stream repair: give the name of a stream, or --all");
     }
-    if (from != UINT64_MAX && (from == 0 || from > UINT32_MAX)) {
+    if (given_from != UINT64_MAX && (given_from == 0 || given_from > UINT32_MAX)) {
         return ctl_usage("stream repair: --from needs the number of a node (`adminctl node ls`)");
     }
-    self.name = all ? NULL : args.arguments[0];
-    self.options.from = from != UINT64_MAX ? (uint32_t) from : 0;
+    repairing.name = given_all ? NULL : ctl->arguments[0];
+    repairing.options.from = given_from != UINT64_MAX ? (uint32_t) given_from : 0;
     int result = ctl_connect(ctl);
-    result = result == 0 ? run(&self, without_store) : result;
-    for (size_t i = 0; i < self.count; i++) {
-        buf_release(&self.repairs[i].replicas);
+    result = result == 0 ? run(&repairing, given_without_store) : result;
+    for (size_t i = 0; i < repairing.count; i++) {
+        buf_release(&repairing.repairs[i].replicas);
     }
-    mem_free(self.repairs);
-    census_release(&self.census);
+    mem_free(repairing.repairs);
+    census_release(&repairing.census);
     return result;
 }
 
@@ -365,3 +352,20 @@ int stream_repair_check_hold(struct ctl *ctl)
     census_release(&self.census);
     return result;
 }
+
+const struct command repair_commands[] = {
+    {.usage = "adminctl stream repair NAME|--all [--accept-loss] [--from NODE] [--without-store]",
+     .summary = "continue after the majority of its replicas is lost",
+     .help =
+         "Let a stream whose majority of replicas is lost for good continue with the best replica "
+         "that is left, and with what the object store has more. Streams with a majority are not "
+         "changed. Each node with a replica must answer, or have been removed.\nRecords from the "
+         "offset `lost_from` on are lost, and their offsets are used again. So the stream gets a "
+         "new ID, and readers get STREAM_CHANGED. Groups keep their positions. The stream then "
+         "gets its other replicas again.\nAfter `cluster recover`, it also enters streams and "
+         "groups that the catalogue has lost.\nExit code 4: streams need a repair, but "
+         "--accept-loss was not given. The command can be interrupted and repeated.",
+     OPTIONS(stream_repair_specs),
+     .run = stream_repair},
+    {0},
+};

@@ -4,8 +4,6 @@
 
 #include "adminctl/base/ctl.h"
 
-int stream_repair(struct ctl *ctl, int argc, char **argv);
-
 /* Refuse to end the hold while `stream repair --all` has something to do. Returns 0, or an exit
  * code after printing the error. */
 int stream_repair_check_hold(struct ctl *ctl);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/client.pb-c.h"
@@ -12,7 +13,6 @@
 
 #include "adminctl/base/request.h"
 #include "adminctl/spec/ensure.h"
-#include "adminctl/base/options.h"
 #include "adminctl/spec/plan.h"
 #include "common/show/fields.h"
 
@@ -27,7 +27,7 @@ struct configure_field {
 static const struct configure_field stream_fields[] = {SPEC_STREAM_OPTIONS};
 static const struct configure_field group_fields[] = {SPEC_GROUP_OPTIONS};
 
-enum { CONFIGURE_OWN_OPTIONS = 6, MODE_NOT_GIVEN = 99 };
+enum { MODE_NOT_GIVEN = 99 };
 
 static const struct configure_field *fields_of(bool is_group, size_t *ret_count)
 {
@@ -35,120 +35,120 @@ static const struct configure_field *fields_of(bool is_group, size_t *ret_count)
     return is_group ? group_fields : stream_fields;
 }
 
-size_t configure_options(bool is_group, struct option_spec *specs, const char **values)
+/* The values of the options that set one field each; NULL: not given. */
+static const char *given_values[CONFIGURE_FIELDS_MAX];
+
+static size_t configure_options(bool is_group, struct option_spec *specs)
 {
     size_t count = 0;
     const struct configure_field *fields = fields_of(is_group, &count);
     for (size_t i = 0; i < count; i++) {
-        specs[i] = (struct option_spec){
-            fields[i].option, 0, OPTION_TEXT, &values[i], fields[i].value_name, fields[i].help};
+        specs[i] = (struct option_spec){fields[i].option,     0,
+                                        OPTION_TEXT,          &given_values[i],
+                                        fields[i].value_name, fields[i].help};
     }
     return count;
 }
 
-int configure_put(bool is_group, const char *const *values, ProtobufCMessage *spec,
-                  struct buf *problem)
+size_t configure_stream_options(struct option_spec *specs)
+{
+    return configure_options(false, specs);
+}
+
+size_t configure_group_options(struct option_spec *specs)
+{
+    return configure_options(true, specs);
+}
+
+bool configure_has_fields(void)
+{
+    bool is_given = false;
+    for (size_t i = 0; i < CONFIGURE_FIELDS_MAX; i++) {
+        is_given = is_given || given_values[i] != NULL;
+    }
+    return is_given;
+}
+
+int configure_put(bool is_group, ProtobufCMessage *spec, struct buf *problem)
 {
     size_t count = 0;
     int error = 0;
     const struct configure_field *fields = fields_of(is_group, &count);
     for (size_t i = 0; error == 0 && i < count; i++) {
-        if (values[i] != NULL) {
-            error = setting_put(spec, fields[i].path, values[i], problem);
+        if (given_values[i] != NULL) {
+            error = setting_put(spec, fields[i].path, given_values[i], problem);
         }
     }
     return error;
 }
 
-/* The parsed command line. */
-struct configure {
-    uint64_t version;
-    unsigned mode;    /* one of Railgun__Ensure__Mode; MODE_NOT_GIVEN: like MODE_UPDATE */
-    const char *from; /* groups only */
-    bool allow_data_loss;
-    const char *file; /* streams only */
-    bool dry_run;
-    struct option_texts sets;
-    const char *values[CONFIGURE_FIELDS_MAX]; /* one per row of the field table; NULL: not given */
-    struct options_result args;
+static uint64_t given_version = UINT64_MAX;
+static unsigned given_mode = MODE_NOT_GIVEN; /* a Railgun__Ensure__Mode; not given: MODE_UPDATE */
+static bool given_allow_data_loss;
+static struct option_texts given_sets;
+
+static const char *given_file;
+static bool given_dry_run;
+static const struct option_spec stream_specs[] = {
+    ENSURE_VERSION_OPTION(&given_version),
+    ENSURE_MODE_OPTION(&given_mode),
+    {"allow-data-loss", 0, OPTION_FLAG, &given_allow_data_loss, NULL,
+     "allow changes that remove data"},
+    {"set", 's', OPTION_TEXTS, &given_sets, "PATH=VALUE",
+     "set a field by its path: max_age_ms=24h; may be given several times"},
+    {"file", 'f', OPTION_TEXT, &given_file, "FILE",
+     "create streams from FILE (see above); -: standard input"},
+    {"dry-run", 0, OPTION_FLAG, &given_dry_run, NULL, "change nothing; show what would happen"},
 };
 
-/* Parse the command line. Returns the same as options_read. */
-static bool configure_read(struct configure *self, const struct command_help *help, int argc,
-                           char **argv, bool is_group)
-{
-    struct option_spec specs[CONFIGURE_FIELDS_MAX + CONFIGURE_OWN_OPTIONS] = {
-        {"version", 'V', OPTION_NUMBER, &self->version, "N",
-         "version of this configuration; changes need a higher one (default: the stored one, at "
-         "first 1)"},
-        ENSURE_MODE_OPTION(&self->mode),
-        {"allow-data-loss", 0, OPTION_FLAG, &self->allow_data_loss, NULL,
-         "allow changes that remove data"},
-        {"set", 's', OPTION_TEXTS, &self->sets, "PATH=VALUE",
-         is_group ? "set a field by its path: ack_wait_ms=30s; may be given several times"
-                  : "set a field by its path: max_age_ms=24h; may be given several times"},
-    };
-    size_t own = 4;
-    if (is_group) {
-        specs[own++] = (struct option_spec){
-            "from",      0,       OPTION_TEXT,
-            &self->from, "WHERE", "where a new group starts (default: first): " CTL_START_FORMS};
-    } else {
-        specs[own++] = (struct option_spec){
-            "file",      'f',    OPTION_TEXT,
-            &self->file, "FILE", "create streams from FILE (see above); -: standard input"};
-        specs[own++] =
-            (struct option_spec){"dry-run",      0,    OPTION_FLAG,
-                                 &self->dry_run, NULL, "change nothing; show what would happen"};
-    }
-    self->version = UINT64_MAX; /* not given */
-    self->mode = MODE_NOT_GIVEN;
-    own += configure_options(is_group, specs + own, self->values);
-    return options_read(help, specs, own, argc, argv, is_group ? 2 : 0, is_group ? 2 : 1,
-                        &self->args);
-}
+static const char *given_from;
+static const struct option_spec group_specs[] = {
+    ENSURE_VERSION_OPTION(&given_version),
+    ENSURE_MODE_OPTION(&given_mode),
+    {"allow-data-loss", 0, OPTION_FLAG, &given_allow_data_loss, NULL,
+     "allow changes that remove data"},
+    {"set", 's', OPTION_TEXTS, &given_sets, "PATH=VALUE",
+     "set a field by its path: ack_wait_ms=30s; may be given several times"},
+    {"from", 0, OPTION_TEXT, &given_from, "WHERE",
+     "where a new group starts (default: first): " CTL_START_FORMS},
+};
 
 /* Fill in the fields. Returns 0 or an exit code. */
-static int configure_fill(const struct configure *self, bool is_group, ProtobufCMessage *spec)
+static int configure_fill(bool is_group, ProtobufCMessage *spec)
 {
     LOCAL_BUF(problem);
-    int error = configure_put(is_group, self->values, spec, &problem);
-    for (size_t i = 0; error == 0 && i < self->sets.count; i++) {
-        error = setting_assign(spec, self->sets.values[i], &problem);
+    int error = configure_put(is_group, spec, &problem);
+    for (size_t i = 0; error == 0 && i < given_sets.count; i++) {
+        error = setting_assign(spec, given_sets.values[i], &problem);
     }
     return error != 0 ? ctl_refuse(ERR_USAGE, "%s", buf_text(&problem)) : 0;
 }
 
 /* Fill in mode, version and so on. */
-static void configure_request(const struct configure *self, Railgun__Ensure *request)
+static void configure_request(const struct ctl *ctl, Railgun__Ensure *request)
 {
-    request->name = borrowed(self->args.arguments[0]);
+    request->name = borrowed(ctl->arguments[0]);
     request->has_kind = true;
-    request->has_version = self->version != UINT64_MAX;
-    request->version = request->has_version ? self->version : 1;
+    request->has_version = given_version != UINT64_MAX;
+    request->version = request->has_version ? given_version : 1;
     request->has_mode = true;
-    request->mode = self->mode != MODE_NOT_GIVEN ? (Railgun__Ensure__Mode) self->mode
+    request->mode = given_mode != MODE_NOT_GIVEN ? (Railgun__Ensure__Mode) given_mode
                                                  : RAILGUN__ENSURE__MODE__MODE_UPDATE;
-    request->has_allow_data_loss = self->allow_data_loss;
-    request->allow_data_loss = self->allow_data_loss;
+    request->has_allow_data_loss = given_allow_data_loss;
+    request->allow_data_loss = given_allow_data_loss;
 }
 
 /* Is any option given that describes a single stream? */
-static bool configure_is_given(const struct configure *self)
+static bool configure_is_given(void)
 {
-    bool is_given =
-        self->mode != MODE_NOT_GIVEN || self->version != UINT64_MAX || self->sets.count > 0;
-    for (size_t i = 0; i < CONFIGURE_FIELDS_MAX; i++) {
-        is_given = is_given || self->values[i] != NULL;
-    }
-    return is_given;
+    return given_mode != MODE_NOT_GIVEN || given_version != UINT64_MAX || given_sets.count > 0 ||
+           configure_has_fields();
 }
 
 /* Show what would change. Returns 0 or an exit code. */
-static int configure_plan(struct ctl *ctl, const struct configure *self,
-                          const Railgun__Ensure *request)
+static int configure_plan(struct ctl *ctl, const Railgun__Ensure *request)
 {
-    if (self->mode != MODE_NOT_GIVEN) {
+    if (given_mode != MODE_NOT_GIVEN) {
         return ctl_usage("stream ensure: use --dry-run or --mode, not both");
     }
     const struct planfile_object object = {.kind = request->kind,
@@ -156,43 +156,31 @@ static int configure_plan(struct ctl *ctl, const struct configure *self,
                                            .has_version = request->has_version,
                                            .version = request->version,
                                            .spec = &request->stream->base};
-    return plan_one(ctl, &object, self->allow_data_loss);
+    return plan_one(ctl, &object, given_allow_data_loss);
 }
 
-int configure_stream_ensure(struct ctl *ctl, int argc, char **argv)
+static int stream_ensure(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl stream ensure NAME [options]",
-        "Create a stream, or check its configuration. Only the given options are compared. It is "
-        "safe to repeat.\nExit code 4 if the stream exists with another configuration; the "
-        "differences are shown.\n\nadminctl stream ensure -f FILE [--dry-run] "
-        "[--allow-data-loss]\nCreate streams with their groups, and exchanges, from a file (see "
-        "etc/streams.conf). If any part is refused, nothing is changed, and the exit code is 4."};
-    struct configure self = {0};
     Railgun__Ensure request = RAILGUN__ENSURE__INIT;
 
-    if (!configure_read(&self, &help, argc, argv, false)) {
-        return self.args.exit_code;
-    }
-    if ((self.file != NULL) == (self.args.count == 1)) {
+    if ((given_file != NULL) == (ctl->argument_count == 1)) {
         return ctl_usage("stream ensure: give a NAME or --file");
     }
-    if (self.file != NULL && configure_is_given(&self)) {
+    if (given_file != NULL && configure_is_given()) {
         return ctl_usage(
             "stream ensure: --file cannot be combined with options that configure a stream");
     }
-    if (self.file != NULL) {
-        return plan_run(ctl, self.file, self.dry_run, self.allow_data_loss);
+    if (given_file != NULL) {
+        return plan_run(ctl, given_file, given_dry_run, given_allow_data_loss);
     }
     ProtobufCMessage *spec = setting_new(&railgun__stream_spec__descriptor);
-    int result = configure_fill(&self, false, spec);
+    int result = configure_fill(false, spec);
     if (result == 0) {
-        configure_request(&self, &request);
+        configure_request(ctl, &request);
         request.kind = RAILGUN__KIND__KIND_STREAM;
         request.stream = (Railgun__StreamSpec *) spec;
-        const struct ensure_object object = {"stream", NULL, self.args.arguments[0]};
-        result = self.dry_run ? configure_plan(ctl, &self, &request)
-                              : ensure_ask(ctl, &object, &request);
+        const struct ensure_object object = {"stream", NULL, ctl->arguments[0]};
+        result = given_dry_run ? configure_plan(ctl, &request) : ensure_ask(ctl, &object, &request);
     }
     scan_free(&spec);
     return result;
@@ -219,33 +207,47 @@ int configure_start(const char *from, Railgun__GroupSpec *spec)
     return 0;
 }
 
-int configure_group_ensure(struct ctl *ctl, int argc, char **argv)
+static int group_ensure(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl group ensure STREAM GROUP [options]",
-        "Create a group, or check its configuration. Only the given options are compared. It is "
-        "safe to repeat.\nExit code 4 if the group exists with another configuration; the "
-        "differences are shown."};
-    struct configure self = {0};
     Railgun__Ensure request = RAILGUN__ENSURE__INIT;
 
-    if (!configure_read(&self, &help, argc, argv, true)) {
-        return self.args.exit_code;
-    }
     ProtobufCMessage *spec = setting_new(&railgun__group_spec__descriptor);
-    int result = configure_fill(&self, true, spec);
+    int result = configure_fill(true, spec);
     if (result == 0) {
-        result = configure_start(self.from, (Railgun__GroupSpec *) spec);
+        result = configure_start(given_from, (Railgun__GroupSpec *) spec);
     }
     if (result == 0) {
-        configure_request(&self, &request);
+        configure_request(ctl, &request);
         request.kind = RAILGUN__KIND__KIND_GROUP;
-        request.group = borrowed(self.args.arguments[1]);
+        request.group = borrowed(ctl->arguments[1]);
         request.group_spec = (Railgun__GroupSpec *) spec;
-        const struct ensure_object object = {"group", self.args.arguments[0],
-                                             self.args.arguments[1]};
+        const struct ensure_object object = {"group", ctl->arguments[0], ctl->arguments[1]};
         result = ensure_ask(ctl, &object, &request);
     }
     scan_free(&spec);
     return result;
 }
+
+const struct command configure_commands[] = {
+    {.usage = "adminctl stream ensure NAME [options]",
+     .summary = "create a stream, or check its configuration",
+     .help =
+         "Create a stream, or check its configuration. Only the given options are compared. It is "
+         "safe to repeat.\nExit code 4 if the stream exists with another configuration; the "
+         "differences are shown.\n\nadminctl stream ensure -f FILE [--dry-run] "
+         "[--allow-data-loss]\nCreate streams with their groups, and exchanges, from a file (see "
+         "etc/streams.conf). If any part is refused, nothing is changed, and the exit code is 4.",
+     .arguments = {0, 1},
+     OPTIONS(stream_specs),
+     .more_options = configure_stream_options,
+     .run = stream_ensure},
+    {.usage = "adminctl group ensure STREAM GROUP [options]",
+     .summary = "create a group, or check its configuration",
+     .help = "Create a group, or check its configuration. Only the given options are compared. It "
+             "is safe to repeat.\nExit code 4 if the group exists with another configuration; the "
+             "differences are shown.",
+     OPTIONS(group_specs),
+     .more_options = configure_group_options,
+     .run = group_ensure},
+    {0},
+};

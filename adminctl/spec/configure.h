@@ -10,19 +10,15 @@
 
 enum { CONFIGURE_FIELDS_MAX = SPEC_FIELDS_MAX };
 
-/* Fill `specs` with the options that set one field each, of a stream or of a group. Their values go
- * to `values` (NULL: not given). Both have CONFIGURE_FIELDS_MAX items. Returns the number of
- * options. */
-size_t configure_options(bool is_group, struct option_spec *specs, const char **values);
+/* For `more_options` of a command: the options that set one field each. */
+size_t configure_stream_options(struct option_spec *specs);
+size_t configure_group_options(struct option_spec *specs);
+/* Was any of them given? */
+bool configure_has_fields(void);
 /* Set the given fields. Returns 0, or ERR_USAGE with the reason in `problem`. */
-int configure_put(bool is_group, const char *const *values, ProtobufCMessage *spec,
-                  struct buf *problem);
+int configure_put(bool is_group, ProtobufCMessage *spec, struct buf *problem);
 
 /* Set the start position of a group from --from (may be NULL). Returns 0 or an exit code. */
 int configure_start(const char *from, Railgun__GroupSpec *spec);
-
-/* Commands, as declared in ctl.h. */
-int configure_stream_ensure(struct ctl *ctl, int argc, char **argv);
-int configure_group_ensure(struct ctl *ctl, int argc, char **argv);
 
 #endif

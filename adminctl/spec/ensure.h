@@ -14,6 +14,12 @@
             "update (default); check: change nothing; warn: a difference is no error; "            \
             "create-only: never change what exists"                                                \
     }
+#define ENSURE_VERSION_OPTION(target)                                                              \
+    {                                                                                              \
+        "version", 'V', OPTION_NUMBER, (target), "N",                                              \
+            "version of this configuration; changes need a higher one (default: the stored one, "  \
+            "at first 1)"                                                                          \
+    }
 
 /* The object that is ensured, as the output names it. Borrowed. */
 struct ensure_object {

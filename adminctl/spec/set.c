@@ -1,13 +1,13 @@
-/* set: see the header. `set` reads the stored version, and sends an Ensure with the next one. If
+/* set: change an existing configuration: set, lock and unlock fields.
+ * `set` reads the stored version, and sends an Ensure with the next one. If
  * another program has used the next version in the meantime, `set` starts again, so that changes
  * made at the same time all succeed. Before each Ensure it asks what would change: a `set` that
  * changes nothing, or only locked fields, must not raise the version. */
-#include "adminctl/spec/set.h"
-
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
@@ -16,7 +16,6 @@
 #include "adminctl/base/request.h"
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
-#include "adminctl/base/options.h"
 #include "common/show/fields.h"
 
 enum { CHANGE_TRIES = 20 };
@@ -141,92 +140,63 @@ static int set_ask(struct ctl *ctl, Railgun__Ensure *request, const char *group,
 }
 
 /* Fill in the fields from the arguments. Returns 0 or an exit code. */
-static int set_fill(ProtobufCMessage *spec, const struct options_result *args, int first,
-                    bool is_group, const char *const *values)
+static int set_fill(ProtobufCMessage *spec, const struct ctl *ctl, int first, bool is_group)
 {
     LOCAL_BUF(problem);
-    int error = configure_put(is_group, values, spec, &problem);
-    for (int i = first; error == 0 && i < args->count; i++) {
-        error = setting_assign(spec, args->arguments[i], &problem);
+    int error = configure_put(is_group, spec, &problem);
+    for (int i = first; error == 0 && i < ctl->argument_count; i++) {
+        error = setting_assign(spec, ctl->arguments[i], &problem);
     }
     return error != 0 ? ctl_usage("set: %s", buf_text(&problem)) : 0;
 }
 
-static int set_run(struct ctl *ctl, int argc, char **argv, bool is_group)
+static bool given_allow_data_loss;
+static const struct option_spec set_specs[] = {
+    {"allow-data-loss", 0, OPTION_FLAG, &given_allow_data_loss, NULL,
+     "allow changes that remove data"},
+};
+
+static int set_run(struct ctl *ctl)
 {
-    bool allow_data_loss = false;
-    const char *values[CONFIGURE_FIELDS_MAX] = {NULL};
-    struct option_spec specs[CONFIGURE_FIELDS_MAX + 1] = {{"allow-data-loss", 0, OPTION_FLAG,
-                                                           &allow_data_loss, NULL,
-                                                           "allow changes that remove data"}};
-    size_t spec_count = 1 + configure_options(is_group, specs + 1, values);
-    const struct command_help help = {
-        is_group ? "adminctl group set STREAM GROUP PATH=VALUE... [options]"
-                 : "adminctl stream set NAME PATH=VALUE... [options]",
-        is_group ? "Change fields of the configuration, such as ack_wait_ms=30s or "
-                   "dlq.max_failed=5.\nExit code 4 if a field cannot be changed or is locked."
-                 : "Change fields of the configuration, such as max_age_ms=24h or "
-                   "dedup.window=5m.\nExit code 4 if a field cannot be changed or is locked."};
-    struct options_result args;
+    bool is_group = strcmp(ctl->noun, "group") == 0;
     int result = 0;
     int first = is_group ? 2 : 1;
-    char what[320];
 
-    if (!options_read(&help, specs, spec_count, argc, argv, first, OPTIONS_ARGUMENTS_MAX, &args)) {
-        return args.exit_code;
-    }
-    bool is_given = args.count > first;
-    for (size_t i = 0; i < CONFIGURE_FIELDS_MAX; i++) {
-        is_given = is_given || values[i] != NULL;
-    }
-    if (!is_given) {
+    if (ctl->argument_count == first && !configure_has_fields()) {
         return ctl_usage("set: name a field, for example max_age=7d or --max-age 7d");
     }
     ProtobufCMessage *spec = setting_new(is_group ? &railgun__group_spec__descriptor
                                                   : &railgun__stream_spec__descriptor);
     Railgun__Ensure request = {
         MESSAGE(ensure),
-        .name = borrowed(args.arguments[0]),
+        .name = borrowed(ctl->arguments[0]),
         WITH(kind, is_group ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM),
         .has_mode = true,
-        .has_allow_data_loss = allow_data_loss,
-        .allow_data_loss = allow_data_loss,
+        .has_allow_data_loss = given_allow_data_loss,
+        .allow_data_loss = given_allow_data_loss,
     };
     if (is_group) {
-        request.group = borrowed(args.arguments[1]);
+        request.group = borrowed(ctl->arguments[1]);
         request.group_spec = (Railgun__GroupSpec *) spec;
     } else {
         request.stream = (Railgun__StreamSpec *) spec;
     }
-    (void) snprintf(what, sizeof(what), "set %s '%.255s'", is_group ? "group" : "stream",
-                    args.arguments[first - 1]);
-    result = set_fill(spec, &args, first, is_group, values);
+    result = set_fill(spec, ctl, first, is_group);
     if (result == 0) {
-        result = set_ask(ctl, &request, is_group ? args.arguments[1] : NULL, what);
+        result = set_ask(ctl, &request, is_group ? ctl->arguments[1] : NULL, ctl->what);
     }
     scan_free(&spec);
     return result;
 }
 
-int change_stream_set(struct ctl *ctl, int argc, char **argv)
-{
-    return set_run(ctl, argc, argv, false);
-}
-
-int change_group_set(struct ctl *ctl, int argc, char **argv)
-{
-    return set_run(ctl, argc, argv, true);
-}
-
 /* --- locks --- */
 
-static int lock_show(struct ctl *ctl, const struct options_result *args, bool is_group,
-                     const Railgun__LockOk *answer)
+static int lock_show(struct ctl *ctl, bool is_group, const Railgun__LockOk *answer)
 {
     struct output *out = report_object(ctl);
-    output_text(out, "stream", span_of(args->arguments[0]));
+    output_text(out, "stream", span_of(ctl->arguments[0]));
     if (is_group) {
-        output_text(out, "group", span_of(args->arguments[1]));
+        output_text(out, "group", span_of(ctl->arguments[1]));
     }
     output_list(out, "locked");
     for (size_t i = 0; i < answer->n_locked; i++) {
@@ -238,76 +208,90 @@ static int lock_show(struct ctl *ctl, const struct options_result *args, bool is
     return report_end(&out);
 }
 
-static int lock_run(struct ctl *ctl, int argc, char **argv, bool is_group, bool unlock)
+static const char lock_help[] =
+    "Lock fields of the configuration: `ensure` does not change them, and reports them as "
+    "locked.\nPATH is a field such as description; dedup or dlq means all fields in it. "
+    "Without a PATH: show the locked fields.";
+static const char unlock_help[] =
+    "Unlock fields of the configuration, so that `ensure` can change them again.\nPATH is a "
+    "field such as description; dedup or dlq means all fields in it. Without a PATH: show the "
+    "locked fields.";
+
+static int lock_run(struct ctl *ctl)
 {
-    static const char *const usages[2][2] = {
-        {"adminctl stream lock NAME [PATH...]", "adminctl stream unlock NAME [PATH...]"},
-        {"adminctl group lock STREAM GROUP [PATH...]",
-         "adminctl group unlock STREAM GROUP [PATH...]"}};
-    static const char *const summaries[2] = {
-        "Lock fields of the configuration: `ensure` does not change them, and reports them as "
-        "locked.\nPATH is a field such as description; dedup or dlq means all fields in it. "
-        "Without a PATH: show the locked fields.",
-        "Unlock fields of the configuration, so that `ensure` can change them again.\nPATH is a "
-        "field such as description; dedup or dlq means all fields in it. Without a PATH: show the "
-        "locked fields."};
-    const struct command_help help = {usages[is_group][unlock], summaries[unlock]};
-    struct options_result args;
+    bool is_group = strcmp(ctl->noun, "group") == 0;
+    bool unlock = strcmp(ctl->verb, "unlock") == 0;
     int result = 0;
     int first = is_group ? 2 : 1;
-    char what[320];
     struct buf texts[OPTIONS_ARGUMENTS_MAX] = {{0}};
     char *paths[OPTIONS_ARGUMENTS_MAX];
     LOCAL_MESSAGE(Railgun__LockOk, answer);
 
-    if (!options_read(&help, NULL, 0, argc, argv, first, OPTIONS_ARGUMENTS_MAX, &args)) {
-        return args.exit_code;
-    }
-    Railgun__Lock request = {MESSAGE(lock), .name = borrowed(args.arguments[0])};
+    Railgun__Lock request = {MESSAGE(lock), .name = borrowed(ctl->arguments[0])};
     if (is_group) {
-        request.group = borrowed(args.arguments[1]);
+        request.group = borrowed(ctl->arguments[1]);
     }
-    for (int i = first; i < args.count; i++) {
+    for (int i = first; i < ctl->argument_count; i++) {
         struct buf *text = &texts[i - first];
         setting_path(is_group ? &railgun__group_spec__descriptor
                               : &railgun__stream_spec__descriptor,
-                     args.arguments[i], text);
+                     ctl->arguments[i], text);
         paths[i - first] = borrowed(buf_text(text));
     }
     request.has_kind = true;
     request.kind = is_group ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
-    request.n_paths = (size_t) (args.count - first);
+    request.n_paths = (size_t) (ctl->argument_count - first);
     request.paths = paths;
     request.has_unlock = true;
     request.unlock = unlock;
-    (void) snprintf(what, sizeof(what), "%s fields of %s '%.255s'", unlock ? "unlock" : "lock",
-                    is_group ? "group" : "stream", args.arguments[first - 1]);
-    result = ASK(ctl, &request, what, &answer);
+    result = ASK(ctl, &request, ctl->what, &answer);
     for (int i = 0; i < OPTIONS_ARGUMENTS_MAX; i++) {
         buf_release(&texts[i]);
     }
     if (result == 0) {
-        result = lock_show(ctl, &args, is_group, answer);
+        result = lock_show(ctl, is_group, answer);
     }
     return result;
 }
 
-int change_stream_lock(struct ctl *ctl, int argc, char **argv)
-{
-    return lock_run(ctl, argc, argv, false, false);
-}
-
-int change_stream_unlock(struct ctl *ctl, int argc, char **argv)
-{
-    return lock_run(ctl, argc, argv, false, true);
-}
-
-int change_group_lock(struct ctl *ctl, int argc, char **argv)
-{
-    return lock_run(ctl, argc, argv, true, false);
-}
-
-int change_group_unlock(struct ctl *ctl, int argc, char **argv)
-{
-    return lock_run(ctl, argc, argv, true, true);
-}
+const struct command set_commands[] = {
+    {.usage = "adminctl stream set NAME PATH=VALUE... [options]",
+     .summary = "change fields of the configuration",
+     .help = "Change fields of the configuration, such as max_age_ms=24h or dedup.window=5m.\nExit "
+             "code 4 if a field cannot be changed or is locked.",
+     .arguments = {1, OPTIONS_ARGUMENTS_MAX},
+     OPTIONS(set_specs),
+     .more_options = configure_stream_options,
+     .what = "set stream '$1'",
+     .run = set_run},
+    {.usage = "adminctl stream lock NAME [PATH...]",
+     .summary = "lock fields, so that `ensure` cannot change them",
+     .help = lock_help,
+     .what = "lock fields of stream '$1'",
+     .run = lock_run},
+    {.usage = "adminctl stream unlock NAME [PATH...]",
+     .summary = "unlock fields",
+     .help = unlock_help,
+     .what = "unlock fields of stream '$1'",
+     .run = lock_run},
+    {.usage = "adminctl group set STREAM GROUP PATH=VALUE... [options]",
+     .summary = "change fields of the configuration",
+     .help = "Change fields of the configuration, such as ack_wait_ms=30s or "
+             "dlq.max_failed=5.\nExit code 4 if a field cannot be changed or is locked.",
+     .arguments = {2, OPTIONS_ARGUMENTS_MAX},
+     OPTIONS(set_specs),
+     .more_options = configure_group_options,
+     .what = "set group '$2'",
+     .run = set_run},
+    {.usage = "adminctl group lock STREAM GROUP [PATH...]",
+     .summary = "lock fields, so that `ensure` cannot change them",
+     .help = lock_help,
+     .what = "lock fields of group '$2'",
+     .run = lock_run},
+    {.usage = "adminctl group unlock STREAM GROUP [PATH...]",
+     .summary = "unlock fields",
+     .help = unlock_help,
+     .what = "unlock fields of group '$2'",
+     .run = lock_run},
+    {0},
+};

@@ -8,6 +8,7 @@
 
 #include <openssl/crypto.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
@@ -30,7 +31,6 @@
 #include "adminctl/store/saved_records.h"
 #include "adminctl/records/message.h"
 #include "adminctl/base/namespaces.h"
-#include "adminctl/base/options.h"
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/store/recent.h"
 #include "adminctl/store/rewind.h"
@@ -662,55 +662,59 @@ static int run(struct restore_all *self, const char *url)
     return result == 0 ? show(self) : result;
 }
 
-int cmd_restore(struct ctl *ctl, int argc, char **argv)
+static const char *given_url;
+static const char *given_key;
+static const char *given_cluster;
+static struct option_texts given_id_texts;
+static bool given_drops_max_age;
+static const struct option_spec restore_specs[] = {
+    {"from", 0, OPTION_TEXT, &given_url, "URL", "the store, as for `adminctl store set`"},
+    {"key", 0, OPTION_TEXT, &given_key, "FILE", "what `adminctl store key` has printed"},
+    {"cluster", 0, OPTION_TEXT, &given_cluster, "ID",
+     "the lost cluster; default: the one that has used the store last"},
+    {"id", 0, OPTION_TEXTS, &given_id_texts, "ID",
+     "also this stream, even if it was deleted; may be repeated"},
+    {"no-max-age", 0, OPTION_FLAG, &given_drops_max_age, NULL,
+     "give the streams no max_age, so that old records do not expire at once"},
+};
+
+static int cmd_restore(struct ctl *ctl)
 {
-    const char *url = NULL;
-    const char *key = NULL;
-    const char *cluster = NULL;
-    struct option_texts given = {0};
-    bool drops_max_age = false;
-    const struct option_spec specs[] = {
-        {"from", 0, OPTION_TEXT, &url, "URL", "the store, as for `adminctl store set`"},
-        {"key", 0, OPTION_TEXT, &key, "FILE", "what `adminctl store key` has printed"},
-        {"cluster", 0, OPTION_TEXT, &cluster, "ID",
-         "the lost cluster; default: the one that has used the store last"},
-        {"id", 0, OPTION_TEXTS, &given, "ID",
-         "also this stream, even if it was deleted; may be repeated"},
-        {"no-max-age", 0, OPTION_FLAG, &drops_max_age, NULL,
-         "give the streams no max_age, so that old records do not expire at once"},
-    };
-    const struct command_help help = {
-        "adminctl restore --from URL --key FILE",
-        "Restore the streams of a lost cluster in an empty one: all records that were uploaded, at "
-        "their offsets, and the groups with their positions. Users, quotas and exchanges come "
-        "back, too. The records stay in the store, and are read from there when they are needed.\n"
-        "It covers all namespaces, unless you give -N. If the command is interrupted, "
-        "repeat it: it continues. The exit code is 1 if something is missing, or is a guess."};
-    struct options_result args;
     struct uuid ids[OPTION_TEXTS_MAX];
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
-    if (url == NULL || key == NULL) {
-        return ctl_usage("%s is missing", url == NULL ? "--from URL" : "--key FILE");
+    if (given_url == NULL || given_key == NULL) {
+        return ctl_usage("%s is missing", given_url == NULL ? "--from URL" : "--key FILE");
     }
     struct restore_all self = {
         .ctl = ctl,
-        .drops_max_age = drops_max_age,
-        .wish = {.namespace_ = ctl->namespace_, .ids = ids, .id_count = given.count}};
-    if (cluster != NULL && uuid_parse(span_of(cluster), &self.wish.cluster) != 0) {
+        .drops_max_age = given_drops_max_age,
+        .wish = {.namespace_ = ctl->namespace_, .ids = ids, .id_count = given_id_texts.count}};
+    if (given_cluster != NULL && uuid_parse(span_of(given_cluster), &self.wish.cluster) != 0) {
         return ctl_usage("--cluster: give an ID as in the names of the store's folder `catalogue`, "
                          "without .2");
     }
-    for (size_t i = 0; i < given.count; i++) {
-        if (uuid_parse(span_of(given.values[i]), &ids[i]) != 0) {
+    for (size_t i = 0; i < given_id_texts.count; i++) {
+        if (uuid_parse(span_of(given_id_texts.values[i]), &ids[i]) != 0) {
             return ctl_usage("--id: give the ID of a stream, as `adminctl restore` prints it");
         }
     }
-    int result = key_file_open(key, &self.keys);
-    result = result == 0 ? run(&self, url) : result;
+    int result = key_file_open(given_key, &self.keys);
+    result = result == 0 ? run(&self, given_url) : result;
     OPENSSL_cleanse(self.keys.data, self.keys.size);
     buf_release(&self.keys);
     lost_live_release(&self.live);
     return result;
 }
+
+const struct command restore_commands[] = {
+    {.usage = "adminctl restore --from URL --key FILE",
+     .summary = "make all streams again from the object store",
+     .help =
+         "Restore the streams of a lost cluster in an empty one: all records that were uploaded, "
+         "at their offsets, and the groups with their positions. Users, quotas and exchanges come "
+         "back, too. The records stay in the store, and are read from there when they are "
+         "needed.\nIt covers all namespaces, unless you give -N. If the command is interrupted, "
+         "repeat it: it continues. The exit code is 1 if something is missing, or is a guess.",
+     OPTIONS(restore_specs),
+     .run = cmd_restore},
+    {0},
+};

@@ -4,6 +4,7 @@
 
 #include <openssl/crypto.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/rand.h"
@@ -15,15 +16,12 @@
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/request.h"
-#include "adminctl/base/ctl.h"
 #include "adminctl/base/health.h"
 #include "adminctl/store/key_check.h"
 #include "adminctl/store/key_file.h"
-#include "adminctl/base/options.h"
 #include "adminctl/store/store.h"
 #include "adminctl/store/missing.h"
 #include "adminctl/store/stored_key.h"
-#include "adminctl/base/verbs.h"
 
 static int store_ask(struct ctl *ctl, Railgun__Cluster__Op op, const char *what,
                      Railgun__ClusterOk **ret_answer)
@@ -156,72 +154,40 @@ static int use(struct ctl *ctl, const char *url, Railgun__Cluster *request)
     return result != 0 ? result : store_show(ctl, answer, NULL);
 }
 
-static int store_set(struct ctl *ctl, int argc, char **argv)
+static int store_set(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl store set URL",
-        "Keep old records in this store from now on, if a test of it succeeds.\n"
-        "URL is dir:/PATH, a folder that all nodes share, or "
-        "s3://BUCKET/PREFIX?endpoint=URL&region=NAME&addressing=virtual&ca_file=PATH. Endpoint and "
-        "region may also come from AWS_ENDPOINT_URL, AWS_REGION or ~/.aws/config. Without an "
-        "endpoint, it is a bucket of AWS. The credentials are those of your shell: "
-        "AWS_ACCESS_KEY_ID and "
-        "AWS_SECRET_ACCESS_KEY, or ~/.aws/credentials and AWS_PROFILE. If you have none, each node "
-        "looks for its own in these places. Each cluster needs a folder or prefix of its own."};
-    struct options_result args;
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    if (!options_read(&help, NULL, 0, argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    return use(ctl, args.arguments[0], &request);
+    return use(ctl, ctl->arguments[0], &request);
 }
 
-static int store_take_over(struct ctl *ctl, int argc, char **argv)
+static bool given_sure;
+static const char *given_file;
+static const struct option_spec store_take_over_specs[] = {
+    {"yes", 'y', OPTION_FLAG, &given_sure, NULL, "the other cluster does not need the store"},
+    {"key", 0, OPTION_TEXT, &given_file, "FILE", "what `adminctl store key` has printed"},
+};
+
+static int store_take_over(struct ctl *ctl)
 {
-    bool is_sure = false;
-    const char *file = NULL;
-    const struct option_spec specs[] = {
-        {"yes", 'y', OPTION_FLAG, &is_sure, NULL, "the other cluster does not need the store"},
-        {"key", 0, OPTION_TEXT, &file, "FILE", "what `adminctl store key` has printed"},
-    };
-    const struct command_help help = {
-        "adminctl store take-over [URL] [--key FILE] --yes",
-        "Let this cluster store and delete objects in a store that another cluster uses, or a copy "
-        "of this one. The other one then stores and deletes nothing there any more. Without a URL, "
-        "it is the store in use.\nIf this cluster has lost its master key, give it back with "
-        "--key."};
-    struct options_result args;
     LOCAL_BUF(keys);
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 1, &args)) {
-        return args.exit_code;
-    }
-    if (!is_sure) {
+    if (!given_sure) {
         return ctl_usage("store take-over: make sure that no other cluster needs this store, then "
                          "add --yes");
     }
-    int result = file != NULL ? key_file_open(file, &keys) : 0;
+    int result = given_file != NULL ? key_file_open(given_file, &keys) : 0;
     Railgun__Cluster request = {MESSAGE(cluster), WITH(take_over, 1),
                                 .has_master_key = keys.size != 0,
                                 .master_key = {keys.size, keys.data}};
-    result = result == 0 ? use(ctl, args.count != 0 ? args.arguments[0] : NULL, &request) : result;
+    result = result == 0 ? use(ctl, ctl->argument_count != 0 ? ctl->arguments[0] : NULL, &request)
+                         : result;
     OPENSSL_cleanse(keys.data, keys.size);
     return result;
 }
 
-static int store_cache(struct ctl *ctl, int argc, char **argv)
+static int store_cache(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl store cache URL|off",
-        "Let all nodes share a cache for what they read from the store, if a test of it succeeds.\n"
-        "URL is redis://[USER@]HOST[:PORT][/DATABASE], rediss:// for TLS, or "
-        "memcached://HOST[:PORT]. The password of Redis is in REDISCLI_AUTH, so that nobody else "
-        "sees it. `off` removes the cache."};
-    struct options_result args;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    if (!options_read(&help, NULL, 0, argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    const char *url = args.arguments[0];
+    const char *url = ctl->arguments[0];
     const char *password = getenv("REDISCLI_AUTH");
     Railgun__StoreAddress address = {MESSAGE(store_address),
                                      .cache = borrowed(strcmp(url, "off") == 0 ? "" : url),
@@ -232,18 +198,10 @@ static int store_cache(struct ctl *ctl, int argc, char **argv)
     return result != 0 ? result : store_show(ctl, answer, NULL);
 }
 
-static int store_unset(struct ctl *ctl, int argc, char **argv)
+static int store_unset(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl store unset",
-        "Use no store any more. What is there stays there, but cannot be read until you set the "
-        "same store again."};
-    struct options_result args;
     LOCAL_MESSAGE(Railgun__ClusterOk, before);
     LOCAL_MESSAGE(Railgun__ClusterOk, after);
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
     int result = store_ask(ctl, RAILGUN__CLUSTER__OP__STORE, "unset the store", &before);
     result = result == 0
                  ? store_ask(ctl, RAILGUN__CLUSTER__OP__UNSET_STORE, "unset the store", &after)
@@ -274,18 +232,10 @@ static void ask_behind(struct ctl *ctl, struct buf *out)
     }
 }
 
-static int store_status(struct ctl *ctl, int argc, char **argv)
+static int store_status(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl store status",
-        "Show the address of the store, and whether it works. `behind` names the nodes with "
-        "changes that are older than `max_lag`, and not in the store."};
-    struct options_result args;
     LOCAL_BUF(behind);
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
     int result = store_ask(ctl, RAILGUN__CLUSTER__OP__STORE, "get the state of the store", &answer);
     INVARIANT(result != 0 || answer != NULL);
     if (result == 0 && answer->store != NULL && answer->store->has_max_lag_ms) {
@@ -356,25 +306,14 @@ static int check_keys(struct ctl *ctl, struct span given)
     return result;
 }
 
-static int store_check(struct ctl *ctl, int argc, char **argv)
+static const struct option_spec store_check_specs[] = {
+    {"key", 0, OPTION_TEXT, &given_file, "FILE", "test the master key that you have saved"},
+};
+
+static int store_check(struct ctl *ctl)
 {
-    const char *file = NULL;
-    const struct option_spec specs[] = {
-        {"key", 0, OPTION_TEXT, &file, "FILE", "test the master key that you have saved"},
-    };
-    const struct command_help help = {
-        "adminctl store check [--key FILE]",
-        "Test the store: write an object there, read it, list it and delete it. Then test its "
-        "cache. Then check that it still has the objects of all streams: what it has lost is "
-        "uploaded again if a disk has it, and else named. Only the newest objects are read; "
-        "`adminctl stream verify` reads all. With the role root, also check that the key from "
-        "`adminctl store key` opens them. If something fails, say why, with exit code 5."};
-    struct options_result args;
     struct buf keys = {0};
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
-    int result = file != NULL ? key_file_open(file, &keys) : 0;
+    int result = given_file != NULL ? key_file_open(given_file, &keys) : 0;
     result = result != 0 ? result : test_store(ctl);
     result = result != 0 ? result : store_missing_check_all(ctl);
     result = result != 0 ? result : check_keys(ctl, buf_span(&keys));
@@ -439,24 +378,14 @@ static int ask_key(struct ctl *ctl, struct buf *out)
     return 0;
 }
 
-static int store_key(struct ctl *ctl, int argc, char **argv)
+static bool given_rotates;
+static const struct option_spec store_key_specs[] = {
+    {"rotate", 0, OPTION_FLAG, &given_rotates, NULL, "make a new master key, and print it"},
+};
+
+static int store_key(struct ctl *ctl)
 {
-    bool rotates = false;
-    const struct option_spec specs[] = {
-        {"rotate", 0, OPTION_FLAG, &rotates, NULL, "make a new master key, and print it"},
-    };
-    const struct command_help help = {
-        "adminctl store key [--rotate]",
-        "Print the master key, in hexadecimal digits. What is in the store is encrypted with it: "
-        "keep a copy in a safe place, elsewhere. `adminctl restore` needs it. It needs no quorum; "
-        "with --dir, the node need not run.\nWith --rotate, the "
-        "cluster changes to a new key. `adminctl store status` says how long the old one is "
-        "needed. Add the new one to the same file: `adminctl store key --rotate >> FILE`."};
-    struct options_result args;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
-    if (rotates) {
+    if (given_rotates) {
         return rotate_key(ctl);
     }
     LOCAL_BUF(key);
@@ -471,17 +400,63 @@ static int store_key(struct ctl *ctl, int argc, char **argv)
     return result;
 }
 
-int cmd_store(struct ctl *ctl, int argc, char **argv)
-{
-    static const struct verb verbs[] = {
-        {"set", store_set, "keep old records in this store"},
-        {"unset", store_unset, "use no store any more"},
-        {"take-over", store_take_over, "use a store that another cluster has used"},
-        {"cache", store_cache, "share a cache between the nodes"},
-        {"status", store_status, "show the address, and whether the store works"},
-        {"ship", store_ship, "upload all records now"},
-        {"check", store_check, "test the store, and look for lost objects"},
-        {"key", store_key, "print the master key, or change it"},
-    };
-    return VERBS_RUN("store", verbs, ctl, argc, argv);
-}
+const struct command store_commands[] = {
+    {.usage = "adminctl store VERB ...",
+     .summary = "keep old records in an object store: its address, state and test",
+     .order = "set unset take-over cache status ship check key"},
+    {.usage = "adminctl store set URL",
+     .summary = "keep old records in this store",
+     .help = "Keep old records in this store from now on, if a test of it succeeds.\nURL is "
+             "dir:/PATH, a folder that all nodes share, or "
+             "s3://BUCKET/PREFIX?endpoint=URL&region=NAME&addressing=virtual&ca_file=PATH. "
+             "Endpoint and region may also come from AWS_ENDPOINT_URL, AWS_REGION or "
+             "~/.aws/config. Without an endpoint, it is a bucket of AWS. The credentials are those "
+             "of your shell: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or ~/.aws/credentials "
+             "and AWS_PROFILE. If you have none, each node looks for its own in these places. Each "
+             "cluster needs a folder or prefix of its own.",
+     .run = store_set},
+    {.usage = "adminctl store unset",
+     .summary = "use no store any more",
+     .help = "Use no store any more. What is there stays there, but cannot be read until you set "
+             "the same store again.",
+     .run = store_unset},
+    {.usage = "adminctl store take-over [URL] [--key FILE] --yes",
+     .summary = "use a store that another cluster has used",
+     .help = "Let this cluster store and delete objects in a store that another cluster uses, or a "
+             "copy of this one. The other one then stores and deletes nothing there any more. "
+             "Without a URL, it is the store in use.\nIf this cluster has lost its master key, "
+             "give it back with --key.",
+     OPTIONS(store_take_over_specs),
+     .run = store_take_over},
+    {.usage = "adminctl store cache URL|off",
+     .summary = "share a cache between the nodes",
+     .help = "Let all nodes share a cache for what they read from the store, if a test of it "
+             "succeeds.\nURL is redis://[USER@]HOST[:PORT][/DATABASE], rediss:// for TLS, or "
+             "memcached://HOST[:PORT]. The password of Redis is in REDISCLI_AUTH, so that nobody "
+             "else sees it. `off` removes the cache.",
+     .run = store_cache},
+    {.usage = "adminctl store status",
+     .summary = "show the address, and whether the store works",
+     .help = "Show the address of the store, and whether it works. `behind` names the nodes with "
+             "changes that are older than `max_lag`, and not in the store.",
+     .run = store_status},
+    {.usage = "adminctl store check [--key FILE]",
+     .summary = "test the store, and look for lost objects",
+     .help = "Test the store: write an object there, read it, list it and delete it. Then test its "
+             "cache. Then check that it still has the objects of all streams: what it has lost is "
+             "uploaded again if a disk has it, and else named. Only the newest objects are read; "
+             "`adminctl stream verify` reads all. With the role root, also check that the key from "
+             "`adminctl store key` opens them. If something fails, say why, with exit code 5.",
+     OPTIONS(store_check_specs),
+     .run = store_check},
+    {.usage = "adminctl store key [--rotate]",
+     .summary = "print the master key, or change it",
+     .help = "Print the master key, in hexadecimal digits. What is in the store is encrypted with "
+             "it: keep a copy in a safe place, elsewhere. `adminctl restore` needs it. It needs no "
+             "quorum; with --dir, the node need not run.\nWith --rotate, the cluster changes to a "
+             "new key. `adminctl store status` says how long the old one is needed. Add the new "
+             "one to the same file: `adminctl store key --rotate >> FILE`.",
+     OPTIONS(store_key_specs),
+     .run = store_key},
+    {0},
+};

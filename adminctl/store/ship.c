@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/backoff.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -15,12 +16,10 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
-#include "adminctl/base/ctl.h"
 #include "adminctl/store/reader.h"
 #include "adminctl/store/saved_streams.h"
 #include "adminctl/store/saved_catalog.h"
 #include "adminctl/base/namespaces.h"
-#include "adminctl/base/options.h"
 #include "adminctl/store/store.h"
 #include "adminctl/store/missing.h"
 
@@ -179,31 +178,24 @@ static int wait_for_namespace(struct ctl *ctl, struct ships *self)
     return result;
 }
 
-int store_ship(struct ctl *ctl, int argc, char **argv)
+static bool given_waits;
+static const struct option_spec store_ship_specs[] = {
+    {"wait", 0, OPTION_FLAG, &given_waits, NULL, "return when all these records are there"},
+};
+
+static int store_ship(struct ctl *ctl)
 {
-    bool waits = false;
-    const struct option_spec specs[] = {
-        {"wait", 0, OPTION_FLAG, &waits, NULL, "return when all these records are there"},
-    };
-    const struct command_help help = {
-        "adminctl store ship [--wait]",
-        "Upload now all records that the streams of all namespaces have; with -N, only those of "
-        "that namespace. If a stream is left out, it says why, and the exit code is not 0."};
-    struct options_result args;
     struct ships streams = {.said_left = UINT64_MAX,
                             .say_ms = isatty(STDERR_FILENO) == 1 ? TERMINAL_MS : SAY_MS};
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, 0, &args)) {
-        return args.exit_code;
-    }
     int result = store_require(ctl, &streams.wait);
     if (result == 0 && streams.wait.size != 0) {
         ctl_note("%s", buf_text(&streams.wait));
     }
     int left_out = result == 0 ? namespaces_each_stream(ctl, begin_stream, &streams) : 0;
-    while (result == 0 && waits && streams.done < streams.count) {
+    while (result == 0 && given_waits && streams.done < streams.count) {
         result = wait_for_namespace(ctl, &streams);
     }
-    result = result == 0 && waits ? lost_copy_wait(ctl) : result;
+    result = result == 0 && given_waits ? lost_copy_wait(ctl) : result;
     for (size_t i = 0; i < streams.count; i++) {
         mem_free(streams.items[i].name);
         mem_free(streams.items[i].namespace_);
@@ -274,3 +266,13 @@ int store_wait_erased(struct ctl *ctl, const struct uuid *streams, size_t count)
                       "delete NAME --yes NAME --shred --id %s",
                       STUCK_MS_MAX / 60000, id);
 }
+
+const struct command ship_commands[] = {
+    {.usage = "adminctl store ship [--wait]",
+     .summary = "upload all records now",
+     .help = "Upload now all records that the streams of all namespaces have; with -N, only those "
+             "of that namespace. If a stream is left out, it says why, and the exit code is not 0.",
+     OPTIONS(store_ship_specs),
+     .run = store_ship},
+    {0},
+};

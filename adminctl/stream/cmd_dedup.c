@@ -2,9 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/ctl.h"
-#include "adminctl/base/options.h"
-#include "adminctl/base/verbs.h"
+#include "adminctl/base/command.h"
 
 static int show(const struct ctl *ctl, const char *stream, const char *id, bool forget,
                 const struct rg_dedup_info *info)
@@ -35,76 +33,70 @@ static int show(const struct ctl *ctl, const char *stream, const char *id, bool 
     return report_end(&out);
 }
 
-static int dedup_show(struct ctl *ctl, int argc, char **argv)
+static const char *given_id;
+static const struct option_spec dedup_show_specs[] = {
+    {"id", 'i', OPTION_TEXT, &given_id, "ID",
+     "show whether ID is remembered, and the offset of its record"},
+};
+
+static int dedup_show(struct ctl *ctl)
 {
-    const char *id = NULL;
-    const struct option_spec specs[] = {
-        {"id", 'i', OPTION_TEXT, &id, "ID",
-         "show whether ID is remembered, and the offset of its record"},
-    };
-    const struct command_help help = {
-        "adminctl dedup show STREAM [--id ID]",
-        "Show how many message IDs a stream remembers, in memory (hot) and in the server's "
-        "database (cold), and the time of the oldest; or look for one ID."};
-    struct options_result args;
     struct rg_dedup_info info;
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    const char *stream = args.arguments[0];
-    int result = ctl_connect(ctl);
-    if (result != 0) {
-        return result;
-    }
-    int error = id != NULL
-                    ? rg_dedup_find(ctl->client, stream, (struct rg_bytes){id, strlen(id)}, &info)
+    const char *stream = ctl->arguments[0];
+    int error = given_id != NULL
+                    ? rg_dedup_find(ctl->client, stream,
+                                    (struct rg_bytes){given_id, strlen(given_id)}, &info)
                     : rg_dedup_describe(ctl->client, stream, &info);
     if (error < 0) {
         return CTL_FAIL_CALL(ctl, error, "cannot show the IDs of '%s'", stream);
     }
-    result = show(ctl, stream, id, false, &info);
-    return result == CTL_OK && id != NULL && !info.found ? CTL_NOT_FOUND : result;
+    int result = show(ctl, stream, given_id, false, &info);
+    return result == CTL_OK && given_id != NULL && !info.found ? CTL_NOT_FOUND : result;
 }
 
-static int dedup_forget(struct ctl *ctl, int argc, char **argv)
+static bool given_all;
+static const struct option_spec dedup_forget_specs[] = {
+    {"id", 'i', OPTION_TEXT, &given_id, "ID", "forget this ID"},
+    {"all", 'a', OPTION_FLAG, &given_all, NULL, "forget all IDs"},
+};
+
+static int dedup_forget(struct ctl *ctl)
 {
-    const char *id = NULL;
-    bool all = false;
-    const struct option_spec specs[] = {
-        {"id", 'i', OPTION_TEXT, &id, "ID", "forget this ID"},
-        {"all", 'a', OPTION_FLAG, &all, NULL, "forget all IDs"},
-    };
-    const struct command_help help = {"adminctl dedup forget STREAM --id ID | --all",
-                                      "Forget message IDs: the next record with such an ID is "
-                                      "stored, even if the stream has one already."};
-    struct options_result args;
     struct rg_dedup_info info;
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    if ((id != NULL) == all) {
+    if ((given_id != NULL) == given_all) {
         return ctl_usage("dedup forget: --id ID or --all");
     }
-    const char *stream = args.arguments[0];
+    const char *stream = ctl->arguments[0];
     int result = ctl_connect(ctl);
     if (result != 0) {
         return result;
     }
-    int error = rg_dedup_forget(ctl->client, stream,
-                                (struct rg_bytes){id, id != NULL ? strlen(id) : 0}, &info);
+    int error = rg_dedup_forget(
+        ctl->client, stream, (struct rg_bytes){given_id, given_id != NULL ? strlen(given_id) : 0},
+        &info);
     if (error < 0) {
         return CTL_FAIL_CALL(ctl, error, "cannot forget IDs of '%s'", stream);
     }
-    return show(ctl, stream, id, true, &info);
+    return show(ctl, stream, given_id, true, &info);
 }
 
-int cmd_dedup(struct ctl *ctl, int argc, char **argv)
-{
-    static const struct verb verbs[] = {
-        {"show", dedup_show, "show how many IDs are remembered, or look for one"},
-        {"forget", dedup_forget, "forget IDs, so that they can be published again"},
-    };
-    return VERBS_RUN("dedup", verbs, ctl, argc, argv);
-}
+const struct command dedup_commands[] = {
+    {.usage = "adminctl dedup VERB ...",
+     .summary = "show and forget the message IDs that a stream remembers"},
+    {.usage = "adminctl dedup show STREAM [--id ID]",
+     .summary = "show how many IDs are remembered, or look for one",
+     .help = "Show how many message IDs a stream remembers, in memory (hot) and in the server's "
+             "database (cold), and the time of the oldest; or look for one ID.",
+     OPTIONS(dedup_show_specs),
+     .connect = ctl_connect,
+     .run = dedup_show},
+    {.usage = "adminctl dedup forget STREAM --id ID | --all",
+     .summary = "forget IDs, so that they can be published again",
+     .help = "Forget message IDs: the next record with such an ID is stored, even if the stream "
+             "has one already.",
+     OPTIONS(dedup_forget_specs),
+     .run = dedup_forget},
+    {0},
+};

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/text.h"
 #include "common/run/conf_text.h"
@@ -15,11 +16,10 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
-#include "adminctl/base/verbs.h"
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
 
-enum { SECRET_FILE_MAX = 32768, WHAT_SIZE = 600, OWN_OPTIONS = 6, FORMAT_NOT_GIVEN = 99 };
+enum { SECRET_FILE_MAX = 32768, FORMAT_NOT_GIVEN = 99 };
 
 #define SECRET_FILE_OPTION(target)                                                                 \
     {                                                                                              \
@@ -28,29 +28,14 @@ enum { SECRET_FILE_MAX = 32768, WHAT_SIZE = 600, OWN_OPTIONS = 6, FORMAT_NOT_GIV
             "one: " PUSH_SECRET_FORM                                                               \
     }
 
-/* The push that a command is about. */
-struct named {
-    const char *stream;
-    const char *name;
-    char what[WHAT_SIZE];
-};
-
-static struct named named_of(const struct options_result *args, const char *verb)
-{
-    struct named self = {.stream = args->arguments[0], .name = args->arguments[1]};
-    (void) snprintf(self.what, sizeof(self.what), "%s push '%.255s' of stream '%.255s'", verb,
-                    self.name, self.stream);
-    return self;
-}
-
 /* Describe a group that must be a push. Returns 0 or an exit code. */
-static int describe(struct ctl *ctl, const struct named *push, Railgun__DescribeOk **ret_answer)
+static int describe(struct ctl *ctl, Railgun__DescribeOk **ret_answer)
 {
-    int result = ask_describe(ctl, push->stream, push->name, push->what, ret_answer);
+    int result = ask_describe(ctl, ctl->arguments[0], ctl->arguments[1], ctl->what, ret_answer);
     if (result == 0 &&
         ((*ret_answer)->group->spec == NULL || (*ret_answer)->group->spec->push == NULL)) {
         SCAN_FREE(ret_answer);
-        return ctl_refuse(ERR_NOT_FOUND, "cannot %s: this group is no push", push->what);
+        return ctl_refuse(ERR_NOT_FOUND, "cannot %s: this group is no push", ctl->what);
     }
     return result;
 }
@@ -69,12 +54,11 @@ static int check_server(struct ctl *ctl, const char *what)
 }
 
 /* `secret` may be NULL. */
-static int show_result(const struct ctl *ctl, const struct named *push, const char *result,
-                       const char *secret)
+static int show_result(const struct ctl *ctl, const char *result, const char *secret)
 {
     struct output *out = report_object(ctl);
-    output_text(out, "stream", span_of(push->stream));
-    output_text(out, "push", span_of(push->name));
+    output_text(out, "stream", span_of(ctl->arguments[0]));
+    output_text(out, "push", span_of(ctl->arguments[1]));
     output_text(out, "result", span_of(result));
     if (secret != NULL) {
         output_text(out, "secret", span_of(secret));
@@ -142,14 +126,13 @@ static int headers_put(const char *path, ProtobufCMessage *spec)
 }
 
 /* `version` UINT64_MAX: not given. */
-static Railgun__Ensure request_of(const struct named *push, Railgun__GroupSpec *spec,
-                                  uint64_t version)
+static Railgun__Ensure request_of(const struct ctl *ctl, Railgun__GroupSpec *spec, uint64_t version)
 {
     Railgun__Ensure request = {
         MESSAGE(ensure),
         WITH(kind, RAILGUN__KIND__KIND_GROUP),
-        .name = borrowed(push->stream),
-        .group = borrowed(push->name),
+        .name = borrowed(ctl->arguments[0]),
+        .group = borrowed(ctl->arguments[1]),
         .has_version = version != UINT64_MAX,
         .version = version,
         .group_spec = spec,
@@ -168,10 +151,10 @@ static bool has_stored(const Railgun__EnsureOk *answer)
 }
 
 /* A secret that was made here is only for a new push: one that exists keeps its own. */
-static int ensure_send(struct ctl *ctl, const struct named *push, Railgun__Ensure *request,
-                       const char *secret, bool is_made_here)
+static int ensure_send(struct ctl *ctl, Railgun__Ensure *request, const char *secret,
+                       bool is_made_here)
 {
-    const struct ensure_object object = {"push", push->stream, push->name};
+    const struct ensure_object object = {"push", ctl->arguments[0], ctl->arguments[1]};
     Railgun__PushSpec *spec = request->group_spec->push;
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
@@ -181,9 +164,9 @@ static int ensure_send(struct ctl *ctl, const struct named *push, Railgun__Ensur
     request->mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
     int error = is_made_here ? ASK_QUIETLY(ctl, request, &answer, &refusal) : 0;
     if (error != 0) {
-        result = ensure_explain(ctl, &object, error, refusal, push->what, true);
+        result = ensure_explain(ctl, &object, error, refusal, ctl->what, true);
     } else if (is_made_here && has_stored(answer)) {
-        result = show_result(ctl, push, "created", secret);
+        result = show_result(ctl, "created", secret);
     } else {
         spec->secret = is_made_here ? NULL : spec->secret;
         request->has_mode = false;
@@ -194,58 +177,46 @@ static int ensure_send(struct ctl *ctl, const struct named *push, Railgun__Ensur
     return result;
 }
 
-static int push_ensure(struct ctl *ctl, int argc, char **argv)
+static const char *given_url;
+static unsigned given_format = FORMAT_NOT_GIVEN;
+static const char *given_from;
+static const char *given_secret_file;
+static const char *given_headers_file;
+static uint64_t given_version = UINT64_MAX;
+static const struct option_spec push_ensure_specs[] = {
+    {"url", 'u', OPTION_TEXT, &given_url, "URL", "where the records are posted"},
+    {"format", 0, OPTION_CHOICE, &given_format, "batch|single",
+     "batch (default): records as JSON, with their offsets; single: one payload at a time"},
+    {"from", 0, OPTION_TEXT, &given_from, "WHERE",
+     "where a new push starts (default: first): " CTL_START_FORMS},
+    SECRET_FILE_OPTION(&given_secret_file),
+    {"headers-file", 0, OPTION_TEXT, &given_headers_file, "FILE",
+     "send the secret headers in FILE (-: standard input) with each request: lines such as "
+     "`Authorization: Bearer TOKEN`"},
+    ENSURE_VERSION_OPTION(&given_version),
+};
+
+static int push_ensure(struct ctl *ctl)
 {
-    const char *url = NULL;
-    const char *from = NULL;
-    const char *secret_file = NULL;
-    const char *headers_file = NULL;
-    unsigned format = FORMAT_NOT_GIVEN;
-    uint64_t version = UINT64_MAX;
-    const char *values[CONFIGURE_FIELDS_MAX] = {NULL};
-    struct option_spec specs[OWN_OPTIONS + CONFIGURE_FIELDS_MAX] = {
-        {"url", 'u', OPTION_TEXT, &url, "URL", "where the records are posted"},
-        {"format", 0, OPTION_CHOICE, &format, "batch|single",
-         "batch (default): records as JSON, with their offsets; single: one payload at a time"},
-        {"from", 0, OPTION_TEXT, &from, "WHERE",
-         "where a new push starts (default: first): " CTL_START_FORMS},
-        SECRET_FILE_OPTION(&secret_file),
-        {"headers-file", 0, OPTION_TEXT, &headers_file, "FILE",
-         "send the secret headers in FILE (-: standard input) with each request: lines such as "
-         "`Authorization: Bearer TOKEN`"},
-        {"version", 'V', OPTION_NUMBER, &version, "N",
-         "version of this configuration; changes need a higher one (default: the stored one, at "
-         "first 1)"},
-    };
-    size_t count = OWN_OPTIONS + configure_options(true, specs + OWN_OPTIONS, values);
-    const struct command_help help = {
-        "adminctl push ensure STREAM PUSH --url URL [options]",
-        "Create a push, or check its configuration. A push is an exclusive group whose records are "
-        "posted to a URL. The secret with which its requests are signed is shown once.\n"
-        "Exit code 4 if it exists with another configuration; the differences are shown."};
-    struct options_result args;
-    if (!options_read(&help, specs, count, argc, argv, 2, 2, &args)) {
-        return args.exit_code;
-    }
-    if (url == NULL) {
+    if (given_url == NULL) {
         return ctl_usage("push ensure: --url is needed");
     }
-    const struct named push = named_of(&args, "ensure");
     LOCAL_BUF(problem);
     struct buf secret = {0};
     ProtobufCMessage *spec = setting_new(&railgun__group_spec__descriptor);
-    Railgun__Ensure request = request_of(&push, (Railgun__GroupSpec *) spec, version);
-    int error = setting_put(spec, "push.url", url, &problem);
-    error = error != 0 ? error : configure_put(true, values, spec, &problem);
+    Railgun__Ensure request = request_of(ctl, (Railgun__GroupSpec *) spec, given_version);
+    int error = setting_put(spec, "push.url", given_url, &problem);
+    error = error != 0 ? error : configure_put(true, spec, &problem);
     int result = error != 0 ? ctl_refuse(ERR_USAGE, "%s", buf_text(&problem))
-                            : configure_start(from, request.group_spec);
-    result = result != 0 ? result : secret_get(secret_file, &secret);
-    result = result != 0 || headers_file == NULL ? result : headers_put(headers_file, spec);
-    result = result != 0 ? result : check_server(ctl, push.what);
+                            : configure_start(given_from, request.group_spec);
+    result = result != 0 ? result : secret_get(given_secret_file, &secret);
+    result =
+        result != 0 || given_headers_file == NULL ? result : headers_put(given_headers_file, spec);
+    result = result != 0 ? result : check_server(ctl, ctl->what);
     if (result == 0) {
-        request.group_spec->push->has_format = format != FORMAT_NOT_GIVEN;
-        request.group_spec->push->format = (Railgun__PushSpec__Format) format;
-        result = ensure_send(ctl, &push, &request, buf_text(&secret), secret_file == NULL);
+        request.group_spec->push->has_format = given_format != FORMAT_NOT_GIVEN;
+        request.group_spec->push->format = (Railgun__PushSpec__Format) given_format;
+        result = ensure_send(ctl, &request, buf_text(&secret), given_secret_file == NULL);
     }
     scan_free(&spec);
     buf_erase(&secret);
@@ -253,50 +224,41 @@ static int push_ensure(struct ctl *ctl, int argc, char **argv)
 }
 
 /* Give the push the secrets of `change`. Returns 0 or an exit code. */
-static int change_secrets(struct ctl *ctl, const struct named *push, Railgun__PushSpec change)
+static int change_secrets(struct ctl *ctl, Railgun__PushSpec change)
 {
-    const struct ensure_object object = {"push", push->stream, push->name};
+    const struct ensure_object object = {"push", ctl->arguments[0], ctl->arguments[1]};
     LOCAL_MESSAGE(Railgun__DescribeOk, stored);
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
-    int result = describe(ctl, push, &stored);
+    int result = describe(ctl, &stored);
     if (result != 0) {
         return result;
     }
     change.url = stored->group->spec->push->url;
     Railgun__GroupSpec spec = {MESSAGE(group_spec), .push = &change};
-    Railgun__Ensure request = request_of(push, &spec, stored->group->version + 1);
+    Railgun__Ensure request = request_of(ctl, &spec, stored->group->version + 1);
     request.has_mode = true;
     request.mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY;
     int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
     if (error != 0) {
-        result = ensure_explain(ctl, &object, error, refusal, push->what, false);
+        result = ensure_explain(ctl, &object, error, refusal, ctl->what, false);
     } else if (!has_stored(answer)) {
-        result = ctl_refuse(ERR_DIFFERS, "cannot %s: it is locked, or has just been changed",
-                            push->what);
+        result =
+            ctl_refuse(ERR_DIFFERS, "cannot %s: it is locked, or has just been changed", ctl->what);
     }
     return result;
 }
 
-static int push_rotate(struct ctl *ctl, int argc, char **argv)
+static const struct option_spec push_rotate_specs[] = {SECRET_FILE_OPTION(&given_secret_file)};
+
+static int push_rotate(struct ctl *ctl)
 {
-    const char *secret_file = NULL;
-    const struct option_spec specs[] = {SECRET_FILE_OPTION(&secret_file)};
-    const struct command_help help = {
-        "adminctl push rotate STREAM PUSH [--secret-file FILE]",
-        "Give a push a new secret, and become its maker. Requests are also signed with the "
-        "previous secret, until `push retire`. A restored push has no secret: this starts it."};
-    struct options_result args;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 2, 2, &args)) {
-        return args.exit_code;
-    }
-    const struct named push = named_of(&args, "change the secret of");
     struct buf secret = {0};
-    int result = secret_get(secret_file, &secret);
+    int result = secret_get(given_secret_file, &secret);
     Railgun__PushSpec change = {MESSAGE(push_spec), .secret = borrowed(buf_text(&secret))};
-    result = result != 0 ? result : change_secrets(ctl, &push, change);
+    result = result != 0 ? result : change_secrets(ctl, change);
     if (result == 0) {
-        result = show_result(ctl, &push, "rotated", secret_file == NULL ? change.secret : NULL);
+        result = show_result(ctl, "rotated", given_secret_file == NULL ? change.secret : NULL);
     }
     buf_erase(&secret);
     return result;
@@ -304,20 +266,12 @@ static int push_rotate(struct ctl *ctl, int argc, char **argv)
 
 /* --- commands without options --- */
 
-static int push_retire(struct ctl *ctl, int argc, char **argv)
+static int push_retire(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl push retire STREAM PUSH",
-        "Stop signing with the secret that `push rotate` has replaced."};
-    struct options_result args;
-    if (!options_read(&help, NULL, 0, argc, argv, 2, 2, &args)) {
-        return args.exit_code;
-    }
-    const struct named push = named_of(&args, "retire the old secret of");
     char none[] = "";
     Railgun__PushSpec change = {MESSAGE(push_spec), .old_secret = none};
-    int result = change_secrets(ctl, &push, change);
-    return result != 0 ? result : show_result(ctl, &push, "retired", NULL);
+    int result = change_secrets(ctl, change);
+    return result != 0 ? result : show_result(ctl, "retired", NULL);
 }
 
 static void put_item(struct output *out, const Railgun__ListItem *item)
@@ -328,20 +282,11 @@ static void put_item(struct output *out, const Railgun__ListItem *item)
     report_columns(out, &item->base, "url=push_url last_error=push_error");
 }
 
-static int push_ls(struct ctl *ctl, int argc, char **argv)
+static int push_ls(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl push ls [STREAM]",
-        "List the pushes of a stream, or of the namespace, with state, lag and last error. States: "
-        "running, failing, paused, unserved (no pushd has joined), denied (its maker may not read "
-        "the stream), no_secret."};
-    struct options_result args;
-    if (!options_read(&help, NULL, 0, argc, argv, 0, 1, &args)) {
-        return args.exit_code;
-    }
     Railgun__List request = {
         MESSAGE(list),      .kind = RAILGUN__KIND__KIND_GROUP,     .counts = true,
-        WITH(pushes, true), .stream = borrowed(args.arguments[0]),
+        WITH(pushes, true), .stream = borrowed(ctl->arguments[0]),
     };
     int result = check_server(ctl, "list pushes");
     return result != 0 ? result : ask_list(ctl, &request, "list pushes", put_item);
@@ -397,18 +342,10 @@ static void put_info(struct output *out, const Railgun__GroupInfo *info)
     report_columns(out, &info->base, "secrets=push_secrets version");
 }
 
-static int push_info(struct ctl *ctl, int argc, char **argv)
+static int push_info(struct ctl *ctl)
 {
-    const struct command_help help = {"adminctl push info STREAM PUSH",
-                                      "Show the state, last error and position of a push. `group "
-                                      "info` shows more."};
-    struct options_result args;
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    if (!options_read(&help, NULL, 0, argc, argv, 2, 2, &args)) {
-        return args.exit_code;
-    }
-    const struct named push = named_of(&args, "describe");
-    int result = describe(ctl, &push, &answer);
+    int result = describe(ctl, &answer);
     if (result != 0) {
         return result;
     }
@@ -418,111 +355,118 @@ static int push_info(struct ctl *ctl, int argc, char **argv)
 }
 
 /* `is_to_run`: refuse a push that needs more than `push resume`. */
-static int check_push(struct ctl *ctl, const struct named *push, bool is_to_run)
+static int check_push(struct ctl *ctl, bool is_to_run)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    int result = describe(ctl, push, &answer);
+    int result = describe(ctl, &answer);
     const char *state = result == 0 && is_to_run ? answer->group->push_state : NULL;
     if (span_is(span_or_empty(state), "denied") || span_is(span_or_empty(state), "no_secret")) {
         result = ctl_refuse(span_is(span_or_empty(state), "denied") ? ERR_DENIED : ERR_BAD_CONFIG,
                             "cannot %s: it posts nothing while its state is %s. For the remedy, "
                             "see adminctl push info",
-                            push->what, state);
+                            ctl->what, state);
     }
     return result;
 }
 
-static int accept_loss(struct ctl *ctl, const struct named *push)
+static int accept_loss(struct ctl *ctl)
 {
     Railgun__GroupControl request = {
         MESSAGE(group_control),
-        .stream = borrowed(push->stream),
-        .group = borrowed(push->name),
+        .stream = borrowed(ctl->arguments[0]),
+        .group = borrowed(ctl->arguments[1]),
         WITH(accept_loss, true),
         WITH(op, RAILGUN__GROUP_CONTROL__OP__RESUME),
     };
-    int result = ASK(ctl, &request, push->what, NULL);
-    return result != 0 ? result : show_result(ctl, push, "resumed", NULL);
+    int result = ASK(ctl, &request, ctl->what, NULL);
+    return result != 0 ? result : show_result(ctl, "resumed", NULL);
 }
 
-static int switch_run(struct ctl *ctl, const struct command_help *help, int argc, char **argv,
-                      bool is_pause)
+static bool given_accepts_loss;
+static const struct option_spec resume_specs[] = {
+    {"accept-loss", 0, OPTION_FLAG, &given_accepts_loss, NULL,
+     "stop reporting the records that were removed before the receiver had taken them"},
+};
+
+static int pause_or_resume(struct ctl *ctl)
 {
-    bool accepts_loss = false;
-    const struct option_spec specs[] = {
-        {"accept-loss", 0, OPTION_FLAG, &accepts_loss, NULL,
-         "stop reporting the records that were removed before the receiver had taken them"}};
-    struct options_result args;
-    if (!options_read(help, specs, is_pause ? 0 : 1, argc, argv, 2, 2, &args)) {
-        return args.exit_code;
-    }
-    const struct named push = named_of(&args, is_pause ? "pause" : "resume");
-    int result = check_push(ctl, &push, !is_pause && !accepts_loss);
-    if (result != 0 || accepts_loss) {
-        return result != 0 ? result : accept_loss(ctl, &push);
+    bool is_pause = strcmp(ctl->verb, "pause") == 0;
+    int result = check_push(ctl, !is_pause && !given_accepts_loss);
+    if (result != 0 || given_accepts_loss) {
+        return result != 0 ? result : accept_loss(ctl);
     }
     struct rg_group_info info = {0};
-    int error = is_pause ? rg_group_pause(ctl->client, push.stream, push.name, NULL)
-                         : rg_group_info(ctl->client, push.stream, push.name, &info);
+    int error = is_pause ? rg_group_pause(ctl->client, ctl->arguments[0], ctl->arguments[1], NULL)
+                         : rg_group_info(ctl->client, ctl->arguments[0], ctl->arguments[1], &info);
     if (error == 0 && info.delayed != 0) { /* not otherwise: an open request would be repeated */
-        error = rg_group_release(ctl->client, push.stream, push.name, 0, 0, 0, NULL);
+        error = rg_group_release(ctl->client, ctl->arguments[0], ctl->arguments[1], 0, 0, 0, NULL);
     }
     if (error == 0 && !is_pause) {
-        error = rg_group_resume(ctl->client, push.stream, push.name, NULL);
+        error = rg_group_resume(ctl->client, ctl->arguments[0], ctl->arguments[1], NULL);
     }
     rg_group_info_free(&info);
-    return error != 0 ? CTL_FAIL_CALL(ctl, error, "cannot %s", push.what)
-                      : show_result(ctl, &push, is_pause ? "paused" : "resumed", NULL);
+    return error != 0 ? CTL_FAIL_CALL(ctl, error, "cannot %s", ctl->what)
+                      : show_result(ctl, is_pause ? "paused" : "resumed", NULL);
 }
 
-static int push_pause(struct ctl *ctl, int argc, char **argv)
+static int push_delete(struct ctl *ctl)
 {
-    const struct command_help help = {
-        "adminctl push pause STREAM PUSH",
-        "Post nothing until `push resume`. A request that is on its way is finished."};
-    return switch_run(ctl, &help, argc, argv, true);
+    int result = check_push(ctl, false);
+    result = result != 0 ? result : ask_delete(ctl, ctl->arguments[0], ctl->arguments[1]);
+    return result != 0 ? result : show_result(ctl, "deleted", NULL);
 }
 
-static int push_resume(struct ctl *ctl, int argc, char **argv)
-{
-    const struct command_help help = {
-        "adminctl push resume STREAM PUSH [--accept-loss]",
-        "Go on after a pause. A push that waits after a failure tries again at once."};
-    return switch_run(ctl, &help, argc, argv, false);
-}
-
-static int push_delete(struct ctl *ctl, int argc, char **argv)
-{
-    const char *confirm = NULL;
-    const struct option_spec specs[] = {
-        {"yes", 'y', OPTION_TEXT, &confirm, "PUSH",
-         "repeat the name of the push to confirm: its position and secret will be lost"}};
-    const struct command_help help = {"adminctl push delete STREAM PUSH --yes PUSH",
-                                      "Delete a push; the records stay."};
-    struct options_result args;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 2, 2, &args)) {
-        return args.exit_code;
-    }
-    const struct named push = named_of(&args, "delete");
-    if (confirm == NULL || strcmp(confirm, push.name) != 0) {
-        return ctl_usage("push delete: repeat the name to confirm: --yes %s", push.name);
-    }
-    int result = check_push(ctl, &push, false);
-    result = result != 0 ? result : ask_delete(ctl, push.stream, push.name);
-    return result != 0 ? result : show_result(ctl, &push, "deleted", NULL);
-}
-
-int cmd_push(struct ctl *ctl, int argc, char **argv)
-{
-    static const struct verb verbs[] = {
-        {"ensure", push_ensure, "create a push, or check its configuration"},
-        {"ls", push_ls, "list pushes with their state and lag"},
-        {"info", push_info, "show state, last error and position"},
-        {"pause", push_pause, "stop posting"},
-        {"resume", push_resume, "post again, at once"},
-        {"rotate", push_rotate, "make a new secret; the previous one stays valid"},
-        {"retire", push_retire, "end the previous secret"},
-        {"delete", push_delete, "delete a push and its position"},
-    };
-    return VERBS_RUN("push", verbs, ctl, argc, argv);
-}
+const struct command push_commands[] = {
+    {.usage = "adminctl push VERB ...", .summary = "post the records of a stream to a URL"},
+    {.usage = "adminctl push ensure STREAM PUSH --url URL [options]",
+     .summary = "create a push, or check its configuration",
+     .help =
+         "Create a push, or check its configuration. A push is an exclusive group whose records "
+         "are posted to a URL. The secret with which its requests are signed is shown once.\nExit "
+         "code 4 if it exists with another configuration; the differences are shown.",
+     OPTIONS(push_ensure_specs),
+     .more_options = configure_group_options,
+     .what = "ensure push '$2' of stream '$1'",
+     .run = push_ensure},
+    {.usage = "adminctl push ls [STREAM]",
+     .summary = "list pushes with their state and lag",
+     .help = "List the pushes of a stream, or of the namespace, with state, lag and last error. "
+             "States: running, failing, paused, unserved (no pushd has joined), denied (its maker "
+             "may not read the stream), no_secret.",
+     .run = push_ls},
+    {.usage = "adminctl push info STREAM PUSH",
+     .summary = "show state, last error and position",
+     .help = "Show the state, last error and position of a push. `group info` shows more.",
+     .what = "describe push '$2' of stream '$1'",
+     .run = push_info},
+    {.usage = "adminctl push pause STREAM PUSH",
+     .summary = "stop posting",
+     .help = "Post nothing until `push resume`. A request that is on its way is finished.",
+     .what = "pause push '$2' of stream '$1'",
+     .run = pause_or_resume},
+    {.usage = "adminctl push resume STREAM PUSH [--accept-loss]",
+     .summary = "post again, at once",
+     .help = "Go on after a pause. A push that waits after a failure tries again at once.",
+     OPTIONS(resume_specs),
+     .what = "resume push '$2' of stream '$1'",
+     .run = pause_or_resume},
+    {.usage = "adminctl push rotate STREAM PUSH [--secret-file FILE]",
+     .summary = "make a new secret; the previous one stays valid",
+     .help = "Give a push a new secret, and become its maker. Requests are also signed with the "
+             "previous secret, until `push retire`. A restored push has no secret: this starts it.",
+     OPTIONS(push_rotate_specs),
+     .what = "change the secret of push '$2' of stream '$1'",
+     .run = push_rotate},
+    {.usage = "adminctl push retire STREAM PUSH",
+     .summary = "end the previous secret",
+     .help = "Stop signing with the secret that `push rotate` has replaced.",
+     .what = "retire the old secret of push '$2' of stream '$1'",
+     .run = push_retire},
+    {.usage = "adminctl push delete STREAM PUSH --yes PUSH",
+     .summary = "delete a push and its position",
+     .help = "Delete a push; the records stay.",
+     .confirm = "repeat the name of the push to confirm: its position and secret will be lost",
+     .what = "delete push '$2' of stream '$1'",
+     .run = push_delete},
+    {0},
+};

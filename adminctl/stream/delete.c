@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/uuid.h"
 #include "common/wire/client.pb-c.h"
@@ -11,7 +12,6 @@
 
 #include "adminctl/base/request.h"
 #include "adminctl/spec/ensure.h"
-#include "adminctl/base/options.h"
 #include "adminctl/store/shred.h"
 #include "adminctl/store/store.h"
 
@@ -43,46 +43,32 @@ static int show_deleted(const struct ctl *ctl, const char *name, const Railgun__
     return report_end(&out);
 }
 
-int retire_delete(struct ctl *ctl, int argc, char **argv)
+static bool given_now;
+static bool given_shreds;
+static const char *given_id_text;
+static const struct option_spec stream_delete_specs[] = {
+    {"now", 0, OPTION_FLAG, &given_now, NULL,
+     "delete it for ever, so that it cannot be undeleted; also works after an ordinary delete"},
+    {"shred", 0, OPTION_FLAG, &given_shreds, NULL,
+     "as --now, and wait until its key and records are deleted in the object store"},
+    {"id", 0, OPTION_TEXT, &given_id_text, "ID", "only the stream with this ID"}};
+
+static int stream_delete(struct ctl *ctl)
 {
-    const char *confirm = NULL;
-    const char *id_text = NULL;
-    bool now = false;
-    bool shreds = false;
-    const struct option_spec specs[] = {
-        {"yes", 'y', OPTION_TEXT, &confirm, "NAME", "repeat the stream's name to confirm"},
-        {"now", 0, OPTION_FLAG, &now, NULL,
-         "delete it for ever, so that it cannot be undeleted; also works after an ordinary delete"},
-        {"shred", 0, OPTION_FLAG, &shreds, NULL,
-         "as --now, and wait until its key and records are deleted in the object store"},
-        {"id", 0, OPTION_TEXT, &id_text, "ID", "only the stream with this ID"}};
-    const struct command_help help = {
-        "adminctl stream delete NAME --yes NAME [--now | --shred] [--id ID]",
-        "Delete a stream, its records and its groups. Its name is free at once. `adminctl stream "
-        "undelete` restores it within its delete_grace_ms (default 24 h)."};
-    struct options_result args;
-    int result = 0;
-    char what[320];
     struct uuid id = {{0}};
     bool has_id = false;
     LOCAL_MESSAGE(Railgun__DeleteOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
     struct shred shred = {0};
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    if (confirm == NULL || strcmp(confirm, args.arguments[0]) != 0) {
-        return ctl_usage("stream delete: repeat the name to confirm: --yes %s", args.arguments[0]);
-    }
-    result = id_parse(id_text, &id, &has_id);
+    int result = id_parse(given_id_text, &id, &has_id);
     if (result != 0) {
         return result;
     }
-    Railgun__Delete request = {MESSAGE(delete), .name = borrowed(args.arguments[0])};
-    (void) snprintf(what, sizeof(what), "delete stream '%.255s'", args.arguments[0]);
-    result = shreds ? store_require(ctl, NULL) : ctl_connect(ctl);
-    result = result == 0 && shreds ? shred_begin(ctl, request.name, what, &shred) : result;
+    Railgun__Delete request = {MESSAGE(delete), .name = borrowed(ctl->arguments[0])};
+    result = given_shreds ? store_require(ctl, NULL) : ctl_connect(ctl);
+    result =
+        result == 0 && given_shreds ? shred_begin(ctl, request.name, ctl->what, &shred) : result;
     if (result != 0) {
         return result;
     }
@@ -90,55 +76,45 @@ int retire_delete(struct ctl *ctl, int argc, char **argv)
     request.kind = RAILGUN__KIND__KIND_STREAM;
     request.has_reads_unconfirmed = true;
     request.reads_unconfirmed = true;
-    request.has_now = now || shreds;
-    request.now = now || shreds;
+    request.has_now = given_now || given_shreds;
+    request.now = given_now || given_shreds;
     request.has_stream_id = has_id;
     request.stream_id = (ProtobufCBinaryData){sizeof(id.bytes), id.bytes};
     int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
-    if (error == ERR_NOT_FOUND && shreds && has_id) { /* deleted for good: wait for its objects */
+    if (error == ERR_NOT_FOUND && given_shreds &&
+        has_id) { /* deleted for good: wait for its objects */
         return shred_wait(ctl, &shred, uuid_span(&id));
     }
     if (error != 0) {
-        return ask_explain(ctl, error, refusal, what);
+        return ask_explain(ctl, error, refusal, ctl->what);
     }
-    result = shreds ? shred_wait(ctl, &shred, bytes_of(answer->stream_id)) : 0;
-    return result == 0 ? show_deleted(ctl, args.arguments[0], answer, shreds) : result;
+    result = given_shreds ? shred_wait(ctl, &shred, bytes_of(answer->stream_id)) : 0;
+    return result == 0 ? show_deleted(ctl, ctl->arguments[0], answer, given_shreds) : result;
 }
 
-int retire_undelete(struct ctl *ctl, int argc, char **argv)
+static const struct option_spec stream_undelete_specs[] = {
+    {"id", 0, OPTION_TEXT, &given_id_text, "ID",
+     "which one, if several with that name were deleted (see `stream ls --deleted`)"}};
+
+static int stream_undelete(struct ctl *ctl)
 {
-    const char *id_text = NULL;
-    const struct option_spec specs[] = {
-        {"id", 0, OPTION_TEXT, &id_text, "ID",
-         "which one, if several with that name were deleted (see `stream ls --deleted`)"}};
-    const struct command_help help = {
-        "adminctl stream undelete NAME [--id ID]",
-        "Restore a deleted stream with its records, groups and their positions.\nExit code 4 if "
-        "another stream has got the name meanwhile."};
-    struct options_result args;
-    int result = 0;
-    char what[320];
     struct uuid id = {{0}};
     bool has_id = false;
     LOCAL_MESSAGE(Railgun__UndeleteOk, answer);
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    result = id_parse(id_text, &id, &has_id);
+    int result = id_parse(given_id_text, &id, &has_id);
     if (result != 0) {
         return result;
     }
-    Railgun__Undelete request = {MESSAGE(undelete), .name = borrowed(args.arguments[0]),
+    Railgun__Undelete request = {MESSAGE(undelete), .name = borrowed(ctl->arguments[0]),
                                  .has_stream_id = has_id,
                                  .stream_id = {sizeof(id.bytes), id.bytes}};
-    (void) snprintf(what, sizeof(what), "undelete stream '%.255s'", args.arguments[0]);
-    result = ASK(ctl, &request, what, &answer);
+    result = ASK(ctl, &request, ctl->what, &answer);
     if (result != 0) {
         return result;
     }
     struct output *out = report_object(ctl);
-    output_text(out, "stream", span_of(args.arguments[0]));
+    output_text(out, "stream", span_of(ctl->arguments[0]));
     output_text(out, "result", span_of("undeleted"));
     ensure_put_stream_id(out, answer->stream_id);
     return report_end(&out);
@@ -152,7 +128,7 @@ static void put_deleted(struct output *out, const Railgun__ListItem *item)
                    "deleted=deleted_us:time undelete_until=undelete_until_us:time description");
 }
 
-int retire_list(struct ctl *ctl, const char *prefix)
+int delete_list_streams(struct ctl *ctl, const char *prefix)
 {
     Railgun__List request = {
         MESSAGE(list),           .kind = RAILGUN__KIND__KIND_STREAM, WITH(deleted, true),
@@ -160,3 +136,22 @@ int retire_list(struct ctl *ctl, const char *prefix)
     };
     return ask_list(ctl, &request, "list deleted streams", put_deleted);
 }
+
+const struct command delete_commands[] = {
+    {.usage = "adminctl stream delete NAME --yes NAME [--now | --shred] [--id ID]",
+     .summary = "delete a stream",
+     .help = "Delete a stream, its records and its groups. Its name is free at once. `adminctl "
+             "stream undelete` restores it within its delete_grace_ms (default 24 h).",
+     .confirm = "repeat the stream's name to confirm",
+     OPTIONS(stream_delete_specs),
+     .what = "delete stream '$1'",
+     .run = stream_delete},
+    {.usage = "adminctl stream undelete NAME [--id ID]",
+     .summary = "restore a deleted stream",
+     .help = "Restore a deleted stream with its records, groups and their positions.\nExit code 4 "
+             "if another stream has got the name meanwhile.",
+     OPTIONS(stream_undelete_specs),
+     .what = "undelete stream '$1'",
+     .run = stream_undelete},
+    {0},
+};

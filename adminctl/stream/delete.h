@@ -4,10 +4,7 @@
 
 #include "adminctl/base/ctl.h"
 
-/* Commands, as declared in ctl.h. */
-int retire_delete(struct ctl *ctl, int argc, char **argv);
-int retire_undelete(struct ctl *ctl, int argc, char **argv);
 /* Print the deleted streams that can be undeleted. `prefix` may be NULL. */
-int retire_list(struct ctl *ctl, const char *prefix);
+int delete_list_streams(struct ctl *ctl, const char *prefix);
 
 #endif

@@ -1,17 +1,14 @@
 /* move: choose the nodes that have the replicas of a stream. */
-#include "adminctl/stream/move.h"
-
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
-#include "adminctl/base/options.h"
-#include "adminctl/base/output.h"
 
 enum { NODES_MAX = 5 };
 
@@ -64,54 +61,56 @@ static int send_move(struct ctl *ctl, const Railgun__Cluster *request, const cha
                          "cannot %s", what);
 }
 
-int stream_move(struct ctl *ctl, int argc, char **argv)
+static const char *given_to;
+static bool given_automatic;
+static const struct option_spec stream_move_specs[] = {
+    {"to", 0, OPTION_TEXT, &given_to, "N,N,N",
+     "three or five nodes (`adminctl node ls`), or one if it has one replica; the first leads"},
+    {"auto", 0, OPTION_FLAG, &given_automatic, NULL, "let the cluster choose the nodes again"},
+};
+
+static int stream_move(struct ctl *ctl)
 {
-    const char *to = NULL;
-    bool is_automatic = false;
-    const struct option_spec specs[] = {
-        {"to", 0, OPTION_TEXT, &to, "N,N,N",
-         "three or five nodes (`adminctl node ls`), or one if it has one replica; the first leads"},
-        {"auto", 0, OPTION_FLAG, &is_automatic, NULL, "let the cluster choose the nodes again"},
-    };
-    const struct command_help help = {
-        "adminctl stream move NAME --to N,N,N|--auto",
-        "Choose the nodes that have the replicas of a stream. New replicas copy all records. "
-        "Then the replicas on other nodes are removed. Programs go on meanwhile. `adminctl stream "
-        "info NAME` shows what the new ones still lack.\nUntil --auto, the cluster moves this "
-        "stream only to replace a node."};
-    struct options_result args;
     uint32_t nodes[NODES_MAX];
-    char what[320];
     LOCAL_MESSAGE(Railgun__DescribeOk, described);
 
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 1, 1, &args)) {
-        return args.exit_code;
-    }
-    size_t count = to != NULL ? read_nodes(to, nodes) : 0;
-    if (is_automatic ? to != NULL : count % 2 == 0) {
+    size_t count = given_to != NULL ? read_nodes(given_to, nodes) : 0;
+    if (given_automatic ? given_to != NULL : count % 2 == 0) {
         return ctl_usage("stream move: give three nodes, for example --to 1,2,4; or five, or one; "
                          "or --auto");
     }
-    (void) snprintf(what, sizeof(what), "move stream '%.255s'", args.arguments[0]);
-    int result = ask_describe(ctl, args.arguments[0], NULL, what, &described);
+    int result = ask_describe(ctl, ctl->arguments[0], NULL, ctl->what, &described);
     if (result != 0) {
         return result;
     }
     Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__MOVE_STREAM),
                                 WITH(log_group, described->stream->log_group)};
     bool is_unchanged = is_there(described->stream, nodes, count);
-    request.has_automatic = request.automatic = is_automatic;
+    request.has_automatic = request.automatic = given_automatic;
     request.n_nodes = count;
     request.nodes = nodes;
-    result = send_move(ctl, &request, what);
+    result = send_move(ctl, &request, ctl->what);
     if (result != 0) {
         return result;
     }
     struct output *out = report_object(ctl);
-    output_text(out, "stream", span_of(args.arguments[0]));
+    output_text(out, "stream", span_of(ctl->arguments[0]));
     output_text(out, "result",
-                span_of(is_automatic   ? "automatic"
-                        : is_unchanged ? "unchanged"
-                                       : "moving"));
+                span_of(given_automatic ? "automatic"
+                        : is_unchanged  ? "unchanged"
+                                        : "moving"));
     return report_end(&out);
 }
+
+const struct command move_commands[] = {
+    {.usage = "adminctl stream move NAME --to N,N,N|--auto",
+     .summary = "choose the nodes that have its replicas",
+     .help = "Choose the nodes that have the replicas of a stream. New replicas copy all records. "
+             "Then the replicas on other nodes are removed. Programs go on meanwhile. `adminctl "
+             "stream info NAME` shows what the new ones still lack.\nUntil --auto, the cluster "
+             "moves this stream only to replace a node.",
+     OPTIONS(stream_move_specs),
+     .what = "move stream '$1'",
+     .run = stream_move},
+    {0},
+};

@@ -1,12 +1,11 @@
 /* stream verify: do all replicas of a stream have the same records? It asks each replica for one
  * small part at a time. So if it is interrupted, the nodes stop reading, too. */
-#include "adminctl/stream/verify.h"
-
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/name.h"
 #include "common/wire/client.pb-c.h"
@@ -14,9 +13,7 @@
 
 #include "adminctl/base/request.h"
 #include "adminctl/stream/compare.h"
-#include "adminctl/base/ctl.h"
 #include "adminctl/base/namespaces.h"
-#include "adminctl/base/options.h"
 #include "adminctl/base/progress.h"
 #include "adminctl/store/store.h"
 #include "adminctl/store/missing.h"
@@ -211,42 +208,24 @@ static int verify_stream(void *ud, struct ctl *ctl, const char *name)
     return result == 0 ? 0 : self->exit_code;
 }
 
-int stream_verify(struct ctl *ctl, int argc, char **argv)
+static bool given_all;
+static const struct option_spec stream_verify_specs[] = {
+    {"all", 0, OPTION_FLAG, &given_all, NULL,
+     "all streams of all namespaces; with -N, only of that one"},
+};
+
+static int stream_verify(struct ctl *ctl)
 {
-    bool all = false;
-    const struct option_spec specs[] = {
-        {"all", 0, OPTION_FLAG, &all, NULL,
-         "all streams of all namespaces; with -N, only of that one"},
-    };
-    const struct command_help help = {
-        "adminctl stream verify STREAM...|--all",
-        "Read all records of a stream from the disks of all its nodes, and compare them. Prints a "
-        "line for each node with the state of its records from `first` to `last`:\n"
-        "ok: they are the same as on the other nodes.\n"
-        "damaged: they cannot be read.\n"
-        "different: the first one differs from the other nodes; the rest was not compared.\n"
-        "behind: the node does not have them yet.\n"
-        "down: the node does not answer.\n"
-        "Then the leader reads all objects of the stream in the object store. What the store has "
-        "lost is uploaded again if a disk has it. Otherwise there is a line without a node:\n"
-        "missing: neither the store nor a disk has these records.\n"
-        "store down: the objects cannot be read now.\n"
-        "Exit code 0: all are ok; 3: some are not. It can be interrupted."};
-    struct options_result args;
-    if (!options_read(&help, specs, OPTIONS_COUNT(specs), argc, argv, 0, OPTIONS_ARGUMENTS_MAX,
-                      &args)) {
-        return args.exit_code;
-    }
-    if (all == (args.count != 0)) {
+    if (given_all == (ctl->argument_count != 0)) {
         return ctl_usage("stream verify: give the names of streams, or --all");
     }
     struct verifying self = {
         .ctl = ctl, .out = output_new(ctl->format), .shows_paths = ctl->namespace_ == NULL};
     output_list(self.out, NULL);
-    int result = all ? namespaces_each_stream(ctl, verify_stream, &self) : 0;
+    int result = given_all ? namespaces_each_stream(ctl, verify_stream, &self) : 0;
     self.exit_code = result != 0 ? result : self.exit_code;
-    for (int i = 0; i < args.count && (result == 0 || result == CTL_NOT_FOUND); i++) {
-        result = verify_stream(&self, ctl, args.arguments[i]);
+    for (int i = 0; i < ctl->argument_count && (result == 0 || result == CTL_NOT_FOUND); i++) {
+        result = verify_stream(&self, ctl, ctl->arguments[i]);
     }
     output_end(self.out);
     if (self.exit_code != CTL_OK && !self.has_rows) { /* only an error was printed */
@@ -255,3 +234,21 @@ int stream_verify(struct ctl *ctl, int argc, char **argv)
     }
     return output_finish(&self.out) < 0 ? CTL_FAILED : self.exit_code;
 }
+
+const struct command verify_commands[] = {
+    {.usage = "adminctl stream verify STREAM...|--all",
+     .summary = "compare the records on all nodes, and find damaged ones",
+     .help =
+         "Read all records of a stream from the disks of all its nodes, and compare them. Prints a "
+         "line for each node with the state of its records from `first` to `last`:\nok: they are "
+         "the same as on the other nodes.\ndamaged: they cannot be read.\ndifferent: the first one "
+         "differs from the other nodes; the rest was not compared.\nbehind: the node does not have "
+         "them yet.\ndown: the node does not answer.\nThen the leader reads all objects of the "
+         "stream in the object store. What the store has lost is uploaded again if a disk has it. "
+         "Otherwise there is a line without a node:\nmissing: neither the store nor a disk has "
+         "these records.\nstore down: the objects cannot be read now.\nExit code 0: all are ok; 3: "
+         "some are not. It can be interrupted.",
+     OPTIONS(stream_verify_specs),
+     .run = stream_verify},
+    {0},
+};

@@ -13,7 +13,7 @@
 #include "tests/lib/test.h"
 
 struct looking {
-    const struct manual_command *command;
+    const struct verb *command;
     unsigned seen;
 };
 
@@ -51,7 +51,7 @@ static void check_commands(const char *text)
         for (size_t size = 0; size + 1 < sizeof(word) && is_word(at[size]); size++) {
             word[size] = at[size];
         }
-        ck_assert_msg(word[0] == 0 || word[0] == '-' || manual_command_find(word) != NULL,
+        ck_assert_msg(word[0] == 0 || word[0] == '-' || verbs_find(NULL, word) != NULL,
                       "no command '%s' in: %s", word, text);
     }
 }
@@ -83,23 +83,25 @@ static void check_settings(const char *text, const char *command)
     }
 }
 
-static void look(void *ud, const char *name, const struct command_help *help,
-                 const struct option_spec *specs, size_t spec_count)
+static void look(struct looking *self, const char *name, const struct command *row)
 {
-    struct looking *self = ud;
+    struct option_spec specs[COMMAND_OPTIONS_MAX];
+    size_t spec_count = command_options(row, specs);
+    ck_assert_msg((row->run == NULL) != (row->request == NULL), "%s: give `run` or `request`",
+                  row->usage);
     char usage[64];
     bool is_verb = strcmp(name, self->command->name) != 0;
     (void) snprintf(usage, sizeof(usage), "adminctl %s%s%s", self->command->name,
                     is_verb ? " " : "", is_verb ? name : "");
-    ck_assert_msg(strncmp(help->usage, usage, strlen(usage)) == 0, "'%s' does not begin with '%s'",
-                  help->usage, usage);
+    ck_assert_msg(strncmp(row->usage, usage, strlen(usage)) == 0, "'%s' does not begin with '%s'",
+                  row->usage, usage);
     self->seen++;
-    if (strstr(help->summary, "adminctl ") == NULL) { /* the text mentions only this command */
-        check_options(help->summary, usage, specs, spec_count);
+    if (strstr(row->help, "adminctl ") == NULL) { /* the text mentions only this command */
+        check_options(row->help, usage, specs, spec_count);
     }
-    check_options(help->usage, usage, specs, spec_count);
-    check_commands(help->summary);
-    check_settings(help->summary, self->command->name);
+    check_options(row->usage, usage, specs, spec_count);
+    check_commands(row->help);
+    check_settings(row->help, self->command->name);
     for (size_t i = 0; i < spec_count; i++) {
         ck_assert_msg((specs[i].type == OPTION_FLAG) == (specs[i].value_name == NULL),
                       "%s --%s: its value has no name", usage, specs[i].name);
@@ -115,11 +117,14 @@ static void look(void *ud, const char *name, const struct command_help *help,
 
 TEST(help_texts_mention_only_existing_commands_and_options)
 {
-    struct ctl ctl = {0};
-    struct looking self = {0};
-    for (size_t i = 0; (self.command = manual_command_at(i)) != NULL; i++) {
-        self.seen = 0;
-        manual_visit(&ctl, self.command, look, &self);
+    struct verb verbs[VERBS_MAX];
+    struct verb commands[VERBS_MAX];
+    for (size_t i = 0, count = verbs_list(NULL, commands); i < count; i++) {
+        struct looking self = {.command = &commands[i]};
+        ck_assert_ptr_nonnull(commands[i].row);
+        for (size_t j = 0, verb_count = verbs_list(commands[i].row, verbs); j < verb_count; j++) {
+            look(&self, verbs[j].name, verbs[j].row);
+        }
         ck_assert_msg(self.seen > 0, "%s shows no help", self.command->name);
     }
 }
