@@ -103,48 +103,6 @@ void raftd_on_change(void *ud, const struct catalog_change *change)
     }
 }
 
-static void raftd_answer(struct raftd *self, uint64_t ticket, const struct catalog_outcome *outcome)
-{
-    switch (outcome->command) {
-    case CATALOG_BOOTSTRAP:
-    case CATALOG_NOTHING:
-        break; /* no requester waits for an answer */
-    case CATALOG_ENSURE:
-        handle_ensure_reply(self, ticket, &outcome->ensure);
-        break;
-    case CATALOG_DELETE:
-        handle_delete_reply(self, ticket, outcome);
-        break;
-    case CATALOG_UNDELETE:
-        handle_undelete_reply(self, ticket, outcome);
-        break;
-    case CATALOG_REAP:
-    case CATALOG_LOST:
-        break; /* no requester waits for an answer */
-    case CATALOG_LOCK:
-        handle_lock_reply(self, ticket, outcome);
-        break;
-    case CATALOG_ENDPOINT:
-        handle_register_reply(self, ticket, outcome->error);
-        break;
-    case CATALOG_MODE:
-        level_reply(self, ticket);
-        break;
-    case CATALOG_ROSTER:
-        handle_revision(self, ticket);
-        break;
-    case CATALOG_CLUSTER:
-        handle_cluster_reply(self, ticket, outcome);
-        break;
-    case CATALOG_ACCESS:
-        handle_access_reply(self, ticket, outcome);
-        break;
-    case CATALOG_REPLICAS:
-        handle_replicas_reply(self, ticket, outcome);
-        break;
-    }
-}
-
 /* Grace periods are measured with the clock of the present leader. Follow that clock, so that no
  * grace period ends too early after a change of leader. */
 static void raftd_follow_clock(struct raftd *self, struct span command)
@@ -180,7 +138,7 @@ static void raftd_on_apply(void *ud, uint64_t index, struct span command)
     }
     uint64_t ticket;
     if (self->asks != NULL && asks_take(self->asks, index, &ticket)) {
-        raftd_answer(self, ticket, &outcome);
+        handle_outcome(self, ticket, &outcome);
         (*self->commands)++;
     }
     if (self->reaper != NULL && outcome.command == CATALOG_REAP) {

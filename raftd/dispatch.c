@@ -87,7 +87,11 @@ static bool raftd_answer_here(struct raftd *self, struct bus_link *link,
         membership_give_addresses(self->membership, message->ticket);
         return true;
     case RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN:
-        return handle_sign(self, message);
+        if (!raftd_leads(self) && !authorities_exist(self->authorities)) {
+            return false;
+        }
+        handle_request(self, message);
+        return true;
     case RAILGUN__BUS_TYPE__BUS_CATALOG_STORE:
         claim_give(self->claim, link, message);
         return true;
@@ -108,8 +112,7 @@ void raftd_pass_request(void *ud, struct bus_message *message, bool is_confirmed
         *self->ensures += message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE;
         handle_request(self, message);
     } else if (self->is_draining) {
-        /* the sender may be gone */
-        (void) bus_reply_error(raftd_bus(self), message->ticket, ERR_GOING_AWAY, NULL);
+        handle_refuse(self, message->ticket, ERR_GOING_AWAY, NULL);
     } else {
         leader_pass(self->leader, message);
     }
@@ -140,8 +143,7 @@ void raftd_on_message(void *ud, struct bus_link *link, struct bus_message *messa
     if (!message->is_request) {
         raftd_on_event(self, link, message);
     } else if (self->is_draining) {
-        /* the sender may be gone */
-        (void) bus_reply_error(raftd_bus(self), message->ticket, ERR_GOING_AWAY, NULL);
+        handle_refuse(self, message->ticket, ERR_GOING_AWAY, NULL);
     } else if (raftd_answer_here(self, link, message)) {
         return;
     } else if (raftd_leads(self)) {

@@ -5,8 +5,6 @@
 
 #include "common/http/prometheus.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/report.view.h"
 #include "raftd/health/reasons.h"
 #include "raftd/base/raftd.h"
@@ -43,13 +41,11 @@ void gauges_put_health(void *ud, struct buf *out)
     prometheus_begin(out, name,
                      "Reasons of this kind why the cluster is not ok; see adminctl cluster status.",
                      "gauge");
+    struct health_view health = health_view(verdict_view(verdict_of(ud)).health);
     for (enum reason_kind kind = 0; kind < REASON_KINDS; kind++) {
-        struct span rest = verdict_view(verdict_of(ud)).health;
-        struct pb_field field;
         uint64_t count = 0;
-        while (pb_next(&rest, &field) == 1) {
-            count += field.number == HEALTH__REASONS &&
-                     span_is(health_reason_view(field.bytes).kind, reason_name(kind));
+        VIEW_EACH (health_reason, reason, health.reasons) {
+            count += span_is(reason.kind, reason_name(kind));
         }
         buf_printf(out, "%s{reason=\"%s\"} %" PRIu64 "\n", name, reason_name(kind), count);
     }

@@ -11,6 +11,7 @@
 #include "common/daemon/daemon.h"
 #include "common/daemon/nodes.h"
 #include "common/run/log.h"
+#include "common/run/owner.h"
 #include "common/store/fs.h"
 #include "common/store/steady.h"
 #include "common/wire/bus.pb-c.h"
@@ -97,19 +98,7 @@ static void raftd_stop(void *ud)
     forming_close(&self->forming);
     raftd_save(self);
     loop_fd_remove(&self->log_fd);
-    wheel_cancel(loop_wheel(daemon_loop(self->context)), &self->commit_timer);
-    survey_destroy(&self->survey);
-    barrier_destroy(&self->barrier);
-    quorum_destroy(&self->quorum);
-    generation_close(&self->generation);
-    resign_destroy(&self->resign);
-    leader_destroy(&self->leader);
-    joining_destroy(&self->joining);
-    membership_close(&self->membership);
-    authorities_close(&self->authorities);
-    claim_close(&self->claim);
-    reconciler_destroy(&self->reconciler);
-    reaper_destroy(&self->reaper);
+    owner_destroy(&self->owner);
     watch_destroy(&self->watch);
     asks_destroy(&self->asks);
     steady_close(&self->steady);
@@ -162,8 +151,8 @@ static int raftd_read_identity(struct raftd *self)
 
 static int raftd_open_membership(struct raftd *self)
 {
-    self->joining =
-        joining_new(self, daemon_loop(self->context), self->conf->cluster_advertise, self->secret);
+    self->joining = joining_new(self->owner, self, daemon_loop(self->context),
+                                self->conf->cluster_advertise, self->secret);
     const struct membership_options options = {
         .raftd = self,
         .joining = self->joining,
@@ -178,7 +167,7 @@ static int raftd_open_membership(struct raftd *self)
         .peers = self->conf->cluster_peers,
         .identity = self->has_identity ? &self->identity : NULL,
     };
-    int error = membership_open(&options, &self->membership);
+    int error = membership_open(self->owner, &options, &self->membership);
     if (error == 0 && self->secret->is_set && !self->has_identity &&
         catalog_nodes(self->parts.catalog) == NULL) { /* others with the secret may join */
         LOCAL_BUF(detail);
@@ -192,28 +181,28 @@ static int raftd_open_membership(struct raftd *self)
 
 static int raftd_open_log(struct raftd *self)
 {
-    self->barrier = barrier_new(daemon_loop(self->context), raftd_pass_request, self);
-    self->leader =
-        leader_new(raftd_bus(self), daemon_loop(self->context), raftd_lead_request, self);
+    struct loop *loop = daemon_loop(self->context);
+    self->barrier = barrier_new(self->owner, loop, raftd_pass_request, self);
+    self->leader = leader_new(self->owner, raftd_bus(self), loop, raftd_lead_request, self);
     /* Until the leader has added a new node to the group, that node knows only its contact. */
     leader_set(self->leader, self->has_identity ? self->identity.contact.node : 0,
                raftd_leads(self));
-    self->resign = resign_new(daemon_loop(self->context), catalog_log_replica(self->parts.log));
-    self->quorum = quorum_new(self, daemon_loop(self->context), self->parts.log, self->leader,
+    self->resign = resign_new(self->owner, loop, catalog_log_replica(self->parts.log));
+    self->quorum = quorum_new(self->owner, self, loop, self->parts.log, self->leader,
                               self->conf->daemon.data_dir, raftd_take_copy);
     if (self->quorum == NULL) {
         return ERR_IO;
     }
-    self->reaper = reaper_new(self, daemon_loop(self->context));
-    self->reconciler = reconciler_new(self, daemon_loop(self->context));
-    self->log_fd = loop_fd_add(daemon_loop(self->context), catalog_log_fd(self->parts.log),
-                               LOOP_READ, raftd_on_log_ready, self);
+    self->reaper = reaper_new(self->owner, self, loop);
+    self->reconciler = reconciler_new(self->owner, self, loop);
+    self->log_fd =
+        loop_fd_add(loop, catalog_log_fd(self->parts.log), LOOP_READ, raftd_on_log_ready, self);
     if (self->log_fd == NULL) {
         log_error("the journal cannot be watched", "error=%s", err_name(ERR_NO_MEMORY));
         return ERR_NO_MEMORY;
     }
     level_enforce(self, self->parts.log);
-    return generation_open(self, self->context, self->parts.log, &self->generation);
+    return generation_open(self->owner, self, self->context, self->parts.log, &self->generation);
 }
 
 static int raftd_open(struct raftd *self)
@@ -240,10 +229,11 @@ static int raftd_open(struct raftd *self)
         error = raftd_open_clock(self);
     }
     if (error == 0) {
-        error = authorities_open(raftd_bus(self), self->conf->daemon.data_dir, &self->authorities);
+        error = authorities_open(self->owner, raftd_bus(self), self->conf->daemon.data_dir,
+                                 &self->authorities);
     }
     if (error == 0) {
-        error = claim_open(self, self->context, self->conf, &self->claim);
+        error = claim_open(self->owner, self, self->context, self->conf, &self->claim);
     }
     if (error != 0) {
         return error;
@@ -254,7 +244,8 @@ static int raftd_open(struct raftd *self)
     if (error != 0) {
         return error;
     }
-    self->survey = survey_new(self, self->context);
+    /* After the reconciler, which must still exist when the survey ends. */
+    self->survey = survey_new(self->owner, self, self->context);
     gauges_add(daemon_metrics(self->context), self);
     self->ensures = metrics_counter(daemon_metrics(self->context), "railgun_catalog_ensures_total",
                                     "Requests to ensure a stream, group or exchange.");
@@ -340,7 +331,8 @@ static int raftd_start(struct daemon_context *context, void **ret_self)
     self->secret = MEM_NEW(struct secret);
     self->old_copy = quorum_old_copy;
     self->parts.lock_fd = -1;
-    wheel_timer_init(&self->commit_timer, raftd_on_commit_timer, self);
+    self->owner = owner_new(daemon_loop(context));
+    owner_timer(self->owner, &self->commit_timer, raftd_on_commit_timer, self);
     int error = raftd_enter(self);
     if (error != 0) {
         raftd_stop(self);

@@ -68,31 +68,19 @@ int cluster_node_read(struct span bytes, struct cluster_node *ret_node)
     return cluster_node_from(message, ret_node);
 }
 
+/* In several steps, because the stored fields are not in the order of their numbers. */
 void cluster_node_write(const struct cluster_node *self, struct buf *out)
 {
     VIEW_WRITE(out, cluster_node, .node = self->node, .drained = self->drained);
     VIEW_WRITE(out, cluster_node, WITH(public_key, span_make(self->public_key, CLUSTER_KEY_SIZE)),
                WITH(name, span_of(self->name)), WITH(host, span_of(self->host)),
                WITH(cluster_port, self->port), WITH(joined_us, self->joined_us));
-    if (self->zone[0] != '\0') {
-        pb_append_bytes(out, CLUSTER_NODE__ZONE, span_of(self->zone));
-    }
-    VIEW_WRITE(out, cluster_node, .down_s = self->down_s, .removing = self->is_removing);
-    if (self->incarnation != 0) {
-        pb_append_varint(out, CLUSTER_NODE__INCARNATION, self->incarnation);
-    }
-    if (!uuid_is_nil(&self->disk)) {
-        pb_append_bytes(out, CLUSTER_NODE__DISK, uuid_span(&self->disk));
-    }
-    if (self->client[0] != '\0') {
-        pb_append_bytes(out, CLUSTER_NODE__CLIENT, span_of(self->client));
-    }
-    if (self->nats[0] != '\0') {
-        pb_append_bytes(out, CLUSTER_NODE__NATS, span_of(self->nats));
-    }
-    if (self->kafka[0] != '\0') {
-        pb_append_bytes(out, CLUSTER_NODE__KAFKA, span_of(self->kafka));
-    }
+    VIEW_WRITE(out, cluster_node, .zone = span_of(self->zone), .down_s = self->down_s,
+               .removing = self->is_removing);
+    VIEW_WRITE(out, cluster_node, .incarnation = self->incarnation,
+               .disk = uuid_is_nil(&self->disk) ? (struct span){0} : uuid_span(&self->disk),
+               .client = span_of(self->client), .nats = span_of(self->nats),
+               .kafka = span_of(self->kafka));
     if (!uuid_is_nil(&self->first_disk) &&
         !span_equal(uuid_span(&self->first_disk), uuid_span(&self->disk))) {
         pb_append_bytes(out, CLUSTER_NODE__FIRST_DISK, uuid_span(&self->first_disk));
@@ -175,8 +163,7 @@ struct cluster_table *cluster_table_load(struct span bytes)
     if (SCAN_UNPACK(bytes, railgun__cluster_table, &message) != 0) {
         return NULL;
     }
-    struct cluster_table *table = cluster_table_from(message);
-    return table;
+    return cluster_table_from(message);
 }
 
 void cluster_table_write(const struct cluster_table *self, bool with_tokens, struct buf *out)

@@ -9,17 +9,14 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-static int skipped_read(struct span message, uint32_t number, struct cluster_skipped *self)
+static int skipped_read(struct view_list ranges, struct cluster_skipped *self)
 {
-    struct span item;
-    while (pb_next_bytes(&message, number, &item)) {
-        uint64_t first = catalog_range_view(item).first;
-        uint64_t last = catalog_range_view(item).last;
-        if (first > last || self->count == CLUSTER_SKIPPED_MAX ||
-            (self->count != 0 && first <= self->ranges[self->count - 1].last)) {
+    VIEW_EACH (catalog_range, range, ranges) {
+        if (range.first > range.last || self->count == CLUSTER_SKIPPED_MAX ||
+            (self->count != 0 && range.first <= self->ranges[self->count - 1].last)) {
             return ERR_BAD_FORMAT;
         }
-        cluster_skipped_add(self, first, last);
+        cluster_skipped_add(self, range.first, range.last);
     }
     return 0;
 }
@@ -36,25 +33,19 @@ uint32_t cluster_leaves(const struct cluster_settings *self)
 
 const char *cluster_settings_change(struct cluster_settings *self, struct span message)
 {
-    struct cluster_settings next = *self;
-    struct pb_field field;
-    while (pb_next(&message, &field) == 1) {
-        uint64_t value = field.value;
-        if (field.number == CLUSTER_SETTINGS__REPAIR_AFTER_MS) {
-            if (value < CLUSTER_REPAIR_AFTER_MS_MIN || value > CLUSTER_REPAIR_AFTER_MS_MAX) {
-                return "repair_after: from 1s to 72h";
-            }
-            next.repair_after_ms = (uint32_t) value;
-        } else if (field.number == CLUSTER_SETTINGS__LEAVES) {
-            if (value == 0 || value > CLUSTER_LEAVES_MAX || value % 2 != 0) {
-                return "leaves: an even number from 2 to 1000";
-            }
-            next.leaves = (uint32_t) value;
-        } else if (field.number == CLUSTER_SETTINGS__BALANCE) {
-            next.is_balance_off = value == 0;
-        }
+    struct cluster_settings_view given = cluster_settings_view(message);
+    if (given.has_repair_after_ms && (given.repair_after_ms < CLUSTER_REPAIR_AFTER_MS_MIN ||
+                                      given.repair_after_ms > CLUSTER_REPAIR_AFTER_MS_MAX)) {
+        return "repair_after: from 1s to 72h";
     }
-    *self = next;
+    if (given.has_leaves &&
+        (given.leaves == 0 || given.leaves > CLUSTER_LEAVES_MAX || given.leaves % 2 != 0)) {
+        return "leaves: an even number from 2 to 1000";
+    }
+    self->repair_after_ms =
+        given.has_repair_after_ms ? (uint32_t) given.repair_after_ms : self->repair_after_ms;
+    self->leaves = given.has_leaves ? given.leaves : self->leaves;
+    self->is_balance_off = given.has_balance ? !given.balance : self->is_balance_off;
     return NULL;
 }
 
@@ -68,16 +59,17 @@ void cluster_settings_write(const struct cluster_settings *self, uint32_t number
 
 int cluster_mode_read(struct span message, struct cluster_mode *ret_mode)
 {
-    struct cluster_mode mode = {.level = CLUSTER_LEVEL_OLDEST};
-    int error = PB_READ(message, PB_TO(CATALOG_MODE__LEVEL, &mode.level),
-                        PB_TO(CATALOG_MODE__ON_HOLD, &mode.is_on_hold),
-                        PB_TO(CATALOG_MODE__RECOVERIES, &mode.recoveries),
-                        PB_TO(CATALOG_MODE__GENERATION, &mode.generation),
-                        PB_TO(CATALOG_MODE__BEGAN_AT, &mode.began_at));
+    struct catalog_mode_view given;
+    int error = catalog_mode_view_read(message, &given);
+    struct cluster_mode mode = {.level = given.has_level ? given.level : CLUSTER_LEVEL_OLDEST,
+                                .is_on_hold = given.on_hold,
+                                .recoveries = given.recoveries,
+                                .generation = given.generation,
+                                .began_at = given.began_at};
     if (error != 0 || mode.level < CLUSTER_LEVEL_OLDEST || mode.level > CLUSTER_LEVEL_NEWEST ||
-        cluster_settings_change(&mode.settings, catalog_mode_view(message).settings) != NULL ||
-        skipped_read(message, CATALOG_MODE__SKIPPED_LOG_GROUPS, &mode.log_groups) != 0 ||
-        skipped_read(message, CATALOG_MODE__SKIPPED_GROUP_IDS, &mode.group_ids) != 0) {
+        cluster_settings_change(&mode.settings, given.settings) != NULL ||
+        skipped_read(given.skipped_log_groups, &mode.log_groups) != 0 ||
+        skipped_read(given.skipped_group_ids, &mode.group_ids) != 0) {
         return ERR_BAD_FORMAT;
     }
     *ret_mode = mode;
@@ -112,10 +104,10 @@ void cluster_mode_write(const struct cluster_mode *self, struct buf *out)
 
 bool cluster_mode_learn(struct cluster_mode *self, struct span changes)
 {
-    struct span message = pb_find_bytes(changes, CATALOG_CHANGES__MODE);
+    struct catalog_changes_view given = catalog_changes_view(changes);
+    struct span message = view_last_bytes(given.mode);
     /* The snapshot of an older raftd has no mode. */
-    return (message.size != 0 || catalog_changes_view(changes).reset) &&
-           cluster_mode_read(message, self) == 0;
+    return (message.size != 0 || given.reset) && cluster_mode_read(message, self) == 0;
 }
 
 /* --- skipped numbers --- */

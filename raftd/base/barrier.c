@@ -104,23 +104,20 @@ void barrier_give_up(struct barrier *self)
     }
 }
 
-struct barrier *barrier_new(struct loop *loop, barrier_pass_fn *pass, void *ud)
+static void on_end(void *ud)
 {
-    struct barrier *self = MEM_NEW(struct barrier);
-    *self = (struct barrier){.loop = loop, .pass = pass, .ud = ud};
-    list_init(&self->waiting);
-    wheel_timer_init(&self->timer, on_timer, self);
-    return self;
-}
-
-void barrier_destroy(struct barrier **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    LIST_FOREACH (&(*self)->waiting, node) {
+    struct barrier *self = ud;
+    LIST_FOREACH (&self->waiting, node) {
         waiting_free(LIST_ENTRY(node, struct waiting, link));
     }
-    wheel_cancel(loop_wheel((*self)->loop), &(*self)->timer);
-    MEM_FREE(*self);
+}
+
+struct barrier *barrier_new(struct owner *owner, struct loop *loop, barrier_pass_fn *pass, void *ud)
+{
+    struct barrier *self = OWNER_NEW(owner, struct barrier);
+    owner_on_end(owner, on_end, self);
+    *self = (struct barrier){.loop = loop, .pass = pass, .ud = ud};
+    list_init(&self->waiting);
+    owner_timer(owner, &self->timer, on_timer, self);
+    return self;
 }

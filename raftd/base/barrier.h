@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "common/bus/bus.h"
+#include "common/run/owner.h"
 
 struct barrier;
 struct replica;
@@ -16,8 +17,8 @@ struct replica;
 /* Gets the requests in their order. `is_confirmed` false: this node no longer leads, or ends. */
 typedef void barrier_pass_fn(void *ud, struct bus_message *request, bool is_confirmed);
 
-struct barrier *barrier_new(struct loop *loop, barrier_pass_fn *pass, void *ud);
-void barrier_destroy(struct barrier **self); /* accepts NULL */
+struct barrier *barrier_new(struct owner *owner, struct loop *loop, barrier_pass_fn *pass,
+                            void *ud);
 
 /* Pass on a request to the leader, at once if it need not wait. `replica` is the catalogue's. */
 void barrier_enter(struct barrier *self, struct replica *replica, struct bus_message *request);

@@ -14,6 +14,7 @@ struct raftd {
     struct daemon_context *context;
     const struct raftd_conf *conf;
     struct recovery parts; /* catalogue, database and log */
+    struct owner *owner;   /* ends most other parts, after the bus was closed */
     struct catalog_release release;
     struct watch *watch;
     struct asks *asks;

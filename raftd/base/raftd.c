@@ -131,6 +131,12 @@ int raftd_bind(struct raftd *self)
     return error;
 }
 
+bool raftd_reply(struct raftd *self, uint64_t ticket, Railgun__BusType type, struct span meta)
+{
+    struct bus_outgoing out = {.type = (uint16_t) type, .meta = meta};
+    return bus_reply(raftd_bus(self), ticket, &out) == 0;
+}
+
 /* --- proposing --- */
 
 struct steady *raftd_steady(struct raftd *self)

@@ -8,7 +8,9 @@
 
 #include "common/base/span.h"
 #include "common/bus/bus.h"
+#include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.pb-c.h"
+#include "common/wire/view.h"
 #include "raftd/catalog/catalog.h"
 #include "raftd/catalog/watch.h"
 
@@ -31,9 +33,21 @@ const struct catalog *raftd_catalog(const struct raftd *self);
 const char *raftd_data_dir(const struct raftd *self);
 struct watch *raftd_watch(struct raftd *self);
 
+/* Answer a request. Returns false if the sender is gone. */
+bool raftd_reply(struct raftd *self, uint64_t ticket, Railgun__BusType type, struct span meta);
+
 /* Is a command for this key (of a stream, exchange or endpoint) proposed and not applied yet? If
  * so, propose each further request for this key, too: the answer depends on that command. */
 bool raftd_is_pending(const struct raftd *self, struct span key);
+
+/* A command with these fields. It lives until the end of the block. */
+#define RAFTD_COMMAND(...)                                                                         \
+    (&(Railgun__CatalogCommand){.base.descriptor = &railgun__catalog_command__descriptor,          \
+                                __VA_ARGS__})
+/* The same for a command that changes the nodes or the tokens. */
+#define RAFTD_CLUSTER_COMMAND(...)                                                                 \
+    RAFTD_COMMAND(.cluster = &(Railgun__ClusterCommand){                                           \
+                      .base.descriptor = &railgun__cluster_command__descriptor, __VA_ARGS__})
 
 /* Propose the command; sets its time. When it is applied, handle_*_reply answers the request
  * `ticket`. If it cannot be proposed, the request is answered with an error here, and the

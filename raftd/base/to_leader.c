@@ -148,35 +148,32 @@ static void leader_look(struct wheel_timer *timer, void *ud)
     }
 }
 
-struct leader *leader_new(struct bus *bus, struct loop *loop, leader_handle_fn *handle, void *ud)
+static void on_end(void *ud)
 {
-    struct leader *self = MEM_NEW(struct leader);
+    struct leader *self = ud;
+    while (!list_is_empty(&self->sent)) {
+        struct passed *passed = LIST_ENTRY(self->sent.next, struct passed, link);
+        bus_request_cancel(self->bus, passed->request);
+        passed_end(passed);
+    }
+    while (!list_is_empty(&self->waiting)) {
+        passed_end(LIST_ENTRY(self->waiting.next, struct passed, link));
+    }
+}
+
+struct leader *leader_new(struct owner *owner, struct bus *bus, struct loop *loop,
+                          leader_handle_fn *handle, void *ud)
+{
+    struct leader *self = OWNER_NEW(owner, struct leader);
+    owner_on_end(owner, on_end, self);
     self->bus = bus;
     self->loop = loop;
     self->handle = handle;
     self->ud = ud;
     list_init(&self->waiting);
     list_init(&self->sent);
-    wheel_timer_init(&self->timer, leader_look, self);
+    owner_timer(owner, &self->timer, leader_look, self);
     return self;
-}
-
-void leader_destroy(struct leader **self)
-{
-    struct leader *leader = *self;
-    if (leader == NULL) {
-        return;
-    }
-    while (!list_is_empty(&leader->sent)) {
-        struct passed *passed = LIST_ENTRY(leader->sent.next, struct passed, link);
-        bus_request_cancel(leader->bus, passed->request);
-        passed_end(passed);
-    }
-    while (!list_is_empty(&leader->waiting)) {
-        passed_end(LIST_ENTRY(leader->waiting.next, struct passed, link));
-    }
-    wheel_cancel(loop_wheel(leader->loop), &leader->timer);
-    MEM_FREE(*self);
 }
 
 bool link_is_other_raftd(const struct bus_link *link)

@@ -4,6 +4,7 @@
 #define RAFTD_BASE_TO_LEADER_H
 
 #include "common/bus/nodes.h"
+#include "common/run/owner.h"
 
 struct leader;
 
@@ -11,8 +12,8 @@ struct leader;
 typedef void leader_handle_fn(void *ud, struct bus_message *request);
 
 /* At first, no leader is known. Borrows everything. */
-struct leader *leader_new(struct bus *bus, struct loop *loop, leader_handle_fn *handle, void *ud);
-void leader_destroy(struct leader **self); /* accepts NULL */
+struct leader *leader_new(struct owner *owner, struct bus *bus, struct loop *loop,
+                          leader_handle_fn *handle, void *ud);
 
 /* Is this a session with the raftd of another node? */
 bool link_is_other_raftd(const struct bus_link *link);

@@ -77,7 +77,8 @@ int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_b
     LOCAL_MESSAGE(Railgun__CatalogState, state);
     struct cluster_table *nodes = NULL;
     struct uuid cluster;
-    int error = SCAN_UNPACK(catalog_copy_view(copy).state, railgun__catalog_state, &state);
+    struct catalog_copy_view parts = catalog_copy_view(copy);
+    int error = SCAN_UNPACK(parts.state, railgun__catalog_state, &state);
     if (error == 0 &&
         (state->next_log_group < CATALOG_LOG_GROUP_FIRST ||
          state->next_group_id < CATALOG_GROUP_ID_FIRST || state->node == NULL ||
@@ -88,7 +89,7 @@ int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_b
     }
     self->follows = true;
     if (error == 0) {
-        error = catalog_follow(self, catalog_copy_view(copy).changes, &is_snapshot);
+        error = catalog_follow(self, parts.changes, &is_snapshot);
     }
     if (error == 0) {
         if (state->cluster != NULL) {
@@ -106,7 +107,7 @@ int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_b
             self->lost.base.n_unknown_fields = 0;
             self->lost.base.unknown_fields = NULL;
         }
-        *ret_base = catalog_copy_view(copy).log;
+        *ret_base = parts.log;
     }
     mem_free(nodes);
     return error != 0 ? ERR_BAD_FORMAT : 0;

@@ -7,9 +7,6 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/changes.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 void catalog_become_follower(struct catalog *self, const struct uuid *cluster, uint64_t node)
@@ -114,16 +111,15 @@ static int follow_stream(struct catalog *self, struct span bytes)
 
 static int follow_group(struct catalog *self, struct span bytes)
 {
-    uint64_t id = catalog_group_view(bytes).group_id;
-    struct span name = catalog_group_view(bytes).name;
-    const struct catalog_stream *stream = (const struct catalog_stream *) hash64_get(
-        self->streams_by_group, catalog_group_view(bytes).log_group);
+    struct catalog_group_view given = catalog_group_view(bytes);
+    uint64_t id = given.group_id;
+    const struct catalog_stream *stream = hash64_get(self->streams_by_group, given.log_group);
     if (stream == NULL) {
         return ERR_BAD_FORMAT; /* a stream always comes before its groups */
     }
     LIST_FOREACH (&stream->groups, node) {
         struct catalog_group *group = LIST_ENTRY(node, struct catalog_group, link);
-        if (group->id != id && span_equal(span_of(group->name), name)) {
+        if (group->id != id && span_equal(span_of(group->name), given.name)) {
             catalog_drop_group(self, group); /* the name belongs to a new group now */
         }
     }
@@ -143,8 +139,8 @@ static int follow_group(struct catalog *self, struct span bytes)
 /* Find an exchange by its namespace and name. */
 static struct catalog_exchange *follow_find_exchange(const struct catalog *self, struct span bytes)
 {
-    return catalog_exchange_of(self, catalog_exchange_view(bytes).namespace_,
-                               catalog_exchange_view(bytes).name);
+    struct catalog_exchange_view given = catalog_exchange_view(bytes);
+    return catalog_exchange_of(self, given.namespace_, given.name);
 }
 
 static int follow_exchange(struct catalog *self, struct span bytes)
@@ -211,44 +207,50 @@ static int follow_mode(struct catalog *self, struct span bytes)
 
 /* --- changes --- */
 
-static int follow_field(struct catalog *self, const struct pb_field *field)
+static int follow_roster(struct catalog *self, struct span bytes)
 {
-    void *object = NULL;
-    switch (field->number) {
-    case CATALOG_CHANGES__STREAMS:
-        return follow_stream(self, field->bytes);
-    case CATALOG_CHANGES__GROUPS:
-        return follow_group(self, field->bytes);
-    case CATALOG_CHANGES__EXCHANGES:
-        return follow_exchange(self, field->bytes);
-    case CATALOG_CHANGES__ENDPOINTS:
-        return follow_endpoint(self, field->bytes);
-    case CATALOG_CHANGES__CLUSTER:
-        return follow_nodes(self, field->bytes);
-    case CATALOG_CHANGES__USERS:
-        return follow_users(self, field->bytes);
-    case CATALOG_CHANGES__MODE:
-        return follow_mode(self, field->bytes);
-    case CATALOG_CHANGES__ROSTERS:
-        catalog_put_roster(self, field->bytes);
-        return 0;
-    case CATALOG_CHANGES__STREAMS_DELETED:
-        if ((object = hash64_get(self->streams_by_group, field->value)) != NULL) {
-            catalog_drop_stream(self, (struct catalog_stream *) object);
+    catalog_put_roster(self, bytes);
+    return 0;
+}
+
+/* In the order of catalog_pack_all. */
+static int follow_objects(struct catalog *self, const struct catalog_changes_view *changes)
+{
+    struct {
+        struct view_list items;
+        int (*follow)(struct catalog *self, struct span bytes);
+    } kinds[] = {
+        {changes->mode, follow_mode},          {changes->cluster, follow_nodes},
+        {changes->streams, follow_stream},     {changes->groups, follow_group},
+        {changes->exchanges, follow_exchange}, {changes->endpoints, follow_endpoint},
+        {changes->rosters, follow_roster},     {changes->users, follow_users},
+    };
+    int error = 0;
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+        for (struct span item; error == 0 && view_next_bytes(&kinds[i].items, &item);) {
+            error = kinds[i].follow(self, item);
         }
-        return 0;
-    case CATALOG_CHANGES__GROUPS_DELETED:
-        if ((object = hash64_get(self->groups_by_id, field->value)) != NULL) {
-            catalog_drop_group(self, (struct catalog_group *) object);
+    }
+    return error;
+}
+
+static void follow_deletions(struct catalog *self, struct catalog_changes_view *changes)
+{
+    void *object;
+    for (uint64_t id; view_next_number(&changes->groups_deleted, &id);) {
+        if ((object = hash64_get(self->groups_by_id, id)) != NULL) {
+            catalog_drop_group(self, object);
         }
-        return 0;
-    case CATALOG_CHANGES__EXCHANGES_DELETED:
-        if ((object = follow_find_exchange(self, field->bytes)) != NULL) {
-            catalog_drop_exchange(self, (struct catalog_exchange *) object);
+    }
+    for (uint64_t log_group; view_next_number(&changes->streams_deleted, &log_group);) {
+        if ((object = hash64_get(self->streams_by_group, log_group)) != NULL) {
+            catalog_drop_stream(self, object);
         }
-        return 0;
-    default:
-        return 0;
+    }
+    VIEW_EACH (catalog_exchange, exchange, changes->exchanges_deleted) {
+        if ((object = catalog_exchange_of(self, exchange.namespace_, exchange.name)) != NULL) {
+            catalog_drop_exchange(self, object);
+        }
     }
 }
 
@@ -281,12 +283,11 @@ int catalog_follow(struct catalog *self, struct span changes, bool *ret_is_snaps
 {
     INVARIANT(self->follows);
 
-    struct changes_head head;
-    struct pb_field field;
-    if (changes_read_head(changes, &head) != 0) {
+    struct catalog_changes_view given;
+    if (catalog_changes_view_read(changes, &given) != 0) {
         return ERR_BAD_FORMAT;
     }
-    if (head.reset) {
+    if (given.reset) {
         self->snapshot++;
         self->in_snapshot = true;
         self->is_behind = false;
@@ -294,14 +295,13 @@ int catalog_follow(struct catalog *self, struct span changes, bool *ret_is_snaps
     if (self->is_behind) {
         return ERR_INCOMPLETE;
     }
-    while (pb_next(&changes, &field) == 1) {
-        int error = follow_field(self, &field);
-        if (error != 0) {
-            self->is_behind = true;
-            return error;
-        }
+    int error = follow_objects(self, &given);
+    if (error != 0) {
+        self->is_behind = true;
+        return error;
     }
-    if (head.more) {
+    follow_deletions(self, &given);
+    if (given.more) {
         return ERR_INCOMPLETE;
     }
     *ret_is_snapshot = self->in_snapshot;
@@ -309,6 +309,6 @@ int catalog_follow(struct catalog *self, struct span changes, bool *ret_is_snaps
         follow_sweep(self);
         self->in_snapshot = false;
     }
-    self->applied = head.revision;
+    self->applied = given.revision;
     return 0;
 }

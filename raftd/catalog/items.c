@@ -315,37 +315,24 @@ void catalog_group_pack(const struct catalog_group *self, struct buf *out)
 
 void catalog_exchange_pack(const struct catalog_exchange *self, struct buf *out)
 {
-    char namespace_[NAME_SIZE_MAX + 1];
     struct spec_message spec;
-    catalog_key_namespace(self->key, self->name, namespace_);
+    LOCAL_BUF(packed);
     spec_to_message(&self->spec, &spec);
-    Railgun__CatalogExchange message = RAILGUN__CATALOG_EXCHANGE__INIT;
-    message.namespace_ = namespace_;
-    message.name = (char *) (uintptr_t) self->name;
-    message.has_version = 1;
-    message.version = self->version;
-    message.spec = &spec.exchange;
-    message.has_created_us = 1;
-    message.created_us = self->created_us;
-    scan_pack(out, &message.base);
+    scan_pack(&packed, &spec.exchange.base);
+    catalog_exchange_pack_name(self, out);
+    VIEW_WRITE(out, catalog_exchange, WITH(version, self->version), WITH(spec, buf_span(&packed)),
+               WITH(created_us, self->created_us));
 }
 
 void catalog_exchange_pack_name(const struct catalog_exchange *self, struct buf *out)
 {
-    char namespace_[NAME_SIZE_MAX + 1];
-    catalog_key_namespace(self->key, self->name, namespace_);
-    Railgun__CatalogExchange message = RAILGUN__CATALOG_EXCHANGE__INIT;
-    message.namespace_ = namespace_;
-    message.name = (char *) (uintptr_t) self->name;
-    scan_pack(out, &message.base);
+    struct span namespace_ = span_make(self->key, (size_t) (self->name - self->key) - 1);
+    VIEW_WRITE(out, catalog_exchange, WITH(namespace_, namespace_),
+               WITH(name, span_of(self->name)));
 }
 
 void catalog_endpoint_pack(const struct catalog_endpoint *self, struct buf *out)
 {
-    Railgun__CatalogEndpoint message = RAILGUN__CATALOG_ENDPOINT__INIT;
-    message.has_node = 1;
-    message.node = self->node;
-    message.daemon = (char *) (uintptr_t) self->daemon;
-    message.endpoint = self->endpoint;
-    scan_pack(out, &message.base);
+    VIEW_WRITE(out, catalog_endpoint, WITH(node, self->node), WITH(daemon, span_of(self->daemon)),
+               WITH(endpoint, span_of(self->endpoint)));
 }

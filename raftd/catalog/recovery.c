@@ -325,21 +325,12 @@ static int recovery_propose_bootstrap(struct recovery *self)
 {
     struct uuid cluster = uuid_random();
     uint64_t now_us = timesource_real_us(self->time);
-    Railgun__CatalogNode node = RAILGUN__CATALOG_NODE__INIT;
-    node.has_node = 1;
-    node.node = RECOVERY_NODE;
-    node.has_cluster = 1;
-    node.cluster = (ProtobufCBinaryData){sizeof(cluster.bytes), cluster.bytes};
-    node.has_created_us = 1;
-    node.created_us = now_us;
-    node.has_level = 1;
-    node.level = CLUSTER_LEVEL_NEWEST;
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-    command.has_now_us = 1;
-    command.now_us = now_us;
-    command.bootstrap = &node;
+    const struct catalog_node_view node = {.node = RECOVERY_NODE,
+                                           .cluster = uuid_span(&cluster),
+                                           WITH(created_us, now_us),
+                                           .level = CLUSTER_LEVEL_NEWEST};
     LOCAL_BUF(packed);
-    scan_pack(&packed, &command.base);
+    VIEW_WRITE(&packed, catalog_command, WITH(now_us, now_us), .bootstrap_view = &node);
     uint64_t index = 0;
     return catalog_log_propose(self->log, buf_span(&packed), &index);
 }

@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -32,7 +33,6 @@ int catalog_restore_stream(struct catalog *self, struct span bytes)
     if (SCAN_UNPACK(bytes, railgun__catalog_stream, &message) != 0) {
         return ERR_BAD_FORMAT;
     }
-    int error = 0;
     if (message->namespace_ == NULL || ensure_name_problem(message->namespace_) != NULL ||
         ensure_name_problem(message->name) != NULL || !message->has_log_group ||
         !message->has_stream_id ||
@@ -43,27 +43,26 @@ int catalog_restore_stream(struct catalog *self, struct span bytes)
         (message->deleted_us == 0 &&
          catalog_stream_of(self, span_of(message->namespace_), span_of(message->name)) != NULL) ||
         catalog_placement_from(message, &placement) != 0) {
-        error = ERR_BAD_FORMAT;
-    } else {
-        struct catalog_stream *stream =
-            catalog_stream_new(span_of(message->namespace_), span_of(message->name));
-        stream->id = id;
-        stream->log_group = message->log_group;
-        stream->version = message->version;
-        stream->created_us = message->created_us;
-        stream->deleted_us = message->deleted_us;
-        stream->deleted_steady_us =
-            message->has_deleted_steady_us ? message->deleted_steady_us : message->deleted_us;
-        stream->locked = locked;
-        stream->founders = founders;
-        stream->grows = message->grows;
-        stream->placement = placement;
-        struct spec spec;
-        spec_from_stream(message->spec, &spec);
-        catalog_restore_spec(&stream->spec, &spec);
-        catalog_add_stream(self, stream);
+        return ERR_BAD_FORMAT;
     }
-    return error;
+    struct catalog_stream *stream =
+        catalog_stream_new(span_of(message->namespace_), span_of(message->name));
+    stream->id = id;
+    stream->log_group = message->log_group;
+    stream->version = message->version;
+    stream->created_us = message->created_us;
+    stream->deleted_us = message->deleted_us;
+    stream->deleted_steady_us =
+        message->has_deleted_steady_us ? message->deleted_steady_us : message->deleted_us;
+    stream->locked = locked;
+    stream->founders = founders;
+    stream->grows = message->grows;
+    stream->placement = placement;
+    struct spec spec;
+    spec_from_stream(message->spec, &spec);
+    catalog_restore_spec(&stream->spec, &spec);
+    catalog_add_stream(self, stream);
+    return 0;
 }
 
 /* Search the stream's list, because groups of a deleted stream are in no table. */
@@ -87,7 +86,6 @@ int catalog_restore_group(struct catalog *self, struct span bytes)
     if (SCAN_UNPACK(bytes, railgun__catalog_group, &message) != 0) {
         return ERR_BAD_FORMAT;
     }
-    int error = 0;
     struct catalog_stream *stream =
         (struct catalog_stream *) hash64_get(self->streams_by_group, message->log_group);
     if (stream == NULL || ensure_name_problem(message->name) != NULL || !message->has_group_id ||
@@ -95,20 +93,19 @@ int catalog_restore_group(struct catalog *self, struct span bytes)
         lock_read(SPEC_GROUP, message->locked, message->n_locked, &locked, &unknown) != 0 ||
         (stream->deleted_us == 0 ? catalog_group_of(self, stream, span_of(message->name)) != NULL
                                  : catalog_restore_has_group(stream, message->name))) {
-        error = ERR_BAD_FORMAT;
-    } else {
-        struct catalog_group *group = catalog_group_new(stream, span_of(message->name));
-        group->id = message->group_id;
-        group->version = message->version;
-        group->created_us = message->created_us;
-        group->locked = locked;
-        struct spec spec;
-        spec_from_group(message->spec, &spec);
-        spec_push_take_secrets(&spec, message);
-        catalog_restore_spec(&group->spec, &spec);
-        catalog_add_group(self, group);
+        return ERR_BAD_FORMAT;
     }
-    return error;
+    struct catalog_group *group = catalog_group_new(stream, span_of(message->name));
+    group->id = message->group_id;
+    group->version = message->version;
+    group->created_us = message->created_us;
+    group->locked = locked;
+    struct spec spec;
+    spec_from_group(message->spec, &spec);
+    spec_push_take_secrets(&spec, message);
+    catalog_restore_spec(&group->spec, &spec);
+    catalog_add_group(self, group);
+    return 0;
 }
 
 int catalog_restore_exchange(struct catalog *self, struct span bytes)
@@ -119,22 +116,20 @@ int catalog_restore_exchange(struct catalog *self, struct span bytes)
     if (SCAN_UNPACK(bytes, railgun__catalog_exchange, &message) != 0) {
         return ERR_BAD_FORMAT;
     }
-    int error = 0;
     if (ensure_name_problem(message->namespace_) != NULL ||
         ensure_name_problem(message->name) != NULL ||
         catalog_exchange_of(self, span_of(message->namespace_), span_of(message->name)) != NULL) {
-        error = ERR_BAD_FORMAT;
-    } else {
-        struct catalog_exchange *exchange =
-            catalog_exchange_new(span_of(message->namespace_), span_of(message->name));
-        exchange->version = message->version;
-        exchange->created_us = message->created_us;
-        struct spec spec;
-        spec_from_exchange(message->spec, &spec);
-        catalog_restore_spec(&exchange->spec, &spec);
-        catalog_add_exchange(self, exchange);
+        return ERR_BAD_FORMAT;
     }
-    return error;
+    struct catalog_exchange *exchange =
+        catalog_exchange_new(span_of(message->namespace_), span_of(message->name));
+    exchange->version = message->version;
+    exchange->created_us = message->created_us;
+    struct spec spec;
+    spec_from_exchange(message->spec, &spec);
+    catalog_restore_spec(&exchange->spec, &spec);
+    catalog_add_exchange(self, exchange);
+    return 0;
 }
 
 int catalog_restore_endpoint(struct catalog *self, struct span bytes)
@@ -190,36 +185,30 @@ int catalog_restore_state(struct catalog *self, struct span bytes)
 
 int catalog_restore_users(struct catalog *self, struct span changes)
 {
-    struct pb_field field;
-    int result = 0;
-    while (result == 0 && (result = pb_next(&changes, &field)) == 1) {
-        result = field.number == CATALOG_CHANGES__USERS ? users_set(self->users, field.bytes)
-                                                        : users_apply(self->users, field.bytes);
+    struct catalog_changes_view row;
+    int error = catalog_changes_view_read(changes, &row);
+    for (struct span table; error == 0 && view_next_bytes(&row.users, &table);) {
+        error = users_set(self->users, table);
     }
-    return result == 0 ? 0 : ERR_BAD_FORMAT;
+    for (struct span change; error == 0 && view_next_bytes(&row.user_changes, &change);) {
+        error = users_apply(self->users, change);
+    }
+    return error == 0 ? 0 : ERR_BAD_FORMAT;
 }
 
 void catalog_pack_state(const struct catalog *self, struct buf *out)
 {
-    struct uuid cluster = self->cluster;
-    Railgun__CatalogNode node = RAILGUN__CATALOG_NODE__INIT;
-    node.has_node = 1;
-    node.node = self->node;
-    node.has_cluster = 1;
-    node.cluster = (ProtobufCBinaryData){sizeof(cluster.bytes), cluster.bytes};
-    node.has_created_us = 1;
-    node.created_us = self->node_created_us;
-    Railgun__CatalogState message = RAILGUN__CATALOG_STATE__INIT;
-    message.has_applied_index = 1;
-    message.applied_index = self->applied;
-    message.has_next_log_group = 1;
-    message.next_log_group = self->next_log_group;
-    message.has_next_group_id = 1;
-    message.next_group_id = self->next_group_id;
-    message.node = &node;
-    Railgun__CatalogNumbers lost = self->lost;
-    message.lost = &lost;
-    scan_pack(out, &message.base);
+    LOCAL_BUF(lost);
+    scan_pack(&lost, &self->lost.base);
+    const struct catalog_state_view state = {
+        WITH(applied_index, self->applied),
+        WITH(next_log_group, self->next_log_group),
+        WITH(next_group_id, self->next_group_id),
+        WITH_MESSAGE(node, catalog_node, WITH(node, self->node),
+                     .cluster = uuid_span(&self->cluster), WITH(created_us, self->node_created_us)),
+        WITH(lost, buf_span(&lost)),
+    };
+    catalog_state_view_write(out, &state);
     if (self->nodes != NULL) {
         LOCAL_BUF(nodes);
         cluster_table_write(self->nodes, true, &nodes);

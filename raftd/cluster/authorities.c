@@ -7,12 +7,14 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/bus/nodes.h"
 #include "common/run/log.h"
 #include "common/run/small_file.h"
 #include "common/tls/authority.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -86,19 +88,18 @@ static void entries_write(const struct authorities *self, struct buf *out)
 
 static int entry_read(struct span message, struct entry *ret_entry)
 {
-    struct span pin = {0};
-    struct span secret = {0};
-    struct entry entry = {0};
-    int result = PB_READ(message, PB_TO(AUTHORITY__PIN, &pin), PB_TO(AUTHORITY__SECRET, &secret),
-                         PB_TO(AUTHORITY__CREATED_US, &entry.created_us));
-    if (result == 0 && (pin.size != PIN_SIZE - 1 || str_copy(entry.pin, PIN_SIZE, pin) != 0)) {
+    struct authority_view given;
+    int result = authority_view_read(message, &given);
+    struct entry entry = {.created_us = given.created_us};
+    if (result == 0 &&
+        (given.pin.size != PIN_SIZE - 1 || str_copy(entry.pin, PIN_SIZE, given.pin) != 0)) {
         result = ERR_BAD_FORMAT;
     }
-    if (result == 0 && secret.size != 0) {
-        result = authority_open(secret, &entry.authority);
+    if (result == 0 && given.secret.size != 0) {
+        result = authority_open(given.secret, &entry.authority);
     }
     if (result == 0 && entry.authority != NULL) {
-        buf_append(&entry.secret, secret);
+        buf_append(&entry.secret, given.secret);
         result = strcmp(authority_pin(entry.authority), entry.pin) == 0 ? 0 : ERR_BAD_FORMAT;
     }
     if (result != 0) {
@@ -126,14 +127,11 @@ static void entry_insert(struct authorities *self, const struct entry *entry)
 /* Take over what is new. An authority that was retired anywhere stays retired. */
 static int entries_merge(struct authorities *self, struct span message, bool *ret_changed)
 {
-    struct pb_field field;
-    int result = 0;
-    while ((result = pb_next(&message, &field)) == 1) {
+    struct authorities_view given;
+    int result = authorities_view_read(message, &given);
+    for (struct span item; view_next_bytes(&given.authorities, &item);) {
         struct entry entry;
-        if (field.number != AUTHORITIES__AUTHORITIES || field.type != PB_BYTES) {
-            continue;
-        }
-        if (self->count == ALL_MAX || entry_read(field.bytes, &entry) != 0) {
+        if (self->count == ALL_MAX || entry_read(item, &entry) != 0) {
             return ERR_BAD_FORMAT;
         }
         struct entry *known = entry_find(self, span_of(entry.pin));
@@ -224,11 +222,23 @@ void authorities_on_message(struct authorities *self, struct bus_link *link, str
 
 /* --- life --- */
 
-int authorities_open(struct bus *bus, const char *data_dir, struct authorities **ret_authorities)
+static void on_end(void *ud)
+{
+    struct authorities *self = ud;
+    for (size_t i = 0; i < self->count; i++) {
+        entry_release(&self->entries[i]);
+    }
+    mem_free(self->entries);
+    mem_free(self->data_dir);
+}
+
+int authorities_open(struct owner *owner, struct bus *bus, const char *data_dir,
+                     struct authorities **ret_authorities)
 {
     struct buf content = {0};
     bool is_changed = false;
-    struct authorities *self = MEM_NEW(struct authorities);
+    struct authorities *self = OWNER_NEW(owner, struct authorities);
+    owner_on_end(owner, on_end, self);
     self->bus = bus;
     self->data_dir = mem_strdup(data_dir);
     int result = small_file_load(data_dir, FILE_NAME, &content);
@@ -241,23 +251,10 @@ int authorities_open(struct bus *bus, const char *data_dir, struct authorities *
                   "file=\"%s/%s\" error=%s remedy=\"restore it from a copy or from another node; "
                   "without it, make it an empty file and give all clients new connection strings\"",
                   data_dir, FILE_NAME, err_name(result));
-        authorities_close(&self);
         return result;
     }
     *ret_authorities = self;
     return 0;
-}
-
-void authorities_close(struct authorities **self)
-{
-    if (*self != NULL) {
-        for (size_t i = 0; i < (*self)->count; i++) {
-            entry_release(&(*self)->entries[i]);
-        }
-        mem_free((*self)->entries);
-        mem_free((*self)->data_dir);
-        MEM_FREE(*self);
-    }
 }
 
 /* --- changes --- */
@@ -331,12 +328,9 @@ int authorities_sign(struct authorities *self, struct span request, const char *
     char names[NAMES_MAX][NAME_SIZE];
     const char *pointers[NAMES_MAX] = {host};
     size_t name_count = 1;
-    struct span key = {0};
-    uint64_t life_ms = 0;
-    struct span item;
-    int result = PB_READ(request, PB_TO(CATALOG_SIGN__PUBLIC_KEY, &key),
-                         PB_TO(CATALOG_SIGN__LIFE_MS, &life_ms));
-    while (pb_next_bytes(&request, CATALOG_SIGN__NAMES, &item)) {
+    struct catalog_sign_view sign;
+    int result = catalog_sign_view_read(request, &sign);
+    for (struct span item; view_next_bytes(&sign.names, &item);) {
         if (name_count < NAMES_MAX && str_copy(names[name_count], NAME_SIZE, item) == 0) {
             pointers[name_count] = names[name_count];
             name_count++;
@@ -348,8 +342,8 @@ int authorities_sign(struct authorities *self, struct span request, const char *
     for (size_t i = 0; i < self->count && result == 0; i++) {
         LOCAL_BUF(chain);
         if (self->entries[i].authority != NULL) {
-            result = authority_sign(self->entries[i].authority, key, pointers, name_count,
-                                    life_ms < LIFE_MS_MAX ? life_ms : LIFE_MS_MAX, &chain);
+            result = authority_sign(self->entries[i].authority, sign.public_key, pointers,
+                                    name_count, min_u64(sign.life_ms, LIFE_MS_MAX), &chain);
             pb_append_bytes(answer, CATALOG_SIGN_OK__CHAINS, buf_span(&chain));
         }
     }

@@ -9,13 +9,14 @@
 
 #include "common/base/buf.h"
 #include "common/bus/bus.h"
+#include "common/run/owner.h"
 
 struct authorities;
 
 /* Returns 0, or ERR_BAD_FORMAT or ERR_IO if the file cannot be read. It is not replaced, because
  * that would lock out all clients. */
-int authorities_open(struct bus *bus, const char *data_dir, struct authorities **ret_authorities);
-void authorities_close(struct authorities **self); /* accepts NULL */
+int authorities_open(struct owner *owner, struct bus *bus, const char *data_dir,
+                     struct authorities **ret_authorities);
 
 /* Is there an authority that can sign? */
 bool authorities_exist(const struct authorities *self);

@@ -2,7 +2,6 @@
  * applied, nor any while this node is an old copy or has left its generation. */
 #include "raftd/cluster/feed.h"
 
-#include "common/base/err.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/replica/stop.h"
@@ -147,13 +146,13 @@ void feed_on_request(struct feed *self, const struct bus_link *link,
                      const struct bus_message *message)
 {
     struct waiter *waiter = MEM_NEW(struct waiter);
-    struct span meta = message->meta;
+    struct catalog_follow_view follow = catalog_follow_view(message->meta);
     *waiter = (struct waiter){.ticket = message->ticket,
                               .until_ms = loop_now_ms(self->loop) + FEED_WAIT_MS,
-                              .id = {bus_link_node(link), catalog_follow_view(meta).incarnation},
-                              .index = catalog_follow_view(meta).index,
-                              .term = catalog_follow_view(meta).term,
-                              .leader = catalog_follow_view(meta).leader};
+                              .id = {bus_link_node(link), follow.incarnation},
+                              .index = follow.index,
+                              .term = follow.term,
+                              .leader = follow.leader};
     list_push_back(&self->waiting, &waiter->link);
     if (has_news(self, waiter)) {
         answer(self, waiter);
@@ -162,23 +161,21 @@ void feed_on_request(struct feed *self, const struct bus_link *link,
     }
 }
 
-struct feed *feed_new(struct raftd *raftd, struct loop *loop)
+static void on_end(void *ud)
 {
-    struct feed *self = MEM_NEW(struct feed);
+    struct feed *self = ud;
+    LIST_FOREACH (&self->waiting, at) {
+        mem_free(LIST_ENTRY(at, struct waiter, link));
+    }
+}
+
+struct feed *feed_new(struct owner *owner, struct raftd *raftd, struct loop *loop)
+{
+    struct feed *self = OWNER_NEW(owner, struct feed);
+    owner_on_end(owner, on_end, self);
     self->raftd = raftd;
     self->loop = loop;
     list_init(&self->waiting);
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(owner, &self->timer, on_timer, self);
     return self;
-}
-
-void feed_destroy(struct feed **self)
-{
-    if (*self != NULL) {
-        LIST_FOREACH (&(*self)->waiting, at) {
-            mem_free(LIST_ENTRY(at, struct waiter, link));
-        }
-        wheel_cancel(loop_wheel((*self)->loop), &(*self)->timer);
-        MEM_FREE(*self);
-    }
 }

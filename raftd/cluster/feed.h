@@ -4,14 +4,14 @@
 #define RAFTD_CLUSTER_FEED_H
 
 #include "common/bus/bus.h"
+#include "common/run/owner.h"
 
 enum { FEED_WAIT_MS = 400 }; /* so long a request waits for news */
 
 struct feed;
 struct raftd;
 
-struct feed *feed_new(struct raftd *raftd, struct loop *loop);
-void feed_destroy(struct feed **self); /* accepts NULL */
+struct feed *feed_new(struct owner *owner, struct raftd *raftd, struct loop *loop);
 
 /* Answer BUS_CATALOG_FOLLOW, now or later. */
 void feed_on_request(struct feed *self, const struct bus_link *link,

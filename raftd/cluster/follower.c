@@ -8,8 +8,6 @@
 #include "common/base/rand.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "raftd/base/raftd.h"
 #include "raftd/cluster/feed.h"
 #include "raftd/cluster/generation.h"
@@ -43,11 +41,11 @@ struct follower {
     uint64_t owed;
     uint64_t index;     /* of the last entry that the log has got */
     struct buf entries; /* a CatalogFollowOk; not empty while its entries are being written */
-    struct span rest;
+    struct view_list rest;
 };
 
-enum follower_choice follower_judge(const struct follower_view *own,
-                                    const struct follower_view *other, uint64_t owed)
+enum follower_choice follower_judge(const struct follower_standing *own,
+                                    const struct follower_standing *other, uint64_t owed)
 {
     if (other->revision == 0 || other->revision < own->revision ||
         (own->revision != 0 && other->generation != own->generation)) {
@@ -147,13 +145,12 @@ static void on_copy(void *ud, enum bus_outcome outcome, const struct bus_message
     }
 }
 
-static void take_voters(struct follower *self, struct span answer)
+static void take_voters(struct follower *self, struct view_list nodes)
 {
     struct bits voters = {0};
-    struct pb_field field;
-    while (pb_next(&answer, &field) == 1) {
-        if (field.number == CATALOG_FOLLOW_OK__VOTERS && field.value < NODE_MAX) {
-            bits_add(&voters, (unsigned) field.value);
+    for (uint64_t node; view_next_number(&nodes, &node);) {
+        if (node < NODE_MAX) {
+            bits_add(&voters, (unsigned) node);
         }
     }
     if (voters.count != 0) {
@@ -171,7 +168,8 @@ static void rejoin(struct follower *self, uint32_t leader)
     }
 }
 
-static void take(struct follower *self, struct span answer, uint32_t leader)
+static void take(struct follower *self, const struct catalog_follow_ok_view *answer,
+                 uint32_t leader)
 {
     struct replica *replica = catalog_log_replica(self->log);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_COPY};
@@ -179,35 +177,35 @@ static void take(struct follower *self, struct span answer, uint32_t leader)
         self->leader_ms = leader != 0 ? now_ms(self) : 0;
         leader_follow(raftd_leader(self->raftd), leader, self->source);
     }
-    take_voters(self, answer);
+    take_voters(self, answer->voters);
     if (revision(self) != self->asked_revision) {
         return; /* Raft has brought entries meanwhile */
     }
-    if (catalog_follow_ok_view(answer).needs_copy) {
+    if (answer->needs_copy) {
         self->is_asking = bus_request(leader_link_to(raftd_bus(self->raftd), self->source), &out,
                                       COPY_MS, on_copy, self, NULL) == 0;
         self->is_due = false;
-    } else if (pb_find_bytes(answer, CATALOG_FOLLOW_OK__ENTRIES).size != 0 &&
+    } else if (answer->entries.count != 0 &&
                replica_copy_begin(replica, revision(self)) == self->index) {
-        buf_append(&self->entries, answer);
-        self->rest = buf_span(&self->entries);
+        buf_append(&self->entries, answer->encoded);
+        self->rest = catalog_follow_ok_view(buf_span(&self->entries)).entries;
     }
 }
 
 static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct follower *self = ud;
-    struct span answer = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
-    uint32_t leader = catalog_follow_ok_view(answer).leader;
-    const struct follower_view own = {.generation =
-                                          catalog_mode(raftd_catalog(self->raftd))->generation,
-                                      .revision = revision(self)};
-    const struct follower_view other = {catalog_follow_ok_view(answer).generation,
-                                        catalog_follow_ok_view(answer).revision, leader != 0};
+    bool is_answered = outcome == BUS_OK && reply->status == 0;
+    struct catalog_follow_ok_view answer =
+        catalog_follow_ok_view(is_answered ? reply->meta : (struct span){0});
+    uint32_t leader = answer.leader;
+    const struct follower_standing own = {.generation =
+                                              catalog_mode(raftd_catalog(self->raftd))->generation,
+                                          .revision = revision(self)};
+    const struct follower_standing other = {answer.generation, answer.revision, leader != 0};
     enum follower_choice choice = follower_judge(&own, &other, self->owed);
     self->is_asking = false;
-    if (catalog_follow_ok_view(answer).is_member || has_left(self) ||
-        replica_is_elected(catalog_log_replica(self->log))) {
+    if (answer.is_member || has_left(self) || replica_is_elected(catalog_log_replica(self->log))) {
         self->led_from_ms = 0;
         self->skipped++;
     } else if (!is_sound(self)) {
@@ -219,7 +217,7 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
             leave(self);
         }
         if (choice != FOLLOWER_IGNORE) {
-            take(self, answer, leader);
+            take(self, &answer, leader);
         }
     }
 }
@@ -230,16 +228,16 @@ static int write_entries(struct follower *self)
     struct replica *replica = catalog_log_replica(self->log);
     struct span item;
     int error = 0;
-    for (struct span rest = self->rest;
-         error == 0 && pb_next_bytes(&rest, CATALOG_FOLLOW_OK__ENTRIES, &item);) {
-        struct payload *payload = payload_copy(catalog_entry_view(item).payload);
+    for (struct view_list rest = self->rest; error == 0 && view_next_bytes(&rest, &item);) {
+        struct catalog_entry_view given = catalog_entry_view(item);
+        struct payload *payload = payload_copy(given.payload);
         if (payload == NULL) {
             return ERR_NO_MEMORY;
         }
         const struct journal_entry entry = {.type = JOURNAL_ENTRY,
-                                            .kind = (uint8_t) catalog_entry_view(item).kind,
+                                            .kind = (uint8_t) given.kind,
                                             .group = CATALOG_LOG_GROUP,
-                                            .term = catalog_entry_view(item).term,
+                                            .term = given.term,
                                             .index = self->index + 1,
                                             .payload = {payload, payload_span(payload)}};
         error = replica_copy(replica, &entry);
@@ -250,7 +248,7 @@ static int write_entries(struct follower *self)
     if (error == ERR_AGAIN) {
         return error;
     }
-    self->rest = (struct span){0}; /* after an error, the others are asked for again */
+    self->rest = (struct view_list){0}; /* after an error, the others are asked for again */
     self->is_due = self->is_due && error == 0;
     return replica_copy_end(replica, true);
 }
@@ -340,21 +338,19 @@ bool follower_is_taking(const struct follower *self)
 
 /* --- life --- */
 
-struct follower *follower_new(struct raftd *raftd, struct loop *loop, struct catalog_log *log,
-                              quorum_copy_fn *take_copy)
+static void on_end(void *ud)
 {
-    struct follower *self = MEM_NEW(struct follower);
-    *self = (struct follower){.raftd = raftd, .loop = loop, .log = log, .take_copy = take_copy};
-    wheel_timer_init(&self->timer, on_timer, self);
-    return self;
+    struct follower *self = ud;
+    bits_release(&self->voters);
+    buf_release(&self->entries);
 }
 
-void follower_destroy(struct follower **self)
+struct follower *follower_new(struct owner *owner, struct raftd *raftd, struct loop *loop,
+                              struct catalog_log *log, quorum_copy_fn *take_copy)
 {
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->loop), &(*self)->timer);
-        bits_release(&(*self)->voters);
-        buf_release(&(*self)->entries);
-        MEM_FREE(*self);
-    }
+    struct follower *self = OWNER_NEW(owner, struct follower);
+    owner_on_end(owner, on_end, self);
+    *self = (struct follower){.raftd = raftd, .loop = loop, .log = log, .take_copy = take_copy};
+    owner_timer(owner, &self->timer, on_timer, self);
+    return self;
 }

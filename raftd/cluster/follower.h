@@ -8,12 +8,13 @@
 #define RAFTD_CLUSTER_FOLLOWER_H
 
 #include "common/base/bits.h"
+#include "common/run/owner.h"
 #include "raftd/cluster/quorum.h"
 
 struct follower;
 
 /* What this raftd and the one that it has asked know. */
-struct follower_view {
+struct follower_standing {
     uint64_t generation;
     uint64_t revision;
     bool has_leader;
@@ -26,14 +27,12 @@ enum follower_choice {
 };
 
 /* Judge an answer. `owed`: a revision that the leader had named before the question. Pure. */
-enum follower_choice follower_judge(const struct follower_view *own,
-                                    const struct follower_view *other, uint64_t owed);
+enum follower_choice follower_judge(const struct follower_standing *own,
+                                    const struct follower_standing *other, uint64_t owed);
 
 /* Borrows everything. */
-struct follower *follower_new(struct raftd *raftd, struct loop *loop, struct catalog_log *log,
-                              quorum_copy_fn *take_copy);
-/* Call it after the bus was closed. Accepts NULL. */
-void follower_destroy(struct follower **self);
+struct follower *follower_new(struct owner *owner, struct raftd *raftd, struct loop *loop,
+                              struct catalog_log *log, quorum_copy_fn *take_copy);
 
 /* Begin to ask, if that is needed. Call it about four times a second. */
 void follower_look(struct follower *self);

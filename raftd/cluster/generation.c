@@ -10,8 +10,6 @@
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/recover.view.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/base/raftd.h"
@@ -20,17 +18,10 @@
 enum { LOOK_MS = 250, COPY_MS = 60000 };
 
 /* A RecoverGeneration. All zero: what holds for a raftd that says nothing. */
-struct standing {
-    uint64_t generation;
-    uint64_t began_at;
-    bool has_left;
-    bool leads;
-    bool is_new;
-};
 
 struct peer {
     uint32_t node; /* 0: the place is free */
-    struct standing standing;
+    struct recover_generation_view standing;
 };
 
 struct generation {
@@ -39,8 +30,8 @@ struct generation {
     const char *data_dir;
     const struct catalog_log *log;
     uint64_t awaited;
-    struct standing told; /* what the others were told last */
-    bool must_repeat;     /* one of them had no credit */
+    struct recover_generation_view told; /* what the others were told last */
+    bool must_repeat;                    /* one of them had no credit */
     struct peer peers[CLUSTER_NODES_MAX];
     struct catalog_known known;
     uint64_t copy_request; /* 0: none is under way */
@@ -75,17 +66,18 @@ const struct catalog_log *generation_log(const struct generation *self)
 
 /* --- telling --- */
 
-static struct standing own_standing(const struct generation *self)
+static struct recover_generation_view own_standing(const struct generation *self)
 {
     const struct catalog *catalog = raftd_catalog(self->raftd);
-    return (struct standing){.generation = catalog_mode(catalog)->generation,
-                             .began_at = catalog_mode(catalog)->began_at,
-                             .has_left = self->awaited != 0,
-                             .leads = raftd_leads(self->raftd),
-                             .is_new = catalog_revision(catalog) == 0};
+    return (struct recover_generation_view){.generation = catalog_mode(catalog)->generation,
+                                            .began_at = catalog_mode(catalog)->began_at,
+                                            .has_left = self->awaited != 0,
+                                            .leads = raftd_leads(self->raftd),
+                                            .is_new = catalog_revision(catalog) == 0};
 }
 
-static void tell(struct generation *self, struct bus_link *link, const struct standing *own)
+static void tell(struct generation *self, struct bus_link *link,
+                 const struct recover_generation_view *own)
 {
     LOCAL_BUF(meta);
     VIEW_WRITE(&meta, recover_generation, WITH(generation, own->generation),
@@ -100,14 +92,14 @@ static void tell(struct generation *self, struct bus_link *link, const struct st
 
 void generation_on_up(struct generation *self, struct bus_link *link)
 {
-    struct standing own = own_standing(self);
+    struct recover_generation_view own = own_standing(self);
     tell(self, link, &own);
 }
 
 void generation_announce(struct generation *self)
 {
-    struct standing own = own_standing(self);
-    const struct standing *told = &self->told;
+    struct recover_generation_view own = own_standing(self);
+    const struct recover_generation_view *told = &self->told;
     if (!self->must_repeat && own.generation == told->generation &&
         own.has_left == told->has_left && own.leads == told->leads && own.is_new == told->is_new) {
         return;
@@ -204,7 +196,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 {
     (void) timer;
     struct generation *self = ud;
-    struct standing own = own_standing(self);
+    struct recover_generation_view own = own_standing(self);
     uint32_t later = 0;
     uint32_t same = 0;
     for (size_t i = 0; i < CLUSTER_NODES_MAX; i++) {
@@ -238,7 +230,7 @@ static struct peer *find_peer(struct generation *self, uint32_t node)
 
 static void take_standing(struct generation *self, uint32_t node, struct span message)
 {
-    struct standing standing = {0};
+    struct recover_generation_view standing = {0};
     struct peer *peer = find_peer(self, node);
     for (size_t i = 0; peer == NULL && i < CLUSTER_NODES_MAX; i++) {
         uint32_t other = self->peers[i].node;
@@ -246,11 +238,7 @@ static void take_standing(struct generation *self, uint32_t node, struct span me
             peer = &self->peers[i]; /* a node says everything again in its next session */
         }
     }
-    int error = PB_READ(message, PB_TO(RECOVER_GENERATION__GENERATION, &standing.generation),
-                        PB_TO(RECOVER_GENERATION__BEGAN_AT, &standing.began_at),
-                        PB_TO(RECOVER_GENERATION__HAS_LEFT, &standing.has_left),
-                        PB_TO(RECOVER_GENERATION__LEADS, &standing.leads),
-                        PB_TO(RECOVER_GENERATION__IS_NEW, &standing.is_new));
+    int error = recover_generation_view_read(message, &standing);
     if (peer != NULL && error == 0) {
         *peer = (struct peer){node, standing};
         look_soon(self, 0);
@@ -260,23 +248,24 @@ static void take_standing(struct generation *self, uint32_t node, struct span me
 static bool is_fellow(struct generation *self, uint32_t node)
 {
     const struct peer *peer = find_peer(self, node);
-    struct standing other = peer != NULL ? peer->standing : (struct standing){0};
-    struct standing own = own_standing(self);
+    struct recover_generation_view other =
+        peer != NULL ? peer->standing : (struct recover_generation_view){0};
+    struct recover_generation_view own = own_standing(self);
     return !own.has_left && !other.has_left && !self->restarts &&
            (own.generation == other.generation || own.is_new || other.is_new);
 }
 
-static void note_watch(struct generation *self, struct span watch)
+static void note_watch(struct generation *self, struct span message)
 {
-    struct span numbers = catalog_watch_view(watch).known;
-    struct span cluster = catalog_watch_view(watch).cluster;
+    struct catalog_watch_view watch = catalog_watch_view(message);
+    struct catalog_numbers_view numbers = catalog_numbers_view(watch.known);
     const struct catalog_known known = {
-        .revision = catalog_watch_view(watch).after_revision,
-        .log_group = catalog_numbers_view(numbers).log_group,
-        .group_id = catalog_numbers_view(numbers).group_id,
+        .revision = watch.after_revision,
+        .log_group = numbers.log_group,
+        .group_id = numbers.group_id,
     };
-    if (cluster.size == 0 ||
-        span_equal(cluster, uuid_span(catalog_cluster(raftd_catalog(self->raftd))))) {
+    if (watch.cluster.size == 0 ||
+        span_equal(watch.cluster, uuid_span(catalog_cluster(raftd_catalog(self->raftd))))) {
         catalog_known_add(&self->known, &known);
     }
 }
@@ -302,7 +291,7 @@ bool generation_on_message(struct generation *self, struct bus_link *link,
 
 /* --- life --- */
 
-int generation_open(struct raftd *raftd, struct daemon_context *context,
+int generation_open(struct owner *owner, struct raftd *raftd, struct daemon_context *context,
                     const struct catalog_log *log, struct generation **ret_generation)
 {
     const char *data_dir = raftd_data_dir(raftd);
@@ -317,21 +306,13 @@ int generation_open(struct raftd *raftd, struct daemon_context *context,
         log_warn("a recovery of the catalogue was interrupted",
                  "remedy=\"run adminctl cluster recover again\"");
     }
-    struct generation *self = MEM_NEW(struct generation);
+    struct generation *self = OWNER_NEW(owner, struct generation);
     self->raftd = raftd;
     self->context = context;
     self->data_dir = data_dir;
     self->log = log;
     self->awaited = awaited;
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(owner, &self->timer, on_timer, self);
     *ret_generation = self;
     return 0;
-}
-
-void generation_close(struct generation **self)
-{
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel(daemon_loop((*self)->context)), &(*self)->timer);
-        MEM_FREE(*self);
-    }
 }

@@ -10,6 +10,7 @@
 
 #include "common/bus/bus.h"
 #include "common/daemon/daemon.h"
+#include "common/run/owner.h"
 #include "raftd/catalog/new_generation.h"
 #include "raftd/catalog/log.h"
 
@@ -17,9 +18,8 @@ struct generation;
 struct raftd;
 
 /* Borrows everything. Returns 0, or an error that has been logged. */
-int generation_open(struct raftd *raftd, struct daemon_context *context,
+int generation_open(struct owner *owner, struct raftd *raftd, struct daemon_context *context,
                     const struct catalog_log *log, struct generation **ret_generation);
-void generation_close(struct generation **self); /* accepts NULL */
 
 /* Call it before anything else is sent in a new session. */
 void generation_on_up(struct generation *self, struct bus_link *link);

@@ -142,9 +142,7 @@ static void answer(struct joining *self, uint64_t asker, bool is_passed, int err
         pb_append_bytes(&text, CLUSTER_JOIN_OK__SELF, buf_span(&part));
     }
     if (is_passed) {
-        struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_JOIN,
-                                   .meta = buf_span(&text)};
-        (void) bus_reply(raftd_bus(self->raftd), asker, &out); /* the asker may be gone */
+        raftd_reply(self->raftd, asker, RAILGUN__BUS_TYPE__BUS_CATALOG_JOIN, buf_span(&text));
     } else {
         answer_machine(self, asker, buf_span(&text));
     }
@@ -205,11 +203,9 @@ static int admit_secret(struct joining *self, uint64_t *ret_token)
 {
     Railgun__ClusterToken token;
     Railgun__ClusterCommand change;
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
     token_command(self, self->secret->token_public, JOINING_SECRET_US, 0, &token, &change);
-    command.cluster = &change;
     *ret_token = token.token_id;
-    return raftd_propose_own(self->raftd, &command);
+    return raftd_propose_own(self->raftd, RAFTD_COMMAND(.cluster = &change));
 }
 
 /* Wrong, expired and revoked tokens get the same answer. */
@@ -244,13 +240,8 @@ static void decide(struct joining *self, uint64_t asker, bool is_passed, struct 
         error = admit_secret(self, &token);
     }
     if (error == 0) {
-        Railgun__ClusterCommand change = RAILGUN__CLUSTER_COMMAND__INIT;
-        Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-        change.join = join->node;
-        change.has_join_token = 1;
-        change.join_token = token;
-        command.cluster = &change;
-        error = raftd_propose_own(self->raftd, &command);
+        error = raftd_propose_own(
+            self->raftd, RAFTD_CLUSTER_COMMAND(.join = join->node, WITH(join_token, token)));
         /* this node was the leader a moment ago */
         error = error == ERR_NOT_LEADER ? ERR_NO_QUORUM : error;
     }
@@ -322,8 +313,9 @@ static void answer_seed(struct joining *self, uint64_t asker, struct span secret
 static void on_question(void *ud, uint64_t asker, struct span question)
 {
     struct joining *self = ud;
-    if (cluster_join_view(question).node.size == 0) {
-        answer_seed(self, asker, cluster_join_view(question).secret);
+    struct cluster_join_view join = cluster_join_view(question);
+    if (join.node.size == 0) {
+        answer_seed(self, asker, join.secret);
         return;
     }
     if (raftd_leads(self->raftd)) {
@@ -457,12 +449,11 @@ int joining_invite(struct joining *self, uint64_t ticket, uint64_t ttl_ms, uint3
     keys_make(public_key, secret);
     Railgun__ClusterToken token;
     Railgun__ClusterCommand change;
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
     token_command(self, public_key, ttl_ms * 1000, uses, &token, &change);
-    command.cluster = &change;
     struct opening *invitation = opening_add(self, &self->invitations, ticket);
     write_token(self, secret, &invitation->text);
-    if (!raftd_propose(self->raftd, &command, ticket, span_of("cluster"))) {
+    if (!raftd_propose(self->raftd, RAFTD_COMMAND(.cluster = &change), ticket,
+                       span_of("cluster"))) {
         opening_end(invitation);
     }
     return 0;
@@ -483,10 +474,28 @@ bool joining_token(struct joining *self, uint64_t ticket, struct buf *out)
 
 /* --- life --- */
 
-struct joining *joining_new(struct raftd *raftd, struct loop *loop, const char *advertise,
-                            const struct secret *secret)
+static void on_end(void *ud)
 {
-    struct joining *self = MEM_NEW(struct joining);
+    struct joining *self = ud;
+    while (!list_is_empty(&self->asked)) {
+        struct opening *asked = LIST_ENTRY(self->asked.next, struct opening, link);
+        bus_request_cancel(raftd_bus(self->raftd), asked->request);
+        opening_end(asked);
+    }
+    while (!list_is_empty(&self->joins)) {
+        opening_end(LIST_ENTRY(self->joins.next, struct opening, link));
+    }
+    while (!list_is_empty(&self->invitations)) {
+        opening_end(LIST_ENTRY(self->invitations.next, struct opening, link));
+    }
+    joining_close_port(self);
+}
+
+struct joining *joining_new(struct owner *owner, struct raftd *raftd, struct loop *loop,
+                            const char *advertise, const struct secret *secret)
+{
+    struct joining *self = OWNER_NEW(owner, struct joining);
+    owner_on_end(owner, on_end, self);
     self->raftd = raftd;
     self->loop = loop;
     self->advertise = advertise;
@@ -494,28 +503,6 @@ struct joining *joining_new(struct raftd *raftd, struct loop *loop, const char *
     list_init(&self->asked);
     list_init(&self->joins);
     list_init(&self->invitations);
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(owner, &self->timer, on_timer, self);
     return self;
-}
-
-void joining_destroy(struct joining **self)
-{
-    struct joining *joining = *self;
-    if (joining == NULL) {
-        return;
-    }
-    while (!list_is_empty(&joining->asked)) {
-        struct opening *asked = LIST_ENTRY(joining->asked.next, struct opening, link);
-        bus_request_cancel(raftd_bus(joining->raftd), asked->request);
-        opening_end(asked);
-    }
-    while (!list_is_empty(&joining->joins)) {
-        opening_end(LIST_ENTRY(joining->joins.next, struct opening, link));
-    }
-    while (!list_is_empty(&joining->invitations)) {
-        opening_end(LIST_ENTRY(joining->invitations.next, struct opening, link));
-    }
-    wheel_cancel(loop_wheel(joining->loop), &joining->timer);
-    joining_close_port(joining);
-    MEM_FREE(*self);
 }

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "common/bus/bus.h"
+#include "common/run/owner.h"
 #include "raftd/catalog/catalog.h"
 
 struct raftd;
@@ -16,9 +17,8 @@ struct secret;
 
 /* Borrows everything. `advertise`: the address for other nodes; "": found automatically. Machines
  * that show the token of `secret` may join, too. */
-struct joining *joining_new(struct raftd *raftd, struct loop *loop, const char *advertise,
-                            const struct secret *secret);
-void joining_destroy(struct joining **self); /* accepts NULL */
+struct joining *joining_new(struct owner *owner, struct raftd *raftd, struct loop *loop,
+                            const char *advertise, const struct secret *secret);
 
 /* The tokens, or the identity of this node, may have changed. */
 void joining_look(struct joining *self);

@@ -27,9 +27,9 @@ static struct span known_disk(const struct catalog *catalog)
     return node != NULL && !uuid_is_nil(&node->disk) ? uuid_span(&node->disk) : (struct span){0};
 }
 
-static struct span last_disk(const struct buf *list)
+static struct logd_disk_view last_disk(const struct buf *list)
 {
-    return logd_disk_view(pb_find_bytes(buf_span(list), LOGD_DISKS__DISKS)).disk;
+    return logd_disk_view(view_last_bytes(logd_disks_view(buf_span(list)).disks));
 }
 
 /* The first logd connects. Streams from before the list were created by an earlier release. They
@@ -39,7 +39,7 @@ static void note_first(struct buf *list, const struct catalog *catalog,
 {
     struct span known = known_disk(catalog);
     bool is_empty = watch->known == NULL || watch->known->log_group == 0;
-    uint64_t since = logd_disk_view(pb_find_bytes(buf_span(list), LOGD_DISKS__DISKS)).log_group;
+    uint64_t since = last_disk(list).log_group;
     buf_reset(list);
     if (known.size != 0) {
         append_disk(list, 0, known);
@@ -59,10 +59,10 @@ static bool note(struct buf *list, const struct catalog *catalog,
     if (list->size == 0) {
         append_disk(list, catalog_next_log_group(catalog), (struct span){0});
     }
-    if (watch->has_disk && last_disk(list).size == 0) {
+    if (watch->has_disk && last_disk(list).disk.size == 0) {
         note_first(list, catalog, watch);
     }
-    if (!watch->has_disk || span_equal(last_disk(list), disk)) {
+    if (!watch->has_disk || span_equal(last_disk(list).disk, disk)) {
         return true;
     }
     if (known.size != 0 && !span_equal(known, disk)) {

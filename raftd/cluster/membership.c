@@ -92,15 +92,11 @@ static int identity_save(const struct membership *self)
 /* Enter a node into the catalogue, or change its address there. */
 static int node_propose(struct membership *self, struct span node)
 {
-    Railgun__ClusterCommand change = RAILGUN__CLUSTER_COMMAND__INIT;
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-    int error = SCAN_UNPACK(node, railgun__cluster_node, &change.put_node);
-    if (error == 0) {
-        command.cluster = &change;
-        error = raftd_propose_own(self->options.raftd, &command);
-    }
-    SCAN_FREE(&change.put_node);
-    return error;
+    LOCAL_MESSAGE(Railgun__ClusterNode, message);
+    struct raftd *raftd = self->options.raftd;
+    int error = SCAN_UNPACK(node, railgun__cluster_node, &message);
+    return error != 0 ? error
+                      : raftd_propose_own(raftd, RAFTD_CLUSTER_COMMAND(.put_node = message));
 }
 
 void membership_set_disk(struct membership *self, const struct uuid *disk)
@@ -289,9 +285,9 @@ void membership_greet(struct membership *self, struct bus_link *link)
 
 void membership_on_greeting(struct membership *self, struct span changes)
 {
-    if (catalog_changes_view(changes).revision > catalog_revision(catalog_of(self))) {
-        struct cluster_table *table =
-            cluster_table_load(pb_find_bytes(changes, CATALOG_CHANGES__CLUSTER));
+    struct catalog_changes_view theirs = catalog_changes_view(changes);
+    if (theirs.revision > catalog_revision(catalog_of(self))) {
+        struct cluster_table *table = cluster_table_load(view_last_bytes(theirs.cluster));
         if (table != NULL) {
             know_nodes(self, table);
         }
@@ -378,13 +374,14 @@ static int membership_resume(struct membership *self)
     return 0;
 }
 
-int membership_open(const struct membership_options *options, struct membership **ret_membership)
+int membership_open(struct owner *owner, const struct membership_options *options,
+                    struct membership **ret_membership)
 {
-    struct membership *self = MEM_NEW(struct membership);
+    struct membership *self = OWNER_NEW(owner, struct membership);
     self->options = *options;
-    wheel_timer_init(&self->forget, on_forget, self);
-    wheel_timer_init(&self->look, on_look, self);
-    self->finder = finder_new(options->loop, raftd_bus(options->raftd), options->seeds,
+    owner_timer(owner, &self->forget, on_forget, self);
+    owner_timer(owner, &self->look, on_look, self);
+    self->finder = finder_new(owner, options->loop, raftd_bus(options->raftd), options->seeds,
                               options->peers, options->cluster_port);
     *ret_membership = self;
     if (options->identity == NULL) {
@@ -400,14 +397,4 @@ int membership_open(const struct membership_options *options, struct membership 
     }
     self->identity = *options->identity;
     return membership_resume(self);
-}
-
-void membership_close(struct membership **self)
-{
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->options.loop), &(*self)->forget);
-        wheel_cancel(loop_wheel((*self)->options.loop), &(*self)->look);
-        finder_destroy(&(*self)->finder);
-    }
-    MEM_FREE(*self);
 }

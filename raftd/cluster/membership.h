@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "common/bus/bus.h"
+#include "common/run/owner.h"
 #include "raftd/catalog/catalog.h"
 
 struct joining;
@@ -30,8 +31,8 @@ struct membership_options {
 };
 
 /* Returns 0, or an error after logging the reason. */
-int membership_open(const struct membership_options *options, struct membership **ret_membership);
-void membership_close(struct membership **self); /* accepts NULL */
+int membership_open(struct owner *owner, const struct membership_options *options,
+                    struct membership **ret_membership);
 
 /* `error` 0: there is a session with the raftd of `node`. Otherwise that raftd has refused it. */
 void membership_on_session(struct membership *self, uint32_t node, int error);

@@ -385,10 +385,18 @@ void quorum_give_copy(struct quorum *self, uint64_t ticket)
 
 /* --- life --- */
 
-struct quorum *quorum_new(struct raftd *raftd, struct loop *loop, struct catalog_log *log,
-                          struct leader *leader, const char *data_dir, quorum_copy_fn *take_copy)
+static void on_end(void *ud)
 {
-    struct quorum *self = MEM_NEW(struct quorum);
+    struct quorum *self = ud;
+    witness_close(&self->witness);
+}
+
+struct quorum *quorum_new(struct owner *owner, struct raftd *raftd, struct loop *loop,
+                          struct catalog_log *log, struct leader *leader, const char *data_dir,
+                          quorum_copy_fn *take_copy)
+{
+    struct quorum *self = OWNER_NEW(owner, struct quorum);
+    owner_on_end(owner, on_end, self);
     const struct witness_options options = {.loop = loop,
                                             .bus = raftd_bus(raftd),
                                             .data_dir = data_dir,
@@ -404,7 +412,6 @@ struct quorum *quorum_new(struct raftd *raftd, struct loop *loop, struct catalog
     self->take_copy = take_copy;
     struct uuid disk = quorum_disk(self);
     if (witness_open(&options, &disk, &self->witness) != 0) {
-        mem_free(self);
         return NULL;
     }
     if (quorum_old_copy(self) != WITNESS_SOUND) {
@@ -414,22 +421,10 @@ struct quorum *quorum_new(struct raftd *raftd, struct loop *loop, struct catalog
                  data_dir);
         quorum_on_old(self);
     }
-    self->feed = feed_new(raftd, loop);
-    self->follower = follower_new(raftd, loop, log, take_copy);
-    wheel_timer_init(&self->due, quorum_on_due, self);
-    wheel_timer_init(&self->look, quorum_on_look, self);
+    self->feed = feed_new(owner, raftd, loop);
+    self->follower = follower_new(owner, raftd, loop, log, take_copy);
+    owner_timer(owner, &self->due, quorum_on_due, self);
+    owner_timer(owner, &self->look, quorum_on_look, self);
     quorum_look(self);
     return self;
-}
-
-void quorum_destroy(struct quorum **self)
-{
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->loop), &(*self)->due);
-        wheel_cancel(loop_wheel((*self)->loop), &(*self)->look);
-        feed_destroy(&(*self)->feed);
-        follower_destroy(&(*self)->follower);
-        witness_close(&(*self)->witness);
-        MEM_FREE(*self);
-    }
 }

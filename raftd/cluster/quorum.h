@@ -6,6 +6,7 @@
 
 #include "common/bus/bus.h"
 #include "common/daemon/witness.h"
+#include "common/run/owner.h"
 #include "raftd/catalog/catalog.h"
 #include "raftd/catalog/log.h"
 #include "raftd/base/to_leader.h"
@@ -17,9 +18,9 @@ struct quorum;
 typedef void quorum_copy_fn(struct raftd *raftd, struct span copy);
 
 /* Borrows everything. Returns NULL after an error that has been logged. */
-struct quorum *quorum_new(struct raftd *raftd, struct loop *loop, struct catalog_log *log,
-                          struct leader *leader, const char *data_dir, quorum_copy_fn *take_copy);
-void quorum_destroy(struct quorum **self); /* accepts NULL */
+struct quorum *quorum_new(struct owner *owner, struct raftd *raftd, struct loop *loop,
+                          struct catalog_log *log, struct leader *leader, const char *data_dir,
+                          quorum_copy_fn *take_copy);
 
 /* The nodes of the catalogue have changed. */
 void quorum_look(struct quorum *self);

@@ -159,7 +159,8 @@ static void check_catalog(struct decision *self)
 
 /* --- nodes --- */
 
-static void check_problems(struct decision *self, uint32_t node, const struct daemon_report *daemon)
+static void check_problems(struct decision *self, uint32_t node,
+                           const struct daemon_report_view *daemon)
 {
     static const struct {
         Railgun__DaemonProblem__Kind problem;
@@ -189,9 +190,9 @@ static void check_problems(struct decision *self, uint32_t node, const struct da
         struct reason reason = about(table[i].kind, node);
         if (number != 0 && table[i].unit != NULL) {
             reasons_add(self->reasons, reason, "%.*s of node %" PRIu32 " %s %" PRIu64 " %s",
-                        TEXT(daemon->name), node, table[i].text, number, table[i].unit);
+                        TEXT(daemon->daemon), node, table[i].text, number, table[i].unit);
         } else if (number != 0) {
-            reasons_add(self->reasons, reason, "%.*s of node %" PRIu32 " %s", TEXT(daemon->name),
+            reasons_add(self->reasons, reason, "%.*s of node %" PRIu32 " %s", TEXT(daemon->daemon),
                         node, table[i].text);
         }
     }
@@ -202,64 +203,49 @@ static void check_problems(struct decision *self, uint32_t node, const struct da
     }
 }
 
-/* Returns NULL if the problem names no stream of the catalogue. */
-static const struct catalog_stream *stream_of(const struct decision *self, struct span problem)
-{
-    uint64_t log_group = daemon_problem_view(problem).log_group;
-    const struct catalog_stream *stream;
-    size_t at = 0;
-    do {
-        stream = catalog_next_stream(self->input->catalog, &at);
-    } while (stream != NULL && stream->log_group != log_group);
-    return stream;
-}
-
 /* A report names only a few streams. Replicas that miss the same records share a reason. */
-static void add_store_lost(struct decision *self, struct span problem)
+static void add_store_lost(struct decision *self, const struct catalog_stream *stream,
+                           const struct daemon_problem_view *problem)
 {
-    const struct catalog_stream *stream = stream_of(self, problem);
     if (stream != NULL) {
         reasons_add(self->reasons, about(REASON_STORE_LOST, 0),
                     "the object store has lost %" PRIu64 " records of stream %s, first the offsets "
                     "%" PRIu64 " to %" PRIu64,
-                    daemon_problem_view(problem).number, stream->key,
-                    daemon_problem_view(problem).first, daemon_problem_view(problem).last);
+                    problem->number, stream->key, problem->first, problem->last);
     }
 }
 
 /* That is no reason during an upgrade, whose steps wait until the cluster is healthy. */
-static void add_push_lost(struct decision *self, struct span problem)
+static void add_push_lost(struct decision *self, const struct catalog_stream *stream,
+                          const struct daemon_problem_view *problem)
 {
-    const struct catalog_stream *stream = stream_of(self, problem);
-    struct span name = daemon_problem_view(problem).cause;
+    struct span name = problem->cause;
     if (stream != NULL && catalog_level(self->input->catalog) >= CLUSTER_LEVEL_JOBS) {
         reasons_add(self->reasons, about(REASON_PUSH_LOST, 0),
                     "pushes of stream %s, such as '%.*s', have lost %" PRIu64
                     " records: retention or a purge has removed them first",
-                    stream->key, TEXT(name), daemon_problem_view(problem).number);
+                    stream->key, TEXT(name), problem->number);
     }
 }
 
 static void check_named_streams(struct decision *self, uint32_t node,
-                                const struct daemon_report *daemon)
+                                const struct daemon_report_view *daemon)
 {
     static const char waits[] = "with outputs of transactions that their targets do not take, on";
-    struct span problem;
     uint64_t unnamed = 0;
-    for (struct span rest = daemon->whole;
-         pb_next_bytes(&rest, DAEMON_REPORT__PROBLEMS, &problem);) {
-        uint64_t kind = daemon_problem_view(problem).kind;
-        if (kind == RAILGUN__DAEMON_PROBLEM__KIND__STORE_LOST) {
-            add_store_lost(self, problem);
-        } else if (kind == RAILGUN__DAEMON_PROBLEM__KIND__PUSH_LOST) {
-            add_push_lost(self, problem);
-        } else if (kind == RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT) {
-            const struct catalog_stream *stream = stream_of(self, problem);
+    VIEW_EACH (daemon_problem, problem, daemon->problems) {
+        const struct catalog_stream *stream =
+            catalog_find_log_group(self->input->catalog, problem.log_group);
+        if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__STORE_LOST) {
+            add_store_lost(self, stream, &problem);
+        } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__PUSH_LOST) {
+            add_push_lost(self, stream, &problem);
+        } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT) {
             if (stream != NULL) {
                 reasons_add_stream(self->reasons, about(REASON_OUTPUTS_WAIT, node), waits,
                                    stream->key);
             } else {
-                unnamed += daemon_problem_view(problem).number;
+                unnamed += problem.number;
             }
         }
     }
@@ -280,7 +266,7 @@ static void add_cut(struct decision *self, uint32_t from, uint32_t to)
 static bool is_running(const struct reports *reports, uint32_t node, struct span name)
 {
     const struct report *report = reports_find(reports, node);
-    struct daemon_report daemon;
+    struct daemon_report_view daemon;
     if (report == NULL || !report->is_up) {
         return false;
     }
@@ -290,20 +276,19 @@ static bool is_running(const struct reports *reports, uint32_t node, struct span
     return report_find_daemon(report, name, &daemon) && span_is(daemon.state, "ready");
 }
 
-static void check_daemon(struct decision *self, uint32_t node, const struct daemon_report *daemon)
+static void check_daemon(struct decision *self, uint32_t node,
+                         const struct daemon_report_view *daemon)
 {
-    uint32_t other;
-    struct span name;
     if (span_is(daemon->state, "down") || span_is(daemon->state, "hung")) {
         reasons_add(self->reasons, about(REASON_DAEMON_DOWN, node), "%.*s of node %" PRIu32 " %s",
-                    TEXT(daemon->name), node,
+                    TEXT(daemon->daemon), node,
                     span_is(daemon->state, "down") ? "is down" : "is down: it does not answer");
     } else if (!span_is(daemon->state, "ready")) {
         reasons_add(self->reasons, about(REASON_DAEMON_NOT_READY, node),
-                    "%.*s of node %" PRIu32 " is %.*s%s%.*s", TEXT(daemon->name), node,
+                    "%.*s of node %" PRIu32 " is %.*s%s%.*s", TEXT(daemon->daemon), node,
                     TEXT(daemon->state), daemon->detail.size != 0 ? ": " : "",
                     TEXT(daemon->detail));
-    } else if (daemon->detail.size != 0 && span_is(daemon->name, "tierd-0")) {
+    } else if (daemon->detail.size != 0 && span_is(daemon->daemon, "tierd-0")) {
         reasons_add(self->reasons, about(REASON_STORE_DOWN, node),
                     "node %" PRIu32 " cannot use the object store: %.*s", node,
                     TEXT(daemon->detail));
@@ -314,9 +299,9 @@ static void check_daemon(struct decision *self, uint32_t node, const struct daem
     }
     check_problems(self, node, daemon);
     check_named_streams(self, node, daemon);
-    for (struct span rest = daemon->whole; daemon_report_next_unreachable(&rest, &other, &name);) {
-        if (is_running(self->reports, other, name)) {
-            add_cut(self, node, other);
+    VIEW_EACH (daemon_peer, peer, daemon->unreachable) {
+        if (is_running(self->reports, peer.node, peer.daemon)) {
+            add_cut(self, node, peer.node);
         }
     }
 }
@@ -357,11 +342,11 @@ static bool is_removing(const struct decision *self, uint32_t number)
 
 static void check_node(struct decision *self, const struct report *report)
 {
-    struct daemon_report daemon;
     if (report->message.size == 0) {
         check_silent_node(self, report);
     }
-    for (struct span rest = buf_span(&report->message); report_next_daemon(&rest, &daemon);) {
+    struct daemon_report_view daemon;
+    for (struct view_list rest = report_daemons(report); report_next_daemon(&rest, &daemon);) {
         check_daemon(self, report->node, &daemon);
     }
     if (report->is_drained && is_removing(self, report->node)) {
@@ -379,7 +364,7 @@ static void check_node(struct decision *self, const struct report *report)
 /* A node needs no pushd, but pushes need one somewhere. If it is down, that is a reason already. */
 static void check_pushes(struct decision *self)
 {
-    struct daemon_report pushd;
+    struct daemon_report_view pushd;
     const struct catalog_group *group;
     for (size_t i = 0; i < self->reports->count; i++) {
         const struct report *report = &self->reports->nodes[i];
@@ -401,15 +386,15 @@ static void check_pushes(struct decision *self)
  * while an upgrade is under way, whose steps wait until the cluster is healthy. */
 static void check_level(struct decision *self)
 {
-    struct daemon_report daemon;
     bool is_needed = false;
     for (size_t i = 0; i < self->reports->count; i++) {
-        struct span rest = buf_span(&self->reports->nodes[i].message);
-        if (rest.size == 0) {
+        if (self->reports->nodes[i].message.size == 0) {
             return;
         }
-        while (report_next_daemon(&rest, &daemon)) {
-            is_needed = is_needed || (span_is(daemon.name, PRESENCE_GATEWAY_NAME) &&
+        struct daemon_report_view daemon;
+        for (struct view_list rest = report_daemons(&self->reports->nodes[i]);
+             report_next_daemon(&rest, &daemon);) {
+            is_needed = is_needed || (span_is(daemon.daemon, PRESENCE_GATEWAY_NAME) &&
                                       span_is(daemon.state, "ready") && daemon.detail.size != 0);
         }
     }

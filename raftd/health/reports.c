@@ -6,9 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/cluster.h"
-#include "common/wire/fields.h"
 #include "common/wire/near.h"
-#include "common/wire/pb.h"
 #include "common/wire/report.view.h"
 
 static const char LOGD[] = "logd-0";
@@ -57,17 +55,15 @@ const struct report *reports_find(const struct reports *self, uint32_t node)
 
 /* --- daemons --- */
 
-bool report_next_daemon(struct span *rest, struct daemon_report *ret_daemon)
+struct view_list report_daemons(const struct report *self)
 {
-    struct span whole;
-    while (pb_next_bytes(rest, NODE_REPORT__DAEMONS, &whole)) {
-        *ret_daemon = (struct daemon_report){.whole = whole};
-        int error = PB_READ(whole, PB_TO(DAEMON_REPORT__DAEMON, &ret_daemon->name),
-                            PB_TO(DAEMON_REPORT__VERSION, &ret_daemon->version),
-                            PB_TO(DAEMON_REPORT__STATE, &ret_daemon->state),
-                            PB_TO(DAEMON_REPORT__DETAIL, &ret_daemon->detail),
-                            PB_TO(DAEMON_REPORT__LEVEL, &ret_daemon->level));
-        if (error == 0) {
+    return node_report_view(buf_span(&self->message)).daemons;
+}
+
+bool report_next_daemon(struct view_list *rest, struct daemon_report_view *ret_daemon)
+{
+    for (struct span item; view_next_bytes(rest, &item);) {
+        if (daemon_report_view_read(item, ret_daemon) == 0) {
             return true;
         }
     }
@@ -75,62 +71,49 @@ bool report_next_daemon(struct span *rest, struct daemon_report *ret_daemon)
 }
 
 bool report_find_daemon(const struct report *self, struct span name,
-                        struct daemon_report *ret_daemon)
+                        struct daemon_report_view *ret_daemon)
 {
-    for (struct span rest = buf_span(&self->message); report_next_daemon(&rest, ret_daemon);) {
-        if (span_equal(ret_daemon->name, name)) {
+    for (struct view_list rest = report_daemons(self); report_next_daemon(&rest, ret_daemon);) {
+        if (span_equal(ret_daemon->daemon, name)) {
             return true;
         }
     }
     return false;
 }
 
-bool daemon_report_answers(const struct daemon_report *self)
+bool daemon_report_answers(const struct daemon_report_view *self)
 {
     return !span_is(self->state, "down") && !span_is(self->state, "hung") &&
            !span_is(self->state, "waiting");
 }
 
-bool daemon_report_next_unreachable(struct span *rest, uint32_t *ret_node, struct span *ret_name)
-{
-    struct span peer;
-    if (!pb_next_bytes(rest, DAEMON_REPORT__UNREACHABLE, &peer)) {
-        return false;
-    }
-    *ret_node = daemon_peer_view(peer).node;
-    *ret_name = daemon_peer_view(peer).daemon;
-    return true;
-}
-
 /* A DaemonProblem; empty: there is none of this kind. */
-static struct span problem_find(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind)
+static struct daemon_problem_view problem_find(const struct daemon_report_view *self,
+                                               Railgun__DaemonProblem__Kind kind)
 {
-    struct span problem;
-    for (struct span rest = self->whole; pb_next_bytes(&rest, DAEMON_REPORT__PROBLEMS, &problem);) {
-        if (daemon_problem_view(problem).kind == (uint64_t) kind) {
+    VIEW_EACH (daemon_problem, problem, self->problems) {
+        if (problem.kind == (uint32_t) kind) {
             return problem;
         }
     }
-    return (struct span){0};
+    return (struct daemon_problem_view){0};
 }
 
-uint64_t daemon_report_has(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind)
+uint64_t daemon_report_has(const struct daemon_report_view *self, Railgun__DaemonProblem__Kind kind)
 {
-    return daemon_problem_view(problem_find(self, kind)).number;
+    return problem_find(self, kind).number;
 }
 
-struct span daemon_report_why(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind)
+struct span daemon_report_why(const struct daemon_report_view *self,
+                              Railgun__DaemonProblem__Kind kind)
 {
-    return daemon_problem_view(problem_find(self, kind)).cause;
+    return problem_find(self, kind).cause;
 }
 
-static bool daemon_misses(const struct daemon_report *self, uint32_t node, struct span name)
+bool daemon_report_misses(const struct daemon_report_view *self, uint32_t node, struct span name)
 {
-    uint32_t other;
-    struct span other_name;
-    for (struct span rest = self->whole;
-         daemon_report_next_unreachable(&rest, &other, &other_name);) {
-        if (other == node && span_equal(other_name, name)) {
+    VIEW_EACH (daemon_peer, peer, self->unreachable) {
+        if (peer.node == node && span_equal(peer.daemon, name)) {
             return true;
         }
     }
@@ -152,13 +135,13 @@ static bool connects(const struct reports *self, const struct report *from, cons
 bool reports_reach(const struct reports *self, uint32_t node, struct span name)
 {
     struct span witness = span_is(name, "raftd-0") ? name : span_of("frontd-0");
-    struct daemon_report daemon;
+    struct daemon_report_view daemon;
     const struct report *to = self->is_large ? reports_find(self, node) : NULL;
     for (size_t i = 0; i < self->count; i++) {
         if (self->nodes[i].node != node &&
             (to == NULL || connects(self, &self->nodes[i], to, name)) &&
             report_find_daemon(&self->nodes[i], witness, &daemon) && daemon.version.size != 0 &&
-            span_is(daemon.state, "ready") && !daemon_misses(&daemon, node, name)) {
+            span_is(daemon.state, "ready") && !daemon_report_misses(&daemon, node, name)) {
             return true;
         }
     }
@@ -167,7 +150,7 @@ bool reports_reach(const struct reports *self, uint32_t node, struct span name)
 
 static enum report_logd logd_of(const struct reports *self, const struct report *report)
 {
-    struct daemon_report logd;
+    struct daemon_report_view logd;
     if (!report_find_daemon(report, span_of(LOGD), &logd)) {
         return reports_reach(self, report->node, span_of(LOGD)) ? REPORT_LOGD_SILENT
                                                                 : REPORT_LOGD_DOWN;
@@ -190,7 +173,7 @@ bool reports_logd_is_up(const struct reports *self, uint32_t node)
 
 bool reports_can_take_replicas(const struct reports *self, uint32_t node)
 {
-    struct daemon_report logd;
+    struct daemon_report_view logd;
     return reports_logd_is_up(self, node) &&
            (!report_find_daemon(reports_find(self, node), span_of(LOGD), &logd) ||
             (daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL) == 0 &&
@@ -201,50 +184,37 @@ bool reports_can_take_replicas(const struct reports *self, uint32_t node)
 bool reports_lacks_space(const struct reports *self, uint32_t node, uint64_t bytes)
 {
     const struct report *report = reports_find(self, node);
-    struct daemon_report logd;
+    struct daemon_report_view logd;
     if (report == NULL || !report_find_daemon(report, span_of(LOGD), &logd)) {
         return false;
     }
-    uint64_t size = daemon_report_view(logd.whole).disk_bytes;
-    uint64_t used = daemon_report_view(logd.whole).disk_used;
+    uint64_t size = logd.disk_bytes;
+    uint64_t used = logd.disk_used;
     return daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL) != 0 ||
            (size != 0 && bytes > size - min_u64(used, size));
 }
 
 /* --- streams --- */
 
-static uint64_t stream_read(struct span message, uint32_t sender, struct stream_state *ret_state)
+static struct stream_state stream_read(const struct stream_report_view *report, uint32_t sender)
 {
-    struct replica_voters *voters = &ret_state->voters;
-    struct pb_field field;
-    uint64_t log_group = 0;
-    *ret_state = (struct stream_state){.leader = sender};
-    while (pb_next(&message, &field) == 1) {
-        if (field.number == STREAM_REPORT__LOG_GROUP) {
-            log_group = field.value;
-        } else if (field.number == STREAM_REPORT__TERM) {
-            ret_state->term = field.value;
-        } else if (field.number == STREAM_REPORT__VOTERS && voters->count < RAFT_MEMBERS_MAX) {
-            voters->nodes[voters->count++] = (uint32_t) field.value;
-        } else if (field.number == STREAM_REPORT__CAUGHT_UP) {
-            voters->caught_up = (uint32_t) field.value;
-        } else if (field.number == STREAM_REPORT__CHANGING) {
-            voters->is_changing = true;
-        } else if (field.number == STREAM_REPORT__BYTES) {
-            ret_state->has_size = true;
-            ret_state->bytes = field.value;
-        } else if (field.number == STREAM_REPORT__RATE) {
-            ret_state->rate = field.value;
-        } else if (field.number == STREAM_REPORT__PROGRESS) {
-            ret_state->progress = field.value;
-        } else if (field.number == STREAM_REPORT__LEADER) {
-            ret_state->leader = (uint32_t) field.value;
-        }
+    struct stream_state state = {
+        .leader = report->has_leader ? report->leader : sender,
+        .term = report->term,
+        .has_size = report->has_bytes,
+        .bytes = report->bytes,
+        .rate = report->rate,
+        .progress = report->progress,
+        .voters = {.caught_up = report->caught_up, .is_changing = report->has_changing},
+    };
+    struct view_list nodes = report->voters;
+    for (uint64_t node; state.voters.count < RAFT_MEMBERS_MAX && view_next_number(&nodes, &node);) {
+        state.voters.nodes[state.voters.count++] = (uint32_t) node;
     }
-    if (voters->count == 0 && ret_state->leader == sender) {
-        *voters = (struct replica_voters){.nodes = {sender}, .count = 1, .caught_up = 1};
+    if (state.voters.count == 0 && state.leader == sender) {
+        state.voters = (struct replica_voters){.nodes = {sender}, .count = 1, .caught_up = 1};
     }
-    return log_group;
+    return state;
 }
 
 /* A bit for each voter whose logd is in this state. */
@@ -263,10 +233,11 @@ static uint64_t learner_key(uint64_t log_group, uint32_t node)
     return hash_bytes(span_make(&log_group, sizeof(log_group)), node);
 }
 
-static void stream_take(struct reports *self, struct span message, uint32_t sender)
+static void stream_take(struct reports *self, const struct stream_report_view *report,
+                        uint32_t sender)
 {
-    struct stream_state told;
-    uint64_t log_group = stream_read(message, sender, &told);
+    struct stream_state told = stream_read(report, sender);
+    uint64_t log_group = report->log_group;
     if (told.leader == 0) {
         (void) hash64_put(self->learners, learner_key(log_group, sender), self); /* a set */
     }
@@ -290,8 +261,7 @@ static void stream_take(struct reports *self, struct span message, uint32_t send
 
 void reports_seal(struct reports *self)
 {
-    struct daemon_report logd;
-    struct span stream;
+    struct daemon_report_view logd;
     for (size_t i = 0; i < self->count; i++) {
         self->nodes[i].logd = logd_of(self, &self->nodes[i]);
     }
@@ -299,9 +269,8 @@ void reports_seal(struct reports *self)
         if (!report_find_daemon(&self->nodes[i], span_of(LOGD), &logd)) {
             continue;
         }
-        struct span rest = daemon_report_view(logd.whole).streams;
-        while (pb_next_bytes(&rest, STREAM_REPORTS__STREAMS, &stream)) {
-            stream_take(self, stream, self->nodes[i].node);
+        VIEW_EACH (stream_report, stream, stream_reports_view(logd.streams).streams) {
+            stream_take(self, &stream, self->nodes[i].node);
         }
     }
 }

@@ -12,6 +12,7 @@
 #include "common/base/buf.h"
 #include "common/replica/voters.h"
 #include "common/wire/report.pb-c.h"
+#include "common/wire/report.view.h"
 #include "raftd/catalog/items.h"
 
 enum { REPORT_VERSION_SIZE = 32 };
@@ -26,16 +27,6 @@ struct report {
     struct buf message;                /* NodeReport; empty: it is down, or too old to report */
     char version[REPORT_VERSION_SIZE]; /* of its raftd; empty: not known */
     enum report_logd logd;             /* set by reports_seal */
-};
-
-/* A DaemonReport. The spans point into the node's report. */
-struct daemon_report {
-    struct span whole;
-    struct span name;
-    struct span version;
-    struct span state;
-    struct span detail;
-    uint32_t level;
 };
 
 struct reports {
@@ -71,18 +62,21 @@ void reports_seal(struct reports *self);
 /* Returns NULL if the node is not in the catalogue. */
 const struct report *reports_find(const struct reports *self, uint32_t node);
 
-/* Walk the daemons: start with *rest = buf_span(&report->message). */
-bool report_next_daemon(struct span *rest, struct daemon_report *ret_daemon);
+struct view_list report_daemons(const struct report *self);
+/* Take the next daemon whose report can be read. */
+bool report_next_daemon(struct view_list *rest, struct daemon_report_view *ret_daemon);
 bool report_find_daemon(const struct report *self, struct span name,
-                        struct daemon_report *ret_daemon);
+                        struct daemon_report_view *ret_daemon);
 /* Has the daemon answered, in whatever state? */
-bool daemon_report_answers(const struct daemon_report *self);
-/* Walk the daemons that this one cannot reach: start with *rest = whole. */
-bool daemon_report_next_unreachable(struct span *rest, uint32_t *ret_node, struct span *ret_name);
+bool daemon_report_answers(const struct daemon_report_view *self);
+/* Does this daemon say that it cannot reach that one? */
+bool daemon_report_misses(const struct daemon_report_view *self, uint32_t node, struct span name);
 /* Returns the problem's number; 0: the daemon does not have it. */
-uint64_t daemon_report_has(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind);
+uint64_t daemon_report_has(const struct daemon_report_view *self,
+                           Railgun__DaemonProblem__Kind kind);
 /* The cause of a problem; empty: the daemon does not have it. */
-struct span daemon_report_why(const struct daemon_report *self, Railgun__DaemonProblem__Kind kind);
+struct span daemon_report_why(const struct daemon_report_view *self,
+                              Railgun__DaemonProblem__Kind kind);
 
 /* Does another node reach this daemon? */
 bool reports_reach(const struct reports *self, uint32_t node, struct span name);

@@ -7,6 +7,7 @@
 #include "common/replica/disk_watch.h"
 #include "common/replica/replica.h"
 #include "common/run/log.h"
+#include "common/wire/report.view.h"
 #include "raftd/health/reports.h"
 
 enum { PAUSE_MS = 1000, PAUSE_MAX_MS = 64000 };
@@ -27,21 +28,20 @@ struct resign {
     unsigned store_tries;
 };
 
-struct resign *resign_new(struct loop *loop, struct replica *replica)
+static void on_end(void *ud)
 {
-    struct resign *self = MEM_NEW(struct resign);
+    struct resign *self = ud;
+    disk_watch_release(&self->disk);
+}
+
+struct resign *resign_new(struct owner *owner, struct loop *loop, struct replica *replica)
+{
+    struct resign *self = OWNER_NEW(owner, struct resign);
+    owner_on_end(owner, on_end, self);
     self->loop = loop;
     self->replica = replica;
     disk_watch_init(&self->disk, loop);
     return self;
-}
-
-void resign_destroy(struct resign **self)
-{
-    if (*self != NULL) {
-        disk_watch_release(&(*self)->disk);
-        MEM_FREE(*self);
-    }
 }
 
 static void offer(struct resign *self)
@@ -86,7 +86,7 @@ void resign_turn(struct resign *self)
 
 static bool can_use_store(const struct report *node)
 {
-    struct daemon_report tierd;
+    struct daemon_report_view tierd;
     return report_find_daemon(node, span_of("tierd-0"), &tierd) && span_is(tierd.state, "ready") &&
            tierd.detail.size == 0;
 }

@@ -7,14 +7,15 @@
 
 #include <stdbool.h>
 
+#include "common/run/owner.h"
+
 struct loop;
 struct replica;
 struct reports;
 struct resign;
 
 /* Borrows both. */
-struct resign *resign_new(struct loop *loop, struct replica *replica);
-void resign_destroy(struct resign **self); /* accepts NULL */
+struct resign *resign_new(struct owner *owner, struct loop *loop, struct replica *replica);
 
 /* Call it at the end of each turn, before the log is submitted. */
 void resign_turn(struct resign *self);

@@ -1,5 +1,6 @@
 /* spare: see the header. Computes values, and changes nothing. */
 #include "raftd/health/spare.h"
+#include "common/wire/report.view.h"
 
 #include <inttypes.h>
 
@@ -36,18 +37,9 @@ static bool is_up(const struct report *report, bool is_catalog)
 static bool misses(const struct reports *reports, uint32_t from, uint32_t to, bool is_catalog)
 {
     struct span name = span_of(is_catalog ? "raftd-0" : "logd-0");
-    struct daemon_report daemon;
-    struct span other_name;
-    uint32_t other;
-    if (!report_find_daemon(reports_find(reports, from), name, &daemon)) {
-        return false;
-    }
-    while (daemon_report_next_unreachable(&daemon.whole, &other, &other_name)) {
-        if (other == to && span_equal(other_name, name)) {
-            return true;
-        }
-    }
-    return false;
+    struct daemon_report_view daemon;
+    return report_find_daemon(reports_find(reports, from), name, &daemon) &&
+           daemon_report_misses(&daemon, to, name);
 }
 
 /* The most votes that one of these nodes can get. Sets *cut if a link between them is cut. */

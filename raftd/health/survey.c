@@ -120,9 +120,9 @@ static void tell_readiness(const struct survey *self, struct bus_link *link)
 
 static bool is_catching_up(struct span verdict, uint32_t node)
 {
-    struct pb_field field;
-    while (pb_next(&verdict, &field) == 1) {
-        if (field.number == VERDICT__CATCHING_UP && field.value == node) {
+    struct view_list nodes = verdict_view(verdict).catching_up;
+    for (uint64_t other; view_next_number(&nodes, &other);) {
+        if (other == node) {
             return true;
         }
     }
@@ -133,18 +133,15 @@ static void log_change(struct span before, struct span after)
 {
     char state[32];
     char reason[512];
-    struct span health = verdict_view(after).health;
-    struct span name = health_view(health).state;
-    struct pb_field first = {0};
-    if (span_equal(name, health_view(verdict_view(before).health).state)) {
+    struct health_view health = health_view(verdict_view(after).health);
+    struct span first = {0};
+    if (span_equal(health.state, health_view(verdict_view(before).health).state)) {
         return;
     }
-    while (pb_next(&health, &first) == 1 && first.number != HEALTH__REASONS) {
-        first = (struct pb_field){0};
-    }
+    (void) view_next_bytes(&health.reasons, &first); /* a healthy cluster has none */
     log_info("the state of the cluster has changed", "state=\"%s\" reason=\"%s\"",
-             str_escape(name, state, sizeof(state)),
-             str_escape(health_reason_view(first.bytes).text, reason, sizeof(reason)));
+             str_escape(health.state, state, sizeof(state)),
+             str_escape(health_reason_view(first).text, reason, sizeof(reason)));
 }
 
 static void take_verdict(struct survey *self, struct span verdict, bool is_removed)
@@ -503,9 +500,22 @@ bool survey_can_take_replicas(const struct survey *self, uint32_t node)
 
 /* --- life --- */
 
-struct survey *survey_new(struct raftd *raftd, struct daemon_context *context)
+static void on_end(void *ud)
 {
-    struct survey *self = MEM_NEW(struct survey);
+    struct survey *self = ud;
+    waiters_call(self, UINT64_MAX, NULL);
+    LIST_FOREACH (&self->rounds, at) {
+        round_free(LIST_ENTRY(at, struct round, link));
+    }
+    reports_destroy(&self->reports);
+    health_memory_release(&self->memory);
+    buf_release(&self->verdict);
+}
+
+struct survey *survey_new(struct owner *owner, struct raftd *raftd, struct daemon_context *context)
+{
+    struct survey *self = OWNER_NEW(owner, struct survey);
+    owner_on_end(owner, on_end, self);
     self->raftd = raftd;
     self->context = context;
     self->loop = daemon_loop(context);
@@ -513,30 +523,11 @@ struct survey *survey_new(struct raftd *raftd, struct daemon_context *context)
     self->started_ms = timesource_monotonic_ms(timesource_system());
     list_init(&self->rounds);
     list_init(&self->waiters);
-    wheel_timer_init(&self->next, on_next, self);
-    wheel_timer_init(&self->change, on_change, self);
-    wheel_timer_init(&self->settle, on_settle, self);
+    owner_timer(owner, &self->next, on_next, self);
+    owner_timer(owner, &self->change, on_change, self);
+    owner_timer(owner, &self->settle, on_settle, self);
     loop_timer_start(self->loop, &self->next, SOON_MS);
     (void) bus_connect(self->bus, "routerd-0"); /* so that the first round has a session */
     (void) bus_connect(self->bus, "pushd-0");
     return self;
-}
-
-void survey_destroy(struct survey **self)
-{
-    struct survey *survey = *self;
-    if (survey == NULL) {
-        return;
-    }
-    waiters_call(survey, UINT64_MAX, NULL);
-    LIST_FOREACH (&survey->rounds, at) {
-        round_free(LIST_ENTRY(at, struct round, link));
-    }
-    wheel_cancel(loop_wheel(survey->loop), &survey->next);
-    wheel_cancel(loop_wheel(survey->loop), &survey->settle);
-    wheel_cancel(loop_wheel(survey->loop), &survey->change);
-    reports_destroy(&survey->reports);
-    health_memory_release(&survey->memory);
-    buf_release(&survey->verdict);
-    MEM_FREE(*self);
 }

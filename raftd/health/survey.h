@@ -9,6 +9,7 @@
 #define RAFTD_HEALTH_SURVEY_H
 
 #include "common/daemon/daemon.h"
+#include "common/run/owner.h"
 #include "raftd/health/reports.h"
 #include "raftd/health/reporter.h"
 
@@ -17,9 +18,7 @@ enum { SURVEY_ROUND_MS_MAX = REPORTER_WAIT_MS + 500 };
 struct raftd;
 struct survey;
 
-struct survey *survey_new(struct raftd *raftd, struct daemon_context *context);
-/* Call it after the bus was closed. Accepts NULL. */
-void survey_destroy(struct survey **self);
+struct survey *survey_new(struct owner *owner, struct raftd *raftd, struct daemon_context *context);
 
 /* `reports` is NULL if the daemon ends; then nothing may be sent. */
 typedef void survey_fn(void *ud, const struct reports *reports);

@@ -7,14 +7,12 @@
 
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/wire/addresses.view.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/pb.h"
 #include "raftd/join/hosts.h"
 #include "raftd/join/seeds.h"
 
 enum { ASK_MS = 1000 };
-/* The answer to BUS_ADDRESSES. */
-enum { ANSWER_NODES = 1, NODE_NUMBER = 1, NODE_HOST, NODE_PORT };
 
 struct finder {
     struct loop *loop;
@@ -43,11 +41,9 @@ void finder_answer(const struct finder *self, uint64_t ticket)
         uint16_t port = 0;
         const char *host = link != NULL ? bus_link_address(link, &port) : NULL;
         if (host != NULL) {
-            size_t item = pb_begin(&meta, ANSWER_NODES);
-            pb_append_varint(&meta, NODE_NUMBER, bus_peer_node(peer));
-            pb_append_bytes(&meta, NODE_HOST, span_of(host));
-            pb_append_varint(&meta, NODE_PORT, port);
-            pb_end(&meta, item);
+            VIEW_WRITE(&meta, node_addresses,
+                       WITH_MESSAGE(nodes, node_address, WITH(node, bus_peer_node(peer)),
+                                    WITH(host, span_of(host)), WITH(port, port)));
         }
     }
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_ADDRESSES, .meta = buf_span(&meta)};
@@ -56,17 +52,14 @@ void finder_answer(const struct finder *self, uint64_t ticket)
 
 static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
-    struct span rest = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
-    struct span item;
-    while (pb_next_bytes(&rest, ANSWER_NODES, &item)) {
-        uint32_t node = 0;
-        uint32_t port = 0;
-        struct span text = {0};
+    struct span answer = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
+    struct view_list nodes = node_addresses_view(answer).nodes;
+    for (struct span item; view_next_bytes(&nodes, &item);) {
+        struct node_address_view address;
         char host[CLUSTER_HOST_SIZE];
-        int error = PB_READ(item, PB_TO(NODE_NUMBER, &node), PB_TO(NODE_HOST, &text),
-                            PB_TO(NODE_PORT, &port));
-        if (error == 0 && port <= UINT16_MAX && str_copy(host, sizeof(host), text) == 0) {
-            bus_suggest_address(ud, node, host, (uint16_t) port, false);
+        if (node_address_view_read(item, &address) == 0 && address.port <= UINT16_MAX &&
+            str_copy(host, sizeof(host), address.host) == 0) {
+            bus_suggest_address(ud, address.node, host, (uint16_t) address.port, false);
         }
     }
 }
@@ -173,10 +166,17 @@ bool finder_locate(const struct finder *self, struct cluster_node *own,
 
 /* --- life --- */
 
-struct finder *finder_new(struct loop *loop, struct bus *bus, const char *seeds, const char *peers,
-                          uint16_t cluster_port)
+static void on_end(void *ud)
 {
-    struct finder *self = MEM_NEW(struct finder);
+    struct finder *self = ud;
+    seeds_cancel(&self->round);
+}
+
+struct finder *finder_new(struct owner *owner, struct loop *loop, struct bus *bus,
+                          const char *seeds, const char *peers, uint16_t cluster_port)
+{
+    struct finder *self = OWNER_NEW(owner, struct finder);
+    owner_on_end(owner, on_end, self);
     struct seeds more = {0};
     self->loop = loop;
     self->bus = bus;
@@ -186,12 +186,4 @@ struct finder *finder_new(struct loop *loop, struct bus *bus, const char *seeds,
         self->named.items[self->named.count++] = more.items[i];
     }
     return self;
-}
-
-void finder_destroy(struct finder **self)
-{
-    if (*self != NULL) {
-        seeds_cancel(&(*self)->round);
-        MEM_FREE(*self);
-    }
 }

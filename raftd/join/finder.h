@@ -7,14 +7,14 @@
 #define RAFTD_JOIN_FINDER_H
 
 #include "common/bus/nodes.h"
+#include "common/run/owner.h"
 #include "common/wire/cluster.h"
 
 struct finder;
 
 /* `seeds` and `peers`: the settings, which were checked. Borrows loop and bus. */
-struct finder *finder_new(struct loop *loop, struct bus *bus, const char *seeds, const char *peers,
-                          uint16_t cluster_port);
-void finder_destroy(struct finder **self); /* accepts NULL */
+struct finder *finder_new(struct owner *owner, struct loop *loop, struct bus *bus,
+                          const char *seeds, const char *peers, uint16_t cluster_port);
 
 /* Call it about once a second. `own`: this node. `nodes`: those of the catalogue, or NULL. */
 void finder_look(struct finder *self, const struct cluster_node *own,

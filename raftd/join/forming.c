@@ -25,7 +25,7 @@ struct forming {
     struct forming_options options;
     struct join_port *port;
     uint8_t public_key[CLUSTER_KEY_SIZE];
-    struct seeds_view view; /* what this node saw last */
+    struct seeds_seen view; /* what this node saw last */
     struct seeds_round *round;
     struct wheel_timer timer; /* the next round */
     struct buf reason;        /* the last reason passed to on_wait */
@@ -51,12 +51,12 @@ bool forming_is_needed(const char *data_dir)
 static void on_question(void *ud, uint64_t asker, struct span question)
 {
     struct forming *self = ud;
+    struct cluster_join_view join = cluster_join_view(question);
     LOCAL_BUF(answer);
     LOCAL_BUF(seed);
-    if (!span_equal(cluster_join_view(question).secret,
-                    span_make(self->options.secret->token, CLUSTER_KEY_SIZE))) {
+    if (!span_equal(join.secret, span_make(self->options.secret->token, CLUSTER_KEY_SIZE))) {
         pb_append_varint(&answer, CLUSTER_JOIN_OK__ERROR, (uint64_t) -ERR_DENIED);
-    } else if (cluster_join_view(question).node.size != 0) {
+    } else if (join.node.size != 0) {
         /* there is no cluster here yet: ask again */
         pb_append_varint(&answer, CLUSTER_JOIN_OK__ERROR, (uint64_t) -ERR_NO_QUORUM);
     } else {

@@ -77,12 +77,12 @@ static int compare_keys(const void *a, const void *b)
     return memcmp(a, b, CLUSTER_KEY_SIZE);
 }
 
-static bool is_same_view(const struct seeds_view *a, const struct seeds_view *b)
+static bool is_same_view(const struct seeds_seen *a, const struct seeds_seen *b)
 {
     return a->count == b->count && memcmp(a->keys, b->keys, a->count * CLUSTER_KEY_SIZE) == 0;
 }
 
-static void add_key(struct seeds_view *view, const uint8_t key[CLUSTER_KEY_SIZE])
+static void add_key(struct seeds_seen *view, const uint8_t key[CLUSTER_KEY_SIZE])
 {
     for (size_t i = 0; i < view->count; i++) {
         if (memcmp(view->keys[i], key, CLUSTER_KEY_SIZE) == 0) {
@@ -93,9 +93,9 @@ static void add_key(struct seeds_view *view, const uint8_t key[CLUSTER_KEY_SIZE]
 }
 
 void seeds_see(const struct seeds *self, const uint8_t own[CLUSTER_KEY_SIZE],
-               struct seeds_view *ret_view)
+               struct seeds_seen *ret_view)
 {
-    *ret_view = (struct seeds_view){0};
+    *ret_view = (struct seeds_seen){0};
     add_key(ret_view, own);
     for (size_t i = 0; i < self->count; i++) {
         const struct seed *seed = &self->items[i];
@@ -139,7 +139,7 @@ static void wait_for(struct buf *reason, const struct seed *seed, const char *wh
 enum seeds_advice seeds_advise(const struct seeds *self, const uint8_t own[CLUSTER_KEY_SIZE],
                                size_t expect, struct buf *reason)
 {
-    struct seeds_view view;
+    struct seeds_seen view;
     const struct seed *other = NULL;
     const struct seed *member = find_member(self, &other);
     if (other != NULL) {

@@ -13,7 +13,7 @@
 enum { SEEDS_MAX = 15, SEEDS_PROBLEM_SIZE = 80 };
 
 /* Some empty nodes: their keys in ascending order. */
-struct seeds_view {
+struct seeds_seen {
     uint8_t keys[SEEDS_MAX + 1][CLUSTER_KEY_SIZE];
     size_t count;
 };
@@ -24,7 +24,7 @@ struct seed {
     char problem[SEEDS_PROBLEM_SIZE]; /* why it did not answer; "": it has answered */
     struct uuid cluster;              /* its cluster; nil: it is empty */
     uint8_t public_key[CLUSTER_KEY_SIZE]; /* key of the node, if it is empty */
-    struct seeds_view sees;               /* the empty nodes that it sees, and itself */
+    struct seeds_seen sees;               /* the empty nodes that it sees, and itself */
 };
 
 struct seeds {
@@ -56,7 +56,7 @@ enum seeds_advice {
 };
 /* The empty nodes that have answered, and the node with the key `own`. */
 void seeds_see(const struct seeds *self, const uint8_t own[CLUSTER_KEY_SIZE],
-               struct seeds_view *ret_view);
+               struct seeds_seen *ret_view);
 /* What should the empty node with the key `own` do? */
 enum seeds_advice seeds_advise(const struct seeds *self, const uint8_t own[CLUSTER_KEY_SIZE],
                                size_t expect, struct buf *reason);

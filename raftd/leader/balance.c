@@ -15,7 +15,7 @@ enum {
     SAMPLE = 40, /* streams of each of them */
     LEADERS_MS = 30 * 1000, /* between two changes of leaders: the rates must be measured again */
     BASE_RATE = 1024,       /* what each stream weighs on its leader beside its bytes per second */
-    PAUSE_MS = 800,         /* see `pace` */
+    PAUSE_MS = 800,         /* see pause_nodes */
     PAUSES_MS_MAX = 30 * 60 * 1000, /* the sum of one pause for each replica of the mean node */
 };
 
@@ -186,7 +186,7 @@ static uint64_t rested_ms(const struct plan *plan, const struct plan_stream *str
 
 /* Even a small move costs syncs on all its nodes, and often an election. Publishers notice many
  * moves at once, and uneven loads are not urgent. So these nodes pause before their next move. */
-static void pace(struct plan *plan, const struct plan_stream *stream, uint16_t target)
+static void pause_nodes(struct plan *plan, const struct plan_stream *stream, uint16_t target)
 {
     uint64_t replicas = plan->stream_count * stream->count / plan->node_count + 1;
     uint64_t pause_ms = PAUSE_MS * plan_delay_ms(plan, LEADERS_MS) / LEADERS_MS;
@@ -256,7 +256,7 @@ static bool fill(struct balance *self, size_t rank)
     if (best.stream == NULL || best.cost % 2 != 0) {
         return false;
     }
-    pace(plan, best.stream, target);
+    pause_nodes(plan, best.stream, target);
     move_begin(plan, &best, target);
     return true;
 }

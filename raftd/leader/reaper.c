@@ -37,11 +37,9 @@ static void reaper_on_timer(struct wheel_timer *timer, void *ud)
         wait_ms = REAPER_WAIT_MAX_MS; /* the leader ends grace periods, unless it is on hold */
     } else if (count > 0) {
         Railgun__CatalogReap reap = RAILGUN__CATALOG_REAP__INIT;
-        Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
         reap.n_log_groups = count;
         reap.log_groups = log_groups;
-        command.reap = &reap;
-        (void) raftd_propose_own(self->raftd, &command);
+        (void) raftd_propose_own(self->raftd, RAFTD_COMMAND(.reap = &reap));
         wait_ms = REAPER_RETRY_MS; /* reaper_look is called earlier if the command is applied */
     }
     if (wait_ms != UINT64_MAX) {
@@ -50,23 +48,14 @@ static void reaper_on_timer(struct wheel_timer *timer, void *ud)
     }
 }
 
-struct reaper *reaper_new(struct raftd *raftd, struct loop *loop)
+struct reaper *reaper_new(struct owner *owner, struct raftd *raftd, struct loop *loop)
 {
-    struct reaper *self = MEM_NEW(struct reaper);
+    struct reaper *self = OWNER_NEW(owner, struct reaper);
     self->raftd = raftd;
     self->loop = loop;
-    wheel_timer_init(&self->timer, reaper_on_timer, self);
+    owner_timer(owner, &self->timer, reaper_on_timer, self);
     reaper_look(self);
     return self;
-}
-
-void reaper_destroy(struct reaper **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    wheel_cancel(loop_wheel((*self)->loop), &(*self)->timer);
-    MEM_FREE(*self);
 }
 
 void reaper_look(struct reaper *self)

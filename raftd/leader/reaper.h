@@ -3,12 +3,12 @@
 #define RAFTD_LEADER_REAPER_H
 
 #include "common/run/loop.h"
+#include "common/run/owner.h"
 
 struct raftd;
 struct reaper;
 
-struct reaper *reaper_new(struct raftd *raftd, struct loop *loop);
-void reaper_destroy(struct reaper **self); /* accepts NULL */
+struct reaper *reaper_new(struct owner *owner, struct raftd *raftd, struct loop *loop);
 
 /* Call this after streams were deleted, undeleted or removed. The time of the next removal may have
  * changed. */

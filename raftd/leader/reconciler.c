@@ -15,7 +15,7 @@
 #include "raftd/cluster/quorum.h"
 #include "raftd/health/spare.h"
 #include "raftd/health/survey.h"
-#include "raftd/leader/view.h"
+#include "raftd/leader/plan_io.h"
 
 enum {
     /* Between two plans, and after a change. Both grow with the number of streams. */
@@ -71,7 +71,6 @@ static void propose_change(struct reconciler *self, const struct plan_stream *st
     uint32_t nodes[CATALOG_REPLICAS_MAX];
     uint32_t before[CATALOG_REPLICAS_MAX];
     Railgun__CatalogReplicas replicas = RAILGUN__CATALOG_REPLICAS__INIT;
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
     LOCAL_BUF(text);
     const struct catalog_stream *known =
         catalog_find_log_group(raftd_catalog(self->raftd), stream->log_group);
@@ -85,8 +84,7 @@ static void propose_change(struct reconciler *self, const struct plan_stream *st
     replicas.nodes = nodes;
     replicas.n_before = plan->is_old_level ? 0 : stream_wanted_nodes(known, before);
     replicas.before = before;
-    command.replicas = &replicas;
-    if (propose(self, &command, KEY)) {
+    if (propose(self, RAFTD_COMMAND(.replicas = &replicas), KEY)) {
         self->changes++;
         log_info("a stream gets another placement", "stream=%s nodes=%s why=%s", known->key,
                  buf_text(&text), stream->is_settled ? "leader" : plan_why(plan, stream));
@@ -98,7 +96,6 @@ static void propose_down(struct reconciler *self)
     const struct plan *plan = &self->plan;
     Railgun__ClusterNode *nodes = MEM_NEW_ARRAY(plan->node_count, Railgun__ClusterNode);
     Railgun__ClusterCommand change = RAILGUN__CLUSTER_COMMAND__INIT;
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
     change.down = MEM_NEW_ARRAY(plan->node_count, Railgun__ClusterNode *);
     for (size_t i = 0; i < plan->node_count; i++) {
         railgun__cluster_node__init(&nodes[i]);
@@ -108,9 +105,8 @@ static void propose_down(struct reconciler *self)
             change.down[change.n_down++] = &nodes[i];
         }
     }
-    command.cluster = &change;
     if (change.n_down != 0) {
-        (void) propose(self, &command, KEY);
+        (void) propose(self, RAFTD_COMMAND(.cluster = &change), KEY);
     }
     mem_free(change.down);
     mem_free(nodes);
@@ -133,14 +129,10 @@ static bool may_forget(struct reconciler *self, const struct plan_node *node)
 
 static void propose_removal(struct reconciler *self)
 {
-    Railgun__ClusterCommand change = RAILGUN__CLUSTER_COMMAND__INIT;
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-    command.cluster = &change;
-    change.has_remove_node = 1;
     for (size_t i = 0; i < self->plan.node_count; i++) {
         const struct plan_node *node = &self->plan.nodes[i];
-        change.remove_node = node->number;
-        if (may_forget(self, node) && propose(self, &command, NODES_KEY)) {
+        if (may_forget(self, node) &&
+            propose(self, RAFTD_CLUSTER_COMMAND(WITH(remove_node, node->number)), NODES_KEY)) {
             log_info("a node is removed", "node=%" PRIu32 " why=\"%s\"", node->number,
                      node->is_removing ? "it is empty now" : "it was down for 72 hours");
         }
@@ -154,10 +146,10 @@ static void reconcile(struct reconciler *self, uint32_t leaving)
 {
     struct raftd *raftd = self->raftd;
     struct plan *plan = &self->plan;
-    view_release(plan);
-    view_read(plan, raftd_catalog(raftd),
-              self->has_reports ? survey_reports(raftd_survey(raftd)) : NULL,
-              timesource_real_us(timesource_system()));
+    plan_io_release(plan);
+    plan_io_read(plan, raftd_catalog(raftd),
+                 self->has_reports ? survey_reports(raftd_survey(raftd)) : NULL,
+                 timesource_real_us(timesource_system()));
     plan->now_ms = loop_now_ms(self->loop);
     plan->only_looks = leaving != 0 || !self->has_reports || !raftd_leads(raftd) ||
                        plan->node_count == 1 || raftd_is_pending(raftd, span_of(KEY));
@@ -210,7 +202,7 @@ static void on_reports(void *ud, const struct reports *reports)
 
 static void forget(struct reconciler *self)
 {
-    view_release(&self->plan);
+    plan_io_release(&self->plan);
     history_release(&self->history);
     self->has_nodes = self->has_reports = self->has_asked = false;
 }
@@ -314,13 +306,13 @@ uint32_t reconciler_empty(struct reconciler *self, uint32_t node)
 void reconciler_write_plan(struct reconciler *self, struct buf *out)
 {
     if (!self->has_reports) {
-        view_write_none(out);
+        plan_io_write_none(out);
         return;
     }
     reconcile(self, 0);
-    view_write(&self->plan, raftd_catalog(self->raftd), out);
+    plan_io_write(&self->plan, raftd_catalog(self->raftd), out);
     if (self->plan.node_count == 1) { /* it makes no further plans, so its metrics would stay */
-        view_release(&self->plan);
+        plan_io_release(&self->plan);
         self->has_nodes = false;
     }
 }
@@ -345,29 +337,27 @@ void reconciler_put_metrics(const struct reconciler *self, struct buf *out)
         "Streams or nodes that should change and wait, by reason. Only on the catalogue's leader.",
         "gauge");
     for (enum plan_wait kind = 0; kind < PLAN_WAITS; kind++) {
-        buf_printf(out, "%s{reason=\"%s\"} %" PRIu32 "\n", waiting, view_wait_name(kind),
+        buf_printf(out, "%s{reason=\"%s\"} %" PRIu32 "\n", waiting, plan_io_wait_name(kind),
                    self->plan.waits[kind].count);
     }
 }
 
 /* --- life --- */
 
-struct reconciler *reconciler_new(struct raftd *raftd, struct loop *loop)
+static void on_end(void *ud)
 {
-    struct reconciler *self = MEM_NEW(struct reconciler);
-    self->raftd = raftd;
-    self->loop = loop;
-    wheel_timer_init(&self->timer, on_timer, self);
-    look(self);
-    return self;
+    struct reconciler *self = ud;
+    plan_io_release(&self->plan);
+    history_release(&self->history);
 }
 
-void reconciler_destroy(struct reconciler **self)
+struct reconciler *reconciler_new(struct owner *owner, struct raftd *raftd, struct loop *loop)
 {
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->loop), &(*self)->timer);
-        view_release(&(*self)->plan);
-        history_release(&(*self)->history);
-        MEM_FREE(*self);
-    }
+    struct reconciler *self = OWNER_NEW(owner, struct reconciler);
+    owner_on_end(owner, on_end, self);
+    self->raftd = raftd;
+    self->loop = loop;
+    owner_timer(owner, &self->timer, on_timer, self);
+    look(self);
+    return self;
 }

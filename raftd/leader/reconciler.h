@@ -5,14 +5,13 @@
 #define RAFTD_LEADER_RECONCILER_H
 
 #include "common/run/loop.h"
+#include "common/run/owner.h"
 #include "raftd/catalog/catalog.h"
 
 struct raftd;
 struct reconciler;
 
-struct reconciler *reconciler_new(struct raftd *raftd, struct loop *loop);
-/* Call it after survey_destroy. Accepts NULL. */
-void reconciler_destroy(struct reconciler **self);
+struct reconciler *reconciler_new(struct owner *owner, struct raftd *raftd, struct loop *loop);
 
 /* This node has begun to lead the catalogue. */
 void reconciler_lead(struct reconciler *self);

@@ -14,7 +14,7 @@
 #include "common/wire/recover.view.h"
 #include "common/wire/scan.h"
 #include "raftd/base/to_leader.h"
-#include "raftd/recover/survivors.h"
+#include "raftd/recover/answers.h"
 #include "raftd/cluster/generation.h"
 #include "raftd/requests/handle.h"
 #include "raftd/base/raftd.h"
@@ -24,7 +24,7 @@ enum { ASK_MS = 3000, STEP_MS = 20000 };
 struct command;
 
 /* A step that another node has not answered yet. */
-struct call {
+struct step_call {
     struct command *command;
     uint32_t node;
 };
@@ -37,11 +37,11 @@ struct command {
     Railgun__RecoverStep__Step step;
     uint32_t nodes[CLUSTER_NODES_MAX]; /* those that do this step */
     size_t node_count;
-    struct call calls[CLUSTER_NODES_MAX];
+    struct step_call calls[CLUSTER_NODES_MAX];
     size_t open_count;
-    struct survivors survivors; /* their answers */
-    struct buf recovery;        /* a ClusterRecovery */
-    int error;                  /* of the first node that has refused */
+    struct recover_answers answers; /* their answers */
+    struct buf recovery;            /* a ClusterRecovery */
+    int error;                      /* of the first node that has refused */
     struct buf detail;
 };
 
@@ -70,7 +70,7 @@ static void finish(struct command *self, int error)
     buf_release(&self->recovery);
     buf_release(&self->detail);
     SCAN_FREE(&self->request);
-    mem_free(self->survivors.items);
+    mem_free(self->answers.items);
     mem_free(self);
 }
 
@@ -79,13 +79,13 @@ static void finish(struct command *self, int error)
 /* `said`: a RecoverStepOk, or the reason for the error. */
 static void take_answer(struct command *self, uint32_t node, int error, struct span said)
 {
-    struct survivors *survivors = &self->survivors;
+    struct recover_answers *answers = &self->answers;
     if (error == 0) {
-        error = survivor_read(said, node, &survivors->items[survivors->count]);
+        error = answer_read(said, node, &answers->items[answers->count]);
         said = error == 0 ? said : (struct span){0};
     }
     if (error == 0) {
-        survivors->count++;
+        answers->count++;
         buf_append(&self->recovery, recover_step_ok_view(said).recovery);
     } else if (self->error == 0) {
         self->error = error;
@@ -97,7 +97,7 @@ static void proceed(struct command *self);
 
 static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
-    const struct call *call = ud;
+    const struct step_call *call = ud;
     struct command *self = call->command;
     if (outcome == BUS_OK && reply->status != ERR_GOING_AWAY) { /* otherwise the node is silent */
         take_answer(self, call->node, reply->status,
@@ -131,10 +131,10 @@ static void start_step(struct command *self)
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_RECOVER_STEP,
                                .meta = buf_span(&step)};
     uint64_t wait_ms = self->step == RAILGUN__RECOVER_STEP__STEP__ASK ? ASK_MS : STEP_MS;
-    self->survivors.count = 0;
+    self->answers.count = 0;
     for (size_t i = 0; i < self->node_count && self->error == 0; i++) {
         uint32_t node = self->nodes[i];
-        self->calls[i] = (struct call){self, node};
+        self->calls[i] = (struct step_call){self, node};
         if (node == own_node(self)) {
             int error = recover_step(self->raftd, buf_span(&step), &said);
             take_answer(self, node, error, buf_span(&said));
@@ -168,18 +168,18 @@ static int choose_step(struct command *self)
         return self->error != 0 ? self->error : ERR_GOING_AWAY;
     }
     if (!is_asking && self->step != RAILGUN__RECOVER_STEP__STEP__LEAVE) {
-        if (self->survivors.count == 0) {
+        if (self->answers.count == 0) {
             buf_printf(&self->detail, "no answer from node %" PRIu32 ". Run the command again",
                        self->nodes[0]);
         }
-        return self->survivors.count == 0 ? ERR_NO_QUORUM : 0;
+        return self->answers.count == 0 ? ERR_NO_QUORUM : 0;
     }
-    int error = survivors_judge(&self->survivors, &self->loss, own_node(self), &self->detail);
+    int error = answers_judge(&self->answers, &self->loss, own_node(self), &self->detail);
     if (error != 0) {
         return error;
     }
-    const struct survivor *newest = survivors_newest(&self->survivors);
-    struct catalog_known known = survivors_known(&self->survivors);
+    const struct recover_answer *newest = answers_newest(&self->answers);
+    struct catalog_known known = answers_known(&self->answers);
     catalog_known_add(&self->loss.known, &known);
     if (is_asking && self->request->accept_loss) {
         self->step = RAILGUN__RECOVER_STEP__STEP__LEAVE;
@@ -227,26 +227,20 @@ static void begin_command(struct raftd *raftd, const struct bus_message *message
     for (size_t at = 0; (link = bus_link_next(raftd_bus(raftd), &at)) != NULL;) {
         add_node(self, bus_link_node(link));
     }
-    self->survivors.items = MEM_NEW_ARRAY(self->node_count, struct survivor);
+    self->answers.items = MEM_NEW_ARRAY(self->node_count, struct recover_answer);
     start_step(self);
     proceed(self);
 }
 
-static bool only_reads(uint64_t op)
-{
-    return op == RAILGUN__CLUSTER__OP__TOKENS || op == RAILGUN__CLUSTER__OP__AUTHORITIES ||
-           op == RAILGUN__CLUSTER__OP__STORE || op == RAILGUN__CLUSTER__OP__STORE_KEY ||
-           op == RAILGUN__CLUSTER__OP__STORE_LIST || op == RAILGUN__CLUSTER__OP__STORE_READ;
-}
-
 bool recover_answer_here(struct raftd *raftd, const struct bus_message *message)
 {
-    uint64_t op = cluster_view(message->meta).op;
-    bool reads_here = only_reads(op) && generation_leader(raftd_generation(raftd)) == 0;
+    uint32_t op = cluster_view(message->meta).op;
+    bool reads_here =
+        handle_cluster_only_reads(op) && generation_leader(raftd_generation(raftd)) == 0;
     if (op == RAILGUN__CLUSTER__OP__RECOVER) {
         begin_command(raftd, message);
     } else if (reads_here) {
-        handle_cluster(raftd, message);
+        handle_request(raftd, message);
     }
     return reads_here || op == RAILGUN__CLUSTER__OP__RECOVER;
 }

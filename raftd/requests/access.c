@@ -4,8 +4,7 @@
 
 #include "common/access/users.h"
 #include "common/base/clock.h"
-#include "common/base/err.h"
-#include "common/wire/scan.h"
+#include "common/wire/client.view.h"
 #include "raftd/requests/level.h"
 #include "raftd/base/raftd.h"
 
@@ -31,33 +30,19 @@ static int access_try(struct raftd *self, const Railgun__Access *request, struct
     return error;
 }
 
-void handle_access(struct raftd *self, const struct bus_message *message)
+int handle_access(struct raftd *self, struct call *call)
 {
-    Railgun__Access *change = NULL;
-    LOCAL_BUF(problem);
-    int error = SCAN_UNPACK(message->meta, railgun__access, &change);
-    if (error == 0 && !raftd_is_pending(self, span_of(KEY))) {
-        error = access_try(self, change, &problem);
-    }
+    int error =
+        raftd_is_pending(self, span_of(KEY)) ? 0 : access_try(self, call->access, &call->detail);
     if (error == 0) {
-        Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-        command.access = change;
-        /* if raftd_propose fails, it has answered with the error */
-        (void) raftd_propose(self, &command, message->ticket, span_of(KEY));
-    } else {
-        handle_refuse(self, message->ticket, error, problem.size != 0 ? buf_text(&problem) : NULL);
+        raftd_propose(self, RAFTD_COMMAND(.access = call->access), call->ticket, span_of(KEY));
     }
-    SCAN_FREE(&change);
+    return error;
 }
 
-void handle_access_reply(struct raftd *self, uint64_t ticket, const struct catalog_outcome *outcome)
+void handle_access_reply(struct raftd *self, uint64_t ticket)
 {
-    Railgun__AccessOk answer = RAILGUN__ACCESS_OK__INIT;
-    if (outcome->error != 0) {
-        handle_refuse(self, ticket, outcome->error, outcome->detail);
-        return;
-    }
-    answer.has_revision = 1;
-    answer.revision = catalog_revision(raftd_catalog(self));
-    (void) handle_answer(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS, 0, &answer.base);
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, access_ok, WITH(revision, catalog_revision(raftd_catalog(self))));
+    raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS, buf_span(&meta));
 }

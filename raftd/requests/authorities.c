@@ -13,28 +13,15 @@
 #include "raftd/base/raftd.h"
 #include "raftd/health/survey.h"
 
-static void answer(struct raftd *self, uint64_t ticket, uint16_t type, struct buf *meta)
+int handle_sign(struct raftd *self, struct call *call)
 {
-    struct bus_outgoing out = {.type = type, .meta = buf_span(meta)};
-    (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
-    buf_release(meta);
-}
-
-bool handle_sign(struct raftd *self, const struct bus_message *message)
-{
-    struct buf meta = {0};
-    if (!raftd_leads(self) && !authorities_exist(raftd_authorities(self))) {
-        return false;
-    }
+    LOCAL_BUF(meta);
     const char *host = membership_advertised(raftd_membership(self));
-    int error = authorities_sign(raftd_authorities(self), message->meta, host, &meta);
-    if (error != 0) {
-        buf_release(&meta);
-        handle_refuse(self, message->ticket, error, NULL);
-        return true;
+    int error = authorities_sign(raftd_authorities(self), call->message->meta, host, &meta);
+    if (error == 0) {
+        raftd_reply(self, call->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN, buf_span(&meta));
     }
-    answer(self, message->ticket, message->type, &meta);
-    return true;
+    return error;
 }
 
 struct change {
@@ -46,7 +33,7 @@ struct change {
 static void on_reports(void *ud, const struct reports *reports)
 {
     struct change *self = ud;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     if (reports != NULL) {
         authorities_list(raftd_authorities(self->raftd), &meta);
         for (size_t i = 0; i < reports->count; i++) {
@@ -54,37 +41,41 @@ static void on_reports(void *ud, const struct reports *reports)
                 pb_append_varint(&meta, CLUSTER_OK__UNCONFIRMED, reports->nodes[i].node);
             }
         }
-        answer(self->raftd, self->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, &meta);
+        handle_cluster_answer(self->raftd, self->ticket, buf_span(&meta));
     }
     mem_free(self);
 }
 
-void handle_authorities(struct raftd *self, const struct bus_message *message,
-                        const Railgun__Cluster *request)
+static int confirm_change(struct raftd *self, const struct call *call)
 {
-    struct authorities *authorities = raftd_authorities(self);
-    struct buf meta = {0};
-    const char *detail = NULL;
-    int error = 0;
-    if (request->op == RAILGUN__CLUSTER__OP__ADD_AUTHORITY) {
-        error = authorities_add(authorities);
-        detail = error == ERR_QUOTA ? "there are 8 authorities: retire some" : NULL;
-    } else if (request->op == RAILGUN__CLUSTER__OP__RETIRE_AUTHORITY) {
-        error = authorities_retire(authorities, span_of(request->pin != NULL ? request->pin : ""));
-        detail = error == ERR_NOT_FOUND     ? "no authority has this pin"
-                 : error == ERR_BAD_REQUEST ? "it is the last authority: add another one first"
-                                            : NULL;
-    }
-    if (error != 0) {
-        handle_refuse(self, message->ticket, error, detail);
-        return;
-    }
-    if (request->op != RAILGUN__CLUSTER__OP__AUTHORITIES) {
-        struct change *change = MEM_NEW(struct change);
-        *change = (struct change){self, message->ticket};
-        survey_ask(raftd_survey(self), on_reports, change);
-        return;
-    }
-    authorities_list(authorities, &meta);
-    answer(self, message->ticket, message->type, &meta);
+    struct change *change = MEM_NEW(struct change);
+    *change = (struct change){self, call->ticket};
+    survey_ask(raftd_survey(self), on_reports, change);
+    return 0;
+}
+
+int handle_add_authority(struct raftd *self, struct call *call)
+{
+    int error = authorities_add(raftd_authorities(self));
+    const char *reason = error == ERR_QUOTA ? "there are 8 authorities: retire some" : "";
+    return error != 0 ? call_refuse(call, error, reason) : confirm_change(self, call);
+}
+
+int handle_retire_authority(struct raftd *self, struct call *call)
+{
+    const char *pin = call->cluster->pin;
+    int error = authorities_retire(raftd_authorities(self), span_of(pin != NULL ? pin : ""));
+    const char *reason = error == ERR_NOT_FOUND ? "no authority has this pin"
+                         : error == ERR_BAD_REQUEST
+                             ? "it is the last authority: add another one first"
+                             : "";
+    return error != 0 ? call_refuse(call, error, reason) : confirm_change(self, call);
+}
+
+int handle_authorities(struct raftd *self, struct call *call)
+{
+    LOCAL_BUF(meta);
+    authorities_list(raftd_authorities(self), &meta);
+    handle_cluster_answer(self, call->ticket, buf_span(&meta));
+    return 0;
 }

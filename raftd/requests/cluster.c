@@ -24,13 +24,12 @@ static const char NOT_THERE[] = "no such node or token";
 
 void handle_cluster_answer(struct raftd *self, uint64_t ticket, struct span meta)
 {
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, .meta = meta};
-    (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
+    raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, meta);
 }
 
 /* --- tokens --- */
 
-static void tokens_answer(struct raftd *self, uint64_t ticket)
+static int tokens_answer(struct raftd *self, struct call *call)
 {
     const struct cluster_table *table = catalog_nodes(raftd_catalog(self));
     uint64_t now_us = timesource_real_us(timesource_system());
@@ -46,25 +45,25 @@ static void tokens_answer(struct raftd *self, uint64_t ticket)
                    .uses_left = token->uses_left);
         pb_append_bytes(&meta, CLUSTER_OK__TOKENS, buf_span(&info));
     }
-    handle_cluster_answer(self, ticket, buf_span(&meta));
+    handle_cluster_answer(self, call->ticket, buf_span(&meta));
+    return 0;
 }
 
-static int invite(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                  struct buf *detail)
+static int invite(struct raftd *self, struct call *call)
 {
-    uint64_t ttl_ms = request->has_ttl_ms ? request->ttl_ms : TTL_MS_DEFAULT;
+    uint64_t ttl_ms = call->cluster->has_ttl_ms ? call->cluster->ttl_ms : TTL_MS_DEFAULT;
     if (ttl_ms == 0 || ttl_ms > TTL_MS_MAX) {
-        buf_printf(detail, "ttl_ms: from 1 ms to 10 years");
-        return ERR_BAD_REQUEST;
+        return call_refuse(call, ERR_BAD_REQUEST, "ttl_ms: from 1 ms to 10 years");
     }
-    int error = membership_begin(raftd_membership(self), detail);
+    int error = membership_begin(raftd_membership(self), &call->detail);
     return error != 0 ? error
-                      : joining_invite(raftd_joining(self), ticket, ttl_ms, request->uses, detail);
+                      : joining_invite(raftd_joining(self), call->ticket, ttl_ms,
+                                       call->cluster->uses, &call->detail);
 }
 
 /* --- the plan and its settings --- */
 
-static void plan_answer(struct raftd *self, uint64_t ticket)
+static int plan_answer(struct raftd *self, struct call *call)
 {
     LOCAL_BUF(meta);
     size_t plan = pb_begin(&meta, CLUSTER_OK__PLAN);
@@ -72,63 +71,46 @@ static void plan_answer(struct raftd *self, uint64_t ticket)
     pb_end(&meta, plan);
     cluster_settings_write(&catalog_mode(raftd_catalog(self))->settings, CLUSTER_OK__SETTINGS,
                            &meta);
-    handle_cluster_answer(self, ticket, buf_span(&meta));
+    handle_cluster_answer(self, call->ticket, buf_span(&meta));
+    return 0;
 }
 
-static int settings_change(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                           struct buf *detail)
+static int settings_change(struct raftd *self, struct call *call)
 {
+    const Railgun__Cluster *request = call->cluster;
     Railgun__CatalogModeChange change = RAILGUN__CATALOG_MODE_CHANGE__INIT;
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
     struct cluster_settings settings = {0};
     LOCAL_BUF(packed);
     if (request->settings == NULL ||
         protobuf_c_message_get_packed_size(&request->settings->base) == 0) {
-        level_reply(self, ticket);
+        level_reply(self, call->ticket);
         return 0;
     }
     scan_pack(&packed, &request->settings->base);
     const char *problem = cluster_settings_change(&settings, buf_span(&packed));
     if (problem != NULL) {
-        buf_append_text(detail, problem);
-        return ERR_BAD_CONFIG;
+        return call_refuse(call, ERR_BAD_CONFIG, problem);
     }
-    int error = level_need(self, CLUSTER_LEVEL_PLAN, "a setting of the cluster", detail);
+    int error = level_need(self, CLUSTER_LEVEL_PLAN, "a setting of the cluster", &call->detail);
     if (error == 0) {
         change.settings = request->settings;
-        command.mode = &change;
         /* if raftd_propose fails, it has answered with the error */
-        (void) raftd_propose(self, &command, ticket, span_of("cluster"));
+        (void) raftd_propose(self, RAFTD_COMMAND(.mode = &change), call->ticket,
+                             span_of("cluster"));
     }
     return error;
 }
 
 /* --- changes --- */
 
-int handle_find_node(const struct raftd *self, uint32_t number, struct buf *detail)
-{
-    const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self));
-    if (nodes != NULL ? cluster_table_find(nodes, number) != NULL : number == CLUSTER_FOUNDER) {
-        return 0;
-    }
-    buf_printf(detail, "there is no node %" PRIu32, number);
-    return ERR_NOT_FOUND;
-}
-
-static int revoke_token(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                        struct buf *detail)
+static int revoke_token(struct raftd *self, struct call *call)
 {
     if (catalog_nodes(raftd_catalog(self)) == NULL) {
-        buf_append_text(detail, NOT_THERE);
+        buf_append_text(&call->detail, NOT_THERE);
         return ERR_NOT_FOUND; /* this node has never been in a cluster */
     }
-    Railgun__ClusterCommand change = RAILGUN__CLUSTER_COMMAND__INIT;
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-    change.has_revoke_token = 1;
-    change.revoke_token = request->token_id;
-    command.cluster = &change;
-    /* if raftd_propose fails, it has answered with the error */
-    (void) raftd_propose(self, &command, ticket, span_of("cluster"));
+    raftd_propose(self, RAFTD_CLUSTER_COMMAND(WITH(revoke_token, call->cluster->token_id)),
+                  call->ticket, span_of("cluster"));
     return 0;
 }
 
@@ -154,71 +136,48 @@ void handle_cluster_reply(struct raftd *self, uint64_t ticket,
     }
 }
 
-void handle_cluster(struct raftd *self, const struct bus_message *message)
+/* Each node answers RECOVER itself (raftd/recover), and frontd answers CLOSE_CONNECTION. */
+static const struct {
+    handle_fn *handle;
+    bool only_reads; /* any node answers while there is no leader */
+} operations[] = {
+    [RAILGUN__CLUSTER__OP__STATUS] = {.handle = handle_status},
+    [RAILGUN__CLUSTER__OP__INVITE] = {.handle = invite},
+    [RAILGUN__CLUSTER__OP__TOKENS] = {.handle = tokens_answer, .only_reads = true},
+    [RAILGUN__CLUSTER__OP__REVOKE] = {.handle = revoke_token},
+    [RAILGUN__CLUSTER__OP__DRAIN_NODE] = {.handle = handle_stop_node},
+    [RAILGUN__CLUSTER__OP__UNDRAIN_NODE] = {.handle = handle_undrain},
+    [RAILGUN__CLUSTER__OP__REMOVE_NODE] = {.handle = handle_stop_node},
+    [RAILGUN__CLUSTER__OP__KEEP_NODE] = {.handle = handle_undrain},
+    [RAILGUN__CLUSTER__OP__PLAN] = {.handle = plan_answer},
+    [RAILGUN__CLUSTER__OP__SET] = {.handle = settings_change},
+    [RAILGUN__CLUSTER__OP__UPGRADE] = {.handle = handle_upgrade},
+    [RAILGUN__CLUSTER__OP__RESUME] = {.handle = handle_resume},
+    [RAILGUN__CLUSTER__OP__MOVE_STREAM] = {.handle = handle_move},
+    [RAILGUN__CLUSTER__OP__REPAIR_STREAM] = {.handle = handle_repair},
+    [RAILGUN__CLUSTER__OP__AUTHORITIES] = {.handle = handle_authorities, .only_reads = true},
+    [RAILGUN__CLUSTER__OP__ADD_AUTHORITY] = {.handle = handle_add_authority},
+    [RAILGUN__CLUSTER__OP__RETIRE_AUTHORITY] = {.handle = handle_retire_authority},
+    [RAILGUN__CLUSTER__OP__STORE] = {.handle = handle_store, .only_reads = true},
+    [RAILGUN__CLUSTER__OP__STORE_KEY] = {.handle = handle_store, .only_reads = true},
+    [RAILGUN__CLUSTER__OP__STORE_LIST] = {.handle = handle_store_objects, .only_reads = true},
+    [RAILGUN__CLUSTER__OP__STORE_READ] = {.handle = handle_store_objects, .only_reads = true},
+    [RAILGUN__CLUSTER__OP__SET_STORE] = {.handle = handle_set_store},
+    [RAILGUN__CLUSTER__OP__UNSET_STORE] = {.handle = handle_unset_store},
+    [RAILGUN__CLUSTER__OP__CHECK_STORE] = {.handle = handle_check_store},
+    [RAILGUN__CLUSTER__OP__ROTATE_KEY] = {.handle = handle_rotate_key},
+    [RAILGUN__CLUSTER__OP__NOTE_RESTORE] = {.handle = handle_note_restore},
+};
+enum { OPERATIONS = sizeof(operations) / sizeof(operations[0]) };
+
+bool handle_cluster_only_reads(uint32_t op)
 {
-    LOCAL_MESSAGE(Railgun__Cluster, request);
-    LOCAL_BUF(detail);
-    int error = SCAN_UNPACK(message->meta, railgun__cluster, &request);
-    if (error == 0) {
-        switch ((int) request->op) {
-        case RAILGUN__CLUSTER__OP__STATUS:
-            handle_status(self, message);
-            break;
-        case RAILGUN__CLUSTER__OP__TOKENS:
-            tokens_answer(self, message->ticket);
-            break;
-        case RAILGUN__CLUSTER__OP__AUTHORITIES:
-        case RAILGUN__CLUSTER__OP__ADD_AUTHORITY:
-        case RAILGUN__CLUSTER__OP__RETIRE_AUTHORITY:
-            handle_authorities(self, message, request);
-            break;
-        case RAILGUN__CLUSTER__OP__INVITE:
-            error = invite(self, request, message->ticket, &detail);
-            break;
-        case RAILGUN__CLUSTER__OP__REMOVE_NODE:
-        case RAILGUN__CLUSTER__OP__DRAIN_NODE:
-            handle_stop_node(self, message);
-            break;
-        case RAILGUN__CLUSTER__OP__PLAN:
-            plan_answer(self, message->ticket);
-            break;
-        case RAILGUN__CLUSTER__OP__SET:
-            error = settings_change(self, request, message->ticket, &detail);
-            break;
-        case RAILGUN__CLUSTER__OP__KEEP_NODE:
-        case RAILGUN__CLUSTER__OP__UNDRAIN_NODE:
-            error = handle_undrain(self, request, message->ticket, &detail);
-            break;
-        case RAILGUN__CLUSTER__OP__REPAIR_STREAM:
-            error = handle_repair(self, request, message->ticket, &detail);
-            break;
-        case RAILGUN__CLUSTER__OP__MOVE_STREAM:
-            error = handle_move(self, request, message->ticket, &detail);
-            break;
-        case RAILGUN__CLUSTER__OP__STORE:
-        case RAILGUN__CLUSTER__OP__SET_STORE:
-        case RAILGUN__CLUSTER__OP__UNSET_STORE:
-        case RAILGUN__CLUSTER__OP__CHECK_STORE:
-        case RAILGUN__CLUSTER__OP__STORE_KEY:
-        case RAILGUN__CLUSTER__OP__STORE_LIST:
-        case RAILGUN__CLUSTER__OP__STORE_READ:
-        case RAILGUN__CLUSTER__OP__ROTATE_KEY:
-        case RAILGUN__CLUSTER__OP__NOTE_RESTORE:
-            error = handle_store(self, request, message->ticket, &detail);
-            break;
-        case RAILGUN__CLUSTER__OP__UPGRADE:
-        case RAILGUN__CLUSTER__OP__RESUME:
-            level_handle(self, request, message->ticket);
-            break;
-        case RAILGUN__CLUSTER__OP__REVOKE:
-            error = revoke_token(self, request, message->ticket, &detail);
-            break;
-        default:
-            error = ERR_BAD_REQUEST;
-            break;
-        }
-    }
-    if (error != 0) {
-        handle_refuse(self, message->ticket, error, detail.size != 0 ? buf_text(&detail) : NULL);
-    }
+    return op < OPERATIONS && operations[op].only_reads;
+}
+
+int handle_cluster(struct raftd *self, struct call *call)
+{
+    uint32_t op = (uint32_t) call->cluster->op;
+    handle_fn *handle = op < OPERATIONS ? operations[op].handle : NULL;
+    return handle != NULL ? handle(self, call) : ERR_BAD_REQUEST;
 }

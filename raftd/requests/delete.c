@@ -3,24 +3,17 @@
 #include "raftd/requests/handle.h"
 
 #include "common/base/err.h"
-#include "common/wire/scan.h"
+#include "common/wire/client.view.h"
 #include "raftd/base/raftd.h"
 
 void handle_delete_reply(struct raftd *self, uint64_t ticket, const struct catalog_outcome *outcome)
 {
-    if (outcome->error != 0) {
-        handle_refuse(self, ticket, outcome->error, outcome->detail);
-        return;
-    }
-    struct uuid id = outcome->stream_id;
-    Railgun__DeleteOk ok = RAILGUN__DELETE_OK__INIT;
-    ok.has_revision = 1;
-    ok.revision = catalog_revision(raftd_catalog(self));
-    ok.has_stream_id = !uuid_is_nil(&id);
-    ok.stream_id = (ProtobufCBinaryData){sizeof(id.bytes), id.bytes};
-    ok.has_undelete_until_us = outcome->due_us != 0;
-    ok.undelete_until_us = outcome->due_us;
-    (void) handle_answer(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE, 0, &ok.base);
+    const struct uuid *id = &outcome->stream_id;
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, delete_ok, WITH(revision, catalog_revision(raftd_catalog(self))),
+               .stream_id = uuid_is_nil(id) ? (struct span){0} : uuid_span(id),
+               .undelete_until_us = outcome->due_us);
+    raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE, buf_span(&meta));
 }
 
 /* Check the form. Returns 0 with what to delete, or an error with its reason. */
@@ -74,19 +67,15 @@ static bool handle_delete_exists(const struct raftd *self, enum spec_kind kind,
     return exists;
 }
 
-void handle_delete(struct raftd *self, const struct bus_message *message)
+int handle_delete(struct raftd *self, struct call *call)
 {
-    LOCAL_MESSAGE(Railgun__CatalogDelete, request);
+    const Railgun__CatalogDelete *request = call->delete_;
     enum spec_kind kind = SPEC_STREAM;
     const char *namespace_ = NULL;
     const char *problem = NULL;
-    int error = SCAN_UNPACK(message->meta, railgun__catalog_delete, &request);
-    if (error == 0) {
-        error = handle_delete_read(request, &kind, &namespace_, &problem);
-    }
+    int error = handle_delete_read(request, &kind, &namespace_, &problem);
     if (error != 0) {
-        handle_refuse(self, message->ticket, error, problem);
-        return;
+        return call_refuse(call, error, problem);
     }
     LOCAL_BUF(key);
     catalog_stream_key(&key, span_of(namespace_), span_of(request->delete_->name));
@@ -103,13 +92,12 @@ void handle_delete(struct raftd *self, const struct bus_message *message)
         delete_.deleted_us = request->deleted_us;
         Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
         command.delete_ = &delete_;
-        raftd_propose(self, &command, message->ticket, buf_span(&key));
-    } else {
-        bool is_streamless =
-            kind == SPEC_GROUP && catalog_find_stream(raftd_catalog(self), buf_span(&key)) == NULL;
-        error = is_streamless ? catalog_missing(raftd_catalog(self), span_of(namespace_),
-                                                span_of(request->delete_->name))
-                              : ERR_NOT_FOUND;
-        handle_delete_reply(self, message->ticket, &(struct catalog_outcome){.error = error});
+        raftd_propose(self, &command, call->ticket, buf_span(&key));
+        return 0;
     }
+    bool is_streamless =
+        kind == SPEC_GROUP && catalog_find_stream(raftd_catalog(self), buf_span(&key)) == NULL;
+    return is_streamless ? catalog_missing(raftd_catalog(self), span_of(namespace_),
+                                           span_of(request->delete_->name))
+                         : ERR_NOT_FOUND;
 }

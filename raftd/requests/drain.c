@@ -13,6 +13,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/report.view.h"
 #include "common/wire/scan.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/health/spare.h"
@@ -34,6 +35,17 @@ struct asker {
     struct bus_message message; /* its meta is the buffer above */
 };
 
+/* Returns 0, or ERR_NOT_FOUND with the reason in `detail`. */
+static int find_node(const struct raftd *self, uint32_t number, struct buf *detail)
+{
+    const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self));
+    if (nodes != NULL ? cluster_table_find(nodes, number) != NULL : number == CLUSTER_FOUNDER) {
+        return 0;
+    }
+    buf_printf(detail, "there is no node %" PRIu32, number);
+    return ERR_NOT_FOUND;
+}
+
 static bool is_removing(struct raftd *self, uint32_t number)
 {
     const struct cluster_table *table = catalog_nodes(raftd_catalog(self));
@@ -50,10 +62,8 @@ static void answer_waiting(struct raftd *self, uint64_t ticket, struct span reas
 
 static void propose(struct raftd *self, Railgun__ClusterCommand *change, uint64_t ticket)
 {
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-    command.cluster = change;
     /* if raftd_propose fails, it has answered with the error */
-    (void) raftd_propose(self, &command, ticket, span_of(KEY));
+    (void) raftd_propose(self, RAFTD_COMMAND(.cluster = change), ticket, span_of(KEY));
 }
 
 /* --- drain --- */
@@ -140,7 +150,7 @@ static bool moves_first(struct raftd *self, const struct reports *reports, uint3
     bool is_saved = catalog_level(raftd_catalog(self)) >= CLUSTER_LEVEL_PLAN;
     bool is_needed = false;
     uint64_t left = count_moving(raftd_catalog(self), reports, node, &is_needed);
-    struct daemon_report logd;
+    struct daemon_report_view logd;
     if (report->logd == REPORT_LOGD_DOWN && (left == 0 || !is_saved || is_needed)) {
         return false;
     }
@@ -220,7 +230,7 @@ static int decide(struct raftd *self, const struct reports *reports,
 {
     bool removes = request->op == RAILGUN__CLUSTER__OP__REMOVE_NODE;
     bool is_forced = removes ? request->accept_loss : request->force;
-    int error = handle_find_node(self, request->node, detail);
+    int error = find_node(self, request->node, detail);
     if (error != 0 && request->again) {
         handle_cluster_answer(self, message->ticket, (struct span){0}); /* it was removed */
         return 0;
@@ -286,8 +296,9 @@ static void on_reports(void *ud, const struct reports *reports)
     mem_free(asker);
 }
 
-void handle_stop_node(struct raftd *self, const struct bus_message *message)
+int handle_stop_node(struct raftd *self, struct call *call)
 {
+    const struct bus_message *message = call->message;
     struct asker *asker = MEM_NEW(struct asker);
     asker->raftd = self;
     buf_append(&asker->meta, message->meta);
@@ -296,23 +307,24 @@ void handle_stop_node(struct raftd *self, const struct bus_message *message)
                                           .ticket = message->ticket,
                                           .is_request = true};
     survey_ask(raftd_survey(self), on_reports, asker);
+    return 0;
 }
 
-int handle_undrain(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                   struct buf *detail)
+int handle_undrain(struct raftd *self, struct call *call)
 {
-    if (handle_find_node(self, request->node, detail) != 0) {
+    if (find_node(self, call->cluster->node, &call->detail) != 0) {
         return ERR_NOT_FOUND;
     }
-    if (request->op == RAILGUN__CLUSTER__OP__KEEP_NODE && !is_removing(self, request->node) &&
+    if (call->cluster->op == RAILGUN__CLUSTER__OP__KEEP_NODE &&
+        !is_removing(self, call->cluster->node) &&
         catalog_level(raftd_catalog(self)) >= CLUSTER_LEVEL_PLAN &&
         !raftd_is_pending(self, span_of(KEY))) {
         LOCAL_BUF(meta); /* a node that is only drained stays so */
         pb_append_varint(&meta, CLUSTER_OK__UNCHANGED, 1);
-        handle_cluster_answer(self, ticket, buf_span(&meta));
+        handle_cluster_answer(self, call->ticket, buf_span(&meta));
         return 0;
     }
-    return drain(self, request, ticket, detail);
+    return drain(self, call->cluster, call->ticket, &call->detail);
 }
 
 bool handle_cluster_here(struct raftd *self, const struct bus_link *link,
@@ -322,14 +334,10 @@ bool handle_cluster_here(struct raftd *self, const struct bus_link *link,
     if (bus_link_node(link) != 0 || raftd_leads(self)) {
         return false;
     }
-    if (op == RAILGUN__CLUSTER__OP__STATUS) {
-        handle_status(self, message);
-        return true;
+    bool stops = op == RAILGUN__CLUSTER__OP__DRAIN_NODE || op == RAILGUN__CLUSTER__OP__REMOVE_NODE;
+    bool is_here = op == RAILGUN__CLUSTER__OP__STATUS || (stops && has_older_leader(self));
+    if (is_here) {
+        handle_request(self, message);
     }
-    if ((op == RAILGUN__CLUSTER__OP__DRAIN_NODE || op == RAILGUN__CLUSTER__OP__REMOVE_NODE) &&
-        has_older_leader(self)) {
-        handle_stop_node(self, message);
-        return true;
-    }
-    return false;
+    return is_here;
 }

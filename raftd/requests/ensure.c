@@ -7,7 +7,8 @@
 #include "common/base/err.h"
 #include "common/base/uuid.h"
 #include "common/chunk/relatives.h"
-#include "common/wire/scan.h"
+#include "common/wire/client.view.h"
+#include "common/wire/fields.h"
 #include "raftd/leader/reconciler.h"
 #include "raftd/requests/level.h"
 #include "raftd/base/raftd.h"
@@ -15,85 +16,38 @@
 
 static const uint64_t HANDLE_VERSION_MAX = UINT64_C(1) << 62;
 
-static Railgun__EnsureOk__Result ensure_result_to_wire(enum ensure_result result)
-{
-    switch (result) {
-    case ENSURE_CREATED:
-        return RAILGUN__ENSURE_OK__RESULT__CREATED;
-    case ENSURE_UNCHANGED:
-        return RAILGUN__ENSURE_OK__RESULT__UNCHANGED;
-    case ENSURE_UPDATED:
-        return RAILGUN__ENSURE_OK__RESULT__UPDATED;
-    case ENSURE_STALE_VERSION:
-        return RAILGUN__ENSURE_OK__RESULT__STALE_VERSION;
-    case ENSURE_DIFFERS:
-        return RAILGUN__ENSURE_OK__RESULT__DIFFERS;
-    }
-    return RAILGUN__ENSURE_OK__RESULT__RESULT_NONE;
-}
-
-/* The differences in a decision, as messages that point into it. */
-struct handle_diffs {
-    Railgun__Diff messages[SPEC_FIELDS_MAX];
-    Railgun__Diff *pointers[SPEC_FIELDS_MAX];
-};
-
-static void handle_fill_diffs(const struct ensure_decision *decision, struct handle_diffs *diffs)
+static void put_diffs(const struct ensure_decision *decision, uint32_t field, struct buf *out)
 {
     for (unsigned i = 0; i < decision->diff_count; i++) {
         const struct ensure_diff *diff = &decision->diffs[i];
-        Railgun__Diff *message = &diffs->messages[i];
-        railgun__diff__init(message);
-        message->path = (char *) (uintptr_t) diff->path;
-        message->effect = (char *) (uintptr_t) diff->class_;
-        message->current = diff->current;
-        message->wanted = diff->wanted;
-        diffs->pointers[i] = message;
+        size_t item = pb_begin(out, field);
+        VIEW_WRITE(out, diff, .path = span_of(diff->path), .effect = span_of(diff->class_),
+                   WITH(current, span_of(diff->current)), WITH(wanted, span_of(diff->wanted)));
+        pb_end(out, item);
     }
-}
-
-static void handle_ensure_ok(struct raftd *self, uint64_t ticket,
-                             const struct ensure_decision *decision, struct handle_diffs *diffs)
-{
-    struct uuid id = decision->stream_id;
-    Railgun__EnsureOk ok = RAILGUN__ENSURE_OK__INIT;
-    ok.has_result = 1;
-    ok.result = ensure_result_to_wire(decision->result);
-    ok.n_diff = decision->diff_count;
-    ok.diff = diffs->pointers;
-    ok.has_version = 1;
-    ok.version = decision->version;
-    ok.has_stream_id = !uuid_is_nil(&id);
-    ok.stream_id = (ProtobufCBinaryData){sizeof(id.bytes), id.bytes};
-    ok.has_revision = 1;
-    ok.revision = catalog_revision(raftd_catalog(self));
-    (void) handle_answer(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, 0, &ok.base);
-}
-
-static void handle_ensure_error(struct raftd *self, uint64_t ticket,
-                                const struct ensure_decision *decision, struct handle_diffs *diffs)
-{
-    Railgun__Error error = RAILGUN__ERROR__INIT;
-    error.has_code = 1;
-    error.code = (uint32_t) -decision->error;
-    error.text = (char *) (uintptr_t) err_text(decision->error);
-    error.detail = (char *) (uintptr_t) decision->detail;
-    error.n_diff = decision->diff_count;
-    error.diff = diffs->pointers;
-    (void) handle_answer(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE, decision->error,
-                         &error.base);
 }
 
 void handle_ensure_reply(struct raftd *self, uint64_t ticket,
                          const struct ensure_decision *decision)
 {
-    struct handle_diffs diffs;
-    handle_fill_diffs(decision, &diffs);
+    const struct uuid *id = &decision->stream_id;
+    LOCAL_BUF(meta);
     if (decision->error == 0) {
-        handle_ensure_ok(self, ticket, decision, &diffs);
+        VIEW_WRITE(&meta, ensure_ok, .result = decision->result);
+        put_diffs(decision, ENSURE_OK__DIFF, &meta);
+        VIEW_WRITE(&meta, ensure_ok, WITH(version, decision->version),
+                   .stream_id = uuid_is_nil(id) ? (struct span){0} : uuid_span(id),
+                   WITH(revision, catalog_revision(raftd_catalog(self))));
     } else {
-        handle_ensure_error(self, ticket, decision, &diffs);
+        VIEW_WRITE(&meta, error, .code = (uint32_t) -decision->error,
+                   .text = span_of(err_text(decision->error)),
+                   .detail = span_of(decision->detail != NULL ? decision->detail : ""));
+        put_diffs(decision, ERROR__DIFF, &meta);
     }
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE,
+                               .status = decision->error,
+                               .meta = buf_span(&meta)};
+    (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
 }
 
 /* The first replicas of a new stream, as in catalog_stream. Without founders, it is on node 1. */
@@ -285,40 +239,31 @@ static void handle_ensure_limit_to_level(const struct raftd *self, Railgun__Ensu
     }
 }
 
-void handle_ensure(struct raftd *self, const struct bus_message *message)
+int handle_ensure(struct raftd *self, struct call *call)
 {
-    LOCAL_MESSAGE(Railgun__CatalogEnsure, ensure);
-    int error = SCAN_UNPACK(message->meta, railgun__catalog_ensure, &ensure);
-    if (error != 0) {
-        handle_refuse(self, message->ticket, error, NULL);
-        return;
-    }
+    Railgun__CatalogEnsure *ensure = call->ensure;
+    struct buf *problem = &call->detail;
     struct ensure_request request;
-    LOCAL_BUF(problem);
     handle_ensure_limit_to_level(self, ensure->ensure);
-    error = ensure_read(ensure->namespace_, ensure->ensure, &request, &problem);
-    if (error == 0 && request.kind != SPEC_EXCHANGE && ensure->ensure->exchange != NULL) {
-        buf_append_text(&problem, "exchange: the specification is for another kind");
-        error = ERR_BAD_REQUEST;
-        ensure_request_release(&request);
-    }
-    if (error == 0 && request.version > HANDLE_VERSION_MAX) {
-        /* Refuse the highest number: the next change must be able to have a higher version. */
-        buf_printf(&problem, "version: at most %" PRIu64, HANDLE_VERSION_MAX);
-        error = ERR_BAD_REQUEST;
-        ensure_request_release(&request);
-    }
-    if (error == 0) {
-        /* Check this only here, not when it is applied: later versions may accept more, but a
-         * replay must decide the same. */
-        error = spec_check(&request.wanted, &problem);
-        error = error != 0 ? error : handle_ensure_check_replicas(self, &request, &problem);
-        if (error == 0) {
-            error = handle_ensure_decide(self, ensure, &request, message->ticket, &problem);
-        }
-        ensure_request_release(&request);
-    }
+    int error = ensure_read(ensure->namespace_, ensure->ensure, &request, problem);
     if (error != 0) {
-        handle_refuse(self, message->ticket, error, buf_text(&problem));
+        return error;
     }
+    if (request.kind != SPEC_EXCHANGE && ensure->ensure->exchange != NULL) {
+        buf_append_text(problem, "exchange: the specification is for another kind");
+        error = ERR_BAD_REQUEST;
+    } else if (request.version > HANDLE_VERSION_MAX) {
+        /* Refuse the highest number: the next change must be able to have a higher version. */
+        buf_printf(problem, "version: at most %" PRIu64, HANDLE_VERSION_MAX);
+        error = ERR_BAD_REQUEST;
+    }
+    /* Check this only here, not when it is applied: later versions may accept more, but a replay
+     * must decide the same. */
+    error = error != 0 ? error : spec_check(&request.wanted, problem);
+    error = error != 0 ? error : handle_ensure_check_replicas(self, &request, problem);
+    if (error == 0) {
+        error = handle_ensure_decide(self, ensure, &request, call->ticket, problem);
+    }
+    ensure_request_release(&request);
+    return error;
 }

@@ -2,66 +2,124 @@
 #include "raftd/requests/handle.h"
 
 #include "common/base/err.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/scan.h"
 #include "raftd/cluster/joining.h"
 #include "raftd/base/raftd.h"
+#include "raftd/requests/level.h"
 
 void handle_refuse(struct raftd *self, uint64_t ticket, int error, const char *detail)
 {
     (void) bus_reply_error(raftd_bus(self), ticket, error, detail);
 }
 
-bool handle_answer(struct raftd *self, uint64_t ticket, Railgun__BusType type, int status,
-                   const ProtobufCMessage *message)
+int call_refuse(struct call *self, int error, const char *reason)
+{
+    buf_append_text(&self->detail, reason);
+    return error;
+}
+
+static void reply_revision(struct raftd *self, uint64_t ticket)
 {
     LOCAL_BUF(meta);
-    scan_pack(&meta, message);
-    struct bus_outgoing out = {.type = (uint16_t) type, .status = status, .meta = buf_span(&meta)};
-    return bus_reply(raftd_bus(self), ticket, &out) == 0;
+    VIEW_WRITE(&meta, catalog_watch_ok, WITH(revision, catalog_revision(raftd_catalog(self))));
+    raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION, buf_span(&meta));
 }
+
+static int handle_revision(struct raftd *self, struct call *call)
+{
+    reply_revision(self, call->ticket);
+    return 0;
+}
+
+static int handle_join(struct raftd *self, struct call *call)
+{
+    joining_ask(raftd_joining(self), call->message);
+    return 0;
+}
+
+static const struct {
+    handle_fn *handle;
+    const ProtobufCMessageDescriptor *type; /* NULL: the handler takes the bytes */
+} requests[] = {
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE] = {handle_ensure, &railgun__catalog_ensure__descriptor},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE] = {handle_delete, &railgun__catalog_delete__descriptor},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_UNDELETE] = {handle_undelete,
+                                                 &railgun__catalog_undelete__descriptor},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_LOCK] = {handle_lock, &railgun__catalog_lock__descriptor},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_REGISTER] = {handle_register,
+                                                 &railgun__catalog_register__descriptor},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER] = {handle_cluster, &railgun__cluster__descriptor},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS] = {handle_access, &railgun__access__descriptor},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_REPLICAS] = {handle_replicas,
+                                                 &railgun__catalog_replicas__descriptor},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION] = {handle_revision, NULL},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_ROSTER] = {handle_roster, NULL},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN] = {handle_sign, NULL},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_JOIN] = {handle_join, NULL},
+};
 
 void handle_request(struct raftd *self, const struct bus_message *message)
 {
-    switch ((int) message->type) {
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE:
-        handle_ensure(self, message);
+    struct call call = {.message = message, .ticket = message->ticket};
+    size_t row = message->type;
+    if (row >= sizeof(requests) / sizeof(requests[0]) || requests[row].handle == NULL) {
+        handle_refuse(self, call.ticket, ERR_UNKNOWN_FRAME, NULL);
+        return;
+    }
+    const ProtobufCMessageDescriptor *type = requests[row].type;
+    int error = type != NULL ? scan_unpack(message->meta, type, NULL, &call.decoded) : 0;
+    error = error != 0 ? error : requests[row].handle(self, &call);
+    if (error != 0) {
+        handle_refuse(self, call.ticket, error,
+                      call.detail.size != 0 ? buf_text(&call.detail) : NULL);
+    }
+    scan_free(&call.decoded);
+    buf_release(&call.detail);
+}
+
+void handle_outcome(struct raftd *self, uint64_t ticket, const struct catalog_outcome *outcome)
+{
+    if (outcome->error != 0 && outcome->command != CATALOG_ENSURE &&
+        outcome->command != CATALOG_CLUSTER) {
+        handle_refuse(self, ticket, outcome->error, outcome->detail);
+        return;
+    }
+    switch (outcome->command) {
+    case CATALOG_BOOTSTRAP:
+    case CATALOG_NOTHING:
+    case CATALOG_REAP:
+    case CATALOG_LOST:
+        break; /* no requester waits for an answer */
+    case CATALOG_ENSURE:
+        handle_ensure_reply(self, ticket, &outcome->ensure);
         break;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE:
-        handle_delete(self, message);
+    case CATALOG_CLUSTER:
+        handle_cluster_reply(self, ticket, outcome);
         break;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_UNDELETE:
-        handle_undelete(self, message);
+    case CATALOG_DELETE:
+        handle_delete_reply(self, ticket, outcome);
         break;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_LOCK:
-        handle_lock(self, message);
+    case CATALOG_UNDELETE:
+        handle_undelete_reply(self, ticket, outcome);
         break;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_REGISTER:
-        handle_register(self, message);
+    case CATALOG_LOCK:
+        handle_lock_reply(self, ticket, outcome);
         break;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER:
-        handle_cluster(self, message);
+    case CATALOG_ENDPOINT:
+        handle_register_reply(self, ticket);
         break;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION:
-        handle_revision(self, message->ticket);
+    case CATALOG_MODE:
+        level_reply(self, ticket);
         break;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_ROSTER:
-        handle_roster(self, message);
+    case CATALOG_ROSTER:
+        reply_revision(self, ticket);
         break;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN:
-        (void) handle_sign(self, message); /* as the leader, this node always answers */
+    case CATALOG_ACCESS:
+        handle_access_reply(self, ticket);
         break;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_JOIN:
-        joining_ask(raftd_joining(self), message);
-        break;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS:
-        handle_access(self, message);
-        break;
-    case RAILGUN__BUS_TYPE__BUS_CATALOG_REPLICAS:
-        handle_replicas(self, message);
-        break;
-    default:
-        /* the sender may be gone */
-        (void) bus_reply_error(raftd_bus(self), message->ticket, ERR_UNKNOWN_FRAME, NULL);
+    case CATALOG_REPLICAS:
+        raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_REPLICAS, (struct span){0});
         break;
     }
 }

@@ -13,82 +13,91 @@
 
 struct raftd;
 
-/* Pass a request that only the leader answers to the function that handles it. */
-void handle_request(struct raftd *self, const struct bus_message *message);
+/* A decoded request. It lives until its handler returns. */
+struct call {
+    const struct bus_message *message;
+    uint64_t ticket;
+    struct buf detail; /* the reason for an error; may stay empty */
+    union {            /* as the table in handle.c says */
+        ProtobufCMessage *decoded;
+        Railgun__Access *access;
+        Railgun__CatalogDelete *delete_;
+        Railgun__CatalogEnsure *ensure;
+        Railgun__CatalogLock *lock;
+        Railgun__CatalogRegister *register_;
+        Railgun__CatalogReplicas *replicas;
+        Railgun__CatalogUndelete *undelete;
+        Railgun__Cluster *cluster;
+    };
+};
 
+/* Returns 0 if the request was answered, or will be. An error is sent to the requester. */
+typedef int handle_fn(struct raftd *self, struct call *call);
+/* Answers the request whose command was applied. */
+typedef void handle_reply_fn(struct raftd *self, uint64_t ticket,
+                             const struct catalog_outcome *outcome);
+
+/* Decode a request, and pass it to its handler. */
+void handle_request(struct raftd *self, const struct bus_message *message);
+/* Pass an outcome to its handle_*_reply. */
+handle_reply_fn handle_outcome;
+
+/* Note the reason, and return the error. */
+int call_refuse(struct call *self, int error, const char *reason);
 /* Answer with an error. `detail` may be NULL. */
 void handle_refuse(struct raftd *self, uint64_t ticket, int error, const char *detail);
-/* Answer with this message. Returns false if the sender is gone. */
-bool handle_answer(struct raftd *self, uint64_t ticket, Railgun__BusType type, int status,
-                   const ProtobufCMessage *message);
 
-void handle_ensure(struct raftd *self, const struct bus_message *message);
+handle_fn handle_access;
+handle_fn handle_cluster;
+handle_fn handle_delete;
+handle_fn handle_ensure;
+handle_fn handle_lock;
+handle_fn handle_register;
+handle_fn handle_replicas;
+handle_fn handle_roster;
+handle_fn handle_sign; /* only the leader may make the first authority */
+handle_fn handle_undelete;
+void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_message *message);
+
+/* These two also answer if the command has failed. */
+handle_reply_fn handle_cluster_reply;
 void handle_ensure_reply(struct raftd *self, uint64_t ticket,
                          const struct ensure_decision *decision);
+handle_reply_fn handle_delete_reply;
+handle_reply_fn handle_lock_reply;
+handle_reply_fn handle_undelete_reply;
+void handle_access_reply(struct raftd *self, uint64_t ticket);
+void handle_register_reply(struct raftd *self, uint64_t ticket);
 
-void handle_delete(struct raftd *self, const struct bus_message *message);
-void handle_delete_reply(struct raftd *self, uint64_t ticket,
-                         const struct catalog_outcome *outcome);
+/* --- the operations of BUS_CATALOG_CLUSTER; their table is in cluster.c --- */
 
-void handle_undelete(struct raftd *self, const struct bus_message *message);
-void handle_undelete_reply(struct raftd *self, uint64_t ticket,
-                           const struct catalog_outcome *outcome);
+handle_fn handle_status;
+handle_fn handle_stop_node;
+handle_fn handle_undrain;
+handle_fn handle_move;
+handle_fn handle_repair;
+handle_fn handle_upgrade;
+handle_fn handle_resume;
+handle_fn handle_authorities;
+handle_fn handle_add_authority;
+handle_fn handle_retire_authority;
+handle_fn handle_store;
+handle_fn handle_set_store;
+handle_fn handle_unset_store;
+handle_fn handle_check_store;
+handle_fn handle_store_objects;
+handle_fn handle_rotate_key;
+handle_fn handle_note_restore;
 
-void handle_lock(struct raftd *self, const struct bus_message *message);
-void handle_lock_reply(struct raftd *self, uint64_t ticket, const struct catalog_outcome *outcome);
-
-void handle_register(struct raftd *self, const struct bus_message *message);
-void handle_register_reply(struct raftd *self, uint64_t ticket, int error);
-
+/* May a node answer this operation itself, if the catalogue has no leader? */
+bool handle_cluster_only_reads(uint32_t op);
 /* Handle a BUS_CATALOG_CLUSTER that is not simply passed to the leader. Returns false for
  * others. */
 bool handle_cluster_here(struct raftd *self, const struct bus_link *link,
                          const struct bus_message *message);
-void handle_status(struct raftd *self, const struct bus_message *message);
-void handle_cluster(struct raftd *self, const struct bus_message *message);
 /* Answer a BUS_CATALOG_CLUSTER with this ClusterOk. */
 void handle_cluster_answer(struct raftd *self, uint64_t ticket, struct span meta);
-void handle_cluster_reply(struct raftd *self, uint64_t ticket,
-                          const struct catalog_outcome *outcome);
-
-/* Returns 0, or ERR_NOT_FOUND with the reason in `detail`. */
-int handle_find_node(const struct raftd *self, uint32_t number, struct buf *detail);
-/* A BUS_CATALOG_CLUSTER that drains or removes a node. */
-void handle_stop_node(struct raftd *self, const struct bus_message *message);
-/* Returns an error if the request was not answered. */
-int handle_undrain(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                   struct buf *detail);
 /* Append the streams that nobody can use while this node is down, as fields of a ClusterOk. */
 void drain_put_needed_by(struct raftd *self, uint32_t node, struct buf *out);
-
-/* Returns false if there is no authority yet: the leader must make the first one. */
-bool handle_sign(struct raftd *self, const struct bus_message *message);
-/* A BUS_CATALOG_CLUSTER about authorities. */
-void handle_authorities(struct raftd *self, const struct bus_message *message,
-                        const Railgun__Cluster *request);
-
-/* A BUS_CATALOG_CLUSTER about the object store. Returns an error if it was not answered. */
-int handle_store(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                 struct buf *detail);
-
-void handle_access(struct raftd *self, const struct bus_message *message);
-void handle_access_reply(struct raftd *self, uint64_t ticket,
-                         const struct catalog_outcome *outcome);
-
-void handle_replicas(struct raftd *self, const struct bus_message *message);
-/* Choose the nodes of a stream's replicas. Returns 0, or an error with the reason in `detail`. */
-int handle_move(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                struct buf *detail);
-/* A step of `stream repair`. Returns the same. */
-int handle_repair(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                  struct buf *detail);
-void handle_replicas_reply(struct raftd *self, uint64_t ticket,
-                           const struct catalog_outcome *outcome);
-
-void handle_roster(struct raftd *self, const struct bus_message *message);
-
-/* Answer with the present revision. */
-void handle_revision(struct raftd *self, uint64_t ticket);
-void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_message *message);
 
 #endif

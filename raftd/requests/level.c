@@ -9,6 +9,7 @@
 #include "common/run/log.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/report.view.h"
 #include "raftd/requests/handle.h"
 #include "raftd/base/raftd.h"
 #include "raftd/health/survey.h"
@@ -32,25 +33,18 @@ void level_enforce(struct raftd *raftd, struct catalog_log *log)
     }
 }
 
-/* Fill in a command that raises the level. With level 0, it ends the hold. */
-static void command_init(uint32_t level, Railgun__CatalogModeChange *change,
-                         Railgun__CatalogCommand *command)
+static Railgun__CatalogModeChange raise_to(uint32_t level)
 {
-    railgun__catalog_mode_change__init(change);
-    railgun__catalog_command__init(command);
-    change->has_resume = level == 0;
-    change->resume = level == 0;
-    change->has_level = level != 0;
-    change->level = level;
-    command->mode = change;
+    Railgun__CatalogModeChange change = RAILGUN__CATALOG_MODE_CHANGE__INIT;
+    change.has_level = 1;
+    change.level = level;
+    return change;
 }
 
 int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct buf *detail)
 {
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(raftd));
     const struct bus_link *link;
-    Railgun__CatalogModeChange change;
-    Railgun__CatalogCommand command;
     if (catalog_level(raftd_catalog(raftd)) >= level) {
         return 0;
     }
@@ -69,8 +63,8 @@ int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct 
         }
     }
     log_info("the level is raised", "level=%" PRIu32 " for=\"%s\"", level, feature);
-    command_init(level, &change, &command);
-    return raftd_propose_own(raftd, &command) == 0 ? 0 : ERR_OVERLOADED;
+    Railgun__CatalogModeChange change = raise_to(level);
+    return raftd_propose_own(raftd, RAFTD_COMMAND(.mode = &change)) == 0 ? 0 : ERR_OVERLOADED;
 }
 
 /* --- commands of the operator --- */
@@ -91,38 +85,28 @@ void level_reply(struct raftd *raftd, uint64_t ticket)
     answer(raftd, ticket, false);
 }
 
-static void propose(struct raftd *raftd, bool resumes, uint64_t ticket)
-{
-    Railgun__CatalogModeChange change;
-    Railgun__CatalogCommand command;
-    command_init(resumes ? 0 : CLUSTER_LEVEL_NEWEST, &change, &command);
-    /* if this fails, it has answered with the error */
-    (void) raftd_propose(raftd, &command, ticket, span_of("cluster"));
-}
-
 /* Is this node up, and does each of its running daemons support the newest level? */
 static int check_node(const struct report *report, struct buf *detail)
 {
-    struct span rest = buf_span(&report->message);
-    struct daemon_report daemon;
     if (!report->is_up) {
         buf_printf(detail, "node %" PRIu32 " is down. Start it, or remove it", report->node);
         return ERR_NO_QUORUM;
     }
-    if (rest.size == 0) {
+    if (report->message.size == 0) {
         buf_printf(detail, "node %" PRIu32 " has an older version%s", report->node, RESTART);
         return ERR_UNSUPPORTED;
     }
-    while (report_next_daemon(&rest, &daemon)) {
+    struct daemon_report_view daemon;
+    for (struct view_list rest = report_daemons(report); report_next_daemon(&rest, &daemon);) {
         bool is_down = span_is(daemon.state, "down");
-        if (is_down ? span_is(daemon.name, "logd-0") : !daemon_report_answers(&daemon)) {
+        if (is_down ? span_is(daemon.daemon, "logd-0") : !daemon_report_answers(&daemon)) {
             buf_printf(detail, "%.*s of node %" PRIu32 " does not answer. Start it again",
-                       (int) daemon.name.size, daemon.name.data, report->node);
+                       (int) daemon.daemon.size, daemon.daemon.data, report->node);
             return ERR_NO_QUORUM;
         }
         if (!is_down && daemon.level < CLUSTER_LEVEL_NEWEST) {
             buf_printf(detail, "%.*s of node %" PRIu32 " has an older version%s",
-                       (int) daemon.name.size, daemon.name.data, report->node, RESTART);
+                       (int) daemon.daemon.size, daemon.daemon.data, report->node, RESTART);
             return ERR_UNSUPPORTED;
         }
     }
@@ -146,22 +130,33 @@ static void on_reports(void *ud, const struct reports *reports)
     if (error != 0) {
         handle_refuse(upgrade->raftd, upgrade->ticket, error, buf_text(&detail));
     } else if (reports != NULL) {
-        propose(upgrade->raftd, false, upgrade->ticket);
+        Railgun__CatalogModeChange change = raise_to(CLUSTER_LEVEL_NEWEST);
+        raftd_propose(upgrade->raftd, RAFTD_COMMAND(.mode = &change), upgrade->ticket,
+                      span_of("cluster"));
     }
     mem_free(upgrade);
 }
 
-void level_handle(struct raftd *raftd, const Railgun__Cluster *request, uint64_t ticket)
+int handle_upgrade(struct raftd *self, struct call *call)
 {
-    const struct catalog *catalog = raftd_catalog(raftd);
-    bool resumes = request->op == RAILGUN__CLUSTER__OP__RESUME;
-    if (resumes ? !catalog_is_on_hold(catalog) : catalog_level(catalog) == CLUSTER_LEVEL_NEWEST) {
-        answer(raftd, ticket, true);
-    } else if (resumes) {
-        propose(raftd, true, ticket);
+    if (catalog_level(raftd_catalog(self)) == CLUSTER_LEVEL_NEWEST) {
+        answer(self, call->ticket, true);
     } else {
         struct upgrade *upgrade = MEM_NEW(struct upgrade);
-        *upgrade = (struct upgrade){raftd, ticket};
-        survey_ask(raftd_survey(raftd), on_reports, upgrade);
+        *upgrade = (struct upgrade){self, call->ticket};
+        survey_ask(raftd_survey(self), on_reports, upgrade);
     }
+    return 0;
+}
+
+int handle_resume(struct raftd *self, struct call *call)
+{
+    Railgun__CatalogModeChange change = RAILGUN__CATALOG_MODE_CHANGE__INIT;
+    change.has_resume = change.resume = 1;
+    if (catalog_is_on_hold(raftd_catalog(self))) {
+        raftd_propose(self, RAFTD_COMMAND(.mode = &change), call->ticket, span_of("cluster"));
+    } else {
+        answer(self, call->ticket, true);
+    }
+    return 0;
 }

@@ -19,9 +19,7 @@ int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct 
  * journal. Call it at the start, and when the mode has changed. */
 void level_enforce(struct raftd *raftd, struct catalog_log *log);
 
-/* A BUS_CATALOG_CLUSTER with UPGRADE or RESUME. */
-void level_handle(struct raftd *raftd, const Railgun__Cluster *request, uint64_t ticket);
-/* Its command is applied. */
+/* A command that changes the mode is applied. */
 void level_reply(struct raftd *raftd, uint64_t ticket);
 
 #endif

@@ -8,17 +8,15 @@
 
 void handle_lock_reply(struct raftd *self, uint64_t ticket, const struct catalog_outcome *outcome)
 {
-    if (outcome->error != 0) {
-        handle_refuse(self, ticket, outcome->error, outcome->detail);
-        return;
-    }
+    LOCAL_BUF(meta);
     char *paths[SPEC_FIELDS_MAX];
     Railgun__LockOk ok = RAILGUN__LOCK_OK__INIT;
     ok.n_locked = lock_paths(outcome->kind, outcome->locked, paths);
     ok.locked = paths;
     ok.has_revision = 1;
     ok.revision = catalog_revision(raftd_catalog(self));
-    (void) handle_answer(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_LOCK, 0, &ok.base);
+    scan_pack(&meta, &ok.base);
+    raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_LOCK, buf_span(&meta));
 }
 
 /* Check the form. Returns 0, or an error with its reason in `problem`. */
@@ -77,9 +75,15 @@ static void handle_lock_look(const struct raftd *self, const Railgun__Lock *what
     }
 }
 
-static void handle_lock_decide(struct raftd *self, Railgun__Lock *what, enum spec_kind kind,
-                               const char *namespace_, uint64_t ticket)
+int handle_lock(struct raftd *self, struct call *call)
 {
+    Railgun__Lock *what = call->lock->lock;
+    enum spec_kind kind = SPEC_STREAM;
+    const char *namespace_ = NULL;
+    int error = handle_lock_read(self, call->lock, &kind, &namespace_, &call->detail);
+    if (error != 0) {
+        return error;
+    }
     LOCAL_BUF(key);
     struct catalog_outcome now = {.command = CATALOG_LOCK};
     catalog_stream_key(&key, span_of(namespace_), span_of(what->name));
@@ -90,25 +94,9 @@ static void handle_lock_decide(struct raftd *self, Railgun__Lock *what, enum spe
         lock.lock = what;
         Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
         command.lock = &lock;
-        raftd_propose(self, &command, ticket, buf_span(&key));
+        raftd_propose(self, &command, call->ticket, buf_span(&key));
     } else {
-        handle_lock_reply(self, ticket, &now);
+        handle_outcome(self, call->ticket, &now);
     }
-}
-
-void handle_lock(struct raftd *self, const struct bus_message *message)
-{
-    LOCAL_MESSAGE(Railgun__CatalogLock, request);
-    enum spec_kind kind = SPEC_STREAM;
-    const char *namespace_ = NULL;
-    LOCAL_BUF(problem);
-    int error = SCAN_UNPACK(message->meta, railgun__catalog_lock, &request);
-    if (error == 0) {
-        error = handle_lock_read(self, request, &kind, &namespace_, &problem);
-    }
-    if (error == 0) {
-        handle_lock_decide(self, request->lock, kind, namespace_, message->ticket);
-    } else {
-        handle_refuse(self, message->ticket, error, buf_text(&problem));
-    }
+    return 0;
 }

@@ -79,14 +79,11 @@ static void answer(struct raftd *self, const Railgun__Repair *repair, uint64_t t
     VIEW_WRITE(&meta, repair_ok, WITH(revision, catalog_revision(catalog)),
                WITH(on_hold, catalog_is_on_hold(catalog)));
     pb_end(&meta, ok);
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER,
-                               .meta = buf_span(&meta)};
-    (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
+    handle_cluster_answer(self, ticket, buf_span(&meta));
 }
 
 static int choose(struct raftd *self, Railgun__CatalogReplicas *choice, uint64_t ticket)
 {
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
     uint64_t now_us = timesource_real_us(timesource_system());
     if (choice == NULL || choice->n_nodes + choice->n_adds + choice->n_members != 0 ||
         (choice->repair == NULL && choice->n_groups == 0)) {
@@ -100,29 +97,29 @@ static int choose(struct raftd *self, Railgun__CatalogReplicas *choice, uint64_t
         choice->groups[i]->has_created_us = 1;
         choice->groups[i]->created_us = now_us;
     }
-    command.replicas = choice;
     /* if raftd_propose fails, it has answered with the error */
-    (void) raftd_propose(self, &command, ticket, span_of("replicas"));
+    (void) raftd_propose(self, RAFTD_COMMAND(.replicas = choice), ticket, span_of("replicas"));
     return 0;
 }
 
-int handle_repair(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                  struct buf *detail)
+int handle_repair(struct raftd *self, struct call *call)
 {
     LOCAL_MESSAGE(Railgun__Repair, repair);
-    if (SCAN_UNPACK(span_make(request->repair.data, request->repair.len), railgun__repair,
-                    &repair) != 0) {
+    if (SCAN_UNPACK(span_make(call->cluster->repair.data, call->cluster->repair.len),
+                    railgun__repair, &repair) != 0) {
         return ERR_BAD_REQUEST;
     }
     bool changes = repair->step == RAILGUN__REPAIR__STEP__CHOOSE;
     /* A lone node raises its level for the change only. In a cluster, older logds cannot report. */
     bool is_alone = catalog_nodes(raftd_catalog(self)) == NULL;
-    int error =
-        changes || !is_alone ? level_need(self, CLUSTER_LEVEL_REPAIR, "stream repair", detail) : 0;
+    int error = changes || !is_alone
+                    ? level_need(self, CLUSTER_LEVEL_REPAIR, "stream repair", &call->detail)
+                    : 0;
     if (error == 0 && changes) {
-        error = request->accept_loss ? choose(self, repair->choice, ticket) : ERR_BAD_REQUEST;
+        error = call->cluster->accept_loss ? choose(self, repair->choice, call->ticket)
+                                           : ERR_BAD_REQUEST;
     } else if (error == 0) {
-        answer(self, repair, ticket);
+        answer(self, repair, call->ticket);
     }
     return error;
 }

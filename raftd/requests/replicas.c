@@ -8,22 +8,10 @@
 #include "common/base/err.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "common/wire/scan.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/base/raftd.h"
 #include "raftd/health/survey.h"
 #include "raftd/requests/level.h"
-
-void handle_replicas_reply(struct raftd *self, uint64_t ticket,
-                           const struct catalog_outcome *outcome)
-{
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_REPLICAS};
-    if (outcome->error != 0) {
-        handle_refuse(self, ticket, outcome->error, outcome->detail);
-        return;
-    }
-    (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
-}
 
 /* May the stream do without a damaged replica? `before` has the nodes that should have one now, and
  * `nodes` the others. The reconciler then gives the stream a new replica. */
@@ -40,27 +28,18 @@ static int check_leaving(struct raftd *self, const Railgun__CatalogReplicas *req
     return may ? 0 : ERR_NO_QUORUM;
 }
 
-void handle_replicas(struct raftd *self, const struct bus_message *message)
+int handle_replicas(struct raftd *self, struct call *call)
 {
-    Railgun__CatalogReplicas *request = NULL;
-    int error = SCAN_UNPACK(message->meta, railgun__catalog_replicas, &request);
-    if (error == 0 &&
-        (request->repair != NULL ||
-         (request->n_adds != 0) + (request->n_members != 0) + (request->n_nodes != 0) != 1)) {
-        error = ERR_BAD_REQUEST;
+    Railgun__CatalogReplicas *request = call->replicas;
+    if (request->repair != NULL ||
+        (request->n_adds != 0) + (request->n_members != 0) + (request->n_nodes != 0) != 1) {
+        return ERR_BAD_REQUEST;
     }
-    if (error == 0 && request->n_nodes != 0) {
-        error = check_leaving(self, request);
+    int error = request->n_nodes != 0 ? check_leaving(self, request) : 0;
+    if (error == 0) {
+        raftd_propose(self, RAFTD_COMMAND(.replicas = request), call->ticket, span_of("replicas"));
     }
-    if (error != 0) {
-        handle_refuse(self, message->ticket, error, NULL);
-    } else {
-        Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-        command.replicas = request;
-        /* if raftd_propose fails, it has answered with the error */
-        (void) raftd_propose(self, &command, message->ticket, span_of("replicas"));
-    }
-    SCAN_FREE(&request);
+    return error;
 }
 
 /* --- adminctl stream move --- */
@@ -153,23 +132,23 @@ static int check_nodes(struct raftd *self, const struct catalog_stream *stream,
     return error;
 }
 
-int handle_move(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                struct buf *detail)
+int handle_move(struct raftd *self, struct call *call)
 {
+    const Railgun__Cluster *request = call->cluster;
     Railgun__CatalogReplicas replicas = RAILGUN__CATALOG_REPLICAS__INIT;
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
     const struct catalog *catalog = raftd_catalog(self);
     const struct catalog_stream *stream = catalog_find_log_group(catalog, request->log_group);
     uint32_t now[CATALOG_REPLICAS_MAX];
-    int error = check_stream(catalog, stream, detail);
-    error = error != 0 || request->automatic ? error : check_nodes(self, stream, request, detail);
+    int error = check_stream(catalog, stream, &call->detail);
+    error = error != 0 || request->automatic ? error
+                                             : check_nodes(self, stream, request, &call->detail);
     if (error != 0) {
         return error;
     }
     if (request->automatic && (stream->placement == NULL || !stream->placement->is_manual)) {
         LOCAL_BUF(meta);
         pb_append_varint(&meta, CLUSTER_OK__UNCHANGED, 1);
-        handle_cluster_answer(self, ticket, buf_span(&meta));
+        handle_cluster_answer(self, call->ticket, buf_span(&meta));
         return 0;
     }
     replicas.has_log_group = 1;
@@ -182,8 +161,8 @@ int handle_move(struct raftd *self, const Railgun__Cluster *request, uint64_t ti
     }
     replicas.has_manual = catalog_level(catalog) >= CLUSTER_LEVEL_PLAN;
     replicas.manual = !request->automatic;
-    command.replicas = &replicas;
     /* if raftd_propose fails, it has answered with the error */
-    (void) raftd_propose(self, &command, ticket, span_of("replicas"));
+    (void) raftd_propose(self, RAFTD_COMMAND(.replicas = &replicas), call->ticket,
+                         span_of("replicas"));
     return 0;
 }

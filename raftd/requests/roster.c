@@ -6,16 +6,15 @@
 #include "common/wire/catalog.view.h"
 #include "raftd/base/raftd.h"
 
-void handle_roster(struct raftd *self, const struct bus_message *message)
+int handle_roster(struct raftd *self, struct call *call)
 {
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
+    struct span roster = call->message->meta;
     if (catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_JOBS ||
-        catalog_roster_view(message->meta).key.size == 0) {
-        handle_refuse(self, message->ticket, ERR_BAD_REQUEST, NULL);
-        return;
+        catalog_roster_view(roster).key.size == 0) {
+        return ERR_BAD_REQUEST;
     }
-    command.has_roster = 1;
-    command.roster.len = message->meta.size;
-    command.roster.data = (uint8_t *) (uintptr_t) message->meta.data; /* protobuf-c has no const */
-    raftd_propose(self, &command, message->ticket, span_of("/roster"));
+    /* protobuf-c has no const */
+    ProtobufCBinaryData bytes = {roster.size, (uint8_t *) (uintptr_t) roster.data};
+    raftd_propose(self, RAFTD_COMMAND(WITH(roster, bytes)), call->ticket, span_of("/roster"));
+    return 0;
 }

@@ -62,21 +62,9 @@ static void put_node(struct raftd *raftd, const struct reports *reports,
                .leads_catalog =
                    report->node == reports->leader && health_has_catalog_leader(reports),
                .drained = report->is_drained, .removing = node->is_removing);
-    if (node->zone[0] != '\0') {
-        pb_append_bytes(out, CLUSTER_NODE_INFO__ZONE, span_of(node->zone));
-    }
-    if (node->client[0] != '\0') {
-        pb_append_bytes(out, CLUSTER_NODE_INFO__CLIENT, span_of(node->client));
-    }
-    if (node->nats[0] != '\0') {
-        pb_append_bytes(out, CLUSTER_NODE_INFO__NATS, span_of(node->nats));
-    }
-    if (node->kafka[0] != '\0') {
-        pb_append_bytes(out, CLUSTER_NODE_INFO__KAFKA, span_of(node->kafka));
-    }
-    if (report->version[0] != '\0') {
-        pb_append_bytes(out, CLUSTER_NODE_INFO__VERSION, span_of(report->version));
-    }
+    VIEW_WRITE(out, cluster_node_info, .zone = span_of(node->zone), .client = span_of(node->client),
+               .nats = span_of(node->nats), .kafka = span_of(node->kafka),
+               .version = span_of(report->version));
     pb_end(out, info);
 }
 
@@ -130,13 +118,14 @@ static void on_leader(void *ud, enum bus_outcome outcome, const struct bus_messa
     }
 }
 
-void handle_status(struct raftd *self, const struct bus_message *message)
+int handle_status(struct raftd *self, struct call *call)
 {
     struct asker *asker = MEM_NEW(struct asker);
-    struct bus_outgoing out = {.type = message->type, .meta = message->meta};
-    *asker = (struct asker){self, raftd_bus(self), message->ticket};
+    struct bus_outgoing out = {.type = call->message->type, .meta = call->message->meta};
+    *asker = (struct asker){self, raftd_bus(self), call->ticket};
     if (raftd_leads(self) || bus_request(leader_link(raftd_leader(self)), &out, LEADER_MS,
                                          on_leader, asker, NULL) != 0) {
         survey_ask(raftd_survey(self), on_reports, asker);
     }
+    return 0;
 }

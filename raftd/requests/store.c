@@ -52,12 +52,12 @@ static void answer(struct raftd *self, uint64_t ticket, bool with_key)
     if (!raftd_leads(self)) {
         pb_append_varint(&meta, CLUSTER_OK__NO_QUORUM, 1);
     }
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER,
-                               .meta = buf_span(&meta)};
-    (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
+    handle_cluster_answer(self, ticket, buf_span(&meta));
     buf_erase(&meta);
 }
 
+static const char NOT_SET[] = "no store is set; `adminctl store set URL` does it";
+static const char NO_TIERD[] = "tierd does not run on the node that leads the catalogue: start it";
 static const char NO_STORE[] = "a cache needs a store: `adminctl store set URL` first";
 
 static void answer_set(struct raftd *self, uint64_t ticket, int error)
@@ -110,7 +110,7 @@ static void on_old_listed(void *ud, enum bus_outcome outcome, const struct bus_m
 {
     struct check *check = ud;
     if (outcome == BUS_OK && reply->status == 0 &&
-        pb_find_bytes(reply->meta, TIER_LIST_OK__OBJECTS).size == 0) {
+        tier_list_ok_view(reply->meta).objects.count == 0) {
         save(check, true);
     } else {
         refuse_empty(check);
@@ -125,7 +125,7 @@ static void leave_old(struct check *check)
     struct object_store *store = claim_store(raftd_claim(check->raftd));
     const struct catalog *catalog = raftd_catalog(check->raftd);
     const Railgun__StoreAddress *old = object_store_address(store);
-    struct owner_marks marks = {0};
+    struct ownership_marks marks = {0};
     LOCAL_BUF(meta);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_TIER_LIST};
     object_store_marks(store, &marks);
@@ -147,14 +147,13 @@ static void leave_old(struct check *check)
 static bool opens(struct span keys, struct span checked)
 {
     struct span item;
-    bool has_streams = false;
-    while (pb_next_bytes(&checked, STORE_CHECKED__HEADS, &item)) {
-        has_streams = true;
+    struct view_list heads = store_checked_view(checked).heads;
+    while (view_next_bytes(&heads, &item)) {
         if (stream_head_opens(keys, item)) {
             return true;
         }
     }
-    return !has_streams;
+    return heads.count == 0;
 }
 
 /* The test has succeeded. */
@@ -215,14 +214,14 @@ static void on_checked(void *ud, enum bus_outcome outcome, const struct bus_mess
     }
 }
 
-static int begin_check(struct raftd *self, uint64_t ticket, const Railgun__StoreAddress *address,
-                       const Railgun__Cluster *request, struct buf *detail)
+static int begin_check(struct raftd *self, struct call *call, const Railgun__StoreAddress *address)
 {
+    const Railgun__Cluster *request = call->cluster;
     struct buf meta = {0};
     struct check *check = MEM_NEW(struct check);
     int error = 0;
     check->raftd = self;
-    check->ticket = ticket;
+    check->ticket = call->ticket;
     check->takes_over = request->take_over;
     buf_append(&check->master_keys, span_make(request->master_key.data, request->master_key.len));
     if (address != NULL) { /* a copy, because the request is about to be freed */
@@ -237,12 +236,10 @@ static int begin_check(struct raftd *self, uint64_t ticket, const Railgun__Store
             object_store_check(claim_store(raftd_claim(self)), buf_span(&meta), on_checked, check);
     }
     if (error != 0) {
-        buf_append_text(detail,
-                        "tierd does not run on the node that leads the catalogue: start it");
         check_free(check);
     }
     buf_erase(&meta);
-    return error != 0 ? ERR_TIER_UNAVAILABLE : 0;
+    return error != 0 ? call_refuse(call, ERR_TIER_UNAVAILABLE, NO_TIERD) : 0;
 }
 
 /* --- objects, for `adminctl restore` --- */
@@ -252,14 +249,6 @@ struct look {
     struct raftd *raftd;
     uint64_t ticket;
 };
-
-static void put_names(struct span list, struct buf *out)
-{
-    struct span item;
-    while (pb_next_bytes(&list, TIER_LIST_OK__OBJECTS, &item)) {
-        pb_append_bytes(out, CLUSTER_OK__OBJECTS, tier_object_view(item).name);
-    }
-}
 
 static void on_looked(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
@@ -273,23 +262,23 @@ static void on_looked(void *ud, enum bus_outcome outcome, const struct bus_messa
         (void) str_copy(detail, sizeof(detail), text); /* empty if it is too long */
         handle_refuse(look->raftd, look->ticket, reply->status, detail);
     } else {
-        put_names(reply->meta, &meta);
+        VIEW_EACH (tier_object, object, tier_list_ok_view(reply->meta).objects) {
+            pb_append_bytes(&meta, CLUSTER_OK__OBJECTS, object.name);
+        }
         pb_append_bytes(&meta, CLUSTER_OK__CONTENT, reply->body.bytes);
-        const struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER,
-                                         .meta = buf_span(&meta)};
-        (void) bus_reply(raftd_bus(look->raftd), look->ticket, &out); /* the sender may be gone */
+        handle_cluster_answer(look->raftd, look->ticket, buf_span(&meta));
     }
     mem_free(look);
 }
 
-static int look_at(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                   struct buf *detail)
+int handle_store_objects(struct raftd *self, struct call *call)
 {
+    const Railgun__Cluster *request = call->cluster;
     LOCAL_BUF(meta);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_TIER_LIST};
     struct look *look = MEM_NEW(struct look);
     struct span object = span_of(request->object != NULL ? request->object : "");
-    *look = (struct look){self, ticket};
+    *look = (struct look){self, call->ticket};
     if (request->op == RAILGUN__CLUSTER__OP__STORE_LIST) {
         VIEW_WRITE(&meta, tier_list, WITH(prefix, object),
                    WITH(after, span_of(request->after != NULL ? request->after : "")));
@@ -301,11 +290,9 @@ static int look_at(struct raftd *self, const Railgun__Cluster *request, uint64_t
     out.meta = buf_span(&meta);
     int error = object_store_ask(claim_store(raftd_claim(self)), &out, on_looked, look);
     if (error != 0) {
-        buf_append_text(detail,
-                        "tierd does not run on the node that leads the catalogue: start it");
         mem_free(look);
     }
-    return error != 0 ? ERR_TIER_UNAVAILABLE : 0;
+    return error != 0 ? call_refuse(call, ERR_TIER_UNAVAILABLE, NO_TIERD) : 0;
 }
 
 /* --- requests --- */
@@ -330,84 +317,77 @@ static int check_key(const struct raftd *self, const Railgun__Cluster *request, 
 }
 
 /* Use another cache, if a test of it succeeds, or none. */
-static int set_cache(struct raftd *self, const Railgun__StoreAddress *cache,
-                     const Railgun__Cluster *request, uint64_t ticket, struct buf *detail)
+static int set_cache(struct raftd *self, struct call *call, const Railgun__StoreAddress *cache)
 {
     struct object_store *store = claim_store(raftd_claim(self));
     if (!object_store_is_set(store)) {
-        buf_append_text(detail, NO_STORE);
-        return ERR_NOT_FOUND;
+        return call_refuse(call, ERR_NOT_FOUND, NO_STORE);
     }
     if (cache->cache[0] == '\0') {
-        answer_set(self, ticket, object_store_set(store, cache, (struct span){0}));
+        answer_set(self, call->ticket, object_store_set(store, cache, (struct span){0}));
         return 0;
     }
-    return begin_check(self, ticket, cache, request, detail);
+    return begin_check(self, call, cache);
 }
 
-static int rotate_key(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                      struct buf *detail)
+int handle_rotate_key(struct raftd *self, struct call *call)
 {
     struct object_store *store = claim_store(raftd_claim(self));
     if (!object_store_is_set(store)) {
-        buf_append_text(detail, "no store is set; `adminctl store set URL` does it");
-        return ERR_NOT_FOUND;
+        return call_refuse(call, ERR_NOT_FOUND, NOT_SET);
     }
-    if (request->master_key.len != MASTER_KEY_BYTES) {
-        buf_append_text(detail, "master_key: it has 32 bytes");
-        return ERR_BAD_REQUEST;
+    if (call->cluster->master_key.len != MASTER_KEY_BYTES) {
+        return call_refuse(call, ERR_BAD_REQUEST, "master_key: it has 32 bytes");
     }
-    struct span key = span_make(request->master_key.data, request->master_key.len);
-    answer_set(self, ticket, object_store_rotate_key(store, key));
+    struct span key = span_make(call->cluster->master_key.data, call->cluster->master_key.len);
+    answer_set(self, call->ticket, object_store_rotate_key(store, key));
     return 0;
 }
 
-int handle_store(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
-                 struct buf *detail)
+int handle_set_store(struct raftd *self, struct call *call)
+{
+    const Railgun__StoreAddress *address = call->cluster->store;
+    if (address == NULL && call->cluster->take_over) {
+        address = object_store_address(claim_store(raftd_claim(self)));
+    }
+    if (address != NULL && address->address == NULL && address->cache != NULL) {
+        return set_cache(self, call, address);
+    }
+    if (address == NULL || address->address == NULL || address->address[0] == '\0') {
+        return call_refuse(call, ERR_BAD_REQUEST, "there is no address, and no store is set");
+    }
+    int error = check_key(self, call->cluster, &call->detail);
+    return error != 0 ? error : begin_check(self, call, address);
+}
+
+int handle_unset_store(struct raftd *self, struct call *call)
 {
     struct object_store *store = claim_store(raftd_claim(self));
-    const Railgun__StoreAddress *address = request->store;
-    int error;
-    if (address == NULL && request->take_over) {
-        address = object_store_address(store);
+    answer_set(self, call->ticket, object_store_set(store, NULL, (struct span){0}));
+    return 0;
+}
+
+int handle_check_store(struct raftd *self, struct call *call)
+{
+    bool is_set = object_store_is_set(claim_store(raftd_claim(self)));
+    return is_set ? begin_check(self, call, NULL) : call_refuse(call, ERR_NOT_FOUND, NOT_SET);
+}
+
+int handle_note_restore(struct raftd *self, struct call *call)
+{
+    struct object_store *store = claim_store(raftd_claim(self));
+    if (!object_store_is_set(store)) {
+        return call_refuse(call, ERR_NOT_FOUND, NOT_SET);
     }
-    switch ((int) request->op) {
-    case RAILGUN__CLUSTER__OP__SET_STORE:
-        if (address != NULL && address->address == NULL && address->cache != NULL) {
-            return set_cache(self, address, request, ticket, detail);
-        }
-        if (address == NULL || address->address == NULL || address->address[0] == '\0') {
-            buf_append_text(detail, "there is no address, and no store is set");
-            return ERR_BAD_REQUEST;
-        }
-        error = check_key(self, request, detail);
-        return error != 0 ? error : begin_check(self, ticket, address, request, detail);
-    case RAILGUN__CLUSTER__OP__CHECK_STORE:
-        if (!object_store_is_set(store)) {
-            buf_append_text(detail, "no store is set; `adminctl store set URL` does it");
-            return ERR_NOT_FOUND;
-        }
-        return begin_check(self, ticket, NULL, request, detail);
-    case RAILGUN__CLUSTER__OP__STORE_LIST:
-    case RAILGUN__CLUSTER__OP__STORE_READ:
-        return look_at(self, request, ticket, detail);
-    case RAILGUN__CLUSTER__OP__ROTATE_KEY:
-        return rotate_key(self, request, ticket, detail);
-    case RAILGUN__CLUSTER__OP__NOTE_RESTORE:
-        if (!object_store_is_set(store)) {
-            buf_append_text(detail, "no store is set; `adminctl store set URL` does it");
-            return ERR_NOT_FOUND;
-        }
-        answer_set(self, ticket, object_store_note_restored(store, request->restored));
-        return 0;
-    case RAILGUN__CLUSTER__OP__UNSET_STORE:
-        answer_set(self, ticket, object_store_set(store, NULL, (struct span){0}));
-        return 0;
-    default:
-        if (request->copy_now) {
-            store_copy_write(claim_copy(raftd_claim(self)));
-        }
-        answer(self, ticket, request->op == RAILGUN__CLUSTER__OP__STORE_KEY);
-        return 0;
+    answer_set(self, call->ticket, object_store_note_restored(store, call->cluster->restored));
+    return 0;
+}
+
+int handle_store(struct raftd *self, struct call *call)
+{
+    if (call->cluster->copy_now) {
+        store_copy_write(claim_copy(raftd_claim(self)));
     }
+    answer(self, call->ticket, call->cluster->op == RAILGUN__CLUSTER__OP__STORE_KEY);
+    return 0;
 }

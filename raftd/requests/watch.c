@@ -35,19 +35,9 @@ static int handle_watch_lost(struct raftd *self, Railgun__CatalogNumbers *known)
               " action=\"logd keeps what raftd does not know\" remedy=\"restore a newer copy of "
               "raftd's data, or ensure what is missing\"",
               known->log_group, known->group_id);
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-    command.lost = known;
-    (void) raftd_propose_own(self, &command); /* if this fails, logd asks again */
+    (void) raftd_propose_own(self,
+                             RAFTD_COMMAND(.lost = known)); /* if this fails, logd asks again */
     return ERR_AGAIN;
-}
-
-void handle_revision(struct raftd *self, uint64_t ticket)
-{
-    Railgun__CatalogWatchOk ok = RAILGUN__CATALOG_WATCH_OK__INIT;
-    ok.has_revision = 1;
-    ok.revision = catalog_revision(raftd_catalog(self));
-    (void) handle_answer(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION, 0,
-                         &ok.base); /* the sender may be gone */
 }
 
 void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_message *message)
@@ -93,9 +83,10 @@ void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_me
     Railgun__CatalogNumbers lost = catalog_lost(raftd_catalog(self));
     ok.lost = &lost;
     ok.disks = logd_disks_note(raftd_data_dir(self), raftd_catalog(self), request);
-    if (handle_answer(self, message->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_WATCH, 0, &ok.base)) {
-        watch_add(raftd_watch(self), link,
-                  request->has_after_revision ? request->after_revision : 0);
+    LOCAL_BUF(meta);
+    scan_pack(&meta, &ok.base);
+    if (raftd_reply(self, message->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_WATCH, buf_span(&meta))) {
+        watch_add(raftd_watch(self), link, request->after_revision);
     }
     SCAN_FREE(&ok.disks);
 }

@@ -43,31 +43,6 @@ static int ensure_read_names(const Railgun__Ensure *message, struct ensure_reque
     return 0;
 }
 
-static int ensure_read_mode(const Railgun__Ensure *message, struct ensure_request *request,
-                            struct buf *problem)
-{
-    int mode = message->has_mode ? (int) message->mode : RAILGUN__ENSURE__MODE__MODE_UPDATE;
-    switch (mode) {
-    case RAILGUN__ENSURE__MODE__MODE_UPDATE:
-        request->mode = ENSURE_MODE_UPDATE;
-        return 0;
-    case RAILGUN__ENSURE__MODE__MODE_CHECK:
-        request->mode = ENSURE_MODE_CHECK;
-        return 0;
-    case RAILGUN__ENSURE__MODE__MODE_WARN:
-        request->mode = ENSURE_MODE_WARN;
-        return 0;
-    case RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY:
-        request->mode = ENSURE_MODE_CREATE_ONLY;
-        return 0;
-    case RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY:
-        request->mode = ENSURE_MODE_UPDATE_ONLY;
-        return 0;
-    default:
-        return ensure_refuse(ERR_BAD_REQUEST, problem, "mode", "unknown");
-    }
-}
-
 bool ensure_kind(Railgun__Kind kind, enum spec_kind *ret_kind)
 {
     switch ((int) kind) { /* the message may have any number */
@@ -141,11 +116,13 @@ int ensure_read(const char *namespace_, const Railgun__Ensure *message,
     }
     request.namespace_ = span_of(namespace_);
     error = ensure_read_names(message, &request, problem);
-    if (error == 0) {
-        error = ensure_read_mode(message, &request, problem);
-    }
     if (error != 0) {
         return error;
+    }
+    request.mode = message->has_mode ? (enum ensure_mode) message->mode : ENSURE_MODE_UPDATE;
+    if (protobuf_c_enum_descriptor_get_value(&railgun__ensure__mode__descriptor,
+                                             (int) request.mode) == NULL) {
+        return ensure_refuse(ERR_BAD_REQUEST, problem, "mode", "unknown");
     }
     request.version = message->has_version ? message->version : 1;
     if (request.version == 0) {
@@ -175,8 +152,7 @@ static char *ensure_value(const struct spec *spec, unsigned field)
 {
     LOCAL_BUF(text);
     spec_format(spec, field, &text);
-    char *copy = mem_strdup(buf_text(&text));
-    return copy;
+    return mem_strdup(buf_text(&text));
 }
 
 /* "replicas: 1" asks for nothing special: it was the only value before there were clusters. */

@@ -53,7 +53,7 @@ struct claim {
     struct store_copy *copy;
     struct wheel_timer timer;
     uint64_t look_ms;
-    struct owner owner;
+    struct ownership ownership;
     bool is_warned;    /* the daemon's status says why nothing is stored */
     bool is_busy;      /* tierd has not answered yet */
     bool is_new;       /* look as soon as tierd uses the new address */
@@ -67,9 +67,9 @@ struct claim {
 
 static void look(struct claim *self);
 
-static struct owner_marks marks_of(const struct claim *self)
+static struct ownership_marks marks_of(const struct claim *self)
 {
-    struct owner_marks marks = {.cluster = *catalog_cluster(raftd_catalog(self->raftd))};
+    struct ownership_marks marks = {.cluster = *catalog_cluster(raftd_catalog(self->raftd))};
     object_store_marks(self->store, &marks);
     return marks;
 }
@@ -81,7 +81,7 @@ static bool is_on_hold(const struct claim *self)
 
 static bool may_change(const struct claim *self)
 {
-    return self->owner.state != OWNER_OTHER && !is_on_hold(self) &&
+    return self->ownership.state != OWNER_OTHER && !is_on_hold(self) &&
            !object_store_doubts_key(self->store) && loop_now_ms(self->loop) < self->until_ms;
 }
 
@@ -90,11 +90,11 @@ static void allow(struct claim *self)
     const char *why = !object_store_is_set(self->store)      ? ""
                       : is_on_hold(self)                     ? ON_HOLD
                       : object_store_doubts_key(self->store) ? WRONG_KEY
-                      : self->owner.state == OWNER_OTHER     ? OTHER
+                      : self->ownership.state == OWNER_OTHER ? OTHER
                       : self->misses >= MISSES_MAX           ? ELSEWHERE
                                                              : "";
     bool is_bad = why[0] != '\0' && !is_on_hold(self);
-    bool waits = why[0] == '\0' && !may_change(self) && self->owner.has_seen;
+    bool waits = why[0] == '\0' && !may_change(self) && self->ownership.has_seen;
     object_store_allow(self->store, may_change(self), waits, waits ? WAITS : why);
     if (is_bad != self->is_warned) {
         char text[sizeof(ELSEWHERE) + sizeof(OTHER)];
@@ -110,7 +110,7 @@ static void on_written(void *ud, enum bus_outcome outcome, const struct bus_mess
 {
     struct claim *self = ud;
     self->is_busy = false;
-    if (self->owner.takes && outcome == BUS_OK && reply->status == 0) {
+    if (self->ownership.takes && outcome == BUS_OK && reply->status == 0) {
         look(self); /* it counts when it was read back */
     }
 }
@@ -118,7 +118,7 @@ static void on_written(void *ud, enum bus_outcome outcome, const struct bus_mess
 static void tell_others(const struct claim *self)
 {
     LOCAL_BUF(meta);
-    VIEW_WRITE(&meta, store_owner, WITH(text, span_of(self->owner.written)),
+    VIEW_WRITE(&meta, store_owner, WITH(text, span_of(self->ownership.written)),
                WITH(may_change, may_change(self)));
     leader_tell(raftd_leader(self->raftd), RAILGUN__BUS_TYPE__BUS_TIER_OWNER, buf_span(&meta));
 }
@@ -126,7 +126,8 @@ static void tell_others(const struct claim *self)
 static void write_owner(struct claim *self)
 {
     tell_others(self);
-    self->is_busy = object_store_ask_owner(self->store, self->owner.written, on_written, self) == 0;
+    self->is_busy =
+        object_store_ask_owner(self->store, self->ownership.written, on_written, self) == 0;
 }
 
 /* --- the wait after a start --- */
@@ -135,7 +136,7 @@ static void write_owner(struct claim *self)
 static void save_wait(const struct claim *self)
 {
     LOCAL_BUF(text);
-    buf_printf(&text, "%u %s", self->owner.looks, self->owner.seen);
+    buf_printf(&text, "%u %s", self->ownership.looks, self->ownership.seen);
     /* without the file, the next process waits longer */
     (void) fs_save(self->data_dir, WAIT_FILE, buf_span(&text));
 }
@@ -147,15 +148,15 @@ static void resume_wait(struct claim *self)
     (void) fs_load(self->data_dir, WAIT_FILE, (size_t) 2 * OWNER_TEXT, &text); /* or it is empty */
     struct span rest = buf_span(&text);
     if (text.size != 0 && str_to_u64(str_take(&rest, ' '), &looks) == 0 &&
-        str_copy(self->owner.resumed, sizeof(self->owner.resumed), rest) == 0) {
+        str_copy(self->ownership.resumed, sizeof(self->ownership.resumed), rest) == 0) {
         /* the process before this one may have looked more often */
-        self->owner.resumed_looks = looks < OWNER_LOOKS ? (unsigned) looks : OWNER_LOOKS - 1;
+        self->ownership.resumed_looks = looks < OWNER_LOOKS ? (unsigned) looks : OWNER_LOOKS - 1;
     }
 }
 
 /* --- looking --- */
 
-static void act(struct claim *self, enum owner_step step)
+static void act(struct claim *self, enum ownership_step step)
 {
     int error = 0;
     if (step == OWNER_CONTINUE || step == OWNER_GIVE_UP) {
@@ -165,8 +166,8 @@ static void act(struct claim *self, enum owner_step step)
         return; /* an error is logged, and the next look tries it again */
     }
     if (step != OWNER_AGAIN) {
-        struct owner_marks marks = marks_of(self);
-        (void) owner_next(&self->owner, &marks, entropy_u64());
+        struct ownership_marks marks = marks_of(self);
+        (void) ownership_next(&self->ownership, &marks, entropy_u64());
     }
     write_owner(self);
 }
@@ -185,20 +186,21 @@ static void on_found(void *ud, enum bus_outcome outcome, const struct bus_messag
         found[0] = '?'; /* not written by a cluster */
         found[1] = '\0';
     }
-    struct owner_marks marks = marks_of(self);
-    bool is_confirmed = owner_is_confirmed(&self->owner, found);
-    enum owner_step step = owner_look(&self->owner, &marks, found);
+    struct ownership_marks marks = marks_of(self);
+    bool is_confirmed = ownership_is_confirmed(&self->ownership, found);
+    enum ownership_step step = ownership_look(&self->ownership, &marks, found);
     if (is_confirmed) {
         self->until_ms = self->asked_ms + OWNER_TERM * self->look_ms;
         store_copy_look(self->copy);
     }
-    if (self->owner.has_seen && self->owner.looks != 0 && self->owner.looks < OWNER_LOOKS) {
+    if (self->ownership.has_seen && self->ownership.looks != 0 &&
+        self->ownership.looks < OWNER_LOOKS) {
         save_wait(self);
     }
     self->is_new = false;
     self->misses = 0;
     allow(self);
-    if (self->owner.state == OWNER_OTHER) {
+    if (self->ownership.state == OWNER_OTHER) {
         tell_others(self); /* they stop, too */
     }
     act(self, step);
@@ -238,7 +240,7 @@ void claim_old_keys_for(const struct claim *self, struct buf *out)
         bool is_up = is_here || leader_link_to(raftd_bus(self->raftd), node) != NULL;
         bool is_done =
             object_store_is_done(self->store, is_here ? 0 : node) &&
-            (!is_here || self->owner.state == OWNER_OTHER || store_copy_has_key(self->copy));
+            (!is_here || self->ownership.state == OWNER_OTHER || store_copy_has_key(self->copy));
         if (!is_up || !is_done) {
             buf_printf(out, "%snode %" PRIu32 "%s", out->size != 0 ? ", " : "", node,
                        is_up ? "" : " (down)");
@@ -276,7 +278,7 @@ static void on_found_too(void *ud, enum bus_outcome outcome, const struct bus_me
     if (error == 0 && str_copy(found, sizeof(found), reply->body.bytes) != 0) {
         found[0] = '\0'; /* not written by a cluster */
     }
-    if (owner_is_followed(&self->owner, found)) {
+    if (ownership_is_followed(&self->ownership, found)) {
         self->misses = 0;
         self->until_ms = self->told_ms;
     } else if (++self->misses >= MISSES_MAX) {
@@ -304,15 +306,15 @@ static void follow(struct claim *self, struct span message)
         str_copy(text, sizeof(text), store_owner_view(message).text) != 0) {
         return;
     }
-    self->owner.state = OWNER_UNKNOWN;
-    self->owner.takes = false;
-    self->owner.has_seen = false;
-    self->owner.changes = 0;
+    self->ownership.state = OWNER_UNKNOWN;
+    self->ownership.takes = false;
+    self->ownership.has_seen = false;
+    self->ownership.changes = 0;
     store_copy_forget(self->copy);
-    owner_follow(&self->owner, text);
+    ownership_follow(&self->ownership, text);
     self->told_ms =
         store_owner_view(message).may_change
-            ? loop_now_ms(self->loop) + OWNER_TERM * owner_interval_ms(&self->owner, text)
+            ? loop_now_ms(self->loop) + OWNER_TERM * ownership_interval_ms(&self->ownership, text)
             : 0;
     if (self->told_ms != 0) {
         look_too(self);
@@ -325,7 +327,8 @@ static void follow(struct claim *self, struct span message)
 void claim_on_up(struct claim *self, struct bus_link *link)
 {
     object_store_on_up(self->store, link);
-    if (bus_link_node(link) != 0 && raftd_leads(self->raftd) && self->owner.written[0] != '\0') {
+    if (bus_link_node(link) != 0 && raftd_leads(self->raftd) &&
+        self->ownership.written[0] != '\0') {
         tell_others(self); /* a node that has just started need not wait for the next look */
     }
 }
@@ -377,17 +380,17 @@ bool claim_has_problem(const struct claim *self)
 bool claim_accepts(const struct claim *self, struct span owner)
 {
     char text[OWNER_TEXT];
-    struct owner_marks marks = marks_of(self);
+    struct ownership_marks marks = marks_of(self);
     return owner.size == 0 ||
-           (str_copy(text, sizeof(text), owner) == 0 && owner_has_mark(&marks, text));
+           (str_copy(text, sizeof(text), owner) == 0 && ownership_has_mark(&marks, text));
 }
 
 void claim_begin(struct claim *self, bool takes)
 {
-    self->owner.state = OWNER_UNKNOWN;
-    self->owner.has_seen = false;
-    self->owner.changes = 0;
-    self->owner.takes = takes;
+    self->ownership.state = OWNER_UNKNOWN;
+    self->ownership.has_seen = false;
+    self->ownership.changes = 0;
+    self->ownership.takes = takes;
     self->until_ms = 0;
     self->is_new = true;
     store_copy_forget(self->copy);
@@ -401,8 +404,15 @@ struct object_store *claim_store(const struct claim *self)
     return self->store;
 }
 
-int claim_open(struct raftd *raftd, struct daemon_context *context, const struct raftd_conf *conf,
-               struct claim **ret_claim)
+static void on_end(void *ud)
+{
+    struct claim *self = ud;
+    object_store_close(&self->store);
+    mem_free(self->data_dir);
+}
+
+int claim_open(struct owner *owner, struct raftd *raftd, struct daemon_context *context,
+               const struct raftd_conf *conf, struct claim **ret_claim)
 {
     const char *data_dir = conf->daemon.data_dir;
     uint64_t look_ms = conf->store_max_lag_ms / LAG_LOOKS;
@@ -413,33 +423,23 @@ int claim_open(struct raftd *raftd, struct daemon_context *context, const struct
     if (error != 0) {
         return error;
     }
-    struct claim *self = MEM_NEW(struct claim);
+    struct claim *self = OWNER_NEW(owner, struct claim);
+    owner_on_end(owner, on_end, self);
     self->raftd = raftd;
     self->context = context;
     self->loop = daemon_loop(context);
     self->is_new = true;
     self->store = store;
-    self->copy = store_copy_new(raftd, store, self->loop, look_ms);
+    self->copy = store_copy_new(owner, raftd, store, self->loop, look_ms);
     self->look_ms = look_ms;
-    self->owner.look_ms = look_ms;
-    self->owner.usual_ms = conf->store_look_ms;
+    self->ownership.look_ms = look_ms;
+    self->ownership.usual_ms = conf->store_look_ms;
     self->data_dir = mem_strdup(data_dir);
     resume_wait(self);
     object_store_set_max_lag(store, conf->store_max_lag_ms);
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(owner, &self->timer, on_timer, self);
     loop_timer_start(self->loop, &self->timer, look_ms);
     allow(self);
     *ret_claim = self;
     return 0;
-}
-
-void claim_close(struct claim **self)
-{
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->loop), &(*self)->timer);
-        store_copy_destroy(&(*self)->copy);
-        object_store_close(&(*self)->store);
-        mem_free((*self)->data_dir);
-        MEM_FREE(*self);
-    }
 }

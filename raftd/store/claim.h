@@ -8,6 +8,7 @@
 #include "common/base/span.h"
 #include "common/bus/bus.h"
 #include "common/daemon/daemon.h"
+#include "common/run/owner.h"
 
 struct claim;
 struct object_store;
@@ -16,9 +17,8 @@ struct raftd_conf;
 struct store_copy;
 
 /* Returns an error of object_store_open. */
-int claim_open(struct raftd *raftd, struct daemon_context *context, const struct raftd_conf *conf,
-               struct claim **ret_claim);
-void claim_close(struct claim **self); /* accepts NULL */
+int claim_open(struct owner *owner, struct raftd *raftd, struct daemon_context *context,
+               const struct raftd_conf *conf, struct claim **ret_claim);
 struct object_store *claim_store(const struct claim *self);
 struct store_copy *claim_copy(const struct claim *self);
 /* May objects be stored and deleted now? */

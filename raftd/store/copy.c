@@ -310,26 +310,18 @@ void store_copy_forget(struct store_copy *self)
     self->is_forgotten = true;
 }
 
-struct store_copy *store_copy_new(struct raftd *raftd, struct object_store *store,
-                                  struct loop *loop, uint64_t look_ms)
+struct store_copy *store_copy_new(struct owner *owner, struct raftd *raftd,
+                                  struct object_store *store, struct loop *loop, uint64_t look_ms)
 {
-    struct store_copy *self = MEM_NEW(struct store_copy);
+    struct store_copy *self = OWNER_NEW(owner, struct store_copy);
+    owner_buf(owner, &self->object);
     self->raftd = raftd;
     self->store = store;
     self->loop = loop;
     self->pause_ms = look_ms < PAUSE_MS ? look_ms : PAUSE_MS;
     self->current_ms = loop_now_ms(loop);
     self->seed = entropy_u64();
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(owner, &self->timer, on_timer, self);
     loop_timer_start(loop, &self->timer, TICK_MS);
     return self;
-}
-
-void store_copy_destroy(struct store_copy **self)
-{
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->loop), &(*self)->timer);
-        buf_release(&(*self)->object);
-        MEM_FREE(*self);
-    }
 }

@@ -10,15 +10,16 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/run/owner.h"
+
 struct loop;
 struct object_store;
 struct raftd;
 
 /* A change is copied at once, but after each copy there is a pause of up to `look_ms`. */
 struct store_copy;
-struct store_copy *store_copy_new(struct raftd *raftd, struct object_store *store,
-                                  struct loop *loop, uint64_t look_ms);
-void store_copy_destroy(struct store_copy **self); /* accepts NULL */
+struct store_copy *store_copy_new(struct owner *owner, struct raftd *raftd,
+                                  struct object_store *store, struct loop *loop, uint64_t look_ms);
 
 /* These two do nothing unless this node leads the catalogue, and the cluster may change the
  * store. */

@@ -265,7 +265,6 @@ void object_store_on_event(struct object_store *self, struct bus_link *link,
                            const struct bus_message *message)
 {
     bool is_new = false;
-    uint64_t theirs_us = 0;
     struct buf content = {0};
     if (message->type == RAILGUN__BUS_TYPE__BUS_TIER_STATE && is_tierd(link)) {
         take_state(self, message->meta);
@@ -273,8 +272,9 @@ void object_store_on_event(struct object_store *self, struct bus_link *link,
     if (message->type != RAILGUN__BUS_TYPE__BUS_CATALOG_STORE || !link_is_other_raftd(link)) {
         return;
     }
-    (void) PB_READ(message->meta, PB_TO(STORE_SETTINGS__CHANGED_US, &theirs_us),
-                   PB_TO(STORE_SETTINGS__DONE_US, find_done(self, bus_link_node(link))));
+    struct store_settings_view theirs = store_settings_view(message->meta);
+    uint64_t *done_us = find_done(self, bus_link_node(link));
+    *done_us = theirs.has_done_us ? theirs.done_us : *done_us;
     int error = join(self, bus_link_node(link), message->meta, &content);
     if (error == ERR_AGAIN) {
         return;
@@ -286,7 +286,7 @@ void object_store_on_event(struct object_store *self, struct bus_link *link,
         /* an error is logged, and the settings come again with the next session */
         (void) settings_save(self, buf_span(&content));
         tell_all(self);
-    } else if (theirs_us < changed_us(self)) {
+    } else if (theirs.changed_us < changed_us(self)) {
         tell(self, link);
     }
     buf_erase(&content);
@@ -305,7 +305,7 @@ void object_store_give(struct object_store *self, const struct bus_link *link,
                        const struct bus_message *message)
 {
     struct buf meta = {0};
-    uint64_t done_us = 0;
+    uint64_t done_us = store_settings_view(message->meta).done_us;
     Railgun__StoreSettings given = RAILGUN__STORE_SETTINGS__INIT;
     Railgun__StoreAddress address = RAILGUN__STORE_ADDRESS__INIT;
     uint8_t cache_key[CACHE_KEY_SIZE];
@@ -313,7 +313,6 @@ void object_store_give(struct object_store *self, const struct bus_link *link,
         (void) bus_reply_error(self->bus, message->ticket, ERR_DENIED, NULL); /* it may be gone */
         return;
     }
-    (void) PB_READ(message->meta, PB_TO(STORE_SETTINGS__DONE_US, &done_us)); /* else it stays 0 */
     if (is_logd(link) && *find_done(self, 0) != done_us) {
         *find_done(self, 0) = done_us;
         tell_raftds(self);
@@ -512,7 +511,7 @@ int object_store_note_restored(struct object_store *self, Railgun__StoreRestored
 
 /* --- the owner --- */
 
-void object_store_marks(const struct object_store *self, struct owner_marks *ret_marks)
+void object_store_marks(const struct object_store *self, struct ownership_marks *ret_marks)
 {
     ret_marks->mark = self->settings != NULL ? self->settings->mark : 0;
     ret_marks->old = self->settings != NULL ? self->settings->old_mark : 0;

@@ -9,7 +9,7 @@
 #include "common/base/buf.h"
 #include "common/bus/bus.h"
 #include "common/wire/client.pb-c.h"
-#include "raftd/store/owner.h"
+#include "raftd/store/ownership.h"
 
 struct object_store;
 
@@ -46,7 +46,7 @@ Railgun__StoreRestored *object_store_restored(const struct object_store *self);
 int object_store_note_restored(struct object_store *self, Railgun__StoreRestored *restored);
 
 /* The marks of this cluster for the object `owner`; `cluster` is left out. */
-void object_store_marks(const struct object_store *self, struct owner_marks *ret_marks);
+void object_store_marks(const struct object_store *self, struct ownership_marks *ret_marks);
 /* Choose a new mark, and save it. Returns 0 or an error of the file system. */
 int object_store_renew_mark(struct object_store *self, bool keeps_old);
 /* May objects be stored and deleted? Tells the logds if it changes. `waits`: probably soon.

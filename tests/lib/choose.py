@@ -41,7 +41,7 @@ ELSEWHERE = {
     "logd/stream": "logd/append logd/read logd/clock",
     "raftd/base": "raftd/proposals system/cluster/catalog",
     "raftd/leader": "raftd/placement system/cluster/leaders",
-    "raftd/recover": "raftd/recovery raftd/survivors",
+    "raftd/recover": "raftd/recovery raftd/recover_answers",
     "raftd/requests": "raftd/ensure raftd/users system/cluster/catalog",
     "routerd": "routerd/router",
 }

@@ -5,8 +5,8 @@
 
 static enum follower_choice judge(uint64_t generation, uint64_t revision, bool has_leader)
 {
-    const struct follower_view own = {.generation = 7, .revision = 100};
-    const struct follower_view other = {generation, revision, has_leader};
+    const struct follower_standing own = {.generation = 7, .revision = 100};
+    const struct follower_standing other = {generation, revision, has_leader};
     return follower_judge(&own, &other, 101);
 }
 
@@ -19,8 +19,8 @@ TEST(an_ordinary_node_takes_nothing_from_a_supernode_with_a_lower_revision)
 
 TEST(an_ordinary_node_takes_nothing_from_another_generation_unless_it_is_new)
 {
-    const struct follower_view empty = {0};
-    const struct follower_view other = {8, 200, true};
+    const struct follower_standing empty = {0};
+    const struct follower_standing other = {8, 200, true};
     ck_assert_int_eq(judge(8, 200, true), FOLLOWER_IGNORE);
     ck_assert_int_eq(follower_judge(&empty, &other, 0), FOLLOWER_STAY);
 }

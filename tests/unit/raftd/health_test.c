@@ -11,7 +11,7 @@
 #include "raftd/catalog/new_generation.h"
 #include "raftd/health/health.h"
 #include "raftd/health/spare.h"
-#include "raftd/leader/view.h"
+#include "raftd/leader/plan_io.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
 enum { NODES = 4, ALL = 7, GROUP = CATALOG_LOG_GROUP_FIRST };
@@ -467,13 +467,13 @@ TEST_WITH(world, a_node_lacks_space_if_its_disk_is_full_or_too_little_is_free)
 
 TEST_WITH(world, the_plan_knows_the_cut_links_between_logds_that_are_up)
 {
-    struct plan plan CLOSED_BY(view_release) = {0};
+    struct plan plan CLOSED_BY(plan_io_release) = {0};
     world->nodes[3].states[LOGD] = "hung";
     daemon_report_unreachable(&world->nodes[4].more[LOGD], 2, "logd-0");
     daemon_report_unreachable(&world->nodes[4].more[LOGD], 3, "logd-0");
     daemon_report_unreachable(&world->nodes[4].more[LOGD], 9, "logd-0");
     collect(world);
-    view_read(&plan, world->catalog, world->reports, 0);
+    plan_io_read(&plan, world->catalog, world->reports, 0);
     ck_assert_uint_eq(plan.streams[0].leader, 1);
     for (size_t i = 0; i < (size_t) NODES * NODES; i++) {
         ck_assert(plan.cuts[i] == (i == 1 * NODES + 3 || i == 3 * NODES + 1));
@@ -485,12 +485,12 @@ TEST_WITH(world, a_node_is_not_removed_while_it_may_have_the_last_copy_of_upload
 {
     enum { EMPTY, STARTS, WAITS, STATES };
     for (int state = EMPTY; state < STATES; state++) {
-        struct plan plan CLOSED_BY(view_release) = {0};
+        struct plan plan CLOSED_BY(plan_io_release) = {0};
         world->nodes[4].states[LOGD] = state == STARTS ? "starting" : NULL;
         daemon_report_problem(&world->nodes[4].more[LOGD], RAILGUN__DAEMON_PROBLEM__KIND__LEAVING,
                               state == WAITS);
         collect(world);
-        view_read(&plan, world->catalog, world->reports, 0);
+        plan_io_read(&plan, world->catalog, world->reports, 0);
         plan.is_old_level = false;
         plan.nodes[3].is_removing = true;
         ck_assert_int_eq(plan_forgets(&plan, &plan.nodes[3]), state == EMPTY);

@@ -7,7 +7,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
-#include "raftd/leader/view.h"
+#include "raftd/leader/plan_io.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
 enum { FIRST_GROUP = CATALOG_LOG_GROUP_FIRST };
@@ -228,10 +228,10 @@ TEST(the_replicas_of_a_stream_are_saved)
 /* The nodes that the stream should get, one bit each; 0: no change. `up` has such bits, too. */
 static unsigned renew(const struct catalog *catalog, unsigned up)
 {
-    struct plan plan CLOSED_BY(view_release) = {0};
+    struct plan plan CLOSED_BY(plan_io_release) = {0};
     struct history history CLOSED_BY(history_release) = {0};
     unsigned chosen = 0;
-    view_read(&plan, catalog, NULL, 0);
+    plan_io_read(&plan, catalog, NULL, 0);
     for (size_t i = 0; i < plan.node_count; i++) {
         plan.nodes[i].is_up = plan.nodes[i].is_well = (up >> plan.nodes[i].number & 1) != 0;
     }

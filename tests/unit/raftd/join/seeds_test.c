@@ -15,7 +15,7 @@ static const uint8_t own[CLUSTER_KEY_SIZE] = {2};
 static struct seeds three_empty(uint8_t first)
 {
     struct seeds seeds;
-    struct seeds_view view;
+    struct seeds_seen view;
     ck_assert_int_eq(seeds_read("a, b, c", PORT, &seeds), 0);
     seeds.items[0].public_key[0] = own[0];
     seeds.items[1].public_key[0] = first;
@@ -91,7 +91,7 @@ TEST(no_node_founds_a_cluster_before_all_see_the_same_nodes)
 TEST(names_of_one_node_count_once)
 {
     struct seeds seeds = three_empty(3);
-    struct seeds_view view;
+    struct seeds_seen view;
     seeds.items[2].public_key[0] = 3;
     seeds_see(&seeds, own, &view);
     for (size_t i = 0; i < seeds.count; i++) {

@@ -1,5 +1,5 @@
-/* owner: see the header. */
-#include "raftd/store/owner.h"
+/* ownership: see the header. */
+#include "raftd/store/ownership.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,14 +12,14 @@ enum {
     INTERVAL_MS_MAX = 60000,
 };
 
-static void put_mark(const struct owner_marks *marks, uint64_t mark, char ret_text[OWNER_TEXT])
+static void put_mark(const struct ownership_marks *marks, uint64_t mark, char ret_text[OWNER_TEXT])
 {
     char cluster[UUID_TEXT_SIZE];
     uuid_format(&marks->cluster, cluster);
     (void) snprintf(ret_text, OWNER_TEXT, "%s %016" PRIx64 " ", cluster, mark);
 }
 
-bool owner_has_mark(const struct owner_marks *marks, const char *text)
+bool ownership_has_mark(const struct ownership_marks *marks, const char *text)
 {
     char own[OWNER_TEXT];
     char old[OWNER_TEXT];
@@ -29,12 +29,12 @@ bool owner_has_mark(const struct owner_marks *marks, const char *text)
            (marks->old != 0 && strncmp(text, old, strlen(old)) == 0);
 }
 
-bool owner_is_confirmed(const struct owner *self, const char *found)
+bool ownership_is_confirmed(const struct ownership *self, const char *found)
 {
     return found[0] != '\0' && strcmp(found, self->written) == 0;
 }
 
-uint64_t owner_interval_ms(const struct owner *self, const char *text)
+uint64_t ownership_interval_ms(const struct ownership *self, const char *text)
 {
     const char *said = strrchr(text, '/');
     uint64_t ms = 0;
@@ -43,13 +43,13 @@ uint64_t owner_interval_ms(const struct owner *self, const char *text)
 }
 
 /* Has the writer, if it runs, had time for enough new numbers? It may be slower than this node. */
-static bool has_waited(const struct owner *self)
+static bool has_waited(const struct ownership *self)
 {
     return self->looks >= OWNER_LOOKS &&
-           self->looks * self->look_ms >= OWNER_LOOKS * owner_interval_ms(self, self->seen);
+           self->looks * self->look_ms >= OWNER_LOOKS * ownership_interval_ms(self, self->seen);
 }
 
-static enum owner_step look_at_unknown(struct owner *self, const char *found)
+static enum ownership_step look_at_unknown(struct ownership *self, const char *found)
 {
     if (!self->has_seen || strcmp(found, self->seen) != 0) {
         self->changes += self->has_seen;
@@ -70,9 +70,10 @@ static enum owner_step look_at_unknown(struct owner *self, const char *found)
     return OWNER_CONTINUE;
 }
 
-enum owner_step owner_look(struct owner *self, const struct owner_marks *marks, const char *found)
+enum ownership_step ownership_look(struct ownership *self, const struct ownership_marks *marks,
+                                   const char *found)
 {
-    if (owner_is_confirmed(self, found)) {
+    if (ownership_is_confirmed(self, found)) {
         self->state = OWNER_THIS;
         self->takes = false;
         self->has_seen = false;
@@ -85,14 +86,14 @@ enum owner_step owner_look(struct owner *self, const struct owner_marks *marks, 
     if (self->written[0] != '\0' && strcmp(found, self->before) == 0) {
         return OWNER_AGAIN;
     }
-    if (found[0] != '\0' && !owner_has_mark(marks, found)) {
+    if (found[0] != '\0' && !ownership_has_mark(marks, found)) {
         self->state = OWNER_OTHER;
         return OWNER_WAIT;
     }
     return look_at_unknown(self, found);
 }
 
-void owner_follow(struct owner *self, const char *text)
+void ownership_follow(struct ownership *self, const char *text)
 {
     if (strcmp(text, self->written) == 0) {
         return;
@@ -108,12 +109,13 @@ static bool is_alike(const char *a, const char *b)
     return number != NULL && strncmp(a, b, (size_t) (number - a) + 1) == 0;
 }
 
-bool owner_is_followed(const struct owner *self, const char *found)
+bool ownership_is_followed(const struct ownership *self, const char *found)
 {
     return is_alike(found, self->written) || is_alike(found, self->before);
 }
 
-const char *owner_next(struct owner *self, const struct owner_marks *marks, uint64_t number)
+const char *ownership_next(struct ownership *self, const struct ownership_marks *marks,
+                           uint64_t number)
 {
     char text[OWNER_TEXT];
     put_mark(marks, marks->mark, text);
@@ -123,6 +125,6 @@ const char *owner_next(struct owner *self, const struct owner_marks *marks, uint
     if (self->look_ms != 0) {
         (void) snprintf(text + size, sizeof(text) - size, "/%" PRIu64, self->look_ms);
     }
-    owner_follow(self, text);
+    ownership_follow(self, text);
     return self->written;
 }

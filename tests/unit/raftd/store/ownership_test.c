@@ -1,6 +1,6 @@
 /* owner: of a cluster and its copies, at most one may change the object store at any time, and a
  * cluster that runs is never displaced by a copy. */
-#include "raftd/store/owner.h"
+#include "raftd/store/ownership.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -10,8 +10,8 @@
 
 /* A cluster that looks at the object once in each round. */
 struct site {
-    struct owner owner;
-    struct owner_marks marks;
+    struct ownership owner;
+    struct ownership_marks marks;
     unsigned since; /* rounds since its last successful look */
 };
 
@@ -24,8 +24,8 @@ static bool may_change(const struct site *site)
 
 static void look(struct site *site, char object[OWNER_TEXT], bool write_fails)
 {
-    bool is_confirmed = owner_is_confirmed(&site->owner, object);
-    enum owner_step step = owner_look(&site->owner, &site->marks, object);
+    bool is_confirmed = ownership_is_confirmed(&site->owner, object);
+    enum ownership_step step = ownership_look(&site->owner, &site->marks, object);
     site->since = is_confirmed ? 0 : site->since;
     if (step == OWNER_CONTINUE || step == OWNER_GIVE_UP) {
         site->marks.old = step == OWNER_CONTINUE ? site->marks.mark : 0;
@@ -35,7 +35,7 @@ static void look(struct site *site, char object[OWNER_TEXT], bool write_fails)
         return;
     }
     if (step != OWNER_AGAIN) {
-        (void) owner_next(&site->owner, &site->marks, ++numbers);
+        (void) ownership_next(&site->owner, &site->marks, ++numbers);
     }
     if (!write_fails) {
         (void) snprintf(object, OWNER_TEXT, "%s", site->owner.written);
@@ -44,7 +44,7 @@ static void look(struct site *site, char object[OWNER_TEXT], bool write_fails)
 
 static void start(struct site *site)
 {
-    site->owner = (struct owner){0};
+    site->owner = (struct ownership){0};
     site->since = OWNER_TERM;
 }
 
@@ -120,8 +120,8 @@ TEST(another_cluster_is_told_apart)
     char object[OWNER_TEXT] = "";
     struct site site = new_site(object);
     struct site other = {.marks = {.cluster = {{2}}, .mark = site.marks.mark}};
-    ck_assert(owner_has_mark(&site.marks, object));
-    ck_assert(!owner_has_mark(&other.marks, object));
+    ck_assert(ownership_has_mark(&site.marks, object));
+    ck_assert(!ownership_has_mark(&other.marks, object));
     start(&other);
     run(&other, object, 100);
     ck_assert_int_eq(other.owner.state, OWNER_OTHER);
@@ -158,22 +158,22 @@ TEST(never_may_two_copies_change_the_store)
 
 TEST(a_node_notices_that_its_folder_is_not_that_of_the_leader)
 {
-    const struct owner_marks marks = {.cluster = {{1}}, .mark = 2};
-    const struct owner_marks renewed = {.cluster = {{1}}, .mark = 3};
-    const struct owner_marks other = {.cluster = {{4}}, .mark = 2};
-    struct owner leader = {0};
-    struct owner follower = {0};
+    const struct ownership_marks marks = {.cluster = {{1}}, .mark = 2};
+    const struct ownership_marks renewed = {.cluster = {{1}}, .mark = 3};
+    const struct ownership_marks other = {.cluster = {{4}}, .mark = 2};
+    struct ownership leader = {0};
+    struct ownership follower = {0};
     char object[OWNER_TEXT];
-    ck_assert(!owner_is_followed(&follower, "")); /* nothing is known yet */
-    (void) snprintf(object, sizeof(object), "%s", owner_next(&leader, &marks, 1));
-    owner_follow(&follower, owner_next(&leader, &marks, 2));
-    ck_assert(owner_is_followed(&follower, object)); /* the next number is not written yet */
-    owner_follow(&follower, owner_next(&leader, &renewed, 3));
-    ck_assert(owner_is_followed(&follower, object));
-    ck_assert(owner_is_followed(&follower, leader.written));
-    ck_assert(!owner_is_followed(&follower, "")); /* an empty folder */
-    (void) owner_next(&leader, &other, 2);
-    ck_assert(!owner_is_followed(&follower, leader.written));
+    ck_assert(!ownership_is_followed(&follower, "")); /* nothing is known yet */
+    (void) snprintf(object, sizeof(object), "%s", ownership_next(&leader, &marks, 1));
+    ownership_follow(&follower, ownership_next(&leader, &marks, 2));
+    ck_assert(ownership_is_followed(&follower, object)); /* the next number is not written yet */
+    ownership_follow(&follower, ownership_next(&leader, &renewed, 3));
+    ck_assert(ownership_is_followed(&follower, object));
+    ck_assert(ownership_is_followed(&follower, leader.written));
+    ck_assert(!ownership_is_followed(&follower, "")); /* an empty folder */
+    (void) ownership_next(&leader, &other, 2);
+    ck_assert(!ownership_is_followed(&follower, leader.written));
 }
 
 /* Else a copy with a short `store.max_lag` would take the store between two writes. */

@@ -1,11 +1,11 @@
-/* survivors: what each raftd says before the catalogue is recovered, and what follows from all
+/* answers: what each raftd says before the catalogue is recovered, and what follows from all
  * answers: whether it may be recovered, and whose catalogue is kept. Pure. */
-#ifndef RAFTD_RECOVER_SURVIVORS_H
-#define RAFTD_RECOVER_SURVIVORS_H
+#ifndef RAFTD_RECOVER_ANSWERS_H
+#define RAFTD_RECOVER_ANSWERS_H
 
 #include "raftd/catalog/new_generation.h"
 
-struct survivor {
+struct recover_answer {
     uint32_t node;
     uint32_t leader;     /* the node that leads its catalogue; 0: none */
     uint64_t revision;   /* everything up to here is committed */
@@ -19,23 +19,23 @@ struct survivor {
 };
 
 /* Read a RecoverStepOk. Returns 0 or ERR_BAD_FORMAT. */
-int survivor_read(struct span message, uint32_t node, struct survivor *ret_survivor);
-bool survivor_lists(const struct survivor *self, uint32_t node);
+int answer_read(struct span message, uint32_t node, struct recover_answer *ret_answer);
+bool answer_lists(const struct recover_answer *self, uint32_t node);
 
-struct survivors {
-    struct survivor *items; /* borrowed */
+struct recover_answers {
+    struct recover_answer *items; /* borrowed */
     size_t count;
 };
 
 /* The one with the newest catalogue. There is at least one. */
-const struct survivor *survivors_newest(const struct survivors *self);
-struct catalog_known survivors_known(const struct survivors *self);
+const struct recover_answer *answers_newest(const struct recover_answers *self);
+struct catalog_known answers_known(const struct recover_answers *self);
 
-/* Decide, for the node `own` that got the command. Returns 0: recover with survivors_newest;
+/* Decide, for the node `own` that got the command. Returns 0: recover with answers_newest;
  * ERR_ALREADY: that was done, and every node is in the new generation; or an error with cause and
  * remedy in `detail`: ERR_NO_QUORUM if a node has to answer or to join first, ERR_DIFFERS if there
  * is a leader, ERR_NOT_FOUND or ERR_BAD_REQUEST for wrong nodes. */
-int survivors_judge(const struct survivors *self, const struct catalog_loss *loss, uint32_t own,
-                    struct buf *detail);
+int answers_judge(const struct recover_answers *self, const struct catalog_loss *loss, uint32_t own,
+                  struct buf *detail);
 
 #endif

@@ -1,48 +1,43 @@
-/* survivors: see the header. Must never allow a recovery that overlooks a node: the node would be
+/* answers: see the header. Must never allow a recovery that overlooks a node: the node would be
  * removed with its records, or go on with the old catalogue. */
-#include "raftd/recover/survivors.h"
+#include "raftd/recover/answers.h"
 
 #include <inttypes.h>
 
 #include "common/base/err.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/recover.view.h"
 
-int survivor_read(struct span message, uint32_t node, struct survivor *ret_survivor)
+int answer_read(struct span message, uint32_t node, struct recover_answer *ret_answer)
 {
-    struct survivor one = {.node = node};
+    struct recover_step_ok_view answer;
+    struct recover_known_view known;
     struct cluster_mode mode;
-    struct pb_field field;
-    int error = PB_READ(message, PB_TO(RECOVER_STEP_OK__LEADER, &one.leader),
-                        PB_TO(RECOVER_STEP_OK__REVISION, &one.revision),
-                        PB_TO(RECOVER_STEP_OK__LAST_TERM, &one.last_term),
-                        PB_TO(RECOVER_STEP_OK__LAST_INDEX, &one.last_index));
-    int known_error = PB_READ(recover_step_ok_view(message).known,
-                              PB_TO(RECOVER_KNOWN__REVISION, &one.known.revision),
-                              PB_TO(RECOVER_KNOWN__TERM, &one.known.term),
-                              PB_TO(RECOVER_KNOWN__LOG_GROUP, &one.known.log_group),
-                              PB_TO(RECOVER_KNOWN__GROUP_ID, &one.known.group_id),
-                              PB_TO(RECOVER_KNOWN__NODE, &one.known.node));
-    if (error != 0 || known_error != 0 ||
-        cluster_mode_read(recover_step_ok_view(message).mode, &mode) != 0) {
+    if (recover_step_ok_view_read(message, &answer) != 0 ||
+        recover_known_view_read(answer.known, &known) != 0 ||
+        cluster_mode_read(answer.mode, &mode) != 0 || answer.nodes.count > CLUSTER_NODES_MAX) {
         return ERR_BAD_FORMAT;
     }
-    while (pb_next(&message, &field) == 1) {
-        if (field.number == RECOVER_STEP_OK__NODES && one.node_count == CLUSTER_NODES_MAX) {
-            return ERR_BAD_FORMAT;
-        }
-        if (field.number == RECOVER_STEP_OK__NODES) {
-            one.nodes[one.node_count++] = (uint32_t) field.value;
-        }
+    *ret_answer = (struct recover_answer){
+        .node = node,
+        .leader = answer.leader,
+        .revision = answer.revision,
+        .last_term = answer.last_term,
+        .last_index = answer.last_index,
+        .began_at = mode.began_at,
+        .is_on_hold = mode.is_on_hold,
+        .known = {.revision = known.revision,
+                  .term = known.term,
+                  .log_group = known.log_group,
+                  .group_id = known.group_id,
+                  .node = known.node},
+    };
+    for (uint64_t listed; view_next_number(&answer.nodes, &listed);) {
+        ret_answer->nodes[ret_answer->node_count++] = (uint32_t) listed;
     }
-    one.began_at = mode.began_at;
-    one.is_on_hold = mode.is_on_hold;
-    *ret_survivor = one;
     return 0;
 }
 
-bool survivor_lists(const struct survivor *self, uint32_t node)
+bool answer_lists(const struct recover_answer *self, uint32_t node)
 {
     for (size_t i = 0; i < self->node_count; i++) {
         if (self->nodes[i] == node) {
@@ -54,7 +49,7 @@ bool survivor_lists(const struct survivor *self, uint32_t node)
 
 /* --- the newest catalogue --- */
 
-static bool is_newer(const struct survivor *a, const struct survivor *b)
+static bool is_newer(const struct recover_answer *a, const struct recover_answer *b)
 {
     if (a->began_at != b->began_at) {
         return a->began_at > b->began_at;
@@ -72,16 +67,16 @@ static bool is_newer(const struct survivor *a, const struct survivor *b)
     return a->last_index != b->last_index ? a->last_index > b->last_index : a->node < b->node;
 }
 
-const struct survivor *survivors_newest(const struct survivors *self)
+const struct recover_answer *answers_newest(const struct recover_answers *self)
 {
-    const struct survivor *newest = &self->items[0];
+    const struct recover_answer *newest = &self->items[0];
     for (size_t i = 1; i < self->count; i++) {
         newest = is_newer(&self->items[i], newest) ? &self->items[i] : newest;
     }
     return newest;
 }
 
-struct catalog_known survivors_known(const struct survivors *self)
+struct catalog_known answers_known(const struct recover_answers *self)
 {
     struct catalog_known known = {0};
     for (size_t i = 0; i < self->count; i++) {
@@ -92,7 +87,7 @@ struct catalog_known survivors_known(const struct survivors *self)
 
 /* --- the decision --- */
 
-static const struct survivor *find(const struct survivors *self, uint32_t node)
+static const struct recover_answer *find(const struct recover_answers *self, uint32_t node)
 {
     for (size_t i = 0; i < self->count; i++) {
         if (self->items[i].node == node) {
@@ -102,10 +97,10 @@ static const struct survivor *find(const struct survivors *self, uint32_t node)
     return NULL;
 }
 
-static int judge_names(const struct survivors *self, const struct catalog_loss *loss,
+static int judge_names(const struct recover_answers *self, const struct catalog_loss *loss,
                        struct buf *detail)
 {
-    uint32_t highest = survivors_known(self).node;
+    uint32_t highest = answers_known(self).node;
     for (size_t i = 0; i < loss->node_count; i++) {
         if (loss->nodes[i] == 0 || loss->nodes[i] > highest) {
             buf_printf(detail, "there is no node %" PRIu32, loss->nodes[i]);
@@ -115,12 +110,13 @@ static int judge_names(const struct survivors *self, const struct catalog_loss *
     return 0;
 }
 
-static int judge_with_leader(const struct survivors *self, const struct survivor *leader,
-                             const struct catalog_loss *loss, struct buf *detail)
+static int judge_with_leader(const struct recover_answers *self,
+                             const struct recover_answer *leader, const struct catalog_loss *loss,
+                             struct buf *detail)
 {
     bool is_recovered = leader->is_on_hold;
     for (size_t i = 0; i < loss->node_count; i++) {
-        is_recovered = is_recovered && !survivor_lists(leader, loss->nodes[i]);
+        is_recovered = is_recovered && !answer_lists(leader, loss->nodes[i]);
     }
     if (!is_recovered) {
         buf_printf(
@@ -132,7 +128,7 @@ static int judge_with_leader(const struct survivors *self, const struct survivor
         return ERR_DIFFERS;
     }
     for (size_t i = 0; i < leader->node_count; i++) {
-        const struct survivor *one = find(self, leader->nodes[i]);
+        const struct recover_answer *one = find(self, leader->nodes[i]);
         if (one == NULL || one->began_at != leader->began_at || one->leader == 0) {
             buf_printf(detail,
                        "the catalogue is recovered, but node %" PRIu32
@@ -144,7 +140,7 @@ static int judge_with_leader(const struct survivors *self, const struct survivor
     return ERR_ALREADY;
 }
 
-static int judge_answers(const struct survivors *self, const struct survivor *newest,
+static int judge_answers(const struct recover_answers *self, const struct recover_answer *newest,
                          const struct catalog_loss *loss, struct buf *detail)
 {
     unsigned silent = 0;
@@ -161,10 +157,10 @@ static int judge_answers(const struct survivors *self, const struct survivor *ne
     return silent != 0 ? ERR_NO_QUORUM : 0;
 }
 
-int survivors_judge(const struct survivors *self, const struct catalog_loss *loss, uint32_t own,
-                    struct buf *detail)
+int answers_judge(const struct recover_answers *self, const struct catalog_loss *loss, uint32_t own,
+                  struct buf *detail)
 {
-    const struct survivor *newest = survivors_newest(self);
+    const struct recover_answer *newest = answers_newest(self);
     int error = judge_names(self, loss, detail);
     for (size_t i = 0; error == 0 && i < self->count; i++) {
         if (self->items[i].leader == self->items[i].node) {
@@ -180,11 +176,11 @@ int survivors_judge(const struct survivors *self, const struct catalog_loss *los
             error = ERR_DIFFERS;
         }
     }
-    if (error == 0 && (!survivor_lists(newest, own) || !survivor_lists(newest, newest->node))) {
+    if (error == 0 && (!answer_lists(newest, own) || !answer_lists(newest, newest->node))) {
         buf_printf(detail,
                    "node %" PRIu32 " was removed from the cluster. Stop it, and run the command on "
                    "a node that stays",
-                   survivor_lists(newest, own) ? newest->node : own);
+                   answer_lists(newest, own) ? newest->node : own);
         error = ERR_BAD_REQUEST;
     }
     return error != 0 ? error : judge_answers(self, newest, loss, detail);

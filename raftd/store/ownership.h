@@ -1,4 +1,4 @@
-/* owner: does the object store belong to this cluster? Only then may objects be stored and deleted
+/* ownership: does the object store belong to this cluster? Only then may objects be stored and deleted
  * there. Pure.
  *
  * The object `owner` has the cluster's ID, a random mark and a number. The raftd that leads the
@@ -9,8 +9,8 @@
  * change, the original is running, and the copy gives up its mark for good. If they stay the same
  * for five such intervals, only this cluster is running. Then it writes a new mark, which older
  * copies do not know. */
-#ifndef RAFTD_STORE_OWNER_H
-#define RAFTD_STORE_OWNER_H
+#ifndef RAFTD_STORE_OWNERSHIP_H
+#define RAFTD_STORE_OWNERSHIP_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -24,25 +24,25 @@ enum {
 };
 
 /* The marks of this cluster are in its settings, before they are in the store. */
-struct owner_marks {
+struct ownership_marks {
     struct uuid cluster;
     uint64_t mark;
     uint64_t old; /* the store may still have it; 0: none */
 };
 
-enum owner_state {
+enum ownership_state {
     OWNER_UNKNOWN, /* not sure yet */
     OWNER_THIS,
     OWNER_OTHER, /* only an operator can change that */
 };
 
 /* Zeroed, except for the first fields: this node has just started. */
-struct owner {
+struct ownership {
     uint64_t look_ms;         /* between two looks of this node; 0: not said */
     uint64_t usual_ms;        /* the same of a writer that does not say it */
     char resumed[OWNER_TEXT]; /* `seen` and `looks` before the restart */
     unsigned resumed_looks;
-    enum owner_state state;
+    enum ownership_state state;
     bool takes; /* an operator wants this store, whatever is there */
     char written[OWNER_TEXT];
     char before[OWNER_TEXT]; /* is still there if writing failed */
@@ -53,31 +53,33 @@ struct owner {
 };
 
 /* What to do after a look. */
-enum owner_step {
+enum ownership_step {
     OWNER_WAIT,
-    OWNER_WRITE,    /* write owner_next */
+    OWNER_WRITE,    /* write ownership_next */
     OWNER_AGAIN,    /* the last write has failed: write the same text again */
     OWNER_CONTINUE, /* choose a new mark, keep the old one, then write */
     OWNER_GIVE_UP,  /* choose a new mark, forget the old one, and write nothing */
 };
 
 /* Has this cluster written the text, as far as its marks tell? */
-bool owner_has_mark(const struct owner_marks *marks, const char *text);
+bool ownership_has_mark(const struct ownership_marks *marks, const char *text);
 
 /* The time between two looks of the node that has written the text. */
-uint64_t owner_interval_ms(const struct owner *self, const char *text);
+uint64_t ownership_interval_ms(const struct ownership *self, const char *text);
 
 /* `found` is the content of the object; "": there is none. */
-enum owner_step owner_look(struct owner *self, const struct owner_marks *marks, const char *found);
+enum ownership_step ownership_look(struct ownership *self, const struct ownership_marks *marks,
+                                   const char *found);
 /* Did the last look find what was written last? */
-bool owner_is_confirmed(const struct owner *self, const char *found);
+bool ownership_is_confirmed(const struct ownership *self, const char *found);
 
 /* The text to write now, with a new number. */
-const char *owner_next(struct owner *self, const struct owner_marks *marks, uint64_t number);
+const char *ownership_next(struct ownership *self, const struct ownership_marks *marks,
+                           uint64_t number);
 /* Another node of this cluster, which leads, is about to write this text. */
-void owner_follow(struct owner *self, const char *text);
+void ownership_follow(struct ownership *self, const char *text);
 /* Does a node that follows see the same store? If not, it is a folder that the nodes do not
  * share. */
-bool owner_is_followed(const struct owner *self, const char *found);
+bool ownership_is_followed(const struct ownership *self, const char *found);
 
 #endif

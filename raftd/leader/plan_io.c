@@ -1,5 +1,5 @@
-/* view: see the header. Takes time in proportion to the number of streams. */
-#include "raftd/leader/view.h"
+/* plan_io: see the header. Takes time in proportion to the number of streams. */
+#include "raftd/leader/plan_io.h"
 
 #include "common/base/hash.h"
 #include "common/base/mem.h"
@@ -52,7 +52,7 @@ static const struct {
                                     "until: adminctl stream move NAME --auto"},
 };
 
-struct view {
+struct reading {
     struct plan *plan;
     const struct cluster_node *nodes;
     const struct reports *reports;
@@ -62,7 +62,7 @@ struct view {
 
 /* --- reading --- */
 
-static void read_nodes(struct view *self)
+static void read_nodes(struct reading *self)
 {
     struct hash *zones = hash_new(); /* the first struct plan_node of each */
     for (size_t i = 0; i < self->plan->node_count; i++) {
@@ -71,7 +71,7 @@ static void read_nodes(struct view *self)
             self->reports != NULL ? reports_find(self->reports, known->node) : NULL;
         struct plan_node *node = &self->plan->nodes[i];
         struct span zone = span_of(known->zone);
-        struct daemon_report logd;
+        struct daemon_report_view logd;
         if (hash_get(zones, zone) == NULL) {
             (void) hash_put(zones, zone, node); /* it was not in the table */
         }
@@ -88,8 +88,8 @@ static void read_nodes(struct view *self)
                                    .is_removing = known->is_removing,
                                    .saved_down_s = known->down_s};
         if (report != NULL && report_find_daemon(report, span_of("logd-0"), &logd)) {
-            node->disk_bytes = daemon_report_view(logd.whole).disk_bytes;
-            node->disk_used = daemon_report_view(logd.whole).disk_used;
+            node->disk_bytes = logd.disk_bytes;
+            node->disk_used = logd.disk_used;
             node->is_named = daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING) != 0;
         }
         /* a logd that restarts cannot tell whether it has the last copy of some records */
@@ -100,27 +100,25 @@ static void read_nodes(struct view *self)
     hash_destroy(&zones);
 }
 
-static uint16_t index_of(const struct view *self, uint32_t number)
+static uint16_t index_of(const struct reading *self, uint32_t number)
 {
     const struct plan_node *node = hash64_get(self->by_number, number);
     return node != NULL ? (uint16_t) (node - self->plan->nodes) : PLAN_GONE;
 }
 
 /* A copy needs both directions of a link. */
-static void read_cuts(const struct view *self, size_t from)
+static void read_cuts(const struct reading *self, size_t from)
 {
     struct plan *plan = self->plan;
-    struct daemon_report logd;
-    struct span name;
-    uint32_t number;
+    struct daemon_report_view logd;
     if (!plan->nodes[from].is_up ||
         !report_find_daemon(reports_find(self->reports, plan->nodes[from].number),
                             span_of("logd-0"), &logd)) {
         return;
     }
-    while (daemon_report_next_unreachable(&logd.whole, &number, &name)) {
-        uint16_t to = index_of(self, number);
-        if (to != PLAN_GONE && plan->nodes[to].is_up && span_is(name, "logd-0")) {
+    VIEW_EACH (daemon_peer, peer, logd.unreachable) {
+        uint16_t to = index_of(self, peer.node);
+        if (to != PLAN_GONE && plan->nodes[to].is_up && span_is(peer.daemon, "logd-0")) {
             if (plan->cuts == NULL) {
                 plan->cuts = MEM_NEW_ARRAY(plan->node_count * plan->node_count, bool);
             }
@@ -131,7 +129,7 @@ static void read_cuts(const struct view *self, size_t from)
 }
 
 /* Find the members that are to leave. */
-static void read_members(const struct view *self, const struct catalog_placement *placement,
+static void read_members(const struct reading *self, const struct catalog_placement *placement,
                          struct plan_stream *stream)
 {
     for (unsigned i = 0; i < placement->member_count; i++) {
@@ -152,7 +150,7 @@ static void read_members(const struct view *self, const struct catalog_placement
     }
 }
 
-static void read_stream(const struct view *self, const struct catalog_stream *known,
+static void read_stream(const struct reading *self, const struct catalog_stream *known,
                         struct plan_stream *stream)
 {
     const struct catalog_placement *placement = known->placement;
@@ -204,13 +202,13 @@ static void read_stream(const struct view *self, const struct catalog_stream *kn
     }
 }
 
-void view_read(struct plan *plan, const struct catalog *catalog, const struct reports *reports,
-               uint64_t now_us)
+void plan_io_read(struct plan *plan, const struct catalog *catalog, const struct reports *reports,
+                  uint64_t now_us)
 {
     static const struct cluster_node alone = {.node = CLUSTER_FOUNDER};
     const struct cluster_table *table = catalog_nodes(catalog);
     bool is_alone = table == NULL || table->node_count == 0;
-    struct view self = {plan, is_alone ? &alone : table->nodes, reports, hash64_new(), now_us};
+    struct reading self = {plan, is_alone ? &alone : table->nodes, reports, hash64_new(), now_us};
     const struct catalog_stream *stream;
     plan->settings = catalog_mode(catalog)->settings;
     plan->is_old_level = catalog_level(catalog) < CLUSTER_LEVEL_PLAN;
@@ -229,7 +227,7 @@ void view_read(struct plan *plan, const struct catalog *catalog, const struct re
     hash64_destroy(&self.by_number);
 }
 
-void view_release(struct plan *plan)
+void plan_io_release(struct plan *plan)
 {
     plan_release(plan);
     mem_free(plan->nodes);
@@ -288,7 +286,7 @@ static void write_move(const struct plan *plan, const struct catalog *catalog,
     pb_end(out, item);
 }
 
-void view_write(const struct plan *plan, const struct catalog *catalog, struct buf *out)
+void plan_io_write(const struct plan *plan, const struct catalog *catalog, struct buf *out)
 {
     unsigned moves = 0;
     for (size_t i = 0; i < plan->node_count; i++) {
@@ -319,7 +317,7 @@ void view_write(const struct plan *plan, const struct catalog *catalog, struct b
     }
 }
 
-void view_write_none(struct buf *out)
+void plan_io_write_none(struct buf *out)
 {
     VIEW_WRITE(
         out, cluster_plan,
@@ -329,7 +327,7 @@ void view_write_none(struct buf *out)
                  span_of("the catalogue has a new leader, which asks the nodes: try again"))));
 }
 
-const char *view_wait_name(enum plan_wait kind)
+const char *plan_io_wait_name(enum plan_wait kind)
 {
     return waits[kind].name;
 }
