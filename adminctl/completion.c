@@ -4,14 +4,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
-#include "adminctl/manual.h"
+#include "adminctl/base/verbs.h"
 
 enum { NAMES_TIMEOUT_MS = 300 };
 

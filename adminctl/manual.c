@@ -5,12 +5,11 @@
 #include <string.h>
 #include <strings.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/buf.h"
 #include "common/base/err.h"
-
-#include "adminctl/base/namespaces.h"
 #include "common/show/suggest.h"
+
+#include "adminctl/base/command.h"
 
 const char manual_exit_codes[] = "Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 conflict, "
                                  "5 unavailable, 6 denied";
@@ -91,7 +90,7 @@ static void append_options(struct buf *out, const struct option_spec *specs, siz
             used = (size_t) snprintf(left, sizeof(left), "-%c, ", specs[i].letter);
         }
         (void) snprintf(left + used, sizeof(left) - used, "--%s %s", specs[i].name,
-                        specs[i].value_name != NULL ? specs[i].value_name : "");
+                        or_empty(specs[i].value_name));
         buf_append_text(out, ".TP\n");
         append_text(out, left);
         append_text(out, specs[i].help);

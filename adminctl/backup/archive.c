@@ -6,7 +6,6 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <openssl/evp.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,6 +20,8 @@
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/store/fs.h"
+
+#include "adminctl/base/output.h"
 
 enum {
     BLOCK = 512,
@@ -60,21 +61,6 @@ static void sum_text(const uint8_t sum[SUM_BYTES], char out[SUM_TEXT + 1])
 }
 
 /* --- writing --- */
-
-static int write_all(int fd, struct span bytes)
-{
-    while (bytes.size > 0) {
-        ssize_t size = write(fd, bytes.data, bytes.size);
-        if (size >= 0) {
-            bytes = span_make(bytes.data + size, bytes.size - (size_t) size);
-        } else if (errno == EAGAIN) { /* a non-blocking pipe is full */
-            (void) poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, -1);
-        } else { /* also EINTR: only a request to stop interrupts the write */
-            return ERR_IO;
-        }
-    }
-    return 0;
-}
 
 static const uint8_t zeros[2 * BLOCK];
 
@@ -118,9 +104,9 @@ static int write_file(struct archive_writer *self, const char *name, struct span
     uint8_t header[BLOCK];
     INVARIANT(strlen(name) < AT_MODE && content.size <= FILE_BYTES_MAX);
     header_fill(header, name, 0644, content.size, self->now_s);
-    int error = write_all(self->fd, span_make(header, BLOCK));
-    error = error == 0 ? write_all(self->fd, content) : error;
-    return error == 0 ? write_all(self->fd, padding_of(content)) : error;
+    int error = output_write_to(self->fd, span_make(header, BLOCK));
+    error = error == 0 ? output_write_to(self->fd, content) : error;
+    return error == 0 ? output_write_to(self->fd, padding_of(content)) : error;
 }
 
 int archive_write(struct archive_writer *self, const char *name, struct span content)
@@ -137,7 +123,7 @@ int archive_write(struct archive_writer *self, const char *name, struct span con
 int archive_write_end(struct archive_writer *self)
 {
     int error = write_file(self, SUMS, buf_span(&self->sums));
-    return error == 0 ? write_all(self->fd, span_make(zeros, sizeof(zeros))) : error;
+    return error == 0 ? output_write_to(self->fd, span_make(zeros, sizeof(zeros))) : error;
 }
 
 void archive_writer_release(struct archive_writer *self)
@@ -452,7 +438,7 @@ static int copy_input(int input, struct buf *problem)
         (void) unlink(path); /* the file goes away with the descriptor */
     }
     while (fd >= 0 && (size = read(input, bytes, sizeof(bytes))) > 0 &&
-           write_all(fd, span_make(bytes, (size_t) size)) == 0) {
+           output_write_to(fd, span_make(bytes, (size_t) size)) == 0) {
     }
     if (size != 0) {
         buf_printf(problem, "cannot copy the input to a file in %s (TMPDIR): %s", folder,

@@ -6,7 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -16,11 +15,12 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/backup/archive.h"
-#include "adminctl/base/request.h"
 #include "adminctl/backup/manifest.h"
-#include "adminctl/records/message.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/new_file.h"
 #include "adminctl/base/progress.h"
+#include "adminctl/base/request.h"
+#include "adminctl/records/message.h"
 
 enum { RUN_BYTES = 128 << 10, RESTARTS_MAX = 3 };
 

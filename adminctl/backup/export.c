@@ -1,22 +1,20 @@
 /* export, import: write the records of a stream to a file, and publish them from there. One record
  * a line: as JSON, as `adminctl read -o json` prints it, or only the payload. */
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "adminctl/base/command.h"
-#include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
-#include "adminctl/base/request.h"
-#include "adminctl/records/message.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/new_file.h"
-#include "adminctl/records/printing.h"
+#include "adminctl/base/request.h"
 #include "adminctl/messages/pub.h"
+#include "adminctl/records/message.h"
+#include "adminctl/records/printing.h"
 
 enum file_format { FORMAT_JSONL, FORMAT_RAW };
 #define FORMAT_WORDS "jsonl|raw"
@@ -87,7 +85,7 @@ static int export_run(struct ctl *ctl, const char *stream, const char *path,
             ctl_note("not complete. To continue: adminctl stream export %s%s --from %" PRIu64
                      "%s%s",
                      stream, json ? "" : " --format raw", printing.next, path != NULL ? " >> " : "",
-                     path != NULL ? path : "");
+                     or_empty(path));
         }
     }
     new_file_release(&file);

@@ -2,18 +2,15 @@
  * `stream set` takes. */
 #include "adminctl/backup/manifest.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/json.h"
+#include "common/base/json_reader.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
-#include "common/wire/scan.h"
-
-#include "adminctl/base/output.h"
-#include "common/base/json_reader.h"
 #include "common/show/fields.h"
+#include "common/wire/scan.h"
 
 void backup_group_release(struct backup_group *self)
 {

@@ -25,10 +25,8 @@ static int ensure(struct ctl *ctl, const char *stream, Railgun__Ensure *request,
                   Railgun__EnsureOk **ret_answer)
 {
     char what[320];
-    char name[320];
     (void) snprintf(what, sizeof(what), "restore stream '%.255s'", stream);
-    (void) snprintf(name, sizeof(name), "%s", stream);
-    request->name = name;
+    request->name = borrowed(stream);
     request->has_kind = request->has_version = request->has_mode = true;
     if (request->stream == NULL ||
         (!request->stream->has_replicas && request->stream->subjects == NULL)) {
@@ -80,13 +78,7 @@ static void put_origin(Railgun__Ensure *request, const struct uuid *origin)
 }
 
 int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *backup,
-                   struct uuid *ret_id, bool *ret_is_new)
-{
-    return rebuild_create_from(ctl, stream, backup, NULL, ret_id, ret_is_new);
-}
-
-int rebuild_create_from(struct ctl *ctl, const char *stream, const struct backup *backup,
-                        const struct uuid *origin, struct uuid *ret_id, bool *ret_is_new)
+                   const struct uuid *origin, struct uuid *ret_id, bool *ret_is_new)
 {
     Railgun__StreamSpec spec = *backup->spec;
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
@@ -114,14 +106,13 @@ int rebuild_create_from(struct ctl *ctl, const char *stream, const struct backup
 
 int rebuild_open(struct ctl *ctl, const char *stream, uint64_t version)
 {
-    Railgun__StreamSpec spec = RAILGUN__STREAM_SPEC__INIT;
+    Railgun__StreamSpec spec = {MESSAGE(stream_spec), WITH(restoring, false)};
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     Railgun__Ensure request = {
         MESSAGE(ensure),    .kind = RAILGUN__KIND__KIND_STREAM,
         .version = version, .mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
         .stream = &spec,
     };
-    spec.has_restoring = true;
     int result = ensure(ctl, stream, &request, &answer);
     if (result != 0) {
         return result;
@@ -161,13 +152,8 @@ static int put_note(struct ctl *ctl, const char *stream, const struct backup_gro
     return error;
 }
 
-int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group *group)
-{
-    return rebuild_group_from(ctl, stream, group, NULL);
-}
-
-int rebuild_group_from(struct ctl *ctl, const char *stream, const struct backup_group *group,
-                       const struct uuid *origin)
+int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group *group,
+                  const struct uuid *origin)
 {
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     struct rg_client *client = ctl->client;

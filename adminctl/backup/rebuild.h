@@ -19,19 +19,16 @@
 
 /* Does the server know how to restore, and may this user do it? */
 int rebuild_check(struct ctl *ctl, const char *stream);
-/* *ret_is_new is false if the stream exists. */
+/* *ret_is_new is false if the stream exists. `origin` is the stream in the object store from which
+ * it comes, which needs the role root; or NULL. */
 int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *backup,
-                   struct uuid *ret_id, bool *ret_is_new);
+                   const struct uuid *origin, struct uuid *ret_id, bool *ret_is_new);
 /* Send what the stream has from offset *next on: the other fields of a Restore. Repeats it until
  * there is an answer. Then *next is where to continue. */
 int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, struct span fields,
                  uint64_t *next);
-int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group *group);
-/* The same two for the stream `origin` in the object store. They need the role root. */
-int rebuild_create_from(struct ctl *ctl, const char *stream, const struct backup *backup,
-                        const struct uuid *origin, struct uuid *ret_id, bool *ret_is_new);
-int rebuild_group_from(struct ctl *ctl, const char *stream, const struct backup_group *group,
-                       const struct uuid *origin);
+int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group *group,
+                  const struct uuid *origin);
 /* Let everybody use the stream, and wait until they can. */
 int rebuild_open(struct ctl *ctl, const char *stream, uint64_t version);
 

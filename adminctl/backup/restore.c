@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -18,11 +17,12 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/backup/archive.h"
-#include "adminctl/base/request.h"
 #include "adminctl/backup/manifest.h"
-#include "adminctl/records/message.h"
-#include "adminctl/base/progress.h"
 #include "adminctl/backup/rebuild.h"
+#include "adminctl/base/command.h"
+#include "adminctl/base/progress.h"
+#include "adminctl/base/request.h"
+#include "adminctl/records/message.h"
 
 /* When a piece has this much, it is sent. The server's limits are 4 MiB and 65,536 records. */
 enum { PIECE_BYTES = 1 << 20, PIECE_RECORDS = 32768, PIECE_TIMES = 8192 };
@@ -286,7 +286,8 @@ static int continue_stream(struct restoring *self)
 static int create_stream(struct restoring *self)
 {
     bool is_new = false;
-    int result = rebuild_create(self->ctl, self->stream, &self->backup, &self->stream_id, &is_new);
+    int result =
+        rebuild_create(self->ctl, self->stream, &self->backup, NULL, &self->stream_id, &is_new);
     return result == 0 && !is_new ? continue_stream(self) : result;
 }
 
@@ -346,7 +347,7 @@ static int restore_run(struct restoring *self)
     result = send_records(self);
     (void) pace_stop(&self->pace); /* the time is not shown */
     for (size_t i = 0; result == 0 && i < self->backup.group_count; i++) {
-        result = rebuild_group(self->ctl, self->stream, &self->backup.groups[i]);
+        result = rebuild_group(self->ctl, self->stream, &self->backup.groups[i], NULL);
     }
     result = result == 0 ? rebuild_open(self->ctl, self->stream, self->backup.version) : result;
     return result == 0 ? show(self) : result;

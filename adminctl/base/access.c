@@ -29,10 +29,10 @@ int access_whoami(struct ctl *ctl, Railgun__AccessOk **ret_answer)
     return result;
 }
 
-static bool is_root(const Railgun__AccessOk *answer)
+bool access_has_role(const Railgun__AccessOk *answer, const char *role)
 {
     for (size_t i = 0; i < answer->user->n_roles; i++) {
-        if (strcmp(answer->user->roles[i], "root") == 0) {
+        if (strcmp(answer->user->roles[i], role) == 0) {
             return true;
         }
     }
@@ -60,9 +60,8 @@ void access_connect_owner(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__AccessOk, answer);
     bool was_quiet = ctl->is_quiet;
-    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__WHOAMI)};
     ctl->is_quiet = true;
-    if (ctl->server == NULL && ASK(ctl, &request, NULL, &answer) == 0 && answer->user != NULL &&
+    if (ctl->server == NULL && access_whoami(ctl, &answer) == 0 &&
         (user_verbs(answer->user) & ACCESS_OPERATE) == 0 && answer->local_socket != NULL &&
         access(answer->local_socket, R_OK | W_OK) == 0) {
         (void) connect_socket(ctl, answer->local_socket); /* the next request says what is wrong */
@@ -120,10 +119,9 @@ int access_connect_root(struct ctl *ctl, struct access_node *ret_node)
     if (ret_node != NULL) {
         put_addresses(answer->address != NULL ? answer->address : rg_server_address(ctl->client),
                       answer, ret_node);
-        (void) snprintf(ret_node->ca, sizeof(ret_node->ca), "%s",
-                        answer->ca != NULL ? answer->ca : "");
+        (void) snprintf(ret_node->ca, sizeof(ret_node->ca), "%s", or_empty(answer->ca));
     }
-    if (!is_root(answer) && answer->local_socket != NULL) {
+    if (!access_has_role(answer, "root") && answer->local_socket != NULL) {
         result = connect_socket(ctl, answer->local_socket);
     } /* without a socket, the next request is refused, and its error says why */
     return result;
@@ -147,13 +145,7 @@ int access_change_and_say(struct ctl *ctl, const Railgun__Access *request, const
 {
     int result = access_connect_root(ctl, NULL);
     result = result != 0 ? result : access_change(ctl, request, what);
-    if (result != 0) {
-        return result;
-    }
-    struct output *out = report_object(ctl);
-    output_text(out, "user", span_of(request->user));
-    output_text(out, "result", span_of(done));
-    return report_end(&out);
+    return result != 0 ? result : report_result(ctl, "user", request->user, done);
 }
 
 void access_put_roles(struct output *out, const Railgun__User *user)

@@ -42,6 +42,7 @@ void access_put_roles(struct output *out, const Railgun__User *user);
 
 /* Connect and ask who we are. Returns 0 with *ret_answer (free: SCAN_FREE), or an exit code. */
 int access_whoami(struct ctl *ctl, Railgun__AccessOk **ret_answer);
+bool access_has_role(const Railgun__AccessOk *answer, const char *role);
 
 #define ACCESS_OPEN_REMEDY                                                                         \
     "restart with `adminctl up --listen 0.0.0.0`, or set listen.address in frontd.conf"

@@ -1,16 +1,15 @@
 /* command: see the header. Knows no particular command. */
 #include "adminctl/base/command.h"
 
-#include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/request.h"
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/show/fields.h"
+
+#include "adminctl/base/request.h"
 
 enum { PAGE_ITEMS = 1000 };
 

@@ -37,7 +37,7 @@ void ctl_errors_as(enum output_format format)
 void ctl_set_command(const char *name, const char *verb)
 {
     (void) snprintf(command_name, sizeof(command_name), "%s%s%s", name, verb != NULL ? " " : "",
-                    verb != NULL ? verb : "");
+                    or_empty(verb));
 }
 
 static int exit_of(int error)

@@ -5,12 +5,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 
 enum { FAILURES_MAX = 5 }; /* in a row; each may have taken the whole timeout */

@@ -1,6 +1,7 @@
 /* node_conf: see the header. Reads only. */
 #include "adminctl/base/node_conf.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <libconfig.h>
 #include <stdio.h>
@@ -12,8 +13,17 @@
 #include "common/run/conf_text.h"
 
 #include "adminctl/base/node_folder.h"
+#include "common/store/fs.h"
 
 enum { NODE_CONF_BYTES_MAX = 1 << 20 };
+
+int node_conf_load(const char *path, size_t size_max, struct buf *out)
+{
+    int fd = strcmp(path, "-") == 0 ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC);
+    int error = fd < 0 ? errno : conf_text_load(fd, size_max, out);
+    fs_close(fd);
+    return error;
+}
 
 void node_conf_read(const char *dir, const char *daemon, const char *key, struct buf *out)
 {
@@ -25,16 +35,12 @@ void node_conf_read(const char *dir, const char *daemon, const char *key, struct
     unsigned line = 0;
     const char *value = NULL;
     (void) snprintf(part, sizeof(part), "etc/%s.conf", daemon);
-    int fd = node_path(dir, part, path) == 0 ? open(path, O_RDONLY | O_CLOEXEC) : -1;
-    if (fd >= 0 && conf_text_load(fd, NODE_CONF_BYTES_MAX, &text) == 0 &&
+    if (node_path(dir, part, path) == 0 && node_conf_load(path, NODE_CONF_BYTES_MAX, &text) == 0 &&
         conf_text_parse(buf_span(&text), &config, &line, &problem) == 0) {
         if (config_lookup_string(&config, key, &value) == CONFIG_TRUE) {
             buf_append_text(out, value);
         }
         config_destroy(&config);
-    }
-    if (fd >= 0) {
-        (void) close(fd); /* nothing was written, so no data can be lost */
     }
 }
 

@@ -20,4 +20,7 @@ int node_conf_own_data(const char *dir, const char *daemon, struct buf *out, str
  * returns. */
 void node_conf_data_dir(const char *dir, const char *daemon, struct buf *out);
 
+/* Read a whole file; "-": standard input. Returns 0 or an errno. */
+int node_conf_load(const char *path, size_t size_max, struct buf *out);
+
 #endif

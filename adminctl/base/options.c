@@ -5,13 +5,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/base/span.h"
 #include "common/base/str.h"
+#include "common/show/suggest.h"
 
 #include "adminctl/base/ctl.h"
-#include "common/show/suggest.h"
 
 /* below this number, a time without a unit was probably meant in seconds, not milliseconds */
 enum { SECONDS_MEANT = 100 };
@@ -51,7 +50,7 @@ void options_print(const struct option_spec *specs, size_t spec_count)
             (void) snprintf(letter, sizeof(letter), "-%c, ", specs[i].letter);
         }
         (void) snprintf(left, sizeof(left), "%s--%s %s", letter, specs[i].name,
-                        specs[i].value_name != NULL ? specs[i].value_name : "");
+                        or_empty(specs[i].value_name));
         (void) printf("  %-30s %s\n", left, specs[i].help);
     }
 }
@@ -118,17 +117,12 @@ static int take_number(const char *value, uint64_t *target)
 
 static int take_choice(const char *words, const char *value, unsigned *target)
 {
-    size_t size = strlen(value);
-    unsigned index = 0;
-    while (size > 0 && words != NULL) {
-        const char *end = strchr(words, '|');
-        size_t length = end != NULL ? (size_t) (end - words) : strlen(words);
-        if (length == size && strncmp(words, value, size) == 0) {
+    struct span rest = span_of(words);
+    for (unsigned index = 0; rest.size != 0; index++) {
+        if (span_is(str_take(&rest, '|'), value)) {
             *target = index;
             return 0;
         }
-        words = end != NULL ? end + 1 : NULL;
-        index++;
     }
     return ERR_USAGE;
 }

@@ -10,21 +10,26 @@
 
 static int write_error; /* errno of the first failed write */
 
+int output_write_to(int fd, struct span bytes)
+{
+    while (bytes.size > 0) {
+        ssize_t size = write(fd, bytes.data, bytes.size);
+        if (size >= 0) {
+            bytes = span_make(bytes.data + size, bytes.size - (size_t) size);
+        } else if (errno == EAGAIN) { /* a non-blocking pipe is full */
+            (void) poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, -1);
+        } else { /* also EINTR: only a request to stop the program interrupts the write */
+            return ERR_IO;
+        }
+    }
+    return 0;
+}
+
 int output_write(struct span text)
 {
-    if (write_error == 0 && fflush(stdout) != 0) { /* writes what printf has buffered */
+    /* fflush writes what printf has buffered */
+    if (write_error == 0 && (fflush(stdout) != 0 || output_write_to(STDOUT_FILENO, text) != 0)) {
         write_error = errno;
-    }
-    while (write_error == 0 && text.size > 0) {
-        ssize_t size = write(STDOUT_FILENO, text.data, text.size);
-        if (size >= 0) {
-            text = span_make(text.data + size, text.size - (size_t) size);
-        } else if (errno == EAGAIN) {
-            (void) poll(&(struct pollfd){.fd = STDOUT_FILENO, .events = POLLOUT}, 1, -1);
-        } else {
-            /* EINTR is a failure, too: only a request to stop the program interrupts the write */
-            write_error = errno;
-        }
     }
     return write_error == 0 ? 0 : write_error == EPIPE ? ERR_CLOSED : ERR_IO;
 }

@@ -17,4 +17,7 @@ bool output_is_lost(void);
  * failure). */
 int output_close(void);
 
+/* Write all bytes to any descriptor. Returns 0, or ERR_IO with errno. */
+int output_write_to(int fd, struct span bytes);
+
 #endif

@@ -27,6 +27,14 @@ int report_end(struct output **out)
     return output_finish(out) < 0 ? CTL_FAILED : CTL_OK;
 }
 
+int report_result(const struct ctl *ctl, const char *kind, const char *name, const char *result)
+{
+    struct output *out = report_object(ctl);
+    output_text(out, kind, span_of(name));
+    output_text(out, "result", span_of(result));
+    return report_end(&out);
+}
+
 static void put_number(struct output *out, const char *title, struct span form, bool is_set,
                        uint64_t value)
 {

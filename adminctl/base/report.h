@@ -11,8 +11,10 @@ struct ctl;
 /* Begin the result, in the format of --output. */
 struct output *report_object(const struct ctl *ctl);
 struct output *report_list(const struct ctl *ctl);
-/* Print and destroy it. Returns the exit code. */
+/* Print and destroy it; open objects and lists end by themselves. Returns the exit code. */
 int report_end(struct output **out);
+/* Print what was done to one thing: "user", its name, "deleted". Returns the exit code. */
+int report_result(const struct ctl *ctl, const char *kind, const char *name, const char *result);
 
 /* Add fields of a message. `columns` has words of the form [TITLE=]FIELD[:FORM], for example
  * "name created=created_us:time". Forms of numbers: `bytes` and `duration` stay numbers in JSON;

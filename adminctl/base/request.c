@@ -10,7 +10,6 @@
 #include "common/base/invariant.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 /* Less strict than the usual limits: the answer may be a page of a long list, and comes from our

@@ -3,7 +3,6 @@
 
 #include <libconfig.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "common/base/err.h"
@@ -20,21 +19,14 @@ const char *const scale_protocols[SCALE_PROTOCOLS] = {"nats", "kafka"};
 static const char scale_file[] = "scale.conf"; /* a file in DIR/etc */
 static const char state_file[] = "state";
 
-static int open_folder(const char *dir, const char *part)
-{
-    char path[NODE_PATH_MAX];
-    int result = node_path(dir, part, path);
-    return result < 0 ? result : fs_open_dir(path);
-}
-
 /* Parse the file. If this returns 0, call config_destroy later. */
 static int file_read(const char *dir, const char *part, const char *name, config_t *ret_config,
                      struct buf *problem)
 {
     LOCAL_BUF(text);
-    int fd = open_folder(dir, part);
-    int result = fd < 0 ? fd : fs_read_file(fd, name, SCALE_FILE_MAX, &text);
-    fs_close(fd);
+    char path[NODE_PATH_MAX];
+    int result = node_path(dir, part, path);
+    result = result < 0 ? result : fs_load(path, name, SCALE_FILE_MAX, &text);
     if (result == 0) {
         unsigned line = 0;
         LOCAL_BUF(reason);
@@ -48,13 +40,9 @@ static int file_read(const char *dir, const char *part, const char *name, config
 
 static int file_write(const char *dir, const char *part, const char *name, const struct buf *text)
 {
-    int fd = open_folder(dir, part);
-    if (fd < 0) {
-        return fd;
-    }
-    int result = fs_write_file(NULL, fd, name, buf_span(text));
-    (void) close(fd); /* nothing was written, so no data can be lost */
-    return result;
+    char path[NODE_PATH_MAX];
+    int result = node_path(dir, part, path);
+    return result < 0 ? result : fs_save(path, name, buf_span(text));
 }
 
 static int number_read(const config_t *config, const char *name, uint64_t *ret_number)

@@ -2,10 +2,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
-#include "common/base/err.h"
 #include "common/base/key_filter.h"
 
+#include "adminctl/base/command.h"
 #include "adminctl/bench/bench.h"
 
 enum {
@@ -40,7 +39,6 @@ static int show(struct ctl *ctl, const struct bench_result *result)
         output_number(out, "delivered", result->delivered);
         output_real(out, "delivered_per_s", (double) result->delivered / seconds, 0);
     }
-    output_end(out);
     if (output_finish(&out) < 0) {
         return CTL_FAILED;
     }

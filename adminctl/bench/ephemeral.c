@@ -9,10 +9,8 @@
  * callback. */
 #include <stdatomic.h>
 #include <stdio.h>
-#include <string.h>
 #include <time.h>
 
-#include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 

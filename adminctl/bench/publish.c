@@ -2,15 +2,11 @@
  * limited number in flight. The latency is measured from passing a batch to the library until the
  * answer that it is durable, so it includes waiting in the library. */
 #include <pthread.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
 #include "adminctl/bench/bench.h"

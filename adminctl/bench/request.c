@@ -1,9 +1,7 @@
 /* bench request: one client sends requests, another echoes them, and every reply is checked. With
  * one request in flight it uses the blocking call, which is the fastest way. */
 #include <pthread.h>
-#include <string.h>
 
-#include "common/base/err.h"
 #include "common/base/mem.h"
 
 #include "adminctl/bench/bench.h"

@@ -7,6 +7,7 @@
 
 #include <openssl/crypto.h>
 
+#include "adminctl/base/health.h"
 #include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
@@ -188,8 +189,7 @@ void aftermath_compare_store(struct ctl *ctl)
 void aftermath_tell_nodes(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STATUS)};
-    if (ASK(ctl, &request, NULL, &answer) == 0 && answer->n_nodes < NODES_WANTED) {
+    if (health_ask_once(ctl, NULL, &answer) == 0 && answer->n_nodes < NODES_WANTED) {
         ctl_note("with fewer than three nodes, the cluster does not survive the loss of one. Add "
                  "nodes: `adminctl cluster token` here, then `adminctl up --join TOKEN` there, "
                  "with an empty folder");

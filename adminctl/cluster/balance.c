@@ -1,17 +1,17 @@
-/* cluster plan and cluster set: how the cluster moves replicas by itself.
- * Only shows what the catalogue's leader answers. */
+/* cluster plan and cluster set: how the cluster moves replicas by itself. Only shows what the
+ * catalogue's leader answers. */
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 
 enum { TRIES = 30, AGAIN_MS = 100 }; /* while a new leader collects the reports */
@@ -130,9 +130,8 @@ static int plan_show(const struct ctl *ctl, const Railgun__ClusterOk *answer)
 {
     const Railgun__ClusterPlan *plan = answer->plan;
     bool is_json = ctl->format == OUTPUT_JSON;
-    struct output *out = output_new(ctl->format);
+    struct output *out = report_object(ctl);
     LOCAL_BUF(text);
-    output_object(out, NULL);
     put_settings(out, ctl, answer->settings);
     output_number(out, "moving", plan->move_count);
     output_list(out, "nodes");

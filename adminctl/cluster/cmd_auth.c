@@ -1,11 +1,8 @@
 /* auth, login: shows which user you are and what you may do; stores your connection string. */
 #include <errno.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "adminctl/base/command.h"
 #include "client/base/url.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
@@ -14,10 +11,11 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
-#include "adminctl/base/request.h"
-#include "adminctl/records/lines.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/login.h"
 #include "adminctl/base/node_folder.h"
+#include "adminctl/base/request.h"
+#include "adminctl/records/lines.h"
 
 static int show_who(struct ctl *ctl)
 {

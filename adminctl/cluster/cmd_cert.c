@@ -1,12 +1,12 @@
 /* cert: the certificate authorities of the cluster. */
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 
 static const char columns[] = "pin created=created_us:time";

@@ -5,15 +5,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/mode.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
-#include "adminctl/base/request.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/health.h"
+#include "adminctl/base/request.h"
 
 enum { WAIT_AGAIN_MS = 250 };
 
@@ -150,7 +150,7 @@ static int node_ls(struct ctl *ctl)
 
 /* --- tokens --- */
 
-static const uint64_t USES_ANY = UINT64_MAX;
+#define USES_ANY UINT64_MAX
 
 static int token_make(struct ctl *ctl, uint64_t ttl_ms, uint64_t uses)
 {
@@ -205,13 +205,7 @@ static int token_revoke(struct ctl *ctl, const char *id)
     }
     int result = access_connect_root(ctl, NULL);
     result = result != 0 ? result : ASK(ctl, &request, "revoke the join token", NULL);
-    if (result != 0) {
-        return result;
-    }
-    struct output *out = report_object(ctl);
-    output_text(out, "id", span_of(id));
-    output_text(out, "result", span_of("revoked"));
-    return report_end(&out);
+    return result != 0 ? result : report_result(ctl, "id", id, "revoked");
 }
 
 static uint64_t given_ttl_ms = UINT64_C(24) * 3600 * 1000;

@@ -1,12 +1,12 @@
 /* quota: shows and sets the limits of namespaces. */
 #include <stdio.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/name.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 
 /* Connect, and get the quota of a namespace, or with NULL all. An older node always sends all.
@@ -67,20 +67,16 @@ static int quota_read(struct ctl *ctl, const char *namespace_, Railgun__Quota *q
 /* Has the namespace neither streams nor users? False if that cannot be found out. */
 static bool is_unused(struct ctl *ctl, const char *namespace_)
 {
-    Railgun__List streams = RAILGUN__LIST__INIT;
+    Railgun__List streams = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM), WITH(limit, 1)};
     LOCAL_MESSAGE(Railgun__AccessOk, known);
     LOCAL_MESSAGE(Railgun__ListOk, found);
     struct ctl other = *ctl; /* to list streams, a client must belong to their namespace */
     other.client = NULL;
     other.namespace_ = namespace_;
     other.is_quiet = true;
-    Railgun__Access users = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS)};
-    streams.has_kind = 1;
-    streams.kind = RAILGUN__KIND__KIND_STREAM;
-    streams.has_limit = 1;
-    streams.limit = 1;
-    users.namespace_ = borrowed(namespace_);
-    users.after = borrowed(""); /* one page is enough */
+    Railgun__Access users = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS),
+                             .namespace_ = borrowed(namespace_),
+                             .after = borrowed("")}; /* one page is enough */
     bool is_empty = ASK(&other, &streams, NULL, &found) == 0 && found->n_items == 0 &&
                     ASK(ctl, &users, NULL, &known) == 0;
     for (size_t i = 0; is_empty && i < known->n_users; i++) {
@@ -145,10 +141,7 @@ static int quota_set(struct ctl *ctl)
     if (is_unused(ctl, name)) {
         ctl_note("the namespace '%s' has no streams and no users yet: is its name right?", name);
     }
-    struct output *out = report_object(ctl);
-    output_text(out, "namespace", span_of(name));
-    output_text(out, "result", span_of("changed"));
-    return report_end(&out);
+    return report_result(ctl, "namespace", name, "changed");
 }
 
 const struct command quota_commands[] = {

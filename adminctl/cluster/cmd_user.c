@@ -4,8 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
-#include "adminctl/base/request.h"
 #include "common/access/roles.h"
 #include "common/access/rules.h"
 #include "common/access/scram.h"
@@ -14,9 +12,10 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
+#include "adminctl/base/command.h"
+#include "adminctl/base/request.h"
 
 enum { ROLES_MAX = 8 };
 
@@ -43,13 +42,11 @@ static void new_token_make(struct new_token *self, Railgun__Access *request, uin
     (void) token_id(span_of(self->text), &id); /* cannot fail: the text is a token */
     memcpy(self->id, id.data, TOKEN_ID_SIZE);
     self->id[TOKEN_ID_SIZE] = '\0';
-    railgun__user_token__init(&self->message);
-    self->message.token_id = self->id;
-    self->message.has_hash = 1;
-    self->message.hash = (ProtobufCBinaryData){sizeof(self->hash), self->hash};
     scram_make_verifiers(span_of(request->user), span_of(self->text), self->scram);
-    self->message.has_scram = 1;
-    self->message.scram = (ProtobufCBinaryData){sizeof(self->scram), self->scram};
+    self->message =
+        (Railgun__UserToken){MESSAGE(user_token), .token_id = self->id,
+                             .has_hash = true,    .hash = {sizeof(self->hash), self->hash},
+                             .has_scram = true,   .scram = {sizeof(self->scram), self->scram}};
     request->token = &self->message;
     request->has_ttl_ms = ttl_ms != 0;
     request->ttl_ms = ttl_ms;

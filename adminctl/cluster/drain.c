@@ -1,19 +1,19 @@
-/* drain: adminctl node drain, undrain and remove.
- * The request only marks the node as drained in the catalogue. The node's
- * daemons then hand over what they lead, and this command waits until they lead nothing. */
+/* drain: adminctl node drain, undrain and remove. The request only marks the node as drained in the
+ * catalogue. The node's daemons then hand over what they lead, and this command waits until they
+ * lead nothing. */
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
-#include "adminctl/base/request.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/health.h"
+#include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
 
 enum {
@@ -253,7 +253,6 @@ static int drain_node(struct ctl *ctl)
     output_number(out, "node", node);
     output_text(out, "result", span_of(result == 0 ? "drained" : "still leads"));
     put_unavailable(out, node, answer);
-    output_end(out);
     return output_finish(&out) < 0 ? CTL_FAILED : result;
 }
 

@@ -1,20 +1,21 @@
-/* cluster upgrade, recover and resume: see the header. Must never send a recovery with accept_loss
- * again after one has begun: it only asks until all nodes have the new catalogue. */
+/* cluster upgrade, recover and resume: the level of a cluster, and the way back after the loss of
+ * the catalogue's majority. Must never send a recovery with accept_loss again after one has begun:
+ * it only asks until all nodes have the new catalogue. */
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/cluster.h"
-#include "common/wire/scan.h"
 #include "common/wire/mode.h"
+#include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
-#include "adminctl/cluster/aftermath.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
+#include "adminctl/cluster/aftermath.h"
 #include "adminctl/repair/command.h"
 
 enum {
@@ -62,7 +63,6 @@ static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *wha
     struct output *out = report_object(ctl);
     output_text(out, "result", span_of(answer->unchanged ? "unchanged" : done));
     output_number(out, "level", answer->level);
-    output_end(out);
     if (answer->n_unconfirmed != 0) {
         ctl_note("node %" PRIu32 " has not confirmed it, and may still be on hold",
                  answer->unconfirmed[0]);
@@ -158,7 +158,6 @@ static int show(const struct ctl *ctl, const Railgun__Cluster *request, const ch
         put_streams(out, "without_replica", recovery->without_replica, recovery->n_without_replica,
                     recovery->without_replica_count);
     }
-    output_end(out);
     int error = output_finish(&out);
     if (recovery != NULL) {
         ctl_note(recovery->behind ? "changes of the catalogue after revision %" PRIu64
@@ -254,7 +253,8 @@ static const struct option_spec cluster_recover_specs[] = {
 static int cluster_recover(struct ctl *ctl)
 {
     uint32_t lost[CLUSTER_NODES_MAX];
-    Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__RECOVER),
+                                .lost = lost, WITH(accept_loss, given_accepts_loss)};
     for (size_t i = 0; i < given_lists.count; i++) {
         if (!read_lost(given_lists.values[i], lost, &request.n_lost)) {
             return ctl_usage("cluster recover: --lost takes numbers of nodes, such as 2,3 "
@@ -262,11 +262,6 @@ static int cluster_recover(struct ctl *ctl)
                              given_lists.values[i]);
         }
     }
-    request.has_op = 1;
-    request.op = RAILGUN__CLUSTER__OP__RECOVER;
-    request.lost = lost;
-    request.has_accept_loss = 1;
-    request.accept_loss = given_accepts_loss;
     return recover(ctl, &request);
 }
 

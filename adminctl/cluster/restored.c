@@ -3,18 +3,16 @@
  * a directory while its daemon runs, which would not notice. */
 #include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/daemon/witness.h"
 #include "common/store/fs.h"
 
-#include "adminctl/base/node_folder.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/node_conf.h"
+#include "adminctl/base/node_folder.h"
 
 enum { FOLDERS_MAX = 2 };
 
@@ -90,7 +88,6 @@ static int declare(struct ctl *ctl, struct folders *self)
         output_text(out, "state", span_of("old copy"));
         output_end(out);
     }
-    output_end(out);
     ctl_note("start the node. If all nodes were restored, then run: adminctl cluster recover (not "
              "on a lone node), adminctl stream repair --all, and adminctl cluster resume");
     return report_end(&out);

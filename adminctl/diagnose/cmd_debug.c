@@ -7,15 +7,15 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
-#include "common/run/conf_text.h"
 
 #include "adminctl/backup/archive.h"
-#include "adminctl/diagnose/bundle.h"
-#include "adminctl/records/exec.h"
+#include "adminctl/base/command.h"
+#include "adminctl/base/node_conf.h"
 #include "adminctl/base/node_folder.h"
+#include "adminctl/diagnose/bundle.h"
 #include "adminctl/node/locate.h"
+#include "adminctl/records/exec.h"
 
 enum { PART_BYTES_MAX = 64 << 20, CONFIG_BYTES_MAX = 1 << 20 };
 
@@ -80,15 +80,11 @@ static void add_configuration(const struct place *place, uint64_t now_s, struct 
         char path[NODE_PATH_MAX + 64];
         LOCAL_BUF(text);
         (void) snprintf(path, sizeof(path), "%s/%s.conf", place->etc, node_daemons[i]);
-        int fd = open(path, O_RDONLY | O_CLOEXEC);
         buf_printf(&out, "== %s\n", path);
-        if (fd < 0 || conf_text_load(fd, CONFIG_BYTES_MAX, &text) != 0) {
+        if (node_conf_load(path, CONFIG_BYTES_MAX, &text) != 0) {
             buf_append_text(&out, "cannot be read\n");
         } else {
             bundle_settings(buf_span(&text), &out);
-        }
-        if (fd >= 0) {
-            (void) close(fd); /* nothing was written, so no data can be lost */
         }
     }
     bundle_add(tar, FOLDER "configuration.txt", buf_span(&out), now_s);
@@ -97,17 +93,8 @@ static void add_configuration(const struct place *place, uint64_t now_s, struct 
 /* Create the file; an existing one stays as it is. Returns 0 or an errno. */
 static int write_file(const char *path, const struct buf *content)
 {
-    struct span rest = buf_span(content);
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    int error = fd < 0 ? errno : 0;
-    while (error == 0 && rest.size > 0) {
-        ssize_t size = write(fd, rest.data, rest.size);
-        if (size < 0) {
-            error = errno;
-        } else {
-            rest = span_make(rest.data + size, rest.size - (size_t) size);
-        }
-    }
+    int error = fd < 0 || output_write_to(fd, buf_span(content)) != 0 ? errno : 0;
     if (fd >= 0 && close(fd) < 0 && error == 0) {
         error = errno;
     }
@@ -130,7 +117,6 @@ static int print(const struct ctl *ctl, const char *path, const struct buf *arch
         output_text(out, "about", span_of(i < PARTS ? parts[i].about : config_about));
         output_end(out);
     }
-    output_end(out);
     return report_end(&out);
 }
 

@@ -1,26 +1,25 @@
 /* doctor: finds the node of this machine and checks what it needs. Works without a running node. */
-#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/base/command.h"
+#include "adminctl/base/health.h"
+#include "adminctl/base/node_conf.h"
+#include "adminctl/base/node_folder.h"
 #include "adminctl/base/request.h"
+#include "adminctl/base/scale.h"
+#include "adminctl/diagnose/doctor.h"
 #include "adminctl/node/certificate.h"
 #include "adminctl/node/child.h"
-#include "adminctl/diagnose/doctor.h"
-#include "adminctl/base/health.h"
-#include "adminctl/base/node_folder.h"
-#include "adminctl/base/node_conf.h"
 #include "adminctl/node/locate.h"
 #include "adminctl/node/removed.h"
-#include "adminctl/base/scale.h"
 
 enum {
     PORT_DEFAULT = 7470,
@@ -137,7 +136,7 @@ static void check_health(struct doctor *doctor, const Railgun__ClusterOk *status
         health_put_problem(reason, &problem);
         if (!is_found(doctor, reason, own)) {
             doctor_add(doctor, "cluster", or_empty(reason->remedy), "%s: %s",
-                       reason->state != NULL ? reason->state : "", buf_text(&problem));
+                       or_empty(reason->state), buf_text(&problem));
         }
     }
 }
@@ -198,8 +197,7 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
                        "%s: %s", name, or_empty(daemon->detail));
         } else if (strcmp(state, "ready") != 0 && strcmp(state, "down") != 0) {
             doctor_add(doctor, "daemon", "wait a moment; then look for errors in its log",
-                       "%s is not ready: %s %s", name, state,
-                       daemon->detail != NULL ? daemon->detail : "");
+                       "%s is not ready: %s %s", name, state, or_empty(daemon->detail));
         }
     }
     uint64_t lost = 0;
@@ -278,7 +276,6 @@ static int print(const struct ctl *ctl, struct doctor *doctor)
         output_text(out, "remedy", span_of(doctor->findings[i].remedy));
         output_end(out);
     }
-    output_end(out);
     return output_finish(&out);
 }
 

@@ -1,15 +1,14 @@
 /* explain: prints one entry of the error list, or all. Needs no server. */
 #include <ctype.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/span.h"
 #include "common/base/str.h"
-
 #include "common/show/suggest.h"
+
+#include "adminctl/base/command.h"
 
 static const char *class_text(enum err_class class_)
 {
@@ -69,8 +68,7 @@ static int cmd_explain(struct ctl *ctl)
         for (size_t i = 0; i < count; i++) {
             put(all, &list[i]);
         }
-        output_end(all);
-        return output_finish(&all) < 0 ? CTL_FAILED : CTL_OK;
+        return report_end(&all);
     }
     const char *word = ctl->arguments[0];
     word += word[0] == '-'; /* accept negative codes, too, as the library returns them */

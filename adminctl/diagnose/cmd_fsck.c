@@ -3,14 +3,13 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 
-#include "adminctl/diagnose/fsck.h"
-#include "adminctl/base/node_folder.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/node_conf.h"
+#include "adminctl/base/node_folder.h"
+#include "adminctl/diagnose/fsck.h"
 
 enum { FOLDERS_MAX = 2 };
 
@@ -99,8 +98,7 @@ static int cmd_fsck(struct ctl *ctl)
                           "data_dir of logd or raftd",
                           dir);
     }
-    struct findings findings = {.out = output_new(ctl->format)};
-    output_list(findings.out, NULL);
+    struct findings findings = {.out = report_list(ctl)};
     for (size_t i = 0; i < folders.count; i++) {
         int pid = 0;
         int error = fsck_run(folders.paths[i], on_finding, &findings, &pid);
@@ -109,7 +107,6 @@ static int cmd_fsck(struct ctl *ctl)
             return refuse(ctl, error, folders.paths[i], pid);
         }
     }
-    output_end(findings.out);
     if (findings.count == 0 && ctl->format == OUTPUT_TABLE) {
         output_discard(&findings.out);
         return output_write(span_of("no damage found\n")) == ERR_IO ? CTL_FAILED : CTL_OK;

@@ -8,7 +8,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -16,6 +15,8 @@
 #include "common/replica/replica.h"
 #include "common/store/fs.h"
 #include "common/store/journal_format.h"
+
+#include "adminctl/base/command.h"
 
 enum { PREVIEW_BYTES = 48 };
 
@@ -168,7 +169,6 @@ static int inspect_journal(struct ctl *ctl, struct inspecting *self)
     output_end(self->out);
     output_number(self->out, "frames_total", self->frames);
     output_number(self->out, "damaged", self->damaged);
-    output_end(self->out);
     if (output_finish(&self->out) < 0) {
         return CTL_FAILED;
     }

@@ -18,12 +18,11 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/str.h"
 #include "common/run/address.h"
+#include "common/show/output.h"
 #include "common/store/fs.h"
 
 #include "adminctl/base/node_folder.h"
-#include "adminctl/base/output.h"
 
 enum {
     FILES_MIN = 1024,

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/raft/members.h"
 #include "common/replica/found.h"
 #include "common/replica/replica.h"
@@ -31,11 +32,6 @@ void fsck_stream_free(struct fsck_stream *self)
 }
 
 /* --- what the log says --- */
-
-static void raise(uint64_t *value, uint64_t to)
-{
-    *value = to > *value ? to : *value;
-}
 
 static void take_config(struct fsck_stream *self, struct span bytes)
 {
@@ -87,9 +83,9 @@ static void take_state(struct fsck_stream *self, struct span entry)
     if (content.has_stream && stream_state_view_read(content.stream, &state) == 0 &&
         shipped_view_read(state.shipped, &shipped) == 0) {
         take_config(self, state.config);
-        raise(&self->first, state.first_offset);
-        raise(&self->end, state.next_offset);
-        raise(&self->stored, shipped.end);
+        self->first = max_u64(self->first, state.first_offset);
+        self->end = max_u64(self->end, state.next_offset);
+        self->stored = max_u64(self->stored, shipped.end);
         take_marks(self, shipped.marks, shipped.end);
     }
 }
@@ -100,8 +96,8 @@ static void take_shipped(struct fsck_stream *self, struct span entry)
     if (entry_shipped_view_read(entry, &shipped) == 0 &&
         (shipped.from == self->stored ||
          (shipped.stream_id.size != 0 && shipped.from > self->stored))) {
-        raise(&self->stored, shipped.end);
-        raise(&self->end, shipped.end);
+        self->stored = max_u64(self->stored, shipped.end);
+        self->end = max_u64(self->end, shipped.end);
         take_mark(self, shipped.from, shipped.end, shipped.mark);
     }
 }
@@ -147,8 +143,8 @@ void fsck_stream_take(struct fsck_stream *self, const struct journal_entry *entr
         take_shipped(self, payload);
     } else if (entry->kind == KIND_TRIM) {
         uint64_t first = entry_trim_view(payload).first_offset;
-        raise(&self->first, first);
-        raise(&self->end, first);
+        self->first = max_u64(self->first, first);
+        self->end = max_u64(self->end, first);
     } else if (entry->kind == REPLICA_KIND_MEMBERS &&
                raft_members_decode(payload.data, payload.size, &members) == 0) {
         take_members(self, &members);

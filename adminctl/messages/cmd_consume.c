@@ -3,14 +3,14 @@
 #include <poll.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/buf.h"
 #include "common/base/str.h"
 
+#include "adminctl/base/command.h"
+#include "adminctl/base/progress.h"
 #include "adminctl/messages/member.h"
 #include "adminctl/records/format.h"
 #include "adminctl/records/message.h"
-#include "adminctl/base/progress.h"
 
 enum {
     PAUSE_STEP_MS = 50,
@@ -105,10 +105,9 @@ static int take(struct consuming *self, const struct rg_record *record)
     if (nack) {
         return give_back(self, record);
     }
-    if (self->member.command == NULL && self->member.ctl->format == OUTPUT_JSON) {
-        format_json(&self->out, record);
-    } else if (self->member.command == NULL) {
-        format_record(&self->out, self->format, record);
+    if (self->member.command == NULL) {
+        format_record(&self->out, self->member.ctl->format == OUTPUT_JSON ? NULL : self->format,
+                      record);
     }
     return mark_done(self, record->offset);
 }

@@ -5,15 +5,14 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 
 #include "adminctl/base/access.h"
+#include "adminctl/base/command.h"
+#include "adminctl/base/progress.h"
 #include "adminctl/records/format.h"
 #include "adminctl/records/lines.h"
 #include "adminctl/records/message.h"
-#include "adminctl/base/progress.h"
 
 enum { WRITE_AT_BYTES = 64 << 10, LOOK_MS = 100, ASK_EVERY_MS = 1000 };
 
@@ -107,10 +106,10 @@ static int pub_run(struct pub *self, uint64_t count, uint64_t rate)
     struct ctl *ctl = self->ctl;
     const char *topic = self->message.topic;
     message_catch_stop();
-    pace_start(&self->pace, "published", self->ctl->argument_count == 2 ? count : 0, rate);
+    pace_start(&self->pace, "published", ctl->argument_count == 2 ? count : 0, rate);
     int error = 0;
-    if (self->ctl->argument_count == 2) {
-        struct rg_bytes payload = {self->ctl->arguments[1], strlen(self->ctl->arguments[1])};
+    if (ctl->argument_count == 2) {
+        struct rg_bytes payload = {ctl->arguments[1], strlen(ctl->arguments[1])};
         for (uint64_t i = 0; i < count && error == 0 && !message_is_stopped(); i++) {
             error = publish(self, payload);
         }
@@ -213,11 +212,8 @@ static int print_all(struct sub *self, uint64_t count, uint64_t idle_ms)
         if (result == 0) {
             last_ms = ctl_now_ms();
             self->received++;
-            if (self->ctl->format == OUTPUT_JSON) {
-                format_delivery_json(&self->out, &delivery);
-            } else {
-                format_delivery(&self->out, self->format, &delivery);
-            }
+            format_delivery(&self->out, self->ctl->format == OUTPUT_JSON ? NULL : self->format,
+                            &delivery);
             result = self->out.size >= WRITE_AT_BYTES ? message_flush(&self->out) : 0;
         }
     }
@@ -225,8 +221,8 @@ static int print_all(struct sub *self, uint64_t count, uint64_t idle_ms)
     return result < 0 ? result : flushed;
 }
 
-static struct rg_subscribe_options given_options = {.on_event = message_on_event};
-static uint64_t given_es_count = UINT64_MAX;
+static struct rg_subscribe_options given_options;
+static uint64_t given_sub_count = UINT64_MAX;
 static uint64_t given_idle_ms;
 static unsigned given_policy = RG_DROP_OLD;
 static uint64_t given_max_messages;
@@ -238,7 +234,7 @@ static const struct option_spec es_sub_specs[] = {
      "join a group: one of its members gets each message"},
     {"sticky", 0, OPTION_FLAG, &given_options.sticky_by_key, NULL,
      "send messages with the same key to the same member of the group"},
-    {"count", 'n', OPTION_NUMBER, &given_es_count, "N", "end after N messages"},
+    {"count", 'n', OPTION_NUMBER, &given_sub_count, "N", "end after N messages"},
     {"idle", 0, OPTION_DURATION, &given_idle_ms, "TIME", "end after TIME without a message"},
     {"policy", 0, OPTION_CHOICE, &given_policy, "drop-old|drop-new|conflate|disconnect|wait",
      "what the server does if we are too slow (default: drop-old)"},
@@ -254,24 +250,16 @@ static int es_sub(struct ctl *ctl)
     if (format_check_delivery(given_format) != NULL) {
         return ctl_usage("es sub: --format: %s", format_check_delivery(given_format));
     }
-    int result = ctl_connect(ctl);
-    if (result != 0) {
-        return result;
-    }
     struct sub self = {.ctl = ctl, .format = given_format};
     /* the choices of --policy have the same order as the enum */
     given_options.policy = (enum rg_slow_policy) given_policy;
-    given_options.matchers = ctl->arguments;
-    given_options.matcher_count = (size_t) ctl->argument_count;
     given_options.max_messages =
         given_max_messages > UINT32_MAX ? UINT32_MAX : (uint32_t) given_max_messages;
-    message_catch_stop();
-    result = rg_subscribe(ctl->client, &given_options, &self.subscription);
-    if (result < 0) {
-        return CTL_FAIL_CALL(ctl, result, "cannot subscribe");
+    int result = message_subscribe(ctl, &given_options, &self.subscription);
+    if (result != 0) {
+        return result;
     }
-    ctl_note("subscribed");
-    result = print_all(&self, given_es_count, given_idle_ms);
+    result = print_all(&self, given_sub_count, given_idle_ms);
     const char *detail = rg_last_error(ctl->client);
     rg_subscription_close(&self.subscription);
     buf_release(&self.out);

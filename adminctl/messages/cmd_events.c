@@ -1,11 +1,9 @@
 /* events: prints events of streams and groups as they happen. */
-#include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
-#include "common/base/err.h"
 #include "common/base/json.h"
 
+#include "adminctl/base/command.h"
 #include "adminctl/records/message.h"
 
 enum { LOOK_MS = 200 };
@@ -42,11 +40,9 @@ static void event_json(struct buf *out, const struct rg_watch_event *event)
 
 static void event_line(struct buf *out, const struct rg_watch_event *event)
 {
-    char time[32] = "-";
-    if (event->ts_us != 0) {
-        (void) output_time_us(event->ts_us, time);
-    }
-    buf_printf(out, "%-24s  %-18s", time, rg_watch_event_name(event->type));
+    char time[32];
+    buf_printf(out, "%-24s  %-18s", output_time_us(event->ts_us, time),
+               rg_watch_event_name(event->type));
     if (event->stream[0] != '\0') {
         buf_printf(out, "  %s", event->stream);
     }

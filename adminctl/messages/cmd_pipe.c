@@ -5,11 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
-#include "adminctl/base/access.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/progress.h"
 #include "adminctl/base/request.h"
 #include "adminctl/messages/member.h"

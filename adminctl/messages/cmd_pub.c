@@ -13,15 +13,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "adminctl/base/command.h"
-#include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
-#include "adminctl/records/message.h"
 #include "adminctl/messages/pub.h"
+#include "adminctl/records/message.h"
 
 enum { PUB_RETRY_MS = 60000, DELIMITER_MAX = 32 };
 

@@ -1,9 +1,10 @@
 /* read, get: print the records of a stream in order, without a group, or the last one of a key. */
+#include "common/base/err.h"
+#include "common/base/key_filter.h"
+
 #include "adminctl/base/command.h"
 #include "adminctl/records/format.h"
 #include "adminctl/records/printing.h"
-#include "common/base/err.h"
-#include "common/base/key_filter.h"
 
 #define FORMAT_OPTION(target)                                                                      \
     {                                                                                              \
@@ -99,11 +100,7 @@ static int cmd_get(struct ctl *ctl)
         return ctl_refuse(ERR_NOT_FOUND, "stream '%s' has no record with the key '%.200s'", stream,
                           key);
     }
-    if (ctl->format == OUTPUT_JSON) {
-        format_json(&out, record);
-    } else {
-        format_record(&out, given_format, record);
-    }
+    format_record(&out, ctl->format == OUTPUT_JSON ? NULL : given_format, record);
     result = output_write(buf_span(&out));
     rg_record_free(&record);
     return result != 0 ? CTL_FAILED : CTL_OK;

@@ -2,8 +2,6 @@
 #include <string.h>
 
 #include "adminctl/base/command.h"
-#include "common/base/err.h"
-
 #include "adminctl/records/exec.h"
 #include "adminctl/records/message.h"
 
@@ -36,7 +34,7 @@ static struct rg_es_message answer(struct answering *self, const struct rg_es_de
     static const struct rg_header failed = {{"rg-error", 8}, {"the command failed", 18}};
     struct rg_es_message message = {.payload = delivery->payload};
     if (self->text != NULL) {
-        message.payload = (struct rg_bytes){self->text, strlen(self->text)};
+        message.payload = message_bytes(self->text);
     }
     if (self->command != NULL) {
         char topic[TEXT_MAX];
@@ -103,13 +101,13 @@ static int reply_once(struct ctl *ctl, const char *to, const char *text)
     if (result != 0) {
         return result;
     }
-    result = rg_reply_message(ctl->client, (struct rg_bytes){to, strlen(to)}, &message);
+    result = rg_reply_message(ctl->client, message_bytes(to), &message);
     return result < 0 ? CTL_FAIL_CALL(ctl, result, "cannot reply to '%s'", to) : CTL_OK;
 }
 
 static struct answering answering;
 static bool given_echo;
-static struct rg_subscribe_options given_options = {.on_event = message_on_event};
+static struct rg_subscribe_options given_options;
 static uint64_t given_count = UINT64_MAX;
 static uint64_t given_idle_ms;
 static const char *given_to;
@@ -143,18 +141,10 @@ static int cmd_reply(struct ctl *ctl)
     if (ctl->argument_count == 0) {
         return ctl_usage("reply: give the topics as a MATCHER, as for `es sub`");
     }
-    int result = ctl_connect(ctl);
+    int result = message_subscribe(ctl, &given_options, &answering.subscription);
     if (result != 0) {
         return result;
     }
-    given_options.matchers = ctl->arguments;
-    given_options.matcher_count = (size_t) ctl->argument_count;
-    message_catch_stop();
-    result = rg_subscribe(ctl->client, &given_options, &answering.subscription);
-    if (result < 0) {
-        return CTL_FAIL_CALL(ctl, result, "cannot subscribe");
-    }
-    ctl_note("subscribed");
     result = answer_all(&answering, given_count, given_idle_ms);
     const char *detail = rg_last_error(ctl->client);
     rg_subscription_close(&answering.subscription);

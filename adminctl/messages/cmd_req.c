@@ -1,7 +1,5 @@
 /* req: sends one request and prints the replies. */
 #include <pthread.h>
-#include <stdio.h>
-#include <string.h>
 
 #include "adminctl/base/command.h"
 #include "adminctl/records/format.h"
@@ -39,11 +37,7 @@ static void on_reply(void *ud, int result, bool more, const struct rg_es_deliver
     if (reply != NULL) {
         self->replies++;
         tell_error(reply);
-        if (self->json) {
-            format_delivery_json(&self->out, reply);
-        } else {
-            format_delivery(&self->out, self->format, reply);
-        }
+        format_delivery(&self->out, self->json ? NULL : self->format, reply);
     }
     if (!more) {
         self->is_over = true;

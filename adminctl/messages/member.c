@@ -38,7 +38,7 @@ static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_eve
     if (event->type == RG_EVENT_DIFFERS) { /* another filter is refused */
         ctl_note("warning: group '%s' exists and %s, so --mode %s%s%s has no effect", self->group,
                  event->detail, self->mode, self->order != NULL ? " --order " : "",
-                 self->order != NULL ? self->order : "");
+                 or_empty(self->order));
     }
     if (event->type == RG_EVENT_UP || (size_t) event->type >= sizeof(names) / sizeof(names[0]) ||
         names[event->type] == NULL) {
@@ -68,7 +68,7 @@ static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_eve
 
 static int check_mode(struct member *self)
 {
-    const char *mode = self->mode != NULL ? self->mode : "";
+    const char *mode = or_empty(self->mode);
     const char *order = self->order;
     bool is_relaxed = order != NULL && strcmp(order, "relaxed") == 0;
     if (order != NULL && !is_relaxed && strcmp(order, "strict") != 0) {
@@ -134,8 +134,7 @@ int member_join(struct member *self, const char *stream, unsigned flags)
     }
     if (result < 0) {
         return ctl_fail(self->ctl, result, rg_last_error(client),
-                        "cannot join group '%s' of stream '%s'",
-                        self->group != NULL ? self->group : "", stream);
+                        "cannot join group '%s' of stream '%s'", or_empty(self->group), stream);
     }
     message_catch_stop();
     return 0;

@@ -19,6 +19,7 @@
 
 #include "adminctl/base/node_folder.h"
 #include "adminctl/base/node_conf.h"
+#include "common/store/fs.h"
 
 enum { LOG_TAIL_BYTES = 4096 };
 
@@ -30,10 +31,8 @@ void child_init(struct child *self, const char *daemon, unsigned instance)
 
 void child_release(struct child *self)
 {
-    if (self->notify_fd >= 0) {
-        (void) close(self->notify_fd);
-        self->notify_fd = -1;
-    }
+    fs_close(self->notify_fd);
+    self->notify_fd = -1;
 }
 
 /* --- readiness --- */
@@ -47,9 +46,7 @@ static int notify_open(struct child *self)
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0 || bind(fd, (const struct sockaddr *) &address, sizeof(address.sun_family)) < 0) {
         int error = err_from_errno(errno);
-        if (fd >= 0) {
-            (void) close(fd);
-        }
+        fs_close(fd);
         return error;
     }
     self->notify_fd = fd;
@@ -143,15 +140,12 @@ static void child_exec(const struct child *self, const struct child_place *place
     (void) snprintf(part, sizeof(part), "%d", self->has_watchdog ? CHILD_ROUND_MS * 1000 : 0);
     (void) setenv("WATCHDOG_USEC", part, 1);
     (void) snprintf(instance, sizeof(instance), "%u", self->instance);
-    char option_config[] = "--config"; /* execv does not take const strings */
-    char option_instance[] = "--instance";
-    char option_set[] = "--set";
-    char *arguments[18] = {program, option_config, config, option_instance, instance};
+    const char *arguments[18] = {program, "--config", config, "--instance", instance};
     size_t count = 5;
     char *rest = NULL;
-    (void) snprintf(set, sizeof(set), "%s", setting != NULL ? setting : "");
+    (void) snprintf(set, sizeof(set), "%s", or_empty(setting));
     for (char *one = strtok_r(set, " ", &rest); one != NULL; one = strtok_r(NULL, " ", &rest)) {
-        arguments[count++] = option_set;
+        arguments[count++] = "--set";
         arguments[count++] = one;
     }
     struct buf run = {0};
@@ -174,12 +168,11 @@ static void child_exec(const struct child *self, const struct child_place *place
         buf_printf(&sets[0], "run_dir=%s/run", place->dir);
         buf_printf(&sets[1], "data_dir=%s", buf_text(&data));
         for (size_t i = 0; i < 2; i++) {
-            (void) buf_text(&sets[i]); /* adds the NUL */
-            arguments[count++] = option_set;
-            arguments[count++] = (char *) sets[i].data;
+            arguments[count++] = "--set";
+            arguments[count++] = buf_text(&sets[i]);
         }
     }
-    (void) execv(program, arguments);
+    (void) execv(program, (char **) (uintptr_t) arguments); /* it does not take const strings */
     (void) fprintf(stderr, "adminctl: cannot start %s: %s: install it in the folder of adminctl\n",
                    program, strerror(errno));
     _exit(CHILD_EXIT_USAGE);

@@ -1,16 +1,15 @@
 /* status: the daemons of a node, as frontd sees them, and the health of its cluster. */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/uuid.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
-#include "adminctl/base/request.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/health.h"
+#include "adminctl/base/request.h"
 #include "adminctl/node/locate.h"
 #include "adminctl/node/removed.h"
 

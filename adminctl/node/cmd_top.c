@@ -7,15 +7,15 @@
 #include <termios.h>
 #include <unistd.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/name.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
-#include "adminctl/base/request.h"
-#include "adminctl/records/message.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/namespaces.h"
+#include "adminctl/base/request.h"
 #include "adminctl/node/top.h"
+#include "adminctl/records/message.h"
 
 enum {
     INTERVAL_MIN_MS = 100,
@@ -103,9 +103,8 @@ static int show_once(struct ctl *ctl, uint64_t interval_ms)
         result = take_sample(ctl, what, &now);
     }
     if (result == 0) {
-        struct output *out = output_new(ctl->format);
+        struct output *out = report_object(ctl);
         top_compare(&now, &before);
-        output_object(out, NULL);
         top_put(&now, out, all);
         result = report_end(&out);
     }

@@ -13,7 +13,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/bus/presence.h"
@@ -29,11 +28,12 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
-#include "adminctl/node/certificate.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/health.h"
-#include "adminctl/node/join.h"
-#include "adminctl/base/node_folder.h"
 #include "adminctl/base/node_conf.h"
+#include "adminctl/base/node_folder.h"
+#include "adminctl/node/certificate.h"
+#include "adminctl/node/join.h"
 #include "adminctl/node/removed.h"
 #include "adminctl/node/supervisor.h"
 
@@ -374,7 +374,6 @@ static int wait_scaled(struct ctl *ctl, const char *dir, const struct scale *wis
     uint64_t until = ctl_now_ms() + SCALE_TIMEOUT_MS;
     struct scale_state state = {0};
     struct scale now = {0};
-    struct buf problem = {0};
     while (scale_state_read(dir, &state) < 0 || !state.is_settled ||
            !scale_equal(&state.wish, wish)) {
         if (state.failing[0] != 0 && scale_equal(&state.wish, wish)) {
@@ -384,9 +383,8 @@ static int wait_scaled(struct ctl *ctl, const char *dir, const struct scale *wis
         if (node_owner(dir) == 0) {
             return ctl_fail(ctl, ERR_CLOSED, NULL, "the node in %s has ended", dir);
         }
-        int result = scale_read(dir, &now, &problem);
-        buf_release(&problem);
-        if (result == 0 && !scale_equal(&now, wish)) {
+        LOCAL_BUF(problem);
+        if (scale_read(dir, &now, &problem) == 0 && !scale_equal(&now, wish)) {
             return ctl_refuse(ERR_DIFFERS,
                               "another command has changed the numbers to %u frontd and %u routerd",
                               now.frontd, now.routerd);

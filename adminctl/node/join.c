@@ -3,8 +3,6 @@
 
 #include <netinet/in.h>
 #include <poll.h>
-#include <stdio.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -13,7 +11,6 @@
 #include "common/daemon/admission.h"
 #include "common/daemon/nodes.h"
 
-#include "adminctl/base/node_folder.h"
 #include "adminctl/base/node_conf.h"
 
 enum {
@@ -70,13 +67,12 @@ static int check_folder(const struct ctl *ctl, const char *dir, const char *data
 static int choose_port(const char *dir, const char *given, uint16_t *ret_port)
 {
     uint64_t number = CLUSTER_PORT_DEFAULT;
-    struct buf configured = {0};
+    LOCAL_BUF(configured);
     node_conf_read(dir, "raftd", "cluster.port", &configured);
     const char *text = given[0] != '\0' ? given : buf_text(&configured);
     if (text[0] != '\0') {
         (void) str_to_u64(span_of(text), &number); /* raftd reports an invalid number */
     }
-    buf_release(&configured);
     if (!port_is_free((uint16_t) number)) {
         return ctl_refuse(ERR_LOCKED,
                           "port %u is in use, perhaps by another node on this machine: choose 100 "

@@ -17,15 +17,8 @@ enum { WAIT_MS = 3000, LOOK_MS = 100 };
 static bool is_operator(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__AccessOk, answer);
-    bool is_found = false;
-    if (access_whoami(ctl, &answer) != 0) {
-        return false;
-    }
-    for (size_t i = 0; i < answer->user->n_roles; i++) {
-        is_found = is_found || strcmp(answer->user->roles[i], "operator") == 0 ||
-                   strcmp(answer->user->roles[i], "root") == 0;
-    }
-    return is_found;
+    return access_whoami(ctl, &answer) == 0 &&
+           (access_has_role(answer, "operator") || access_has_role(answer, "root"));
 }
 
 /* Returns the number of a node that refuses this one, or 0. *ret_is_alone: this node reaches no
@@ -35,7 +28,7 @@ static uint32_t find_refusing(const Railgun__ClusterOk *answer, bool *ret_is_alo
     uint32_t node = 0;
     unsigned up = 0;
     for (size_t i = 0; i < answer->n_nodes; i++) {
-        const char *state = answer->nodes[i]->state != NULL ? answer->nodes[i]->state : "";
+        const char *state = or_empty(answer->nodes[i]->state);
         up += strcmp(state, "up") == 0;
         node = strcmp(state, "refuses this node") == 0 ? answer->nodes[i]->node : node;
     }

@@ -16,16 +16,15 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "adminctl/base/output.h"
 #include "common/base/backoff.h"
 #include "common/base/err.h"
 #include "common/bus/presence.h"
 #include "common/daemon/daemon.h"
 #include "common/run/log.h"
 
-#include "adminctl/node/child.h"
 #include "adminctl/base/ctl.h"
 #include "adminctl/base/node_folder.h"
+#include "adminctl/node/child.h"
 
 enum {
     RESTART_DELAY_MIN_MS = 50,

@@ -148,16 +148,6 @@ static void append_formatted(struct buf *out, const char *format, const struct s
     }
 }
 
-void format_record(struct buf *out, const char *format, const struct rg_record *record)
-{
-    append_formatted(out, format, &(struct source){.record = record});
-}
-
-void format_delivery(struct buf *out, const char *format, const struct rg_es_delivery *delivery)
-{
-    append_formatted(out, format, &(struct source){.delivery = delivery});
-}
-
 static struct span span_from(struct rg_bytes bytes)
 {
     return span_make(bytes.data, bytes.size);
@@ -180,7 +170,7 @@ void format_json(struct buf *out, const struct rg_record *record)
                     span_from(record->payload));
 }
 
-void format_delivery_json(struct buf *out, const struct rg_es_delivery *delivery)
+static void format_delivery_json(struct buf *out, const struct rg_es_delivery *delivery)
 {
     buf_append_byte(out, '{');
     record_json_field(out, "topic", span_from(delivery->topic));
@@ -191,4 +181,22 @@ void format_delivery_json(struct buf *out, const struct rg_es_delivery *delivery
     }
     record_json_end(out, span_from(delivery->key), span_from(delivery->raw),
                     span_from(delivery->payload));
+}
+
+void format_record(struct buf *out, const char *format, const struct rg_record *record)
+{
+    if (format == NULL) {
+        format_json(out, record);
+    } else {
+        append_formatted(out, format, &(struct source){.record = record});
+    }
+}
+
+void format_delivery(struct buf *out, const char *format, const struct rg_es_delivery *delivery)
+{
+    if (format == NULL) {
+        format_delivery_json(out, delivery);
+    } else {
+        append_formatted(out, format, &(struct source){.delivery = delivery});
+    }
 }

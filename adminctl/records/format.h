@@ -13,7 +13,7 @@
 const char *format_check(const char *format);
 const char *format_check_delivery(const char *format);
 
-/* Append the record in this format, which format_check has accepted. */
+/* Append the record in this format, which format_check has accepted. NULL: as JSON. */
 void format_record(struct buf *out, const char *format, const struct rg_record *record);
 
 /* Append one JSON object and a newline: offset, ts_us, payload (or payload_base64 if it is not
@@ -23,6 +23,5 @@ void format_json(struct buf *out, const struct rg_record *record);
 /* Like format_record and format_json, for ephemeral messages: topic, payload, key, headers,
  * reply_to. */
 void format_delivery(struct buf *out, const char *format, const struct rg_es_delivery *delivery);
-void format_delivery_json(struct buf *out, const struct rg_es_delivery *delivery);
 
 #endif

@@ -108,8 +108,9 @@ bool message_output_is_closed(void)
     return poll(&output, 1, 0) == 1 && (output.revents & (POLLERR | POLLHUP)) != 0;
 }
 
-void message_on_event(void *ud, struct rg_subscription *subscription,
-                      const struct rg_es_event *event)
+/* Print events of a subscription to standard error. For rg_subscribe_options.on_event. */
+static void on_event(void *ud, struct rg_subscription *subscription,
+                     const struct rg_es_event *event)
 {
     (void) ud;
     (void) subscription;
@@ -123,15 +124,33 @@ void message_on_event(void *ud, struct rg_subscription *subscription,
     case RG_ES_DROPPED:
         ctl_note(
             "too slow: %llu messages were dropped, the first with topic '%s', the last with '%s'",
-            (unsigned long long) event->count, event->first_topic != NULL ? event->first_topic : "",
-            event->last_topic != NULL ? event->last_topic : "");
+            (unsigned long long) event->count, or_empty(event->first_topic),
+            or_empty(event->last_topic));
         break;
     case RG_ES_MISSED:
-        ctl_note("messages of another node may be missing: %s",
-                 event->detail != NULL ? event->detail : "");
+        ctl_note("messages of another node may be missing: %s", or_empty(event->detail));
         break;
     case RG_ES_CLOSED: /* printed once, when the command ends */
     default:
         break;
     }
+}
+
+int message_subscribe(struct ctl *ctl, struct rg_subscribe_options *options,
+                      struct rg_subscription **ret_subscription)
+{
+    int result = ctl_connect(ctl);
+    if (result != 0) {
+        return result;
+    }
+    options->matchers = ctl->arguments;
+    options->matcher_count = (size_t) ctl->argument_count;
+    options->on_event = on_event;
+    message_catch_stop();
+    result = rg_subscribe(ctl->client, options, ret_subscription);
+    if (result < 0) {
+        return CTL_FAIL_CALL(ctl, result, "cannot subscribe");
+    }
+    ctl_note("subscribed");
+    return 0;
 }

@@ -27,8 +27,8 @@ int message_flush(struct buf *out);
 /* Has the reader of our standard output closed it? Does not write to it. */
 bool message_output_is_closed(void);
 
-/* Print events of a subscription to standard error. For rg_subscribe_options.on_event. */
-void message_on_event(void *ud, struct rg_subscription *subscription,
-                      const struct rg_es_event *event);
+/* Connect, and subscribe to the arguments. Returns 0, or an exit code after printing the error. */
+int message_subscribe(struct ctl *ctl, struct rg_subscribe_options *options,
+                      struct rg_subscription **ret_subscription);
 
 #endif

@@ -30,11 +30,7 @@ static void print_flush(struct printing *self, uint64_t next)
 
 static void print_record(struct printing *self, const struct rg_record *record)
 {
-    if (self->json) {
-        format_json(&self->out, record);
-    } else {
-        format_record(&self->out, self->format, record);
-    }
+    format_record(&self->out, self->json ? NULL : self->format, record);
     if (self->out.size >= WRITE_AT_BYTES) {
         print_flush(self, record->offset + 1);
     }

@@ -6,12 +6,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 #include "adminctl/repair/repair.h"
 #include "adminctl/store/store.h"
@@ -123,8 +123,7 @@ static int select_streams(struct repairing *self)
 static int has_store(struct ctl *ctl, bool *ret_has_store)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__STORE};
-    int result = store_send(ctl, &request, "ask for the object store", &answer);
+    int result = store_ask(ctl, RAILGUN__CLUSTER__OP__STORE, "ask for the object store", &answer);
     *ret_has_store = result == 0 && answer->store != NULL && answer->store->address != NULL;
     return result;
 }
@@ -163,11 +162,10 @@ static void print_repair(struct output *out, const struct repair *repair)
 
 static int print_all(const struct repairing *self)
 {
-    struct output *out = output_new(self->census.ctl->format);
+    struct output *out = report_list(self->census.ctl);
     size_t counts[REPAIR_REFUSED + 1] = {0};
     bool loses_records = false;
     int result = CTL_OK;
-    output_list(out, NULL);
     for (size_t i = 0; i < self->count; i++) {
         const struct repair *repair = &self->repairs[i];
         counts[repair->state]++;
@@ -177,7 +175,6 @@ static int print_all(const struct repairing *self)
             print_repair(out, repair);
         }
     }
-    output_end(out);
     if (output_finish(&out) < 0) {
         return CTL_FAILED;
     }

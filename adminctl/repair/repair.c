@@ -178,8 +178,7 @@ static uint64_t ask_time(void *ud, uint32_t node, uint64_t offset)
     };
     bool has_report =
         census_ask(probe->census, &request, &answer, &refusal) == 0 && answer->n_replicas == 1;
-    uint64_t ts_us = has_report ? answer->replicas[0]->ts_us : 0;
-    return ts_us;
+    return has_report ? answer->replicas[0]->ts_us : 0;
 }
 
 /* The lowest offset at which this node may have a record that the repair does not keep. */
@@ -348,11 +347,8 @@ static Railgun__CatalogGroup *list_groups(const Railgun__ReplicaReport *report,
         for (size_t later = i + 1; later < count; later++) {
             is_newest = is_newest && report->groups[later]->group_id != entry->group_id;
         }
-        railgun__catalog_group__init(&groups[i]);
-        groups[i].has_group_id = 1;
-        groups[i].group_id = entry->group_id;
-        groups[i].name = entry->name;
-        groups[i].spec = entry->spec;
+        groups[i] = (Railgun__CatalogGroup){MESSAGE(catalog_group), WITH(group_id, entry->group_id),
+                                            .name = entry->name, .spec = entry->spec};
         if (is_newest) {
             message->groups[message->n_groups++] = &groups[i];
         }

@@ -2,19 +2,15 @@
  * any field. Checks only the form of values: the server knows their limits. */
 #include "adminctl/spec/configure.h"
 
-#include <stdio.h>
-#include <string.h>
-
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
-#include "common/base/invariant.h"
+#include "common/show/fields.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/ensure.h"
 #include "adminctl/spec/plan.h"
-#include "common/show/fields.h"
 
 /* An option that sets one field. */
 struct configure_field {
@@ -28,6 +24,7 @@ static const struct configure_field stream_fields[] = {SPEC_STREAM_OPTIONS};
 static const struct configure_field group_fields[] = {SPEC_GROUP_OPTIONS};
 
 enum { MODE_NOT_GIVEN = 99 };
+_Static_assert(CONFIGURE_FIELDS_MAX + 16 <= COMMAND_OPTIONS_MAX, "room for all options");
 
 static const struct configure_field *fields_of(bool is_group, size_t *ret_count)
 {
@@ -124,20 +121,6 @@ static int configure_fill(bool is_group, ProtobufCMessage *spec)
     return error != 0 ? ctl_refuse(ERR_USAGE, "%s", buf_text(&problem)) : 0;
 }
 
-/* Fill in mode, version and so on. */
-static void configure_request(const struct ctl *ctl, Railgun__Ensure *request)
-{
-    request->name = borrowed(ctl->arguments[0]);
-    request->has_kind = true;
-    request->has_version = given_version != UINT64_MAX;
-    request->version = request->has_version ? given_version : 1;
-    request->has_mode = true;
-    request->mode = given_mode != MODE_NOT_GIVEN ? (Railgun__Ensure__Mode) given_mode
-                                                 : RAILGUN__ENSURE__MODE__MODE_UPDATE;
-    request->has_allow_data_loss = given_allow_data_loss;
-    request->allow_data_loss = given_allow_data_loss;
-}
-
 /* Is any option given that describes a single stream? */
 static bool configure_is_given(void)
 {
@@ -159,10 +142,41 @@ static int configure_plan(struct ctl *ctl, const Railgun__Ensure *request)
     return plan_one(ctl, &object, given_allow_data_loss);
 }
 
+/* Ensure the stream, or with a second argument the group. */
+static int ensure_one(struct ctl *ctl)
+{
+    const char *stream = ctl->arguments[0];
+    const char *group = ctl->arguments[1];
+    bool is_group = group != NULL;
+    const struct ensure_object object = {ctl->noun, is_group ? stream : NULL,
+                                         is_group ? group : stream};
+    ProtobufCMessage *spec = setting_new(is_group ? &railgun__group_spec__descriptor
+                                                  : &railgun__stream_spec__descriptor);
+    Railgun__Ensure request = {
+        MESSAGE(ensure),
+        WITH(kind, is_group ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM),
+        .name = borrowed(stream),
+        .group = borrowed(group),
+        .has_version = given_version != UINT64_MAX,
+        .version = given_version != UINT64_MAX ? given_version : 1,
+        WITH(mode, given_mode != MODE_NOT_GIVEN ? (Railgun__Ensure__Mode) given_mode
+                                                : RAILGUN__ENSURE__MODE__MODE_UPDATE),
+        .has_allow_data_loss = given_allow_data_loss,
+        .allow_data_loss = given_allow_data_loss,
+        .stream = is_group ? NULL : (Railgun__StreamSpec *) spec,
+        .group_spec = is_group ? (Railgun__GroupSpec *) spec : NULL,
+    };
+    int result = configure_fill(is_group, spec);
+    result = result == 0 && is_group ? configure_start(given_from, request.group_spec) : result;
+    if (result == 0) {
+        result = given_dry_run ? configure_plan(ctl, &request) : ensure_ask(ctl, &object, &request);
+    }
+    scan_free(&spec);
+    return result;
+}
+
 static int stream_ensure(struct ctl *ctl)
 {
-    Railgun__Ensure request = RAILGUN__ENSURE__INIT;
-
     if ((given_file != NULL) == (ctl->argument_count == 1)) {
         return ctl_usage("stream ensure: give a NAME or --file");
     }
@@ -173,17 +187,7 @@ static int stream_ensure(struct ctl *ctl)
     if (given_file != NULL) {
         return plan_run(ctl, given_file, given_dry_run, given_allow_data_loss);
     }
-    ProtobufCMessage *spec = setting_new(&railgun__stream_spec__descriptor);
-    int result = configure_fill(false, spec);
-    if (result == 0) {
-        configure_request(ctl, &request);
-        request.kind = RAILGUN__KIND__KIND_STREAM;
-        request.stream = (Railgun__StreamSpec *) spec;
-        const struct ensure_object object = {"stream", NULL, ctl->arguments[0]};
-        result = given_dry_run ? configure_plan(ctl, &request) : ensure_ask(ctl, &object, &request);
-    }
-    scan_free(&spec);
-    return result;
+    return ensure_one(ctl);
 }
 
 int configure_start(const char *from, Railgun__GroupSpec *spec)
@@ -207,27 +211,6 @@ int configure_start(const char *from, Railgun__GroupSpec *spec)
     return 0;
 }
 
-static int group_ensure(struct ctl *ctl)
-{
-    Railgun__Ensure request = RAILGUN__ENSURE__INIT;
-
-    ProtobufCMessage *spec = setting_new(&railgun__group_spec__descriptor);
-    int result = configure_fill(true, spec);
-    if (result == 0) {
-        result = configure_start(given_from, (Railgun__GroupSpec *) spec);
-    }
-    if (result == 0) {
-        configure_request(ctl, &request);
-        request.kind = RAILGUN__KIND__KIND_GROUP;
-        request.group = borrowed(ctl->arguments[1]);
-        request.group_spec = (Railgun__GroupSpec *) spec;
-        const struct ensure_object object = {"group", ctl->arguments[0], ctl->arguments[1]};
-        result = ensure_ask(ctl, &object, &request);
-    }
-    scan_free(&spec);
-    return result;
-}
-
 const struct command configure_commands[] = {
     {.usage = "adminctl stream ensure NAME [options]",
      .summary = "create a stream, or check its configuration",
@@ -248,6 +231,6 @@ const struct command configure_commands[] = {
              "differences are shown.",
      OPTIONS(group_specs),
      .more_options = configure_group_options,
-     .run = group_ensure},
+     .run = ensure_one},
     {0},
 };

@@ -1,11 +1,8 @@
 /* exchange: es ensure, ls, info and delete: the exchanges of ephemeral messages. */
-#include <stdio.h>
-#include <string.h>
-
-#include "adminctl/base/command.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/ensure.h"
 
@@ -29,22 +26,25 @@ static const struct option_spec exchange_ensure_specs[] = {
 
 static int exchange_ensure(struct ctl *ctl)
 {
-    Railgun__Ensure request = {MESSAGE(ensure), .name = borrowed(ctl->arguments[0])};
-    Railgun__ExchangeSpec spec = {MESSAGE(exchange_spec),
-                                  .description = borrowed(given_description)};
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_EXCHANGE;
-    request.has_version = given_version != UINT64_MAX;
-    request.version = given_version;
-    request.has_mode = true;
-    request.mode = (Railgun__Ensure__Mode) given_mode;
-    request.exchange = &spec;
-    spec.has_max_subscriptions = given_subscriptions != UINT64_MAX;
-    spec.max_subscriptions = given_subscriptions;
-    spec.has_max_topics = given_topics != UINT64_MAX;
-    spec.max_topics = given_topics;
-    spec.has_max_fanout = given_fanout != UINT64_MAX;
-    spec.max_fanout = given_fanout > UINT32_MAX ? UINT32_MAX : (uint32_t) given_fanout;
+    Railgun__ExchangeSpec spec = {
+        MESSAGE(exchange_spec),
+        .description = borrowed(given_description),
+        .has_max_subscriptions = given_subscriptions != UINT64_MAX,
+        .max_subscriptions = given_subscriptions,
+        .has_max_topics = given_topics != UINT64_MAX,
+        .max_topics = given_topics,
+        .has_max_fanout = given_fanout != UINT64_MAX,
+        .max_fanout = given_fanout > UINT32_MAX ? UINT32_MAX : (uint32_t) given_fanout,
+    };
+    Railgun__Ensure request = {
+        MESSAGE(ensure),
+        WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
+        .name = borrowed(ctl->arguments[0]),
+        .has_version = given_version != UINT64_MAX,
+        .version = given_version,
+        WITH(mode, (Railgun__Ensure__Mode) given_mode),
+        .exchange = &spec,
+    };
     const struct ensure_object object = {"exchange", NULL, ctl->arguments[0]};
     return ensure_ask(ctl, &object, &request);
 }
@@ -115,13 +115,7 @@ static int exchange_info(struct ctl *ctl)
 static int exchange_delete(struct ctl *ctl)
 {
     int result = ask_delete(ctl, ctl->arguments[0], NULL);
-    if (result != 0) {
-        return result;
-    }
-    struct output *out = report_object(ctl);
-    output_text(out, "exchange", span_of(ctl->arguments[0]));
-    output_text(out, "result", span_of("deleted"));
-    return report_end(&out);
+    return result != 0 ? result : report_result(ctl, "exchange", ctl->arguments[0], "deleted");
 }
 
 const struct command exchange_commands[] = {

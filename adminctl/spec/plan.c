@@ -9,12 +9,12 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/show/fields.h"
+#include "common/show/info.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
-#include "adminctl/spec/ensure.h"
-#include "common/show/fields.h"
 
 /* The planned or actual result for one object. */
 struct step {
@@ -141,8 +141,8 @@ static void step_print(const struct planfile_object *object, const struct step *
     size_t count;
     Railgun__Diff **diffs = step_diffs(step, &count);
     (void) printf("%-10s %s %s%s%s (version %" PRIu64 ")", step->action, kind_text(object->kind),
-                  object->name, object->group != NULL ? "/" : "",
-                  object->group != NULL ? object->group : "", object->version);
+                  object->name, object->group != NULL ? "/" : "", or_empty(object->group),
+                  object->version);
     if (step->error != 0) {
         (void) printf(": %s%s%s", err_name(step->error), step_detail(step)[0] != '\0' ? ": " : "",
                       step_detail(step));
@@ -325,11 +325,9 @@ static int plan_file(struct ctl *ctl, const struct planfile *file, struct step *
 int plan_run(struct ctl *ctl, const char *path, bool dry_run, bool allow_data_loss)
 {
     struct planfile file;
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     if (planfile_load(path, &file, &problem) != 0) {
-        int result = ctl_refuse(ERR_USAGE, "%s", buf_text(&problem));
-        buf_release(&problem);
-        return result;
+        return ctl_refuse(ERR_USAGE, "%s", buf_text(&problem));
     }
     if (file.count == 0) {
         ctl_note("nothing to do: the file names no streams and no exchanges");

@@ -3,19 +3,18 @@
 #include "adminctl/spec/planfile.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <libconfig.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/run/conf_text.h"
+#include "common/show/fields.h"
 #include "common/wire/scan.h"
 
-#include "common/show/fields.h"
+#include "adminctl/base/node_conf.h"
 
 enum { PLANFILE_BYTES_MAX = 4 << 20, PLANFILE_OBJECTS_MAX = 10000 };
 
@@ -234,7 +233,7 @@ static int root_take(struct planfile *self, const config_setting_t *root, struct
 int planfile_parse(struct span text, struct planfile *ret_file, struct buf *problem)
 {
     struct planfile file = {0};
-    struct buf reason = {0};
+    LOCAL_BUF(reason);
     config_t config;
     unsigned line = 0;
     int error = conf_text_parse(text, &config, &line, &reason);
@@ -243,7 +242,6 @@ int planfile_parse(struct span text, struct planfile *ret_file, struct buf *prob
             buf_printf(problem, "line %u: ", line);
         }
         buf_append(problem, buf_span(&reason));
-        buf_release(&reason);
         return error;
     }
     error = root_take(&file, config_root_setting(&config), problem);
@@ -262,12 +260,8 @@ int planfile_load(const char *path, struct planfile *ret_file, struct buf *probl
     bool is_stdin = strcmp(path, "-") == 0;
     LOCAL_BUF(text);
     LOCAL_BUF(reason);
-    int fd = is_stdin ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
-    int system_error = fd < 0 ? errno : conf_text_load(fd, PLANFILE_BYTES_MAX, &text);
+    int system_error = node_conf_load(path, PLANFILE_BYTES_MAX, &text);
     int error = system_error == 0 ? 0 : err_from_errno(system_error);
-    if (!is_stdin && fd >= 0) {
-        (void) close(fd); /* nothing was written, so no data can be lost */
-    }
     if (error != 0) {
         buf_append_text(&reason, strerror(system_error));
     } else {

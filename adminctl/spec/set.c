@@ -1,22 +1,21 @@
-/* set: change an existing configuration: set, lock and unlock fields.
- * `set` reads the stored version, and sends an Ensure with the next one. If
- * another program has used the next version in the meantime, `set` starts again, so that changes
- * made at the same time all succeed. Before each Ensure it asks what would change: a `set` that
- * changes nothing, or only locked fields, must not raise the version. */
+/* set: change an existing configuration: set, lock and unlock fields. `set` reads the stored
+ * version, and sends an Ensure with the next one. If another program has used the next version in
+ * the meantime, `set` starts again, so that changes made at the same time all succeed. Before each
+ * Ensure it asks what would change: a `set` that changes nothing, or only locked fields, must not
+ * raise the version. */
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/show/fields.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
-#include "common/show/fields.h"
 
 enum { CHANGE_TRIES = 20 };
 
@@ -129,12 +128,10 @@ static int set_ask(struct ctl *ctl, Railgun__Ensure *request, const char *group,
         request->version = version + 1;
         int error = set_once(ctl, request, &answer, &refusal);
         if (error == ERR_VERSION_CONFLICT && tries < CHANGE_TRIES) {
-            SCAN_FREE(&answer);
             continue;
         }
-        result = error != 0 ? ensure_explain(ctl, &object, error, refusal, what, false)
-                            : set_show(ctl, &object, answer);
-        break;
+        return error != 0 ? ensure_explain(ctl, &object, error, refusal, what, false)
+                          : set_show(ctl, &object, answer);
     }
     return result;
 }
@@ -159,7 +156,6 @@ static const struct option_spec set_specs[] = {
 static int set_run(struct ctl *ctl)
 {
     bool is_group = strcmp(ctl->noun, "group") == 0;
-    int result = 0;
     int first = is_group ? 2 : 1;
 
     if (ctl->argument_count == first && !configure_has_fields()) {
@@ -181,7 +177,7 @@ static int set_run(struct ctl *ctl)
     } else {
         request.stream = (Railgun__StreamSpec *) spec;
     }
-    result = set_fill(spec, ctl, first, is_group);
+    int result = set_fill(spec, ctl, first, is_group);
     if (result == 0) {
         result = set_ask(ctl, &request, is_group ? ctl->arguments[1] : NULL, ctl->what);
     }
@@ -204,7 +200,6 @@ static int lock_show(struct ctl *ctl, bool is_group, const Railgun__LockOk *answ
         output_text(out, "path", span_of(answer->locked[i]));
         output_end(out);
     }
-    output_end(out);
     return report_end(&out);
 }
 
@@ -220,17 +215,11 @@ static const char unlock_help[] =
 static int lock_run(struct ctl *ctl)
 {
     bool is_group = strcmp(ctl->noun, "group") == 0;
-    bool unlock = strcmp(ctl->verb, "unlock") == 0;
-    int result = 0;
     int first = is_group ? 2 : 1;
     struct buf texts[OPTIONS_ARGUMENTS_MAX] = {{0}};
     char *paths[OPTIONS_ARGUMENTS_MAX];
     LOCAL_MESSAGE(Railgun__LockOk, answer);
 
-    Railgun__Lock request = {MESSAGE(lock), .name = borrowed(ctl->arguments[0])};
-    if (is_group) {
-        request.group = borrowed(ctl->arguments[1]);
-    }
     for (int i = first; i < ctl->argument_count; i++) {
         struct buf *text = &texts[i - first];
         setting_path(is_group ? &railgun__group_spec__descriptor
@@ -238,20 +227,20 @@ static int lock_run(struct ctl *ctl)
                      ctl->arguments[i], text);
         paths[i - first] = borrowed(buf_text(text));
     }
-    request.has_kind = true;
-    request.kind = is_group ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
-    request.n_paths = (size_t) (ctl->argument_count - first);
-    request.paths = paths;
-    request.has_unlock = true;
-    request.unlock = unlock;
-    result = ASK(ctl, &request, ctl->what, &answer);
+    Railgun__Lock request = {
+        MESSAGE(lock),
+        WITH(kind, is_group ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM),
+        .name = borrowed(ctl->arguments[0]),
+        .group = borrowed(is_group ? ctl->arguments[1] : NULL),
+        .n_paths = (size_t) (ctl->argument_count - first),
+        .paths = paths,
+        WITH(unlock, strcmp(ctl->verb, "unlock") == 0),
+    };
+    int result = ASK(ctl, &request, ctl->what, &answer);
     for (int i = 0; i < OPTIONS_ARGUMENTS_MAX; i++) {
         buf_release(&texts[i]);
     }
-    if (result == 0) {
-        result = lock_show(ctl, is_group, answer);
-    }
-    return result;
+    return result != 0 ? result : lock_show(ctl, is_group, answer);
 }
 
 const struct command set_commands[] = {

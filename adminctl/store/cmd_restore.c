@@ -3,37 +3,32 @@
  * lost cluster are neither changed nor deleted. */
 #include <inttypes.h>
 #include <poll.h>
-#include <stdlib.h>
 #include <string.h>
-
 #include <openssl/crypto.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
-#include "common/chunk/key.h"
+#include "common/chunk/recents.h"
 #include "common/chunk/relatives.h"
-#include "common/wire/catalog.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/run/aws_address.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/backup/rebuild.h"
 #include "adminctl/base/access.h"
+#include "adminctl/base/command.h"
+#include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
+#include "adminctl/records/message.h"
 #include "adminctl/store/key_file.h"
-#include "adminctl/store/saved_users.h"
 #include "adminctl/store/live_streams.h"
+#include "adminctl/store/rewind.h"
 #include "adminctl/store/saved_objects.h"
 #include "adminctl/store/saved_records.h"
-#include "adminctl/records/message.h"
-#include "adminctl/base/namespaces.h"
-#include "adminctl/backup/rebuild.h"
-#include "adminctl/store/recent.h"
-#include "adminctl/store/rewind.h"
+#include "adminctl/store/saved_users.h"
 #include "adminctl/store/store.h"
 
 enum { WAIT_MS = 10000, LOOK_MS = 100 };
@@ -94,8 +89,7 @@ static bool is_same_store(const char *address, const char *url)
 static int use_store(struct restore_all *self, const char *url)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__STORE};
-    int result = store_send(self->ctl, &request, "use the store", &answer);
+    int result = store_ask(self->ctl, RAILGUN__CLUSTER__OP__STORE, "use the store", &answer);
     if (result != 0) {
         return result;
     }
@@ -109,9 +103,8 @@ static int use_store(struct restore_all *self, const char *url)
     self->was_set = address != NULL;
     char *spelling = mem_strdup(address != NULL ? address : url);
     SCAN_FREE(&answer);
-    request = (Railgun__Cluster) RAILGUN__CLUSTER__INIT;
-    request.has_master_key = 1;
-    request.master_key = (ProtobufCBinaryData){CHUNK_KEY_BYTES, self->keys.data};
+    Railgun__Cluster request = {MESSAGE(cluster), .has_master_key = true,
+                                .master_key = {CHUNK_KEY_BYTES, self->keys.data}};
     result = result == 0 ? store_use(self->ctl, spelling, &request, &answer) : result;
     mem_free(spelling);
     return result;
@@ -133,10 +126,8 @@ static void wait_for_store(struct restore_all *self)
 /* Leave the cluster as it was: no stream was restored. */
 static void unset_store(struct restore_all *self)
 {
-    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__UNSET_STORE};
-    if (!self->was_set) {
-        (void) store_send(self->ctl, &request, "unset the store", &answer); /* prints errors */
+    if (!self->was_set) { /* errors are printed */
+        (void) store_ask(self->ctl, RAILGUN__CLUSTER__OP__UNSET_STORE, "unset the store", NULL);
     }
 }
 
@@ -173,8 +164,7 @@ static int find_cluster(struct restore_all *self)
     struct uuid own;
     struct uuid owner = {{0}};
     bool is_named = !uuid_is_nil(cluster);
-    Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__STORE};
-    int result = store_send(self->ctl, &request, "use the store", &answer);
+    int result = store_ask(self->ctl, RAILGUN__CLUSTER__OP__STORE, "use the store", &answer);
     if (result != 0) {
         return result;
     }
@@ -370,7 +360,7 @@ static int add_stream(struct restore_all *self, struct ctl *ctl, struct lost_str
                  stream->path, backup->name, backup->spec->max_age_ms);
         backup->spec->max_age_ms = 0;
     }
-    int result = rebuild_create_from(ctl, backup->name, backup, &backup->stream_id, id, &is_new);
+    int result = rebuild_create(ctl, backup->name, backup, &backup->stream_id, id, &is_new);
     if (result == 0 && !is_new && stream->end == 0) {
         return ctl_refuse(ERR_DIFFERS,
                           "stream '%s' was created during the restore: stop the program that does "
@@ -435,7 +425,7 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
         }
         result = lost_outputs_send(ctl, &all[i], all, count);
         for (size_t j = 0; result == 0 && j < backup->group_count; j++) {
-            result = rebuild_group_from(ctl, backup->name, &backup->groups[j], &backup->stream_id);
+            result = rebuild_group(ctl, backup->name, &backup->groups[j], &backup->stream_id);
         }
         if (result == 0 && all[i].entry != NULL) {
             result = lost_access_locks(ctl, all[i].entry);
@@ -604,14 +594,13 @@ static int show(const struct restore_all *self)
 {
     const struct lost_live *live = &self->live;
     const Railgun__StoreCopy *list = live->copies[0]->list;
-    struct output *out = output_new(self->ctl->format);
+    struct output *out = report_object(self->ctl);
     uint64_t records = 0;
     uint64_t missing = 0;
     for (size_t i = 0; i < live->count; i++) {
         records += live->items[i].is_open ? 0 : records_of(&live->items[i]);
         missing += live->items[i].is_open ? 0 : live->items[i].missing;
     }
-    output_object(out, NULL);
     output_number(out, "streams", live->count - self->existing);
     output_number(out, "records", records);
     output_number(out, "existing", self->existing);

@@ -1,39 +1,27 @@
 /* store: the object store, where old records are kept. */
 #include <stdlib.h>
 #include <string.h>
-
 #include <openssl/crypto.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
+#include "common/base/hex.h"
 #include "common/base/invariant.h"
 #include "common/base/rand.h"
-#include "common/chunk/key.h"
+#include "common/chunk/chunk.h"
 #include "common/run/aws_address.h"
 #include "common/run/credentials.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
-#include "adminctl/base/request.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/health.h"
+#include "adminctl/base/request.h"
 #include "adminctl/store/key_check.h"
 #include "adminctl/store/key_file.h"
-#include "adminctl/store/store.h"
 #include "adminctl/store/missing.h"
+#include "adminctl/store/store.h"
 #include "adminctl/store/stored_key.h"
-
-static int store_ask(struct ctl *ctl, Railgun__Cluster__Op op, const char *what,
-                     Railgun__ClusterOk **ret_answer)
-{
-    Railgun__Cluster request = {MESSAGE(cluster), .op = op};
-    return store_send(ctl, &request, what, ret_answer);
-}
-
-static void put_text(struct output *out, const char *name, const char *text)
-{
-    output_text(out, name, span_or_empty(text));
-}
 
 /* Print the address and state of the store. `behind` may be NULL. */
 static int store_show(const struct ctl *ctl, const Railgun__ClusterOk *answer, const char *behind)
@@ -42,36 +30,32 @@ static int store_show(const struct ctl *ctl, const Railgun__ClusterOk *answer, c
     INVARIANT(answer != NULL); /* store_ask returned 0 */
     const Railgun__StoreInfo *store = answer->store != NULL ? answer->store : &none;
     struct output *out = report_object(ctl);
-    put_text(out, "address", store->address);
-    put_text(out, "state", store->address != NULL ? store->state : "not set");
+    output_text(out, "address", span_or_empty(store->address));
+    output_text(out, "state", span_or_empty(store->address != NULL ? store->state : "not set"));
     if (store->address != NULL) {
         char human[32];
-        put_text(out, "problem", store->problem);
-        put_text(out, "access_key", store->access_key);
-        output_text(out, "changed", span_of(output_time_us(store->changed_us, human)));
+        report_columns(out, &store->base, "problem access_key changed=changed_us:time");
         output_text(
             out, "master_key_made",
             span_of(store->has_key_made_us ? output_time_us(store->key_made_us, human) : ""));
-        output_number(out, "old_master_keys", store->old_keys);
-        put_text(out, "old_master_keys_needed_by", store->old_keys_for);
+        report_columns(out, &store->base,
+                       "old_master_keys=old_keys old_master_keys_needed_by=old_keys_for");
     }
     if (store->has_max_lag_ms) {
-        char human[32];
-        put_text(out, "max_lag", output_duration(store->max_lag_ms, human));
+        report_columns(out, &store->base, "max_lag=max_lag_ms:duration_if_set");
     }
     if (behind != NULL && store->address != NULL) {
-        put_text(out, "behind", behind);
+        output_text(out, "behind", span_or_empty(behind));
     }
     if (store->cache != NULL && store->cache[0] != '\0') {
         bool is_known = store->state != NULL && strcmp(store->state, "unknown") != 0;
-        put_text(out, "cache", store->cache);
-        put_text(out, "cache_state",
-                 !is_known                      ? "unknown"
-                 : store->cache_problem == NULL ? "works"
-                                                : "fails");
-        put_text(out, "cache_problem", store->cache_problem);
+        output_text(out, "cache", span_or_empty(store->cache));
+        output_text(out, "cache_state",
+                    span_or_empty(!is_known                      ? "unknown"
+                                  : store->cache_problem == NULL ? "works"
+                                                                 : "fails"));
+        output_text(out, "cache_problem", span_or_empty(store->cache_problem));
     }
-    output_end(out);
     return report_end(&out);
 }
 
@@ -113,22 +97,16 @@ int store_use(struct ctl *ctl, const char *url, Railgun__Cluster *request,
               Railgun__ClusterOk **ret_answer)
 {
     struct credentials found = {0};
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     LOCAL_BUF(complete);
-    Railgun__StoreAddress address = RAILGUN__STORE_ADDRESS__INIT;
     bool is_s3 = url != NULL && strncmp(url, "s3:", 3) == 0;
     int error = is_s3 ? complete_address(url, &complete, &problem) : ERR_NOT_FOUND;
     url = error == 0 ? buf_text(&complete) : url;
     error = error == 0 ? credentials_find(&found, &problem) : error;
     if (error != 0 && error != ERR_NOT_FOUND) {
-        int result = ctl_refuse(ERR_BAD_CONFIG, "cannot set the store: %s", buf_text(&problem));
-        buf_release(&problem);
-        return result;
+        return ctl_refuse(ERR_BAD_CONFIG, "cannot set the store: %s", buf_text(&problem));
     }
-    buf_release(&problem);
-    if (url != NULL) {
-        address.address = borrowed(url);
-    }
+    Railgun__StoreAddress address = {MESSAGE(store_address), .address = borrowed(url)};
     if (error == 0) {
         address.access_key = found.access_key;
         address.secret_key = found.secret_key;
@@ -191,7 +169,7 @@ static int store_cache(struct ctl *ctl)
     const char *password = getenv("REDISCLI_AUTH");
     Railgun__StoreAddress address = {MESSAGE(store_address),
                                      .cache = borrowed(strcmp(url, "off") == 0 ? "" : url),
-                                     .cache_password = borrowed(password != NULL ? password : "")};
+                                     .cache_password = borrowed(or_empty(password))};
     Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__SET_STORE,
                                 .store = &address};
     int result = store_send(ctl, &request, "use this cache", &answer);
@@ -325,9 +303,7 @@ static int store_check(struct ctl *ctl)
 static int print_key(const uint8_t *key, size_t size)
 {
     LOCAL_BUF(line);
-    for (size_t i = 0; i < size; i++) {
-        buf_printf(&line, "%02x", key[i]);
-    }
+    hex_append(&line, span_make(key, size));
     buf_append_byte(&line, '\n');
     int error = output_write(buf_span(&line));
     OPENSSL_cleanse(line.data, line.size);

@@ -5,11 +5,10 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-
 #include <openssl/crypto.h>
 
 #include "common/base/err.h"
-#include "common/chunk/key.h"
+#include "common/chunk/chunk.h"
 
 #include "adminctl/base/ctl.h"
 
@@ -36,9 +35,7 @@ bool key_file_read(struct span text, struct buf *out)
     for (size_t end = keys.size; is_good && end != 0; end -= CHUNK_KEY_BYTES) {
         buf_append(out, span_make(keys.data + end - CHUNK_KEY_BYTES, CHUNK_KEY_BYTES));
     }
-    if (keys.size != 0) {
-        OPENSSL_cleanse(keys.data, keys.size);
-    }
+    buf_erase(&keys);
     return is_good;
 }
 
@@ -71,9 +68,7 @@ int key_file_open(const char *path, struct buf *out)
         return ctl_refuse(error, "cannot read the key file '%s': %s", path, err_reason(error));
     }
     bool is_good = key_file_read(buf_span(&text), out);
-    if (text.size != 0) {
-        OPENSSL_cleanse(text.data, text.size);
-    }
+    buf_erase(&text);
     return is_good ? 0
                    : ctl_refuse(ERR_BAD_FORMAT,
                                 "'%s' has no master key: 64 hexadecimal digits, as `adminctl store "

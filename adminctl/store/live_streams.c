@@ -10,7 +10,6 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/chunk/relatives.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/ctl.h"
 #include "adminctl/store/merge.h"
@@ -455,8 +454,7 @@ static int compare_paths(const void *a, const void *b)
     const char *second = ((const struct lost_stream *) b)->path;
     struct span one = name_path_namespace(span_of(first));
     struct span other = name_path_namespace(span_of(second));
-    int order = memcmp(one.data, other.data, one.size < other.size ? one.size : other.size);
-    order = order != 0 ? order : (one.size > other.size) - (one.size < other.size);
+    int order = span_compare(one, other);
     return order != 0 ? order : strcmp(first, second);
 }
 

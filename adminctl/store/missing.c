@@ -9,9 +9,8 @@
 #include "common/base/err.h"
 #include "common/wire/scan.h"
 
-#include "adminctl/base/access.h"
-#include "adminctl/base/request.h"
 #include "adminctl/base/namespaces.h"
+#include "adminctl/base/request.h"
 
 enum {
     CHECK_NEWEST = 1, /* Describe.check */

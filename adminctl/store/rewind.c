@@ -4,9 +4,7 @@
 #include <inttypes.h>
 
 #include "common/base/minmax.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "common/wire/rewind.h"
 
 #include "adminctl/base/ctl.h"

@@ -1,5 +1,4 @@
 /* saved_catalog: see the header. Changes nothing in the store. */
-#include "adminctl/store/reader.h"
 #include "adminctl/store/saved_catalog.h"
 
 #include <poll.h>
@@ -13,12 +12,10 @@
 #include "common/chunk/relatives.h"
 #include "common/chunk/stream_head.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
-#include "adminctl/store/saved_streams.h"
+#include "adminctl/store/reader.h"
 #include "adminctl/store/store.h"
 
 enum {

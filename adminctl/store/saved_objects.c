@@ -9,6 +9,7 @@
 
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/base/search.h"
 #include "common/chunk/key.h"
 
 struct listed {
@@ -200,16 +201,9 @@ static int open_object(const struct lost_objects *self, struct lost_piece *piece
 /* The index of the first object with this mark that ends at this offset, or after it. */
 static size_t index_of(const struct lost_objects *self, uint64_t mark, uint64_t offset)
 {
-    size_t low = 0;
-    for (size_t high = self->count; low < high;) {
-        size_t middle = low + (high - low) / 2;
-        if (order(&self->items[middle].object, mark, offset) < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    size_t at;
+    SEARCH_SORTED(at, self->count, order(&self->items[at].object, mark, offset) < 0);
+    return at;
 }
 
 /* Look among the objects with this mark for one with this record. One that the store does not give
@@ -248,16 +242,9 @@ static int find_marked(const struct lost_objects *self, const struct lost_mark *
 /* The index of the last mark that begins at this offset or before it; 0 if there is none. */
 static size_t mark_of(const struct lost_stream *stream, uint64_t offset)
 {
-    size_t low = 0;
-    for (size_t high = stream->mark_count; low + 1 < high;) {
-        size_t middle = low + (high - low) / 2;
-        if (stream->marks[middle].from <= offset) {
-            low = middle;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    size_t at;
+    SEARCH_SORTED(at, stream->mark_count, stream->marks[at].from <= offset);
+    return at != 0 ? at - 1 : 0;
 }
 
 int lost_find(const struct lost_objects *self, uint64_t *offset, struct lost_piece *ret_piece)

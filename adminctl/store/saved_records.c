@@ -9,11 +9,12 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/view.h"
 
-#include "adminctl/base/ctl.h"
-#include "adminctl/store/saved_objects.h"
 #include "adminctl/backup/rebuild.h"
+#include "adminctl/base/ctl.h"
 #include "adminctl/store/recent.h"
+#include "adminctl/store/saved_objects.h"
 
 enum {
     COPIED_BYTES = 4 << 20,       /* of the newest records, see copy_newest */

@@ -1,29 +1,24 @@
 /* saved_streams: see the header. Owns nothing between calls. */
-#include "adminctl/store/reader.h"
 #include "adminctl/store/saved_streams.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
 #include <openssl/crypto.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/chunk/key.h"
+#include "common/chunk/recents.h"
 #include "common/chunk/relatives.h"
 #include "common/chunk/stream_head.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
-#include "adminctl/base/request.h"
-#include "adminctl/base/ctl.h"
 #include "adminctl/backup/rebuild.h"
-#include "adminctl/store/recent.h"
-#include "adminctl/store/store.h"
+#include "adminctl/base/ctl.h"
+#include "adminctl/store/reader.h"
 
 enum {
     FOLDER_BYTES = 35, /* h/, 32 digits and a / */

@@ -1,8 +1,6 @@
 /* saved_users: see the header. Tokens are copied as their hashes, so programs keep theirs. */
 #include "adminctl/store/saved_users.h"
 
-#include <string.h>
-
 #include "common/access/users.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
@@ -43,7 +41,12 @@ static void put_token(Railgun__Access *request, Railgun__UserToken *token, uint6
 static int add_user(struct ctl *ctl, const Railgun__User *user, uint64_t *made)
 {
     uint64_t now_us = timesource_real_us(timesource_system());
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
+    Railgun__Access request = {
+        MESSAGE(access),      WITH(op, RAILGUN__ACCESS__OP__ADD_USER),
+        .user = user->name,   .namespace_ = user->namespace_,
+        .roles = user->roles, .n_roles = user->n_roles,
+        .rules = user->rules, .n_rules = user->n_rules,
+    };
     bool is_new = false;
     size_t next = 0;
     while (next < user->n_tokens && is_over(user->tokens[next], now_us)) {
@@ -52,14 +55,6 @@ static int add_user(struct ctl *ctl, const Railgun__User *user, uint64_t *made)
     if (next < user->n_tokens) { /* if the command is interrupted, the user has a token */
         put_token(&request, user->tokens[next], now_us);
     }
-    request.has_op = 1;
-    request.op = RAILGUN__ACCESS__OP__ADD_USER;
-    request.user = user->name;
-    request.namespace_ = user->namespace_;
-    request.roles = user->roles;
-    request.n_roles = user->n_roles;
-    request.rules = user->rules;
-    request.n_rules = user->n_rules;
     int result = change(ctl, &request, "restore a user", &is_new);
     *made += is_new;
     for (size_t i = next + 1; result == 0 && is_new && i < user->n_tokens; i++) {
@@ -67,10 +62,8 @@ static int add_user(struct ctl *ctl, const Railgun__User *user, uint64_t *made)
         if (is_over(user->tokens[i], now_us)) {
             continue;
         }
-        request = (Railgun__Access) RAILGUN__ACCESS__INIT;
-        request.has_op = 1;
-        request.op = RAILGUN__ACCESS__OP__ADD_TOKEN;
-        request.user = user->name;
+        request = (Railgun__Access){MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__ADD_TOKEN),
+                                    .user = user->name};
         put_token(&request, user->tokens[i], now_us);
         result = change(ctl, &request, "restore the token of a user", &is_added);
     }

@@ -6,7 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/backoff.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -15,13 +14,13 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
-#include "adminctl/base/request.h"
-#include "adminctl/store/reader.h"
-#include "adminctl/store/saved_streams.h"
-#include "adminctl/store/saved_catalog.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/namespaces.h"
-#include "adminctl/store/store.h"
+#include "adminctl/base/request.h"
 #include "adminctl/store/missing.h"
+#include "adminctl/store/reader.h"
+#include "adminctl/store/saved_catalog.h"
+#include "adminctl/store/store.h"
 
 enum {
     LOOK_MS = 200,

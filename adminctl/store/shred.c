@@ -1,5 +1,4 @@
 /* shred: see the header. Deletes nothing: logd does that (logd/ship/clean.h). */
-#include "adminctl/store/reader.h"
 #include "adminctl/store/shred.h"
 
 #include "common/base/err.h"
@@ -7,7 +6,7 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
-#include "adminctl/store/saved_streams.h"
+#include "adminctl/store/reader.h"
 #include "adminctl/store/saved_catalog.h"
 #include "adminctl/store/store.h"
 

@@ -26,3 +26,10 @@ int store_send(struct ctl *ctl, Railgun__Cluster *request, const char *what,
     }
     return ask_explain(ctl, error, refusal, what);
 }
+
+int store_ask(struct ctl *ctl, Railgun__Cluster__Op op, const char *what,
+              Railgun__ClusterOk **ret_answer)
+{
+    Railgun__Cluster request = {MESSAGE(cluster), .op = op};
+    return store_send(ctl, &request, what, ret_answer);
+}

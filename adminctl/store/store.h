@@ -11,6 +11,8 @@
  * that the node gives says also what to do. */
 int store_send(struct ctl *ctl, Railgun__Cluster *request, const char *what,
                Railgun__ClusterOk **ret_answer);
+int store_ask(struct ctl *ctl, Railgun__Cluster__Op op, const char *what,
+              Railgun__ClusterOk **ret_answer);
 /* Set the store at this address, with the credentials of this shell. NULL: the one in use. The
  * request may have `take_over` or `master_key`. Returns the same. */
 int store_use(struct ctl *ctl, const char *url, Railgun__Cluster *request,

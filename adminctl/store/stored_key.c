@@ -2,12 +2,10 @@
  * and so needs no lock. */
 #include "adminctl/store/stored_key.h"
 
-#include <unistd.h>
-
 #include <openssl/crypto.h>
 
 #include "common/base/err.h"
-#include "common/chunk/key.h"
+#include "common/chunk/chunk.h"
 #include "common/run/small_file.h"
 #include "common/store/fs.h"
 #include "common/wire/tier.view.h"

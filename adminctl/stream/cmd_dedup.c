@@ -1,5 +1,4 @@
 /* dedup: the message IDs that a stream remembers. */
-#include <stdio.h>
 #include <string.h>
 
 #include "adminctl/base/command.h"

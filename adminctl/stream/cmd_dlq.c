@@ -3,13 +3,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/scan.h"
 
-#include "adminctl/base/request.h"
+#include "adminctl/base/command.h"
 #include "adminctl/records/format.h"
 
 static int dlq_fail(struct ctl *ctl, int result)
@@ -86,13 +84,11 @@ static int show_record(struct ctl *ctl, const char *stream, const char *group,
                           "The stream itself may still have the record",
                           letter->offset, dlq_stream);
     }
-    if (ctl->format == OUTPUT_JSON) {
-        format_json(&text, &record);
-    } else {
-        format_record(&text,
-                      "offset  %o\\nstored  %t\\nid      %i\\nkey     %k\\nheaders %h\\n\\n%p\\n",
-                      &record);
-    }
+    format_record(&text,
+                  ctl->format == OUTPUT_JSON
+                      ? NULL
+                      : "offset  %o\\nstored  %t\\nid      %i\\nkey     %k\\nheaders %h\\n\\n%p\\n",
+                  &record);
     bool is_printed = output_write(buf_span(&text)) != ERR_IO;
     rg_reader_close(&reader);
     return is_printed ? CTL_OK : CTL_FAILED;

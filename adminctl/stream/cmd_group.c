@@ -1,17 +1,10 @@
 /* group: ls, info, pending and delete. ensure is in configure.c; pause, resume, seek and release
  * are in group_control.c. */
-#include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
+#include "common/show/info.h"
+#include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/command.h"
-#include "common/base/err.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/scan.h"
-
 #include "adminctl/base/request.h"
-#include "adminctl/spec/configure.h"
-#include "adminctl/spec/ensure.h"
 
 static int group_ls(struct ctl *ctl)
 {
@@ -20,17 +13,10 @@ static int group_ls(struct ctl *ctl)
     return ask_list(ctl, &request, "list groups", show_group_item);
 }
 
-static int group_info(struct ctl *ctl)
+static void put_info(struct output *out, const void *info, const void *answer)
 {
-    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-
-    int result = ask_describe(ctl, ctl->arguments[0], ctl->arguments[1], ctl->what, &answer);
-    if (result != 0) {
-        return result;
-    }
-    struct output *out = output_new(ctl->format);
-    show_group(out, answer->group);
-    return report_end(&out);
+    (void) answer;
+    show_group(out, info);
 }
 
 static struct command_page given_page = {.cursor = "last", .limit = 1000};
@@ -67,7 +53,9 @@ const struct command group_commands[] = {
      .help = "Show the position of a group and its members. floor: all records up to this offset "
              "are acknowledged; lag: number of records that are not.",
      .what = "describe group '$2' of stream '$1'",
-     .run = group_info},
+     .request = "describe kind=group name=$1 group=$2",
+     .part = "group",
+     .put = put_info},
     {.usage = "adminctl group pending STREAM GROUP [--after OFFSET] [--limit N]",
      .summary = "show messages that are not acknowledged, and who has them",
      .help = "List the messages that are not acknowledged: offsets, the member that has them, for "

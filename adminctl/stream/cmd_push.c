@@ -1,20 +1,15 @@
 /* push: creates, lists and controls pushes. A push is a group, so the commands of groups and dead
  * letters work for it, too. Must never show a secret that the server has not stored. */
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <stdio.h>
-#include <unistd.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/text.h"
-#include "common/run/conf_text.h"
 #include "common/show/info.h"
-#include "common/wire/fields.h"
 #include "common/wire/push_secret.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/base/command.h"
+#include "adminctl/base/node_conf.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
@@ -63,7 +58,6 @@ static int show_result(const struct ctl *ctl, const char *result, const char *se
     if (secret != NULL) {
         output_text(out, "secret", span_of(secret));
     }
-    output_end(out);
     int error = output_finish(&out);
     if (secret != NULL) {
         ctl_note("give the secret to the receiver: it is not shown again");
@@ -78,11 +72,7 @@ static int file_read(const char *option, const char *path, struct buf *out)
 {
     struct buf file = {0};
     struct buf text = {0};
-    int fd = strcmp(path, "-") == 0 ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC);
-    int problem = fd < 0 ? errno : conf_text_load(fd, SECRET_FILE_MAX, &file);
-    if (fd >= 0) {
-        (void) close(fd); /* only read */
-    }
+    int problem = node_conf_load(path, SECRET_FILE_MAX, &file);
     text_decode(buf_span(&file), &text);
     buf_append(out, text_trim(buf_span(&text)));
     buf_erase(&file);

@@ -1,19 +1,19 @@
 /* stream: ls and info. ensure is in configure.c, purge in purge.c, verify in
  * verify.c, export and import in backup/export.c, backup in backup/backup.c, restore in
  * backup/restore.c, delete in delete.c. */
-#include <stdio.h>
-#include <string.h>
+#include "common/show/info.h"
+#include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/command.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/scan.h"
-
 #include "adminctl/base/request.h"
-#include "adminctl/backup/manifest.h"
-#include "adminctl/repair/command.h"
-#include "adminctl/spec/configure.h"
-#include "adminctl/spec/ensure.h"
-#include "adminctl/stream/delete.h"
+
+static void put_deleted(struct output *out, const Railgun__ListItem *item)
+{
+    output_text(out, "name", span_of(item->name));
+    ensure_put_stream_id(out, item->stream_id);
+    report_columns(out, &item->base,
+                   "deleted=deleted_us:time undelete_until=undelete_until_us:time description");
+}
 
 static const char *given_prefix;
 static bool given_deleted;
@@ -24,25 +24,20 @@ static const struct option_spec stream_ls_specs[] = {
 
 static int stream_ls(struct ctl *ctl)
 {
+    Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM,
+                             .counts = !given_deleted, .prefix = borrowed(given_prefix)};
     if (given_deleted) {
-        return delete_list_streams(ctl, given_prefix);
+        request.has_deleted = request.deleted = request.has_limit = true;
+        request.limit = UINT32_MAX;
+        return ask_list(ctl, &request, "list deleted streams", put_deleted);
     }
-    Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM, .counts = true,
-                             .prefix = borrowed(given_prefix)};
     return ask_list(ctl, &request, "list streams", show_stream_item);
 }
 
-static int stream_info(struct ctl *ctl)
+static void put_info(struct output *out, const void *info, const void *answer)
 {
-    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-
-    int result = ask_describe(ctl, ctl->arguments[0], NULL, ctl->what, &answer);
-    if (result != 0) {
-        return result;
-    }
-    struct output *out = output_new(ctl->format);
-    show_stream(out, answer->stream);
-    return report_end(&out);
+    (void) answer;
+    show_stream(out, info);
 }
 
 const struct command stream_commands[] = {
@@ -61,6 +56,8 @@ const struct command stream_commands[] = {
              "ranges if there are any. If the stream is unavailable, the error names the nodes of "
              "its replicas.",
      .what = "describe stream '$1'",
-     .run = stream_info},
+     .request = "describe kind=stream name=$1",
+     .part = "stream",
+     .put = put_info},
     {0},
 };

@@ -1,24 +1,18 @@
-/* delete: see the header. Deletes a stream only after the user has repeated its name. */
-#include "adminctl/stream/delete.h"
-
-#include <stdio.h>
-#include <string.h>
-
-#include "adminctl/base/command.h"
+/* stream delete and undelete. Deletes a stream only after the user has repeated its name. */
 #include "common/base/err.h"
 #include "common/base/uuid.h"
+#include "common/show/info.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
-#include "adminctl/spec/ensure.h"
 #include "adminctl/store/shred.h"
 #include "adminctl/store/store.h"
 
-/* Parse a stream's ID. Returns 0 with *ret_has_id (false if `text` is NULL), or an exit code. */
-static int id_parse(const char *text, struct uuid *ret_id, bool *ret_has_id)
+/* Parse a stream's ID, unless `text` is NULL. Returns 0 or an exit code. */
+static int id_parse(const char *text, struct uuid *ret_id)
 {
-    *ret_has_id = text != NULL;
     if (text != NULL && uuid_parse(span_of(text), ret_id) != 0) {
         return ctl_usage(
             "stream: --id must be a stream ID as shown by `stream ls --deleted`, not '%s'", text);
@@ -34,7 +28,6 @@ static int show_deleted(const struct ctl *ctl, const char *name, const Railgun__
     if (is_shredded) {
         output_boolean(out, "shredded", true);
     }
-    output_end(out);
     if (is_shredded) {
         ctl_note("the nodes' journals, backups and copies of the store still have its records. "
                  "Those of the store cannot be read any more once you have changed the master key "
@@ -44,70 +37,69 @@ static int show_deleted(const struct ctl *ctl, const char *name, const Railgun__
 }
 
 static bool given_now;
-static bool given_shreds;
-static const char *given_id_text;
+static bool given_shred;
+static const char *given_id;
 static const struct option_spec stream_delete_specs[] = {
     {"now", 0, OPTION_FLAG, &given_now, NULL,
      "delete it for ever, so that it cannot be undeleted; also works after an ordinary delete"},
-    {"shred", 0, OPTION_FLAG, &given_shreds, NULL,
+    {"shred", 0, OPTION_FLAG, &given_shred, NULL,
      "as --now, and wait until its key and records are deleted in the object store"},
-    {"id", 0, OPTION_TEXT, &given_id_text, "ID", "only the stream with this ID"}};
+    {"id", 0, OPTION_TEXT, &given_id, "ID", "only the stream with this ID"}};
 
 static int stream_delete(struct ctl *ctl)
 {
     struct uuid id = {{0}};
-    bool has_id = false;
     LOCAL_MESSAGE(Railgun__DeleteOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
     struct shred shred = {0};
 
-    int result = id_parse(given_id_text, &id, &has_id);
+    int result = id_parse(given_id, &id);
     if (result != 0) {
         return result;
     }
-    Railgun__Delete request = {MESSAGE(delete), .name = borrowed(ctl->arguments[0])};
-    result = given_shreds ? store_require(ctl, NULL) : ctl_connect(ctl);
+    Railgun__Delete request = {
+        MESSAGE(delete),
+        .name = borrowed(ctl->arguments[0]),
+        WITH(kind, RAILGUN__KIND__KIND_STREAM),
+        WITH(reads_unconfirmed, true),
+        .has_now = given_now || given_shred,
+        .now = given_now || given_shred,
+        .has_stream_id = given_id != NULL,
+        .stream_id = {sizeof(id.bytes), id.bytes},
+    };
+    result = given_shred ? store_require(ctl, NULL) : ctl_connect(ctl);
     result =
-        result == 0 && given_shreds ? shred_begin(ctl, request.name, ctl->what, &shred) : result;
+        result == 0 && given_shred ? shred_begin(ctl, request.name, ctl->what, &shred) : result;
     if (result != 0) {
         return result;
     }
-    request.has_kind = true;
-    request.kind = RAILGUN__KIND__KIND_STREAM;
-    request.has_reads_unconfirmed = true;
-    request.reads_unconfirmed = true;
-    request.has_now = given_now || given_shreds;
-    request.now = given_now || given_shreds;
-    request.has_stream_id = has_id;
-    request.stream_id = (ProtobufCBinaryData){sizeof(id.bytes), id.bytes};
     int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
-    if (error == ERR_NOT_FOUND && given_shreds &&
-        has_id) { /* deleted for good: wait for its objects */
+    if (error == ERR_NOT_FOUND && given_shred &&
+        given_id != NULL) { /* deleted for good: wait for its objects */
         return shred_wait(ctl, &shred, uuid_span(&id));
     }
     if (error != 0) {
         return ask_explain(ctl, error, refusal, ctl->what);
     }
-    result = given_shreds ? shred_wait(ctl, &shred, bytes_of(answer->stream_id)) : 0;
-    return result == 0 ? show_deleted(ctl, ctl->arguments[0], answer, given_shreds) : result;
+    result = given_shred ? shred_wait(ctl, &shred, bytes_of(answer->stream_id)) : 0;
+    return result == 0 ? show_deleted(ctl, ctl->arguments[0], answer, given_shred) : result;
 }
 
 static const struct option_spec stream_undelete_specs[] = {
-    {"id", 0, OPTION_TEXT, &given_id_text, "ID",
+    {"id", 0, OPTION_TEXT, &given_id, "ID",
      "which one, if several with that name were deleted (see `stream ls --deleted`)"}};
 
 static int stream_undelete(struct ctl *ctl)
 {
     struct uuid id = {{0}};
-    bool has_id = false;
     LOCAL_MESSAGE(Railgun__UndeleteOk, answer);
 
-    int result = id_parse(given_id_text, &id, &has_id);
+    int result = id_parse(given_id, &id);
     if (result != 0) {
         return result;
     }
     Railgun__Undelete request = {MESSAGE(undelete), .name = borrowed(ctl->arguments[0]),
-                                 .has_stream_id = has_id,
+                                 .has_stream_id = given_id != NULL,
                                  .stream_id = {sizeof(id.bytes), id.bytes}};
     result = ASK(ctl, &request, ctl->what, &answer);
     if (result != 0) {
@@ -118,23 +110,6 @@ static int stream_undelete(struct ctl *ctl)
     output_text(out, "result", span_of("undeleted"));
     ensure_put_stream_id(out, answer->stream_id);
     return report_end(&out);
-}
-
-static void put_deleted(struct output *out, const Railgun__ListItem *item)
-{
-    output_text(out, "name", span_of(item->name));
-    ensure_put_stream_id(out, item->stream_id);
-    report_columns(out, &item->base,
-                   "deleted=deleted_us:time undelete_until=undelete_until_us:time description");
-}
-
-int delete_list_streams(struct ctl *ctl, const char *prefix)
-{
-    Railgun__List request = {
-        MESSAGE(list),           .kind = RAILGUN__KIND__KIND_STREAM, WITH(deleted, true),
-        WITH(limit, UINT32_MAX), .prefix = borrowed(prefix),
-    };
-    return ask_list(ctl, &request, "list deleted streams", put_deleted);
 }
 
 const struct command delete_commands[] = {

@@ -1,9 +1,9 @@
 /* group pause, resume, seek, release. When the command ends, the change is durable. */
-#include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/str.h"
+
+#include "adminctl/base/command.h"
 
 static int pause_or_resume(struct ctl *ctl)
 {

@@ -1,13 +1,10 @@
 /* move: choose the nodes that have the replicas of a stream. */
-#include <inttypes.h>
-#include <stdio.h>
-
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 
 enum { NODES_MAX = 5 };
@@ -15,24 +12,16 @@ enum { NODES_MAX = 5 };
 /* Read "1,2,4"; spaces may stand around the numbers. Returns their number, or 0. */
 static size_t read_nodes(const char *text, uint32_t nodes[NODES_MAX])
 {
-    struct span rest = span_of(text);
-    for (size_t count = 0; count < NODES_MAX;) {
-        size_t size = 0;
+    size_t count = 0;
+    for (struct span rest = span_of(text); rest.size != 0;) {
         uint64_t number = 0;
-        while (size < rest.size && rest.data[size] != ',') {
-            size++;
-        }
-        if (str_to_u64(str_trim(span_make(rest.data, size)), &number) < 0 || number == 0 ||
-            number > UINT32_MAX) {
+        if (count == NODES_MAX || str_to_u64(str_trim(str_take(&rest, ',')), &number) < 0 ||
+            number == 0 || number > UINT32_MAX) {
             return 0;
         }
         nodes[count++] = (uint32_t) number;
-        if (size == rest.size) {
-            return count;
-        }
-        rest = span_make(rest.data + size + 1, rest.size - size - 1);
     }
-    return 0;
+    return str_ends_with(text, ",") ? 0 : count;
 }
 
 /* Are all replicas on these nodes already? */
@@ -90,16 +79,8 @@ static int stream_move(struct ctl *ctl)
     request.n_nodes = count;
     request.nodes = nodes;
     result = send_move(ctl, &request, ctl->what);
-    if (result != 0) {
-        return result;
-    }
-    struct output *out = report_object(ctl);
-    output_text(out, "stream", span_of(ctl->arguments[0]));
-    output_text(out, "result",
-                span_of(given_automatic ? "automatic"
-                        : is_unchanged  ? "unchanged"
-                                        : "moving"));
-    return report_end(&out);
+    const char *done = given_automatic ? "automatic" : is_unchanged ? "unchanged" : "moving";
+    return result != 0 ? result : report_result(ctl, "stream", ctl->arguments[0], done);
 }
 
 const struct command move_commands[] = {

@@ -5,18 +5,18 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "adminctl/base/command.h"
 #include "common/base/err.h"
 #include "common/base/name.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
-#include "adminctl/base/request.h"
-#include "adminctl/stream/compare.h"
+#include "adminctl/base/command.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/progress.h"
-#include "adminctl/store/store.h"
+#include "adminctl/base/request.h"
 #include "adminctl/store/missing.h"
+#include "adminctl/store/store.h"
+#include "adminctl/stream/compare.h"
 
 enum {
     VERIFY_DEGRADED = 3, /* exit code, as of `cluster status` */
@@ -137,8 +137,8 @@ static int verify_store(struct verifying *self)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, state);
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    Railgun__Cluster request = {MESSAGE(cluster), .op = RAILGUN__CLUSTER__OP__STORE};
-    int result = store_send(self->ctl, &request, "get the state of the store", &state);
+    int result =
+        store_ask(self->ctl, RAILGUN__CLUSTER__OP__STORE, "get the state of the store", &state);
     const Railgun__StoreInfo *store = state != NULL ? state->store : NULL;
     if (result == 0 && (store == NULL || store->address == NULL)) {
         ctl_note("no store is set, so the objects of stream '%s' are not verified", self->name);
@@ -220,14 +220,12 @@ static int stream_verify(struct ctl *ctl)
         return ctl_usage("stream verify: give the names of streams, or --all");
     }
     struct verifying self = {
-        .ctl = ctl, .out = output_new(ctl->format), .shows_paths = ctl->namespace_ == NULL};
-    output_list(self.out, NULL);
+        .ctl = ctl, .out = report_list(ctl), .shows_paths = ctl->namespace_ == NULL};
     int result = given_all ? namespaces_each_stream(ctl, verify_stream, &self) : 0;
     self.exit_code = result != 0 ? result : self.exit_code;
     for (int i = 0; i < ctl->argument_count && (result == 0 || result == CTL_NOT_FOUND); i++) {
         result = verify_stream(&self, ctl, ctl->arguments[i]);
     }
-    output_end(self.out);
     if (self.exit_code != CTL_OK && !self.has_rows) { /* only an error was printed */
         output_discard(&self.out);
         return self.exit_code;
