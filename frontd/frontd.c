@@ -46,6 +46,7 @@
 #include "frontd/switch/inlet.h"
 #include "frontd/conn/limits.h"
 #include "frontd/conn/listener.h"
+#include "frontd/responses/asked.h"
 #include "frontd/responses/responses.h"
 #include "frontd/rgp/frames.h"
 #include "frontd/session/audit.h"
@@ -277,10 +278,10 @@ static void drain_begin_visit(void *ud, struct conn *conn)
 /* After the grace period: detach consumers and close connections that have nothing open. */
 static void drain_end_visit(void *ud, struct conn *conn)
 {
-    const struct frontd *self = ud;
     struct session *session = conn_ud(conn);
+    (void) ud;
     channels_close_session(session, false);
-    responses_session_drained(self->responses, session);
+    asked_session_drained(session);
     if (session_is_idle(session)) {
         conn_finish(conn);
     }

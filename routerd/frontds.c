@@ -12,7 +12,7 @@
 
 #include "routerd/router_private.h"
 
-enum { WAITING_MIN = 8, ROOM_BYTES = 4 << 20, CLOSE_LINES_PER_SECOND = 5 };
+enum { ROOM_BYTES = 4 << 20, CLOSE_LINES_PER_SECOND = 5 };
 
 struct outgoing {
     struct list link;
@@ -160,10 +160,7 @@ void frontd_reset_session(struct frontd *self)
     self->settled = 0;
     self->has_serial = false;
     self->serial_last = 0;
-    MEM_FREE(self->waiting);
-    self->waiting_first = 0;
-    self->waiting_count = 0;
-    self->waiting_capacity = 0;
+    buf_release(&self->waiting);
 }
 
 /* --- frontds to wait for --- */
@@ -195,44 +192,24 @@ uint64_t frontd_floor(const struct router *router, const struct frontd *self)
 
 void frontd_note(struct frontd *self, uint64_t serial, uint64_t seq)
 {
-    size_t end = self->waiting_first + self->waiting_count;
-    if (self->waiting_count > 0 && self->waiting[end - 1].seq == seq) {
-        self->waiting[end - 1].serial = serial;
-        return;
+    struct unconfirmed *waiting = (void *) self->waiting.data;
+    size_t count = self->waiting.size / sizeof(*waiting);
+    if (count > 0 && waiting[count - 1].seq == seq) {
+        waiting[count - 1].serial = serial;
+    } else {
+        buf_append(&self->waiting, span_make(&(struct unconfirmed){serial, seq}, sizeof(*waiting)));
     }
-    if (end == self->waiting_capacity) {
-        if (self->waiting_first > self->waiting_capacity / 2) {
-            memmove(self->waiting, self->waiting + self->waiting_first,
-                    self->waiting_count * sizeof(*self->waiting));
-        } else {
-            self->waiting_capacity =
-                self->waiting_capacity != 0 ? 2 * self->waiting_capacity : WAITING_MIN;
-            struct unconfirmed *larger = MEM_NEW_ARRAY(self->waiting_capacity, struct unconfirmed);
-            if (self->waiting_count > 0) {
-                memcpy(larger, self->waiting + self->waiting_first,
-                       self->waiting_count * sizeof(*larger));
-            }
-            mem_free(self->waiting);
-            self->waiting = larger;
-        }
-        self->waiting_first = 0;
-        end = self->waiting_count;
-    }
-    self->waiting[end] = (struct unconfirmed){serial, seq};
-    self->waiting_count++;
 }
 
 bool frontd_take(struct frontd *self, uint64_t seq, uint64_t *ret_serial)
 {
-    bool any = false;
-    while (self->waiting_count > 0 && self->waiting[self->waiting_first].seq <= seq) {
-        *ret_serial = self->waiting[self->waiting_first].serial;
-        self->waiting_first++;
-        self->waiting_count--;
-        any = true;
+    const struct unconfirmed *waiting = (const void *) self->waiting.data;
+    size_t taken = 0;
+    while (taken < self->waiting.size / sizeof(*waiting) && waiting[taken].seq <= seq) {
+        *ret_serial = waiting[taken++].serial;
     }
-    if (self->waiting_count == 0) {
-        self->waiting_first = 0;
+    if (taken != 0) {
+        buf_consume(&self->waiting, taken * sizeof(*waiting));
     }
-    return any;
+    return taken != 0;
 }

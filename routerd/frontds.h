@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/buf.h"
 #include "common/base/list.h"
 #include "common/base/payload.h"
 #include "common/base/span.h"
@@ -47,10 +48,7 @@ struct frontd {
 
     uint64_t serial_last; /* highest registered serial that is not in `waiting` yet */
     bool has_serial;
-    struct unconfirmed *waiting; /* oldest first, from waiting_first on */
-    size_t waiting_first;
-    size_t waiting_count;
-    size_t waiting_capacity;
+    struct buf waiting; /* array of struct unconfirmed, oldest first */
 
     struct list outbox;
     uint64_t outbox_bytes;

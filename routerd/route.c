@@ -64,20 +64,29 @@ struct route_maker *route_maker_new(const struct table *table, const struct numb
     return self;
 }
 
+/* Free the memory that grows with a result. */
+static void route_give_back(struct route_maker *self)
+{
+    for (unsigned i = 0; i < self->ids_count; i++) {
+        MEM_FREE(self->ids[i].items);
+        self->ids[i].capacity = 0;
+    }
+    MEM_FREE(self->members);
+    self->member_capacity = 0;
+    MEM_FREE(self->touched);
+    self->touched_capacity = 0;
+    buf_release(&self->route);
+    buf_release(&self->group);
+}
+
 void route_maker_destroy(struct route_maker **self)
 {
     if (*self == NULL) {
         return;
     }
-    for (unsigned i = 0; i < (*self)->ids_count; i++) {
-        mem_free((*self)->ids[i].items);
-    }
+    route_give_back(*self);
     mem_free((*self)->ids);
     bits_release(&(*self)->used);
-    mem_free((*self)->members);
-    mem_free((*self)->touched);
-    buf_release(&(*self)->route);
-    buf_release(&(*self)->group);
     MEM_FREE(*self);
 }
 
@@ -205,24 +214,6 @@ static void route_write_group(struct route_maker *self, const struct touched *to
     pb_append_bytes(&self->route, ROUTE__GROUPS, buf_span(&self->group));
 }
 
-/* Free memory after a very large result. */
-static void route_give_back(struct route_maker *self)
-{
-    if (self->looked_at <= KEEP_MAX) {
-        return;
-    }
-    for (unsigned i = 0; i < self->ids_count; i++) {
-        MEM_FREE(self->ids[i].items);
-        self->ids[i].capacity = 0;
-    }
-    MEM_FREE(self->members);
-    self->member_capacity = 0;
-    MEM_FREE(self->touched);
-    self->touched_capacity = 0;
-    buf_release(&self->route);
-    buf_release(&self->group);
-}
-
 uint64_t route_make(struct route_maker *self, struct exchange *exchange, struct span topic,
                     uint64_t entities_max, struct buf *out)
 {
@@ -248,6 +239,8 @@ uint64_t route_make(struct route_maker *self, struct exchange *exchange, struct 
         pb_append_varint(&self->route, ROUTE__CODE, (uint64_t) -ERR_QUOTA);
     }
     pb_append_bytes(out, ROUTE_ROUTES__ROUTES, buf_span(&self->route));
-    route_give_back(self);
+    if (self->looked_at > KEEP_MAX) {
+        route_give_back(self);
+    }
     return self->looked_at;
 }

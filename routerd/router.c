@@ -386,7 +386,7 @@ void router_confirm(struct router *self)
             frontd->has_serial = false;
         }
         uint64_t serial = 0;
-        if (frontd->waiting_count > 0 && frontd_take(frontd, floor, &serial)) {
+        if (frontd->waiting.size > 0 && frontd_take(frontd, floor, &serial)) {
             LOCAL_BUF(meta);
             pb_append_varint(&meta, ROUTE_CONFIRMED__SERIAL, serial);
             frontd_send(self, frontd, RAILGUN__BUS_TYPE__BUS_ROUTE_CONFIRMED, buf_span(&meta),
@@ -434,7 +434,7 @@ void router_count(const struct router *self, struct router_counts *ret_counts)
     for (unsigned i = 0; i < self->frontd_count; i++) {
         const struct frontd *frontd = &self->frontds[i];
         ret_counts->frontds += frontd->is_up;
-        ret_counts->unconfirmed += frontd->waiting_count > 0 || frontd->has_serial;
+        ret_counts->unconfirmed += frontd->waiting.size > 0 || frontd->has_serial;
         ret_counts->outbound_bytes += frontd->outbox_bytes;
     }
 }
@@ -445,7 +445,7 @@ bool router_invariant(const struct router *self)
     for (unsigned i = 0; i < self->frontd_count; i++) {
         const struct frontd *frontd = &self->frontds[i];
         held += frontd->held_count;
-        if (!frontd->is_up && (frontd->is_synced || frontd->waiting_count > 0 ||
+        if (!frontd->is_up && (frontd->is_synced || frontd->waiting.size > 0 ||
                                !list_is_empty(&frontd->outbox) || !list_is_empty(&frontd->held))) {
             return false;
         }

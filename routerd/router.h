@@ -97,7 +97,7 @@ struct router_counts {
     /* since the start: */
     uint64_t lookups;                  /* number of topics */
     uint64_t lookup_us, lookup_us_max; /* per message */
-    uint64_t subscribed, unsubscribed, rejected, changes, over_quota, malformed, resets, given_up;
+    uint64_t subscribed, unsubscribed, rejected, changes, malformed, resets, given_up;
 };
 void router_count(const struct router *self, struct router_counts *ret_counts);
 /* Is everything consistent? Slow, for tests. */

@@ -12,12 +12,7 @@
 
 struct settings {
     struct daemon_conf daemon;
-    uint64_t subscriptions_max;
-    uint64_t exchanges_max;
-    uint64_t entities_max;
-    uint64_t names_max;
-    uint64_t held_bytes_max;
-    uint64_t outbound_bytes_max;
+    struct router_options router;
 };
 
 #define KEY(name, type, field, text, min, max, help)                                               \
@@ -33,17 +28,18 @@ enum { SUBSCRIPTIONS_MAX_HARD = 4000000 };
 
 static const struct conf_key keys[] = {
     DAEMON_KEYS(struct settings, "/var/lib/railgun/routerd", "8472"),
-    KEY("limits.subscriptions", CONF_NUMBER, subscriptions_max, "1000000", 1,
+    KEY("limits.subscriptions", CONF_NUMBER, router.subscriptions_max, "1000000", 1,
         SUBSCRIPTIONS_MAX_HARD, "Subscriptions in one exchange."),
-    KEY("limits.exchanges", CONF_NUMBER, exchanges_max, "100000", 1, 10000000,
+    KEY("limits.exchanges", CONF_NUMBER, router.exchanges_max, "100000", 1, 10000000,
         "Exchanges with subscriptions."),
-    KEY("limits.fanout", CONF_NUMBER, entities_max, "100000", 1, SUBSCRIPTIONS_MAX_HARD,
+    KEY("limits.fanout", CONF_NUMBER, router.entities_max, "100000", 1, SUBSCRIPTIONS_MAX_HARD,
         "Receivers of one message: subscriptions without a group, and groups. A message with "
         "more receivers goes to nobody."),
-    KEY("limits.names", CONF_NUMBER, names_max, "1000000", 1, 100000000, "Named response streams."),
-    KEY("limits.held", CONF_SIZE, held_bytes_max, "64M", 64 << 10, 4096 * MIB,
+    KEY("limits.names", CONF_NUMBER, router.names_max, "1000000", 1, 100000000,
+        "Named response streams."),
+    KEY("limits.held", CONF_SIZE, router.held_bytes_max, "64M", 64 << 10, 4096 * MIB,
         "Waiting lookups of one frontd. Above it, that frontd must ask again."),
-    KEY("limits.outbound", CONF_SIZE, outbound_bytes_max, "128M", 72 * MIB, 4096 * MIB,
+    KEY("limits.outbound", CONF_SIZE, router.outbound_bytes_max, "128M", 72 * MIB, 4096 * MIB,
         "Data waiting to be sent to one frontd. Above it, its session is restarted."),
 };
 
@@ -116,18 +112,10 @@ static void routerd_stop(void *ud)
 static int routerd_start(struct daemon_context *context, void **ret_self)
 {
     const struct settings *settings = (const struct settings *) daemon_values(context);
-    struct router_options options = {
-        .subscriptions_max = settings->subscriptions_max,
-        .exchanges_max = settings->exchanges_max,
-        .entities_max = settings->entities_max,
-        .names_max = settings->names_max,
-        .held_bytes_max = settings->held_bytes_max,
-        .outbound_bytes_max = settings->outbound_bytes_max,
-    };
     struct serve_events events = {routerd_on_ready, context};
     struct bus *bus = daemon_bus(context);
     struct serve *serve =
-        serve_new(daemon_loop(context), bus, settings->daemon.run_dir, &options, &events);
+        serve_new(daemon_loop(context), bus, settings->daemon.run_dir, &settings->router, &events);
     if (serve == NULL) {
         log_error("the run directory cannot be watched", "run_dir=\"%s\"",
                   settings->daemon.run_dir);

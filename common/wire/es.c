@@ -98,15 +98,6 @@ static inline __attribute__((always_inline)) bool message_is_usual(const uint8_t
            message->key.size <= limits->key_bytes_max && size <= limits->message_bytes_max;
 }
 
-/* Check one Header of a message. `field` is the whole field, with tag and length. */
-static bool header_is_sound(struct span field)
-{
-    struct span name;
-    struct span value;
-    return batch_header_next(&field, &name, &value) ==
-           1; /* headers have equal field numbers in Record and in ephemeral messages */
-}
-
 /* Read and check all fields. Returns 0 or ERR_PROTOCOL. */
 static int message_fields(struct span raw, struct es_message *message, uint64_t *ret_header_bytes)
 {
@@ -129,7 +120,9 @@ static int message_fields(struct span raw, struct es_message *message, uint64_t 
             return ERR_PROTOCOL;
         }
         if (field.number == ES_MESSAGE__HEADERS) {
-            if (!header_is_sound(span_make(rest.data, rest.size - raw.size))) {
+            struct span name;
+            struct span value;
+            if (es_header_next(&rest, &name, &value) != 1) {
                 return ERR_PROTOCOL;
             }
             message->headers++;
@@ -180,56 +173,25 @@ int es_message_read(struct span raw, const struct es_limits *limits, struct es_m
     return 0;
 }
 
-/* Find the next message, and skip other fields. *ret_field is the whole field. Returns 1, 0 or
- * ERR_PROTOCOL. */
-static __attribute__((noinline)) int field_next(struct span *rest, struct span *ret_field,
-                                                struct span *ret_raw)
-{
-    struct span after = *rest;
-    for (;;) {
-        const uint8_t *start = after.data;
-        struct pb_field field;
-        int result = pb_next(&after, &field);
-        if (result < 0) {
-            return result;
-        }
-        if (result == 0) {
-            *rest = after;
-            return 0;
-        }
-        if (field.number == ES_PUBLISH__EXCHANGE) {
-            return ERR_PROTOCOL; /* the exchange must come before the messages */
-        }
-        if (field.number == ES_PUBLISH__MESSAGES) {
-            if (field.type != PB_BYTES) {
-                return ERR_PROTOCOL;
-            }
-            *ret_field = span_make(start, (size_t) (after.data - start));
-            *ret_raw = field.bytes;
-            *rest = after;
-            return 1;
-        }
-    }
-}
-
-/* Read a message that has other fields or another order. */
+/* Read a message that has other fields or another order. Skips unknown fields before it. */
 static __attribute__((noinline)) int next_any(struct span *rest, const struct es_limits *limits,
                                               struct es_message *ret_message)
 {
     struct span after = *rest;
-    struct span field;
-    struct span raw;
-    int result = field_next(&after, &field, &raw);
-    if (result == 1) {
-        struct es_message message;
-        result = es_message_read(raw, limits, &message);
-        if (result == ERR_PROTOCOL) {
-            return result;
+    struct pb_field field;
+    int result = 0;
+    for (struct span from = after; (result = pb_next(&after, &field)) == 1; from = after) {
+        if (field.number == ES_PUBLISH__EXCHANGE) {
+            return ERR_PROTOCOL; /* the exchange must come before the messages */
         }
-        if (result == 0) {
-            message.field = field;
-            *ret_message = message;
-            result = 1;
+        if (field.number == ES_PUBLISH__MESSAGES) {
+            result = field.type == PB_BYTES ? es_message_read(field.bytes, limits, ret_message)
+                                            : ERR_PROTOCOL;
+            if (result == 0) {
+                ret_message->field = span_make(from.data, from.size - after.size);
+                result = 1;
+            }
+            break;
         }
     }
     if (result != ERR_PROTOCOL) {
@@ -268,25 +230,15 @@ int es_header_next(struct span *rest, struct span *ret_name, struct span *ret_va
 
 int es_publish_read(struct span body, struct es_publish *ret_publish)
 {
-    struct es_publish publish = {0};
+    struct es_publish publish = {.messages = body};
     struct pb_field field;
-    for (;;) {
-        if (body.size != 0 && body.data[0] == PB_TAG(ES_PUBLISH__MESSAGES, PB_BYTES)) {
-            publish.messages = body; /* es_next continues with the rest of the body */
-            break;
-        }
-        struct span rest = body;
-        int result = pb_next(&body, &field);
-        if (result < 0) {
-            return result;
-        }
-        if (result == 0) {
-            break;
+    /* es_next continues with the rest of the body */
+    while (body.size != 0 && body.data[0] != PB_TAG(ES_PUBLISH__MESSAGES, PB_BYTES)) {
+        if (pb_next(&body, &field) != 1) {
+            return ERR_PROTOCOL;
         }
         if (field.number == ES_PUBLISH__MESSAGES) {
-            /* an unusual tag (too many bytes, or another type): es_next handles it */
-            publish.messages = rest;
-            break;
+            break; /* an unusual tag (too many bytes, or another type): es_next handles it */
         }
         if (field.number == ES_PUBLISH__EXCHANGE) {
             if (field.type != PB_BYTES || !pb_is_text(field.bytes)) {
@@ -294,6 +246,7 @@ int es_publish_read(struct span body, struct es_publish *ret_publish)
             }
             publish.exchange = field.bytes;
         }
+        publish.messages = body;
     }
     *ret_publish = publish;
     return 0;

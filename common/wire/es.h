@@ -66,8 +66,8 @@ static inline size_t es_part_size(struct span part)
 {
     return part.size != 0 ? 1 + pb_varint_size(part.size) + part.size : 0;
 }
-/* How many bytes es_append_raw will add. Inline, because callers usually pass constants for absent
- * parts. */
+/* The size of an EsMessage, without tag and length. Inline, because callers usually pass constants
+ * for absent parts. */
 static inline size_t es_append_raw_size(struct span topic, struct span payload, struct span key,
                                         struct span headers, struct span reply_to)
 {
@@ -81,9 +81,6 @@ static inline size_t es_append_size(struct span topic, struct span payload, stru
     size_t size = es_append_raw_size(topic, payload, key, headers, reply_to);
     return 1 + pb_varint_size(size) + size;
 }
-/* Append the bytes of one EsMessage, without tag and length. */
-void es_append_raw(struct buf *out, struct span topic, struct span payload, struct span key,
-                   struct span headers, struct span reply_to);
 void es_header_append(struct buf *headers, struct span name, struct span value);
 
 /* A block of EsForward. Start with *rest = the body. es_block_next returns 1 for a block, 0 at the

@@ -20,35 +20,20 @@ static inline uint8_t *part_put(uint8_t *at, uint8_t tag, struct span part)
     return at + part.size;
 }
 
-static inline uint8_t *message_put(uint8_t *at, struct span topic, struct span payload,
-                                   struct span key, struct span headers, struct span reply_to)
-{
-    at = part_put(at, PB_TAG(ES_MESSAGE__TOPIC, PB_BYTES), topic);
-    at = part_put(at, PB_TAG(ES_MESSAGE__PAYLOAD, PB_BYTES), payload);
-    at = part_put(at, PB_TAG(ES_MESSAGE__KEY, PB_BYTES), key);
-    if (headers.size != 0) {
-        memcpy(at, headers.data, headers.size);
-        at += headers.size;
-    }
-    return part_put(at, PB_TAG(ES_MESSAGE__REPLY_TO, PB_BYTES), reply_to);
-}
-
 void es_append(struct buf *out, struct span topic, struct span payload, struct span key,
                struct span headers, struct span reply_to)
 {
     size_t size = es_append_raw_size(topic, payload, key, headers, reply_to);
     uint8_t *start = buf_reserve(out, 1 + PB_VARINT_SIZE_MAX + size);
     start[0] = PB_TAG(ES_PUBLISH__MESSAGES, PB_BYTES);
-    uint8_t *at =
-        message_put(pb_put_varint(start + 1, size), topic, payload, key, headers, reply_to);
-    buf_advance(out, (size_t) (at - start));
-}
-
-void es_append_raw(struct buf *out, struct span topic, struct span payload, struct span key,
-                   struct span headers, struct span reply_to)
-{
-    uint8_t *start = buf_reserve(out, es_append_raw_size(topic, payload, key, headers, reply_to));
-    uint8_t *at = message_put(start, topic, payload, key, headers, reply_to);
+    uint8_t *at = pb_put_varint(start + 1, size);
+    at = part_put(at, PB_TAG(ES_MESSAGE__TOPIC, PB_BYTES), topic);
+    at = part_put(at, PB_TAG(ES_MESSAGE__PAYLOAD, PB_BYTES), payload);
+    at = part_put(at, PB_TAG(ES_MESSAGE__KEY, PB_BYTES), key);
+    if (headers.size != 0) {
+        at = mempcpy(at, headers.data, headers.size);
+    }
+    at = part_put(at, PB_TAG(ES_MESSAGE__REPLY_TO, PB_BYTES), reply_to);
     buf_advance(out, (size_t) (at - start));
 }
 

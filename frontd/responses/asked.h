@@ -91,6 +91,7 @@ void asked_sent(struct asked *self, uint32_t receivers);
 /* The client sent RequestCancel. */
 void asked_cancel(struct session *session, uint64_t corr);
 void asked_session_closed(struct session *session);
+/* Draining ends: the client's open requests end with RS_CANCELLED. */
 void asked_session_drained(struct session *session);
 
 /* Send a final Result without a reply. */

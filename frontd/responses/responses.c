@@ -191,12 +191,6 @@ void responses_session_closed(struct responses *self, struct session *session)
     given_session_closed(self->given, session);
 }
 
-void responses_session_drained(struct responses *self, struct session *session)
-{
-    (void) self;
-    asked_session_drained(session);
-}
-
 void responses_neighbour_lost(struct responses *self, unsigned neighbour)
 {
     given_neighbour_lost(self->given, neighbour);

@@ -61,8 +61,6 @@ int responses_reply_named(struct session *session, const struct frame_view *view
 /* --- from others --- */
 /* The connection of a requester or responder is closed (session->is_dead). */
 void responses_session_closed(struct responses *self, struct session *session);
-/* Draining ends: the client's open requests end with RS_CANCELLED. */
-void responses_session_drained(struct responses *self, struct session *session);
 void responses_neighbour_lost(struct responses *self, unsigned neighbour);
 /* Bus messages from other frontds: BUS_RS_REPLY, which wants an answer, and BUS_RS_LOST. */
 void responses_on_reply(struct responses *self, struct bus_message *message);

@@ -3,6 +3,7 @@
 #include "frontd/rgp/handle.h"
 
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -33,10 +34,15 @@ struct problem {
     char text[160];
 };
 
-static bool problem_set(struct problem *self, int error, const char *text)
+__attribute__((format(printf, 3, 4))) static bool problem_set(struct problem *self, int error,
+                                                              const char *format, ...)
 {
+    va_list arguments;
+    va_start(arguments, format);
+    /* a long text is truncated */
+    (void) vsnprintf(self->text, sizeof(self->text), format, arguments);
+    va_end(arguments);
     self->error = error;
-    (void) snprintf(self->text, sizeof(self->text), "%s", text); /* a long text is truncated */
     return false;
 }
 
@@ -78,13 +84,8 @@ static bool subscribe_quota(const struct session *self, const struct exchange *e
         of = "of the exchange";
         max = exchange->subscriptions_max;
     }
-    if (of == NULL) {
-        return true;
-    }
-    problem->error = ERR_QUOTA;
-    (void) snprintf(problem->text, sizeof(problem->text), "subscriptions %s: at most %" PRIu64, of,
-                    max);
-    return false;
+    return of == NULL ||
+           problem_set(problem, ERR_QUOTA, "subscriptions %s: at most %" PRIu64, of, max);
 }
 
 /* Append a matcher in its normal form, unless it is already there. */
@@ -105,10 +106,7 @@ static bool subscribe_matchers(const struct session *self, const Railgun__EsSubs
                                struct buf *out, struct problem *problem)
 {
     if (subscribe->n_matchers > MATCHERS_MAX) {
-        problem->error = ERR_QUOTA;
-        (void) snprintf(problem->text, sizeof(problem->text), "matchers: at most %d",
-                        (int) MATCHERS_MAX);
-        return false;
+        return problem_set(problem, ERR_QUOTA, "matchers: at most %d", (int) MATCHERS_MAX);
     }
     for (size_t i = 0; i < subscribe->n_matchers; i++) {
         struct span matcher = span_of(subscribe->matchers[i]);
@@ -119,9 +117,7 @@ static bool subscribe_matchers(const struct session *self, const Railgun__EsSubs
                                "matcher: reply addresses cannot be subscribed to");
         }
         if (reason != NULL) {
-            problem->error = ERR_BAD_REQUEST;
-            (void) snprintf(problem->text, sizeof(problem->text), "matcher %zu: %s", i, reason);
-            return false;
+            return problem_set(problem, ERR_BAD_REQUEST, "matcher %zu: %s", i, reason);
         }
         if (!auth_allows_topic(self, ACCESS_SUB, matcher)) {
             return problem_set(problem, ERR_DENIED, "matcher: no rule allows all its topics");
@@ -156,7 +152,7 @@ static bool subscribe_options(const struct session *self, const struct frame_vie
     if (options->group.size != 0) {
         const char *reason = session_name_problem("group", options->group, text, sizeof(text));
         if (reason != NULL) {
-            return problem_set(problem, ERR_BAD_REQUEST, reason);
+            return problem_set(problem, ERR_BAD_REQUEST, "%s", reason);
         }
     }
     options->sticky_by_key = subscribe->sticky_by_key != 0;
@@ -187,21 +183,6 @@ static bool subscribe_options(const struct session *self, const struct frame_vie
     return true;
 }
 
-/* Find the exchange. Returns 0; ERR_AGAIN if it is not known yet; or 1 if the request was refused
- * and answered. */
-static int subscribe_exchange(struct session *self, const struct frame_view *view,
-                              const Railgun__EsSubscribe *subscribe, struct exchange **ret_exchange)
-{
-    struct span name =
-        subscribe->exchange != NULL ? span_of(subscribe->exchange) : (struct span){0};
-    int result = exchanges_ref(self->frontd->exchanges, self->namespace_, name, ret_exchange);
-    if (result != 0 && result != ERR_AGAIN) {
-        (void) session_refuse(self, view, result, exchanges_problem(result));
-        return 1;
-    }
-    return result;
-}
-
 static int subscribe_open(struct session *self, const struct frame_view *view,
                           const Railgun__EsSubscribe *subscribe)
 {
@@ -225,9 +206,14 @@ static int subscribe_open(struct session *self, const struct frame_view *view,
             result = session_need_level(self, view, "a matcher with such characters");
         }
     }
-    result = result == 0 ? subscribe_exchange(self, view, subscribe, &exchange) : result;
     if (result != 0) {
         return result == ERR_AGAIN ? ERR_AGAIN : 0;
+    }
+    struct span name = span_of(subscribe->exchange != NULL ? subscribe->exchange : "");
+    result = exchanges_ref(self->frontd->exchanges, self->namespace_, name, &exchange);
+    if (result != 0) {
+        return result == ERR_AGAIN ? result
+                                   : session_refuse(self, view, result, exchanges_problem(result));
     }
     if (!subscribe_quota(self, exchange, &problem)) {
         exchanges_unref(self->frontd->exchanges, &exchange);

@@ -169,12 +169,13 @@ int routes_change(struct routes *self, uint64_t source, struct span change)
         return result;
     }
     struct route_exchange_view named = route_exchange_view(changed.exchange);
-    struct route_table *table = routes_find_table(self, named.namespace_, named.name);
-    if (table == NULL) {
+    const struct exchange *exchange =
+        exchanges_find(self->frontd->exchanges, named.namespace_, named.name);
+    if (exchange == NULL || exchange->routes == NULL) {
         return 0; /* this frontd has not used the exchange */
     }
     for (struct span matcher; view_next_bytes(&changed.matchers, &matcher);) {
-        table_change(self, table, source, matcher);
+        table_change(self, exchange->routes, source, matcher);
     }
     return 0;
 }

@@ -68,14 +68,6 @@ static void exchanges_forget_counts(struct exchanges *self, struct exchange *exc
     *counts = (struct exchange_counts){.matched = exchange->queued};
 }
 
-static void exchanges_free(struct exchanges *self, struct exchange_node *node)
-{
-    exchanges_forget_counts(self, &node->exchange);
-    (void) hash_remove(self->by_key, exchange_node_key(node));
-    list_remove(&node->of_idle);
-    mem_free(node);
-}
-
 struct exchanges *exchanges_new(struct owner *owner, struct frontd *frontd,
                                 exchange_gone_fn *on_gone)
 {
@@ -235,7 +227,9 @@ void exchanges_forget_idle(struct exchanges *self, uint64_t now_ms)
         struct exchange_node *node = LIST_ENTRY(link, struct exchange_node, of_idle);
         if (exchange_node_is_over(node, now_ms)) {
             routes_forget(&node->exchange);
-            exchanges_free(self, node);
+            exchanges_forget_counts(self, &node->exchange);
+            list_remove(link);
+            mem_free(hash_remove(self->by_key, exchange_node_key(node)));
         }
     }
 }

@@ -134,8 +134,6 @@ void routes_drop(struct routes *self, struct route_entry *entry);
 /* Put `new_entry` in the place of `entry`, and free `entry`, which must not be in use. */
 void routes_replace(struct routes *self, struct route_entry *entry, struct route_entry *new_entry);
 void routes_want(struct routes *self, struct route_entry *entry);
-struct route_table *routes_find_table(const struct routes *self, struct span namespace_,
-                                      struct span name);
 
 /* One tick of the clock: removes routes that were not used for a minute. */
 void routes_sweep(struct routes *self);

@@ -156,13 +156,6 @@ static struct route_table *routes_table(struct routes *self, struct exchange *ex
     return table;
 }
 
-struct route_table *routes_find_table(const struct routes *self, struct span namespace_,
-                                      struct span name)
-{
-    const struct exchange *exchange = exchanges_find(self->frontd->exchanges, namespace_, name);
-    return exchange != NULL ? exchange->routes : NULL;
-}
-
 static void routes_free_table(struct route_table *table)
 {
     for (size_t i = 0; i < table->capacity; i++) {

@@ -370,6 +370,15 @@ static void inlets_run_fire(struct wheel_timer *timer, void *ud)
     }
 }
 
+static void inlet_refuse_first(struct inlet *self, struct inlets *inlets)
+{
+    struct inlet_entry *entry = LIST_ENTRY(self->entries.next, struct inlet_entry, of_inlet);
+    inlets->memo = &entry->memo;
+    entry->kind->late(self->session, &entry->view);
+    inlets->memo = NULL;
+    inlet_pop(self, inlets);
+}
+
 /* Has the first frame waited too long? If its client wants no answer, the time is measured from the
  * last progress of this inlet. So a publisher that is faster than the lookups loses no frames, nor
  * does one that is slowed down for a subscriber. */
@@ -391,12 +400,7 @@ static void inlets_late_fire(struct wheel_timer *timer, void *ud)
     LIST_FOREACH (&self->waiting, node) {
         struct inlet *inlet = LIST_ENTRY(node, struct inlet, of_waiting);
         while (!list_is_empty(&inlet->entries) && inlet_is_late(inlet, self)) {
-            struct inlet_entry *entry =
-                LIST_ENTRY(inlet->entries.next, struct inlet_entry, of_inlet);
-            self->memo = &entry->memo;
-            entry->kind->late(inlet->session, &entry->view);
-            self->memo = NULL;
-            inlet_pop(inlet, self);
+            inlet_refuse_first(inlet, self);
             is_progress = true;
         }
     }
@@ -416,11 +420,7 @@ void inlet_close(struct session *session)
         return;
     }
     while (!list_is_empty(&self->entries)) {
-        struct inlet_entry *entry = LIST_ENTRY(self->entries.next, struct inlet_entry, of_inlet);
-        inlets->memo = &entry->memo;
-        entry->kind->late(session, &entry->view);
-        inlets->memo = NULL;
-        inlet_pop(self, inlets);
+        inlet_refuse_first(self, inlets);
     }
     list_remove(&self->of_waiting);
     list_remove(&self->of_blocked);

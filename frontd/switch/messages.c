@@ -64,16 +64,14 @@ size_t messages_prefix_at_least(struct span run, uint32_t count_min, uint64_t by
 static struct span message_part(struct span run, uint32_t number)
 {
     struct pb_field field;
-    struct span part = {0};
     INVARIANT(pb_next(&run, &field) == 1);
     struct span message = field.bytes;
     while (pb_next(&message, &field) == 1) {
         if (field.number == number && field.type == PB_BYTES) {
-            part = field.bytes;
-            break;
+            return field.bytes;
         }
     }
-    return part;
+    return (struct span){0};
 }
 
 struct span messages_topic(struct span run)

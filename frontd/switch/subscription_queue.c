@@ -102,11 +102,6 @@ static uint64_t copy_cost(size_t size)
     return size + sizeof(struct copy) + MALLOC_OVERHEAD + PAYLOAD_OVERHEAD;
 }
 
-static uint64_t entry_cost(void)
-{
-    return sizeof(struct entry) + MALLOC_OVERHEAD;
-}
-
 static void copy_release(void *hint)
 {
     struct copy *copy = hint;
@@ -214,7 +209,8 @@ void subscription_queue_gap_told(struct subscription_queue *self)
 
 static uint64_t entry_cost_in(const struct subscription_queue *self)
 {
-    return entry_cost() + (self->by_topic != NULL ? (uint64_t) HASH_SLOT_BYTES : 0);
+    return sizeof(struct entry) + MALLOC_OVERHEAD +
+           (self->by_topic != NULL ? (uint64_t) HASH_SLOT_BYTES : 0);
 }
 
 static struct entry *queue_first(const struct subscription_queue *self)

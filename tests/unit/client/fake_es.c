@@ -193,8 +193,7 @@ void fake_es_result(struct fake *fake, uint64_t corr, int code, bool more, const
         pb_append_varint(&body, 2, 1);
     }
     if (payload != NULL) {
-        es_append_raw(&message, (struct span){0}, span_of(payload), (struct span){0},
-                      (struct span){0}, (struct span){0});
+        VIEW_WRITE(&message, es_message, .payload = span_of(payload));
         pb_append_bytes(&body, 15, buf_span(&message));
     }
     fake_send(fake, 0, corr, BODY(RESULT), buf_span(&body));

@@ -163,9 +163,7 @@ TEST(what_is_appended_is_what_protobuf_would_write)
     ck_assert_uint_eq(body.size - before,
                       es_append_size(topic, payload, key, buf_span(&headers), span_of(text_reply)));
     es_append(&body, none, none, none, none, none);
-    struct buf raw CLOSED_BY(buf_release) = {0};
-    es_append_raw(&raw, topic, payload, key, none, none);
-    pb_append_bytes(&body, 15, buf_span(&raw));
+    es_append(&body, topic, payload, key, none, none);
     ck_assert(span_equal(buf_span(&body), buf_span(&expected)));
 }
 

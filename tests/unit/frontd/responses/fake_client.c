@@ -229,9 +229,8 @@ int client_request(struct client *self, uint64_t corr, const struct request_opti
         pb_append_bytes(&body, 4, span_of(use->response));
     }
     if (!use->has_no_message) {
-        struct span none = {0};
-        es_append_raw(&message, span_of(use->topic != NULL ? use->topic : "t"),
-                      span_of(use->payload != NULL ? use->payload : "question"), none, none, none);
+        VIEW_WRITE(&message, es_message, .topic = span_of(use->topic != NULL ? use->topic : "t"),
+                   .payload = span_of(use->payload != NULL ? use->payload : "question"));
         pb_append_bytes(&body, 15, buf_span(&message));
         buf_release(&message);
     }
@@ -249,9 +248,8 @@ int client_reply(struct client *self, uint64_t corr, struct span reply_to, const
 {
     struct buf body = {0};
     struct buf message CLOSED_BY(buf_release) = {0};
-    struct span none = {0};
     pb_append_bytes(&body, 1, reply_to);
-    es_append_raw(&message, none, span_of(payload), none, none, none);
+    VIEW_WRITE(&message, es_message, .payload = span_of(payload));
     pb_append_bytes(&body, 15, buf_span(&message));
     return client_frame(self, corr, RAILGUN__FRAME__BODY_REPLY, &body, handle_reply);
 }

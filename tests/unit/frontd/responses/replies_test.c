@@ -2,6 +2,7 @@
 #include "frontd/responses/responses.h"
 
 #include "common/base/err.h"
+#include "frontd/responses/asked.h"
 #include "frontd/responses/reply_to.h"
 #include "tests/lib/test.h"
 #include "tests/unit/frontd/responses/expect.h"
@@ -46,7 +47,7 @@ TEST(draining_cancels_what_is_open)
     (void) client_request(asker, 2, NULL);
     fake.route_waits = true;
     (void) client_request(asker, 3, NULL);
-    responses_session_drained(fake_frontd(0)->responses, &asker->session);
+    asked_session_drained(&asker->session);
     expect_end(asker, 3, ERR_RS_CANCELLED, 0);
     expect_end(asker, 1, ERR_RS_CANCELLED, 0);
     expect_end(asker, 2, ERR_RS_CANCELLED, 0);
