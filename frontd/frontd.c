@@ -29,6 +29,8 @@
 #include "frontd/catalog/peers.h"
 #include "frontd/catalog/certificates.h"
 #include "frontd/catalog/kept_users.h"
+#include "frontd/neighbours/neighbours.h"
+#include "frontd/routers/routers.h"
 #include "frontd/stream/attach.h"
 #include "frontd/stream/channel.h"
 #include "frontd/stream/crowd.h"
@@ -162,7 +164,8 @@ static void frontd_catalog_changed(struct frontd *self)
     exchanges_catalog_changed(self->exchanges);
     if (self->has_new_nodes) {
         self->has_new_nodes = false;
-        ephemeral_nodes_changed(self);
+        neighbours_nodes_changed(self->neighbours);
+        routers_nodes_changed(self->routers);
         removal_look(self->removal);
     }
     inlets_progress(self->inlets);
@@ -239,7 +242,7 @@ static void frontd_add_metrics(struct frontd *self)
                                   "Requests of clients that ended with an error."),
     };
     metrics_source(metrics, put_metrics, self);
-    ephemeral_add_metrics(self);
+    topics_add_metrics(self);
 }
 
 /* --- timers --- */
@@ -421,7 +424,7 @@ static void frontd_build(struct frontd *self)
                                      });
     (void) bus_connect(self->bus, "tierd-0"); /* only to ask for its status */
     (void) bus_connect(self->bus, "pushd-0");
-    ephemeral_build(self);
+    topics_build(self);
     owner_timer(self->owner, &self->catalog_timer, catalog_late, self);
     owner_timer(self->owner, &self->hourly_timer, warn_insecure, self);
     owner_timer(self->owner, &self->drain_timer, drain_look, self);
@@ -475,13 +478,14 @@ static void frontd_stop(void *ud)
         return;
     }
     to_logd_bus_closed(self->logd);
-    ephemeral_bus_closed(self);
+    routers_bus_closed(self->routers);
+    neighbours_bus_closed(self->neighbours);
     listener_close(&self->listener);
     listener_close(&self->socket);
     dashboard_destroy(&self->dashboard);
     conn_set_destroy(&self->conns);
     ports_destroy(&self->ports);
-    ephemeral_destroy(self);
+    topics_destroy(self);
     to_raftd_destroy(&self->raftd);
     leaders_destroy(&self->leaders);
     ends_forget_all(self);
@@ -514,8 +518,9 @@ static void frontd_on_up(void *ud, struct bus_link *link)
 {
     struct frontd *self = ud;
     freshness_greet(self->freshness, link);
-    if (!to_logd_on_up(self->logd, link) && !to_raftd_on_up(self->raftd, link)) {
-        (void) ephemeral_on_up(self, link);
+    if (!to_logd_on_up(self->logd, link) && !to_raftd_on_up(self->raftd, link) &&
+        !neighbours_on_up(self->neighbours, link)) {
+        (void) routers_on_up(self->routers, link);
     }
 }
 
@@ -525,8 +530,9 @@ static void frontd_on_down(void *ud, struct bus_link *link)
     struct upstream *logd = to_logd_of(self->logd, link);
     if (logd != NULL) {
         to_logd_on_down(self->logd, logd);
-    } else if (!to_raftd_on_down(self->raftd, link)) {
-        (void) ephemeral_on_down(self, link);
+    } else if (!to_raftd_on_down(self->raftd, link) &&
+               !neighbours_on_down(self->neighbours, link)) {
+        (void) routers_on_down(self->routers, link);
     }
 }
 
@@ -545,9 +551,9 @@ static void frontd_on_credit(void *ud, struct bus_link *link)
     if (logd != NULL) {
         to_logd_on_credit(self->logd, logd);
     } else if (upstream_is(to_raftd_upstream(self->raftd), link)) {
-        to_raftd_on_credit(self->raftd);
-    } else {
-        (void) ephemeral_on_credit(self, link);
+        upstream_ready(to_raftd_upstream(self->raftd));
+    } else if (!neighbours_on_credit(self->neighbours, link)) {
+        (void) routers_on_credit(self->routers, link);
     }
 }
 
@@ -555,7 +561,7 @@ static void frontd_on_message(void *ud, struct bus_link *link, struct bus_messag
 {
     struct frontd *self = ud;
     struct upstream *logd = to_logd_of(self->logd, link);
-    if (logd == NULL && ephemeral_on_message(self, link, message)) {
+    if (logd == NULL && topics_on_message(self, link, message)) {
         return;
     }
     if (message->is_request && message->type == RAILGUN__BUS_TYPE__BUS_LOG_SEEN) {

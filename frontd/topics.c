@@ -50,7 +50,7 @@ static const struct request_events request_events = {
     .on_forwarded = responses_forwarded,
 };
 
-void ephemeral_build(struct frontd *frontd)
+void topics_build(struct frontd *frontd)
 {
     struct owner *owner = owner_new(frontd->loop);
     frontd->topics_owner = owner;
@@ -78,21 +78,9 @@ void ephemeral_build(struct frontd *frontd)
                                              .ud = frontd->subscriptions});
 }
 
-void ephemeral_bus_closed(struct frontd *frontd)
-{
-    routers_bus_closed(frontd->routers);
-    neighbours_bus_closed(frontd->neighbours);
-}
-
-void ephemeral_destroy(struct frontd *frontd)
+void topics_destroy(struct frontd *frontd)
 {
     owner_destroy(&frontd->topics_owner);
-}
-
-void ephemeral_nodes_changed(struct frontd *frontd)
-{
-    neighbours_nodes_changed(frontd->neighbours);
-    routers_nodes_changed(frontd->routers);
 }
 
 /* --- metrics --- */
@@ -174,30 +162,14 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Replies that came too late.");
 }
 
-void ephemeral_add_metrics(struct frontd *frontd)
+void topics_add_metrics(struct frontd *frontd)
 {
     metrics_source(daemon_metrics(frontd->context), put_metrics, frontd);
 }
 
 /* --- the bus --- */
 
-bool ephemeral_on_up(struct frontd *frontd, struct bus_link *link)
-{
-    return neighbours_on_up(frontd->neighbours, link) || routers_on_up(frontd->routers, link);
-}
-
-bool ephemeral_on_down(struct frontd *frontd, struct bus_link *link)
-{
-    return neighbours_on_down(frontd->neighbours, link) || routers_on_down(frontd->routers, link);
-}
-
-bool ephemeral_on_credit(struct frontd *frontd, struct bus_link *link)
-{
-    return neighbours_on_credit(frontd->neighbours, link) ||
-           routers_on_credit(frontd->routers, link);
-}
-
-bool ephemeral_on_message(struct frontd *frontd, struct bus_link *link, struct bus_message *message)
+bool topics_on_message(struct frontd *frontd, struct bus_link *link, struct bus_message *message)
 {
     if (routers_on_message(frontd->routers, link, message)) {
         return true;
@@ -206,35 +178,20 @@ bool ephemeral_on_message(struct frontd *frontd, struct bus_link *link, struct b
     if (neighbour < 0) {
         return false;
     }
-    switch (message->type) {
-    case TYPE(ES_FORWARD):
+    if (message->type == TYPE(ES_FORWARD)) {
         switch_on_forward(frontd, (unsigned) neighbour, message);
-        return true;
-    case TYPE(ES_LOAD):
+    } else if (message->type == TYPE(ES_LOAD)) {
         switch_on_load(frontd, (unsigned) neighbour, message);
-        return true;
-    case TYPE(ES_INFO):
-        if (!message->is_request) {
-            return false;
-        }
-        describe_exchange_on_info(frontd, message);
-        return true;
-    case TYPE(CONNECTIONS):
-        if (!message->is_request) {
-            return false;
-        }
-        describe_connections_on_ask(frontd, message);
-        return true;
-    case TYPE(RS_REPLY):
-        if (!message->is_request) {
-            return false;
-        }
-        responses_on_reply(frontd->responses, message);
-        return true;
-    case TYPE(RS_LOST):
+    } else if (message->type == TYPE(RS_LOST)) {
         responses_on_lost(frontd->responses, (unsigned) neighbour, message);
-        return true;
-    default:
+    } else if (message->is_request && message->type == TYPE(RS_REPLY)) {
+        responses_on_reply(frontd->responses, message);
+    } else if (message->is_request && message->type == TYPE(ES_INFO)) {
+        describe_exchange_on_info(frontd, message);
+    } else if (message->is_request && message->type == TYPE(CONNECTIONS)) {
+        describe_connections_on_ask(frontd, message);
+    } else {
         return false;
     }
+    return true;
 }

@@ -11,7 +11,6 @@
 #include "common/run/log.h"
 #include "common/run/small_file.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/changes.h"
 #include "common/wire/mode.h"
 
 enum { LEVEL_MESH = 3 };

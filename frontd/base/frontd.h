@@ -94,6 +94,12 @@ struct frontd {
 /* The program that main runs; tests run it in a process of its own. */
 extern const struct daemon_program frontd_program;
 
+/* May the first catalogue still come in time? Until then, frames wait for it. */
+static inline bool frontd_is_starting(const struct frontd *self)
+{
+    return loop_now_ms(self->loop) < self->started_ms + self->settings->catalog_wait_ms;
+}
+
 /* Create a request for which no client waits. */
 static inline struct request *frontd_request_new(struct frontd *self, request_done_fn *done)
 {

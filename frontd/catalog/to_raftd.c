@@ -410,11 +410,6 @@ bool to_raftd_on_down(struct to_raftd *self, const struct bus_link *link)
     return true;
 }
 
-void to_raftd_on_credit(struct to_raftd *self)
-{
-    upstream_ready(self->upstream);
-}
-
 /* Keep the list of nodes, to send it to the routerds, which do not watch the catalogue. */
 static void nodes_keep(struct frontd *frontd, const struct catalog_changes_view *changes)
 {

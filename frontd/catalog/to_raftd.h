@@ -46,10 +46,9 @@ bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark);
  * handler is called again; or ERR_UNSUPPORTED or ERR_NO_QUORUM if that has just failed. */
 int to_raftd_raise_level(struct to_raftd *self);
 
-/* Handle bus events. The first two return false if the link does not lead to a raftd. */
+/* Handle bus events. They return false if the link does not lead to a raftd. */
 bool to_raftd_on_up(struct to_raftd *self, const struct bus_link *link);
 bool to_raftd_on_down(struct to_raftd *self, const struct bus_link *link);
-void to_raftd_on_credit(struct to_raftd *self);
 /* Handle a BUS_CATALOG_CHANGES message. */
 void to_raftd_on_changes(struct to_raftd *self, struct span changes);
 

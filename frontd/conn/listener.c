@@ -112,8 +112,6 @@ static void address_choose(struct listener *self, const union address *local)
 
 /* --- accepting --- */
 
-static void listener_readable(void *ud, unsigned events);
-
 static void listener_resume(struct wheel_timer *timer, void *ud)
 {
     struct listener *self = ud;
@@ -232,6 +230,26 @@ static void listener_readable(void *ud, unsigned events)
     (void) listener_accept(ud); /* the other connections follow in the next turn */
 }
 
+static struct listener *listener_new(struct frontd *frontd, listener_accepted_fn *on_accepted)
+{
+    struct listener *self = MEM_NEW(struct listener);
+    *self = (struct listener){.frontd = frontd, .on_accepted = on_accepted, .fd = -1};
+    self->files.frontd = frontd;
+    wheel_timer_init(&self->pause_timer, listener_resume, self);
+    return self;
+}
+
+static void listener_stop(struct listener *self)
+{
+    listener_close(&self->twin);
+    wheel_cancel(loop_wheel(self->frontd->loop), &self->pause_timer);
+    loop_fd_remove(&self->watch);
+    if (self->fd >= 0) {
+        (void) close(self->fd); /* no data was written, so an error does no harm */
+    }
+    self->fd = -1;
+}
+
 static bool listener_listen(struct listener *self, const union address *address, socklen_t size)
 {
     if (socket_bind(address, size, &self->fd) == 0 && listen(self->fd, BACKLOG) == 0) {
@@ -255,12 +273,8 @@ static void twin_open(struct listener *self, const union address *address)
                  "address=%s action=\"not listening there\"", text);
         return;
     }
-    struct listener *twin = MEM_NEW(struct listener);
-    *twin = (struct listener){.frontd = self->frontd,
-                              .on_accepted = self->on_accepted,
-                              .gateway = self->gateway,
-                              .fd = -1};
-    wheel_timer_init(&twin->pause_timer, listener_resume, twin);
+    struct listener *twin = listener_new(self->frontd, self->on_accepted);
+    twin->gateway = self->gateway;
     if (!listener_listen(twin, &other, size)) {
         listener_close(&twin);
     }
@@ -280,13 +294,7 @@ bool listener_set_closed(struct listener *self, bool is_closed)
         twin_open(self, &address);
         return true;
     }
-    listener_close(&self->twin);
-    wheel_cancel(loop_wheel(self->frontd->loop), &self->pause_timer);
-    loop_fd_remove(&self->watch);
-    if (self->fd >= 0) {
-        (void) close(self->fd); /* no data was written, so an error does no harm */
-    }
-    self->fd = -1;
+    listener_stop(self);
     if (!is_closed) {
         log_error("cannot listen again", "port=%u action=\"trying again\"", self->port);
     }
@@ -355,10 +363,6 @@ static int listener_start(struct listener *self, struct frontd *frontd,
     const char *name = self->gateway.name;
     union address address = {0};
     socklen_t size = 0;
-    self->frontd = frontd;
-    self->files.frontd = frontd;
-    self->fd = -1;
-    wheel_timer_init(&self->pause_timer, listener_resume, self);
 
     int result =
         address_parse(settings->listen_address, (uint16_t) self->wanted_port, &address, &size);
@@ -422,8 +426,7 @@ failed:
 int listener_open(struct frontd *frontd, listener_accepted_fn *on_accepted,
                   struct listener **ret_listener)
 {
-    struct listener *self = MEM_NEW(struct listener);
-    self->on_accepted = on_accepted;
+    struct listener *self = listener_new(frontd, on_accepted);
     self->wanted_port = frontd->settings->listen_port;
     return listener_start(self, frontd, ret_listener);
 }
@@ -431,7 +434,7 @@ int listener_open(struct frontd *frontd, listener_accepted_fn *on_accepted,
 int listener_open_gateway(struct frontd *frontd, const struct listener_gateway *gateway,
                           struct listener **ret_listener)
 {
-    struct listener *self = MEM_NEW(struct listener);
+    struct listener *self = listener_new(frontd, NULL);
     self->gateway = *gateway;
     self->wanted_port = gateway->settings->port;
     (void) snprintf(self->files.prefix, sizeof(self->files.prefix), "%s.", gateway->name);
@@ -441,15 +444,12 @@ int listener_open_gateway(struct frontd *frontd, const struct listener_gateway *
 int listener_open_socket(struct frontd *frontd, listener_accepted_fn *on_accepted,
                          struct listener **ret_listener)
 {
-    struct listener *self = MEM_NEW(struct listener);
+    struct listener *self = listener_new(frontd, on_accepted);
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     char whole[PATH_MAX];
     const struct settings *settings = frontd->settings;
     LOCAL_BUF(path);
     const void *generic = &address;
-    self->frontd = frontd;
-    self->on_accepted = on_accepted;
-    wheel_timer_init(&self->pause_timer, listener_resume, self);
     buf_printf(&path, "%s/clients-%" PRIu64 ".sock", settings->daemon.run_dir,
                settings->daemon.instance);
     int result = str_copy(address.sun_path, sizeof(address.sun_path), buf_span(&path));
@@ -495,12 +495,7 @@ void listener_close(struct listener **self)
     if (listener == NULL) {
         return;
     }
-    listener_close(&listener->twin);
-    wheel_cancel(loop_wheel(listener->frontd->loop), &listener->pause_timer);
-    loop_fd_remove(&listener->watch);
-    if (listener->fd >= 0) {
-        (void) close(listener->fd); /* no data was written, so an error does no harm */
-    }
+    listener_stop(listener);
     if (listener->port != 0) {
         run_files_remove(&listener->files);
     }

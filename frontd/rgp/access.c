@@ -59,10 +59,8 @@ static int tell_who(struct session *self, const struct frame_view *view)
     const char *pin = certificates_pin(frontd->certificates);
     pb_append_bytes(&body, ACCESS_OK__ADDRESS, span_of(listener_address(frontd->listener)));
     peers_describe(frontd->peers, &body);
-    if (removal_is_known(frontd->removal)) {
-        pb_append_bytes(&body, ACCESS_OK__REFUSAL, span_of(removal_reason(frontd->removal)));
-    }
-    VIEW_WRITE(&body, access_ok, .ca = span_of_field(pin));
+    VIEW_WRITE(&body, access_ok, .ca = span_of_field(pin),
+               .refusal = span_of_field(removal_reason(frontd->removal)));
     if (user != NULL) {
         put_user(&body, ACCESS_OK__USER, user);
         return session_reply(self, view, RAILGUN__FRAME__BODY_ACCESS_OK, buf_span(&body));
@@ -84,16 +82,13 @@ static int tell_who(struct session *self, const struct frame_view *view)
 static void put_quota(struct buf *out, const struct frontd *frontd, const Railgun__Quota *quota)
 {
     struct span namespace_ = span_of(quota->namespace_);
-    Railgun__Quota used = RAILGUN__QUOTA__INIT;
     size_t part = pb_begin(out, ACCESS_OK__QUOTAS);
     scan_pack(out, &quota->base);
     pb_end(out, part);
-    stored_used(frontd->stored, namespace_, &used);
-    used.has_connections = 1;
+    struct quota_view used = stored_used(frontd->stored, namespace_);
+    used.has_connections = true;
     used.connections = quotas_connections(frontd->quotas, namespace_);
-    part = pb_begin(out, ACCESS_OK__USED);
-    scan_pack(out, &used.base);
-    pb_end(out, part);
+    VIEW_WRITE(out, access_ok, .used_view = &used);
 }
 
 static int name_order(const void *a, const void *b)
@@ -189,19 +184,17 @@ static int tell_whether(struct session *self, const struct frame_view *view,
     struct rules *rules = user != NULL ? rules_new(user->rules, user->n_rules) : NULL;
     uint32_t verbs = user != NULL ? user_verbs(user) : self->who.verbs;
     bool is_allowed = rules_allow(rules, verbs, &wish, &reason);
+    LOCAL_BUF(text);
     if (reason == NULL && is_allowed) {
         const char *role = user != NULL ? role_of(user, wish.verb) : NULL;
-        buf_printf(&self->frontd->scratch, "role %s",
+        buf_printf(&text, "role %s",
                    role != NULL     ? role
                    : self->is_owner ? "root"
                                     : self->frontd->settings->listen_local);
     } else {
-        buf_append_text(&self->frontd->scratch,
-                        reason != NULL ? reason : "no role and no rule allows it");
+        buf_append_text(&text, reason != NULL ? reason : "no role and no rule allows it");
     }
-    VIEW_WRITE(&body, access_ok, WITH(allowed, is_allowed),
-               WITH(reason, buf_span(&self->frontd->scratch)));
-    buf_reset(&self->frontd->scratch);
+    VIEW_WRITE(&body, access_ok, WITH(allowed, is_allowed), WITH(reason, buf_span(&text)));
     rules_destroy(&rules);
     return session_reply(self, view, RAILGUN__FRAME__BODY_ACCESS_OK, buf_span(&body));
 }

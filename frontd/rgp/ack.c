@@ -17,28 +17,6 @@
 #include "frontd/switch/subscription.h"
 #include "frontd/base/upstream.h"
 
-/* Find the open consumer on the frame's channel. Returns 0, or 1 if there is none and the frame was
- * refused. */
-static int channel_for(struct session *self, const struct frame_view *view, bool is_sync,
-                       struct channel **ret_channel)
-{
-    struct channel *channel = session_find_channel(self, view->channel);
-    if (channel == NULL || channel->sm.state == CHANNEL_CLOSING ||
-        channel->sm.state == CHANNEL_ENSURING || channel->sm.state == CHANNEL_ATTACHING) {
-        return session_refuse_step(self, view, ERR_CHANNEL, "no open consumer on this channel");
-    }
-    if (channel->logd == NULL) {
-        (void) session_refuse(self, view, ERR_TIMEOUT,
-                              "logd restarted: what was delivered before comes again");
-        if (is_sync) {
-            comeback_sync_refused(channel);
-        }
-        return 1;
-    }
-    *ret_channel = channel;
-    return 0;
-}
-
 static void sync_done(struct request *request, enum bus_outcome outcome,
                       const struct bus_message *reply)
 {
@@ -49,20 +27,32 @@ static void sync_done(struct request *request, enum bus_outcome outcome,
     session_pass_change(request, outcome, reply);
 }
 
-/* Send logd a request about a consumer. */
-static int consumer_ask(struct session *self, const struct frame_view *view, uint16_t type,
-                        uint32_t answer, request_done_fn *done)
+/* Pass the frame to the logd of its consumer: as a request, or one-way if it has no corr. */
+static int consumer_pass(struct session *self, const struct frame_view *view, uint16_t type,
+                         uint32_t answer, request_done_fn *done)
 {
-    struct channel *channel = NULL;
+    struct channel *channel = session_find_consumer(self, view->channel);
     struct request *request = NULL;
     bool is_sync = done == sync_done;
-    if (channel_for(self, view, is_sync, &channel) != 0) {
+    if (channel == NULL) {
+        return session_refuse(self, view, ERR_CHANNEL, "no open consumer on this channel");
+    }
+    if (channel->logd == NULL) {
+        (void) session_refuse(self, view, ERR_TIMEOUT,
+                              "logd restarted: what was delivered before comes again");
+        if (is_sync) {
+            comeback_sync_refused(channel);
+        }
         return 0;
     }
     if (!upstream_has_session_room(channel->logd)) {
         return ERR_AGAIN;
     }
-    int result = session_query(self, view, done, &request);
+    if (view->corr == 0) {
+        channel_send(channel, type, view->body);
+        return 0;
+    }
+    int result = session_request(self, view, done, &request);
     if (result != 0) {
         return result;
     }
@@ -75,20 +65,6 @@ static int consumer_ask(struct session *self, const struct frame_view *view, uin
     return 0;
 }
 
-/* Send logd a one-way message about a consumer. */
-static int consumer_tell(struct session *self, const struct frame_view *view, uint16_t type)
-{
-    struct channel *channel = NULL;
-    if (channel_for(self, view, false, &channel) != 0) {
-        return 0;
-    }
-    if (!upstream_has_session_room(channel->logd)) {
-        return ERR_AGAIN;
-    }
-    channel_send(channel, type, view->body);
-    return 0;
-}
-
 int handle_ack(struct session *self, const struct frame_view *view, struct payload *owner)
 {
     struct ack_view ack;
@@ -97,8 +73,9 @@ int handle_ack(struct session *self, const struct frame_view *view, struct paylo
         return ERR_PROTOCOL;
     }
     if (view->corr != 0) {
-        return consumer_ask(self, view, RAILGUN__BUS_TYPE__BUS_LOG_ACK, RAILGUN__FRAME__BODY_ACK_OK,
-                            ack.sync ? sync_done : session_pass_change);
+        return consumer_pass(self, view, RAILGUN__BUS_TYPE__BUS_LOG_ACK,
+                             RAILGUN__FRAME__BODY_ACK_OK,
+                             ack.sync ? sync_done : session_pass_change);
     }
     if ((uint64_t) ack.ranges.count + ack.nacks.count > HOT_ACK_RANGES_MAX) {
         /* logd would refuse it, and without an answer the consumer would keep its messages for
@@ -106,7 +83,7 @@ int handle_ack(struct session *self, const struct frame_view *view, struct paylo
         conn_fail(self->conn, ERR_TOO_LARGE, "more than 65,536 ranges and nacks in one Ack");
         return 0;
     }
-    return consumer_tell(self, view, RAILGUN__BUS_TYPE__BUS_LOG_ACK_ONEWAY);
+    return consumer_pass(self, view, RAILGUN__BUS_TYPE__BUS_LOG_ACK_ONEWAY, 0, NULL);
 }
 
 int handle_extend(struct session *self, const struct frame_view *view, struct payload *owner)
@@ -116,11 +93,8 @@ int handle_extend(struct session *self, const struct frame_view *view, struct pa
     if (result != 0) {
         return result;
     }
-    if (view->corr == 0) {
-        return consumer_tell(self, view, RAILGUN__BUS_TYPE__BUS_LOG_EXTEND);
-    }
-    return consumer_ask(self, view, RAILGUN__BUS_TYPE__BUS_LOG_EXTEND,
-                        RAILGUN__FRAME__BODY_EXTEND_OK, session_pass_change);
+    return consumer_pass(self, view, RAILGUN__BUS_TYPE__BUS_LOG_EXTEND,
+                         RAILGUN__FRAME__BODY_EXTEND_OK, session_pass_change);
 }
 
 int handle_credit(struct session *self, const struct frame_view *view, struct payload *owner)
@@ -152,8 +126,8 @@ int handle_pull(struct session *self, const struct frame_view *view, struct payl
         hot_credit_read(view->body, &credit) != 0) {
         return ERR_PROTOCOL;
     }
-    struct channel *channel = session_find_channel(self, view->channel);
-    if (channel == NULL || channel->corr != 0 || channel->sm.state == CHANNEL_CLOSING) {
+    struct channel *channel = session_find_consumer(self, view->channel);
+    if (channel == NULL) {
         return session_refuse(self, view, ERR_CHANNEL, "no open consumer on this channel");
     }
     if (view->corr == 0 || session_corr_is_open(self, view->corr) || channel->pull != NULL) {

@@ -41,22 +41,21 @@ static const char *consume_problem(const struct session *self, const struct fram
     if (consume->transactional && memory_group_is_wanted(consume)) {
         return "transactional: not with an in-memory group";
     }
+    *ret_error = ERR_CHANNEL;
     if (view->channel == 0) {
-        *ret_error = ERR_CHANNEL;
         return "a channel number from 1 on is needed";
     }
     if (session_channel_is_used(self, view->channel)) {
-        *ret_error = ERR_CHANNEL;
         return "the channel is in use";
     }
     if (self->channel_count >= self->frontd->settings->channels_max) {
-        *ret_error = ERR_CHANNEL;
         return "the connection has as many consumers as it may (channels_max): close one first";
     }
     if (conn_state(self->conn) == CONN_DRAINING) {
         *ret_error = ERR_GOING_AWAY;
         return "no new consumers";
     }
+    *ret_error = ERR_BAD_REQUEST;
     if (consume->group == NULL || consume->group[0] == '\0') {
         return NULL; /* logd chooses a name */
     }

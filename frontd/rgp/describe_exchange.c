@@ -164,16 +164,14 @@ static int describe_refuse(struct session *self, const struct frame_view *view, 
                            int error)
 {
     char text[128];
-    const struct frontd *frontd = self->frontd;
     if (error == ERR_BAD_REQUEST) {
         return session_refuse(self, view, error,
                               session_name_problem("exchange", name, text, sizeof(text)));
     }
     if (error == ERR_AGAIN) {
-        bool may_come =
-            loop_now_ms(frontd->loop) < frontd->started_ms + frontd->settings->catalog_wait_ms;
-        return may_come ? ERR_AGAIN
-                        : session_refuse(self, view, ERR_NO_QUORUM, "raftd is not reachable");
+        return frontd_is_starting(self->frontd)
+                   ? ERR_AGAIN
+                   : session_refuse(self, view, ERR_NO_QUORUM, "raftd is not reachable");
     }
     return session_refuse(self, view, error, error == ERR_NOT_FOUND ? "no such exchange" : NULL);
 }

@@ -129,10 +129,25 @@ static void add_down(struct gathering *gathering, const char *name)
     VIEW_WRITE(&gathering->parts, node_info, .daemons_view = &info);
 }
 
+static void append_remote(struct buf *parts, uint64_t node, const char *name, struct span status)
+{
+    size_t info = pb_begin(parts, NODE_INFO__DAEMONS);
+    VIEW_WRITE(parts, daemon_info, WITH(daemon, span_of(name)), WITH(node, (uint32_t) node));
+    buf_append(parts, status);
+    if (status.size == 0) { /* it may be down, or only cut off from this node */
+        pb_append_bytes(parts, DAEMON_INFO__STATE, span_of("unknown"));
+    }
+    pb_end(parts, info);
+}
+
 static void status_done(struct request *part, enum bus_outcome outcome,
                         const struct bus_message *reply)
 {
-    if (outcome == BUS_OK && reply->status == 0) {
+    bool is_ok = outcome == BUS_OK && reply->status == 0;
+    if (part->number != 0) {
+        append_remote(&part->gathering->parts, part->number, buf_text(&part->keep),
+                      is_ok ? reply->meta : (struct span){0});
+    } else if (is_ok) {
         pb_append_bytes(&part->gathering->parts, NODE_INFO__DAEMONS, reply->meta);
     } else {
         add_down(part->gathering, buf_text(&part->keep));
@@ -140,11 +155,23 @@ static void status_done(struct request *part, enum bus_outcome outcome,
     gathering_part_over(part->gathering);
 }
 
-static struct request *status_part(struct gathering *gathering, const char *name)
+/* The part keeps the name of the daemon. `node` is 0 for a daemon of this node. */
+static struct request *status_part(struct gathering *gathering, uint32_t node, const char *name)
 {
     struct request *part = gathering_part(gathering, status_done);
-    buf_append(&part->keep, span_of(name));
+    part->number = node;
+    buf_append_text(&part->keep, name);
     return part;
+}
+
+static void ask_neighbour(struct gathering *gathering, unsigned number)
+{
+    struct frontd *frontd = gathering->asker->frontd;
+    uint32_t name = numbers_name(&frontd->frontds, number);
+    struct request *part = status_part(gathering, name_node(name), "frontd-");
+    buf_printf(&part->keep, "%u", name_instance(name));
+    neighbours_ask(frontd->neighbours, number, part, RAILGUN__BUS_TYPE__BUS_STATUS,
+                   (struct span){0}, NULL, STATUS_TIMEOUT_MS);
 }
 
 static void ask_upstream(struct gathering *gathering, struct upstream *upstream)
@@ -154,16 +181,8 @@ static void ask_upstream(struct gathering *gathering, struct upstream *upstream)
         add_down(gathering, upstream_name(upstream));
         return;
     }
-    upstream_ask(upstream, status_part(gathering, upstream_name(upstream)), &out,
+    upstream_ask(upstream, status_part(gathering, 0, upstream_name(upstream)), &out,
                  STATUS_TIMEOUT_MS);
-}
-
-static void ask_neighbour(struct gathering *gathering, unsigned instance)
-{
-    char name[32];
-    (void) snprintf(name, sizeof(name), "frontd-%u", instance);
-    neighbours_ask(gathering->asker->frontd->neighbours, instance, status_part(gathering, name),
-                   RAILGUN__BUS_TYPE__BUS_STATUS, (struct span){0}, NULL, STATUS_TIMEOUT_MS);
 }
 
 static void daemon_done(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
@@ -179,7 +198,7 @@ static void ask_daemon(struct gathering *gathering, const char *name)
     struct frontd *frontd = gathering->asker->frontd;
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_STATUS};
     struct bus_link *link = bus_peer_link(bus_connect(frontd->bus, name));
-    struct request *part = status_part(gathering, name);
+    struct request *part = status_part(gathering, 0, name);
     if (bus_request(link, &out, STATUS_TIMEOUT_MS, daemon_done, part, NULL) != 0) {
         daemon_done(part, BUS_FAILED, NULL);
     }
@@ -231,34 +250,6 @@ static void ask_neighbours(struct gathering *gathering, struct frontd *frontd)
     }
 }
 
-/* --- daemons of other nodes: `number` is the node --- */
-
-static void append_remote(struct buf *parts, uint64_t node, const char *name, struct span status)
-{
-    size_t info = pb_begin(parts, NODE_INFO__DAEMONS);
-    VIEW_WRITE(parts, daemon_info, WITH(daemon, span_of(name)), WITH(node, (uint32_t) node));
-    buf_append(parts, status);
-    if (status.size == 0) { /* it may be down, or only cut off from this node */
-        pb_append_bytes(parts, DAEMON_INFO__STATE, span_of("unknown"));
-    }
-    pb_end(parts, info);
-}
-
-static void remote_done(struct request *part, enum bus_outcome outcome,
-                        const struct bus_message *reply)
-{
-    append_remote(&part->gathering->parts, part->number, buf_text(&part->keep),
-                  outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0});
-    gathering_part_over(part->gathering);
-}
-
-static struct request *remote_part(struct gathering *gathering, uint32_t node)
-{
-    struct request *part = gathering_part(gathering, remote_done);
-    part->number = node;
-    return part;
-}
-
 static void ask_other_nodes(struct gathering *gathering)
 {
     struct frontd *frontd = gathering->asker->frontd;
@@ -268,20 +259,15 @@ static void ask_other_nodes(struct gathering *gathering)
     for (size_t cursor = 1; (logd = to_logd_next(frontd->logd, &cursor)) != NULL;) {
         uint32_t node = upstream_node(logd);
         if (upstream_link(logd) != NULL) {
-            struct request *part = remote_part(gathering, node);
-            buf_append_text(&part->keep, upstream_name(logd));
+            struct request *part = status_part(gathering, node, upstream_name(logd));
             upstream_ask(logd, part, &out, STATUS_TIMEOUT_MS);
         } else if (!bus_node_is_removed(frontd->bus, node)) {
             append_remote(&gathering->parts, node, upstream_name(logd), (struct span){0});
         }
     }
     for (unsigned cursor = 0; (number = neighbours_next(frontd->neighbours, &cursor)) >= 0;) {
-        uint32_t name = numbers_name(&frontd->frontds, (unsigned) number);
-        if (name_node(name) != 0) {
-            struct request *part = remote_part(gathering, name_node(name));
-            buf_printf(&part->keep, "frontd-%u", name_instance(name));
-            neighbours_ask(frontd->neighbours, (unsigned) number, part, out.type, (struct span){0},
-                           NULL, STATUS_TIMEOUT_MS);
+        if (numbers_is_remote(&frontd->frontds, (unsigned) number)) {
+            ask_neighbour(gathering, (unsigned) number);
         }
     }
 }

@@ -45,12 +45,11 @@ static void ensure_without_loss_done(struct request *request, enum bus_outcome o
 }
 
 /* Check kind and names of what is to be changed. Returns NULL if they are valid. */
-static const char *names_problem(bool has_kind, Railgun__Kind kind, const char *name,
-                                 const char *group, char *text, size_t capacity)
+static const char *names_problem(Railgun__Kind kind, const char *name, const char *group,
+                                 char *text, size_t capacity)
 {
     bool is_exchange = kind == RAILGUN__KIND__KIND_EXCHANGE;
-    if (!has_kind ||
-        (kind != RAILGUN__KIND__KIND_STREAM && kind != RAILGUN__KIND__KIND_GROUP && !is_exchange)) {
+    if (kind != RAILGUN__KIND__KIND_STREAM && kind != RAILGUN__KIND__KIND_GROUP && !is_exchange) {
         return "kind: stream, group or exchange is needed";
     }
     const char *problem = session_name_problem(is_exchange ? "exchange" : "stream",
@@ -70,8 +69,8 @@ static int ensure_ask(struct session *self, const struct frame_view *view,
                       const Railgun__Ensure *ensure)
 {
     char text[128];
-    const char *problem = names_problem(ensure->has_kind, ensure->kind, ensure->name, ensure->group,
-                                        text, sizeof(text));
+    const char *problem =
+        names_problem(ensure->kind, ensure->name, ensure->group, text, sizeof(text));
     if (problem != NULL) {
         return session_refuse(self, view, ERR_BAD_REQUEST, problem);
     }
@@ -131,14 +130,13 @@ int handle_delete(struct session *self, const struct frame_view *view, const Rai
 {
     const Railgun__Delete *delete = frame->delete_;
     char text[128];
-    const char *problem = names_problem(delete->has_kind, delete->kind, delete->name, delete->group,
-                                        text, sizeof(text));
-    bool is_guarded =
-        problem == NULL && delete->kind == RAILGUN__KIND__KIND_STREAM && !delete->reads_unconfirmed;
-    const struct catalog_stream *guarded = is_guarded ? stream_named(self, delete->name) : NULL;
+    const char *problem =
+        names_problem(delete->kind, delete->name, delete->group, text, sizeof(text));
     if (problem != NULL) {
         return session_refuse(self, view, ERR_BAD_REQUEST, problem);
     }
+    bool is_guarded = delete->kind == RAILGUN__KIND__KIND_STREAM && !delete->reads_unconfirmed;
+    const struct catalog_stream *guarded = is_guarded ? stream_named(self, delete->name) : NULL;
     return pass_to_raftd(self, view, &DELETE, effect_answer, guarded);
 }
 

@@ -1,6 +1,8 @@
-/* handle: the functions that the table of frames names (kinds.c). */
+/* handle: the functions that the table of frames names (kinds.c), and what they share. */
 #ifndef FRONTD_RGP_HANDLE_H
 #define FRONTD_RGP_HANDLE_H
+
+#include "common/wire/client.view.h"
 
 #include "frontd/rgp/pass.h"
 
@@ -62,7 +64,12 @@ int ensure_group_done(struct request *request, enum bus_outcome outcome,
                       const struct bus_message *reply);
 
 /* Does this Cluster request go to the audit log? */
-struct cluster_view;
 bool cluster_is_logged(const struct cluster_view *cluster);
+
+/* Find the namespaces that this client may use: for an operator the default one, and all that have
+ * a stream (deleted or not), an exchange, a user or a quota; for others only their own. They are
+ * sorted by name, and count the streams that the client may see, and their groups. Free the array
+ * before the catalogue changes. */
+struct list_item_view *namespaces_find(const struct session *session, size_t *ret_count);
 
 #endif

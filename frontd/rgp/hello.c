@@ -22,30 +22,6 @@
 
 enum { PROTOCOL_VERSION = 1, HEARTBEAT_MS_MIN = 100 };
 
-/* Answer Hello with an error and close the connection. */
-static int hello_refuse(struct session *self, const struct frame_view *view, int error,
-                        const char *detail)
-{
-    (void) session_refuse(self, view, error, detail);
-    conn_finish(self->conn);
-    return error;
-}
-
-static int hello_check(struct session *self, const struct frame_view *view,
-                       const Railgun__Hello *hello)
-{
-    uint32_t min = hello->has_version_min ? hello->version_min : PROTOCOL_VERSION;
-    uint32_t max = hello->has_version_max ? hello->version_max : PROTOCOL_VERSION;
-    if (min > PROTOCOL_VERSION || max < PROTOCOL_VERSION) {
-        return hello_refuse(self, view, ERR_VERSION, "this server speaks version 1");
-    }
-    if (hello->namespace_ != NULL && hello->namespace_[0] != 0 &&
-        name_check(span_of(hello->namespace_)) != NULL) {
-        return hello_refuse(self, view, ERR_BAD_REQUEST, "namespace: no valid name");
-    }
-    return 0;
-}
-
 /* For lists of connections. A long name is cut between two characters. */
 static void hello_remember(struct session *self, struct span client)
 {
@@ -59,12 +35,21 @@ static void hello_remember(struct session *self, struct span client)
     }
 }
 
-static int hello_login(struct session *self, const struct frame_view *view,
-                       const Railgun__Hello *hello)
+/* Returns 0, ERR_AGAIN, or the error for the client, with *ret_detail. */
+static int hello_login(struct session *self, const Railgun__Hello *hello, const char **ret_detail)
 {
-    const char *detail = NULL;
-    int result = auth_greet(self, hello, &detail);
-    if (result == 0 && (detail = away_refusal(self->frontd->away, self)) != NULL) {
+    uint32_t max = hello->has_version_max ? hello->version_max : PROTOCOL_VERSION;
+    struct span namespace_ = span_of_field(hello->namespace_);
+    if (hello->version_min > PROTOCOL_VERSION || max < PROTOCOL_VERSION) {
+        *ret_detail = "this server speaks version 1";
+        return ERR_VERSION;
+    }
+    if (namespace_.size != 0 && name_check(namespace_) != NULL) {
+        *ret_detail = "namespace: no valid name";
+        return ERR_BAD_REQUEST;
+    }
+    int result = auth_greet(self, hello, ret_detail);
+    if (result == 0 && (*ret_detail = away_refusal(self->frontd->away, self)) != NULL) {
         result = ERR_GOING_AWAY;
     }
     if (result == 0) {
@@ -72,10 +57,7 @@ static int hello_login(struct session *self, const struct frame_view *view,
         hello_remember(self, span_of_field(hello->client));
         session_set_namespace(self, hello->namespace_);
         result = quotas_enter(self->frontd->quotas, self);
-        detail = "the namespace has as many connections as its quota allows";
-    }
-    if (result != 0 && result != ERR_AGAIN) {
-        (void) hello_refuse(self, view, result, detail);
+        *ret_detail = "the namespace has as many connections as its quota allows";
     }
     return result;
 }
@@ -135,12 +117,15 @@ int handle_hello(struct session *self, const struct frame_view *view, struct pay
     if (result != 0) {
         return result;
     }
-    result = hello_check(self, view, hello);
-    if (result == 0) {
-        result = hello_login(self, view, hello);
+    const char *detail = NULL;
+    result = hello_login(self, hello, &detail);
+    if (result == ERR_AGAIN) {
+        return result;
     }
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0; /* other errors were answered */
+        (void) session_refuse(self, view, result, detail);
+        conn_finish(self->conn);
+        return 0;
     }
     uint32_t heartbeat_ms = hello_heartbeat_ms(self->frontd->settings, hello);
     uint32_t reached = cut_off_count_reached(self, hello->streams, hello->n_streams);

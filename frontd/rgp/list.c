@@ -3,6 +3,7 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
@@ -13,7 +14,6 @@
 #include "common/wire/pb.h"
 
 #include "frontd/rgp/gathering.h"
-#include "frontd/rgp/namespaces.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
 #include "frontd/stream/to_logd.h"
@@ -163,21 +163,19 @@ static void list_exchanges(struct catalog *catalog, struct span namespace_,
 static void list_namespaces(const struct session *self, const Railgun__List *list, uint32_t limit,
                             struct buf *out)
 {
-    const char *after = list->after != NULL ? list->after : "";
-    const char *prefix = list->prefix != NULL ? list->prefix : "";
     bool is_operator = (self->who.verbs & ACCESS_OPERATE) != 0;
-    struct namespaces all = {0};
-    namespaces_find(&all, self);
-    for (size_t i = 0; i < all.count; i++) {
-        const struct namespace_use *use = all.items[i];
-        if (strcmp(use->name, after) <= 0 || strncmp(use->name, prefix, strlen(prefix)) != 0) {
+    size_t count = 0;
+    struct list_item_view *all = namespaces_find(self, &count);
+    for (const struct list_item_view *use = all; use < all + count; use++) {
+        if (span_compare(use->name, span_of_field(list->after)) <= 0 ||
+            !span_begins_with(use->name, span_of_field(list->prefix))) {
             continue;
         }
         if (page_is_full(out, &limit)) {
             break;
         }
         size_t item = pb_begin(out, LIST_OK__ITEMS);
-        VIEW_WRITE(out, list_item, WITH(name, span_of(use->name)), WITH(streams, use->streams),
+        VIEW_WRITE(out, list_item, WITH(name, use->name), WITH(streams, use->streams),
                    WITH(groups, use->groups), WITH(exchanges, use->exchanges));
         if (is_operator) {
             VIEW_WRITE(out, list_item, WITH(users, use->users),
@@ -185,7 +183,7 @@ static void list_namespaces(const struct session *self, const Railgun__List *lis
         }
         pb_end(out, item);
     }
-    namespaces_release(&all);
+    mem_free(all);
 }
 
 /* --- the numbers --- */
@@ -264,8 +262,7 @@ int handle_list(struct session *self, const struct frame_view *view, const Railg
 {
     const Railgun__List *list = frame->list;
     struct frontd *frontd = self->frontd;
-    uint32_t limit =
-        list->has_limit && list->limit != 0 ? list->limit : (uint32_t) LIST_LIMIT_DEFAULT;
+    uint32_t limit = list->limit != 0 ? list->limit : (uint32_t) LIST_LIMIT_DEFAULT;
     if (list->kind != RAILGUN__KIND__KIND_STREAM && list->kind != RAILGUN__KIND__KIND_GROUP &&
         list->kind != RAILGUN__KIND__KIND_EXCHANGE && list->kind != RAILGUN__KIND__KIND_NAMESPACE) {
         return session_refuse(self, view, ERR_BAD_REQUEST,
@@ -276,7 +273,7 @@ int handle_list(struct session *self, const struct frame_view *view, const Railg
         return 0; /* answered */
     }
     if (!catalog_is_known(frontd->catalog)) {
-        if (loop_now_ms(frontd->loop) < frontd->started_ms + frontd->settings->catalog_wait_ms) {
+        if (frontd_is_starting(frontd)) {
             return ERR_AGAIN;
         }
         return session_refuse(self, view, ERR_NO_QUORUM, "raftd is not reachable");
@@ -298,7 +295,7 @@ int handle_list(struct session *self, const struct frame_view *view, const Railg
     }
     LOCAL_BUF(body);
     LOCAL_BUF(counts);
-    if (list->kind == RAILGUN__KIND__KIND_STREAM && list->has_deleted && list->deleted) {
+    if (list->kind == RAILGUN__KIND__KIND_STREAM && list->deleted) {
         list_deleted(self, list, limit, &body);
     } else if (list->kind == RAILGUN__KIND__KIND_STREAM) {
         list_streams(self, list, limit, &body, &counts);

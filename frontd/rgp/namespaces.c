@@ -1,34 +1,35 @@
-/* namespaces: see the header. Copies the names, so the catalogue may change afterwards. */
-#include "frontd/rgp/namespaces.h"
+/* namespaces: finds the namespaces that are in use. The catalogue has no list of them: a namespace
+ * exists as soon as something belongs to it. */
+#include "frontd/rgp/handle.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/access/users.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/catalog/catalog.h"
 #include "frontd/session/auth.h"
 
 struct finding {
     const struct session *session;
-    struct hash *by_name;       /* struct namespace_use */
-    struct namespace_use other; /* counts what the client may not know of */
+    struct hash *by_name;        /* struct list_item_view */
+    struct list_item_view other; /* counts what the client may not know of */
 };
 
-static struct namespace_use *use_of(struct finding *self, struct span name)
+static struct list_item_view *use_of(struct finding *self, struct span name)
 {
     if ((self->session->who.verbs & ACCESS_OPERATE) == 0 &&
         !span_equal(name, self->session->namespace_)) {
         return &self->other;
     }
-    struct namespace_use *use = hash_get(self->by_name, name);
+    struct list_item_view *use = hash_get(self->by_name, name);
     if (use == NULL) {
-        use = MEM_NEW(struct namespace_use);
-        use->name = mem_text(name.data, name.size);
-        (void) hash_put(self->by_name, span_of(use->name), use); /* it was not in the table */
+        use = MEM_NEW(struct list_item_view);
+        use->name = name;
+        (void) hash_put(self->by_name, name, use); /* it was not in the table */
     }
     return use;
 }
@@ -43,7 +44,7 @@ static void count_all(struct finding *self)
     /* is listed even if it is empty */
     (void) use_of(self, is_operator ? span_of(NAME_NAMESPACE) : self->session->namespace_);
     for (size_t cursor = 0; (stream = catalog_walk_streams(catalog, &cursor)) != NULL;) {
-        struct namespace_use *use = use_of(self, stream->namespace_);
+        struct list_item_view *use = use_of(self, stream->namespace_);
         bool is_seen = auth_sees(self->session, stream->name);
         use->streams += is_seen;
         use->groups += is_seen ? stream->group_count : 0;
@@ -65,29 +66,22 @@ static void count_all(struct finding *self)
 
 static int by_name(const void *a, const void *b)
 {
-    return strcmp((*(struct namespace_use *const *) a)->name,
-                  (*(struct namespace_use *const *) b)->name);
+    return span_compare(((const struct list_item_view *) a)->name,
+                        ((const struct list_item_view *) b)->name);
 }
 
-void namespaces_find(struct namespaces *self, const struct session *session)
+struct list_item_view *namespaces_find(const struct session *session, size_t *ret_count)
 {
     struct finding finding = {.session = session, .by_name = hash_new()};
-    struct namespace_use *use = NULL;
     count_all(&finding);
-    self->items = MEM_NEW_ARRAY(hash_count(finding.by_name) + 1, struct namespace_use *);
-    for (size_t cursor = 0; (use = hash_next(finding.by_name, &cursor)) != NULL;) {
-        self->items[self->count++] = use;
+    *ret_count = hash_count(finding.by_name);
+    struct list_item_view *items = MEM_NEW_ARRAY(*ret_count, struct list_item_view);
+    for (size_t i = 0, cursor = 0; i < *ret_count; i++) {
+        struct list_item_view *use = hash_next(finding.by_name, &cursor);
+        items[i] = *use;
+        mem_free(use);
     }
-    qsort((void *) self->items, self->count, sizeof(struct namespace_use *), by_name);
+    qsort(items, *ret_count, sizeof(items[0]), by_name);
     hash_destroy(&finding.by_name);
-}
-
-void namespaces_release(struct namespaces *self)
-{
-    for (size_t i = 0; i < self->count; i++) {
-        mem_free(self->items[i]->name);
-        mem_free(self->items[i]);
-    }
-    mem_free((void *) self->items);
-    *self = (struct namespaces){0};
+    return items;
 }

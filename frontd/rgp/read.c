@@ -99,9 +99,7 @@ static uint64_t read_bytes(const struct settings *settings, const Railgun__Read 
          * waiting reads would block the connection. */
         bytes_max = READ_WAITING_BYTES_MAX;
     }
-    uint64_t bytes = read->has_max_bytes && read->max_bytes != 0 ? read->max_bytes
-                                                                 : (uint64_t) READ_BYTES_DEFAULT;
-    return bytes < bytes_max ? bytes : bytes_max;
+    return min_u64(read->max_bytes != 0 ? read->max_bytes : READ_BYTES_DEFAULT, bytes_max);
 }
 
 /* Does the output queue have room for this much more, besides what is reserved? */
@@ -150,9 +148,7 @@ int handle_read(struct session *self, const struct frame_view *view, const Railg
     self->reply_bytes += request->reply_bytes;
     read->has_max_bytes = true;
     read->max_bytes = bytes;
-    if (read->wait_ms > READ_WAIT_MS_MAX) {
-        read->wait_ms = READ_WAIT_MS_MAX;
-    }
+    read->wait_ms = (uint32_t) min_u64(read->wait_ms, READ_WAIT_MS_MAX);
     read->has_stream_id = false;
     scan_pack(&request->keep, &read->base);
     pb_append_bytes(&request->keep, READ__STREAM_ID, uuid_span(&stream->id));

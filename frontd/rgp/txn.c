@@ -72,9 +72,8 @@ static int check_target(struct session *self, const struct frame_view *view,
 static int find_channel(struct session *self, const struct frame_view *view,
                         struct channel **ret_channel)
 {
-    struct channel *channel = session_find_channel(self, view->channel);
-    if (channel == NULL || channel->sm.state == CHANNEL_CLOSING ||
-        channel->sm.state == CHANNEL_ENSURING || channel->sm.state == CHANNEL_ATTACHING) {
+    struct channel *channel = session_find_consumer(self, view->channel);
+    if (channel == NULL) {
         return session_refuse_step(self, view, ERR_CHANNEL, "no open consumer on this channel");
     }
     if (channel->logd == NULL) {
@@ -84,11 +83,6 @@ static int find_channel(struct session *self, const struct frame_view *view,
     }
     *ret_channel = channel;
     return upstream_has_session_room(channel->logd) ? 0 : ERR_AGAIN;
-}
-
-static bool lacks_level(const struct frontd *frontd)
-{
-    return catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_GROUPS;
 }
 
 /* Find the stream of leased messages, and append their group. */
@@ -107,7 +101,7 @@ static int find_source(struct session *self, const struct frame_view *view, cons
         return ERR_AGAIN;
     }
     result = result == 0 ? session_find_group(self, view, *ret_stream, txn->group, &group) : result;
-    if (result == 0 && lacks_level(self->frontd)) {
+    if (result == 0 && catalog_mode(self->frontd->catalog)->level < CLUSTER_LEVEL_GROUPS) {
         if (self->frontd->peers->node_count > 1) {
             return session_refuse_step(self, view, ERR_UNSUPPORTED, TXN_NEEDS_LEVEL);
         }

@@ -137,7 +137,7 @@ int auth_users_known(const struct frontd *frontd)
     if (catalog_is_known(frontd->catalog)) {
         return 0;
     }
-    if (loop_now_ms(frontd->loop) < frontd->started_ms + frontd->settings->catalog_wait_ms) {
+    if (frontd_is_starting(frontd)) {
         return ERR_AGAIN;
     }
     bool has_kept = catalog_users_serial(frontd->catalog) != 0; /* see kept_users.h */

@@ -280,15 +280,6 @@ const char *session_name_problem(const char *what, struct span name, char *out, 
     return out;
 }
 
-static void session_refuse_changed(struct session *self, const struct frame_view *view,
-                                   const struct catalog_stream *stream)
-{
-    LOCAL_BUF(body);
-    answer_error_body(&body, ERR_STREAM_CHANGED, NULL);
-    pb_append_bytes(&body, ERROR__STREAM_ID, uuid_span(&stream->id));
-    session_send_error_body(self, view->channel, view->corr, buf_span(&body));
-}
-
 int session_find_stream(struct session *self, const struct frame_view *view, struct span name,
                         struct span pin, int unknown_error,
                         const struct catalog_stream **ret_stream)
@@ -309,8 +300,7 @@ int session_find_stream(struct session *self, const struct frame_view *view, str
             (void) session_refuse(self, view, ERR_NO_QUORUM, OUTDATED);
         } else if (catalog_is_known(frontd->catalog)) {
             (void) session_refuse(self, view, unknown_error, NULL);
-        } else if (loop_now_ms(frontd->loop) <
-                   frontd->started_ms + frontd->settings->catalog_wait_ms) {
+        } else if (frontd_is_starting(frontd)) {
             return ERR_AGAIN;
         } else {
             (void) session_refuse(self, view, ERR_NO_QUORUM, "raftd is not reachable");
@@ -324,7 +314,10 @@ int session_find_stream(struct session *self, const struct frame_view *view, str
         return session_refuse_step(self, view, ERR_NO_QUORUM, OUTDATED);
     }
     if (pin.size != 0 && !span_equal(pin, uuid_span(&stream->id))) {
-        session_refuse_changed(self, view, stream);
+        LOCAL_BUF(body);
+        answer_error_body(&body, ERR_STREAM_CHANGED, NULL);
+        pb_append_bytes(&body, ERROR__STREAM_ID, uuid_span(&stream->id));
+        session_send_error_body(self, view->channel, view->corr, buf_span(&body));
         return 1;
     }
     self->catalog_mark = 0;
@@ -336,12 +329,8 @@ int session_find_group(struct session *self, const struct frame_view *view,
                        const struct catalog_stream *stream, struct span name,
                        const struct catalog_group **ret_group)
 {
-    const struct catalog_group *group = catalog_find_group(self->frontd->catalog, stream, name);
-    if (group == NULL) {
-        return session_refuse_step(self, view, ERR_NOT_FOUND, "no such group");
-    }
-    *ret_group = group;
-    return 0;
+    *ret_group = catalog_find_group(self->frontd->catalog, stream, name);
+    return *ret_group != NULL ? 0 : session_refuse_step(self, view, ERR_NOT_FOUND, "no such group");
 }
 
 int session_need_level(struct session *self, const struct frame_view *view, const char *feature)

@@ -87,8 +87,13 @@ bool channels_users_have_changed(struct channels *self)
 
 struct channel *session_find_channel(const struct session *session, uint32_t number)
 {
-    return session->by_number != NULL ? (struct channel *) hash64_get(session->by_number, number)
-                                      : NULL;
+    return session->by_number != NULL ? hash64_get(session->by_number, number) : NULL;
+}
+
+struct channel *session_find_consumer(const struct session *session, uint32_t number)
+{
+    struct channel *self = session_find_channel(session, number);
+    return self != NULL && self->corr == 0 && self->sm.state != CHANNEL_CLOSING ? self : NULL;
 }
 
 struct channel *channel_open(struct session *session, uint32_t number, uint64_t corr,

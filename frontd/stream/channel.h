@@ -121,6 +121,9 @@ struct channel *channel_open(struct session *session, uint32_t number, uint64_t 
 void channel_remove(struct channel *self);
 struct channel *session_find_channel(const struct session *session, uint32_t number);
 
+/* The same for a consumer that may acknowledge: it got ConsumeOk, and is not CLOSING. */
+struct channel *session_find_consumer(const struct session *session, uint32_t number);
+
 /* At the end of the turn, pass the client's credit on to logd, as far as the output has room. */
 void channel_touch(struct channel *self);
 /* The session's output has room again: logd may be told of more credit for all its consumers. */

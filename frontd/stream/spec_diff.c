@@ -14,17 +14,15 @@ static void enum_append(const ProtobufCEnumDescriptor *type, uint32_t value, str
     const char *first = type->values[0].name;
     const char *underscore = strchr(first, '_');
     size_t prefix = underscore != NULL ? (size_t) (underscore - first) + 1 : 0;
-    for (unsigned i = 0; i < type->n_values; i++) {
-        const char *name = type->values[i].name;
-        if (type->values[i].value != (int) value) {
-            continue;
-        }
-        for (name += strncmp(name, first, prefix) == 0 ? prefix : 0; *name != '\0'; name++) {
-            buf_append_byte(out, (uint8_t) tolower((unsigned char) *name));
-        }
+    const ProtobufCEnumValue *known = protobuf_c_enum_descriptor_get_value(type, (int) value);
+    if (known == NULL) {
+        buf_printf(out, "%" PRIu32, value);
         return;
     }
-    buf_printf(out, "%" PRIu32, value);
+    const char *name = known->name;
+    for (name += strncmp(name, first, prefix) == 0 ? prefix : 0; *name != '\0'; name++) {
+        buf_append_byte(out, (uint8_t) tolower((unsigned char) *name));
+    }
 }
 
 static void list_append(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field,
@@ -84,18 +82,6 @@ static bool is_given(const ProtobufCMessage *message, const ProtobufCFieldDescri
     return has != 0;
 }
 
-static void diff_append(struct buf *out, uint32_t number, const char *prefix, const char *name,
-                        struct span current, struct span wanted)
-{
-    bool immutable = strcmp(name, "mode") == 0 || strcmp(name, "order") == 0;
-    LOCAL_BUF(path);
-    buf_printf(&path, "%s%s%s", prefix, prefix[0] != '\0' ? "." : "", name);
-    size_t diff = pb_begin(out, number);
-    VIEW_WRITE(out, diff, WITH(path, buf_span(&path)), WITH(current, current), WITH(wanted, wanted),
-               WITH(effect, span_of(immutable ? "immutable" : "dynamic")));
-    pb_end(out, diff);
-}
-
 /* Compare one field that is not a message. */
 static unsigned field_diff(struct buf *out, uint32_t number, const char *prefix,
                            const ProtobufCFieldDescriptor *field, const ProtobufCMessage *wanted,
@@ -109,7 +95,14 @@ static unsigned field_diff(struct buf *out, uint32_t number, const char *prefix,
     }
     bool differs = !span_equal(buf_span(&one), buf_span(&other));
     if (differs) {
-        diff_append(out, number, prefix, field->name, buf_span(&other), buf_span(&one));
+        bool immutable = strcmp(field->name, "mode") == 0 || strcmp(field->name, "order") == 0;
+        LOCAL_BUF(path);
+        buf_printf(&path, "%s%s%s", prefix, prefix[0] != '\0' ? "." : "", field->name);
+        size_t diff = pb_begin(out, number);
+        VIEW_WRITE(out, diff, .path = buf_span(&path), WITH(current, buf_span(&other)),
+                   WITH(wanted, buf_span(&one)),
+                   .effect = span_of(immutable ? "immutable" : "dynamic"));
+        pb_end(out, diff);
     }
     return differs;
 }

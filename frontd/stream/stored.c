@@ -284,10 +284,7 @@ int stored_admit(struct session *session, const struct frame_view *view,
     const Railgun__Quota *quota = users_quota(users_of(self), stream->namespace_);
     if (quota == NULL || quota->bytes == 0) {
         /* the quotas are in the last part of the first catalogue */
-        const struct frontd *frontd = self->frontd;
-        bool is_early = !frontd->is_ready &&
-                        now_ms(self) < frontd->started_ms + frontd->settings->catalog_wait_ms;
-        return is_early ? ERR_AGAIN : 0;
+        return !self->frontd->is_ready && frontd_is_starting(self->frontd) ? ERR_AGAIN : 0;
     }
     const struct total *total = hash_get(self->totals, stream->namespace_);
     int result = 0;
@@ -305,15 +302,13 @@ int stored_admit(struct session *session, const struct frame_view *view,
                             : "no node leads the stream, so its size is not known for the quota");
 }
 
-void stored_used(const struct stored *self, struct span namespace_, Railgun__Quota *ret_used)
+struct quota_view stored_used(const struct stored *self, struct span namespace_)
 {
     const struct total none = {0};
     const struct total *total = hash_get(self->totals, namespace_);
     total = total != NULL ? total : &none;
-    ret_used->has_streams = ret_used->has_groups = ret_used->has_bytes = 1;
-    ret_used->streams = total->streams;
-    ret_used->groups = total->groups;
-    ret_used->bytes = total->bytes;
+    return (struct quota_view){WITH(streams, total->streams), WITH(groups, total->groups),
+                               WITH(bytes, total->bytes)};
 }
 
 struct stored *stored_new(struct frontd *frontd)

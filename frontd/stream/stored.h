@@ -7,7 +7,7 @@
 #include <stdbool.h>
 
 #include "common/base/span.h"
-#include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/session/session.h"
 
@@ -22,7 +22,7 @@ void stored_catalog_changed(struct stored *self);
  * `may_be_done`, a refusal is TIMEOUT. */
 int stored_admit(struct session *session, const struct frame_view *view,
                  const struct catalog_stream *stream, bool may_be_done);
-/* Fill in the streams, groups and bytes of a namespace that has a quota. */
-void stored_used(const struct stored *self, struct span namespace_, Railgun__Quota *ret_used);
+/* Returns the streams, groups and bytes of a namespace that has a quota. */
+struct quota_view stored_used(const struct stored *self, struct span namespace_);
 
 #endif

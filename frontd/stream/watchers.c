@@ -126,14 +126,6 @@ static void watcher_ask(const struct watcher *self, struct request *request, str
     upstream_ask(logd, request, &out, request->frontd->settings->request_timeout_ms);
 }
 
-static void also_done(struct request *request, enum bus_outcome outcome,
-                      const struct bus_message *reply)
-{
-    (void) request;
-    (void) outcome;
-    (void) reply; /* the client gets only the first logd's answer */
-}
-
 int watchers_open(struct watchers *self, struct session *session, const struct frame_view *view)
 {
     struct request *request = NULL;
@@ -145,7 +137,7 @@ int watchers_open(struct watchers *self, struct session *session, const struct f
     }
     int result = session_query(session, view, watch_done, &request);
     if (result != 0) {
-        return result == ERR_AGAIN ? ERR_AGAIN : 0;
+        return result;
     }
     struct watcher *watcher = MEM_NEW(struct watcher);
     list_init(&watcher->node);
@@ -161,7 +153,8 @@ int watchers_open(struct watchers *self, struct session *session, const struct f
     watcher_ask(watcher, request, logd);
     while ((logd = to_logd_next(self->frontd->logd, &cursor)) != NULL) {
         if (upstream_link(logd) != NULL) { /* other logds are asked when they are connected */
-            request = frontd_request_new(self->frontd, also_done);
+            /* It has no client, which gets only the first logd's answer. */
+            request = frontd_request_new(self->frontd, session_pass_answer);
             request->is_session_bound = true;
             watcher_ask(watcher, request, logd);
         }

@@ -15,7 +15,6 @@
 #include "common/daemon/nodes.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/changes.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -653,8 +652,8 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
         return;
     }
     struct logd *logd = self->logd;
-    struct changes_head head;
-    if (changes_read_head(changes, &head) != 0) {
+    struct catalog_changes_view head;
+    if (catalog_changes_view_read(changes, &head) != 0) {
         log_error("the catalogue's changes cannot be read", "action=\"ignored\"");
         return;
     }

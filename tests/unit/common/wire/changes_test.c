@@ -1,4 +1,4 @@
-#include "common/wire/changes.h"
+#include "common/wire/catalog.view.h"
 
 #include "common/base/err.h"
 #include "common/wire/catalog.pb-c.h"
@@ -6,10 +6,10 @@
 #include "tests/lib/test.h"
 #include "tests/unit/common/wire/exact.h"
 
-static int head_of(struct span bytes, struct changes_head *ret_head)
+static int head_of(struct span bytes, struct catalog_changes_view *ret_head)
 {
     struct span copy = exact_copy(bytes);
-    int result = changes_read_head(copy, ret_head);
+    int result = catalog_changes_view_read(copy, ret_head);
     exact_free(copy);
     return result;
 }
@@ -30,7 +30,7 @@ TEST(a_head_stands_before_between_or_behind_the_lists)
     changes.groups_deleted = deleted;
     struct buf packed CLOSED_BY(buf_release) = {0};
     scan_pack(&packed, &changes.base);
-    struct changes_head head;
+    struct catalog_changes_view head;
     ck_assert_int_eq(head_of(buf_span(&packed), &head), 0);
     ck_assert_uint_eq(head.revision, 300);
     ck_assert(!head.reset && !head.more);
@@ -42,21 +42,20 @@ TEST(a_head_stands_before_between_or_behind_the_lists)
 
 TEST(an_empty_message_of_changes_says_nothing)
 {
-    struct changes_head head = {.revision = 1, .reset = true, .more = true};
-    ck_assert_int_eq(changes_read_head((struct span){0}, &head), 0);
+    struct catalog_changes_view head = {.revision = 1, .reset = true, .more = true};
+    ck_assert_int_eq(catalog_changes_view_read((struct span){0}, &head), 0);
     ck_assert(head.revision == 0 && !head.reset && !head.more);
 }
 
-TEST(changes_that_are_cut_short_give_no_head)
+TEST(changes_that_are_cut_short_are_refused)
 {
-    struct changes_head head = {.revision = 1};
+    struct catalog_changes_view head;
     ck_assert_int_eq(head_of(SPAN(0x08, 5, 0x22, 4, 0x12, 9), &head), ERR_PROTOCOL);
-    ck_assert_uint_eq(head.revision, 1);
 }
 
 TEST(a_head_field_of_another_type_is_passed_over)
 {
-    struct changes_head head;
+    struct catalog_changes_view head;
     ck_assert_int_eq(head_of(SPAN(0x08, 5, 0x0a, 1, 9), &head), 0);
     ck_assert_uint_eq(head.revision, 5);
 }
