@@ -184,7 +184,7 @@ uint64_t busy_check(struct rg_consumer *self, uint64_t now_us)
     stall_ms = busy->work_ms != 0 ? min_u64(stall_ms, busy->work_ms) : stall_ms;
     busy->check_us = now_us + max_u64(stall_ms * 1000 / CHECKS_IN_WAIT, CHECK_US_MIN);
     uint64_t position = busy->asks + atomic_load(&busy->untaken);
-    bool has_asked = position != busy->seen;
+    bool has_asked = position != busy->seen || busy->still_us == 0; /* opening counts as asking */
     busy->seen = position;
     if (busy->work_ms != 0) {
         overdue_nack(self, now_us);
