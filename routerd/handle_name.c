@@ -1,17 +1,9 @@
 /* handle_name: RouteClaim, RouteRelease and RouteResolve: the names of response streams. */
 #include "common/base/err.h"
+#include "common/wire/bus.pb-c.h"
 #include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
-
-/* RouteRelease and RouteResolve have the fields of RouteClaim. */
-static int naming_read(struct span meta, struct route_claim_view *ret_naming)
-{
-    bool is_valid = route_claim_view_read(meta, ret_naming) == 0 &&
-                    ret_naming->namespace_.size <= NAME_BYTES_MAX && ret_naming->name.size != 0 &&
-                    ret_naming->name.size <= NAME_BYTES_MAX;
-    return is_valid ? 0 : ERR_PROTOCOL;
-}
 
 static bool name_make_room(struct router *self)
 {
@@ -22,50 +14,47 @@ static bool name_make_room(struct router *self)
     return i < self->frontd_count;
 }
 
-int handle_claim(struct router *self, struct frontd *frontd, const struct router_message *message)
+static void name_claim(struct router *self, const struct frontd *frontd,
+                       const struct route_claim_view *asked, uint64_t ticket)
 {
-    struct route_claim_view naming;
-    int result = naming_read(message->meta, &naming);
-    if (result < 0) {
-        return result;
-    }
-    struct name_owner owner = {frontd->instance, naming.request};
-    result = names_claim(self->names, naming.namespace_, naming.name, &owner, frontd->generation);
+    struct name_owner owner = {frontd->instance, asked->request};
+    int result =
+        names_claim(self->names, asked->namespace_, asked->name, &owner, frontd->generation);
     if (result == ERR_QUOTA && name_make_room(self)) {
         result =
-            names_claim(self->names, naming.namespace_, naming.name, &owner, frontd->generation);
+            names_claim(self->names, asked->namespace_, asked->name, &owner, frontd->generation);
     }
-    self->out.reply(self->out.ud, message->ticket, result, (struct span){0});
-    return 0;
+    self->out.reply(self->out.ud, ticket, result, (struct span){0});
 }
 
-int handle_release(struct router *self, struct frontd *frontd, struct span meta)
+static void name_resolve(struct router *self, const struct route_claim_view *asked, uint64_t ticket)
 {
-    struct route_claim_view naming;
-    int result = naming_read(meta, &naming);
-    if (result < 0) {
-        return result;
-    }
-    struct name_owner owner = {frontd->instance, naming.request};
-    names_release(self->names, naming.namespace_, naming.name, &owner);
-    return 0;
-}
-
-int handle_resolve(struct router *self, const struct router_message *message)
-{
-    struct route_claim_view naming;
     struct name_owner owner;
-    int result = naming_read(message->meta, &naming);
-    if (result < 0) {
-        return result;
-    }
     LOCAL_BUF(meta);
-    result = names_resolve(self->names, naming.namespace_, naming.name, &owner);
+    int result = names_resolve(self->names, asked->namespace_, asked->name, &owner);
     if (result == 0) {
         VIEW_WRITE(&meta, route_resolve_ok,
                    WITH(frontd, numbers_name(&self->numbers, owner.frontd)),
                    WITH(request, owner.request));
     }
-    self->out.reply(self->out.ud, message->ticket, result, buf_span(&meta));
+    self->out.reply(self->out.ud, ticket, result, buf_span(&meta));
+}
+
+int handle_name(struct router *self, struct frontd *frontd, const struct router_message *message)
+{
+    struct route_claim_view asked; /* RouteRelease and RouteResolve have its fields */
+    if (route_claim_view_read(message->meta, &asked) != 0 ||
+        asked.namespace_.size > NAME_BYTES_MAX || asked.name.size == 0 ||
+        asked.name.size > NAME_BYTES_MAX) {
+        return ERR_PROTOCOL;
+    }
+    if (message->type == RAILGUN__BUS_TYPE__BUS_ROUTE_CLAIM) {
+        name_claim(self, frontd, &asked, message->ticket);
+    } else if (message->type == RAILGUN__BUS_TYPE__BUS_ROUTE_RESOLVE) {
+        name_resolve(self, &asked, message->ticket);
+    } else {
+        struct name_owner owner = {frontd->instance, asked.request};
+        names_release(self->names, asked.namespace_, asked.name, &owner);
+    }
     return 0;
 }

@@ -10,7 +10,7 @@
 
 #include "routerd/router_private.h"
 
-enum { GROUP_SIZE_MAX = 255, REAP_TURNS_MAX = 8 };
+enum { REAP_TURNS_MAX = 8 };
 
 struct one { /* a RouteSubscription */
     struct subscription_spec spec;
@@ -43,7 +43,7 @@ static int one_read(const struct route_subscription_view *asked, struct buf *set
         .is_sticky = asked->sticky_by_key,
         .exchange_max = asked->exchange_max,
     };
-    return set->size != 0 && asked->group.size <= GROUP_SIZE_MAX ? 0 : ERR_PROTOCOL;
+    return set->size != 0 && asked->group.size <= NAME_BYTES_MAX ? 0 : ERR_PROTOCOL;
 }
 
 static void subscribe_reject(struct router *self, struct frontd *frontd, const struct one *one,

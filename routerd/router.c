@@ -236,7 +236,7 @@ static int router_dispatch(struct router *self, struct frontd *frontd,
     case RAILGUN__BUS_TYPE__BUS_ROUTE_APPLIED:
         return handle_applied(frontd, message->meta);
     case RAILGUN__BUS_TYPE__BUS_ROUTE_RELEASE:
-        return handle_release(self, frontd, message->meta);
+        return handle_name(self, frontd, message);
     case RAILGUN__BUS_TYPE__BUS_ROUTE_LOOKUP:
         return router_lookup(self, frontd, message);
     default:
@@ -249,10 +249,10 @@ static int router_dispatch(struct router *self, struct frontd *frontd,
     case RAILGUN__BUS_TYPE__BUS_ROUTE_CLAIM:
         /* Claims before RouteSynced repeat old names. A later claim must wait until we are ready,
          * because the name may belong to a frontd that has not registered its names yet. */
-        return self->is_ready || !frontd->is_synced ? handle_claim(self, frontd, message)
+        return self->is_ready || !frontd->is_synced ? handle_name(self, frontd, message)
                                                     : router_hold(self, frontd, message, 0);
     case RAILGUN__BUS_TYPE__BUS_ROUTE_RESOLVE:
-        return self->is_ready ? handle_resolve(self, message)
+        return self->is_ready ? handle_name(self, frontd, message)
                               : router_hold(self, frontd, message, 0);
     case RAILGUN__BUS_TYPE__BUS_ROUTE_INFO:
         return handle_info(self, message);

@@ -73,13 +73,11 @@ int handle_subscribe(struct router *self, struct frontd *frontd, struct span met
 int handle_unsubscribe(struct router *self, struct frontd *frontd, struct span meta);
 int handle_synced(struct router *self, struct frontd *frontd, struct span meta);
 int handle_applied(struct frontd *frontd, struct span meta);
-int handle_release(struct router *self, struct frontd *frontd, struct span meta);
 /* Answer the next topics of a lookup. *done counts the topics that have been answered.
  * *ret_is_whole is false if some are left, because there was too much work or no space. */
 int handle_lookup(struct router *self, struct frontd *frontd, struct span meta, uint32_t *done,
                   bool *ret_is_whole);
-int handle_claim(struct router *self, struct frontd *frontd, const struct router_message *message);
-int handle_resolve(struct router *self, const struct router_message *message);
+int handle_name(struct router *self, struct frontd *frontd, const struct router_message *message);
 int handle_info(struct router *self, const struct router_message *message);
 
 /* Read namespace and name. Returns 0 or ERR_PROTOCOL. */

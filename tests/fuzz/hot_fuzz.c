@@ -1,6 +1,6 @@
-/* hot_fuzz: compares the readers of hot.h with protobuf-c on the same bytes. Either both accept and
- * agree in every field, or both refuse. If only ours refuses, there must be a reason that hot.h
- * names. PB_READ is compared, too. Input: a byte for the message, then its bytes. */
+/* hot_fuzz: compares the readers of the frequent frames with protobuf-c on the same bytes. Either
+ * both accept and agree in every field, or both refuse. If only ours refuses, there must be a
+ * reason that hot.h or view.h names. Input: a byte for the message, then its bytes. */
 #include "common/wire/hot.h"
 
 #include "common/base/err.h"
@@ -285,22 +285,19 @@ static bool has_skips(const ProtobufCMessage *message)
             ((const Railgun__ReadOk *) message)->n_skips != 0);
 }
 
-/* PB_READ finds what protobuf-c finds. It checks no text. */
+/* A view's _read finds what protobuf-c finds. It checks no text. */
 static void read_compare(struct span body)
 {
-    uint32_t code = 0;
-    struct span detail = {0};
-    uint64_t last_offset = 0;
-    bool drain = false;
-    int result = PB_READ(body, PB_TO(CANCEL__CODE, &code), PB_TO(CANCEL__DETAIL, &detail),
-                         PB_TO(CANCEL__LAST_OFFSET, &last_offset), PB_TO(CANCEL__DRAIN, &drain));
+    struct cancel_view ours;
+    int result = cancel_view_read(body, &ours);
     Railgun__Cancel *theirs = railgun__cancel__unpack(NULL, body.size, body.data);
     if (theirs == NULL) {
         return;
     }
     if (!strict_reason(body.data, body.size, &railgun__cancel__descriptor, NULL, 1)) {
-        INVARIANT(result == 0 && code == theirs->code && last_offset == theirs->last_offset);
-        INVARIANT(drain == (theirs->drain != 0) && is_same_text(detail, theirs->detail));
+        INVARIANT(result == 0 && ours.code == theirs->code &&
+                  ours.last_offset == theirs->last_offset);
+        INVARIANT(ours.drain == (theirs->drain != 0) && is_same_text(ours.detail, theirs->detail));
     }
     railgun__cancel__free_unpacked(theirs, NULL);
 }
