@@ -10,8 +10,6 @@
 #include "common/run/log.h"
 #include "common/store/steady.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "raftd/base/barrier.h"
 #include "raftd/base/proposals.h"
 #include "raftd/base/to_leader.h"
@@ -26,10 +24,7 @@
 #include "raftd/requests/level.h"
 #include "raftd/store/claim.h"
 
-enum {
-    RAFTD_STORE_PENDING_MAX = 1024,
-    RAFTD_STEADY_US_MAX = 60 * 1000000, /* how far the clocks of two nodes may differ */
-};
+enum { RAFTD_STORE_PENDING_MAX = 1024 };
 
 static void raftd_mirror_off(struct raftd *self, int error)
 {
@@ -103,17 +98,18 @@ void raftd_on_change(void *ud, const struct catalog_change *change)
     }
 }
 
-/* Grace periods are measured with the clock of the present leader. Follow that clock, so that no
- * grace period ends too early after a change of leader. */
+/* This command has begun a grace period, by the leader's clock. If this node leads later, its own
+ * clock ends that period, and so must not be ahead. Setting the clock back is always safe: if the
+ * command is old, grace periods only get longer. Setting it forward would shorten the grace periods
+ * of other streams, so that is done only if there are none. */
 static void raftd_follow_clock(struct raftd *self, struct span command)
 {
-    uint64_t theirs_us = pb_find_varint(command, CATALOG_COMMAND__STEADY_US);
-    if (self->steady == NULL || raftd_leads(self) || theirs_us == 0) {
-        return;
-    }
-    uint64_t ours_us = steady_us(self->steady);
-    uint64_t apart_us = ours_us > theirs_us ? ours_us - theirs_us : theirs_us - ours_us;
-    if (apart_us > RAFTD_STEADY_US_MAX) {
+    struct catalog_command_view given = catalog_command_view(command);
+    uint64_t theirs_us = given.has_steady_us ? given.steady_us : given.now_us;
+    if (self->steady == NULL) {
+        self->has_replayed_deletion = true;
+    } else if (!raftd_leads(self) && (theirs_us < steady_us(self->steady) ||
+                                      catalog_deleted_count(self->parts.catalog) == 1)) {
         steady_begin_at(self->steady, theirs_us);
     }
 }
@@ -125,13 +121,15 @@ static void raftd_on_apply(void *ud, uint64_t index, struct span command)
     if (self->is_failed || index <= catalog_revision(self->parts.catalog)) {
         return; /* the process ends, or the catalogue already contains the command */
     }
-    raftd_follow_clock(self, command);
     int error = catalog_apply(self->parts.catalog, index, command, &outcome);
     if (error != 0) { /* this version does not know the command: another node proposed it */
         self->is_failed = true;
         daemon_fail(self->context, "a command of the catalogue is not understood",
                     "it comes from another node; run the same version on all nodes");
         return;
+    }
+    if (outcome.command == CATALOG_DELETE && outcome.due_us != 0) {
+        raftd_follow_clock(self, command);
     }
     if (self->watch != NULL) {
         watch_seal(self->watch);
@@ -250,9 +248,9 @@ void raftd_take_copy(struct raftd *self, struct span copy)
     }
     log_info("catalogue copied from the leader", "revision=%" PRIu64,
              catalog_revision(self->parts.catalog));
-    uint64_t last_us = catalog_last_deleted_us(self->parts.catalog);
-    if (last_us != 0) {
-        steady_begin_at(self->steady, last_us); /* until the next command tells the time */
+    uint64_t first_us = catalog_first_deleted_us(self->parts.catalog);
+    if (first_us != 0) {
+        steady_begin_at(self->steady, first_us); /* the copy does not tell the time */
     }
     raftd_forget_asks(self, 0, catalog_revision(self->parts.catalog));
     watch_seal_followed(self->watch, true);

@@ -108,8 +108,9 @@ static void raftd_stop(void *ud)
     mem_free(self);
 }
 
-/* If the clock's file is missing, continue from the last deletion, so that a wrong wall clock
- * cannot end a grace period early. */
+/* If the clock's file is missing, continue from the first deletion, so that a wrong wall clock
+ * cannot end a grace period early. Do the same after a replayed deletion that may come from another
+ * node: a crash may have prevented raftd_follow_clock. */
 static int raftd_open_clock(struct raftd *self)
 {
     int dir_fd = fs_open_dir(self->conf->daemon.data_dir);
@@ -119,9 +120,9 @@ static int raftd_open_clock(struct raftd *self)
     bool found;
     self->steady = steady_open(dir_fd, self->parts.time, &found);
     (void) close(dir_fd); /* a failed close loses nothing: the folder was opened for reading */
-    uint64_t last_us = catalog_last_deleted_us(self->parts.catalog);
-    if (!found && last_us != 0) {
-        steady_begin_at(self->steady, last_us);
+    uint64_t first_us = catalog_first_deleted_us(self->parts.catalog);
+    if ((!found || (self->has_replayed_deletion && self->has_identity)) && first_us != 0) {
+        steady_begin_at(self->steady, first_us);
     }
     return 0;
 }

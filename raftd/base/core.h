@@ -20,6 +20,7 @@ struct raftd {
     struct asks *asks;
     struct barrier *barrier;
     struct steady *steady;
+    bool has_replayed_deletion; /* at the start, before the clock was open */
     struct reaper *reaper;
     struct reconciler *reconciler;
     struct joining *joining;

@@ -84,9 +84,9 @@ int catalog_missing(const struct catalog *self, struct span namespace_, struct s
  * clock (common/store/steady.h). */
 size_t catalog_reapable(const struct catalog *self, uint64_t steady_us, uint64_t *log_groups,
                         size_t max, uint64_t *ret_next_us);
-/* Returns the latest deletion time of all streams in their grace period, by the steady clock; 0:
- * there are none. */
-uint64_t catalog_last_deleted_us(const struct catalog *self);
+/* Returns the lowest deletion time of all streams in their grace period, by the steady clock; 0:
+ * there are none. A clock that continues from this time ends no grace period early. */
+uint64_t catalog_first_deleted_us(const struct catalog *self);
 /* Iterate, including deleted streams and their groups: start with *cursor = 0; returns NULL at the
  * end. Apply no command before the end. */
 const struct catalog_stream *catalog_next_stream(const struct catalog *self, size_t *cursor);

@@ -312,14 +312,14 @@ size_t catalog_reapable(const struct catalog *self, uint64_t steady_us, uint64_t
     return count;
 }
 
-uint64_t catalog_last_deleted_us(const struct catalog *self)
+uint64_t catalog_first_deleted_us(const struct catalog *self)
 {
-    uint64_t last_us = 0;
+    uint64_t first_us = 0;
     const struct catalog_stream *stream;
     for (size_t cursor = 0; (stream = catalog_next_stream(self, &cursor)) != NULL;) {
-        if (stream->deleted_us != 0 && stream->deleted_steady_us > last_us) {
-            last_us = stream->deleted_steady_us;
+        if (stream->deleted_us != 0 && (first_us == 0 || stream->deleted_steady_us < first_us)) {
+            first_us = stream->deleted_steady_us;
         }
     }
-    return last_us;
+    return first_us;
 }

@@ -8,6 +8,8 @@
 
 #include "client/railgun.h"
 #include "common/base/err.h"
+#include "common/store/fs.h"
+#include "common/store/steady.h"
 
 enum { DEGRADED = 3, UNAVAILABLE = 5, LONG = 60, ROUNDS = 6 };
 
@@ -208,5 +210,41 @@ TEST_WITHIN(the_first_node_is_removed_like_any_other, 180)
     ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 3, "es", "ensure", "topics") == 0, LONG));
     ck_assert(WAIT_FOR(is_safe_on(&cluster, 3), LONG));
     ck_assert_ptr_null(strstr(buf_text(&cluster.said.out), "\"node\": 1,"));
+    cluster_close(&cluster);
+}
+
+/* Stop the node, and put the steady clock of its raftd a month ahead. */
+static void stop_with_clock_ahead(struct cluster *self, int index)
+{
+    char dir[300];
+    bool found;
+    cluster_down(self, index);
+    (void) snprintf(dir, sizeof(dir), "%s/data/raftd", self->homes[index].dir);
+    int dir_fd = fs_open_dir(dir);
+    struct steady *steady = steady_open(dir_fd, timesource_system(), &found);
+    ck_assert(found);
+    steady_begin_at(steady, steady_us(steady) + UINT64_C(30) * 24 * 3600 * 1000000);
+    steady_close(&steady);
+    fs_close(dir_fd);
+}
+
+/* The second node sees the deletion at once, the third when it catches up. */
+TEST_WITHIN(a_new_leader_whose_clock_is_ahead_does_not_end_a_grace_period_early, 180)
+{
+    struct cluster cluster;
+    cluster_open_started(&cluster, 3);
+    ck_assert(WAIT_FOR(is_safe(&cluster), LONG));
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "ensure", "orders"), 0);
+    stop_with_clock_ahead(&cluster, 1);
+    ck_assert_int_eq(cluster_up(&cluster, 1, NULL), 0);
+    ck_assert(WAIT_FOR(is_safe(&cluster), LONG));
+    stop_with_clock_ahead(&cluster, 2);
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "delete", "orders", "--yes", "orders"), 0);
+    ck_assert_int_eq(cluster_up(&cluster, 2, NULL), 0);
+    ck_assert(WAIT_FOR(is_safe(&cluster), LONG));
+    cluster_down(&cluster, 0);
+    /* A new leader looks for ended grace periods first. */
+    ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 1, "es", "ensure", "topics") == 0, LONG));
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 1, "stream", "undelete", "orders"), 0);
     cluster_close(&cluster);
 }

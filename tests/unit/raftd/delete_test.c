@@ -128,11 +128,11 @@ TEST(setting_the_wall_clock_does_not_change_the_grace_period)
          * grace period */
         struct catalog *catalog = orders(&command);
         uint64_t log_group = find_stream(catalog, "orders")->log_group;
-        ck_assert_uint_eq(catalog_last_deleted_us(catalog), 0);
+        ck_assert_uint_eq(catalog_first_deleted_us(catalog), 0);
         command_delete_stream_at(&command, "orders", wall_us[i]);
         ck_assert_int_eq(run_at(catalog, &command, 100), 0);
         ck_assert_uint_eq(find_deleted(catalog, "orders")->deleted_us, wall_us[i]);
-        ck_assert_uint_eq(catalog_last_deleted_us(catalog), 100);
+        ck_assert_uint_eq(catalog_first_deleted_us(catalog), 100);
         ck_assert_uint_eq(catalog_reapable(catalog, 99 + DAY_US, log_groups, 4, &next_us), 0);
         ck_assert_uint_eq(next_us, 100 + DAY_US);
         command_reap(&command, log_group, wall_us[i + 1]);
@@ -143,6 +143,24 @@ TEST(setting_the_wall_clock_does_not_change_the_grace_period)
         ck_assert_uint_eq(catalog_deleted_count(catalog), 0);
         catalog_destroy(&catalog);
     }
+}
+
+/* The second stream is deleted by a leader whose clock is two days behind. */
+TEST(a_clock_that_continues_from_the_deletions_ends_no_grace_period)
+{
+    struct buf command CLOSED_BY(buf_release) = {0};
+    struct catalog *catalog CLOSED_BY(catalog_destroy) = orders(&command);
+    uint64_t log_groups[4];
+    uint64_t next_us;
+    command_ensure_stream(&command, "other", 1, "d", 2);
+    ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+    command_delete_stream_at(&command, "orders", 100);
+    ck_assert_int_eq(run_at(catalog, &command, 3 * DAY_US), 0);
+    command_delete_stream_at(&command, "other", 200);
+    ck_assert_int_eq(run_at(catalog, &command, DAY_US), 0);
+    uint64_t now_us = catalog_first_deleted_us(catalog);
+    ck_assert_uint_eq(catalog_reapable(catalog, now_us, log_groups, 4, &next_us), 0);
+    ck_assert_uint_eq(next_us, now_us + DAY_US);
 }
 
 TEST(a_delete_as_older_versions_wrote_it_has_no_grace)
