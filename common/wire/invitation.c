@@ -64,9 +64,7 @@ void invitation_write(const struct invitation *self, struct buf *out)
         pb_append_bytes(&message, CLUSTER_INVITATION__HOSTS, span_of(self->hosts[i]));
         pb_append_varint(&message, CLUSTER_INVITATION__PORTS, self->ports[i]);
     }
-    if (self->is_open) {
-        pb_append_varint(&message, CLUSTER_INVITATION__OPEN, 1);
-    }
+    VIEW_WRITE(&message, cluster_invitation, .open = self->is_open);
     uint32_t checksum = crc32c_extend(0, buf_span(&message));
     for (int shift = 24; shift >= 0; shift -= 8) {
         buf_append_byte(&message, (uint8_t) (checksum >> shift));

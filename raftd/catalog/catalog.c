@@ -154,9 +154,7 @@ struct catalog_stream *catalog_stream_of(const struct catalog *self, struct span
 {
     LOCAL_BUF(key);
     catalog_stream_key(&key, namespace_, name);
-    struct catalog_stream *stream =
-        (struct catalog_stream *) hash_get(self->streams, buf_span(&key));
-    return stream;
+    return hash_get(self->streams, buf_span(&key));
 }
 
 struct catalog_group *catalog_group_of(const struct catalog *self,
@@ -164,8 +162,7 @@ struct catalog_group *catalog_group_of(const struct catalog *self,
 {
     LOCAL_BUF(key);
     catalog_group_key(&key, span_of(stream->key), name);
-    struct catalog_group *group = (struct catalog_group *) hash_get(self->groups, buf_span(&key));
-    return group;
+    return hash_get(self->groups, buf_span(&key));
 }
 
 struct catalog_exchange *catalog_exchange_of(const struct catalog *self, struct span namespace_,
@@ -173,9 +170,7 @@ struct catalog_exchange *catalog_exchange_of(const struct catalog *self, struct 
 {
     LOCAL_BUF(key);
     catalog_exchange_key(&key, namespace_, name);
-    struct catalog_exchange *exchange =
-        (struct catalog_exchange *) hash_get(self->exchanges, buf_span(&key));
-    return exchange;
+    return hash_get(self->exchanges, buf_span(&key));
 }
 
 static void catalog_decide_exchange(const struct catalog *self,
@@ -379,88 +374,61 @@ void catalog_stream_set_founders(struct catalog_stream *stream, const struct cat
     }
 }
 
-static void catalog_create_stream(struct catalog *self, const struct ensure_request *request,
-                                  const struct catalog_new *fresh, struct ensure_decision *decision)
+static void take_decision(const struct ensure_decision *decision, uint64_t *version,
+                          struct spec *spec)
 {
-    struct catalog_stream *stream = catalog_stream_new(request->namespace_, request->name);
-    stream->id = fresh->id;
-    stream->log_group = self->next_log_group++;
-    stream->version = decision->version;
-    stream->created_us = fresh->now_us;
-    spec_copy(&stream->spec, &decision->effective);
-    catalog_stream_set_founders(stream, fresh);
-    catalog_add_stream(self, stream);
-    decision->stream_id = fresh->id;
+    *version = decision->version;
+    spec_release(spec);
+    spec_copy(spec, &decision->effective);
+}
+
+/* These three create the object if it is missing, and else update it. */
+static void put_stream(struct catalog *self, const struct ensure_request *request,
+                       const struct catalog_new *fresh, struct ensure_decision *decision)
+{
+    struct catalog_stream *old = catalog_stream_of(self, request->namespace_, request->name);
+    struct catalog_stream *stream =
+        old != NULL ? old : catalog_stream_new(request->namespace_, request->name);
+    take_decision(decision, &stream->version, &stream->spec);
+    if (old == NULL) {
+        stream->id = fresh->id;
+        stream->log_group = self->next_log_group++;
+        stream->created_us = fresh->now_us;
+        catalog_stream_set_founders(stream, fresh);
+        catalog_add_stream(self, stream);
+        decision->stream_id = fresh->id;
+    }
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_PUT, .stream = stream});
 }
 
-static void catalog_create_group(struct catalog *self, const struct ensure_request *request,
-                                 uint64_t now_us, const struct ensure_decision *decision)
+static void put_group(struct catalog *self, const struct ensure_request *request, uint64_t now_us,
+                      const struct ensure_decision *decision)
 {
     struct catalog_stream *stream = catalog_stream_of(self, request->namespace_, request->name);
-    struct catalog_group *group = catalog_group_new(stream, request->group);
-    group->id = self->next_group_id++;
-    group->version = decision->version;
-    group->created_us = now_us;
-    spec_copy(&group->spec, &decision->effective);
-    catalog_add_group(self, group);
+    struct catalog_group *old = catalog_group_of(self, stream, request->group);
+    struct catalog_group *group = old != NULL ? old : catalog_group_new(stream, request->group);
+    take_decision(decision, &group->version, &group->spec);
+    if (old == NULL) {
+        group->id = self->next_group_id++;
+        group->created_us = now_us;
+        catalog_add_group(self, group);
+    }
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_GROUP_PUT, .group = group});
 }
 
-static void catalog_create_exchange(struct catalog *self, const struct ensure_request *request,
-                                    uint64_t now_us, const struct ensure_decision *decision)
+static void put_exchange(struct catalog *self, const struct ensure_request *request,
+                         uint64_t now_us, const struct ensure_decision *decision)
 {
-    struct catalog_exchange *exchange = catalog_exchange_new(request->namespace_, request->name);
-    exchange->version = decision->version;
-    exchange->created_us = now_us;
-    spec_copy(&exchange->spec, &decision->effective);
-    catalog_add_exchange(self, exchange);
+    struct catalog_exchange *exchange =
+        catalog_exchange_of(self, request->namespace_, request->name);
+    if (exchange == NULL) {
+        exchange = catalog_exchange_new(request->namespace_, request->name);
+        exchange->created_us = now_us;
+        catalog_add_exchange(self, exchange);
+    }
+    take_decision(decision, &exchange->version, &exchange->spec);
     catalog_tell(self,
                  &(struct catalog_change){.kind = CATALOG_EXCHANGE_PUT, .exchange = exchange});
-}
-
-static void catalog_create(struct catalog *self, const struct ensure_request *request,
-                           const struct catalog_new *fresh, struct ensure_decision *decision)
-{
-    switch (request->kind) {
-    case SPEC_STREAM:
-        catalog_create_stream(self, request, fresh, decision);
-        break;
-    case SPEC_GROUP:
-        catalog_create_group(self, request, fresh->now_us, decision);
-        break;
-    case SPEC_EXCHANGE:
-        catalog_create_exchange(self, request, fresh->now_us, decision);
-        break;
-    }
-}
-
-static void catalog_update(struct catalog *self, const struct ensure_request *request,
-                           const struct ensure_decision *decision)
-{
-    if (request->kind == SPEC_EXCHANGE) {
-        struct catalog_exchange *exchange =
-            catalog_exchange_of(self, request->namespace_, request->name);
-        exchange->version = decision->version;
-        spec_release(&exchange->spec);
-        spec_copy(&exchange->spec, &decision->effective);
-        catalog_tell(self,
-                     &(struct catalog_change){.kind = CATALOG_EXCHANGE_PUT, .exchange = exchange});
-        return;
-    }
-    struct catalog_stream *stream = catalog_stream_of(self, request->namespace_, request->name);
-    if (request->kind == SPEC_STREAM) {
-        stream->version = decision->version;
-        spec_release(&stream->spec);
-        spec_copy(&stream->spec, &decision->effective);
-        catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_PUT, .stream = stream});
-        return;
-    }
-    struct catalog_group *group = catalog_group_of(self, stream, request->group);
-    group->version = decision->version;
-    spec_release(&group->spec);
-    spec_copy(&group->spec, &decision->effective);
-    catalog_tell(self, &(struct catalog_change){.kind = CATALOG_GROUP_PUT, .group = group});
 }
 
 static int catalog_apply_ensure(struct catalog *self, const Railgun__CatalogCommand *command,
@@ -473,11 +441,9 @@ static int catalog_apply_ensure(struct catalog *self, const Railgun__CatalogComm
         return ERR_BAD_FORMAT;
     }
     struct ensure_request request;
-    struct buf problem = {0};
-    int error =
-        ensure_read(command->ensure->namespace_, command->ensure->ensure, &request, &problem);
-    buf_release(&problem); /* not needed: the proposer has reported any problem */
-    if (error != 0) {
+    LOCAL_BUF(problem); /* not needed: the proposer has reported any problem */
+    if (ensure_read(command->ensure->namespace_, command->ensure->ensure, &request, &problem) !=
+        0) {
         return ERR_BAD_FORMAT;
     }
     catalog_decide(self, &request, ret_decision);
@@ -488,15 +454,13 @@ static int catalog_apply_ensure(struct catalog *self, const Railgun__CatalogComm
         catalog_dead_decide(self, &request, ret_decision);
         catalog_dead_create(self, &request, &dlq, ret_decision);
     }
-    switch (ret_decision->action) {
-    case ENSURE_DO_NOTHING:
-        break;
-    case ENSURE_DO_CREATE:
-        catalog_create(self, &request, &fresh, ret_decision);
-        break;
-    case ENSURE_DO_UPDATE:
-        catalog_update(self, &request, ret_decision);
-        break;
+    bool changes = ret_decision->action != ENSURE_DO_NOTHING;
+    if (changes && request.kind == SPEC_STREAM) {
+        put_stream(self, &request, &fresh, ret_decision);
+    } else if (changes && request.kind == SPEC_GROUP) {
+        put_group(self, &request, fresh.now_us, ret_decision);
+    } else if (changes) {
+        put_exchange(self, &request, fresh.now_us, ret_decision);
     }
     ensure_request_release(&request);
     return 0;
@@ -508,11 +472,10 @@ int catalog_put_endpoint(struct catalog *self, const Railgun__CatalogEndpoint *m
     if (!message->has_node || message->daemon == NULL || message->endpoint == NULL) {
         return ERR_BAD_FORMAT;
     }
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_endpoint_key(&key, message->node, message->daemon);
     struct catalog_endpoint *endpoint =
         (struct catalog_endpoint *) hash_get(self->endpoints, buf_span(&key));
-    buf_release(&key);
     if (endpoint == NULL && hash_count(self->endpoints) >= CATALOG_ENDPOINTS_MAX) {
         return ERR_QUOTA;
     }

@@ -60,9 +60,7 @@ void catalog_drop_stream(struct catalog *self, struct catalog_stream *stream)
     catalog_stream_destroy(&stream);
 }
 
-/* Mark the stream as deleted: its name and those of its groups become free, the rest stays. */
-static void catalog_mark_deleted(struct catalog *self, struct catalog_stream *stream,
-                                 const struct catalog_time *time)
+void catalog_free_names(struct catalog *self, struct catalog_stream *stream)
 {
     LIST_FOREACH (&stream->groups, node) {
         (void) hash_remove(self->groups,
@@ -70,6 +68,13 @@ static void catalog_mark_deleted(struct catalog *self, struct catalog_stream *st
     }
     /* cannot fail: the stream is in the table */
     (void) hash_remove(self->streams, span_of(stream->key));
+}
+
+/* Mark the stream as deleted: its name and those of its groups become free, the rest stays. */
+static void catalog_mark_deleted(struct catalog *self, struct catalog_stream *stream,
+                                 const struct catalog_time *time)
+{
+    catalog_free_names(self, stream);
     stream->deleted_us = time->now_us != 0 ? time->now_us : 1;
     stream->deleted_steady_us = time->steady_us;
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_DELETED, .stream = stream});
@@ -252,11 +257,10 @@ int catalog_apply_undelete(struct catalog *self, const Railgun__CatalogUndelete 
     struct catalog_stream *deleted = NULL;
     struct catalog_stream *living =
         catalog_stream_of(self, span_of(message->namespace_), span_of(what->name));
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_stream_key(&key, span_of(message->namespace_), span_of(what->name));
     outcome->error = catalog_choose_deleted(self, buf_span(&key), has_id ? &id : NULL, &deleted,
                                             &outcome->detail);
-    buf_release(&key);
     if (living != NULL &&
         (has_id ? uuid_equal(&id, catalog_stream_sender(living)) : deleted == NULL)) {
         outcome->error = 0; /* the stream exists: it was never deleted, or already undeleted */

@@ -18,16 +18,6 @@ void catalog_become_follower(struct catalog *self, const struct uuid *cluster, u
 
 /* --- streams --- */
 
-static void follow_unname(struct catalog *self, struct catalog_stream *stream)
-{
-    /* cannot fail: the stream is in the table */
-    (void) hash_remove(self->streams, span_of(stream->key));
-    LIST_FOREACH (&stream->groups, node) {
-        (void) hash_remove(self->groups,
-                           span_of(LIST_ENTRY(node, struct catalog_group, link)->key));
-    }
-}
-
 static void follow_name(struct catalog *self, struct catalog_stream *stream)
 {
     (void) hash_put(self->streams, span_of(stream->key), stream); /* the name is free */
@@ -62,7 +52,7 @@ static int follow_known_stream(struct catalog *self, struct catalog_stream *stre
     catalog_restore_spec(&stream->spec, &spec);
     enum catalog_change_kind kind = CATALOG_STREAM_PUT;
     if (!was_deleted && is_deleted) {
-        follow_unname(self, stream);
+        catalog_free_names(self, stream);
         kind = CATALOG_STREAM_DELETED;
     } else if (was_deleted && !is_deleted) {
         follow_name(self, stream);

@@ -41,20 +41,12 @@ void catalog_endpoint_key(struct buf *out, uint64_t node, const char *daemon)
     buf_printf(out, "%" PRIu64 "/%s", node, daemon);
 }
 
-/* Return the finished key as an owned text. */
-static char *catalog_take_key(struct buf *key)
-{
-    char *text = mem_strdup(buf_text(key));
-    buf_release(key);
-    return text;
-}
-
 struct catalog_stream *catalog_stream_new(struct span namespace_, struct span name)
 {
     struct catalog_stream *self = MEM_NEW(struct catalog_stream);
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_stream_key(&key, namespace_, name);
-    self->key = catalog_take_key(&key);
+    self->key = mem_strdup(buf_text(&key));
     self->name = self->key + namespace_.size + 1;
     list_init(&self->groups);
     spec_init(&self->spec, SPEC_STREAM);
@@ -64,9 +56,9 @@ struct catalog_stream *catalog_stream_new(struct span namespace_, struct span na
 struct catalog_group *catalog_group_new(struct catalog_stream *stream, struct span name)
 {
     struct catalog_group *self = MEM_NEW(struct catalog_group);
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_group_key(&key, span_of(stream->key), name);
-    self->key = catalog_take_key(&key);
+    self->key = mem_strdup(buf_text(&key));
     self->name = self->key + strlen(stream->key) + 1;
     self->stream = stream;
     spec_init(&self->spec, SPEC_GROUP);
@@ -78,9 +70,9 @@ struct catalog_group *catalog_group_new(struct catalog_stream *stream, struct sp
 struct catalog_exchange *catalog_exchange_new(struct span namespace_, struct span name)
 {
     struct catalog_exchange *self = MEM_NEW(struct catalog_exchange);
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_exchange_key(&key, namespace_, name);
-    self->key = catalog_take_key(&key);
+    self->key = mem_strdup(buf_text(&key));
     self->name = self->key + namespace_.size + 1;
     spec_init(&self->spec, SPEC_EXCHANGE);
     return self;
@@ -90,9 +82,9 @@ struct catalog_endpoint *catalog_endpoint_new(uint64_t node, const char *daemon,
                                               const char *endpoint)
 {
     struct catalog_endpoint *self = MEM_NEW(struct catalog_endpoint);
-    struct buf key = {0};
+    LOCAL_BUF(key);
     catalog_endpoint_key(&key, node, daemon);
-    self->key = catalog_take_key(&key);
+    self->key = mem_strdup(buf_text(&key));
     self->daemon = strchr(self->key, '/') + 1;
     self->node = node;
     self->endpoint = mem_strdup(endpoint);
@@ -244,50 +236,27 @@ struct span catalog_stream_namespace(const struct catalog_stream *self)
     return span_make(self->key, (size_t) (self->name - self->key) - 1);
 }
 
-/* Copy the part of a key before the name. */
-static void catalog_key_namespace(const char *key, const char *name, char out[NAME_SIZE_MAX + 1])
-{
-    size_t size = (size_t) (name - key) - 1;
-    INVARIANT(size <= NAME_SIZE_MAX);
-    memcpy(out, key, size);
-    out[size] = '\0';
-}
-
 void catalog_stream_pack(const struct catalog_stream *self, struct buf *out)
 {
-    char namespace_[NAME_SIZE_MAX + 1];
-    catalog_key_namespace(self->key, self->name, namespace_);
-
     struct spec_message spec;
-    spec_to_message(&self->spec, &spec);
-    struct uuid id = self->id;
-    Railgun__CatalogStream message = RAILGUN__CATALOG_STREAM__INIT;
-    message.namespace_ = namespace_;
-    message.name = (char *) (uintptr_t) self->name;
-    message.has_stream_id = 1;
-    message.stream_id = (ProtobufCBinaryData){sizeof(id.bytes), id.bytes};
-    message.has_log_group = 1;
-    message.log_group = self->log_group;
-    message.has_version = 1;
-    message.version = self->version;
-    message.spec = &spec.stream;
-    message.has_created_us = 1;
-    message.created_us = self->created_us;
-    message.has_deleted_us = self->deleted_us != 0;
-    message.deleted_us = self->deleted_us;
-    message.has_deleted_steady_us = self->deleted_us != 0;
-    message.deleted_steady_us = self->deleted_steady_us;
     char *locked[SPEC_FIELDS_MAX];
-    message.n_locked = lock_paths(SPEC_STREAM, self->locked, locked);
-    message.locked = locked;
-    struct catalog_replicas founders = self->founders;
-    struct catalog_replica_messages packed;
-    catalog_replicas_pack(&founders, &packed);
-    message.n_founders = founders.count;
-    message.founders = packed.pointers;
-    message.has_grows = self->grows;
-    message.grows = self->grows;
-    scan_pack(out, &message.base);
+    LOCAL_BUF(packed);
+    spec_to_message(&self->spec, &spec);
+    scan_pack(&packed, &spec.stream.base);
+    VIEW_WRITE(out, catalog_stream, WITH(namespace_, catalog_stream_namespace(self)),
+               WITH(name, span_of(self->name)), .stream_id = uuid_span(&self->id),
+               WITH(log_group, self->log_group), WITH(version, self->version),
+               WITH(spec, buf_span(&packed)), WITH(created_us, self->created_us),
+               .deleted_us = self->deleted_us);
+    size_t count = lock_paths(SPEC_STREAM, self->locked, locked);
+    for (size_t i = 0; i < count; i++) {
+        pb_append_bytes(out, CATALOG_STREAM__LOCKED, span_of(locked[i]));
+    }
+    if (self->deleted_us != 0) {
+        VIEW_WRITE(out, catalog_stream, WITH(deleted_steady_us, self->deleted_steady_us));
+    }
+    pack_replicas(out, CATALOG_STREAM__FOUNDERS, self->founders.items, self->founders.count);
+    VIEW_WRITE(out, catalog_stream, .grows = self->grows);
     catalog_placement_pack(self->placement, out);
 }
 

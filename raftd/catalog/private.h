@@ -131,5 +131,7 @@ void catalog_apply_repair(struct catalog *self, const Railgun__CatalogReplicas *
                           struct catalog_outcome *outcome);
 void catalog_apply_reap(struct catalog *self, const Railgun__CatalogReap *message,
                         uint64_t steady_us);
+/* Free the name of a stream that is deleted, and the names of its groups. */
+void catalog_free_names(struct catalog *self, struct catalog_stream *stream);
 
 #endif

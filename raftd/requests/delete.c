@@ -16,33 +16,26 @@ void handle_delete_reply(struct raftd *self, uint64_t ticket, const struct catal
     raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE, buf_span(&meta));
 }
 
-/* Check the form. Returns 0 with what to delete, or an error with its reason. */
-static int handle_delete_read(const Railgun__CatalogDelete *message, enum spec_kind *ret_kind,
-                              const char **ret_namespace, const char **ret_problem)
+/* Check the form. Returns NULL with the kind of what to delete, or the reason for a refusal. */
+static const char *handle_delete_problem(const Railgun__Delete *what, enum spec_kind *ret_kind)
 {
-    const Railgun__Delete *what = message->delete_;
-    *ret_problem = NULL;
     if (what == NULL || !what->has_kind) {
-        *ret_problem = "kind: missing";
-    } else if (!ensure_kind(what->kind, ret_kind)) {
-        *ret_problem = "kind: must be stream, group or exchange";
-    } else if (ensure_name_problem(what->name) != NULL) {
-        *ret_problem = "name: not a valid name";
-    } else if (*ret_kind == SPEC_GROUP && ensure_name_problem(what->group) != NULL) {
-        *ret_problem = "group: not a valid name";
-    } else if (*ret_kind != SPEC_GROUP && what->group != NULL && what->group[0] != '\0') {
-        *ret_problem = "group: for groups only";
-    } else if (what->has_stream_id && what->stream_id.len != sizeof(struct uuid)) {
-        *ret_problem = "stream_id: must have 16 bytes";
+        return "kind: missing";
     }
-    if (*ret_problem != NULL) {
-        return ERR_BAD_REQUEST;
+    if (!ensure_kind(what->kind, ret_kind)) {
+        return "kind: must be stream, group or exchange";
     }
-    int error = ensure_namespace(message->namespace_, ret_namespace, ret_problem);
-    if (error != 0) {
-        *ret_problem = "namespace: not a valid name";
+    if (ensure_name_problem(what->name) != NULL) {
+        return "name: not a valid name";
     }
-    return error;
+    if (*ret_kind == SPEC_GROUP && ensure_name_problem(what->group) != NULL) {
+        return "group: not a valid name";
+    }
+    if (*ret_kind != SPEC_GROUP && what->group != NULL && what->group[0] != '\0') {
+        return "group: for groups only";
+    }
+    bool has_bad_id = what->has_stream_id && what->stream_id.len != sizeof(struct uuid);
+    return has_bad_id ? "stream_id: must have 16 bytes" : NULL;
 }
 
 /* `key` is the key of the exchange, of the stream, or of the group's stream. */
@@ -50,21 +43,15 @@ static bool handle_delete_exists(const struct raftd *self, enum spec_kind kind,
                                  const Railgun__Delete *what, struct span key)
 {
     const struct catalog *catalog = raftd_catalog(self);
-    LOCAL_BUF(group_key);
-    bool exists = false;
-    switch (kind) {
-    case SPEC_STREAM: /* with `now`, the command also finds and removes a deleted stream */
-        exists = (what->has_now && what->now) || catalog_find_stream(catalog, key) != NULL;
-        break;
-    case SPEC_GROUP:
-        catalog_group_key(&group_key, key, span_of(what->group));
-        exists = catalog_find_group(catalog, buf_span(&group_key)) != NULL;
-        break;
-    case SPEC_EXCHANGE:
-        exists = catalog_find_exchange(catalog, key) != NULL;
-        break;
+    if (kind == SPEC_STREAM) { /* with `now`, the command also finds and removes a deleted stream */
+        return what->now || catalog_find_stream(catalog, key) != NULL;
     }
-    return exists;
+    if (kind == SPEC_EXCHANGE) {
+        return catalog_find_exchange(catalog, key) != NULL;
+    }
+    LOCAL_BUF(group_key);
+    catalog_group_key(&group_key, key, span_of(what->group));
+    return catalog_find_group(catalog, buf_span(&group_key)) != NULL;
 }
 
 int handle_delete(struct raftd *self, struct call *call)
@@ -72,10 +59,12 @@ int handle_delete(struct raftd *self, struct call *call)
     const Railgun__CatalogDelete *request = call->delete_;
     enum spec_kind kind = SPEC_STREAM;
     const char *namespace_ = NULL;
-    const char *problem = NULL;
-    int error = handle_delete_read(request, &kind, &namespace_, &problem);
-    if (error != 0) {
-        return call_refuse(call, error, problem);
+    const char *problem = handle_delete_problem(request->delete_, &kind);
+    if (problem != NULL) {
+        return call_refuse(call, ERR_BAD_REQUEST, problem);
+    }
+    if (ensure_namespace(request->namespace_, &namespace_, &problem) != 0) {
+        return call_refuse(call, ERR_BAD_REQUEST, "namespace: not a valid name");
     }
     LOCAL_BUF(key);
     catalog_stream_key(&key, span_of(namespace_), span_of(request->delete_->name));

@@ -60,12 +60,6 @@ static void answer_waiting(struct raftd *self, uint64_t ticket, struct span reas
     handle_cluster_answer(self, ticket, buf_span(&meta));
 }
 
-static void propose(struct raftd *self, Railgun__ClusterCommand *change, uint64_t ticket)
-{
-    /* if raftd_propose fails, it has answered with the error */
-    (void) raftd_propose(self, RAFTD_COMMAND(.cluster = change), ticket, span_of(KEY));
-}
-
 /* --- drain --- */
 
 void drain_put_needed_by(struct raftd *self, uint32_t node, struct buf *out)
@@ -113,7 +107,7 @@ static int drain(struct raftd *self, const Railgun__Cluster *request, uint64_t t
         buf_append_text(detail, "this node is down");
         return ERR_NOT_FOUND;
     }
-    propose(self, &change, ticket);
+    raftd_propose(self, RAFTD_COMMAND(.cluster = &change), ticket, span_of(KEY));
     return 0;
 }
 
@@ -167,7 +161,7 @@ static bool moves_first(struct raftd *self, const struct reports *reports, uint3
         change.has_removing = change.removing = is_saved;
         /* Nobody has ticket 0: it only makes other requests wait for this command. If that cannot
          * be proposed, the client asks again. */
-        propose(self, &change, 0);
+        raftd_propose(self, RAFTD_COMMAND(.cluster = &change), 0, span_of(KEY));
     }
     if (left != 0) {
         LOCAL_BUF(text);
@@ -183,7 +177,6 @@ static int remove_node(struct raftd *self, const struct bus_message *message,
                        const Railgun__Cluster *request, struct buf *detail)
 {
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self));
-    Railgun__ClusterCommand change = RAILGUN__CLUSTER_COMMAND__INIT;
     if (!request->accept_loss && catalog_needs_node(raftd_catalog(self), request->node, detail)) {
         return ERR_UNSUPPORTED;
     }
@@ -202,9 +195,8 @@ static int remove_node(struct raftd *self, const struct bus_message *message,
         leader_pass(raftd_leader(self), message); /* the next leader removes this node */
         return 0;
     }
-    change.has_remove_node = 1;
-    change.remove_node = request->node;
-    propose(self, &change, message->ticket);
+    raftd_propose(self, RAFTD_CLUSTER_COMMAND(WITH(remove_node, request->node)), message->ticket,
+                  span_of(KEY));
     return 0;
 }
 

@@ -150,64 +150,37 @@ static void spec_wire_put(const struct spec *self, unsigned field, const struct 
     spec_wire_write(message, &row->place, value);
 }
 
-/* Returns which parts have a value, one bit each. */
-static unsigned spec_to_parts(const struct spec *self, void *const parts[SPEC_PARTS])
-{
-    unsigned count;
-    unsigned used = 0;
-    const struct spec_field *fields = spec_fields(self->kind, &count);
-    for (unsigned i = 0; i < count; i++) {
-        if (spec_is_given(self, i)) {
-            spec_wire_put(self, i, &fields[i], (char *) parts[fields[i].place.part]);
-            used |= 1U << fields[i].place.part;
-        }
-    }
-    return used;
-}
-
-static void spec_to_stream(const struct spec *self, struct spec_message *to)
-{
-    void *const parts[SPEC_PARTS] = {[SPEC_PART_TOP] = &to->stream, [SPEC_PART_DEDUP] = &to->dedup};
-    railgun__stream_spec__init(&to->stream);
-    railgun__dedup_spec__init(&to->dedup);
-    unsigned used = spec_to_parts(self, parts);
-    to->stream.dedup = (used >> SPEC_PART_DEDUP & 1) != 0 ? &to->dedup : NULL;
-}
-
-static void spec_to_group(const struct spec *self, struct spec_message *to)
-{
-    void *const parts[SPEC_PARTS] = {[SPEC_PART_TOP] = &to->group,
-                                     [SPEC_PART_START] = &to->start,
-                                     [SPEC_PART_DLQ] = &to->dlq,
-                                     [SPEC_PART_PUSH] = &to->push};
-    railgun__group_spec__init(&to->group);
-    railgun__start__init(&to->start);
-    railgun__dlq_spec__init(&to->dlq);
-    railgun__push_spec__init(&to->push);
-    unsigned used = spec_to_parts(self, parts);
-    to->group.start = (used >> SPEC_PART_START & 1) != 0 ? &to->start : NULL;
-    to->group.dlq = (used >> SPEC_PART_DLQ & 1) != 0 ? &to->dlq : NULL;
-    /* Other groups are written as by earlier releases. */
-    bool is_plain = spec_is_given(self, SPEC_GROUP_PUSH_URL) && !spec_is_push(self);
-    to->group.push = (used >> SPEC_PART_PUSH & 1) != 0 && !is_plain ? &to->push : NULL;
-    if (!spec_is_keyed(self) && to->group.max_waiting == SPEC_GROUP_MAX_WAITING_DEFAULT) {
-        to->group.has_max_waiting = false;
-    }
-}
-
 void spec_to_message(const struct spec *self, struct spec_message *ret_message)
 {
-    void *const parts[SPEC_PARTS] = {[SPEC_PART_TOP] = &ret_message->exchange};
-    switch (self->kind) {
-    case SPEC_STREAM:
-        spec_to_stream(self, ret_message);
-        break;
-    case SPEC_GROUP:
-        spec_to_group(self, ret_message);
-        break;
-    case SPEC_EXCHANGE:
-        railgun__exchange_spec__init(&ret_message->exchange);
-        (void) spec_to_parts(self, parts); /* an exchange has only one part */
-        break;
+    struct spec_message *to = ret_message;
+    *to = (struct spec_message){RAILGUN__STREAM_SPEC__INIT,  RAILGUN__DEDUP_SPEC__INIT,
+                                RAILGUN__GROUP_SPEC__INIT,   RAILGUN__START__INIT,
+                                RAILGUN__DLQ_SPEC__INIT,     RAILGUN__PUSH_SPEC__INIT,
+                                RAILGUN__EXCHANGE_SPEC__INIT};
+    void *const tops[] = {
+        [SPEC_STREAM] = &to->stream, [SPEC_GROUP] = &to->group, [SPEC_EXCHANGE] = &to->exchange};
+    void *const parts[] = {[SPEC_PART_TOP] = tops[self->kind],
+                           [SPEC_PART_DEDUP] = &to->dedup,
+                           [SPEC_PART_START] = &to->start,
+                           [SPEC_PART_DLQ] = &to->dlq,
+                           [SPEC_PART_PUSH] = &to->push};
+    void *used[SPEC_PARTS] = {NULL}; /* the parts that have a value */
+    unsigned count;
+    const struct spec_field *fields = spec_fields(self->kind, &count);
+    for (unsigned i = 0; i < count; i++) {
+        enum spec_part part = fields[i].place.part;
+        if (spec_is_given(self, i)) {
+            spec_wire_put(self, i, &fields[i], parts[part]);
+            used[part] = parts[part];
+        }
+    }
+    to->stream.dedup = used[SPEC_PART_DEDUP];
+    to->group.start = used[SPEC_PART_START];
+    to->group.dlq = used[SPEC_PART_DLQ];
+    /* Other groups are written as by earlier releases. */
+    bool is_plain = spec_is_given(self, SPEC_GROUP_PUSH_URL) && !spec_is_push(self);
+    to->group.push = is_plain ? NULL : used[SPEC_PART_PUSH];
+    if (!spec_is_keyed(self) && to->group.max_waiting == SPEC_GROUP_MAX_WAITING_DEFAULT) {
+        to->group.has_max_waiting = false;
     }
 }
