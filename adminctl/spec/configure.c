@@ -12,14 +12,6 @@
 #include "adminctl/spec/ensure.h"
 #include "adminctl/spec/plan.h"
 
-/* An option that sets one field. */
-struct configure_field {
-    const char *option;
-    const char *path;
-    const char *value_name;
-    const char *help;
-};
-
 static const struct configure_field stream_fields[] = {SPEC_STREAM_OPTIONS};
 static const struct configure_field group_fields[] = {SPEC_GROUP_OPTIONS};
 

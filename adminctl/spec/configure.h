@@ -8,6 +8,14 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/settings.h"
 
+/* An option that sets one field. */
+struct configure_field {
+    const char *option;
+    const char *path;
+    const char *value_name;
+    const char *help;
+};
+
 enum { CONFIGURE_FIELDS_MAX = SPEC_FIELDS_MAX };
 
 /* For `more_options` of a command: the options that set one field each. */

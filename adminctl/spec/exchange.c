@@ -1,50 +1,75 @@
 /* exchange: es ensure, ls, info and delete: the exchanges of ephemeral messages. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
+#include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
 
 static uint64_t given_version = UINT64_MAX; /* not given */
 static unsigned given_mode = RAILGUN__ENSURE__MODE__MODE_UPDATE;
-static const char *given_description;
-static uint64_t given_subscriptions = UINT64_MAX;
-static uint64_t given_topics = UINT64_MAX;
-static uint64_t given_fanout = UINT64_MAX;
 static const struct option_spec exchange_ensure_specs[] = {
     ENSURE_VERSION_OPTION(&given_version),
     ENSURE_MODE_OPTION(&given_mode),
-    {"description", 0, OPTION_TEXT, &given_description, "TEXT", "for people"},
-    {"max-subscriptions", 0, OPTION_NUMBER, &given_subscriptions, "N",
-     "maximum number of subscriptions; 0: the server's limit"},
-    {"max-topics", 0, OPTION_NUMBER, &given_topics, "N",
-     "maximum number of topics in use at the same time, in each frontd; 0: the server's limit"},
-    {"max-fanout", 0, OPTION_NUMBER, &given_fanout, "N",
-     "maximum number of subscriptions and groups that get one message; 0: the server's limit"},
 };
+
+static const struct configure_field fields[] = {SPEC_EXCHANGE_OPTIONS};
+static const char *given_texts[OPTIONS_COUNT(fields)];
+static uint64_t given_numbers[OPTIONS_COUNT(fields)]; /* UINT64_MAX: not given */
+
+/* Unlike those of streams, the numbers are checked by the parser of options. */
+static size_t field_options(struct option_spec *specs)
+{
+    for (size_t i = 0; i < OPTIONS_COUNT(fields); i++) {
+        specs[i] = (struct option_spec){fields[i].option,     0,
+                                        OPTION_TEXT,          &given_texts[i],
+                                        fields[i].value_name, fields[i].help};
+        given_numbers[i] = UINT64_MAX;
+        if (strcmp(fields[i].value_name, "N") == 0) {
+            specs[i].type = OPTION_NUMBER;
+            specs[i].target = &given_numbers[i];
+        }
+    }
+    return OPTIONS_COUNT(fields);
+}
+
+/* A number that is too large for its field becomes the largest one, which the server refuses. */
+static int put_field(ProtobufCMessage *spec, size_t i, struct buf *problem)
+{
+    const char *value = given_texts[i];
+    LOCAL_BUF(number);
+    if (given_numbers[i] != UINT64_MAX) {
+        bool is_small =
+            field_named(spec->descriptor, span_of(fields[i].path))->type == PROTOBUF_C_TYPE_UINT32;
+        buf_printf(&number, "%" PRIu64,
+                   is_small ? min_u64(given_numbers[i], UINT32_MAX) : given_numbers[i]);
+        value = buf_text(&number);
+    }
+    return value != NULL ? setting_put(spec, fields[i].path, value, problem) : 0;
+}
 
 static int exchange_ensure(struct ctl *ctl)
 {
-    Railgun__ExchangeSpec spec = {
-        MESSAGE(exchange_spec),
-        .description = borrowed(given_description),
-        .has_max_subscriptions = given_subscriptions != UINT64_MAX,
-        .max_subscriptions = given_subscriptions,
-        .has_max_topics = given_topics != UINT64_MAX,
-        .max_topics = given_topics,
-        .has_max_fanout = given_fanout != UINT64_MAX,
-        .max_fanout = given_fanout > UINT32_MAX ? UINT32_MAX : (uint32_t) given_fanout,
-    };
-    Railgun__Ensure request = {
-        MESSAGE(ensure),
-        WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
-        .name = borrowed(ctl->arguments[0]),
-        .has_version = given_version != UINT64_MAX,
-        .version = given_version,
-        WITH(mode, (Railgun__Ensure__Mode) given_mode),
-        .exchange = &spec,
-    };
+    LOCAL_BUF(problem);
+    LOCAL_MESSAGE(ProtobufCMessage, spec);
+    spec = setting_new(&railgun__exchange_spec__descriptor);
+    for (size_t i = 0; i < OPTIONS_COUNT(fields); i++) {
+        if (put_field(spec, i, &problem) != 0) {
+            return ctl_usage("%s", buf_text(&problem));
+        }
+    }
+    Railgun__Ensure request = {MESSAGE(ensure),
+                               WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
+                               .name = borrowed(ctl->arguments[0]),
+                               .has_version = given_version != UINT64_MAX,
+                               .version = given_version,
+                               WITH(mode, (Railgun__Ensure__Mode) given_mode),
+                               .exchange = (Railgun__ExchangeSpec *) spec};
     const struct ensure_object object = {"exchange", NULL, ctl->arguments[0]};
     return ensure_ask(ctl, &object, &request);
 }
@@ -136,6 +161,7 @@ const struct command exchange_commands[] = {
      .help = "Create an exchange, or check its configuration. Each exchange has its own topics and "
              "limits.",
      OPTIONS(exchange_ensure_specs),
+     .more_options = field_options,
      .run = exchange_ensure},
     {.usage = "adminctl es delete NAME --yes NAME",
      .summary = "delete an exchange",

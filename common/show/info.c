@@ -8,6 +8,24 @@
 #include "common/show/fields.h"
 #include "common/wire/settings.h"
 
+/* An absent text is shown as empty. */
+static void put_text(struct output *out, const char *name, const char *text)
+{
+    output_text(out, name, span_of(text != NULL ? text : ""));
+}
+
+static void put_bytes(struct output *out, const char *name, uint64_t bytes)
+{
+    char human[32];
+    output_number_as(out, name, bytes, output_bytes(bytes, human));
+}
+
+static void put_time(struct output *out, const char *name, uint64_t time_us)
+{
+    char human[32];
+    put_text(out, name, output_time_us(time_us, human));
+}
+
 /* --- specifications --- */
 
 void ensure_put_stream_id(struct output *out, ProtobufCBinaryData id)
@@ -65,10 +83,9 @@ void ensure_put_differences(struct output *out, Railgun__Diff *const *diffs, siz
 
 static void put_stream_counts(struct output *out, const Railgun__ListItem *item)
 {
-    char human[32];
     if (item->has_records) {
         output_number(out, "records", item->records);
-        output_number_as(out, "bytes", item->bytes, output_bytes(item->bytes, human));
+        put_bytes(out, "bytes", item->bytes);
     } else {
         output_unknown(out, "records");
         output_unknown(out, "bytes");
@@ -77,12 +94,11 @@ static void put_stream_counts(struct output *out, const Railgun__ListItem *item)
 
 void show_stream_item(struct output *out, const Railgun__ListItem *item)
 {
-    char human[32];
     output_text(out, "name", span_of(item->name));
     output_number(out, "version", item->version);
     ensure_put_stream_id(out, item->stream_id);
-    output_text(out, "created", span_of(output_time_us(item->created_us, human)));
-    output_text(out, "description", span_of(item->description != NULL ? item->description : ""));
+    put_time(out, "created", item->created_us);
+    put_text(out, "description", item->description);
     put_stream_counts(out, item);
 }
 
@@ -101,7 +117,7 @@ static void put_dedup(struct output *out, const Railgun__StreamInfo *info)
     }
     output_number_as(out, "dedup_window_ms", window_ms, words);
     output_number(out, "dedup_ids", info->dedup_ids);
-    output_number_as(out, "dedup_bytes", info->dedup_bytes, output_bytes(info->dedup_bytes, human));
+    put_bytes(out, "dedup_bytes", info->dedup_bytes);
 }
 
 static void put_replica(struct output *out, const Railgun__StreamInfo *info, uint32_t node)
@@ -162,7 +178,6 @@ static void put_leaving(struct output *out, const Railgun__StreamInfo *info)
 /* Only for the source of transactions whose outputs wait, or were dropped. */
 static void put_outbox(struct output *out, const Railgun__StreamInfo *info)
 {
-    char human[32];
     if (info->n_outbox == 0 && info->outputs_dropped == 0) {
         return;
     }
@@ -170,12 +185,12 @@ static void put_outbox(struct output *out, const Railgun__StreamInfo *info)
     for (size_t i = 0; i < info->n_outbox; i++) {
         const Railgun__WaitingOutputs *waiting = info->outbox[i];
         output_object(out, NULL);
-        output_text(out, "target", span_of(waiting->target != NULL ? waiting->target : ""));
+        put_text(out, "target", waiting->target);
         output_number(out, "transactions", waiting->transactions);
         output_number(out, "records", waiting->records);
-        output_number_as(out, "bytes", waiting->bytes, output_bytes(waiting->bytes, human));
+        put_bytes(out, "bytes", waiting->bytes);
         output_text(out, "error", span_of(waiting->code != 0 ? err_name((int) waiting->code) : ""));
-        output_text(out, "reason", span_of(waiting->reason != NULL ? waiting->reason : ""));
+        put_text(out, "reason", waiting->reason);
         output_end(out);
     }
     output_end(out);
@@ -184,25 +199,20 @@ static void put_outbox(struct output *out, const Railgun__StreamInfo *info)
 
 void show_stream(struct output *out, const Railgun__StreamInfo *info)
 {
-    char human[32];
     output_object(out, NULL);
-    output_text(out, "name", span_of(info->name != NULL ? info->name : ""));
+    put_text(out, "name", info->name);
     ensure_put_stream_id(out, info->stream_id);
     output_number(out, "version", info->version);
-    output_text(out, "description",
-                span_of(info->spec != NULL && info->spec->description != NULL
-                            ? info->spec->description
-                            : ""));
-    output_text(out, "created", span_of(output_time_us(info->created_us, human)));
-    output_text(out, "first_record", span_of(output_time_us(info->first_ts_us, human)));
-    output_text(out, "last_record", span_of(output_time_us(info->last_ts_us, human)));
+    put_text(out, "description", info->spec != NULL ? info->spec->description : NULL);
+    put_time(out, "created", info->created_us);
+    put_time(out, "first_record", info->first_ts_us);
+    put_time(out, "last_record", info->last_ts_us);
     output_number(out, "first_offset", info->first_offset);
     output_number(out, "next_offset", info->next_offset);
     output_number(out, "records", info->records);
-    output_number_as(out, "bytes", info->bytes, output_bytes(info->bytes, human));
+    put_bytes(out, "bytes", info->bytes);
     output_number(out, "shipped", info->shipped);
-    output_number_as(out, "pinned_bytes", info->pinned_bytes,
-                     output_bytes(info->pinned_bytes, human));
+    put_bytes(out, "pinned_bytes", info->pinned_bytes);
     put_dedup(out, info);
     output_number(out, "groups", info->groups);
     output_number(out, "log_group", info->log_group);
@@ -228,8 +238,7 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
         output_object(out, NULL);
         output_number(out, "first", info->corrupt[i]->first);
         output_number(out, "last", info->corrupt[i]->last);
-        output_text(out, "detail",
-                    span_of(info->corrupt[i]->detail != NULL ? info->corrupt[i]->detail : ""));
+        put_text(out, "detail", info->corrupt[i]->detail);
         output_end(out);
     }
     output_end(out);
@@ -272,12 +281,11 @@ static void put_group_counts(struct output *out, const Railgun__ListItem *item)
 
 void show_group_item(struct output *out, const Railgun__ListItem *item)
 {
-    char human[32];
     output_text(out, "stream", span_of(item->name));
-    output_text(out, "group", span_of(item->group != NULL ? item->group : ""));
+    put_text(out, "group", item->group);
     output_number(out, "version", item->version);
-    output_text(out, "created", span_of(output_time_us(item->created_us, human)));
-    output_text(out, "description", span_of(item->description != NULL ? item->description : ""));
+    put_time(out, "created", item->created_us);
+    put_text(out, "description", item->description);
     put_group_counts(out, item);
     if (item->push_url != NULL) {
         output_json_text(out, "push_url", span_of(item->push_url));
@@ -291,21 +299,19 @@ void show_group_item(struct output *out, const Railgun__ListItem *item)
 
 static void put_members(struct output *out, const Railgun__GroupInfo *info)
 {
-    char human[32];
     output_list(out, "members");
     for (size_t i = 0; i < info->n_members; i++) {
         const Railgun__MemberInfo *member = info->members[i];
         output_object(out, NULL);
         output_number(out, "member", member->member);
-        output_text(out, "consumer", span_of(member->consumer != NULL ? member->consumer : ""));
-        output_text(out, "address", span_of(member->address != NULL ? member->address : ""));
+        put_text(out, "consumer", member->consumer);
+        put_text(out, "address", member->address);
         if (member->partitions != NULL) {
             output_text(out, "kafka_partitions", span_of(member->partitions));
         }
         output_number(out, "in_flight", member->in_flight);
         output_number(out, "credit_messages", member->credit_messages);
-        output_number_as(out, "credit_bytes", member->credit_bytes,
-                         output_bytes(member->credit_bytes, human));
+        put_bytes(out, "credit_bytes", member->credit_bytes);
         output_number(out, "delivered", member->delivered);
         output_number(out, "acked", member->acked);
         if (info->epoch != 0) {
@@ -344,18 +350,17 @@ void show_group(struct output *out, const Railgun__GroupInfo *info)
 {
     char human[32];
     output_object(out, NULL);
-    output_text(out, "stream", span_of(info->stream != NULL ? info->stream : ""));
-    output_text(out, "group", span_of(info->name != NULL ? info->name : ""));
+    put_text(out, "stream", info->stream);
+    put_text(out, "group", info->name);
     output_number(out, "version", info->version);
     if (info->push_state != NULL) {
         output_text(out, "push_state", span_of(info->push_state));
-        output_text(out, "push_error", span_of(info->push_error != NULL ? info->push_error : ""));
+        put_text(out, "push_error", info->push_error);
         output_text(
             out, "push_error_time",
             span_of(info->push_error_us != 0 ? output_time_us(info->push_error_us, human) : ""));
         output_number(out, "push_secrets", info->push_secrets);
-        output_text(out, "push_headers",
-                    span_of(info->push_headers != NULL ? info->push_headers : ""));
+        put_text(out, "push_headers", info->push_headers);
         output_number(out, "push_lost", info->push_lost);
     }
     output_number(out, "floor", info->floor);
@@ -398,7 +403,7 @@ void show_group(struct output *out, const Railgun__GroupInfo *info)
     }
     if (info->epoch != 0) {
         output_number(out, "epoch", info->epoch);
-        output_text(out, "owner", span_of(info->owner != NULL ? info->owner : ""));
+        put_text(out, "owner", info->owner);
     }
     if (info->has_keys) {
         put_keys(out, info);
