@@ -169,7 +169,7 @@ struct catalog_exchange *catalog_exchange_of(const struct catalog *self, struct 
                                              struct span name)
 {
     LOCAL_BUF(key);
-    catalog_exchange_key(&key, namespace_, name);
+    catalog_stream_key(&key, namespace_, name);
     return hash_get(self->exchanges, buf_span(&key));
 }
 

@@ -8,7 +8,6 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
-#include "common/base/name.h"
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
@@ -24,16 +23,9 @@ void catalog_stream_key(struct buf *out, struct span namespace_, struct span nam
     buf_append(out, name);
 }
 
-void catalog_exchange_key(struct buf *out, struct span namespace_, struct span name)
-{
-    catalog_stream_key(out, namespace_, name); /* the key of an exchange has the same form */
-}
-
 void catalog_group_key(struct buf *out, struct span stream_key, struct span group)
 {
-    buf_append(out, stream_key);
-    buf_append_byte(out, '/');
-    buf_append(out, group);
+    catalog_stream_key(out, stream_key, group);
 }
 
 void catalog_endpoint_key(struct buf *out, uint64_t node, const char *daemon)
@@ -71,7 +63,7 @@ struct catalog_exchange *catalog_exchange_new(struct span namespace_, struct spa
 {
     struct catalog_exchange *self = MEM_NEW(struct catalog_exchange);
     LOCAL_BUF(key);
-    catalog_exchange_key(&key, namespace_, name);
+    catalog_stream_key(&key, namespace_, name);
     self->key = mem_strdup(buf_text(&key));
     self->name = self->key + namespace_.size + 1;
     spec_init(&self->spec, SPEC_EXCHANGE);

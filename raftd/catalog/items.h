@@ -102,8 +102,8 @@ struct catalog_endpoint {
 };
 
 /* Make the key. Names do not contain '/'. */
+/* The key of an exchange has the same form as that of a stream. */
 void catalog_stream_key(struct buf *out, struct span namespace_, struct span name);
-void catalog_exchange_key(struct buf *out, struct span namespace_, struct span name);
 void catalog_group_key(struct buf *out, struct span stream_key, struct span group);
 void catalog_endpoint_key(struct buf *out, uint64_t node, const char *daemon);
 struct span catalog_stream_namespace(const struct catalog_stream *self); /* borrowed */

@@ -89,7 +89,6 @@ static void answer(struct feed *self, struct waiter *waiter)
             pb_append_varint(&meta, CATALOG_FOLLOW_OK__VOTERS, members.member[i].id.node);
         }
     }
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_FOLLOW};
     if (quorum_old_copy(raftd_quorum(self->raftd)) != WITNESS_SOUND ||
         generation_awaited(raftd_generation(self->raftd)) != 0) {
         buf_reset(&meta); /* revision 0: the other node takes nothing */
@@ -98,8 +97,8 @@ static void answer(struct feed *self, struct waiter *waiter)
     } else if (waiter->index < catalog_revision(catalog) && !put_entries(self, waiter, &meta)) {
         pb_append_varint(&meta, CATALOG_FOLLOW_OK__NEEDS_COPY, 1);
     }
-    out.meta = buf_span(&meta);
-    (void) bus_reply(raftd_bus(self->raftd), waiter->ticket, &out); /* the sender may be gone */
+    raftd_reply(self->raftd, waiter->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_FOLLOW,
+                buf_span(&meta));
     list_remove(&waiter->link);
     mem_free(waiter);
 }

@@ -36,14 +36,13 @@ static int tokens_answer(struct raftd *self, struct call *call)
     LOCAL_BUF(meta);
     for (size_t i = 0; table != NULL && i < table->token_count; i++) {
         const struct cluster_token *token = &table->tokens[i];
-        LOCAL_BUF(info);
-        if (token->expires_us <= now_us) {
-            continue;
+        if (token->expires_us > now_us) {
+            VIEW_WRITE(&meta, cluster_ok,
+                       WITH_MESSAGE(tokens, cluster_token_info, WITH(token_id, token->id),
+                                    WITH(created_us, token->created_us),
+                                    WITH(expires_us, token->expires_us),
+                                    .uses_left = token->uses_left));
         }
-        VIEW_WRITE(&info, cluster_token_info, WITH(token_id, token->id),
-                   WITH(created_us, token->created_us), WITH(expires_us, token->expires_us),
-                   .uses_left = token->uses_left);
-        pb_append_bytes(&meta, CLUSTER_OK__TOKENS, buf_span(&info));
     }
     handle_cluster_answer(self, call->ticket, buf_span(&meta));
     return 0;

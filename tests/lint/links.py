@@ -22,7 +22,7 @@ PATH = re.compile(
 )
 PAGE = re.compile(r"(?<![\w/.*$}-])\w[\w-]*\.md\b")
 # Generated files, and names that stand for any name.
-NOT_STORED = re.compile(r"\.pb-c\.|\.view\.|wire/fields\.h|\bNAME\b")
+NOT_STORED = re.compile(r"\.pb-c\.|\.view\.|wire/(fields|settings)\.h|\bNAME\b")
 QUOTED_FOLDER = re.compile(rf"`((?:{'|'.join(PROGRAMS)}|tests|docs)/[\w/-]+)`")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 FENCED = re.compile(r"^ *```.*?^ *```", re.M | re.S)

@@ -407,7 +407,7 @@ const struct catalog_exchange *find_exchange(const struct catalog *catalog, cons
                                              const char *name)
 {
     struct buf key CLOSED_BY(buf_release) = {0};
-    catalog_exchange_key(&key, span_of(namespace_), span_of(name));
+    catalog_stream_key(&key, span_of(namespace_), span_of(name));
     const struct catalog_exchange *exchange = catalog_find_exchange(catalog, buf_span(&key));
     return exchange;
 }
