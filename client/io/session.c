@@ -193,11 +193,10 @@ static int session_error(struct rg_client *client, const struct frame_view *view
 static int session_credit(struct rg_client *client, const struct frame_view *view)
 {
     struct credit_view credit;
-    int result = hot_credit_read(view->body, &credit);
+    int result = credit_view_check(view->body, &credit);
     if (result == 0 && view->channel == 0) {
-        uint64_t rate = credit_view(view->body).publish_rate; /* hot_credit_read skips it */
         client->limits.publish_window = credit.bytes;
-        client->limits.publish_rate = value_or(rate, UINT64_MAX);
+        client->limits.publish_rate = value_or(credit.publish_rate, UINT64_MAX);
     }
     return result;
 }

@@ -126,10 +126,3 @@ bool hot_range_next(struct view_list *ranges, struct hot_range *ret_range)
     struct span bytes;
     return view_next_bytes(ranges, &bytes) && hot_range_read(bytes, ret_range) == 0;
 }
-
-int hot_credit_read(struct span body, struct credit_view *ret_credit)
-{
-    struct view_type first_fields = credit_view_type;
-    first_fields.field_count = CREDIT__BYTES;
-    return view_check(&first_fields, body, ret_credit);
-}

@@ -52,7 +52,4 @@ struct hot_runs hot_runs_of(const struct hot_delivery *delivery);
 /* Returns false at the end. */
 bool hot_runs_next(struct hot_runs *self, struct hot_range *ret_range);
 
-/* Read only `messages` and `bytes`, of a Credit or a Pull. */
-int hot_credit_read(struct span body, struct credit_view *ret_credit);
-
 #endif

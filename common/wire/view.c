@@ -45,7 +45,15 @@ static bool packed_take(struct span *packed, uint8_t kind, uint64_t *ret_number)
 /* Leaves in *packed what is not a whole number. */
 static uint32_t packed_count(struct span *packed, uint8_t kind)
 {
-    uint32_t count = 0;
+    /* Without a call for each number: all of fixed size, or the first ones of one byte. */
+    size_t size = kind == VIEW_FIXED64 ? packed->size / 8 * 8 : 0;
+    while (kind == VIEW_UINT64 && size < packed->size && packed->data[size] < 0x80) {
+        size++;
+    }
+    uint32_t count = (uint32_t) (kind == VIEW_FIXED64 ? size / 8 : size);
+    if (size != 0) {
+        *packed = span_make(packed->data + size, packed->size - size);
+    }
     for (uint64_t number = 0; packed_take(packed, kind, &number);) {
         count++;
     }
@@ -80,25 +88,51 @@ static inline void value_set(void *view, const struct view_field *known,
         MEMBER(bool, view, known->value_at) = field->value != 0;
     }
     MEMBER(bool, view, known->has_at) = true;
-    if (known->case_at != 0) {
-        MEMBER(uint32_t, view, known->case_at) = known->number;
-    }
 }
 
-/* pb_next, but without a call for the usual field: one byte of tag, and one of value or length. */
-static inline int field_take(struct span *rest, struct pb_field *ret_field)
+/* A field of a oneof replaces the field that came before it. */
+static void oneof_choose(const struct view_type *type, void *view, const struct view_field *known)
+{
+    const struct view_field *before = field_find(type, MEMBER(uint32_t, view, known->case_at));
+    if (before != NULL) {
+        value_set(view, before, &(struct pb_field){0});
+        MEMBER(bool, view, before->has_at) = false;
+    }
+    MEMBER(uint32_t, view, known->case_at) = known->number;
+}
+
+/* pb_next, but without a call for the usual field: a tag of one byte, then a fixed64 or a varint
+ * of up to 5 bytes. */
+static inline __attribute__((always_inline)) int field_take(struct span *rest,
+                                                            struct pb_field *ret_field)
 {
     const uint8_t *at = rest->data;
-    if (rest->size >= 2 && (at[0] | at[1]) < 0x80 && at[0] >= PB_TAG(1, 0)) {
-        enum pb_type type = (enum pb_type)(at[0] & 7);
-        size_t size = type == PB_BYTES ? at[1] : 0;
-        if ((type == PB_VARINT || type == PB_BYTES) && size <= rest->size - 2) {
-            *ret_field = (struct pb_field){at[0] >> 3, type, at[1], span_make(at + 2, size)};
-            *rest = span_make(at + 2 + size, rest->size - 2 - size);
-            return 1;
-        }
+    if (rest->size < 2 || at[0] >= 0x80 || at[0] < PB_TAG(1, 0)) {
+        return rest->size != 0 ? pb_next(rest, ret_field) : 0;
     }
-    return rest->size != 0 ? pb_next(rest, ret_field) : 0;
+    enum pb_type type = (enum pb_type)(at[0] & 7);
+    uint64_t value = at[1] & 0x7f;
+    size_t head = 2;
+    if (type == PB_FIXED64 && rest->size > 8) {
+        value = bytes_get_u64(at + 1);
+        head = 9;
+    } else if (type == PB_VARINT || type == PB_BYTES) {
+        for (; at[head - 1] >= 0x80; head++) {
+            if (head == rest->size || head > PB_LENGTH_SIZE_MAX) {
+                return pb_next(rest, ret_field);
+            }
+            value |= (uint64_t) (at[head] & 0x7f) << 7 * (head - 1);
+        }
+    } else {
+        return pb_next(rest, ret_field);
+    }
+    uint64_t size = type == PB_BYTES ? value : 0;
+    if (size > rest->size - head) {
+        return ERR_PROTOCOL;
+    }
+    *ret_field = (struct pb_field){at[0] >> 3, type, value, span_make(at + head, (size_t) size)};
+    *rest = span_make(at + head + size, rest->size - head - (size_t) size);
+    return 1;
 }
 
 static int fields_read(const struct view_type *type, struct span rest, unsigned depth, void *view);
@@ -143,6 +177,9 @@ static int fields_read(const struct view_type *type, struct span rest, unsigned 
             list_add(&MEMBER(struct view_list, view, known->value_at), known, &field, begin,
                      rest.data);
         } else if ((field.type == PB_BYTES) == (known->kind >= VIEW_BYTES)) {
+            if (known->case_at != 0) {
+                oneof_choose(type, view, known);
+            }
             value_set(view, known, &field);
         }
     }
@@ -167,13 +204,17 @@ int view_decode(const struct view_type *type, struct span bytes, void *view)
 
 int view_check(const struct view_type *type, struct span bytes, void *view)
 {
-    return fields_read(type, bytes, 1, view_begin(type, bytes, view));
+    int error = fields_read(type, bytes, 1, view_begin(type, bytes, view));
+    if (error != 0) {
+        (void) view_begin(type, bytes, view);
+    }
+    return error;
 }
 
 bool view_next_bytes(struct view_list *list, struct span *ret_bytes)
 {
     struct pb_field field;
-    while (pb_next(&list->rest, &field) == 1) {
+    while (field_take(&list->rest, &field) == 1) {
         if (field.number == list->number && field.type == PB_BYTES) {
             *ret_bytes = field.bytes;
             return true;
@@ -242,10 +283,6 @@ static void list_write(struct buf *out, const struct view_field *known, struct v
 static void value_write(struct buf *out, const struct view_field *known, const void *view)
 {
     bool has = CONST_MEMBER(bool, view, known->has_at);
-    uint32_t chosen = known->case_at != 0 ? CONST_MEMBER(uint32_t, view, known->case_at) : 0;
-    if (chosen != 0 && chosen != known->number) {
-        return;
-    }
     if (known->kind >= VIEW_BYTES) {
         struct span bytes = CONST_MEMBER(struct span, view, known->value_at);
         if (has || bytes.size != 0) {

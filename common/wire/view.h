@@ -11,7 +11,7 @@
  *
  * The struct has a member for each field, and has_FIELD. An absent field has its default, usually
  * 0. Strings, bytes and messages are spans; enums are uint32_t; repeated fields are lists. Of a
- * oneof, ONEOF_case has the number of the field that counts. `encoded` has all bytes that were read.
+ * oneof, ONEOF_case has the number of the field that counts. `encoded` has the whole message.
  *
  * All readers skip unknown fields, and take the last value of a field that appears twice.
  * - The first reader is for our own or checked bytes. It stops at malformed bytes.
@@ -20,7 +20,7 @@
  * - _check is for bytes from a client. It accepts only what protobuf-c accepts, also in nested
  *   messages; a fuzzer compares the two. It is stricter in the same ways as scan_check. It does not
  *   look into a RecordBatch, an EsMessage or an EsDeliver: use batch.h or es.h.
- * After an error, the view has the fields that came before the fault.
+ * After an error, _read leaves the fields that came before the fault, and _check leaves none.
  *
  * _write appends the fields in the order of their numbers, and returns all bytes of `out`. It
  * leaves out a field that is 0 or empty, unless has_FIELD is true. It drops unknown fields. */

@@ -101,7 +101,7 @@ int handle_credit(struct session *self, const struct frame_view *view, struct pa
 {
     struct credit_view credit;
     (void) owner;
-    if (hot_credit_read(view->body, &credit) != 0) {
+    if (credit_view_check(view->body, &credit) != 0) {
         return ERR_PROTOCOL;
     }
     uint64_t bytes = credit_bytes_granted(credit.messages, credit.has_bytes, credit.bytes);
@@ -120,10 +120,9 @@ static_assert(PULL__MESSAGES == CREDIT__MESSAGES && PULL__BYTES == CREDIT__BYTES
 
 int handle_pull(struct session *self, const struct frame_view *view, struct payload *owner)
 {
-    struct credit_view credit;
+    struct pull_view credit;
     (void) owner;
-    if (scan_check(view->body, &railgun__pull__descriptor, NULL) != 0 ||
-        hot_credit_read(view->body, &credit) != 0) {
+    if (pull_view_check(view->body, &credit) != 0) {
         return ERR_PROTOCOL;
     }
     struct channel *channel = session_find_consumer(self, view->channel);

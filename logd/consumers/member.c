@@ -249,7 +249,7 @@ void member_handle_credit(struct member *member, struct bus_message *message)
     if (member->hosted == NULL) {
         return; /* the member was cancelled: see members_tell_cancelled */
     }
-    if (hot_credit_read(message->meta, &credit) < 0) {
+    if (credit_view_check(message->meta, &credit) < 0) {
         (*self->count.bad_acks)++;
         return;
     }

@@ -238,7 +238,7 @@ static int credit_compare(struct span body, const ProtobufCMessage *message, str
 {
     struct credit_view credit;
     (void) ret_batch;
-    int result = hot_credit_read(body, &credit);
+    int result = credit_view_check(body, &credit);
     if (result != 0) {
         return result;
     }

@@ -306,7 +306,7 @@ static void handle_default(struct fake *fake, const struct frame_view *view)
         handle_ack(fake, view);
         break;
     case BODY(CREDIT):
-        ck_assert_int_eq(hot_credit_read(view->body, &credit), 0);
+        ck_assert_int_eq(credit_view_check(view->body, &credit), 0);
         fake->credit += view->channel == fake->channel ? credit.messages : 0;
         break;
     case BODY(CANCEL):

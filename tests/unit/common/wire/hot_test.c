@@ -144,7 +144,7 @@ TEST(an_expectation_is_the_last_one_given)
     ck_assert_int_eq(expect_view_check(span_make(NULL, 0), &expect), 0);
     ck_assert_int_eq((int) expect.what_case, 0);
     ck_assert_int_eq(expect_view_check(SPAN(0x08, 7, 0x10, 1), &expect), 0);
-    ck_assert(expect.what_case == EXPECT__NO_STREAM && expect.no_stream);
+    ck_assert(expect.what_case == EXPECT__NO_STREAM && expect.no_stream && expect.next_offset == 0);
     ck_assert_int_eq(expect_view_check(SPAN(0x10, 1, 0x18, 0), &expect), 0);
     ck_assert(expect.what_case == EXPECT__STREAM_EXISTS && !expect.stream_exists);
     ck_assert_int_eq(expect_view_check(SPAN(0x18, 1, 0x22, 1, 'x'), &expect), 0);
@@ -328,6 +328,7 @@ TEST(an_ack_is_refused_as_a_whole)
     ck_assert_int_eq(ack_view_check(SPAN(0x0a, 2, 0x08, 1, 0x0a, 2, 0x0a, 0), &ack), ERR_PROTOCOL);
     ck_assert_int_eq(ack_view_check(SPAN(0x0a, 2, 0x08, 1, 0x1a, 2, 0x12, 0), &ack), ERR_PROTOCOL);
     ck_assert_int_eq(ack_view_check(SPAN(0x0a, 2, 0x08, 1, 0x08, 1), &ack), ERR_PROTOCOL);
+    ck_assert_uint_eq(ack.ranges.count, 0);
     ck_assert_int_eq(ack_view_check(SPAN(0x1a, 3, 0x2a, 1, 0xff), &ack), ERR_PROTOCOL);
 }
 
@@ -339,10 +340,11 @@ TEST(a_range_and_a_credit_are_read)
     ck_assert(range.first == 3 && range.last == 9);
     ck_assert_int_eq(hot_range_read(span_make(NULL, 0), &range), 0);
     ck_assert(range.first == 0 && range.last == 0);
-    ck_assert_int_eq(hot_credit_read(SPAN(0x08, 100, 0x10, 0x80, 0x08), &credit), 0);
+    ck_assert_int_eq(credit_view_check(SPAN(0x08, 100, 0x10, 0x80, 0x08), &credit), 0);
     ck_assert(credit.messages == 100 && credit.bytes == 1024 && credit.has_bytes);
-    ck_assert_int_eq(hot_credit_read(SPAN(0x09, 0, 0, 0, 0, 0, 0, 0, 0), &credit), ERR_PROTOCOL);
-    ck_assert_int_eq(hot_credit_read(SPAN(0x1a, 0), &credit), 0);
+    ck_assert_int_eq(credit_view_check(SPAN(0x09, 0, 0, 0, 0, 0, 0, 0, 0), &credit), ERR_PROTOCOL);
+    ck_assert_int_eq(credit_view_check(SPAN(0x22, 0), &credit), 0);
+    ck_assert_int_eq(credit_view_check(SPAN(0x1a, 0), &credit), ERR_PROTOCOL);
     ck_assert(!credit.has_bytes);
 }
 
@@ -361,7 +363,7 @@ static void read_all(struct span bytes)
     (void) publish_ok_view_check(copy, &ok);
     (void) hot_deliver_read(copy, &delivery);
     (void) hot_read_ok_read(copy, &delivery);
-    (void) hot_credit_read(copy, &credit);
+    (void) credit_view_check(copy, &credit);
     if (ack_view_check(copy, &ack) == 0) {
         uint32_t parts = 0;
         while (hot_range_next(&ack.ranges, &range)) {
