@@ -66,6 +66,7 @@ void verbs_print(const struct command *noun)
 {
     struct verb verbs[VERBS_MAX];
     for (size_t i = 0, count = verbs_list(noun, verbs); i < count; i++) {
+        INVARIANT(verbs[i].row != NULL); /* an order names only what exists */
         (void) printf("  %-10s %s\n", verbs[i].name, verbs[i].row->summary);
     }
 }

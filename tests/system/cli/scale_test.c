@@ -448,3 +448,12 @@ TEST_WITHIN(a_node_with_too_few_open_files_says_so_or_works, 120)
     ck_assert_int_eq(CTL(&home, &said, "stream", "ensure", "orders"), OK);
     ck_assert_int_eq(CTL(&home, &said, "down"), OK);
 }
+
+TEST_WITHIN(the_instance_of_the_gateway_may_be_given_as_a_word, 120)
+{
+    struct home home CLOSED_BY(home_close);
+    struct process gateway CLOSED_BY(process_release) = {0};
+    home_open(&home);
+    start_frontd(&home, &gateway, "gateway", 0);
+    ck_assert(WAIT_FOR(read_run(&home, "frontd-15.port") != 0, LONG));
+}
