@@ -28,9 +28,9 @@ static bool has_replica(const struct stream *stream)
 
 static bool is_silent(struct span ask, uint32_t node)
 {
-    struct pb_field field;
-    while (pb_next(&ask, &field) == 1) {
-        if (field.number == REPORT_ASK__SILENT && field.value == node) {
+    struct view_list silent = report_ask_view(ask).silent;
+    for (uint64_t other; view_next_number(&silent, &other);) {
+        if (other == node) {
             return true;
         }
     }

@@ -12,7 +12,9 @@
 #include "common/base/invariant.h"
 #include "common/chunk/private.h"
 #include "common/wire/batch.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
 int chunk_head_bytes(struct span header, size_t *ret_bytes)
@@ -189,7 +191,9 @@ int chunk_read(const struct chunk *self, const struct chunk_block *block, struct
     }
     *ret_records = (struct chunk_records){
         .next = block->first, .count = block->records, .times = buf_span(content)};
-    error = PB_READ(buf_span(content), PB_TO(CHUNK_BLOCK__BATCH, &ret_records->batch));
+    struct chunk_block_view view;
+    error = chunk_block_view_read(buf_span(content), &view);
+    ret_records->batch = view.batch;
     return error != 0 ? ERR_CORRUPT : 0;
 }
 
@@ -201,10 +205,11 @@ static bool time_next(struct span *times, uint32_t *ret_after, uint64_t *ret_ts_
         field.type != PB_BYTES) {
         return false;
     }
-    *ret_after = 0;
-    *ret_ts_us = 0;
-    return PB_READ(field.bytes, PB_TO(TIME_MARK__AFTER, ret_after),
-                   PB_TO(TIME_MARK__TS_US, ret_ts_us)) == 0;
+    struct time_mark_view mark;
+    int error = time_mark_view_read(field.bytes, &mark);
+    *ret_after = mark.after;
+    *ret_ts_us = mark.ts_us;
+    return error == 0;
 }
 
 int chunk_batch_next(struct chunk_records *records, struct chunk_batch *ret_batch)

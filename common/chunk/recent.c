@@ -12,6 +12,7 @@
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/chunk/private.h"
 #include "common/wire/fields.h"
@@ -54,23 +55,18 @@ bool recent_parse_name(struct span name, const char *ending, struct uuid *ret_id
 
 int recent_state_read(struct span content, struct recent_state *ret_state)
 {
-    struct recent_state self = {0};
-    struct span stream = {0};
-    struct span config = {0};
-    struct span shipped = {0};
-    int error = PB_READ(content, PB_TO(STATE_CONTENT__STREAM, &stream),
-                        PB_TO(STATE_CONTENT__SAVED_US, &self.saved_us));
-    int inner = PB_READ(stream, PB_TO(STREAM_STATE__CONFIG, &config),
-                        PB_TO(STREAM_STATE__SHIPPED, &shipped),
-                        PB_TO(STREAM_STATE__LAST_TS_US, &self.last_ts_us),
-                        PB_TO(STREAM_STATE__APPLIED_INDEX, &self.applied_index),
-                        PB_TO(STREAM_STATE__FIRST_OFFSET, &self.first),
-                        PB_TO(STREAM_STATE__NEXT_OFFSET, &self.end));
-    uint64_t stored = shipped_view(shipped).end;
-    self.first = stored > self.first ? stored : self.first;
-    self.repairs = entry_config_view(config).repairs;
-    *ret_state = self;
-    return error != 0 || inner != 0 || self.end == 0 ? ERR_BAD_FORMAT : 0;
+    struct stream_state_view stream;
+    struct state_content_view all;
+    int error = state_content_view_read(content, &all);
+    int inner = stream_state_view_read(all.stream, &stream);
+    *ret_state = (struct recent_state){
+        .first = max_u64(shipped_view(stream.shipped).end, stream.first_offset),
+        .end = stream.next_offset,
+        .repairs = entry_config_view(stream.config).repairs,
+        .last_ts_us = stream.last_ts_us,
+        .applied_index = stream.applied_index,
+        .saved_us = all.saved_us};
+    return error != 0 || inner != 0 || stream.next_offset == 0 ? ERR_BAD_FORMAT : 0;
 }
 
 bool recent_is_newer(const struct recent_state *self, const struct recent_state *other)
@@ -183,19 +179,21 @@ int recent_part_read(struct span stored, struct recent_part *ret_part)
 {
     struct recent_part self = {.stored = stored};
     struct recent_state *state = &self.state;
-    struct span id = {0};
     if (stored.size < CRC_BYTES || crc32c_extend(0, message_of(stored)) !=
                                        bytes_get_u32(stored.data + stored.size - CRC_BYTES)) {
         return ERR_CORRUPT;
     }
-    int error =
-        PB_READ(message_of(stored), PB_TO(RECENT_PART__STREAM_ID, &id),
-                PB_TO(RECENT_PART__SERIES, &self.series), PB_TO(RECENT_PART__FIRST, &state->first),
-                PB_TO(RECENT_PART__END, &state->end), PB_TO(RECENT_PART__REPAIRS, &state->repairs),
-                PB_TO(RECENT_PART__LAST_TS_US, &state->last_ts_us),
-                PB_TO(RECENT_PART__APPLIED_INDEX, &state->applied_index),
-                PB_TO(RECENT_PART__SAVED_US, &state->saved_us));
-    if (error != 0 || uuid_from_bytes(id, &self.stream) != 0 || state->first > state->end) {
+    struct recent_part_view view;
+    int error = recent_part_view_read(message_of(stored), &view);
+    self.series = view.series;
+    state->first = view.first;
+    state->end = view.end;
+    state->repairs = view.repairs;
+    state->last_ts_us = view.last_ts_us;
+    state->applied_index = view.applied_index;
+    state->saved_us = view.saved_us;
+    if (error != 0 || uuid_from_bytes(view.stream_id, &self.stream) != 0 ||
+        state->first > state->end) {
         return ERR_CORRUPT;
     }
     *ret_part = self;
@@ -230,20 +228,16 @@ bool recent_is_whole(struct span object)
 
 int recent_open(const struct recent_part *part, const uint8_t *key, struct buf *content)
 {
-    struct span salt = {0};
-    struct span stored = {0};
     LOCAL_BUF(fields);
-    uint64_t raw_bytes = 0;
     uint8_t once[CHUNK_KEY_BYTES];
-    int error =
-        PB_READ(message_of(part->stored), PB_TO(RECENT_PART__SALT, &salt),
-                PB_TO(RECENT_PART__RAW_BYTES, &raw_bytes), PB_TO(RECENT_PART__CONTENT, &stored));
-    if (error != 0 || salt.size != SALT_BYTES || raw_bytes == 0 ||
-        raw_bytes > RECENT_CONTENT_BYTES_MAX) {
+    struct recent_part_view view;
+    int error = recent_part_view_read(message_of(part->stored), &view);
+    if (error != 0 || view.salt.size != SALT_BYTES || view.raw_bytes == 0 ||
+        view.raw_bytes > RECENT_CONTENT_BYTES_MAX) {
         return ERR_CORRUPT;
     }
-    chunk_derive_key(key, salt.data, once);
-    error = chunk_decode(once, 0, stored, (uint32_t) raw_bytes, content);
+    chunk_derive_key(key, view.salt.data, once);
+    error = chunk_decode(once, 0, view.content, view.raw_bytes, content);
     OPENSSL_cleanse(once, sizeof(once));
     put_fields(part, &fields);
     if (error == 0 && !span_equal(buf_span(&fields), recent_content_view(buf_span(content)).part)) {
@@ -252,15 +246,17 @@ int recent_open(const struct recent_part *part, const uint8_t *key, struct buf *
     return error;
 }
 
-bool recent_batch_next(struct span *rest, struct chunk_batch *batch)
+bool recent_batch_next(struct view_list *rest, struct chunk_batch *batch)
 {
     struct span item;
-    if (!pb_next_bytes(rest, RECENT_CONTENT__BATCHES, &item)) {
+    if (!view_next_bytes(rest, &item)) {
         return false;
     }
-    *batch = (struct chunk_batch){.base = batch->base + batch->count};
-    int error = PB_READ(item, PB_TO(RECENT_BATCH__TS_US, &batch->ts_us),
-                        PB_TO(RECENT_BATCH__COUNT, &batch->count),
-                        PB_TO(RECENT_BATCH__BATCH, &batch->batch));
+    struct recent_batch_view next;
+    int error = recent_batch_view_read(item, &next);
+    *batch = (struct chunk_batch){.base = batch->base + batch->count,
+                                  .count = next.count,
+                                  .ts_us = next.ts_us,
+                                  .batch = next.batch};
     return error == 0 && batch->count != 0;
 }

@@ -18,6 +18,7 @@
 #include "common/base/uuid.h"
 #include "common/chunk/chunk.h"
 #include "common/chunk/object.h"
+#include "common/wire/view.h"
 
 #define RECENT_FOLDER "r/"
 
@@ -90,6 +91,6 @@ int recent_part_read(struct span stored, struct recent_part *ret_part);
 int recent_open(const struct recent_part *part, const uint8_t *key, struct buf *content);
 /* Read the next batch of a RecentContent. *batch is the one before it; at first it is zeroed,
  * except for `base`, which is the part's first offset. Returns false at the end. */
-bool recent_batch_next(struct span *rest, struct chunk_batch *batch);
+bool recent_batch_next(struct view_list *rest, struct chunk_batch *batch);
 
 #endif

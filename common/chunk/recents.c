@@ -8,7 +8,6 @@
 
 #include <openssl/crypto.h>
 
-#include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/chunk/key.h"
@@ -288,7 +287,8 @@ static bool walk_part(const struct recents *self, const struct place *place,
                       struct recents_walk *walk)
 {
     struct chunk_batch batch = {.base = place->state.first};
-    for (struct span rest = buf_span(&self->content); recent_batch_next(&rest, &batch);) {
+    struct view_list rest = recent_content_view(buf_span(&self->content)).batches;
+    while (recent_batch_next(&rest, &batch)) {
         struct chunk_batch new = {.base = walk->next, .ts_us = batch.ts_us};
         if (walk->next >= batch.base + batch.count) {
             continue;

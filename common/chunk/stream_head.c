@@ -74,32 +74,27 @@ static bool names_master(struct span masters, struct span wrapped)
 
 int stream_head_read(struct span masters, struct span object, struct buf *out)
 {
-    struct span id = {0};
-    struct span wrapped = {0};
-    struct span salt = {0};
-    struct span state = {0};
-    struct span tag = {0};
     struct uuid key_id;
     uint8_t key[CHUNK_KEY_BYTES];
     uint8_t once[CHUNK_KEY_BYTES];
-    int error = PB_READ(object, PB_TO(STREAM_HEAD__KEY_ID, &id),
-                        PB_TO(STREAM_HEAD__WRAPPED, &wrapped), PB_TO(STREAM_HEAD__SALT, &salt),
-                        PB_TO(STREAM_HEAD__STATE, &state), PB_TO(STREAM_HEAD__TAG, &tag));
-    if (error != 0 || uuid_from_bytes(id, &key_id) != 0 || wrapped.size != CHUNK_WRAPPED_BYTES ||
-        salt.size != SALT_BYTES || tag.size != TAG_BYTES || state.size == 0) {
+    struct stream_head_view head;
+    int error = stream_head_view_read(object, &head);
+    if (error != 0 || uuid_from_bytes(head.key_id, &key_id) != 0 ||
+        head.wrapped.size != CHUNK_WRAPPED_BYTES || head.salt.size != SALT_BYTES ||
+        head.tag.size != TAG_BYTES || head.state.size == 0) {
         return ERR_BAD_FORMAT;
     }
-    uint8_t *to = buf_try_reserve(out, state.size);
-    error = to == NULL ? ERR_NO_MEMORY : chunk_key_unwrap(masters, &key_id, wrapped, key);
+    uint8_t *to = buf_try_reserve(out, head.state.size);
+    error = to == NULL ? ERR_NO_MEMORY : chunk_key_unwrap(masters, &key_id, head.wrapped, key);
     if (error != 0) {
-        return error == ERR_CORRUPT && !names_master(masters, wrapped) ? ERR_DENIED : error;
+        return error == ERR_CORRUPT && !names_master(masters, head.wrapped) ? ERR_DENIED : error;
     }
-    chunk_derive_key(key, salt.data, once);
-    error = chunk_decrypt(once, 0, span_make(NULL, 0), state, tag.data, to);
+    chunk_derive_key(key, head.salt.data, once);
+    error = chunk_decrypt(once, 0, span_make(NULL, 0), head.state, head.tag.data, to);
     OPENSSL_cleanse(key, sizeof(key));
     OPENSSL_cleanse(once, sizeof(once));
     if (error == 0) {
-        buf_advance(out, state.size);
+        buf_advance(out, head.state.size);
     }
     return error;
 }

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "common/base/span.h"
+#include "common/wire/view.h"
 
 enum { TXN_OUTPUTS_MAX = 16, TXN_RANGES_MAX = 65536, TXN_RECEIPTS_MAX = 1000 };
 
@@ -14,13 +14,13 @@ struct txn_output {
     struct span batch;
 };
 
-/* The spans point into the message. Read its ranges and receipts with pb_next_bytes. */
+/* The spans and lists point into the message. */
 struct txn {
     uint64_t epoch;
     struct span stream;
     struct span group;
-    uint32_t ranges;
-    uint32_t receipts;
+    struct view_list ranges;
+    struct view_list receipts;
     uint64_t batch_bytes; /* of all outputs */
     uint32_t output_count;
     struct txn_output outputs[TXN_OUTPUTS_MAX];

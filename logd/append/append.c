@@ -15,6 +15,7 @@
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "logd/append/private.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "logd/base/kinds.h"
 #include "logd/ids/ids.h"
@@ -510,7 +511,7 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
         refusal = (struct answer_error){.error = ERR_BAD_REQUEST, .detail = "LogPublish"};
     } else if (logd->draining) {
         refusal.error = stream_leave_error(stream);
-    } else if (!stream_leads(stream) || (meta.term != 0 && meta.term != stream->term)) {
+    } else if (!stream_leads(stream) || (meta.ask.term != 0 && meta.ask.term != stream->term)) {
         refusal.error = ERR_NOT_LEADER;
     } else if (!publish_is_sent_again(&meta, stream)) {
         publish_check_meta(&meta, stream, &refusal);
@@ -526,8 +527,8 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     publish->arrived_us = loop_now_us(logd->loop);
     publish->ticket = message->ticket;
     publish->stream = stream;
-    publish->atomic = meta.atomic;
-    publish->is_large = meta.is_large;
+    publish->atomic = meta.ask.atomic;
+    publish->is_large = meta.ask.large;
     publish->origin = meta.origin;
     publish->chained = meta.chained;
     publish->fence_version = stream->fence_version;

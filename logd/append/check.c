@@ -6,69 +6,27 @@
 
 #include "common/base/err.h"
 #include "common/wire/batch.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/large.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
 #include "logd/stream/body.h"
 
 int publish_meta_read(struct span meta, struct publish_meta *ret_meta)
 {
-    struct publish_meta result = {.atomic = true};
-    struct pb_field field;
-    int more;
-    while ((more = pb_next(&meta, &field)) == 1) {
-        switch (field.number) {
-        case LOG_PUBLISH__EXPECT:
-            if (field.type != PB_BYTES || expect_view_check(field.bytes, &result.expect) != 0) {
-                return ERR_PROTOCOL;
-            }
-            break;
-        case LOG_PUBLISH__FENCE:
-            result.fence = field.bytes;
-            break;
-        case LOG_PUBLISH__ATOMIC:
-            result.atomic = field.value != 0;
-            break;
-        case LOG_PUBLISH__LARGE:
-            result.is_large = field.value != 0;
-            break;
-        case LOG_PUBLISH__STREAM_ID:
-            result.stream_id = field.bytes;
-            break;
-        case LOG_PUBLISH__PRODUCER:
-            result.origin.producer = field.value;
-            break;
-        case LOG_PUBLISH__NUMBER:
-            result.origin.number = field.value;
-            break;
-        case LOG_PUBLISH__OLDEST:
-            result.origin.oldest = field.value;
-            break;
-        case LOG_PUBLISH__AFTER:
-            result.chained.is_set = true;
-            result.chained.after = (uint32_t) field.value;
-            break;
-        case LOG_PUBLISH__TERM:
-            result.term = field.value;
-            break;
-        default:
-            break;
-        }
-    }
-    if (result.origin.number == 0) {
-        result.origin.producer = 0; /* without a number there is no origin */
-    }
-    result.chained.number = result.origin.number;
-    uint32_t low = (uint32_t) result.origin.number;
-    result.chained.oldest = (uint32_t) result.origin.oldest;
-    if (result.chained.is_set &&
-        (result.origin.producer == 0 || low == 0 || low == result.chained.after)) {
-        return ERR_PROTOCOL;
-    }
-    if (more == 0) {
-        *ret_meta = result;
-    }
-    return more;
+    const struct log_publish_view *ask = &ret_meta->ask;
+    int error = log_publish_view_check(meta, &ret_meta->ask);
+    ret_meta->expect = expect_view(ask->expect);
+    /* without a number there is no origin */
+    ret_meta->origin =
+        (struct origin){ask->number != 0 ? ask->producer : 0, ask->number, ask->oldest};
+    ret_meta->chained = (struct origins_chained){.is_set = ask->has_after,
+                                                 .number = ask->number,
+                                                 .after = (uint32_t) ask->after,
+                                                 .oldest = (uint32_t) ask->oldest};
+    uint32_t low = (uint32_t) ask->number;
+    bool may_chain = ask->producer != 0 && low != 0 && low != ret_meta->chained.after;
+    return ask->has_after && !may_chain ? ERR_PROTOCOL : error;
 }
 
 void publish_check_meta(const struct publish_meta *meta, const struct stream *stream,
@@ -81,13 +39,13 @@ void publish_check_meta(const struct publish_meta *meta, const struct stream *st
     } else if (meta->expect.what_case == EXPECT__NEXT_OFFSET && meta->expect.next_offset == 0) {
         *ret_error = (struct answer_error){.error = ERR_BAD_REQUEST,
                                            .detail = "expect.next_offset: offsets begin with 1"};
-    } else if (stream_is_other(stream, meta->stream_id)) {
+    } else if (stream_is_other(stream, meta->ask.stream_id)) {
         *ret_error =
             (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)};
-    } else if (!span_equal(meta->fence, buf_span(&stream->fence))) {
+    } else if (!span_equal(meta->ask.fence, buf_span(&stream->fence))) {
         *ret_error = (struct answer_error){
             .error = ERR_FENCED,
-            .detail = meta->fence.size == 0     ? "the stream has a fence, but the publish has none"
+            .detail = meta->ask.fence.size == 0 ? "the stream has a fence, but the publish has none"
                       : stream->fence.size == 0 ? "the publish has a fence, but the stream has none"
                                                 : "the stream has another fence"};
     }

@@ -9,6 +9,7 @@
 #include "common/base/list.h"
 #include "common/base/payload.h"
 #include "common/wire/hot.h"
+#include "common/wire/log.view.h"
 #include "logd/base/answer.h"
 #include "logd/append/append.h"
 #include "logd/ids/key.h"
@@ -89,14 +90,10 @@ void publish_refuse(struct append *self, struct publish *publish, const struct a
 
 /* --- check.c --- */
 struct publish_meta {
+    struct log_publish_view ask;
     struct expect_view expect;
-    struct span fence;
-    struct span stream_id;
-    bool atomic;
-    bool is_large;
     struct origin origin;
     struct origins_chained chained;
-    uint64_t term; /* only the leader of this term may take the publish; 0: any leader */
 };
 int publish_meta_read(struct span meta, struct publish_meta *ret_meta);
 /* Check everything that does not depend on offsets; *ret_error is written if something is wrong. */

@@ -4,10 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/base/core.h"
-#include "logd/base/range.h"
 
 void answer_ok(struct logd *logd, uint64_t ticket, uint16_t type, struct span meta,
                const struct slice *body)
@@ -35,21 +32,6 @@ static int answer_public(int error)
     return error;
 }
 
-/* Append the fields that only answers to publishes have. */
-static void answer_put_publish(struct buf *meta, const struct answer_error *error)
-{
-    VIEW_WRITE(meta, error, .retry_after_ms = error->retry_after_ms, .last_id = error->last_id);
-    if (error->offset != 0) {
-        VIEW_WRITE(meta, error, WITH(offset, error->offset), WITH(ts_us, error->ts_us));
-    }
-    if (error->has_record) {
-        pb_append_varint(meta, ERROR__RECORD, error->record);
-    }
-    if (error->output != 0) {
-        pb_append_varint(meta, ERROR__OUTPUT, error->output - 1);
-    }
-}
-
 int answer_pack_error(const struct answer_error *error, struct buf *meta)
 {
     int status = answer_public(error->error);
@@ -57,19 +39,28 @@ int answer_pack_error(const struct answer_error *error, struct buf *meta)
     if (detail == NULL && status != error->error) {
         detail = err_text(error->error);
     }
+    struct offset_range_view range = {.first = error->range_first, WITH(last, error->range_last)};
+    struct error_view view = {
+        WITH(code, (uint32_t) -status),
+        WITH(text, span_of(err_text(status))),
+        .has_detail = detail != NULL,
+        .detail = span_of(detail != NULL ? detail : ""),
+        .retry_after_ms = error->retry_after_ms,
+        .next_offset = error->next_offset,
+        .first_offset = error->first_offset,
+        .range_view = range.first != 0 ? &range : NULL,
+        .last_id = error->last_id,
+        .stream_id = error->stream_id != NULL ? uuid_span(error->stream_id) : (struct span){0},
+        .offset = error->offset,
+        .has_ts_us = error->offset != 0,
+        .ts_us = error->offset != 0 ? error->ts_us : 0,
+        .has_record = error->has_record,
+        .record = error->has_record ? error->record : 0,
+        .has_output = error->output != 0,
+        .output = error->output != 0 ? error->output - 1 : 0,
+    };
     buf_reset(meta);
-    VIEW_WRITE(meta, error, WITH(code, (uint32_t) -status), WITH(text, span_of(err_text(status))));
-    if (detail != NULL) {
-        pb_append_bytes(meta, ERROR__DETAIL, span_of(detail));
-    }
-    VIEW_WRITE(meta, error, .next_offset = error->next_offset, .first_offset = error->first_offset);
-    if (error->range_first != 0) {
-        range_append(meta, ERROR__RANGE, error->range_first, error->range_last);
-    }
-    if (error->stream_id != NULL) {
-        pb_append_bytes(meta, ERROR__STREAM_ID, uuid_span(error->stream_id));
-    }
-    answer_put_publish(meta, error);
+    error_view_write(meta, &view);
     return status;
 }
 

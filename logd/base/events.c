@@ -15,7 +15,6 @@
 #include "logd/base/answer.h"
 #include "logd/base/clocks.h"
 #include "logd/base/core.h"
-#include "logd/base/range.h"
 
 enum {
     EVENTS_WATCHERS_MAX = 1000,
@@ -79,34 +78,15 @@ void events_destroy(struct events **self)
 
 /* --- sending --- */
 
-static void put_text(struct buf *out, uint32_t number, struct span text)
-{
-    if (text.size != 0) {
-        pb_append_bytes(out, number, text);
-    }
-}
-
-static void put_number(struct buf *out, uint32_t number, uint64_t value)
-{
-    if (value != 0) {
-        pb_append_varint(out, number, value);
-    }
-}
-
 static void event_encode(struct buf *out, uint64_t now_us, struct span stream,
                          const struct event *event)
 {
+    struct offset_range_view range = {WITH(first, event->first), WITH(last, event->last)};
     buf_reset(out);
-    VIEW_WRITE(out, event, WITH(type, (uint32_t) event->type), WITH(ts_us, now_us));
-    put_text(out, EVENT__STREAM, stream);
-    put_text(out, EVENT__GROUP, event->group);
-    if (event->first != 0) {
-        range_append(out, EVENT__RANGE, event->first, event->last);
-    }
-    put_number(out, EVENT__COUNT, event->count);
-    put_number(out, EVENT__EPOCH, event->epoch);
-    put_text(out, EVENT__CONSUMER, event->consumer);
-    put_text(out, EVENT__DETAIL, event->detail);
+    VIEW_WRITE(out, event, WITH(type, (uint32_t) event->type), WITH(ts_us, now_us),
+               .stream = stream, .group = event->group,
+               .range_view = event->first != 0 ? &range : NULL, .count = event->count,
+               .epoch = event->epoch, .consumer = event->consumer, .detail = event->detail);
 }
 
 static void watcher_send(struct events *self, struct watcher *watcher)

@@ -170,21 +170,15 @@ static int catalog_take_watch_ok(struct catalog_client *self, struct span meta)
 {
     struct logd *logd = self->logd;
     struct uuid cluster = {0};
-    struct pb_field field;
-    self->node = CLUSTER_FOUNDER;
-    while (pb_next(&meta, &field) == 1) {
-        if (field.number == CATALOG_WATCH_OK__CLUSTER &&
-            uuid_from_bytes(field.bytes, &cluster) != 0) {
-            cluster = (struct uuid){0};
-        } else if (field.number == CATALOG_WATCH_OK__NODE && field.type == PB_VARINT) {
-            self->node = (uint32_t) field.value;
-        } else if (field.number == CATALOG_WATCH_OK__REVISION && field.type == PB_VARINT) {
-            self->progress->revision_watched = field.value;
-        } else if (field.number == CATALOG_WATCH_OK__LOST && field.type == PB_BYTES) {
-            self->lost_log_group = catalog_numbers_view(field.bytes).log_group;
-        }
+    struct catalog_watch_ok_view ok = catalog_watch_ok_view(meta);
+    self->node = ok.has_node ? (uint32_t) ok.node : CLUSTER_FOUNDER;
+    if (ok.has_revision) {
+        self->progress->revision_watched = ok.revision;
     }
-    if (uuid_is_nil(&cluster)) {
+    if (ok.has_lost) {
+        self->lost_log_group = catalog_numbers_view(ok.lost).log_group;
+    }
+    if (uuid_from_bytes(ok.cluster, &cluster) != 0 || uuid_is_nil(&cluster)) {
         log_error("the catalogue does not know its cluster",
                   "peer=%s action=\"its changes are ignored; streams are served as they are\"",
                   bus_peer_name(self->peer));
@@ -312,42 +306,10 @@ void catalog_client_on_down(struct catalog_client *self, struct bus_link *link)
 
 /* --- streams --- */
 
-struct catalog_stream {
-    uint64_t log_group;
-    uint64_t version;
-    struct span path;
-    struct span id;
-    struct span spec;
-    struct span repair;  /* a CatalogRepair; empty: none */
-    uint64_t deleted_us; /* 0: not deleted */
-};
-
-/* `room` is for the path. */
-static int catalog_read_stream(struct span bytes, uint8_t room[NAME_PATH_SIZE_MAX],
-                               struct catalog_stream *ret_stream)
-{
-    struct uuid id;
-    struct span namespace_ = span_of(NAME_NAMESPACE);
-    struct span name = {0};
-    *ret_stream = (struct catalog_stream){0};
-    int error = PB_READ(bytes, PB_TO(CATALOG_STREAM__NAMESPACE, &namespace_),
-                        PB_TO(CATALOG_STREAM__NAME, &name),
-                        PB_TO(CATALOG_STREAM__STREAM_ID, &ret_stream->id),
-                        PB_TO(CATALOG_STREAM__LOG_GROUP, &ret_stream->log_group),
-                        PB_TO(CATALOG_STREAM__VERSION, &ret_stream->version),
-                        PB_TO(CATALOG_STREAM__SPEC, &ret_stream->spec),
-                        PB_TO(CATALOG_STREAM__REPAIR, &ret_stream->repair),
-                        PB_TO(CATALOG_STREAM__DELETED_US, &ret_stream->deleted_us));
-    ret_stream->path = name_path(namespace_, name, room);
-    bool is_good =
-        error == 0 && ret_stream->log_group != 0 && uuid_from_bytes(ret_stream->id, &id) == 0;
-    return is_good ? 0 : ERR_BAD_FORMAT;
-}
-
-static void config_pack(struct buf *out, const struct catalog_stream *stream)
+static void config_pack(struct buf *out, const struct catalog_stream_view *stream, struct span path)
 {
     buf_reset(out);
-    VIEW_WRITE(out, entry_config, WITH(stream_id, stream->id), WITH(name, stream->path),
+    VIEW_WRITE(out, entry_config, WITH(stream_id, stream->stream_id), WITH(name, path),
                WITH(version, stream->version), WITH(spec, stream->spec));
     if (stream->repair.size != 0) {
         VIEW_WRITE(out, entry_config,
@@ -360,9 +322,11 @@ static void config_pack(struct buf *out, const struct catalog_stream *stream)
 static void catalog_take_stream(struct catalog_client *self, struct span bytes)
 {
     struct logd *logd = self->logd;
-    struct catalog_stream told;
+    struct catalog_stream_view told;
+    struct uuid id;
     uint8_t room[NAME_PATH_SIZE_MAX];
-    if (catalog_read_stream(bytes, room, &told) != 0) {
+    if (catalog_stream_view_read(bytes, &told) != 0 || told.log_group == 0 ||
+        uuid_from_bytes(told.stream_id, &id) != 0) {
         log_error("the catalogue has a stream that cannot be read",
                   "revision=%" PRIu64 " action=\"skipped\"", self->progress->revision);
         return;
@@ -371,6 +335,8 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
         (void) hash64_put(self->named_streams, told.log_group, self); /* the set needs no value */
     }
     (void) hash64_put(self->progress->log_groups, told.log_group, self); /* a set, too */
+    struct span path =
+        name_path(told.has_namespace_ ? told.namespace_ : span_of(NAME_NAMESPACE), told.name, room);
     enum place place = place_of(bytes, self->node);
     enum place_next next = place_leave(logd, bytes, told.log_group, self->node);
     later_free(hash64_remove(self->later, told.log_group));
@@ -383,13 +349,13 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
                          CATALOG_LATER_MS + hash64_count(self->later) / 4);
     }
     if (place != PLACE_ALONE) {
-        elsewhere_put(logd->elsewheres, told.log_group, told.path, bytes, self->node);
+        elsewhere_put(logd->elsewheres, told.log_group, path, bytes, self->node);
     } else {
         elsewhere_remove(logd->elsewheres, told.log_group);
     }
     if (next != PLACE_OPENS || place == PLACE_ELSEWHERE) {
         if (place == PLACE_ELSEWHERE) {
-            place_clean(logd, told.id, told.log_group);
+            place_clean(logd, told.stream_id, told.log_group);
         }
         return;
     }
@@ -407,7 +373,7 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
                   told.log_group);
         return;
     }
-    if (!uuid_is_nil(&stream->id) && !span_equal(told.id, uuid_span(&stream->id))) {
+    if (!uuid_is_nil(&stream->id) && !span_equal(told.stream_id, uuid_span(&stream->id))) {
         log_error("the catalogue gives a stream another id",
                   "log_group=%" PRIu64 " action=\"ignored: ids never change\"", told.log_group);
         return;
@@ -415,7 +381,7 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
     place_begin(stream, bytes, self->node);
     survivors_take(logd->survivors, stream, bytes, self->node);
     LOCAL_BUF(packed);
-    config_pack(&packed, &told);
+    config_pack(&packed, &told, path);
     const struct buf *current = stream->wanted.size != 0 ? &stream->wanted : &stream->config;
     if (told.version < stream->version) {
         log_error("the catalogue's configuration of a stream is older than the stream's own",
@@ -474,25 +440,20 @@ static void catalog_delete_stream(struct catalog_client *self, uint64_t log_grou
 
 static void catalog_take_group(struct catalog_client *self, struct span bytes, uint64_t revision)
 {
-    uint64_t group_id = 0;
-    uint64_t log_group = 0;
-    struct span name = {0};
-    struct span spec = {0};
-    int error = PB_READ(bytes, PB_TO(CATALOG_GROUP__GROUP_ID, &group_id),
-                        PB_TO(CATALOG_GROUP__LOG_GROUP, &log_group),
-                        PB_TO(CATALOG_GROUP__NAME, &name), PB_TO(CATALOG_GROUP__SPEC, &spec));
-    if (error != 0 || group_id == 0) {
+    struct catalog_group_view group;
+    int error = catalog_group_view_read(bytes, &group);
+    if (error != 0 || group.group_id == 0) {
         return;
     }
     if (self->progress->in_snapshot) {
-        (void) hash64_put(self->named_groups, group_id, self); /* the set needs no value */
+        (void) hash64_put(self->named_groups, group.group_id, self); /* the set needs no value */
     }
-    struct stream *stream = streams_find(self->logd, log_group);
+    struct stream *stream = streams_find(self->logd, group.log_group);
     if (stream != NULL) {
-        group_index_put(self->logd->groups, group_id, stream);
+        group_index_put(self->logd->groups, group.group_id, stream);
     }
-    if (stream != NULL && stream->groups != NULL && name.size != 0 &&
-        groups_configure(stream->groups, group_id, name, spec, revision)) {
+    if (stream != NULL && stream->groups != NULL && group.name.size != 0 &&
+        groups_configure(stream->groups, group.group_id, group.name, group.spec, revision)) {
         stream->ship.has_new_groups = true;
         stream->groups_version++;
     }
@@ -593,12 +554,10 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
 /* Does the cluster know our disk? `cluster` is a ClusterTable. */
 static void catalog_take_own_node(struct catalog_client *self, struct span cluster)
 {
-    struct span item;
-    while (pb_next_bytes(&cluster, CLUSTER_TABLE__NODES, &item)) {
-        if (cluster_node_view(item).node == self->node) {
-            self->is_hidden =
-                !span_equal(cluster_node_view(item).disk, uuid_span(&self->logd->disk));
-            self->logd->is_removing = cluster_node_view(item).removing;
+    VIEW_EACH (cluster_node, node, cluster_table_view(cluster).nodes) {
+        if (node.node == self->node) {
+            self->is_hidden = !span_equal(node.disk, uuid_span(&self->logd->disk));
+            self->logd->is_removing = node.removing;
         }
     }
     if (self->has_skipped && !self->is_hidden) {
@@ -636,9 +595,9 @@ static bool catalog_enforce_level(struct logd *logd)
  * again. This comes before all other changes: they are complete only together. */
 static void trim_before_deleting(struct logd *logd, struct span changes)
 {
-    for (struct pb_field field; !logd->draining && pb_next(&changes, &field) == 1;) {
-        bool is_deletion = field.number == CATALOG_CHANGES__GROUPS_DELETED;
-        struct stream *stream = is_deletion ? group_index_find(logd->groups, field.value) : NULL;
+    struct view_list deleted = catalog_changes_view(changes).groups_deleted;
+    for (uint64_t id; !logd->draining && view_next_number(&deleted, &id);) {
+        struct stream *stream = group_index_find(logd->groups, id);
         if (stream != NULL) {
             retention_look(stream);
         }
@@ -671,6 +630,7 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
     }
     nodes_learn(logd->bus, changes);
     neighbours_learn(logd->neighbours, changes);
+    /* A view would lose the order in which streams and groups were created and deleted. */
     struct span rest = changes;
     struct pb_field field;
     while (pb_next(&rest, &field) == 1) {

@@ -34,13 +34,13 @@ static void put_key(struct buf *out, uint32_t field, const struct uuid *id, cons
 
 static int read_key(struct span message, struct uuid *ret_id, uint8_t *ret_key)
 {
-    struct span id = {0};
-    struct span wrapped = {0};
-    int error = PB_READ(message, PB_TO(STREAM_KEY__ID, &id), PB_TO(STREAM_KEY__WRAPPED, &wrapped));
-    if (error != 0 || wrapped.size != CHUNK_WRAPPED_BYTES || uuid_from_bytes(id, ret_id) != 0) {
+    struct stream_key_view key;
+    int error = stream_key_view_read(message, &key);
+    if (error != 0 || key.wrapped.size != CHUNK_WRAPPED_BYTES ||
+        uuid_from_bytes(key.id, ret_id) != 0) {
         return ERR_BAD_FORMAT;
     }
-    memcpy(ret_key, wrapped.data, CHUNK_WRAPPED_BYTES);
+    memcpy(ret_key, key.wrapped.data, CHUNK_WRAPPED_BYTES);
     return 0;
 }
 
@@ -61,30 +61,26 @@ void shipped_put_entry(const struct shipped_upload *upload, struct buf *out)
 
 int shipped_apply(struct shipped *self, const struct uuid *stream, struct span entry)
 {
-    uint64_t from = 0;
-    uint64_t end = 0;
-    uint64_t mark = 0;
-    struct span key = {0};
-    struct span other = {0};
     struct uuid key_id = {0};
     struct uuid owner = *stream;
     uint8_t wrapped[CHUNK_WRAPPED_BYTES];
-    int error = PB_READ(entry, PB_TO(ENTRY_SHIPPED__FROM, &from), PB_TO(ENTRY_SHIPPED__END, &end),
-                        PB_TO(ENTRY_SHIPPED__MARK, &mark), PB_TO(ENTRY_SHIPPED__KEY, &key),
-                        PB_TO(ENTRY_SHIPPED__STREAM_ID, &other));
-    if (error != 0 || end < from || (key.data != NULL && read_key(key, &key_id, wrapped) != 0) ||
-        (other.data != NULL && uuid_from_bytes(other, &owner) != 0)) {
+    struct entry_shipped_view told;
+    int error = entry_shipped_view_read(entry, &told);
+    if (error != 0 || told.end < told.from ||
+        (told.has_key && read_key(told.key, &key_id, wrapped) != 0) ||
+        (told.has_stream_id && uuid_from_bytes(told.stream_id, &owner) != 0)) {
         return ERR_BAD_FORMAT;
     }
-    if (from != self->end && (other.data == NULL || from < self->end)) {
+    if (told.from != self->end && (!told.has_stream_id || told.from < self->end)) {
         return 0;
     }
-    if (end != from && (self->count == 0 || self->marks[self->count - 1].mark != mark)) {
-        add_mark(self, &(struct shipped_mark){from, mark, owner});
+    if (told.end != told.from &&
+        (self->count == 0 || self->marks[self->count - 1].mark != told.mark)) {
+        add_mark(self, &(struct shipped_mark){told.from, told.mark, owner});
     }
-    self->end = end;
+    self->end = told.end;
     /* The key never changes, because objects need it. It may be wrapped again. */
-    if (key.data != NULL && (uuid_is_nil(&self->key_id) || uuid_equal(&self->key_id, &key_id))) {
+    if (told.has_key && (uuid_is_nil(&self->key_id) || uuid_equal(&self->key_id, &key_id))) {
         self->key_id = key_id;
         memcpy(self->key, wrapped, sizeof(wrapped));
     }
@@ -155,11 +151,11 @@ void shipped_write(const struct shipped *self, struct buf *out)
 static int read_mark(struct shipped *self, struct span message)
 {
     struct shipped_mark mark = {0};
-    struct span stream = {0};
-    int error =
-        PB_READ(message, PB_TO(SHIPPED_MARK__FROM, &mark.from),
-                PB_TO(SHIPPED_MARK__MARK, &mark.mark), PB_TO(SHIPPED_MARK__STREAM_ID, &stream));
-    if (error != 0 || uuid_from_bytes(stream, &mark.stream) != 0 ||
+    struct shipped_mark_view view;
+    int error = shipped_mark_view_read(message, &view);
+    mark.from = view.from;
+    mark.mark = view.mark;
+    if (error != 0 || uuid_from_bytes(view.stream_id, &mark.stream) != 0 ||
         (self->count != 0 && mark.from <= self->marks[self->count - 1].from)) {
         return ERR_BAD_FORMAT;
     }
@@ -169,20 +165,14 @@ static int read_mark(struct shipped *self, struct span message)
 
 int shipped_read(struct shipped *self, struct span message)
 {
-    struct pb_field field;
-    int error = 0;
-    int more = 0;
+    struct shipped_view view;
+    int error = shipped_view_read(message, &view);
     shipped_release(self);
-    while (error == 0 && (more = pb_next(&message, &field)) == 1) {
-        if (field.number == SHIPPED__END && field.type == PB_VARINT) {
-            self->end = field.value;
-        } else if (field.number == SHIPPED__MARKS && field.type == PB_BYTES) {
-            error = read_mark(self, field.bytes);
-        } else if (field.number == SHIPPED__KEY && field.type == PB_BYTES) {
-            error = read_key(field.bytes, &self->key_id, self->key);
-        }
+    self->end = view.end;
+    for (struct span mark; error == 0 && view_next_bytes(&view.marks, &mark);) {
+        error = read_mark(self, mark);
     }
-    if (error != 0 || more != 0 ||
+    if (error != 0 || (view.has_key && read_key(view.key, &self->key_id, self->key) != 0) ||
         (self->count != 0 && self->marks[self->count - 1].from >= self->end)) {
         shipped_release(self);
         return ERR_BAD_FORMAT;

@@ -68,9 +68,9 @@ struct fetch {
     bool is_waiting;       /* for other streams that are copied, or for the disk */
     bool lacks_ids;        /* message IDs of the missing records are still to be copied */
     uint32_t ids_node;     /* the node that sends them; 0: not chosen yet */
-    struct ids_place ids;  /* the next IDs to copy */
-    uint64_t closed_us;    /* time of the last replica_copy_end */
-    int error;             /* the copy has failed, and must be ended */
+    struct ids_place_view ids; /* the next IDs to copy */
+    uint64_t closed_us;        /* time of the last replica_copy_end */
+    int error;                 /* the copy has failed, and must be ended */
     uint64_t open_bytes;
     uint64_t bytes;
 };
@@ -151,13 +151,14 @@ static void on_piece(void *ud, enum bus_outcome outcome, const struct bus_messag
         self->error = error;
         return;
     }
+    struct log_fetch_ok_view ok = log_fetch_ok_view(reply->meta);
     if (self->other == 0) {
-        self->may_wait = log_fetch_ok_view(reply->meta).may_wait;
+        self->may_wait = ok.may_wait;
     }
     count_bytes(self, reply);
     self->piece = slice_ref(&reply->body);
     /* only the leader knows how far the log goes */
-    self->is_last = self->other == 0 && log_fetch_ok_view(reply->meta).last;
+    self->is_last = self->other == 0 && ok.last;
     self->skips_lost = self->skips_lost && reply->body.bytes.size == 0;
     if (self->other == 0) {
         fill_take_stream(&self->fill, reply->meta);
@@ -205,14 +206,14 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
 
 static int take_ids(struct fetch *self, const struct bus_message *reply)
 {
+    struct log_fetch_ok_view ok = log_fetch_ok_view(reply->meta);
     struct ids_pool *pool = self->fetcher->logd->ids;
-    struct span place = log_fetch_ok_view(reply->meta).ids;
-    bool is_old = place.data == NULL; /* an older version sends entries instead of IDs */
-    bool is_last = is_old || log_fetch_ok_view(reply->meta).last;
+    bool is_old = !ok.has_ids; /* an older version sends entries instead of IDs */
+    bool is_last = is_old || ok.last;
     int error = 0;
     if (!is_old) {
         count_bytes(self, reply);
-        error = ids_place_read(place, &self->ids);
+        error = ids_place_view_read(ok.ids, &self->ids);
         error = error == 0 ? ids_copy_write(pool, self->log_group, reply->body.bytes) : error;
     }
     if (error == 0 && is_last) {
@@ -266,7 +267,7 @@ static int fetch_ask(struct fetch *self, const struct stream *stream)
     }
     self->asked = node;
     self->asked_us = now_us;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     VIEW_WRITE(&meta, log_fetch, WITH(after, self->last), WITH(lacks, self->lacks),
                WITH(skip_lost, self->skips_lost && self->other == 0));
     if (wants_ids) {
@@ -280,7 +281,6 @@ static int fetch_ask(struct fetch *self, const struct stream *stream)
                                .meta = buf_span(&meta)};
     int error = bus_request(neighbours_link_for_data(logd->neighbours, node), &out, TIMEOUT_MS,
                             take, self, &self->request);
-    buf_release(&meta);
     /* There is no session with the other node yet. It is being opened for the next copy. */
     if (error == ERR_CLOSED && self->other != 0) {
         ask_another(self, error);
@@ -292,7 +292,7 @@ static int fetch_ask(struct fetch *self, const struct stream *stream)
 /* Note where the newest snapshot is, and how much follows it. */
 static void note_entry(struct fetch *self, const struct journal_entry *entry)
 {
-    struct snapshot_part part;
+    struct entry_state_view part;
     self->replay_bytes += entry->payload.bytes.size;
     if (entry->kind == LOG_KIND_STATE && snapshot_part_read(entry->payload.bytes, &part) == 0) {
         self->part_at = part.part == 0 ? entry->index : self->part_at;
@@ -375,7 +375,7 @@ static void leave_silent(struct fetch *self)
     self->request = 0;
     if (self->ids_node != 0 && self->lacks_ids) {
         self->ids_node = 0;
-        self->ids = (struct ids_place){0};
+        self->ids = (struct ids_place_view){0};
         self->error = ids_copy_drop(logd->ids, self->log_group);
     }
 }
@@ -548,7 +548,7 @@ static bool needs_snapshot(struct stream *stream, uint64_t lacks)
     return true;
 }
 
-static int read_ids(const struct stream *stream, uint64_t after, struct ids_place *place,
+static int read_ids(const struct stream *stream, uint64_t after, struct ids_place_view *place,
                     struct buf *out, bool *ret_is_last)
 {
     *ret_is_last = stream->ids == NULL;
@@ -589,8 +589,8 @@ static int read_piece(struct stream *stream, const struct log_fetch_view *ask, s
         }
         error = error == ERR_AGAIN ? 0 : error; /* asked again: the object store sends them */
     } else if (ask->ids.data != NULL) {
-        struct ids_place place;
-        error = ids_place_read(ask->ids, &place);
+        struct ids_place_view place;
+        error = ids_place_view_read(ask->ids, &place);
         error = error == 0 ? read_ids(stream, ask->after, &place, out, &is_last) : error;
         ids_place_append(&place, LOG_FETCH_OK__IDS, meta);
     } else {
@@ -601,9 +601,9 @@ static int read_piece(struct stream *stream, const struct log_fetch_view *ask, s
         is_last = is_last && !needs_snapshot(stream, lacks);
     }
     stream->sent_bytes += out->size;
-    pb_append_varint(meta, LOG_FETCH_OK__MAY_WAIT, may_wait);
-    VIEW_WRITE(meta, log_fetch_ok, WITH(last, is_last), WITH(stream_id, uuid_span(&stream->id)),
-               WITH(first_offset, stream->first_offset), WITH(next_offset, stream->next_offset));
+    VIEW_WRITE(meta, log_fetch_ok, WITH(may_wait, may_wait), WITH(last, is_last),
+               WITH(stream_id, uuid_span(&stream->id)), WITH(first_offset, stream->first_offset),
+               WITH(next_offset, stream->next_offset));
     return error;
 }
 

@@ -45,12 +45,12 @@ void fill_skip(struct fill *self, uint64_t first, uint64_t last)
 
 void fill_take_stream(struct fill *self, struct span reply)
 {
-    struct span id = log_fetch_ok_view(reply).stream_id;
-    if (id.size == sizeof(self->stream)) {
-        memcpy(&self->stream, id.data, id.size);
+    struct log_fetch_ok_view ok = log_fetch_ok_view(reply);
+    if (ok.stream_id.size == sizeof(self->stream)) {
+        memcpy(&self->stream, ok.stream_id.data, ok.stream_id.size);
     }
-    self->first = log_fetch_ok_view(reply).first_offset;
-    self->end = log_fetch_ok_view(reply).next_offset;
+    self->first = ok.first_offset;
+    self->end = ok.next_offset;
 }
 
 uint64_t fill_next(const struct fill *self, const struct stream *stream)

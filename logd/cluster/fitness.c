@@ -57,17 +57,14 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
 {
     struct peer *peer = ud;
     struct logd *logd = peer->fitness->logd;
-    uint64_t real_us = 0;
+    struct log_fitness_ok_view ok;
     peer->request = 0;
     if (outcome != BUS_OK) {
         clocks_lose(logd->clocks, peer->node);
     } else if (reply->status != 0) {
         peer->is_old = reply->status == ERR_UNKNOWN_FRAME;
-    } else {
-        int error = PB_READ(reply->meta, PB_TO(LOG_FITNESS_OK__REAL_US, &real_us));
-        if (error == 0) {
-            clocks_note(logd->clocks, peer->node, real_us, peer->asked_us, steady_us(logd->steady));
-        }
+    } else if (log_fitness_ok_view_read(reply->meta, &ok) == 0) {
+        clocks_note(logd->clocks, peer->node, ok.real_us, peer->asked_us, steady_us(logd->steady));
     }
 }
 

@@ -10,8 +10,6 @@
 #include "common/bus/bus.h"
 #include "common/replica/replica.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/cluster/fitness.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/body.h"
@@ -281,15 +279,14 @@ void handover_hurry(struct handover *self)
 
 void handover_take_nodes(struct handover *self, struct span nodes)
 {
-    struct span item;
     size_t cursor = 0;
     struct stream *stream;
     hash64_destroy(&self->drained);
     self->drained = hash64_new();
-    while (pb_next_bytes(&nodes, CLUSTER_TABLE__NODES, &item)) {
-        if (cluster_node_view(item).drained != 0) {
+    VIEW_EACH (cluster_node, node, cluster_table_view(nodes).nodes) {
+        if (node.drained != 0) {
             /* only the key matters */
-            (void) hash64_put(self->drained, cluster_node_view(item).node, self);
+            (void) hash64_put(self->drained, node.node, self);
         }
     }
     while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {

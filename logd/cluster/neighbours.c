@@ -9,13 +9,14 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/bus/nodes.h"
 #include "common/daemon/witness.h"
 #include "common/raft/node.h"
 #include "common/replica/replica.h"
 #include "common/store/steady.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/pb.h"
+#include "common/wire/neighbours.view.h"
 #include "logd/cluster/backlog.h"
 #include "logd/cluster/leads.h"
 #include "logd/cluster/fetch.h"
@@ -147,7 +148,7 @@ static void send_batch(const struct logd *logd, struct bus_link *link, struct bu
     const struct old_copy *old_copy = logd->neighbours->old_copy; /* NULL during recovery */
     struct payload *copy = old_copy != NULL ? payload_copy(buf_span(messages)) : NULL;
     if (copy != NULL) {
-        /* field 1: the level that the journal's version stands for */
+        /* a LogRaft, with the level that the journal's version stands for */
         const uint8_t level[] = {1 << 3, (uint8_t) (journal_version(logd->journal) + 1)};
         size_t level_size = level[1] > CLUSTER_LEVEL_OLDEST ? sizeof(level) : 0;
         struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_RAFT,
@@ -231,7 +232,7 @@ static bool receive(struct neighbours *self, struct span rest)
  * journal that an older release would open. Returns false if logd ends. */
 static bool follow_level(struct logd *logd, struct span meta)
 {
-    uint32_t level = (uint32_t) min_u64(pb_find_varint(meta, 1), CLUSTER_LEVEL_NEWEST);
+    uint32_t level = (uint32_t) min_u64(log_raft_view(meta).level, CLUSTER_LEVEL_NEWEST);
     if (level == 0 || cluster_journal_version(level) <= journal_version(logd->journal) ||
         journal_raise_version(logd->journal, cluster_journal_version(level)) == 0) {
         return true;

@@ -5,10 +5,9 @@
 #include "common/base/bits.h"
 #include "common/base/mem.h"
 #include "common/bus/nodes.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/cluster.h"
-#include "common/wire/fields.h"
 #include "common/wire/near.h"
-#include "common/wire/pb.h"
 #include "logd/stream/body.h"
 
 static const char PEER[] = "logd-0";
@@ -98,8 +97,9 @@ static void learn_nodes(struct partners *self, const struct cluster_table *table
 
 void partners_learn(struct partners *self, struct span changes)
 {
-    struct span last = pb_find_bytes(changes, CATALOG_CHANGES__CLUSTER);
-    if (last.size == 0 && pb_find_bytes(changes, CATALOG_CHANGES__MODE).size == 0) {
+    struct catalog_changes_view all = catalog_changes_view(changes);
+    struct span last = view_last_bytes(all.cluster);
+    if (last.size == 0 && view_last_bytes(all.mode).size == 0) {
         return;
     }
     struct cluster_table *table = last.size != 0 ? cluster_table_load(last) : NULL;

@@ -26,11 +26,11 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
     if (outcome != BUS_OK || reply->status != 0 || logd->failed) {
         return;
     }
-    struct stream *stream = hash_get(logd->stream_ids, log_fetch_ok_view(reply->meta).stream_id);
-    uint64_t first = log_fetch_ok_view(reply->meta).first_offset;
-    uint64_t next = log_fetch_ok_view(reply->meta).next_offset;
+    struct log_fetch_ok_view ok = log_fetch_ok_view(reply->meta);
+    struct stream *stream = hash_get(logd->stream_ids, ok.stream_id);
     if (stream != NULL && follows_with_records(stream) && journal_is_full(logd->journal) &&
-        first > stream->first_offset && next > stream->next_offset && trim_ahead(stream, first)) {
+        ok.first_offset > stream->first_offset && ok.next_offset > stream->next_offset &&
+        trim_ahead(stream, ok.first_offset)) {
         fetch_ask_snapshot(stream); /* it takes the place of the entries that are released */
     }
 }

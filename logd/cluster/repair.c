@@ -94,14 +94,13 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
     struct repairer *self = ud;
     int error = outcome == BUS_OK ? reply->status : ERR_CLOSED;
     self->request = 0;
-    uint64_t damaged = error == 0 ? log_fetch_ok_view(reply->meta).damaged : 0;
-    uint64_t first = error == 0 ? log_fetch_ok_view(reply->meta).first_offset : 0;
-    if (first > self->next) { /* these records were removed, which this replica learns later */
-        ask_first(self, first);
+    struct log_fetch_ok_view ok = log_fetch_ok_view(error == 0 ? reply->meta : (struct span){0});
+    if (ok.first_offset >
+        self->next) { /* these records were removed, which this replica learns later */
+        ask_first(self, ok.first_offset);
         return;
     }
-    bool has_records =
-        error == 0 && reply->body.bytes.size != 0 && !log_fetch_ok_view(reply->meta).heads;
+    bool has_records = error == 0 && reply->body.bytes.size != 0 && !ok.heads;
     if (has_records && filler_add(self->filler, &self->fill, self->log_group, &reply->body) == 0) {
         struct range has = {0};
         (void) ranges_find(self->fill.has, self->next, &has); /* else has.last is 0 */
@@ -110,8 +109,8 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
             return;
         }
     }
-    if (damaged != 0) {
-        self->lost_upto = damaged < self->lost_upto ? damaged : self->lost_upto;
+    if (ok.damaged != 0) {
+        self->lost_upto = ok.damaged < self->lost_upto ? ok.damaged : self->lost_upto;
     } else if (error != ERR_NOT_FOUND && !(error == ERR_OUT_OF_RANGE && self->is_new)) {
         self->is_unsure = true;
         self->silent_node = self->asked_node;

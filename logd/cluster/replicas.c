@@ -8,9 +8,7 @@
 #include "common/base/hash.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/cluster.h"
-#include "common/wire/fields.h"
 #include "common/wire/incarnation.h"
-#include "common/wire/pb.h"
 #include "common/run/small_file.h"
 #include "common/store/fs.h"
 #include "logd/base/answer.h"
@@ -80,12 +78,10 @@ bool place_take_disks(struct logd *logd, struct span watch_ok)
 /* Did this node have this disk when the stream was created? Yes, if raftd does not say. */
 static bool had_disk(const struct logd *logd, uint64_t log_group)
 {
-    struct span rest = buf_span(&logd->disks);
-    struct span item;
-    bool had = rest.size == 0;
-    while (pb_next_bytes(&rest, LOGD_DISKS__DISKS, &item)) {
-        if (logd_disk_view(item).log_group <= log_group) {
-            had = span_equal(logd_disk_view(item).disk, uuid_span(&logd->disk));
+    bool had = logd->disks.size == 0;
+    VIEW_EACH (logd_disk, had_then, logd_disks_view(buf_span(&logd->disks)).disks) {
+        if (had_then.log_group <= log_group) {
+            had = span_equal(had_then.disk, uuid_span(&logd->disk));
         }
     }
     return had;
@@ -127,66 +123,50 @@ int place_open(struct stream *stream, struct raft_id id, const struct replica_fo
 
 /* --- what the catalogue says --- */
 
-static void take_replica(struct placed *self, struct raft_members *list, struct span bytes,
-                         uint32_t node, const struct uuid *disk)
+static void take_replicas(struct placed *self, struct raft_members *list, struct view_list replicas,
+                          uint32_t node, const struct uuid *disk)
 {
-    struct raft_id id = {0, 0};
-    struct span its_disk = {0};
-    int error = PB_READ(bytes, PB_TO(CATALOG_REPLICA__NODE, &id.node),
-                        PB_TO(CATALOG_REPLICA__INCARNATION, &id.incarnation),
-                        PB_TO(CATALOG_REPLICA__DISK, &its_disk));
-    if (error == 0 && raft_members_put(list, id, RAFT_VOTER, 1) == 0 && disk != NULL &&
-        id.node == node && span_equal(its_disk, uuid_span(disk))) {
-        self->own = id;
-    }
-}
-
-/* `position`: in the list of founders or of wanted replicas. */
-static void take_order(struct placed *self, struct span replica, unsigned position)
-{
-    if (position < RAFT_MEMBERS_MAX) {
-        self->order[position] = catalog_replica_view(replica).node;
+    for (struct span bytes; view_next_bytes(&replicas, &bytes);) {
+        struct catalog_replica_view replica;
+        int error = catalog_replica_view_read(bytes, &replica);
+        struct raft_id id = {.node = replica.node, .incarnation = replica.incarnation};
+        if (list != &self->members && list->count < RAFT_MEMBERS_MAX) {
+            self->order[list->count] = id.node;
+        }
+        if (error == 0 && raft_members_put(list, id, RAFT_VOTER, 1) == 0 && disk != NULL &&
+            id.node == node && span_equal(replica.disk, uuid_span(disk))) {
+            self->own = id;
+        }
     }
 }
 
 static void take_repair(struct placed_repair *self, struct span bytes)
 {
-    /* neither can fail: raftd has checked and packed it */
-    (void) uuid_from_bytes(catalog_repair_view(bytes).sender_id, &self->sender_id);
-    (void) PB_READ(bytes, PB_TO(CATALOG_REPAIR__INCARNATION, &self->incarnation),
-                   PB_TO(CATALOG_REPAIR__COUNT, &self->count),
-                   PB_TO(CATALOG_REPAIR__TERM, &self->term),
-                   PB_TO(CATALOG_REPAIR__PENDING, &self->is_pending),
-                   PB_TO(CATALOG_REPAIR__FRESH, &self->is_fresh),
-                   PB_TO(CATALOG_REPAIR__WITH_STORE, &self->with_store));
+    struct catalog_repair_view repair = catalog_repair_view(bytes);
+    *self = (struct placed_repair){.incarnation = repair.incarnation,
+                                   .count = repair.count,
+                                   .term = repair.term,
+                                   .is_pending = repair.pending,
+                                   .is_fresh = repair.fresh,
+                                   .with_store = repair.with_store};
+    (void) uuid_from_bytes(repair.sender_id, &self->sender_id); /* nil without a repair */
 }
 
 void placed_read(struct span told, uint32_t node, const struct uuid *disk,
                  struct placed *ret_placed)
 {
-    struct pb_field field;
+    struct catalog_stream_view stream = catalog_stream_view(told);
     memset(ret_placed, 0, sizeof(*ret_placed));
-    while (pb_next(&told, &field) == 1) {
-        if (field.number == CATALOG_STREAM__FOUNDERS && field.type == PB_BYTES) {
-            if (!ret_placed->is_changed) {
-                take_order(ret_placed, field.bytes, ret_placed->founders.count);
-            }
-            take_replica(ret_placed, &ret_placed->founders, field.bytes, node, disk);
-        } else if (field.number == CATALOG_STREAM__PLACEMENT && field.type == PB_BYTES) {
-            ret_placed->own = ret_placed->is_changed ? ret_placed->own : (struct raft_id){0, 0};
-            take_order(ret_placed, field.bytes, ret_placed->wanted.count);
-            ret_placed->is_changed = true; /* the founders have no say any more */
-            take_replica(ret_placed, &ret_placed->wanted, field.bytes, node, disk);
-        } else if (field.number == CATALOG_STREAM__MEMBERS && field.type == PB_BYTES) {
-            take_replica(ret_placed, &ret_placed->members, field.bytes, node, disk);
-        } else if (field.number == CATALOG_STREAM__SETTLED) {
-            ret_placed->is_settled = field.value != 0;
-        } else if (field.number == CATALOG_STREAM__INCARNATION) {
-            ret_placed->incarnation = (uint32_t) field.value;
-        } else if (field.number == CATALOG_STREAM__REPAIR && field.type == PB_BYTES) {
-            take_repair(&ret_placed->repair, field.bytes);
-        }
+    take_replicas(ret_placed, &ret_placed->founders, stream.founders, node, disk);
+    if (stream.placement.count != 0) { /* the founders have no say any more */
+        ret_placed->is_changed = true;
+        ret_placed->own = (struct raft_id){0, 0};
     }
+    take_replicas(ret_placed, &ret_placed->wanted, stream.placement, node, disk);
+    take_replicas(ret_placed, &ret_placed->members, stream.members, node, disk);
+    take_repair(&ret_placed->repair, stream.repair);
+    ret_placed->is_settled = stream.settled;
+    ret_placed->incarnation = stream.incarnation;
     if (!ret_placed->is_changed) {
         ret_placed->wanted = ret_placed->founders;
         ret_placed->members = ret_placed->founders;

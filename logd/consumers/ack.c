@@ -3,9 +3,8 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/hot.h"
-#include "common/wire/pb.h"
+#include "common/wire/strict.h"
 #include "logd/consumers/body.h"
 #include "logd/base/logd.h"
 #include "logd/stream/stream.h"
@@ -220,13 +219,12 @@ void member_handle_ack(struct member *member, struct bus_message *message)
 /* Handle Extend.busy, also for a member that stands by. */
 static void extend_note_busy(struct groups *self, struct member *member, struct span extend)
 {
-    uint64_t busy = UINT64_MAX;
+    struct extend_view view;
     struct hot_range range = {0};
-    int error = PB_READ(extend, PB_TO(EXTEND__BUSY, &busy));
-    if (error == 0 && busy != UINT64_MAX) {
+    if (extend_view_read(extend, &view) == 0 && view.has_busy) {
         /* a broken range is refused later */
-        (void) hot_range_read(pb_find_bytes(extend, EXTEND__RANGES), &range);
-        group_set_busy(member->hosted->group, &member->share, busy != 0, range.first);
+        (void) hot_range_read(view_last_bytes(view.ranges), &range);
+        group_set_busy(member->hosted->group, &member->share, view.busy, range.first);
         groups_touched(self, member->hosted);
     }
 }
@@ -245,28 +243,18 @@ void member_handle_extend(struct member *member, struct bus_message *message)
         return;
     }
     ack_results_reset(&self->results);
-    struct span rest = message->meta;
-    struct pb_field field;
-    bool is_late = extend_view(rest).late;
-    unsigned ranges = 0;
-    int more;
-    while ((more = pb_next(&rest, &field)) > 0) {
-        struct hot_range range;
-        if (field.number != EXTEND__RANGES) {
-            continue;
-        }
-        if (field.type != PB_BYTES || hot_range_read(field.bytes, &range) < 0 ||
-            ++ranges > HOT_ACK_RANGES_MAX) {
-            more = ERR_BAD_REQUEST;
-            break;
-        }
-        if (is_late) {
+    struct extend_view extend;
+    int error = strict_read(&extend_view_type, STRICT_MESSAGES, message->meta, &extend);
+    struct hot_range range;
+    uint32_t count = 0;
+    for (; count < HOT_ACK_RANGES_MAX && hot_range_next(&extend.ranges, &range); count++) {
+        if (extend.late) {
             group_claim(member->hosted->group, &member->share, range.first, range.last);
         }
         group_handle_range(member->hosted->group, &member->share, GROUP_EXTEND, range.first,
                            range.last, &self->results);
     }
-    if (more < 0) {
+    if (error != 0 || count < extend.ranges.count) {
         answer(self, message, ERR_BAD_REQUEST, "Extend");
         return;
     }

@@ -100,8 +100,7 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, struct b
                          lag != 0 ? stream_age_us(self->stream, ts_us) / 1000 : 0);
     }
     VIEW_WRITE(item, list_item, WITH(done, done > gaps ? done - gaps : 0),
-               WITH(redelivered_total, numbers.redelivered_total));
-    VIEW_WRITE(item, list_item, WITH(in_flight, numbers.held),
+               WITH(redelivered_total, numbers.redelivered_total), WITH(in_flight, numbers.held),
                WITH(members, hosted != NULL ? group_member_count(hosted->group) : 0));
     if (hosted != NULL) {
         push_report_append_item(hosted->group, item);
@@ -128,16 +127,11 @@ void groups_list(const struct groups *self, groups_list_fn *visit, void *ud)
 /* `settled`: the floor minus gap_records. The removal of records does not change that. */
 static void info_append_note(struct buf *meta, struct span note, uint64_t settled)
 {
-    struct pb_field field;
-    while (pb_next(&note, &field) == 1) {
-        if (field.number == GROUP_NOTE__TEXT) {
-            pb_append_bytes(meta, GROUP_INFO__NOTE, field.bytes);
-        } else if (field.number == GROUP_NOTE__FLOOR) {
-            pb_append_varint(meta, GROUP_INFO__NOTE_FLOOR, field.value);
-        } else if (field.number == GROUP_NOTE__SETTLED) {
-            pb_append_varint(meta, GROUP_INFO__NOTE_HOLDS, field.value == settled);
-        }
-    }
+    struct group_note_view view = group_note_view(note);
+    VIEW_WRITE(meta, group_info, .has_note = view.has_text, .note = view.text,
+               .has_note_floor = view.has_floor, .note_floor = view.floor,
+               .has_note_holds = view.has_settled,
+               .note_holds = view.has_settled && view.settled == settled);
 }
 
 static void info_append(struct groups *self, struct hosted *hosted)
@@ -159,10 +153,7 @@ static void info_append(struct groups *self, struct hosted *hosted)
         VIEW_WRITE(meta, group_info, WITH(epoch, state->epoch.epoch),
                    WITH(owner, buf_span(&state->epoch.owner)));
     }
-    if (hosted->is_in_memory) {
-        pb_append_varint(meta, GROUP_INFO__EPHEMERAL, 1);
-    }
-    pb_append_varint(meta, GROUP_INFO__DELAYED, numbers.delayed);
+    VIEW_WRITE(meta, group_info, WITH(delayed, numbers.delayed), .ephemeral = hosted->is_in_memory);
     if (numbers.next_due_ms != 0) {
         pb_append_fixed64(meta, GROUP_INFO__NEXT_DUE_US,
                           stream_date_of_us(self->stream, numbers.next_due_ms));

@@ -13,9 +13,7 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/base/core.h"
 
 enum {
@@ -68,7 +66,8 @@ static void add_node(struct elsewhere *self, uint32_t node, uint32_t own)
 void elsewhere_put(struct elsewheres *table, uint64_t log_group, struct span path, struct span told,
                    uint32_t own)
 {
-    struct pb_field field;
+    struct catalog_stream_view stream = catalog_stream_view(told);
+    struct view_list lists[] = {stream.founders, stream.placement, stream.members};
     bool is_placed = false;
     struct elsewhere *self = hash64_get(table->streams, log_group);
     if (self == NULL) {
@@ -78,17 +77,13 @@ void elsewhere_put(struct elsewheres *table, uint64_t log_group, struct span pat
     }
     buf_reset(&self->path);
     buf_append(&self->path, path);
-    (void) uuid_from_bytes(catalog_stream_view(told).stream_id, &self->id); /* checked */
-    struct span dedup = stream_spec_view(catalog_stream_view(told).spec).dedup;
-    self->has_ids = dedup_spec_view(dedup).mode != 0;
-    uint64_t deleted_us = 0;
-    (void) PB_READ(told, PB_TO(CATALOG_STREAM__DELETED_US, &deleted_us)); /* checked */
-    self->is_deleted = deleted_us != 0;
+    (void) uuid_from_bytes(stream.stream_id, &self->id); /* checked */
+    self->has_ids = dedup_spec_view(stream_spec_view(stream.spec).dedup).mode != 0;
+    self->is_deleted = stream.deleted_us != 0;
     self->node_count = 0;
-    while (pb_next(&told, &field) == 1) {
-        if (field.number == CATALOG_STREAM__FOUNDERS || field.number == CATALOG_STREAM__PLACEMENT ||
-            field.number == CATALOG_STREAM__MEMBERS) {
-            add_node(self, catalog_replica_view(field.bytes).node, own);
+    for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
+        VIEW_EACH (catalog_replica, replica, lists[i]) {
+            add_node(self, replica.node, own);
             is_placed = true;
         }
     }
@@ -242,7 +237,7 @@ static bool ask_around(struct question *question, const struct elsewhere *stream
                        struct bus_outgoing out)
 {
     struct bus *bus = question->table->logd->bus;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     bool is_cut = false;
     for (unsigned i = 0; i < stream->node_count; i++) {
         is_cut = is_cut || bus_peer_link(bus_connect_node(bus, stream->nodes[i], PEER)) == NULL;
@@ -257,9 +252,7 @@ static bool ask_around(struct question *question, const struct elsewhere *stream
                WITH(hops, question->hops - 1));
     out.type = RAILGUN__BUS_TYPE__BUS_LOG_PASS;
     out.meta = buf_span(&meta);
-    int error = bus_request(link, &out, TIMEOUT_MS, on_answer, question, NULL);
-    buf_release(&meta);
-    return error == 0;
+    return bus_request(link, &out, TIMEOUT_MS, on_answer, question, NULL) == 0;
 }
 
 /* Ask the first node of the list. Nodes that cannot answer go to its end. */

@@ -10,8 +10,8 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/run/log.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
+#include "common/wire/strict.h"
 #include "logd/consumers/body.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
@@ -320,38 +320,18 @@ static void groups_apply_drop(struct groups *self, uint64_t group_id, uint64_t i
     groups_attach_applied(self, group_id, NULL, index);
 }
 
-struct group_entry {
-    uint64_t id;
-    uint64_t floor;
-    struct span name;
-    struct span spec;
-    bool deleted;
-};
-
-static int group_entry_read(struct span payload, struct group_entry *ret_entry)
-{
-    *ret_entry = (struct group_entry){0};
-    int error = PB_READ(payload, PB_TO(ENTRY_GROUP__GROUP_ID, &ret_entry->id),
-                        PB_TO(ENTRY_GROUP__NAME, &ret_entry->name),
-                        PB_TO(ENTRY_GROUP__FLOOR, &ret_entry->floor),
-                        PB_TO(ENTRY_GROUP__SPEC, &ret_entry->spec),
-                        PB_TO(ENTRY_GROUP__DELETED, &ret_entry->deleted));
-    return error == 0 && ret_entry->id != 0 && ret_entry->floor <= GROUP_OFFSET_MAX
-               ? 0
-               : ERR_BAD_FORMAT;
-}
-
 static int groups_apply_group(struct groups *self, uint64_t index, struct span payload)
 {
-    struct group_entry entry;
-    if (group_entry_read(payload, &entry) < 0) {
+    struct entry_group_view entry;
+    if (entry_group_view_read(payload, &entry) != 0 || entry.group_id == 0 ||
+        entry.floor > GROUP_OFFSET_MAX) {
         return ERR_BAD_FORMAT;
     }
     if (entry.deleted) {
-        groups_apply_drop(self, entry.id, index);
+        groups_apply_drop(self, entry.group_id, index);
         return 0;
     }
-    struct hosted *hosted = groups_find(self, entry.id);
+    struct hosted *hosted = groups_find(self, entry.group_id);
     if (hosted != NULL) {
         hosted->configs -= hosted->configs > 0 ? 1 : 0;
         uint64_t ack_wait_ms = group_replicated(hosted->group)->limits.ack_wait_ms;
@@ -366,7 +346,7 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
         groups_configured(self, hosted, ack_wait_ms);
     } else {
         struct group_state state;
-        group_state_init(&state, entry.id);
+        group_state_init(&state, entry.group_id);
         group_state_seek(&state, entry.floor);
         /* Records may have been trimmed since the floor was chosen. */
         (void) group_state_trim(&state, stream_first_offset(self->stream));
@@ -381,44 +361,35 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
         memory_groups_yield(self, entry.name);
         hosted = groups_host(self, &state);
         if (self->drops_unsaved != NULL) {
-            ranges_clear_range(self->drops_unsaved, entry.id, entry.id);
+            ranges_clear_range(self->drops_unsaved, entry.group_id, entry.group_id);
         }
     }
     groups_trim_one(self, hosted, stream_first_offset(self->stream));
     hosted_mark_unsaved(hosted);
     groups_idle(self, hosted);
-    groups_attach_applied(self, entry.id, hosted, index);
+    groups_attach_applied(self, entry.group_id, hosted, index);
     return 0;
 }
 
 static int groups_apply_acks(struct groups *self, uint64_t index, struct span payload)
 {
     /* Check the whole entry before applying any of it. */
-    struct pb_field field;
-    struct span rest = payload;
+    struct entry_acks_view entry;
+    int error = strict_read(&entry_acks_view_type, STRICT_MESSAGES, payload, &entry);
+    struct span bytes;
     uint64_t id;
-    int more;
-    while ((more = pb_next(&rest, &field)) > 0) {
-        if (field.number == ENTRY_ACKS__GROUPS &&
-            (field.type != PB_BYTES || group_state_check_acks(field.bytes, &id) < 0)) {
-            return ERR_BAD_FORMAT;
-        }
+    for (struct view_list rest = entry.groups; error == 0 && view_next_bytes(&rest, &bytes);) {
+        error = group_state_check_acks(bytes, &id);
     }
-    if (more < 0) {
+    if (error != 0) {
         return ERR_BAD_FORMAT;
     }
-    rest = payload;
-    while (pb_next(&rest, &field) > 0) {
-        if (field.number != ENTRY_ACKS__GROUPS) {
-            continue;
-        }
-        int error = group_state_check_acks(field.bytes, &id);
-        INVARIANT(error == 0);
-        struct hosted *hosted = groups_find(self, id);
+    VIEW_EACH (entry_acks__of_group, acks, entry.groups) {
+        struct hosted *hosted = groups_find(self, acks.group_id);
         if (hosted == NULL) {
             continue; /* the group was deleted while this entry was in flight */
         }
-        group_state_apply_acks(group_replicated(hosted->group), field.bytes);
+        group_state_apply_acks(group_replicated(hosted->group), acks.encoded);
         /* records may have been trimmed since the seek was proposed */
         groups_trim_one(self, hosted, stream_first_offset(self->stream));
         group_changes_applied(hosted->group);

@@ -223,20 +223,20 @@ uint64_t groups_drain_turn(struct groups *self, uint64_t now_ms)
 
 void member_handle_detach(struct member *member, struct bus_message *message)
 {
+    struct log_detach_view detach = log_detach_view(message->meta);
     struct groups *self = member->groups;
-    bool is_lost = log_detach_view(message->meta).count_failed;
-    if (message->is_request && member->hosted != NULL && log_detach_view(message->meta).drain) {
-        member->comes_back = log_detach_view(message->meta).comes_back;
-        groups_drain(self, member, message, log_detach_view(message->meta).drain_ms);
+    if (message->is_request && member->hosted != NULL && detach.drain) {
+        member->comes_back = detach.comes_back;
+        groups_drain(self, member, message, detach.drain_ms);
         return;
     }
-    if (message->is_request && log_detach_view(message->meta).lease) {
+    if (message->is_request && detach.lease) {
         if (!lease_begin(member, message)) {
             member_destroy(&member, false);
         }
         return;
     }
-    member_destroy(&member, is_lost);
+    member_destroy(&member, detach.count_failed);
     if (message->is_request) {
         groups_answer(self, message->ticket, message->type, NULL);
     }

@@ -31,19 +31,16 @@ static void store(struct group *group, struct span report, uint64_t gap)
 
 void push_report_take(struct group *group, struct span message)
 {
-    struct span old = push_report_of(group);
-    bool has_error = push_report_view(message).error.size != 0;
-    struct span error = has_error && message.size <= REPORT_SIZE_MAX ? message : old;
+    struct push_report_view old = push_report_view(push_report_of(group));
+    struct push_report_view told = push_report_view(message);
+    bool has_error = told.error.size != 0 && message.size <= REPORT_SIZE_MAX;
+    const struct push_report_view *last = has_error ? &told : &old;
     LOCAL_BUF(report);
-    VIEW_WRITE(&report, push_report, WITH(failing, push_report_view(message).failing),
-               WITH(error, push_report_view(error).error),
-               WITH(error_us, push_report_view(error).error_us),
-               WITH(answer, push_report_view(error).answer));
-    /* a late report of a former pushd, or one of version 0.2.0, knows less */
-    for (uint32_t field = PUSH_REPORT__AGREED; field <= PUSH_REPORT__FOREIGN; field++) {
-        pb_append_varint(&report, field,
-                         max_u64(pb_find_varint(old, field), pb_find_varint(message, field)));
-    }
+    VIEW_WRITE(&report, push_report, WITH(failing, told.failing), WITH(error, last->error),
+               WITH(error_us, last->error_us), WITH(answer, last->answer),
+               /* a late report of a former pushd, or one of version 0.2.0, knows less */
+               WITH(agreed, (uint32_t) max_u64(old.agreed, told.agreed)),
+               WITH(foreign, old.foreign || told.foreign));
     store(group, buf_span(&report), accepted_gap(group));
 }
 
@@ -75,18 +72,16 @@ static struct span state_of(struct group *group)
 
 void push_report_append_info(struct group *group, struct buf *out)
 {
-    struct span report = push_report_of(group);
+    struct push_report_view report = push_report_view(push_report_of(group));
     if (group_replicated(group)->limits.is_push) {
         VIEW_WRITE(out, group_info, WITH(push_state, state_of(group)),
                    WITH(push_lost, push_report_lost(group)));
     }
-    if (push_report_view(report).error.size != 0) {
-        VIEW_WRITE(out, group_info, WITH(push_error, push_report_view(report).error),
-                   WITH(push_error_us, push_report_view(report).error_us));
+    if (report.error.size != 0) {
+        VIEW_WRITE(out, group_info, WITH(push_error, report.error),
+                   WITH(push_error_us, report.error_us));
     }
-    if (push_report_view(report).answer.size != 0) {
-        pb_append_bytes(out, GROUP_INFO__PUSH_ANSWER, push_report_view(report).answer);
-    }
+    VIEW_WRITE(out, group_info, .push_answer = report.answer);
 }
 
 void push_report_append_item(struct group *group, struct buf *out)

@@ -11,6 +11,7 @@
 
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/base/logd.h"
 #include "logd/consumers/body.h"
@@ -46,11 +47,10 @@ void groups_hear_gateway(struct groups *self, struct hosted *hosted, uint64_t sa
     }
     const struct group_state *state = group_replicated(hosted->group);
     uint64_t now_us = stream_steady_us(self->stream);
-    uint64_t until_us = 0;
-    uint64_t settled = UINT64_MAX;
     struct span note = group_note(hosted->group);
-    (void) PB_READ(note, PB_TO(GROUP_NOTE__KEPT_UNTIL_US, &until_us),
-                   PB_TO(GROUP_NOTE__SETTLED, &settled)); /* this program has written it */
+    struct group_note_view view = group_note_view(note);
+    uint64_t until_us = view.kept_until_us;
+    uint64_t settled = view.has_settled ? view.settled : UINT64_MAX;
     if (until_us == 0 || hosted->is_expiring) {
         return;
     }

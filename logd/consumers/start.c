@@ -2,30 +2,25 @@
 #include "logd/consumers/start.h"
 
 #include "common/base/err.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 #include "logd/group/state.h"
 
 int start_read(struct span bytes, struct start *ret_start)
 {
-    struct start start = {0};
-    uint64_t at = START_DEFAULT;
-    int error =
-        PB_READ(bytes, PB_TO(START__AT, &at), PB_TO(START__OFFSET, &start.offset),
-                PB_TO(START__TS_US, &start.ts_us), PB_TO(START__ALLOW_FUTURE, &start.allow_future));
-    if (error != 0 || at > START_TIMESTAMP) {
+    struct start_view start;
+    if (start_view_read(bytes, &start) != 0 || start.at > START_TIMESTAMP) {
         return ERR_BAD_REQUEST;
     }
-    start.at = (enum start_at) at;
-    *ret_start = start;
+    *ret_start =
+        (struct start){(enum start_at) start.at, start.offset, start.ts_us, start.allow_future};
     return 0;
 }
 
 int start_of_spec(struct span spec, struct start *ret_start)
 {
-    struct span bytes = {0};
-    int error = PB_READ(spec, PB_TO(GROUP_SPEC__START, &bytes));
-    return error != 0 ? ERR_BAD_REQUEST : start_read(bytes, ret_start);
+    struct group_spec_view view;
+    int error = group_spec_view_read(spec, &view);
+    return error != 0 ? ERR_BAD_REQUEST : start_read(view.start, ret_start);
 }
 
 static int offset_resolve(const struct start *self, enum start_gap on_gap, uint64_t first,

@@ -4,7 +4,6 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/group/state.h"
@@ -20,22 +19,21 @@ void group_behind_release(struct group_behind *self)
     self->lowest = 0;
 }
 
-int group_behind_apply(struct group_behind *self, const struct pb_field *field)
+int group_behind_apply(struct group_behind *self, struct span bytes)
 {
-    uint64_t hash = 0;
-    uint64_t offset = 0;
-    int error = PB_READ(field->bytes, PB_TO(BEHIND__KEY, &hash), PB_TO(BEHIND__OFFSET, &offset));
-    if (error != 0 || hash == 0 || hash % 2 != 0 || offset > GROUP_OFFSET_MAX) {
+    struct behind_view view;
+    int error = behind_view_read(bytes, &view);
+    if (error != 0 || view.key == 0 || view.key % 2 != 0 || view.offset > GROUP_OFFSET_MAX) {
         return ERR_BAD_FORMAT;
     }
     if (self == NULL) {
         return 0;
     }
     self->offsets = self->offsets != NULL ? self->offsets : ranges_new();
-    if (offset != 0) {
-        ranges_set(self->offsets, hash, hash, offset);
+    if (view.offset != 0) {
+        ranges_set(self->offsets, view.key, view.key, view.offset);
     } else {
-        ranges_clear_range(self->offsets, hash, hash);
+        ranges_clear_range(self->offsets, view.key, view.key);
     }
     return 0;
 }

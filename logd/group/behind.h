@@ -10,8 +10,6 @@
 #include "common/base/ranges.h"
 #include "common/base/span.h"
 
-struct pb_field;
-
 /* A zeroed struct is empty. */
 struct group_behind {
     struct ranges *offsets; /* by the hash of the key; NULL: none */
@@ -25,7 +23,7 @@ uint64_t group_key_hash(struct span key, uint64_t seed);
 void group_behind_release(struct group_behind *self);
 /* Apply a Behind; with `self` NULL only check it. Returns 0 or ERR_BAD_FORMAT. After the last one,
  * call group_behind_raise. */
-int group_behind_apply(struct group_behind *self, const struct pb_field *field);
+int group_behind_apply(struct group_behind *self, struct span bytes);
 /* Raise all offsets to at least `offset`, which may be 0, and find the lowest. */
 void group_behind_raise(struct group_behind *self, uint64_t offset);
 /* Append a Behind as field `number` for each key of the map, which may be NULL. */

@@ -154,32 +154,20 @@ void group_dead_seek(struct group_dead *self, uint64_t floor)
 
 /* --- bytes --- */
 
-static void append_number(struct buf *out, uint32_t number, uint64_t value)
+static struct span text_span(const char *text)
 {
-    if (value != 0) {
-        pb_append_varint(out, number, value);
-    }
-}
-
-static void append_text(struct buf *out, uint32_t number, const char *text)
-{
-    if (text != NULL) {
-        pb_append_bytes(out, number, span_of(text));
-    }
+    return span_of(text != NULL ? text : "");
 }
 
 void dead_letters_append(struct buf *out, uint32_t number, const struct dead_letters *letters)
 {
     size_t dead = pb_begin(out, number);
-    VIEW_WRITE(out, dead, WITH(first, letters->first), WITH(last, letters->last));
-    append_number(out, DEAD__REASON, letters->reason);
-    append_number(out, DEAD__FAILED, letters->failed);
-    append_number(out, DEAD__ATTEMPTS, letters->attempts);
-    append_text(out, DEAD__LAST_ERROR, letters->error);
-    append_text(out, DEAD__CONSUMER, letters->consumer);
-    append_number(out, DEAD__ROUND, letters->round);
-    append_number(out, DEAD__COPY_FIRST, letters->dlq_first);
-    append_number(out, DEAD__COPY_LOG_GROUP, letters->dlq_log_group);
+    VIEW_WRITE(out, dead, WITH(first, letters->first), WITH(last, letters->last),
+               .reason = letters->reason, .failed = letters->failed, .attempts = letters->attempts,
+               .has_last_error = letters->error != NULL, .last_error = text_span(letters->error),
+               .has_consumer = letters->consumer != NULL, .consumer = text_span(letters->consumer),
+               .round = letters->round, .copy_first = letters->dlq_first,
+               .copy_log_group = letters->dlq_log_group);
     pb_end(out, dead);
 }
 
@@ -188,14 +176,12 @@ static void append_moved(struct buf *out, uint32_t number, const struct dead_lis
     for (size_t i = 0; i < list->count; i++) {
         const struct dead_letters *letters = &list->items[i];
         size_t buried = pb_begin(out, number);
-        VIEW_WRITE(out, buried, WITH(first, letters->first), WITH(last, letters->last));
-        append_number(out, BURIED__DLQ_FIRST, letters->dlq_first);
-        append_number(out, BURIED__REASON, letters->reason);
-        append_number(out, BURIED__FAILED, letters->failed);
-        append_number(out, BURIED__ATTEMPTS, letters->attempts);
-        append_text(out, BURIED__LAST_ERROR, letters->error);
-        append_number(out, BURIED__ROUND, letters->round);
-        append_number(out, BURIED__DLQ_LOG_GROUP, letters->dlq_log_group);
+        VIEW_WRITE(out, buried, WITH(first, letters->first), WITH(last, letters->last),
+                   .dlq_first = letters->dlq_first, .reason = letters->reason,
+                   .failed = letters->failed, .attempts = letters->attempts,
+                   .has_last_error = letters->error != NULL,
+                   .last_error = text_span(letters->error), .round = letters->round,
+                   .dlq_log_group = letters->dlq_log_group);
         pb_end(out, buried);
     }
 }
@@ -236,33 +222,45 @@ static void letters_drop_texts(struct dead_letters *letters)
 static int dead_read(struct span bytes, struct dead_letters *letters, struct span *error,
                      struct span *consumer)
 {
-    return PB_READ(bytes, PB_TO(DEAD__FIRST, &letters->first), PB_TO(DEAD__LAST, &letters->last),
-                   PB_TO(DEAD__REASON, &letters->reason), PB_TO(DEAD__FAILED, &letters->failed),
-                   PB_TO(DEAD__ATTEMPTS, &letters->attempts), PB_TO(DEAD__LAST_ERROR, error),
-                   PB_TO(DEAD__CONSUMER, consumer), PB_TO(DEAD__ROUND, &letters->round),
-                   PB_TO(DEAD__COPY_FIRST, &letters->dlq_first),
-                   PB_TO(DEAD__COPY_LOG_GROUP, &letters->dlq_log_group));
+    struct dead_view view;
+    int result = dead_view_read(bytes, &view);
+    *letters = (struct dead_letters){.first = view.first,
+                                     .last = view.last,
+                                     .reason = view.reason,
+                                     .failed = view.failed,
+                                     .attempts = view.attempts,
+                                     .round = view.round,
+                                     .dlq_first = view.copy_first,
+                                     .dlq_log_group = view.copy_log_group};
+    *error = view.last_error;
+    *consumer = view.consumer;
+    return result;
 }
 
 static int buried_read(struct span bytes, struct dead_letters *letters, struct span *error)
 {
-    return PB_READ(
-        bytes, PB_TO(BURIED__FIRST, &letters->first), PB_TO(BURIED__LAST, &letters->last),
-        PB_TO(BURIED__DLQ_FIRST, &letters->dlq_first), PB_TO(BURIED__REASON, &letters->reason),
-        PB_TO(BURIED__FAILED, &letters->failed), PB_TO(BURIED__ATTEMPTS, &letters->attempts),
-        PB_TO(BURIED__LAST_ERROR, error), PB_TO(BURIED__ROUND, &letters->round),
-        PB_TO(BURIED__DLQ_LOG_GROUP, &letters->dlq_log_group));
+    struct buried_view view;
+    int result = buried_view_read(bytes, &view);
+    *letters = (struct dead_letters){.first = view.first,
+                                     .last = view.last,
+                                     .reason = view.reason,
+                                     .failed = view.failed,
+                                     .attempts = view.attempts,
+                                     .round = view.round,
+                                     .dlq_first = view.dlq_first,
+                                     .dlq_log_group = view.dlq_log_group};
+    *error = view.last_error;
+    return result;
 }
 
 /* Read a Dead, a Buried or an OffsetRange. The caller frees the texts of *ret_letters. */
-static int letters_read(const struct pb_field *outer, bool is_buried,
-                        struct dead_letters *ret_letters)
+static int letters_read(struct span bytes, bool is_buried, struct dead_letters *ret_letters)
 {
     struct dead_letters letters = {0};
     struct span text = {0};
     struct span consumer = {0};
-    int error = is_buried ? buried_read(outer->bytes, &letters, &text)
-                          : dead_read(outer->bytes, &letters, &text, &consumer);
+    int error = is_buried ? buried_read(bytes, &letters, &text)
+                          : dead_read(bytes, &letters, &text, &consumer);
     if (error != 0 || letters.first == 0 || letters.first > letters.last ||
         letters.last > GROUP_OFFSET_MAX || letters.dlq_first > GROUP_OFFSET_MAX ||
         text_read(text, &letters.error) != 0 || text_read(consumer, &letters.consumer) != 0) {
@@ -273,50 +271,41 @@ static int letters_read(const struct pb_field *outer, bool is_buried,
     return 0;
 }
 
-int group_dead_state_field(struct group_state *self, const struct pb_field *field)
+static int list_decode(struct dead_list *list, struct view_list items, bool is_buried)
 {
-    struct dead_list *list;
-    switch (field->number) {
-    case GROUP_STATE__DYING:
-        list = &self->dead.dying;
-        break;
-    case GROUP_STATE__DEAD:
-        list = &self->dead.dead;
-        break;
-    case GROUP_STATE__REOPENED:
-        list = &self->dead.reopened;
-        break;
-    default:
-        return 0;
+    struct dead_letters letters = {0};
+    int error = 0;
+    for (struct span item; error == 0 && view_next_bytes(&items, &item);) {
+        if (letters_read(item, is_buried, &letters) != 0) {
+            return ERR_BAD_FORMAT;
+        }
+        if (dead_list_count_in(list, letters.first, letters.last) > 0) {
+            error = ERR_BAD_FORMAT;
+        } else {
+            dead_list_put(list, &letters);
+        }
+        letters_drop_texts(&letters);
     }
-    struct dead_letters letters;
-    int error = letters_read(field, field->number != GROUP_STATE__DYING, &letters);
-    if (error != 0) {
-        return error;
-    }
-    if (dead_list_count_in(list, letters.first, letters.last) > 0) {
-        error = ERR_BAD_FORMAT;
-    } else {
-        dead_list_put(list, &letters);
-    }
-    letters_drop_texts(&letters);
     return error;
 }
 
-int group_dead_acks_field(struct group_state *self, const struct pb_field *field)
+int group_dead_decode(struct group_dead *self, const struct group_state_view *state)
+{
+    int error = list_decode(&self->dying, state->dying, false);
+    error = error == 0 ? list_decode(&self->dead, state->dead, true) : error;
+    return error == 0 ? list_decode(&self->reopened, state->reopened, true) : error;
+}
+
+static int letters_apply(struct group_state *self, uint32_t number, struct span bytes)
 {
     struct dead_letters letters;
-    if (field->number < ENTRY_ACKS__OF_GROUP__DEAD ||
-        field->number > ENTRY_ACKS__OF_GROUP__DROPPED) {
-        return 0;
-    }
     /* an OffsetRange can be read as a Buried: `first` and `last` have the same numbers in both */
-    int error = letters_read(field, field->number != ENTRY_ACKS__OF_GROUP__DEAD, &letters);
+    int error = letters_read(bytes, number != ENTRY_ACKS__OF_GROUP__DEAD, &letters);
     if (error != 0) {
         return error;
     }
     if (self != NULL) {
-        switch (field->number) {
+        switch (number) {
         case ENTRY_ACKS__OF_GROUP__DEAD:
             group_state_die(self, &letters);
             break;
@@ -365,4 +354,16 @@ bool group_dead_invariant(const struct group_state *self)
     return dead_list_invariant(&dead->dying) && dead_list_invariant(&dead->dead) &&
            dead_list_invariant(&dead->reopened) && all_settled(self, &dead->dying, true) &&
            all_settled(self, &dead->dead, true) && all_settled(self, &dead->reopened, false);
+}
+
+int group_dead_apply(struct group_state *self, const struct entry_acks__of_group_view *acks)
+{
+    struct view_list lists[] = {acks->dead, acks->buried, acks->replayed, acks->dropped};
+    int error = 0;
+    for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
+        for (struct span item; error == 0 && view_next_bytes(&lists[i], &item);) {
+            error = letters_apply(self, lists[i].number, item);
+        }
+    }
+    return error;
 }

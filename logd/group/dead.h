@@ -27,9 +27,9 @@
 #include "common/base/buf.h"
 #include "common/base/ranges.h"
 #include "common/base/span.h"
+#include "common/wire/log.view.h"
 
 struct group_state;
-struct pb_field;
 
 enum {
     /* most ranges of dead letters; if there are more, the lowest sixteenth is forgotten */
@@ -103,10 +103,10 @@ void group_dead_seek(struct group_dead *self, uint64_t floor);
 /* --- bytes --- */
 
 void group_dead_encode(const struct group_dead *self, struct buf *out);
-/* Apply a field of GroupState or OfGroup; with state NULL only check it. Unknown fields are
- * ignored. Returns 0 or ERR_BAD_FORMAT. */
-int group_dead_state_field(struct group_state *self, const struct pb_field *field);
-int group_dead_acks_field(struct group_state *self, const struct pb_field *field);
+/* Apply the dead letters of a GroupState, or of an OfGroup; the latter is only checked if `self` is
+ * NULL. Return 0 or ERR_BAD_FORMAT. */
+int group_dead_decode(struct group_dead *self, const struct group_state_view *state);
+int group_dead_apply(struct group_state *self, const struct entry_acks__of_group_view *acks);
 /* Append a Dead as field `number`. */
 void dead_letters_append(struct buf *out, uint32_t number, const struct dead_letters *letters);
 

@@ -3,7 +3,6 @@
 #include "logd/group/epoch.h"
 
 #include "common/base/err.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 
 void group_epoch_release(struct group_epoch *self)
@@ -23,21 +22,18 @@ void group_epoch_append(struct buf *out, uint32_t number, uint64_t epoch, struct
     pb_end(out, message);
 }
 
-int group_epoch_apply(struct group_epoch *self, const struct pb_field *field)
+int group_epoch_apply(struct group_epoch *self, struct span bytes)
 {
-    struct span owner = {0};
-    uint64_t epoch = 0;
-    if (field->type != PB_BYTES) {
+    struct epoch_view view;
+    int error = epoch_view_read(bytes, &view);
+    if (error != 0 || view.epoch == 0 || view.owner.size > GROUP_OWNER_SIZE_MAX ||
+        !pb_is_text(view.owner)) {
         return ERR_BAD_FORMAT;
     }
-    int error = PB_READ(field->bytes, PB_TO(EPOCH__EPOCH, &epoch), PB_TO(EPOCH__OWNER, &owner));
-    if (error != 0 || epoch == 0 || owner.size > GROUP_OWNER_SIZE_MAX || !pb_is_text(owner)) {
-        return ERR_BAD_FORMAT;
-    }
-    if (self != NULL && epoch > self->epoch) {
-        self->epoch = epoch;
+    if (self != NULL && view.epoch > self->epoch) {
+        self->epoch = view.epoch;
         buf_reset(&self->owner);
-        buf_append(&self->owner, owner);
+        buf_append(&self->owner, view.owner);
     }
     return 0;
 }

@@ -23,8 +23,8 @@ struct group_epoch {
 void group_epoch_release(struct group_epoch *self);
 /* Append an Epoch message as field `number`; a long name is cut. */
 void group_epoch_append(struct buf *out, uint32_t number, uint64_t epoch, struct span owner);
-/* Check a field with an Epoch message, and apply it unless `self` is NULL; a lower epoch changes
+/* Check an encoded Epoch message, and apply it unless `self` is NULL; a lower epoch changes
  * nothing. Returns 0 or ERR_BAD_FORMAT. */
-int group_epoch_apply(struct group_epoch *self, const struct pb_field *field);
+int group_epoch_apply(struct group_epoch *self, struct span bytes);
 
 #endif

@@ -2,10 +2,9 @@
 #include "logd/group/limits.h"
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/settings.h"
 
 static const uint64_t backoff_default_ms[] = SPEC_GROUP_BACKOFF_DEFAULT;
@@ -43,60 +42,49 @@ void group_limits_default(struct group_limits *self)
 }
 
 /* The steps of the back-off. */
-static void limits_read_backoff(struct group_limits *limits, struct span spec)
+static void limits_read_backoff(struct group_limits *limits, struct view_list steps)
 {
-    struct pb_field field;
-    while (limits->backoff_count < GROUP_BACKOFF_MAX && pb_next(&spec, &field) > 0) {
-        if (field.number == GROUP_SPEC__BACKOFF_MS && field.type == PB_VARINT) {
-            limits->backoff_ms[limits->backoff_count++] =
-                field.value < GROUP_DELAY_MS_MAX ? field.value : GROUP_DELAY_MS_MAX;
-        }
+    for (uint64_t ms; limits->backoff_count < GROUP_BACKOFF_MAX && view_next_number(&steps, &ms);) {
+        limits->backoff_ms[limits->backoff_count++] = min_u64(ms, GROUP_DELAY_MS_MAX);
     }
 }
 
 int group_limits_read(struct span spec, struct group_limits *ret_limits)
 {
-    struct group_limits limits = {.jitter_percent = SPEC_GROUP_BACKOFF_JITTER_DEFAULT,
-                                  .dlq.max_failed = SPEC_GROUP_DLQ_MAX_FAILED_DEFAULT};
-    struct group_dlq_limits *dlq = &limits.dlq;
-    struct span dlq_spec = {0};
-    struct span dlq_stream = {0};
-    uint64_t mode = 0;
-    int error = PB_READ(spec, PB_TO(GROUP_SPEC__MODE, &mode),
-                        PB_TO(GROUP_SPEC__MAX_IN_FLIGHT, &limits.in_flight_max),
-                        PB_TO(GROUP_SPEC__MAX_IN_FLIGHT_MEMBER, &limits.member_in_flight_max),
-                        PB_TO(GROUP_SPEC__MAX_HOLES, &limits.holes_max),
-                        PB_TO(GROUP_SPEC__ACK_WAIT_MS, &limits.ack_wait_ms),
-                        PB_TO(GROUP_SPEC__ORDER, &limits.is_relaxed),
-                        PB_TO(GROUP_SPEC__MAX_DELAYED, &limits.delayed_max),
-                        PB_TO(GROUP_SPEC__BACKOFF_JITTER_PERCENT, &limits.jitter_percent),
-                        PB_TO(GROUP_SPEC__DRAIN_TIMEOUT_MS, &limits.drain_timeout_ms),
-                        PB_TO(GROUP_SPEC__INACTIVE_TTL_MS, &limits.inactive_ttl_ms),
-                        PB_TO(GROUP_SPEC__DLQ, &dlq_spec));
-    if (error == 0) {
-        error = PB_READ(dlq_spec, PB_TO(DLQ_SPEC__STREAM, &dlq_stream),
-                        PB_TO(DLQ_SPEC__MAX_FAILED, &dlq->max_failed),
-                        PB_TO(DLQ_SPEC__MAX_DISTANCE, &dlq->max_distance),
-                        PB_TO(DLQ_SPEC__MAX_AGE_MS, &dlq->max_age_ms),
-                        PB_TO(DLQ_SPEC__ON_ERROR, &dlq->park),
-                        PB_TO(DLQ_SPEC__BREAKER_RATIO_PERCENT, &dlq->breaker_ratio_percent),
-                        PB_TO(DLQ_SPEC__BREAKER_WINDOW_MS, &dlq->breaker_window_ms),
-                        PB_TO(DLQ_SPEC__BREAKER_MIN, &dlq->breaker_min));
-    }
-    if (error != 0) {
+    struct group_spec_view group;
+    struct dlq_spec_view dlq;
+    if (group_spec_view_read(spec, &group) != 0 || dlq_spec_view_read(group.dlq, &dlq) != 0) {
         return ERR_BAD_FORMAT;
     }
-    limits.is_keyed = mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
-    limits.is_exclusive = mode != RAILGUN__GROUP_SPEC__MODE__MODE_SHARED && !limits.is_keyed;
-    limits.has_gaps = limits.is_keyed || group_spec_view(spec).filter.size > 0;
-    limits.waiting_max = group_spec_view(spec).max_waiting;
-    dlq->max_distance = limits.is_keyed ? 0 : dlq->max_distance;
-    dlq->is_on = dlq_stream.size > 0;
-    limits.is_push = group_spec_view(spec).push.size > 0;
-    /* pushd limits each request itself. If it hangs, that says nothing about the records. */
-    limits.ack_wait_ms = limits.is_push ? 0 : limits.ack_wait_ms;
+    bool is_keyed = group.mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
+    struct group_limits limits = {
+        .is_keyed = is_keyed,
+        .is_exclusive = group.mode != RAILGUN__GROUP_SPEC__MODE__MODE_SHARED && !is_keyed,
+        .is_relaxed = group.order != 0,
+        .is_push = group.push.size > 0,
+        .has_gaps = is_keyed || group.filter.size > 0,
+        .in_flight_max = group.max_in_flight,
+        .member_in_flight_max = group.max_in_flight_member,
+        .holes_max = group.max_holes,
+        .delayed_max = group.max_delayed,
+        .waiting_max = group.max_waiting,
+        /* pushd limits each request itself. If it hangs, that says nothing about the records. */
+        .ack_wait_ms = group.push.size > 0 ? 0 : group.ack_wait_ms,
+        .jitter_percent = group.has_backoff_jitter_percent ? group.backoff_jitter_percent
+                                                           : SPEC_GROUP_BACKOFF_JITTER_DEFAULT,
+        .drain_timeout_ms = group.drain_timeout_ms,
+        .inactive_ttl_ms = group.inactive_ttl_ms,
+        .dlq.is_on = dlq.stream.size > 0,
+        .dlq.max_failed = dlq.has_max_failed ? dlq.max_failed : SPEC_GROUP_DLQ_MAX_FAILED_DEFAULT,
+        .dlq.max_distance = is_keyed ? 0 : dlq.max_distance,
+        .dlq.max_age_ms = dlq.max_age_ms,
+        .dlq.park = dlq.on_error != 0,
+        .dlq.breaker_ratio_percent = dlq.breaker_ratio_percent,
+        .dlq.breaker_window_ms = dlq.breaker_window_ms,
+        .dlq.breaker_min = dlq.breaker_min,
+    };
     limits.jitter_percent = limits.jitter_percent < 100 ? limits.jitter_percent : 100;
-    limits_read_backoff(&limits, spec);
+    limits_read_backoff(&limits, group.backoff_ms);
     limits_complete(&limits);
     *ret_limits = limits;
     return 0;

@@ -9,16 +9,7 @@
 #include "common/wire/hot.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
-
-/* The fields of an entry, in the order in which they are applied. */
-static const uint32_t acks_order[] = {
-    ENTRY_ACKS__OF_GROUP__SEEK_FLOOR, ENTRY_ACKS__OF_GROUP__RESUMED,
-    ENTRY_ACKS__OF_GROUP__ACKED,      ENTRY_ACKS__OF_GROUP__ATTEMPTS,
-    ENTRY_ACKS__OF_GROUP__DELIVERED,  ENTRY_ACKS__OF_GROUP__DELAYED,
-    ENTRY_ACKS__OF_GROUP__DEAD,       ENTRY_ACKS__OF_GROUP__BURIED,
-    ENTRY_ACKS__OF_GROUP__REPLAYED,   ENTRY_ACKS__OF_GROUP__DROPPED,
-    ENTRY_ACKS__OF_GROUP__EPOCH,      ENTRY_ACKS__OF_GROUP__PAUSED,
-    ENTRY_ACKS__OF_GROUP__BEHIND,     ENTRY_ACKS__OF_GROUP__NOTE};
+#include "common/wire/strict.h"
 
 /* --- writing --- */
 
@@ -78,251 +69,131 @@ static bool range_is_sound(uint64_t first, uint64_t last)
     return first > 0 && first <= last && last <= GROUP_OFFSET_MAX;
 }
 
-static int acked_read(const struct pb_field *field, struct hot_range *ret_range)
+/* The apply functions return whether the fields are valid. If `self` is NULL, they only check. */
+static bool apply_ranges(struct group_state *self, struct view_list list,
+                         void (*apply)(struct group_state *self, uint64_t first, uint64_t last))
 {
-    if (field->type != PB_BYTES || hot_range_read(field->bytes, ret_range) < 0 ||
-        !range_is_sound(ret_range->first, ret_range->last)) {
-        return ERR_BAD_FORMAT;
+    struct hot_range item;
+    for (struct span bytes; view_next_bytes(&list, &bytes);) {
+        if (hot_range_read(bytes, &item) != 0 || !range_is_sound(item.first, item.last)) {
+            return false;
+        }
+        if (self != NULL) {
+            apply(self, item.first, item.last);
+        }
     }
-    return 0;
+    return true;
 }
 
-/* An Attempt has the same fields as a Redelivered. */
-static int attempt_read(const struct pb_field *field, struct redelivered_view *ret_attempt)
+static bool apply_attempts(struct group_state *self, struct view_list list)
 {
-    if (field->type != PB_BYTES || redelivered_view_check(field->bytes, ret_attempt) < 0 ||
-        !range_is_sound(ret_attempt->first, ret_attempt->last)) {
-        return ERR_BAD_FORMAT;
+    struct attempt_view item;
+    for (struct span bytes; view_next_bytes(&list, &bytes);) {
+        if (attempt_view_check(bytes, &item) != 0 || !range_is_sound(item.first, item.last)) {
+            return false;
+        }
+        if (self != NULL) {
+            group_state_try(self, item.first, item.last,
+                            (struct group_tries){item.attempt, item.failed});
+        }
     }
-    return 0;
+    return true;
 }
 
-static int delayed_read(const struct pb_field *field, struct range *ret_delayed)
+static bool apply_delayed(struct group_state *self, struct view_list list)
 {
-    *ret_delayed = (struct range){0};
-    int error = PB_READ(field->bytes, PB_TO(DELAYED__FIRST, &ret_delayed->first),
-                        PB_TO(DELAYED__LAST, &ret_delayed->last),
-                        PB_TO(DELAYED__DUE_MS, &ret_delayed->value));
-    return error == 0 && range_is_sound(ret_delayed->first, ret_delayed->last) ? 0 : ERR_BAD_FORMAT;
-}
-
-static int offset_read(const struct pb_field *field, uint64_t *ret_offset)
-{
-    if (field->type != PB_VARINT || field->value > GROUP_OFFSET_MAX) {
-        return ERR_BAD_FORMAT;
+    struct delayed_view item;
+    for (struct span bytes; view_next_bytes(&list, &bytes);) {
+        if (delayed_view_read(bytes, &item) != 0 || !range_is_sound(item.first, item.last)) {
+            return false;
+        }
+        if (self != NULL) {
+            group_state_delay(self, item.first, item.last, item.due_ms);
+        }
     }
-    *ret_offset = field->value;
-    return 0;
+    return true;
 }
 
-static int apply_acked(struct group_state *self, const struct pb_field *field)
+static bool apply_delivered(struct group_state *self, uint64_t delivered)
 {
-    struct hot_range range;
-    int error = acked_read(field, &range);
-    if (error == 0 && self != NULL) {
-        group_state_ack(self, range.first, range.last);
-    }
-    return error;
-}
-
-static int apply_resumed(struct group_state *self, const struct pb_field *field)
-{
-    struct hot_range range;
-    int error = acked_read(field, &range);
-    if (error == 0 && self != NULL) {
-        group_state_uncover(self, range.first, range.last);
-    }
-    return error;
-}
-
-static int apply_attempts(struct group_state *self, const struct pb_field *field)
-{
-    struct redelivered_view tried;
-    int error = attempt_read(field, &tried);
-    if (error == 0 && self != NULL) {
-        group_state_try(self, tried.first, tried.last,
-                        (struct group_tries){tried.attempt, tried.failed});
-    }
-    return error;
-}
-
-static int apply_delivered(struct group_state *self, const struct pb_field *field)
-{
-    uint64_t delivered;
-    int error = offset_read(field, &delivered);
-    if (error == 0 && self != NULL && delivered > self->delivered) {
+    if (self != NULL && delivered > self->delivered) {
         self->delivered = delivered;
     }
-    return error;
+    return delivered <= GROUP_OFFSET_MAX;
 }
 
-static int apply_delayed(struct group_state *self, const struct pb_field *field)
+static bool apply_behind(struct group_state *self, struct view_list list)
 {
-    struct range delayed;
-    int error = delayed_read(field, &delayed);
-    if (error == 0 && self != NULL) {
-        group_state_delay(self, delayed.first, delayed.last, delayed.value);
+    for (struct span bytes; view_next_bytes(&list, &bytes);) {
+        if (group_behind_apply(self != NULL ? &self->behind : NULL, bytes) != 0) {
+            return false;
+        }
     }
-    return error;
+    return true;
 }
 
-static int apply_paused(struct group_state *self, const struct pb_field *field)
+/* The order matters: a counter ends the delay of its message, for example. */
+static bool apply_changes(struct group_state *self, const struct entry_acks__of_group_view *acks)
 {
-    if (field->type != PB_VARINT) {
-        return ERR_BAD_FORMAT;
-    }
-    if (self != NULL) {
-        self->paused = (uint32_t) field->value;
-    }
-    return 0;
-}
-
-static int apply_note(struct group_state *self, const struct pb_field *field)
-{
-    if (field->type != PB_BYTES) {
-        return ERR_BAD_FORMAT;
-    }
-    if (self != NULL) {
-        buf_reset(&self->note);
-        buf_append(&self->note, field->bytes);
-    }
-    return 0;
-}
-
-static int apply_seek(struct group_state *self, const struct pb_field *field)
-{
-    uint64_t position;
-    int error = offset_read(field, &position);
-    if (error == 0 && self != NULL && position > 0) {
-        group_state_seek(self, position - 1);
-    }
-    return error;
-}
-
-/* Check one field of an OfGroup, and apply it unless `self` is NULL. */
-static int acks_field(struct group_state *self, const struct pb_field *field)
-{
-    switch (field->number) {
-    case ENTRY_ACKS__OF_GROUP__ACKED:
-        return apply_acked(self, field);
-    case ENTRY_ACKS__OF_GROUP__ATTEMPTS:
-        return apply_attempts(self, field);
-    case ENTRY_ACKS__OF_GROUP__DELIVERED:
-        return apply_delivered(self, field);
-    case ENTRY_ACKS__OF_GROUP__DELAYED:
-        return apply_delayed(self, field);
-    case ENTRY_ACKS__OF_GROUP__EPOCH:
-        return group_epoch_apply(self != NULL ? &self->epoch : NULL, field);
-    case ENTRY_ACKS__OF_GROUP__PAUSED:
-        return apply_paused(self, field);
-    case ENTRY_ACKS__OF_GROUP__SEEK_FLOOR:
-        return apply_seek(self, field);
-    case ENTRY_ACKS__OF_GROUP__NOTE:
-        return apply_note(self, field);
-    case ENTRY_ACKS__OF_GROUP__RESUMED:
-        return apply_resumed(self, field);
-    case ENTRY_ACKS__OF_GROUP__BEHIND:
-        return group_behind_apply(self != NULL ? &self->behind : NULL, field);
-    default:
-        return group_dead_acks_field(self, field);
-    }
+    struct group_epoch *epoch = self != NULL ? &self->epoch : NULL;
+    return apply_ranges(self, acks->resumed, group_state_uncover) &&
+           apply_ranges(self, acks->acked, group_state_ack) &&
+           apply_attempts(self, acks->attempts) && apply_delivered(self, acks->delivered) &&
+           apply_delayed(self, acks->delayed) && group_dead_apply(self, acks) == 0 &&
+           (!acks->has_epoch || group_epoch_apply(epoch, acks->epoch) == 0) &&
+           apply_behind(self, acks->behind);
 }
 
 int group_state_check_acks(struct span of_group, uint64_t *ret_group_id)
 {
-    uint64_t id = 0;
-    struct pb_field field;
-    int more;
-    while ((more = pb_next(&of_group, &field)) > 0) {
-        if (field.number == ENTRY_ACKS__OF_GROUP__GROUP_ID && field.type == PB_VARINT) {
-            id = field.value;
-        } else if (acks_field(NULL, &field) < 0) {
-            return ERR_BAD_FORMAT;
-        }
-    }
-    if (more < 0 || id == 0) {
+    struct entry_acks__of_group_view acks;
+    int error = strict_read(&entry_acks__of_group_view_type, STRICT_ALL, of_group, &acks);
+    if (error != 0 || acks.group_id == 0 || acks.seek_floor > GROUP_OFFSET_MAX ||
+        !apply_changes(NULL, &acks)) {
         return ERR_BAD_FORMAT;
     }
-    *ret_group_id = id;
+    *ret_group_id = acks.group_id;
     return 0;
 }
 
 void group_state_apply_acks(struct group_state *self, struct span of_group)
 {
-    uint32_t present = 0;
-    struct pb_field field;
-    struct span rest = of_group;
-    while (pb_next(&rest, &field) > 0) {
-        present |= field.number < 32 ? UINT32_C(1) << field.number : 0;
+    struct entry_acks__of_group_view acks = entry_acks__of_group_view(of_group);
+    if (acks.seek_floor != 0) {
+        group_state_seek(self, acks.seek_floor - 1);
     }
-    for (size_t i = 0; i < sizeof acks_order / sizeof acks_order[0]; i++) {
-        if ((present & UINT32_C(1) << acks_order[i]) == 0) {
-            continue;
-        }
-        rest = of_group;
-        while (pb_next(&rest, &field) > 0) {
-            if (field.number == acks_order[i]) {
-                int error = acks_field(self, &field);
-                INVARIANT(error == 0); /* checked by group_state_check_acks */
-            }
-        }
+    bool is_valid = apply_changes(self, &acks);
+    INVARIANT(is_valid); /* checked by group_state_check_acks */
+    self->paused = acks.has_paused ? acks.paused : self->paused;
+    if (acks.has_note) {
+        buf_reset(&self->note);
+        buf_append(&self->note, acks.note);
     }
-    if ((present & UINT32_C(1) << ENTRY_ACKS__OF_GROUP__BEHIND) != 0) {
+    if (acks.behind.count != 0) {
         group_behind_raise(&self->behind, 0);
     }
     INVARIANT_SLOW(group_state_invariant(self));
 }
 
-/* Read the fields that are needed to check the ranges, wherever they are in the message. */
-static int state_read_head(struct group_state *self, struct span bytes)
-{
-    struct span name = {0};
-    struct span spec = {0};
-    int error =
-        PB_READ(bytes, PB_TO(GROUP_STATE__GROUP_ID, &self->id), PB_TO(GROUP_STATE__NAME, &name),
-                PB_TO(GROUP_STATE__SPEC, &spec), PB_TO(GROUP_STATE__FLOOR, &self->floor),
-                PB_TO(GROUP_STATE__GAP_RECORDS, &self->gap_records));
-    if (error != 0 || self->id == 0 || self->floor > GROUP_OFFSET_MAX) {
-        return ERR_BAD_FORMAT;
-    }
-    self->delivered = self->floor;
-    return group_state_configure(self, name, spec);
-}
-
-static int state_field(struct group_state *self, const struct pb_field *field)
-{
-    switch (field->number) {
-    case GROUP_STATE__ACKED:
-        return apply_acked(self, field);
-    case GROUP_STATE__ATTEMPTS:
-        return apply_attempts(self, field);
-    case GROUP_STATE__DELIVERED:
-        return apply_delivered(self, field);
-    case GROUP_STATE__DELAYED:
-        return apply_delayed(self, field);
-    case GROUP_STATE__EPOCH:
-        return group_epoch_apply(&self->epoch, field);
-    case GROUP_STATE__PAUSED:
-        return apply_paused(self, field);
-    case GROUP_STATE__NOTE:
-        return apply_note(self, field);
-    case GROUP_STATE__BEHIND:
-        return group_behind_apply(&self->behind, field);
-    default:
-        return group_dead_state_field(self, field);
-    }
-}
-
 int group_state_decode(struct group_state *self, struct span bytes)
 {
-    group_state_init(self, 0);
-    struct pb_field field;
-    int error = state_read_head(self, bytes);
-    /* The writer puts counters before delays. */
-    while (error == 0 && pb_next(&bytes, &field) > 0) {
-        error = state_field(self, &field);
-    }
-    if (error != 0) {
+    struct group_state_view state;
+    int error = strict_read(&group_state_view_type, STRICT_ALL, bytes, &state);
+    group_state_init(self, state.group_id);
+    self->floor = state.floor;
+    self->delivered = state.floor;
+    self->gap_records = state.gap_records;
+    self->paused = state.paused;
+    buf_append(&self->note, state.note);
+    bool is_valid = error == 0 && state.group_id != 0 && state.floor <= GROUP_OFFSET_MAX &&
+                    group_state_configure(self, state.name, state.spec) == 0 &&
+                    apply_ranges(self, state.acked, group_state_ack) &&
+                    apply_attempts(self, state.attempts) &&
+                    apply_delivered(self, state.delivered) && apply_delayed(self, state.delayed) &&
+                    group_dead_decode(&self->dead, &state) == 0 &&
+                    (!state.has_epoch || group_epoch_apply(&self->epoch, state.epoch) == 0) &&
+                    apply_behind(self, state.behind);
+    if (!is_valid) {
         group_state_release(self);
         return ERR_BAD_FORMAT;
     }

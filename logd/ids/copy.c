@@ -9,7 +9,6 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/store/bdb.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/base/core.h"
@@ -18,21 +17,12 @@
 
 enum { ROW_HEAD_BYTES = 8, COPY_BYTES = 256 << 10 };
 
-void ids_place_append(const struct ids_place *place, uint32_t field, struct buf *out)
+void ids_place_append(const struct ids_place_view *place, uint32_t field, struct buf *out)
 {
     size_t packed = pb_begin(out, field);
     VIEW_WRITE(out, ids_place, WITH(run, place->run), WITH(part, place->part),
                WITH(forgotten, place->forgotten), WITH(below, place->below));
     pb_end(out, packed);
-}
-
-int ids_place_read(struct span packed, struct ids_place *ret_place)
-{
-    *ret_place = (struct ids_place){0};
-    return PB_READ(packed, PB_TO(IDS_PLACE__RUN, &ret_place->run),
-                   PB_TO(IDS_PLACE__PART, &ret_place->part),
-                   PB_TO(IDS_PLACE__FORGOTTEN, &ret_place->forgotten),
-                   PB_TO(IDS_PLACE__BELOW, &ret_place->below));
 }
 
 /* End the daemon if the database has failed. */
@@ -72,8 +62,8 @@ static int row_append(struct ids *ids, const struct ids_run *run, uint32_t part,
     return 0;
 }
 
-int ids_copy_read(struct ids *ids, uint64_t first_offset, struct ids_place *place, struct buf *out,
-                  bool *ret_is_last)
+int ids_copy_read(struct ids *ids, uint64_t first_offset, struct ids_place_view *place,
+                  struct buf *out, bool *ret_is_last)
 {
     *ret_is_last = false;
     place->below = place->below != 0 ? place->below : first_offset;

@@ -12,29 +12,23 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "common/wire/log.view.h"
 
 struct ids;
 struct ids_pool;
 
-/* The next row to copy. At first everything is 0. Only the node that has the IDs changes it. */
-struct ids_place {
-    uint64_t run;
-    uint32_t part;
-    uint64_t forgotten; /* the number of IDs that were forgotten before the first row was copied */
-    /* copy the IDs of all records below this offset; 0: below the stream's first offset */
-    uint64_t below;
-};
-/* An encoded IdsPlace (log.proto). ids_place_read returns 0 or ERR_BAD_FORMAT. */
-void ids_place_append(const struct ids_place *place, uint32_t field, struct buf *out);
-int ids_place_read(struct span packed, struct ids_place *ret_place);
+/* An IdsPlace is the next row to copy. At first everything is 0. Only the node that has the IDs
+ * changes it. `forgotten`: the number of IDs that were forgotten before the first row was copied.
+ * `below`: copy the IDs of all records below this offset; 0: below the stream's first offset. */
+void ids_place_append(const struct ids_place_view *place, uint32_t field, struct buf *out);
 
 /* On the node that has the IDs: append the next rows, about 256 KiB. Appends nothing while IDs of
  * removed records are still being written to the database. `first_offset` is the stream's. Returns
  * 0; ERR_AGAIN if an ID was forgotten since the first row was copied, so that the copy must begin
  * again; or an error of the database, which ends the daemon. *ret_is_last: there are no more
  * rows. */
-int ids_copy_read(struct ids *ids, uint64_t first_offset, struct ids_place *place, struct buf *out,
-                  bool *ret_is_last);
+int ids_copy_read(struct ids *ids, uint64_t first_offset, struct ids_place_view *place,
+                  struct buf *out, bool *ret_is_last);
 
 /* On the other node: store these rows. Returns 0 or ERR_BAD_FORMAT. This function and the next ones
  * may also return an error of the database: then the daemon ends. */

@@ -7,8 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 #include "common/wire/settings.h"
 #include "logd/base/core.h"
 #include "logd/base/events.h"
@@ -91,24 +90,20 @@ uint64_t ids_pool_count(struct ids_pool *self)
 
 int ids_spec_read(struct span packed, struct ids_spec *ret_spec)
 {
-    struct ids_spec spec = {.max_ids = SPEC_STREAM_DEDUP_MAX_IDS_DEFAULT};
-    uint64_t mode = 0;
-    uint64_t window_ms = SPEC_STREAM_DEDUP_WINDOW_DEFAULT;
-    bool for_ever = false;
-    int error =
-        PB_READ(packed, PB_TO(DEDUP_SPEC__MODE, &mode), PB_TO(DEDUP_SPEC__WINDOW_MS, &window_ms),
-                PB_TO(DEDUP_SPEC__MAX_IDS, &spec.max_ids),
-                PB_TO(DEDUP_SPEC__REJECT_DUPLICATES, &spec.reject),
-                PB_TO(DEDUP_SPEC__SHRINK_WHEN_FULL, &spec.shrink),
-                PB_TO(DEDUP_SPEC__REFRESH, &spec.refresh), PB_TO(DEDUP_SPEC__FOREVER, &for_ever));
-    if (error != 0) {
+    struct dedup_spec_view spec;
+    if (dedup_spec_view_read(packed, &spec) != 0) {
         return ERR_BAD_FORMAT;
     }
-    spec.mode = mode > IDS_REQUIRED ? IDS_OPTIONAL : (enum ids_mode) mode;
-    spec.window_us =
-        for_ever || window_ms == 0 || window_ms > UINT64_MAX / 1000 ? UINT64_MAX : window_ms * 1000;
-    spec.max_ids = spec.max_ids != 0 ? spec.max_ids : (uint64_t) SPEC_STREAM_DEDUP_MAX_IDS_DEFAULT;
-    *ret_spec = spec;
+    uint64_t window_ms = spec.has_window_ms ? spec.window_ms : SPEC_STREAM_DEDUP_WINDOW_DEFAULT;
+    bool for_ever = spec.forever || window_ms == 0 || window_ms > UINT64_MAX / 1000;
+    *ret_spec = (struct ids_spec){
+        .mode = spec.mode > IDS_REQUIRED ? IDS_OPTIONAL : (enum ids_mode) spec.mode,
+        .window_us = for_ever ? UINT64_MAX : window_ms * 1000,
+        .max_ids = spec.max_ids != 0 ? spec.max_ids : (uint64_t) SPEC_STREAM_DEDUP_MAX_IDS_DEFAULT,
+        .reject = spec.reject_duplicates,
+        .shrink = spec.shrink_when_full,
+        .refresh = spec.refresh,
+    };
     return 0;
 }
 

@@ -5,8 +5,8 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
+#include "common/wire/strict.h"
 #include "logd/chunk/chunks.h"
 #include "logd/records/cold.h"
 #include "logd/ids/private.h"
@@ -81,14 +81,14 @@ static void ids_forget(struct ids *self, struct span id, uint64_t below)
 static int ids_refresh(struct ids *self, struct span packed, uint64_t ts_us)
 {
     struct ids_entry entry = {.ts_us = ts_us};
-    struct span key = {0};
-    int error = PB_READ(packed, PB_TO(REFRESHED_ID__KEY, &key),
-                        PB_TO(REFRESHED_ID__PAYLOAD, &entry.payload),
-                        PB_TO(REFRESHED_ID__OFFSET, &entry.offset));
-    if (error != 0 || key.size != KEY_SIZE || entry.offset == 0) {
+    struct refreshed_id_view id;
+    int error = refreshed_id_view_read(packed, &id);
+    entry.payload = id.payload;
+    entry.offset = id.offset;
+    if (error != 0 || id.key.size != KEY_SIZE || entry.offset == 0) {
         return ERR_BAD_FORMAT;
     }
-    entry.key = (struct ids_key){bytes_get_u64(key.data), bytes_get_u64(key.data + 8)};
+    entry.key = (struct ids_key){bytes_get_u64(id.key.data), bytes_get_u64(id.key.data + 8)};
     struct ids_entry known;
     if (ids_hot_find(self->hot, &entry.key, &known) && known.offset > entry.offset) {
         return 0; /* the ID had expired, and a later record has used it again */
@@ -102,26 +102,23 @@ static int ids_refresh(struct ids *self, struct span packed, uint64_t ts_us)
 
 int ids_apply(struct ids *self, const struct journal_entry *entry)
 {
-    struct span rest = entry->payload.bytes;
-    uint64_t below = UINT64_MAX;
-    bool all = false;
-    struct pb_field field;
-    int error = PB_READ(rest, PB_TO(ENTRY_IDS__ALL, &all), PB_TO(ENTRY_IDS__BELOW, &below));
+    struct entry_ids_view view;
+    int error = strict_read(&entry_ids_view_type, STRICT_MESSAGES, entry->payload.bytes, &view);
+    uint64_t below = view.has_below ? view.below : UINT64_MAX;
     if (error != 0) {
         return ERR_BAD_FORMAT;
     }
     uint64_t before = ids_count(self);
     self->forgotten = 0;
-    if (all) {
+    if (view.all) {
         ids_forget_below(self, below);
         self->forgotten = before - ids_count(self);
     }
-    while (error == 0 && pb_next(&rest, &field) == 1) {
-        if (field.number == ENTRY_IDS__FORGET) {
-            ids_forget(self, field.bytes, below);
-        } else if (field.number == ENTRY_IDS__REFRESHED) {
-            error = ids_refresh(self, field.bytes, entry->ts_us);
-        }
+    for (struct span id; view_next_bytes(&view.forget, &id);) {
+        ids_forget(self, id, below);
+    }
+    for (struct span id; error == 0 && view_next_bytes(&view.refreshed, &id);) {
+        error = ids_refresh(self, id, entry->ts_us);
     }
     ids_account(self);
     return error;
@@ -129,15 +126,11 @@ int ids_apply(struct ids *self, const struct journal_entry *entry)
 
 void ids_apply_cold(struct ids *self, struct span payload)
 {
-    uint64_t below = UINT64_MAX;
-    struct pb_field field;
-    /* cannot fail: the same entry was applied before */
-    (void) PB_READ(payload, PB_TO(ENTRY_IDS__BELOW, &below));
-    while (pb_next(&payload, &field) == 1) {
-        if (field.number == ENTRY_IDS__FORGET) {
-            struct ids_key key = ids_key_make(self->of.id, field.bytes);
-            (void) ids_cold_forget(self, &key, below); /* the ID may be missing */
-        }
+    struct entry_ids_view view = entry_ids_view(payload); /* the same entry was applied before */
+    uint64_t below = view.has_below ? view.below : UINT64_MAX;
+    for (struct span id; view_next_bytes(&view.forget, &id);) {
+        struct ids_key key = ids_key_make(self->of.id, id);
+        (void) ids_cold_forget(self, &key, below); /* the ID may be missing */
     }
 }
 

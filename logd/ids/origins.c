@@ -10,7 +10,6 @@
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
@@ -245,27 +244,21 @@ void origins_write(const struct origins *self, uint32_t number, struct buf *out)
 
 int origins_read(struct origins *self, struct span message)
 {
-    uint64_t id = 0;
-    uint64_t newest = 0;
-    uint64_t ts_us = 0;
-    int error = PB_READ(message, PB_TO(PRODUCER__PRODUCER, &id), PB_TO(PRODUCER__NEWEST, &newest),
-                        PB_TO(PRODUCER__TS_US, &ts_us));
-    if (error != 0 || id == 0 || hash64_get(self->producers, id) != NULL) {
+    struct producer_view view;
+    int error = producer_view_read(message, &view);
+    if (error != 0 || view.producer == 0 || hash64_get(self->producers, view.producer) != NULL) {
         return ERR_BAD_FORMAT;
     }
-    struct producer *producer = producer_get(self, id);
-    producer->newest = newest;
-    producer->ts_us = ts_us;
-    struct pb_field field;
-    while (error == 0 && pb_next(&message, &field) == 1) {
-        struct origins_stored stored = {0};
-        if (field.number != PRODUCER__STORED) {
-            continue;
-        }
-        error = PB_READ(field.bytes, PB_TO(STORED_PUBLISH__NUMBER, &stored.number),
-                        PB_TO(STORED_PUBLISH__BASE_OFFSET, &stored.base),
-                        PB_TO(STORED_PUBLISH__COUNT, &stored.count),
-                        PB_TO(STORED_PUBLISH__TS_US, &stored.ts_us));
+    struct producer *producer = producer_get(self, view.producer);
+    producer->newest = view.newest;
+    producer->ts_us = view.ts_us;
+    for (struct span bytes; error == 0 && view_next_bytes(&view.stored, &bytes);) {
+        struct stored_publish_view item;
+        error = stored_publish_view_read(bytes, &item);
+        struct origins_stored stored = {.number = item.number,
+                                        .base = item.base_offset,
+                                        .count = item.count,
+                                        .ts_us = item.ts_us};
         producer_put(producer, &stored);
         self->stored++;
     }

@@ -7,9 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/search.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 
 void received_release(struct received *self)
 {
@@ -54,11 +52,10 @@ void received_write(const struct received *self, struct buf *out)
 
 int received_read(struct received *self, struct span state)
 {
-    struct span item;
     received_release(self);
-    while (pb_next_bytes(&state, STREAM_STATE__RECEIVED, &item)) {
-        struct forwarded forwarded = {.index = received_view(item).index};
-        if (uuid_from_bytes(received_view(item).sender, &forwarded.sender) != 0) {
+    VIEW_EACH (received, item, stream_state_view(state).received) {
+        struct forwarded forwarded = {.index = item.index};
+        if (uuid_from_bytes(item.sender, &forwarded.sender) != 0) {
             return ERR_BAD_FORMAT;
         }
         received_raise(self, &forwarded);

@@ -128,17 +128,18 @@ static struct slice batch_keep(struct payload *owner, struct span batch)
 static int output_add(struct outbox *self, struct payload *owner, struct span item,
                       struct outbox_output output, uint64_t revision)
 {
-    uint64_t log_group = 0;
-    struct span id = {0};
-    struct span batch = {0};
-    int error = PB_READ(
-        item, PB_TO(TXN_OUTPUT__LOG_GROUP, &log_group), PB_TO(TXN_OUTPUT__STREAM_ID, &id),
-        PB_TO(TXN_OUTPUT__COUNT, &output.count), PB_TO(TXN_OUTPUT__INDEX, &output.index),
-        PB_TO(TXN_OUTPUT__REVISION, &revision), PB_TO(TXN_OUTPUT__GROUP_ID, &output.group_id),
-        PB_TO(TXN_OUTPUT__FLOOR, &output.floor), PB_TO(TXN_OUTPUT__FIRST, &output.first),
-        PB_TO(TXN_OUTPUT__LAST, &output.last), PB_TO(TXN_OUTPUT__BATCH, &batch));
-    bool is_good = error == 0 && batch.size != 0 && output.index != 0;
-    struct outbox_target *target = is_good ? target_get(self, log_group, id, revision) : NULL;
+    struct txn_output_view view;
+    int error = txn_output_view_read(item, &view);
+    output.count = view.count;
+    output.index = view.has_index ? view.index : output.index;
+    output.group_id = view.has_group_id ? view.group_id : output.group_id;
+    output.floor = view.has_floor ? view.floor : output.floor;
+    output.first = view.has_first ? view.first : output.first;
+    output.last = view.has_last ? view.last : output.last;
+    revision = view.has_revision ? view.revision : revision;
+    bool is_good = error == 0 && view.batch.size != 0 && output.index != 0;
+    struct outbox_target *target =
+        is_good ? target_get(self, view.log_group, view.stream_id, revision) : NULL;
     if (target == NULL ||
         (!list_is_empty(&target->outputs) &&
          LIST_ENTRY(target->outputs.previous, struct outbox_output, node)->index >= output.index)) {
@@ -146,9 +147,9 @@ static int output_add(struct outbox *self, struct payload *owner, struct span it
     }
     struct outbox_output *own = MEM_NEW(struct outbox_output);
     *own = output;
-    own->batch = batch_keep(owner, batch);
+    own->batch = batch_keep(owner, view.batch);
     list_push_back(&target->outputs, &own->node);
-    count_bytes(self, target, own->group_id, batch.size + OUTPUT_OVERHEAD_BYTES);
+    count_bytes(self, target, own->group_id, view.batch.size + OUTPUT_OVERHEAD_BYTES);
     return 0;
 }
 
@@ -196,26 +197,19 @@ void outbox_clear(struct outbox *self)
 
 int outbox_apply_txn(struct outbox *self, uint64_t index, const struct slice *entry)
 {
-    struct outbox_output output = {.index = index};
-    struct span acks = {0};
+    struct entry_acks__of_group_view acks;
     struct span item;
-    struct span highest = {0};
-    uint64_t revision = 0;
-    int error =
-        PB_READ(entry->bytes, PB_TO(ENTRY_TXN__ACKS, &acks), PB_TO(ENTRY_TXN__REVISION, &revision),
-                PB_TO(ENTRY_TXN__FLOOR, &output.floor));
-    if (error == 0) {
-        error = PB_READ(acks, PB_TO(ENTRY_ACKS__OF_GROUP__GROUP_ID, &output.group_id),
-                        PB_TO(ENTRY_ACKS__OF_GROUP__ACKED, &highest));
-    }
-    if (error != 0 || !pb_next_bytes(&acks, ENTRY_ACKS__OF_GROUP__ACKED, &item)) {
+    struct entry_txn_view txn;
+    int error = entry_txn_view_read(entry->bytes, &txn);
+    if (error != 0 || entry_acks__of_group_view_read(txn.acks, &acks) != 0 ||
+        acks.acked.count == 0) {
         return ERR_BAD_FORMAT;
     }
-    output.first = offset_range_view(item).first;
-    output.last = offset_range_view(highest).last;
-    struct span rest = entry->bytes;
-    while (error == 0 && pb_next_bytes(&rest, ENTRY_TXN__OUTPUTS, &item)) {
-        error = output_add(self, entry->owner, item, output, revision);
+    struct outbox_output output = {.index = index, .group_id = acks.group_id, .floor = txn.floor};
+    output.last = offset_range_view(view_last_bytes(acks.acked)).last;
+    output.first = view_next_bytes(&acks.acked, &item) ? offset_range_view(item).first : 0;
+    while (error == 0 && view_next_bytes(&txn.outputs, &item)) {
+        error = output_add(self, entry->owner, item, output, txn.revision);
     }
     return error;
 }
@@ -262,15 +256,14 @@ static void target_apply(struct outbox *self, struct outbox_target *target,
 
 void outbox_apply_forwarded(struct outbox *self, struct span entry)
 {
-    struct span item;
-    while (!list_is_empty(&self->targets) && pb_next_bytes(&entry, ENTRY_ACKS__FORWARDED, &item)) {
+    VIEW_EACH (forwarded, item, entry_acks_view(entry).forwarded) {
         struct outbox_stored stored = {
-            .index = forwarded_view(item).index,
-            .next_offset = forwarded_view(item).next_offset,
-            .uploaded = forwarded_view(item).uploaded,
-            .is_removed = forwarded_view(item).is_removed,
+            .index = item.index,
+            .next_offset = item.next_offset,
+            .uploaded = item.uploaded,
+            .is_removed = item.is_removed,
         };
-        struct outbox_target *target = outbox_find(self, forwarded_view(item).log_group);
+        struct outbox_target *target = outbox_find(self, item.log_group);
         if (target != NULL) {
             target_apply(self, target, &stored);
         }
@@ -298,11 +291,12 @@ void outbox_forget_group(struct outbox *self, uint64_t group_id)
 
 struct outbox_stored outbox_read_answer(struct span forward_ok, uint64_t last)
 {
+    struct forward_ok_view ok = forward_ok_view(forward_ok);
     /* A higher index may be of entries that a damaged log has lost, and now has others for. */
     return (struct outbox_stored){
-        .index = min_u64(forward_ok_view(forward_ok).received, last),
-        .next_offset = forward_ok_view(forward_ok).next_offset,
-        .uploaded = forward_ok_view(forward_ok).uploaded,
+        .index = min_u64(ok.received, last),
+        .next_offset = ok.next_offset,
+        .uploaded = ok.uploaded,
     };
 }
 
@@ -378,20 +372,18 @@ void outbox_write(const struct outbox *self, bool has_batches, struct buf *out)
             write_output(target, output, true, out);
         }
     }
-    if (self->dropped != 0) {
-        pb_append_varint(out, STREAM_STATE__OUTPUTS_DROPPED, self->dropped);
-    }
+    VIEW_WRITE(out, stream_state, .outputs_dropped = self->dropped);
 }
 
 static int read_rewind(struct outbox *self, struct span item)
 {
-    struct outbox_target *target = target_get(
-        self, rewind_view(item).log_group, rewind_view(item).stream_id, rewind_view(item).revision);
+    struct rewind_view view = rewind_view(item);
+    struct outbox_target *target = target_get(self, view.log_group, view.stream_id, view.revision);
     if (target == NULL) {
         return ERR_BAD_FORMAT;
     }
-    rewind_add(share_get(target, rewind_view(item).group_id),
-               (struct outbox_rewind){rewind_view(item).floor, rewind_view(item).next_offset});
+    rewind_add(share_get(target, view.group_id),
+               (struct outbox_rewind){view.floor, view.next_offset});
     return 0;
 }
 
@@ -400,6 +392,7 @@ int outbox_read(struct outbox *self, struct span state)
     struct pb_field field;
     int error = 0;
     outbox_clear(self);
+    /* A view would lose the order of the targets, in which they are written again. */
     while (error == 0 && pb_next(&state, &field) == 1) {
         if (field.number == STREAM_STATE__OUTBOX && field.type == PB_BYTES) {
             error = output_add(self, NULL, field.bytes, (struct outbox_output){0}, 0);

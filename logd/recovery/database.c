@@ -16,6 +16,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
+#include "common/wire/strict.h"
 #include "logd/cluster/removed.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/group_index.h"
@@ -163,59 +164,52 @@ void state_set_revision(struct state *self, uint64_t revision)
 /* Add one mark of the timeline. Returns 0 or ERR_BAD_FORMAT. */
 static int state_decode_mark(struct stream *stream, struct span value)
 {
-    struct timeline_mark mark = {0};
-    int error = PB_READ(
-        value, PB_TO(CLOCK_MARK__AT_US, &mark.at_us), PB_TO(CLOCK_MARK__STEADY_US, &mark.steady_us),
-        PB_TO(CLOCK_MARK__SLOW, &mark.is_slow), PB_TO(CLOCK_MARK__THINNED, &mark.is_thinned));
+    struct clock_mark_view view;
+    int error = clock_mark_view_read(value, &view);
+    struct timeline_mark mark = {.at_us = view.at_us,
+                                 .steady_us = view.steady_us,
+                                 .is_slow = view.slow,
+                                 .is_thinned = view.thinned};
     timeline_restore(&stream->timeline, &mark);
     return error;
 }
 
 int state_decode_stream(struct stream *stream, struct span value)
 {
-    struct span config = {0};
-    uint64_t ids_from = 0;
-    uint64_t ids_forgotten = 0;
     timeline_release(&stream->timeline);
     origins_destroy(&stream->origins);
     shipped_release(&stream->shipped);
-    struct span last_id = {0};
-    int error =
-        PB_READ(value, PB_TO(STREAM_STATE__CONFIG, &config),
-                PB_TO(STREAM_STATE__APPLIED_INDEX, &stream->applied_saved),
-                PB_TO(STREAM_STATE__NEXT_OFFSET, &stream->next_offset),
-                PB_TO(STREAM_STATE__LAST_TS_US, &stream->last_ts_us),
-                PB_TO(STREAM_STATE__FIRST_OFFSET, &stream->first_offset),
-                PB_TO(STREAM_STATE__LAST_ID, &last_id), PB_TO(STREAM_STATE__IDS_FROM, &ids_from),
-                PB_TO(STREAM_STATE__STATE_INDEX, &stream->state_index),
-                PB_TO(STREAM_STATE__IDS_FORGOTTEN, &ids_forgotten));
-    error = error == 0 ? stream_load_clock(stream, value) : error;
+    struct stream_state_view state;
+    int error = strict_read(&stream_state_view_type, STRICT_MESSAGES, value, &state);
+    stream->applied_saved = state.has_applied_index ? state.applied_index : stream->applied_saved;
+    stream->next_offset = state.has_next_offset ? state.next_offset : stream->next_offset;
+    stream->last_ts_us = state.has_last_ts_us ? state.last_ts_us : stream->last_ts_us;
+    stream->first_offset = state.has_first_offset ? state.first_offset : stream->first_offset;
+    stream->state_index = state.has_state_index ? state.state_index : stream->state_index;
+    stream_load_clock(stream, &state);
     error = error == 0 ? outbox_read(&stream->outbox, value) : error;
     error = error == 0 ? received_read(&stream->received, value) : error;
-    struct pb_field field;
-    for (struct span rest = value; error == 0 && pb_next(&rest, &field) == 1;) {
-        if (field.number == STREAM_STATE__CLOCK) {
-            error = state_decode_mark(stream, field.bytes);
-        } else if (field.number == STREAM_STATE__PRODUCERS) {
-            stream->origins = stream->origins != NULL ? stream->origins : origins_new();
-            error = origins_read(stream->origins, field.bytes);
-        } else if (field.number == STREAM_STATE__SHIPPED) {
-            error = shipped_read(&stream->shipped, field.bytes);
-        }
+    for (struct span item; error == 0 && view_next_bytes(&state.clock, &item);) {
+        error = state_decode_mark(stream, item);
     }
-    if (last_id.data != NULL) {
+    for (struct span item; error == 0 && view_next_bytes(&state.producers, &item);) {
+        stream->origins = stream->origins != NULL ? stream->origins : origins_new();
+        error = origins_read(stream->origins, item);
+    }
+    error = error == 0 ? shipped_read(&stream->shipped, state.shipped) : error;
+    if (state.has_last_id) {
         buf_reset(&stream->last_id);
-        buf_append(&stream->last_id, last_id);
+        buf_append(&stream->last_id, state.last_id);
     }
     if (error != 0 || stream->first_offset == 0 || stream->next_offset < stream->first_offset) {
         return ERR_BAD_FORMAT;
     }
     stream->applied_index = stream->applied_saved;
     stream->ts_us = stream->last_ts_us;
-    error = config.size != 0 ? stream_take_config(stream, config) : 0;
+    error = state.config.size != 0 ? stream_take_config(stream, state.config) : 0;
     peaks_read(stream, value);
     if (error == 0 && stream->ids != NULL) {
-        ids_load(stream->ids, ids_from, ids_forgotten);
+        ids_load(stream->ids, state.ids_from, state.ids_forgotten);
     }
     return error;
 }
@@ -348,21 +342,11 @@ static int state_drop_groups(struct state *self, struct bdb_txn *txn, struct spa
 
 void state_encode_stream(const struct stream *stream, struct buf *out)
 {
-    if (stream->config.size != 0) {
-        pb_append_bytes(out, STREAM_STATE__CONFIG, buf_span(&stream->config));
-    }
-    VIEW_WRITE(out, stream_state, WITH(applied_index, stream->applied_index),
-               WITH(next_offset, stream->next_offset), WITH(last_ts_us, stream->last_ts_us),
-               WITH(first_offset, stream->first_offset));
-    if (stream->last_id.size != 0) {
-        pb_append_bytes(out, STREAM_STATE__LAST_ID, buf_span(&stream->last_id));
-    }
-    if (stream->state_index != 0) {
-        pb_append_varint(out, STREAM_STATE__STATE_INDEX, stream->state_index);
-    }
-    if (stream->clock.off_us != 0) {
-        pb_append_fixed64(out, STREAM_STATE__OFF_US, (uint64_t) stream->clock.off_us);
-    }
+    VIEW_WRITE(out, stream_state, .config = buf_span(&stream->config),
+               WITH(applied_index, stream->applied_index), WITH(next_offset, stream->next_offset),
+               WITH(last_ts_us, stream->last_ts_us), WITH(first_offset, stream->first_offset),
+               .last_id = buf_span(&stream->last_id), .state_index = stream->state_index,
+               .off_us = (uint64_t) stream->clock.off_us);
     if (stream->ids != NULL) {
         pb_append_varint(out, STREAM_STATE__IDS_FORGOTTEN, ids_forgotten_below(stream->ids));
     }
@@ -393,9 +377,7 @@ static int state_save_stream(struct state *self, struct bdb_txn *txn, struct str
         VIEW_WRITE(value, stream_state, WITH(ahead_us, (uint64_t) stream->clock.ahead_us),
                    WITH(wait_ahead_us, (uint64_t) stream->clock.wait_ahead_us));
     }
-    if (stream->incarnation != 0) {
-        pb_append_varint(value, STREAM_STATE__INCARNATION, stream->incarnation);
-    }
+    VIEW_WRITE(value, stream_state, .incarnation = stream->incarnation);
     /* IDs are not part of a snapshot: they are only valid together with the runs in this
      * database */
     if (stream->ids != NULL) {

@@ -76,9 +76,9 @@ int snapshot_go_on(struct snapshot *self)
         size_t size = self->content.size - at;
         size = size < SNAPSHOT_PART_BYTES ? size : SNAPSHOT_PART_BYTES;
         buf_reset(&entry);
-        struct snapshot_part part = {self->applied_index, self->part, self->parts,
-                                     span_make(self->content.data + at, size)};
-        snapshot_part_append(&part, &entry);
+        VIEW_WRITE(&entry, entry_state, WITH(applied_index, self->applied_index),
+                   WITH(part, self->part), WITH(parts, self->parts),
+                   WITH(content, span_make(self->content.data + at, size)));
         uint64_t index;
         error = stream_propose_control(stream, LOG_KIND_STATE, buf_span(&entry), &index);
         if (error == 0) {
@@ -115,7 +115,7 @@ static int search_visit(void *ud, const struct journal_entry *entry, uint64_t po
     (void) position;
     (void) frame_bytes;
     struct snapshot_search *self = ud;
-    struct snapshot_part part;
+    struct entry_state_view part;
     if (entry->type != JOURNAL_ENTRY || entry->count != 0 || entry->kind != LOG_KIND_STATE ||
         snapshot_part_read(entry->payload.bytes, &part) != 0 ||
         part.applied_index <= self->applied) {
@@ -169,13 +169,11 @@ static int snapshot_load(struct stream *stream, struct span content, uint64_t ap
     int error = content_check(content);
     groups_unload(stream->groups);
     stream->groups_replaced = true;
-    struct pb_field field;
-    while (error == 0 && pb_next(&content, &field) == 1) {
-        if (field.number == STATE_CONTENT__STREAM) {
-            error = state_decode_stream(stream, field.bytes);
-        } else if (field.number == STATE_CONTENT__GROUPS && stream->groups != NULL) {
-            error = content_load_group(stream, field.bytes);
-        }
+    struct state_content_view view = state_content_view(content);
+    error = error == 0 && view.has_stream ? state_decode_stream(stream, view.stream) : error;
+    for (struct span group;
+         error == 0 && stream->groups != NULL && view_next_bytes(&view.groups, &group);) {
+        error = content_load_group(stream, group);
     }
     if (error != 0) {
         return error;

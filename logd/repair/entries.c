@@ -7,6 +7,7 @@
 #include "common/base/minmax.h"
 #include "common/chunk/writer.h"
 #include "common/wire/batch.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
@@ -138,7 +139,6 @@ static uint64_t output_key(uint64_t log_group, uint64_t first, struct span batch
 static void add_outputs(struct repair_entries *self, const struct stream *stream, struct span state)
 {
     struct hash64 *own = hash64_new();
-    struct span item;
     LIST_FOREACH (&stream->outbox.targets, node) {
         struct outbox_target *target = LIST_ENTRY(node, struct outbox_target, node);
         for (const struct outbox_output *output = outbox_after(target, 0); output != NULL;
@@ -148,24 +148,20 @@ static void add_outputs(struct repair_entries *self, const struct stream *stream
                               target); /* a set */
         }
     }
-    while (pb_next_bytes(&state, STREAM_STATE__OUTBOX, &item)) {
-        uint64_t log_group = txn_output_view(item).log_group;
-        uint64_t first = txn_output_view(item).first;
-        struct span batch = txn_output_view(item).batch;
-        if (batch.size == 0 || hash64_get(own, output_key(log_group, first, batch)) != NULL) {
+    VIEW_EACH (txn_output, item, stream_state_view(state).outbox) {
+        if (item.batch.size == 0 ||
+            hash64_get(own, output_key(item.log_group, item.first, item.batch)) != NULL) {
             continue;
         }
         struct buf *out = add(self, LOG_KIND_TXN, 0);
-        size_t begin = pb_begin(out, ENTRY_TXN__ACKS);
-        pb_append_varint(out, ENTRY_ACKS__OF_GROUP__GROUP_ID, NO_GROUP);
-        range_append(out, ENTRY_ACKS__OF_GROUP__ACKED, first, first);
-        pb_end(out, begin);
-        pb_append_varint(out, ENTRY_TXN__REVISION, txn_output_view(item).revision);
-        begin = pb_begin(out, ENTRY_TXN__OUTPUTS);
-        VIEW_WRITE(out, txn_output, WITH(log_group, log_group),
-                   WITH(stream_id, txn_output_view(item).stream_id),
-                   WITH(count, txn_output_view(item).count), WITH(batch, batch));
-        pb_end(out, begin);
+        struct offset_range_view input = {WITH(first, item.first), WITH(last, item.first)};
+        VIEW_WRITE(out, entry_txn,
+                   WITH_MESSAGE(acks, entry_acks__of_group, WITH(group_id, NO_GROUP),
+                                .acked_view = &input),
+                   WITH(revision, item.revision),
+                   WITH_MESSAGE(outputs, txn_output, WITH(log_group, item.log_group),
+                                WITH(stream_id, item.stream_id), WITH(count, item.count),
+                                WITH(batch, item.batch)));
     }
     hash64_destroy(&own);
 }
@@ -184,30 +180,24 @@ struct grouping {
  * delivered again. */
 static uint64_t position_of(const struct grouping *self, struct span state)
 {
-    uint64_t floor = group_state_view(state).floor;
-    uint64_t group_id = group_state_view(state).group_id;
-    struct pb_field field;
-    while (pb_next(&state, &field) == 1) {
-        uint64_t first = field.number == GROUP_STATE__DYING && field.type == PB_BYTES
-                             ? dead_view(field.bytes).first
-                             : 0;
-        floor = first != 0 && first <= floor ? first - 1 : floor;
+    struct group_state_view group = group_state_view(state);
+    uint64_t floor = group.floor;
+    VIEW_EACH (dead, dying, group.dying) {
+        floor = dying.first != 0 && dying.first <= floor ? dying.first - 1 : floor;
     }
     /* The head may lack the outputs that waited: their inputs must not count as done. */
-    uint64_t safe = rewind_floor(state_content_view(self->head).stream, group_id, NULL, NULL);
+    uint64_t safe = rewind_floor(state_content_view(self->head).stream, group.group_id, NULL, NULL);
     floor = floor < safe ? floor : safe;
     return floor < self->last ? floor : self->last;
 }
 
 /* Read the next GroupState of the head that has a position. */
-static bool next_group(struct span *rest, struct span *ret_state)
+static bool next_group(struct view_list *rest, struct span *ret_state)
 {
-    struct span item;
-    while (pb_next_bytes(rest, STATE_CONTENT__GROUPS, &item)) {
-        uint64_t floor = UINT64_MAX;
-        int error = PB_READ(item, PB_TO(GROUP_STATE__FLOOR, &floor));
-        if (error == 0 && floor != UINT64_MAX) {
-            *ret_state = item;
+    struct group_state_view group;
+    while (view_next_bytes(rest, ret_state)) {
+        if (group_state_view_read(*ret_state, &group) == 0 && group.has_floor &&
+            group.floor != UINT64_MAX) {
             return true;
         }
     }
@@ -247,7 +237,7 @@ static int on_group(void *ud, uint64_t group_id, bool dropped, struct span state
 {
     (void) dropped;
     const struct grouping *self = ud;
-    struct span rest = self->head;
+    struct view_list rest = state_content_view(self->head).groups;
     struct span stored = {0};
     struct span next;
     while (next_group(&rest, &next)) {
@@ -260,7 +250,7 @@ static int on_group(void *ud, uint64_t group_id, bool dropped, struct span state
 
 static void add_groups(struct grouping *self, const struct stream *stream)
 {
-    struct span rest = self->head;
+    struct view_list rest = state_content_view(self->head).groups;
     struct span state;
     struct range range;
     self->own = ranges_new();

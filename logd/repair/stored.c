@@ -9,9 +9,7 @@
 #include "common/base/str.h"
 #include "common/chunk/stream_head.h"
 #include "common/replica/stop.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "common/wire/tier.view.h"
 #include "logd/ship/ship.h"
 #include "logd/ship/store.h"
@@ -58,10 +56,10 @@ static void list(struct stored_stream *self, const struct uuid *id, bus_done_fn 
 }
 
 /* Read the next name of a list into `after`. */
-static bool next_name(struct stored_stream *self, struct span *rest)
+static bool next_name(struct stored_stream *self, struct view_list *rest)
 {
     struct span item;
-    while (pb_next_bytes(rest, TIER_LIST_OK__OBJECTS, &item)) {
+    while (view_next_bytes(rest, &item)) {
         if (str_copy(self->after, sizeof(self->after), tier_object_view(item).name) == 0) {
             return true;
         }
@@ -163,9 +161,9 @@ static void on_objects(void *ud, enum bus_outcome outcome, const struct bus_mess
     const struct shipped_mark *mark = next_mark(self, &end);
     uint64_t certain = end != UINT64_MAX ? end : self->shipped.end;
     end = uuid_equal(&mark->stream, &self->id) ? end : certain; /* the other stream went on */
-    struct span rest = reply->meta;
+    struct tier_list_ok_view listed = tier_list_ok_view(reply->meta);
     struct chunk_object object;
-    while (self->offset < end && next_name(self, &rest)) {
+    while (self->offset < end && next_name(self, &listed.objects)) {
         if (chunk_object_parse(span_of(self->after), &object) != 0 || object.mark != mark->mark ||
             object.last < self->offset) {
             continue;
@@ -175,7 +173,7 @@ static void on_objects(void *ud, enum bus_outcome outcome, const struct bus_mess
             add_piece(self, &object, object.last < end ? object.last + 1 : end, false);
         }
     }
-    if (self->offset < end && tier_list_ok_view(reply->meta).more) {
+    if (self->offset < end && listed.more) {
         list(self, &mark->stream, on_objects);
         return;
     }
@@ -229,10 +227,10 @@ static void on_heads(void *ud, enum bus_outcome outcome, const struct bus_messag
     if (!goes_on(self, outcome, reply)) {
         return;
     }
-    struct span rest = reply->meta;
-    while (next_name(self, &rest)) { /* the last one is the newest */
+    struct tier_list_ok_view listed = tier_list_ok_view(reply->meta);
+    while (next_name(self, &listed.objects)) { /* the last one is the newest */
     }
-    if (tier_list_ok_view(reply->meta).more) {
+    if (listed.more) {
         list(self, &self->id, on_heads);
     } else if (self->after[strlen(self->after) - 1] == '/') {
         self->error = 0; /* only the folder: there is no head */
@@ -372,9 +370,8 @@ static bool has_other_mark(const struct stored_stream *self, const struct stream
 /* The time of the newest record that the store knows of. */
 static uint64_t newest_us(const struct stored_stream *self)
 {
-    uint64_t ts_us = 0;
     /* after an error, the objects decide */
-    (void) PB_READ(head_state(self), PB_TO(STREAM_STATE__LAST_TS_US, &ts_us));
+    uint64_t ts_us = stream_state_view(head_state(self)).last_ts_us;
     uint64_t last_us = self->count != 0 ? self->pieces[self->count - 1].object.last_ts_us : 0;
     return ts_us > last_us ? ts_us : last_us;
 }

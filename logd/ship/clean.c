@@ -12,9 +12,7 @@
 #include "common/chunk/object.h"
 #include "common/chunk/relatives.h"
 #include "common/chunk/stream_head.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "common/wire/tier.view.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/elsewhere.h"
@@ -66,9 +64,10 @@ struct cleaner {
     char after[CHUNK_OBJECT_NAME_BYTES];     /* the last name that was seen */
     char relatives[CHUNK_OBJECT_NAME_BYTES]; /* look for relatives of the stream after this name */
     bool has_more;
-    struct buf page;  /* a list of names: these objects are being deleted */
-    struct span rest; /* the part of `page` that was not read yet */
-    unsigned waiting; /* number of deletions that were not answered yet */
+    struct buf page; /* a list of names: these objects are being deleted */
+    bool is_in_page;
+    struct tier_list_ok_view rest; /* the part of `page` that was not read yet */
+    unsigned waiting;              /* number of deletions that were not answered yet */
 };
 
 /* Does a stream with this state have records in objects of the stream `id`? A restored stream
@@ -181,19 +180,14 @@ static void list(struct cleaner *self, bus_done_fn *done)
 }
 
 /* Read the next name of a list, into `after`. */
-static bool next_name(struct cleaner *self, struct span *rest)
+static bool next_name(struct cleaner *self, struct tier_list_ok_view *rest)
 {
-    struct pb_field field;
-    while (pb_next(rest, &field) == 1) {
-        if (field.number == TIER_LIST_OK__OBJECTS && field.type == PB_BYTES) {
-            return str_copy(self->after, sizeof(self->after), tier_object_view(field.bytes).name) ==
-                   0;
-        }
-        if (field.number == TIER_LIST_OK__MORE && field.type == PB_VARINT) {
-            self->has_more = field.value != 0;
-        }
+    struct span item;
+    if (!view_next_bytes(&rest->objects, &item)) {
+        self->has_more = rest->more;
+        return false;
     }
-    return false;
+    return str_copy(self->after, sizeof(self->after), tier_object_view(item).name) == 0;
 }
 
 /* --- deleting --- */
@@ -260,7 +254,7 @@ static void on_relative(void *ud, enum bus_outcome outcome, const struct bus_mes
         self->step = IDLE;
         return;
     }
-    struct span rest = reply->meta;
+    struct tier_list_ok_view rest = tier_list_ok_view(reply->meta);
     if (next_name(self, &rest) && relatives_stream_of(span_of(self->after), &id) &&
         relatives_are(&id, &stream->id)) {
         relatives_behind(&id, self->relatives[0], self->relatives);
@@ -318,7 +312,7 @@ static void on_deleted(void *ud, enum bus_outcome outcome, const struct bus_mess
 static void delete_some(struct cleaner *self)
 {
     const char *limit = self->step == DELETING_HEADS ? self->heads : self->records;
-    while (self->waiting < DELETES_MAX && self->rest.size != 0 && current(self) != NULL) {
+    while (self->waiting < DELETES_MAX && self->is_in_page && current(self) != NULL) {
         if (next_name(self, &self->rest) && strcmp(self->after, limit) < 0) {
             bool is_asked = store_remove(self->store, self->after, on_deleted, self) == 0;
             self->has_found = true;
@@ -326,7 +320,7 @@ static void delete_some(struct cleaner *self)
             self->waiting += is_asked;
         } else {
             self->has_more = self->has_more && strcmp(self->after, limit) < 0;
-            self->rest.size = 0;
+            self->is_in_page = false;
         }
     }
     if (self->waiting == 0) {
@@ -343,7 +337,8 @@ static void on_names(void *ud, enum bus_outcome outcome, const struct bus_messag
     }
     buf_reset(&self->page);
     buf_append(&self->page, reply->meta);
-    self->rest = buf_span(&self->page);
+    self->rest = tier_list_ok_view(buf_span(&self->page));
+    self->is_in_page = true;
     delete_some(self);
 }
 
@@ -413,7 +408,7 @@ static void on_heads(void *ud, enum bus_outcome outcome, const struct bus_messag
     uint64_t until_us = self->is_deleted ? UINT64_MAX : now_us > age_us ? now_us - age_us : 0;
     chunk_object_before(&self->id, until_us, young);
     young[0] = 'h';
-    struct span rest = reply->meta;
+    struct tier_list_ok_view rest = tier_list_ok_view(reply->meta);
     while (next_name(self, &rest) && strcmp(self->after, young) < 0) {
         memcpy(self->heads, self->after, sizeof(self->heads));
     }

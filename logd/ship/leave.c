@@ -9,8 +9,6 @@
 #include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/repair.pb-c.h"
 #include "common/wire/repair.view.h"
 #include "logd/chunk/chunks.h"
@@ -144,19 +142,19 @@ static void on_report(void *ud, enum bus_outcome outcome, const struct bus_messa
     struct leaver *self = ud;
     const struct stream *stream = self->stream;
     struct span ok = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
-    struct span report = pb_find_bytes(cluster_ok_view(ok).repair, REPAIR_OK__REPLICAS);
-    uint64_t state = replica_report_view(report).state;
-    uint64_t local_from = replica_report_view(report).local_from;
+    struct view_list replicas = repair_ok_view(cluster_ok_view(ok).repair).replicas;
+    struct replica_report_view report = replica_report_view(view_last_bytes(replicas));
     /* A leader has all records that count. After a repair, they may be fewer than here. */
-    if (state != RAILGUN__REPLICA_REPORT__STATE__LEADS &&
-        (state != RAILGUN__REPLICA_REPORT__STATE__VOTES ||
-         replica_report_view(report).next_offset < stream->shipped.end)) {
+    if (report.state != RAILGUN__REPLICA_REPORT__STATE__LEADS &&
+        (report.state != RAILGUN__REPLICA_REPORT__STATE__VOTES ||
+         report.next_offset < stream->shipped.end)) {
         ask_next(self);
         return;
     }
     /* The stream may have removed records since this replica has left it. */
-    self->offset = max_u64(stream->first_offset, replica_report_view(report).first_offset);
-    self->end = min_u64(stream->shipped.end, local_from != 0 ? local_from : UINT64_MAX);
+    self->offset = max_u64(stream->first_offset, report.first_offset);
+    self->end =
+        min_u64(stream->shipped.end, report.local_from != 0 ? report.local_from : UINT64_MAX);
     prove_next(self);
 }
 

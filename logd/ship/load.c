@@ -13,8 +13,6 @@
 #include "common/base/str.h"
 #include "common/chunk/object.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/tier.view.h"
 #include "logd/records/cold.h"
 #include "logd/ship/proof.h"
@@ -410,16 +408,13 @@ static void on_list(void *ud, enum bus_outcome outcome, const struct bus_message
         fail_answer(self, outcome, reply);
         return;
     }
-    struct span rest = reply->meta;
-    struct pb_field field;
-    bool is_cut = tier_list_ok_view(reply->meta).more;
+    struct tier_list_ok_view listed = tier_list_ok_view(reply->meta);
     bool may_follow = false;
     struct page *page = &self->loader->pages[self->loader->lists++ % PAGES_MAX];
     page->count = 0;
-    while (pb_next(&rest, &field) == 1 && self->count < LIST_MAX) {
+    for (struct span item; self->count < LIST_MAX && view_next_bytes(&listed.objects, &item);) {
         struct chunk_object *object = &self->names[self->count];
-        if (field.number != TIER_LIST_OK__OBJECTS || field.type != PB_BYTES ||
-            chunk_object_parse(tier_object_view(field.bytes).name, object) != 0) {
+        if (chunk_object_parse(tier_object_view(item).name, object) != 0) {
             continue;
         }
         chunk_object_name(object, self->after);
@@ -433,7 +428,7 @@ static void on_list(void *ud, enum bus_outcome outcome, const struct bus_message
         self->end = !may_follow && end < self->end ? end : self->end;
         self->count += !may_follow && object->first <= self->offset;
     }
-    if (self->count == 0 && is_cut && may_follow) {
+    if (self->count == 0 && listed.more && may_follow) {
         ask_list(self);
     } else {
         ask_head(self);

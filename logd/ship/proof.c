@@ -11,8 +11,6 @@
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/chunk/object.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/tier.view.h"
 #include "logd/ship/keys.h"
 #include "logd/stream/body.h"
@@ -237,21 +235,20 @@ static size_t find_newest(const struct proof *self)
 static void on_page(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct proof *self = ud;
-    struct pb_field field;
     if (outcome != BUS_OK || reply->status != 0) {
         end(self, ERR_TIER_UNAVAILABLE);
         return;
     }
     self->count = 0;
     self->next = 0;
-    self->has_more = tier_list_ok_view(reply->meta).more;
-    for (struct span rest = reply->meta; self->count < LIST_MAX && pb_next(&rest, &field) == 1;) {
-        if (field.number == TIER_LIST_OK__OBJECTS && field.type == PB_BYTES) {
-            struct span name = tier_object_view(field.bytes).name;
+    struct tier_list_ok_view page = tier_list_ok_view(reply->meta);
+    self->has_more = page.more;
+    VIEW_EACH (tier_object, item, page.objects) {
+        if (self->count < LIST_MAX) {
             struct listed *listed = &self->page[self->count];
-            listed->bytes = tier_object_view(field.bytes).size;
-            self->count += str_copy(self->after, sizeof(self->after), name) == 0 &&
-                           chunk_object_parse(name, &listed->object) == 0;
+            listed->bytes = item.size;
+            self->count += str_copy(self->after, sizeof(self->after), item.name) == 0 &&
+                           chunk_object_parse(item.name, &listed->object) == 0;
         }
     }
     self->newest = find_newest(self);

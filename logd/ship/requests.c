@@ -5,8 +5,6 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/tier.view.h"
 
 enum { LIST_MAX = 1000 };
@@ -23,25 +21,20 @@ static void list_next(struct listing *self);
 static void on_names(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct listing *self = ud;
-    struct pb_field field;
-    size_t count = 0;
     int error = request_error(outcome, reply);
     if (error != 0) {
         self->done(self->ud, error);
         return;
     }
-    for (struct span rest = reply->meta; pb_next(&rest, &field) == 1;) {
-        if (field.number == TIER_LIST_OK__OBJECTS && field.type == PB_BYTES) {
-            struct span name = tier_object_view(field.bytes).name;
-            buf_reset(&self->after);
-            buf_append(&self->after, name);
-            self->visit(self->ud, name, tier_object_view(field.bytes).size);
-            count++;
-        }
+    struct tier_list_ok_view listed = tier_list_ok_view(reply->meta);
+    VIEW_EACH (tier_object, object, listed.objects) {
+        buf_reset(&self->after);
+        buf_append(&self->after, object.name);
+        self->visit(self->ud, object.name, object.size);
     }
-    if (!tier_list_ok_view(reply->meta).more) {
+    if (!listed.more) {
         self->done(self->ud, 0);
-    } else if (count == 0) {
+    } else if (listed.objects.count == 0) {
         self->done(self->ud, ERR_INCOMPLETE);
     } else {
         list_next(self);

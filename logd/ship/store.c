@@ -150,15 +150,13 @@ static void end_pauses(const struct store *self)
 
 /* The cluster has taken the store back if its mark does not follow an older one. A copy of its
  * disks may have stored states of the same streams meanwhile: store newer ones. */
-static void take_mark(struct store *self, struct span settings)
+static void take_mark(struct store *self, const struct store_settings_view *settings)
 {
     uint64_t before = self->mark;
-    uint64_t old = 0;
     size_t cursor = 0;
     struct stream *stream;
-    (void) PB_READ(settings, PB_TO(STORE_SETTINGS__MARK, &self->mark),
-                   PB_TO(STORE_SETTINGS__OLD_MARK, &old)); /* the message was read before */
-    while (before != 0 && self->mark != before && old == 0 &&
+    self->mark = settings->has_mark ? settings->mark : before;
+    while (before != 0 && self->mark != before && settings->old_mark == 0 &&
            (stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
         if (!stream->deleted && !uuid_is_nil(&stream->shipped.key_id)) {
             stream->ship.has_new_groups = true; /* so the head gets a later time */
@@ -180,27 +178,24 @@ static void on_settings(void *ud, enum bus_outcome outcome, const struct bus_mes
         }
         return;
     }
-    struct span key = store_settings_view(reply->meta).master_key;
-    struct span older = store_settings_view(reply->meta).old_keys;
-    struct span store = store_settings_view(reply->meta).store;
-    if (key.size == CHUNK_KEY_BYTES && older.size % CHUNK_KEY_BYTES == 0) {
-        take_keys(self, key, older);
-        /* cannot fail: the message was read before */
-        (void) PB_READ(reply->meta, PB_TO(STORE_SETTINGS__CHANGED_US, &self->changed_us));
+    struct store_settings_view settings = store_settings_view(reply->meta);
+    if (settings.master_key.size == CHUNK_KEY_BYTES &&
+        settings.old_keys.size % CHUNK_KEY_BYTES == 0) {
+        take_keys(self, settings.master_key, settings.old_keys);
+        self->changed_us = settings.has_changed_us ? settings.changed_us : before_us;
     }
     if (self->changed_us != before_us) {
         end_pauses(self);
-        take_mark(self, reply->meta);
+        take_mark(self, &settings);
     }
-    if (older.size != 0) { /* tell raftd when this node needs the older keys no more */
+    if (settings.old_keys.size != 0) { /* tell raftd when this node needs the older keys no more */
         loop_timer_start(logd->loop, &self->again, AGAIN_MS);
     }
-    self->may_change =
-        logd->options.store_keys.size != 0 || store_settings_view(reply->meta).may_change;
-    self->max_lag_ms = store_settings_view(reply->meta).max_lag_ms;
-    self->address_hash = hash_bytes(store, 0);
+    self->may_change = logd->options.store_keys.size != 0 || settings.may_change;
+    self->max_lag_ms = settings.max_lag_ms;
+    self->address_hash = hash_bytes(settings.store, 0);
     /* Only chunks can be uploaded. */
-    logd->options.seals = logd->options.seals || store.data != NULL;
+    logd->options.seals = logd->options.seals || settings.store.data != NULL;
 }
 
 void store_ask_settings(struct store *self)

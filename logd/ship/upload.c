@@ -11,8 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/chunk/stream_head.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/tier.view.h"
 #include "logd/base/kinds.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/pack.h"
@@ -150,7 +149,7 @@ static void on_earlier(void *ud, enum bus_outcome outcome, const struct bus_mess
     struct uploader *self = ud;
     struct stream *stream = streams_find(self->logd, self->log_group);
     int error = outcome == BUS_OK ? reply->status : ERR_CLOSED;
-    if (error == 0 && pb_find_bytes(reply->meta, TIER_LIST_OK__OBJECTS).data != NULL) {
+    if (error == 0 && tier_list_ok_view(reply->meta).objects.count != 0) {
         log_error("the object store has records of a stream that this node has lost",
                   "log_group=%" PRIu64 " stream=\"%.*s\" action=\"nothing of it is uploaded\" "
                   "remedy=\"delete the stream, then get it back with `adminctl restore`\"",

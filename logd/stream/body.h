@@ -7,6 +7,7 @@
 #include "common/base/heap.h"
 #include "common/base/list.h"
 #include "common/base/ranges.h"
+#include "common/wire/log.view.h"
 #include "logd/base/core.h"
 #include "logd/chunk/shipped.h"
 #include "logd/ids/received.h"
@@ -242,9 +243,8 @@ uint64_t stream_steady_us(const struct stream *self);
 uint64_t stream_before_us(const struct stream *self, uint64_t ts_us, uint64_t age_us);
 /* Apply an EntryClock. Returns 0 or ERR_BAD_FORMAT. */
 int stream_apply_clock(struct stream *self, const struct journal_entry *entry);
-/* Read the clocks from a StreamState. A snapshot has no `ahead_us` values, so those stay. Returns 0
- * or ERR_BAD_FORMAT. */
-int stream_load_clock(struct stream *self, struct span state);
+/* Read the clocks from a StreamState. A snapshot has no `ahead_us` values, so those stay. */
+void stream_load_clock(struct stream *self, const struct stream_state_view *state);
 /* An entry of another node has this time: adjust the clocks to it. */
 void stream_heed_clock(struct stream *self, uint64_t ts_us);
 /* Call these when this replica begins to lead, and when another one does. */

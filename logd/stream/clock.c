@@ -100,34 +100,28 @@ static int stream_propose_clock(struct stream *self, const struct timeline_mark 
 
 int stream_apply_clock(struct stream *self, const struct journal_entry *entry)
 {
-    struct timeline_mark mark = {.at_us = entry->ts_us};
-    uint64_t off = (uint64_t) self->clock.off_us;
-    int error = PB_READ(entry->payload.bytes, PB_TO(ENTRY_CLOCK__STEADY_US, &mark.steady_us),
-                        PB_TO(ENTRY_CLOCK__SLOW, &mark.is_slow), PB_TO(ENTRY_CLOCK__OFF_US, &off));
-    self->clock.off_us = (int64_t) off;
+    struct entry_clock_view view;
+    int error = entry_clock_view_read(entry->payload.bytes, &view);
+    struct timeline_mark mark = {
+        .at_us = entry->ts_us, .steady_us = view.steady_us, .is_slow = view.slow};
+    self->clock.off_us = view.has_off_us ? (int64_t) view.off_us : self->clock.off_us;
     self->clock.marked_us = entry->ts_us;
     /* the process that proposed the entry has added the mark already */
     timeline_add(&self->timeline, &mark);
     return error;
 }
 
-int stream_load_clock(struct stream *self, struct span state)
+void stream_load_clock(struct stream *self, const struct stream_state_view *state)
 {
     struct stream_clock *clock = &self->clock;
-    struct pb_field field;
-    int more;
-    clock->off_us = 0;
-    while ((more = pb_next(&state, &field)) == 1) {
-        if (field.number == STREAM_STATE__OFF_US) {
-            clock->off_us = (int64_t) field.value;
-        } else if (field.number == STREAM_STATE__AHEAD_US) {
-            clock->ahead_us = (int64_t) field.value;
-            clock->is_known = true;
-        } else if (field.number == STREAM_STATE__WAIT_AHEAD_US) {
-            clock->wait_ahead_us = (int64_t) field.value;
-        }
+    clock->off_us = (int64_t) state->off_us;
+    if (state->has_ahead_us) {
+        clock->ahead_us = (int64_t) state->ahead_us;
+        clock->is_known = true;
     }
-    return more;
+    if (state->has_wait_ahead_us) {
+        clock->wait_ahead_us = (int64_t) state->wait_ahead_us;
+    }
 }
 
 /* --- other replicas --- */

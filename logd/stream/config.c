@@ -6,9 +6,7 @@
 #include "common/daemon/freshness.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/ids/cold.h"
 #include "logd/records/cold.h"
 #include "logd/stream/body.h"
@@ -33,36 +31,34 @@ struct config_fields {
 
 static int config_read_spec(struct span spec, struct config_fields *fields)
 {
-    struct retention_limits *retention = &fields->retention;
-    struct span dedup = {0};
-    int error =
-        PB_READ(spec, PB_TO(STREAM_SPEC__MAX_AGE_MS, &retention->max_age_ms),
-                PB_TO(STREAM_SPEC__MAX_BYTES, &retention->max_bytes),
-                PB_TO(STREAM_SPEC__MAX_RECORDS, &retention->max_records),
-                PB_TO(STREAM_SPEC__RECORD_MAX_BYTES, &fields->record_bytes_max),
-                PB_TO(STREAM_SPEC__DEDUP, &dedup), PB_TO(STREAM_SPEC__RETENTION, &retention->acked),
-                PB_TO(STREAM_SPEC__RETENTION_FORCE, &retention->force),
-                PB_TO(STREAM_SPEC__FENCE, &fields->fence),
-                PB_TO(STREAM_SPEC__RESTORING, &fields->restoring));
-    retention->interest =
-        stream_spec_view(spec).retention == RAILGUN__STREAM_SPEC__RETENTION__INTEREST;
-    return error == 0 && dedup.data != NULL ? ids_spec_read(dedup, &fields->ids) : error;
+    struct stream_spec_view view;
+    int error = stream_spec_view_read(spec, &view);
+    fields->retention = (struct retention_limits){
+        .max_age_ms = view.max_age_ms,
+        .max_bytes = view.max_bytes,
+        .max_records = view.max_records,
+        .acked = view.retention != RAILGUN__STREAM_SPEC__RETENTION__LIMITS,
+        .interest = view.retention == RAILGUN__STREAM_SPEC__RETENTION__INTEREST,
+        .force = view.retention_force,
+    };
+    fields->record_bytes_max = view.record_max_bytes;
+    fields->fence = view.fence;
+    fields->restoring = view.restoring;
+    return error == 0 && view.has_dedup ? ids_spec_read(view.dedup, &fields->ids) : error;
 }
 
 static int config_read(struct span packed, struct config_fields *ret_fields)
 {
     struct config_fields fields = {0};
-    struct span id = {0};
-    struct span sender_id = {0};
-    struct span spec = {0};
-    int error =
-        PB_READ(packed, PB_TO(ENTRY_CONFIG__SENDER_ID, &sender_id),
-                PB_TO(ENTRY_CONFIG__REPAIRS, &fields.repairs), PB_TO(ENTRY_CONFIG__STREAM_ID, &id),
-                PB_TO(ENTRY_CONFIG__VERSION, &fields.version), PB_TO(ENTRY_CONFIG__SPEC, &spec),
-                PB_TO(ENTRY_CONFIG__DELETED, &fields.deleted));
-    if (error != 0 || (id.data != NULL && uuid_from_bytes(id, &fields.id) != 0) ||
-        (sender_id.data != NULL && uuid_from_bytes(sender_id, &fields.sender_id) != 0) ||
-        config_read_spec(spec, &fields) != 0) {
+    struct entry_config_view config;
+    int error = entry_config_view_read(packed, &config);
+    fields.repairs = config.repairs;
+    fields.version = config.version;
+    fields.deleted = config.deleted;
+    if (error != 0 ||
+        (config.has_stream_id && uuid_from_bytes(config.stream_id, &fields.id) != 0) ||
+        (config.has_sender_id && uuid_from_bytes(config.sender_id, &fields.sender_id) != 0) ||
+        config_read_spec(config.spec, &fields) != 0) {
         return ERR_BAD_FORMAT;
     }
     *ret_fields = fields;

@@ -105,9 +105,7 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
                WITH(groups, (uint32_t) stream->logd->listeners->groups_count(stream->groups)),
                WITH(log_group, stream->log_group));
     info_put_corrupt(meta, stream);
-    if (retention_unmatched(stream) != 0) {
-        pb_append_varint(meta, STREAM_INFO__UNMATCHED_OFFSET, retention_unmatched(stream));
-    }
+    VIEW_WRITE(meta, stream_info, .unmatched_offset = retention_unmatched(stream));
     VIEW_WRITE(
         meta, stream_info, WITH(term, stream->replica != NULL ? replica_term(stream->replica) : 0),
         WITH(commit_index, stream->replica != NULL ? replica_commit_index(stream->replica) : 0));

@@ -109,12 +109,13 @@ void peaks_write(const struct stream *stream, struct buf *state)
 void peaks_read(struct stream *stream, struct span state)
 {
     peaks_destroy(&stream->peaks);
-    for (struct span item; pb_next_bytes(&state, STREAM_STATE__PEAKS, &item);) {
-        struct range peak = {.value = PEAKS_HIGHEST};
-        int error = PB_READ(item, PB_TO(PEAK__FIRST, &peak.first), PB_TO(PEAK__LAST, &peak.last),
-                            PB_TO(PEAK__MS, &peak.value));
+    struct view_list all = stream_state_view(state).peaks;
+    for (struct span item; view_next_bytes(&all, &item);) {
+        struct peak_view peak;
+        int error = peak_view_read(item, &peak);
         if (error == 0 && peak.first <= peak.last && peak.last < stream->next_offset) {
-            ranges_set(peaks_of(stream)->all, peak.first, peak.last, peak.value);
+            ranges_set(peaks_of(stream)->all, peak.first, peak.last,
+                       peak.has_ms ? peak.ms : PEAKS_HIGHEST);
         }
     }
 }

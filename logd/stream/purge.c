@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
+#include "common/wire/log.view.h"
 #include "logd/base/answer.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
@@ -51,7 +52,7 @@ void purge_handle(const struct request *request)
     struct stream *stream = request->stream;
     const struct purge_view *meta = request->fields;
     struct answer_error refusal = {0};
-    struct trim trim = {.purge = true};
+    struct entry_trim_view trim = {.purge = true};
     uint64_t index = 0;
     purge_check(stream, meta, &refusal);
     if (refusal.error == 0) {

@@ -10,6 +10,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/large.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
@@ -29,11 +30,8 @@ struct restore {
 /* What a request has and was not proposed yet. */
 struct restoring {
     struct stream *stream;
-    uint64_t base;
-    struct span batch;
-    struct span stored; /* a StoredRecords, instead of a batch */
-    uint32_t records;   /* number of records that were proposed */
-    struct span times;
+    struct restore_view ask; /* `batch` and `times` have what is not proposed yet */
+    uint32_t records;        /* number of records that were proposed */
     bool has_mark;
     struct time_mark_view mark; /* the next time */
     uint64_t ts_us;
@@ -43,16 +41,9 @@ struct restoring {
 /* Move to the next time mark. Returns 0 or ERR_PROTOCOL. */
 static int next_mark(struct restoring *self)
 {
-    struct pb_field field;
-    int more;
-    self->has_mark = false;
-    while ((more = pb_next(&self->times, &field)) == 1) {
-        if (field.number == RESTORE__TIMES && field.type == PB_BYTES) {
-            self->has_mark = true;
-            return time_mark_view_check(field.bytes, &self->mark);
-        }
-    }
-    return more;
+    struct span mark;
+    self->has_mark = view_next_bytes(&self->ask.times, &mark);
+    return self->has_mark ? time_mark_view_check(mark, &self->mark) : 0;
 }
 
 static int restore_read(struct span request, struct restoring *ret_restoring,
@@ -63,27 +54,23 @@ static int restore_read(struct span request, struct restoring *ret_restoring,
     struct batch_limits limits = logd->options.limits;
     struct batch_summary summary;
     uint32_t wrong = 0;
-    struct span id = {0};
-    self->times = request;
-    int error = PB_READ(request, PB_TO(RESTORE__BASE_OFFSET, &self->base),
-                        PB_TO(RESTORE__BATCH, &self->batch), PB_TO(RESTORE__STREAM_ID, &id),
-                        PB_TO(RESTORE__STORED, &self->stored));
+    int error = restore_view_read(request, &self->ask);
     error = error == 0 ? next_mark(self) : error;
-    if (error == 0 && self->batch.size != 0) {
+    if (error == 0 && self->ask.batch.size != 0) {
         if (logd_has_level(logd, CLUSTER_LEVEL_JOBS)) {
             limits = large_limits(limits, logd->options.journal.file_bytes);
         }
         limits.batch_bytes_max = UINT32_MAX; /* a larger one is split */
         limits.records_max = UINT32_MAX;
-        error = batch_check(self->batch, &limits, &summary, &wrong);
+        error = batch_check(self->ask.batch, &limits, &summary, &wrong);
         ret_refusal->has_record = error != 0;
         ret_refusal->record = wrong;
     }
-    if (error == 0 && stream_is_other(self->stream, id)) {
+    if (error == 0 && stream_is_other(self->stream, self->ask.stream_id)) {
         ret_refusal->stream_id = stream_id(self->stream);
         error = ERR_STREAM_CHANGED;
     }
-    if (error == 0 && (self->base == 0 || self->base > INT64_MAX)) {
+    if (error == 0 && (self->ask.base_offset == 0 || self->ask.base_offset > INT64_MAX)) {
         ret_refusal->detail = "base_offset: offsets begin with 1";
         error = ERR_BAD_REQUEST;
     }
@@ -97,7 +84,7 @@ static int restore_read(struct span request, struct restoring *ret_restoring,
 static int next_run(struct restoring *self, struct span *ret_run, uint32_t *ret_count)
 {
     const struct batch_limits *limits = &self->stream->logd->options.limits;
-    struct span rest = self->batch;
+    struct span rest = self->ask.batch;
     uint32_t count = 0;
     while (self->has_mark && self->mark.after <= self->records) {
         self->ts_us = self->mark.ts_us;
@@ -112,15 +99,15 @@ static int next_run(struct restoring *self, struct span *ret_run, uint32_t *ret_
         if (batch_next(&rest, &record) != 1) {
             break;
         }
-        if (count > 0 && self->batch.size - rest.size > limits->batch_bytes_max) {
+        if (count > 0 && self->ask.batch.size - rest.size > limits->batch_bytes_max) {
             rest = before;
             break;
         }
         count++;
     }
-    *ret_run = span_make(self->batch.data, self->batch.size - rest.size);
+    *ret_run = span_make(self->ask.batch.data, self->ask.batch.size - rest.size);
     *ret_count = count;
-    self->batch = rest;
+    self->ask.batch = rest;
     return count != 0 && self->ts_us < self->stream->ts_us ? ERR_BAD_REQUEST : count != 0;
 }
 
@@ -155,10 +142,10 @@ static int propose_records(struct restoring *self)
 static int propose_key(struct restoring *self)
 {
     struct stream *stream = self->stream;
-    struct span key = stored_records_view(self->stored).wrapped_key;
+    struct span key = stored_records_view(self->ask.stored).wrapped_key;
     LOCAL_BUF(entry);
     struct uuid key_id;
-    if (uuid_from_bytes(stored_records_view(self->stored).key_id, &key_id) != 0 ||
+    if (uuid_from_bytes(stored_records_view(self->ask.stored).key_id, &key_id) != 0 ||
         key.size != CHUNK_WRAPPED_BYTES) {
         return ERR_BAD_REQUEST;
     }
@@ -173,48 +160,44 @@ static int propose_key(struct restoring *self)
 static int propose_stored(struct restoring *self)
 {
     struct stream *stream = self->stream;
-    struct span id = {0};
-    struct span key_id = {0};
-    struct span key = {0};
-    struct span head = {0};
     struct uuid ids[2];
     struct chunk chunk = {0};
     LOCAL_BUF(entry);
-    uint64_t mark = 0;
-    int error =
-        PB_READ(self->stored, PB_TO(STORED_RECORDS__STREAM_ID, &id),
-                PB_TO(STORED_RECORDS__MARK, &mark), PB_TO(STORED_RECORDS__KEY_ID, &key_id),
-                PB_TO(STORED_RECORDS__WRAPPED_KEY, &key), PB_TO(STORED_RECORDS__HEAD, &head));
-    if (error != 0 || uuid_from_bytes(id, &ids[0]) != 0 || uuid_from_bytes(key_id, &ids[1]) != 0 ||
-        key.size != CHUNK_WRAPPED_BYTES || chunk_open(&chunk, head, NULL) != 0) {
+    struct stored_records_view stored;
+    int error = stored_records_view_read(self->ask.stored, &stored);
+    if (error != 0 || uuid_from_bytes(stored.stream_id, &ids[0]) != 0 ||
+        uuid_from_bytes(stored.key_id, &ids[1]) != 0 ||
+        stored.wrapped_key.size != CHUNK_WRAPPED_BYTES ||
+        chunk_open(&chunk, stored.head, NULL) != 0) {
         return ERR_BAD_REQUEST;
     }
-    uint64_t from = chunk.first < self->base ? chunk.first : self->base;
+    uint64_t from = chunk.first < self->ask.base_offset ? chunk.first : self->ask.base_offset;
     uint64_t end = chunk.last + 1;
     uint64_t ts_us = chunk.last_ts_us;
-    bool is_good = chunk.head.size == head.size && chunk.data == head.size &&
-                   uuid_equal(&chunk.stream, &stream->id) && end > self->base && end <= INT64_MAX;
+    bool is_good = chunk.head.size == stored.head.size && chunk.data == stored.head.size &&
+                   uuid_equal(&chunk.stream, &stream->id) && end > self->ask.base_offset &&
+                   end <= INT64_MAX;
     chunk_close(&chunk);
     if (!is_good) {
         return ERR_BAD_REQUEST;
     }
-    if (self->base < stream->next_proposed) {
+    if (self->ask.base_offset < stream->next_proposed) {
         if (end > stream->next_proposed || end <= stream->shipped.end) {
             return 0;
         }
-        head = (struct span){0}; /* the stream has got the records themselves, */
-        ts_us = 0;               /* and their times: the next record may be older than the head */
+        stored.head = (struct span){0}; /* the stream has got the records themselves, */
+        ts_us = 0; /* and their times: the next record may be older than the head */
     }
     /* The store also has those that the stream has got before. */
     from = stream->shipped.end > from ? stream->shipped.end : from;
     stream->ts_us = stream->ts_us > ts_us ? stream->ts_us : ts_us;
     shipped_put_entry(&(struct shipped_upload){.from = from,
                                                .end = end,
-                                               .mark = mark,
+                                               .mark = stored.mark,
                                                .key_id = &ids[1],
-                                               .key = key.data,
+                                               .key = stored.wrapped_key.data,
                                                .stream = &ids[0],
-                                               .head = head},
+                                               .head = stored.head},
                       &entry);
     error = stream_propose_control(stream, LOG_KIND_SHIPPED, buf_span(&entry), &self->index);
     if (error == 0 && stream->next_proposed < end) {
@@ -232,18 +215,19 @@ static int restore_propose(struct restoring *self)
         (stream->ids != NULL && ids_pool_is_behind(stream->logd->ids))) {
         return ERR_AGAIN;
     }
-    if (stream->next_proposed == 1 && self->base > 1) {
-        int error = trim_propose(stream, &(struct trim){.first_offset = self->base}, &self->index);
+    if (stream->next_proposed == 1 && self->ask.base_offset > 1) {
+        int error = trim_propose(
+            stream, &(struct entry_trim_view){.first_offset = self->ask.base_offset}, &self->index);
         if (error != 0) {
             return error;
         }
-        stream->next_proposed = self->base;
+        stream->next_proposed = self->ask.base_offset;
     }
-    if (self->stored.data != NULL && self->base <= stream->next_proposed) {
-        bool has_records = stored_records_view(self->stored).head.data != NULL;
+    if (self->ask.stored.data != NULL && self->ask.base_offset <= stream->next_proposed) {
+        bool has_records = stored_records_view(self->ask.stored).head.data != NULL;
         return has_records ? propose_stored(self) : propose_key(self);
     }
-    return self->base == stream->next_proposed ? propose_records(self) : 0;
+    return self->ask.base_offset == stream->next_proposed ? propose_records(self) : 0;
 }
 
 /* --- answers --- */

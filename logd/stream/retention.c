@@ -5,10 +5,10 @@
 
 #include <inttypes.h>
 
-#include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/store/steady.h"
+#include "common/wire/log.view.h"
 #include "logd/base/events.h"
 #include "logd/stream/group_index.h"
 #include "logd/stream/body.h"
@@ -252,7 +252,7 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
     if (limits->max_age_ms != 0 && (!limits->acked || limits->force)) {
         facts.age_cut = age_cut(retained, now_ms, &again_ms);
     }
-    struct trim trim = {.first_offset = retention_decide(limits, &facts)};
+    struct entry_trim_view trim = {.first_offset = retention_decide(limits, &facts)};
     if (trim.first_offset > stream->first_offset) {
         uint64_t index;
         if (trim_propose(stream, &trim, &index) != 0) {

@@ -245,13 +245,12 @@ void stream_set_closed(struct stream *self, bool closed)
 /* Record which groups belong to the stream, from entries that create and delete them. */
 static void stream_note_groups(struct stream *self, struct span entry)
 {
-    uint64_t group_id = entry_group_view(entry).group_id;
-    bool deleted = entry_group_view(entry).deleted;
-    if (group_id != 0 && !deleted) {
-        group_index_put(self->logd->groups, group_id, self);
-    } else if (group_id != 0) {
-        group_index_remove(self->logd->groups, group_id);
-        outbox_forget_group(&self->outbox, group_id);
+    struct entry_group_view group = entry_group_view(entry);
+    if (group.group_id != 0 && !group.deleted) {
+        group_index_put(self->logd->groups, group.group_id, self);
+    } else if (group.group_id != 0) {
+        group_index_remove(self->logd->groups, group.group_id);
+        outbox_forget_group(&self->outbox, group.group_id);
     }
 }
 
@@ -259,7 +258,7 @@ static void stream_note_groups(struct stream *self, struct span entry)
  * it contains. */
 static int stream_apply_snapshot(struct stream *stream, const struct journal_entry *entry)
 {
-    struct snapshot_part part;
+    struct entry_state_view part;
     int error = snapshot_part_read(entry->payload.bytes, &part);
     if (error != 0) {
         return error;

@@ -17,7 +17,7 @@
 #include "logd/stream/ends.h"
 #include "logd/stream/restore.h"
 
-int trim_propose(struct stream *stream, const struct trim *trim, uint64_t *ret_index)
+int trim_propose(struct stream *stream, const struct entry_trim_view *trim, uint64_t *ret_index)
 {
     LOCAL_BUF(entry);
     if (stream->groups != NULL) {
@@ -34,15 +34,9 @@ int trim_propose(struct stream *stream, const struct trim *trim, uint64_t *ret_i
     return stream_propose_control(stream, LOG_KIND_TRIM, buf_span(&entry), ret_index);
 }
 
-static int trim_read(struct span payload, struct trim *ret_trim)
+static int trim_read(struct span payload, struct entry_trim_view *ret_trim)
 {
-    *ret_trim = (struct trim){0};
-    int error = PB_READ(payload, PB_TO(ENTRY_TRIM__FIRST_OFFSET, &ret_trim->first_offset),
-                        PB_TO(ENTRY_TRIM__FORGET_IDS, &ret_trim->forget_ids),
-                        PB_TO(ENTRY_TRIM__PURGE, &ret_trim->purge),
-                        PB_TO(ENTRY_TRIM__SKIPS, &ret_trim->skips),
-                        PB_TO(ENTRY_TRIM__LAST_ID, &ret_trim->last_id));
-    ret_trim->has_last_id = ret_trim->last_id.data != NULL;
+    int error = entry_trim_view_read(payload, ret_trim);
     bool is_good = error == 0 && ret_trim->first_offset != 0 && ret_trim->first_offset <= INT64_MAX;
     return is_good ? 0 : ERR_BAD_FORMAT;
 }
@@ -157,7 +151,7 @@ static void trim_forget(struct stream *stream)
 }
 
 /* Count and report the trim. Not called during recovery. */
-static void trim_tell(struct stream *stream, const struct trim *trim, uint64_t first)
+static void trim_tell(struct stream *stream, const struct entry_trim_view *trim, uint64_t first)
 {
     struct logd *logd = stream->logd;
     uint64_t removed = trim->first_offset - first;
@@ -176,7 +170,7 @@ static void trim_tell(struct stream *stream, const struct trim *trim, uint64_t f
 /* If the trim empties the stream, keep the ID of the last record, because a publisher may expect
  * it. The entry contains this ID, unless the record was in flight when the trim was proposed. In
  * that case the record is right before the entry: read the ID there. */
-static void trim_keep_last_id(struct stream *stream, const struct trim *trim)
+static void trim_keep_last_id(struct stream *stream, const struct entry_trim_view *trim)
 {
     if (trim->first_offset < stream->next_offset) {
         return;
@@ -196,7 +190,7 @@ static void trim_keep_last_id(struct stream *stream, const struct trim *trim)
 
 int trim_apply(struct stream *stream, const struct journal_entry *entry)
 {
-    struct trim trim;
+    struct entry_trim_view trim;
     int error = trim_read(entry->payload.bytes, &trim);
     if (error != 0 || stream->deleted) {
         return error;

@@ -10,23 +10,15 @@
 #include "common/base/span.h"
 #include "common/base/uuid.h"
 #include "common/bus/bus.h"
+#include "common/wire/log.view.h"
 #include "logd/base/request.h"
 
 struct journal_entry;
 struct logd;
 struct stream;
 
-struct trim {
-    uint64_t first_offset;
-    bool forget_ids;
-    bool skips; /* from a repair: the stream may end before first_offset */
-    bool purge;
-    bool has_last_id; /* set when the entry was read from the log */
-    struct span last_id;
-};
-
 /* Propose a trim. Returns 0, an error of replica_propose, or ERR_STREAM_DELETED. */
-int trim_propose(struct stream *stream, const struct trim *trim, uint64_t *ret_index);
+int trim_propose(struct stream *stream, const struct entry_trim_view *trim, uint64_t *ret_index);
 /* Apply a committed entry of kind TRIM. Returns 0 or ERR_BAD_FORMAT. */
 int trim_apply(struct stream *stream, const struct journal_entry *entry);
 /* Forget the places in the journal of records that were removed or are in chunks, unless something

@@ -407,9 +407,7 @@ void outputs_append_info(const struct stream *stream, struct buf *info)
         }
         pb_end(info, item);
     }
-    if (stream->outbox.dropped != 0) {
-        pb_append_varint(info, STREAM_INFO__OUTPUTS_DROPPED, stream->outbox.dropped);
-    }
+    VIEW_WRITE(info, stream_info, .outputs_dropped = stream->outbox.dropped);
 }
 
 bool outputs_are_stuck(const struct stream *stream)

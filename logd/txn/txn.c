@@ -64,11 +64,12 @@ struct claim {
 struct attempt {
     struct groups *groups;
     const struct txn_request *request;
+    struct log_txn_view meta;
     struct txn txn;
     struct hosted *hosted;
     struct claim *claims; /* in rising order */
     size_t claim_count;
-    struct span targets[TXN_OUTPUTS_MAX]; /* each a LogTarget */
+    struct log_target_view targets[TXN_OUTPUTS_MAX];
     uint32_t counts[TXN_OUTPUTS_MAX];
     struct answer_error error;
 };
@@ -86,8 +87,6 @@ static int claim_ranges(struct attempt *self)
     const struct txn_request *request = self->request;
     struct member *member = members_find(logd_members(stream_logd(self->groups->stream)),
                                          request->link, request->consumer);
-    struct span rest = request->body.bytes;
-    struct span item;
     struct hot_range range;
     if (member == NULL || member->hosted == NULL || member->groups != self->groups) {
         return refuse(self, ERR_STALE_DELIVERY, "the consumer has left its group");
@@ -96,7 +95,7 @@ static int claim_ranges(struct attempt *self)
         return refuse(self, ERR_BAD_REQUEST, "the consumer did not attach as transactional");
     }
     self->hosted = member->hosted;
-    while (pb_next_bytes(&rest, TXN__RANGES, &item) && hot_range_read(item, &range) == 0) {
+    while (hot_range_next(&self->txn.ranges, &range)) {
         self->claims[self->claim_count++] = (struct claim){member, 0, range.first, range.last};
     }
     return 0;
@@ -111,13 +110,10 @@ static int claim_compare(const void *a, const void *b)
 
 static int claim_receipts(struct attempt *self)
 {
-    struct span rest = self->request->body.bytes;
-    struct span item;
-    self->hosted = groups_find(self->groups, log_txn_view(self->request->meta).group_id);
-    while (pb_next_bytes(&rest, TXN__RECEIPTS, &item)) {
-        uint64_t offset = receipt_view(item).offset;
-        struct member *member =
-            lease_holder(self->groups, self->hosted, receipt_view(item).lease, offset);
+    self->hosted = groups_find(self->groups, self->meta.group_id);
+    VIEW_EACH (receipt, receipt, self->txn.receipts) {
+        uint64_t offset = receipt.offset;
+        struct member *member = lease_holder(self->groups, self->hosted, receipt.lease, offset);
         if (member == NULL) {
             return refuse(self, ERR_STALE_DELIVERY,
                           "a message is settled already, or its lease is over");
@@ -132,7 +128,7 @@ static int claim_receipts(struct attempt *self)
 static int check_claims(struct attempt *self)
 {
     bool is_leased = self->request->link == NULL;
-    size_t count = is_leased ? self->txn.receipts : self->txn.ranges;
+    size_t count = is_leased ? self->txn.receipts.count : self->txn.ranges.count;
     if (count == 0) {
         return refuse(self, ERR_BAD_REQUEST, "receipts belong on channel 0, ranges on any other");
     }
@@ -196,25 +192,23 @@ static int check_ids(struct attempt *self, struct span batch, bool are_required)
 static int check_output(struct attempt *self, uint32_t i)
 {
     struct stream *stream = self->groups->stream;
-    struct span target = self->targets[i];
+    const struct log_target_view *target = &self->targets[i];
     struct span batch = self->txn.outputs[i].batch;
     struct batch_limits limits = stream->logd->options.limits;
     struct batch_summary summary = {0};
-    uint64_t record_bytes_max = log_target_view(target).record_max_bytes;
-    uint64_t dedup = log_target_view(target).dedup;
-    bool are_required = dedup == RAILGUN__DEDUP_SPEC__MODE__DEDUP_REQUIRED;
-    if (record_bytes_max != 0) {
-        limits.record_bytes_max = min_u64(limits.record_bytes_max, record_bytes_max);
+    bool are_required = target->dedup == RAILGUN__DEDUP_SPEC__MODE__DEDUP_REQUIRED;
+    if (target->record_max_bytes != 0) {
+        limits.record_bytes_max = min_u64(limits.record_bytes_max, target->record_max_bytes);
     }
     int error = batch_check(batch, &limits, &summary, &self->error.record);
     if (error == ERR_PROTOCOL) {
         error = refuse(self, ERR_BAD_REQUEST, "the record is malformed");
-    } else if (error == 0 && dedup != 0 && (summary.with_id != 0 || are_required)) {
+    } else if (error == 0 && target->dedup != 0 && (summary.with_id != 0 || are_required)) {
         error = check_ids(self, batch, are_required);
     }
     self->error.has_record = error != 0;
     self->counts[i] = summary.records;
-    if (error == 0 && !outputs_have_room(stream, log_target_view(target).log_group)) {
+    if (error == 0 && !outputs_have_room(stream, target->log_group)) {
         error = refuse(self, ERR_OVERLOADED, "too many earlier outputs wait for the stream");
     }
     return error;
@@ -223,15 +217,14 @@ static int check_output(struct attempt *self, uint32_t i)
 static int check_outputs(struct attempt *self)
 {
     const struct batch_limits *limits = &stream_logd(self->groups->stream)->options.limits;
-    struct span rest = self->request->meta;
     uint64_t records = 0;
     if (self->txn.batch_bytes > limits->batch_bytes_max) {
         return refuse(self, ERR_TOO_LARGE, "the outputs are larger than limits.batch_size");
     }
     for (uint32_t i = 0; i < self->txn.output_count; i++) {
-        if (!pb_next_bytes(&rest, LOG_TXN__TARGETS, &self->targets[i]) ||
-            log_target_view(self->targets[i]).log_group == 0 ||
-            log_target_view(self->targets[i]).stream_id.size != sizeof(struct uuid)) {
+        if (!view_next_message(&self->meta.targets, &log_target_view_type, &self->targets[i]) ||
+            self->targets[i].log_group == 0 ||
+            self->targets[i].stream_id.size != sizeof(struct uuid)) {
             return refuse(self, ERR_BAD_REQUEST, "LogTxn");
         }
         int error = check_output(self, i);
@@ -262,7 +255,7 @@ static struct slice entry_make(const struct attempt *self)
     }
     pb_end(head, acks);
     if (self->txn.output_count != 0) {
-        VIEW_WRITE(head, entry_txn, WITH(revision, log_txn_view(self->request->meta).revision),
+        VIEW_WRITE(head, entry_txn, WITH(revision, self->meta.revision),
                    WITH(floor, group_floor(group)));
     }
     struct payload *entry = payload_new(head->size + self->txn.batch_bytes +
@@ -274,9 +267,8 @@ static struct slice entry_make(const struct attempt *self)
     for (uint32_t i = 0; i < self->txn.output_count; i++) {
         struct span batch = self->txn.outputs[i].batch;
         buf_reset(head);
-        VIEW_WRITE(head, txn_output, WITH(log_group, log_target_view(self->targets[i]).log_group),
-                   WITH(stream_id, log_target_view(self->targets[i]).stream_id),
-                   WITH(count, self->counts[i]));
+        VIEW_WRITE(head, txn_output, WITH(log_group, self->targets[i].log_group),
+                   WITH(stream_id, self->targets[i].stream_id), WITH(count, self->counts[i]));
         at = pb_put_varint(pb_put_tag(at, ENTRY_TXN__OUTPUTS, PB_BYTES),
                            head->size + 1 + pb_varint_size(batch.size) + batch.size);
         at = mempcpy(at, head->data, head->size);
@@ -340,7 +332,8 @@ static void proposed(struct attempt *self, uint64_t index)
 /* Returns false if the request must wait: then nothing has changed. */
 static bool try_request(struct groups *groups, const struct txn_request *request)
 {
-    struct attempt attempt = {.groups = groups, .request = request};
+    struct attempt attempt = {
+        .groups = groups, .request = request, .meta = log_txn_view(request->meta)};
     struct logd *logd = stream_logd(groups->stream);
     uint64_t index = 0;
     int error = txn_read(request->body.bytes, &attempt.txn, &attempt.error.detail);

@@ -7,6 +7,7 @@
 #include "common/chunk/object.h"
 #include "common/chunk/stream_head.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/stream/trim.h"
 #include "tests/lib/test.h"
@@ -201,7 +202,8 @@ TEST_WITH(shipping, objects_of_another_stream_are_deleted_with_the_records_of_th
     (void) shipping_publish(shipping, 100);
     put_source(shipping);
     ck_assert_uint_eq(count_source(shipping), 3);
-    ck_assert_int_eq(trim_propose(stream, &(struct trim){.first_offset = 2}, &(uint64_t){0}), 0);
+    ck_assert_int_eq(
+        trim_propose(stream, &(struct entry_trim_view){.first_offset = 2}, &(uint64_t){0}), 0);
     node_run_until(node, has_one_of_source, shipping);
 }
 

@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/append/append.h"
 #include "logd/ids/private.h"
@@ -582,7 +583,7 @@ TEST(a_copy_of_ids_begins_again_when_one_is_forgotten)
 {
     struct node node CLOSED_BY(node_end);
     struct buf rows CLOSED_BY(buf_release) = {0};
-    struct ids_place place = {0};
+    struct ids_place_view place = {0};
     bool is_last;
     wished_small_start(&node, &(struct wish){.mode = OPTIONAL}, SMALL_BYTES);
     publish_numbers(&node, 0, 5000, "+100@");
@@ -598,7 +599,7 @@ static void check_copy_by_rows(unsigned times)
 {
     struct node node CLOSED_BY(node_end);
     struct buf rows CLOSED_BY(buf_release) = {0};
-    struct ids_place place = {0};
+    struct ids_place_view place = {0};
     bool is_last = false;
     size_t used = COPY_PIECE_BYTES - 1;
     wished_small_start(&node, &(struct wish){.mode = OPTIONAL}, SMALL_BYTES);
@@ -606,7 +607,7 @@ static void check_copy_by_rows(unsigned times)
     node_run_until(&node, memory_is_kept, &node);
     struct ids_pool *pool = node.logd->ids;
     while (!is_last) {
-        struct ids_place before = place;
+        struct ids_place_view before = place;
         buf_reset(&rows);
         (void) buf_reserve(&rows, used);
         buf_advance(&rows, used);
@@ -639,7 +640,7 @@ TEST(damaged_copies_of_ids_do_no_harm)
 {
     struct node node CLOSED_BY(node_end);
     struct buf rows CLOSED_BY(buf_release) = {0};
-    struct ids_place place = {0};
+    struct ids_place_view place = {0};
     struct prng prng;
     bool is_last;
     prng_init(&prng, 1);

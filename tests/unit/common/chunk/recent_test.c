@@ -3,8 +3,7 @@
 #include "common/chunk/recent.h"
 
 #include "common/base/err.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/log.view.h"
 #include "tests/lib/test.h"
 
 static const uint8_t KEY[CHUNK_KEY_BYTES] = "the key of a stream";
@@ -42,9 +41,9 @@ TEST(a_part_opens_only_with_its_key_and_its_own_fields)
     struct recent_reader reader = {.rest = buf_span(&object)};
     ck_assert(recent_next(&reader, &part));
     ck_assert_int_eq(recent_open(&part, KEY, &content), 0);
-    struct span rest = buf_span(&content);
+    struct view_list rest = recent_content_view(buf_span(&content)).batches;
     struct chunk_batch batch = {.base = part.state.first};
-    ck_assert(span_is(pb_find_bytes(rest, RECENT_CONTENT__STATE), "state"));
+    ck_assert(span_is(recent_content_view(buf_span(&content)).state, "state"));
     ck_assert(recent_batch_next(&rest, &batch) && recent_batch_next(&rest, &batch));
     ck_assert(batch.base == 7 && batch.ts_us == 200 && span_is(batch.batch, "one"));
     ck_assert(!recent_batch_next(&rest, &batch));

@@ -8,6 +8,7 @@
 #include "common/base/rand.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/group/state.h"
 #include "tests/lib/test.h"
@@ -327,10 +328,8 @@ TEST(long_texts_are_not_cut_inside_a_character)
     struct buf bytes CLOSED_BY(buf_release) = {0};
     dead_letters_append(&bytes, ENTRY_ACKS__OF_GROUP__DEAD,
                         &(struct dead_letters){.first = 6, .last = 6, .error = error});
-    struct span rest = buf_span(&bytes);
-    struct pb_field field;
-    ck_assert_int_eq(pb_next(&rest, &field), 1);
-    ck_assert_int_eq(group_dead_acks_field(&state, &field), 0);
+    struct entry_acks__of_group_view acks = entry_acks__of_group_view(buf_span(&bytes));
+    ck_assert_int_eq(group_dead_apply(&state, &acks), 0);
     ck_assert_uint_eq(strlen(dead_list_find(&state.dead.dying, 6)->error),
                       GROUP_DEAD_ERROR_MAX - 1);
 }
