@@ -2,7 +2,6 @@
  * remembers which streams had members there: only these streams are told when the link gets credit
  * or is lost. */
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/log.view.h"
@@ -24,23 +23,26 @@
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
 
-struct link_streams {
-    uint64_t link_id;
-    struct hash64 *streams; /* struct stream by log group */
-};
+static void links_free_one(void *ud)
+{
+    struct hash64 *streams = ud;
+    hash64_destroy(&streams);
+}
+
+void links_init(struct logd *self)
+{
+    self->links = owner_hash64(self->owner, links_free_one);
+}
 
 static void links_note(struct logd *self, const struct bus_link *link, struct stream *stream)
 {
-    uint64_t id = bus_link_id(link);
-    struct link_streams *entry = hash64_get(self->links, id);
-    if (entry == NULL) {
-        entry = MEM_NEW(struct link_streams);
-        entry->link_id = id;
-        entry->streams = hash64_new();
-        (void) hash64_put(self->links, id, entry); /* cannot fail: the ID was not in the table */
+    struct hash64 *streams = hash64_get(self->links, bus_link_id(link));
+    if (streams == NULL) {
+        streams = hash64_new();
+        (void) hash64_put(self->links, bus_link_id(link), streams); /* the ID is new */
     }
     /* the stream may be in the table already */
-    (void) hash64_put(entry->streams, stream->log_group, stream);
+    (void) hash64_put(streams, stream->log_group, stream);
 }
 
 /* --- requests for a stream --- */
@@ -183,20 +185,19 @@ void logd_on_down(void *ud, struct bus_link *link)
     append_link_down(self->append, link);
     ends_link_down(self, link);
     events_link_down(self->events, link);
-    struct link_streams *entry = hash64_remove(self->links, bus_link_id(link));
-    if (entry == NULL) {
+    struct hash64 *streams = hash64_remove(self->links, bus_link_id(link));
+    if (streams == NULL) {
         return;
     }
     size_t cursor = 0;
     struct stream *stream;
-    while ((stream = hash64_next(entry->streams, &cursor)) != NULL) {
+    while ((stream = hash64_next(streams, &cursor)) != NULL) {
         if (stream->groups != NULL) {
             groups_link_down(stream->groups, link);
             logd_mark_dirty(self, stream);
         }
     }
-    hash64_destroy(&entry->streams);
-    mem_free(entry);
+    hash64_destroy(&streams);
 }
 
 void logd_on_credit(void *ud, struct bus_link *link)
@@ -204,27 +205,12 @@ void logd_on_credit(void *ud, struct bus_link *link)
     struct logd *self = ud;
     events_link_ready(self->events, link);
     leads_on_credit(self->leads, link);
-    const struct link_streams *entry = hash64_get(self->links, bus_link_id(link));
+    const struct hash64 *streams = hash64_get(self->links, bus_link_id(link));
     size_t cursor = 0;
     struct stream *stream;
-    while (entry != NULL && (stream = hash64_next(entry->streams, &cursor)) != NULL) {
+    while (streams != NULL && (stream = hash64_next(streams, &cursor)) != NULL) {
         if (stream->groups != NULL) {
             groups_link_ready(stream->groups, link);
         }
     }
-}
-
-void links_destroy_all(struct logd *self)
-{
-    if (self->links == NULL) {
-        return;
-    }
-    size_t cursor = 0;
-    struct link_streams *entry;
-    while ((entry = hash64_next(self->links, &cursor)) != NULL) {
-        (void) hash64_remove(self->links, entry->link_id);
-        hash64_destroy(&entry->streams);
-        mem_free(entry);
-    }
-    hash64_destroy(&self->links);
 }

@@ -15,7 +15,7 @@
 #include "logd/catalog/confirm.h"
 #include "logd/cluster/fetch.h"
 #include "logd/cluster/fitness.h"
-#include "logd/consumers/elsewhere.h"
+#include "logd/consumers/remote.h"
 #include "logd/consumers/forward.h"
 #include "logd/consumers/groups.h"
 #include "logd/recovery/release.h"
@@ -107,7 +107,7 @@ static const struct handler HANDLERS[] = {
     [TYPE(LOG_FETCH)] = {AS_REQUEST | FROM_NODE | LENIENT, fetch_answer, &log_fetch_view_type},
     [TYPE(LOG_BURY)] = {AS_REQUEST | FROM_NODE, forward_answer},
     [TYPE(LOG_FORWARD)] = {AS_REQUEST | FROM_NODE, forward_answer},
-    [TYPE(LOG_PASS)] = {AS_REQUEST | FROM_NODE | LENIENT, elsewhere_pass, &log_pass_view_type},
+    [TYPE(LOG_PASS)] = {AS_REQUEST | FROM_NODE | LENIENT, remote_pass, &log_pass_view_type},
     [TYPE(LOG_FITNESS)] = {AS_REQUEST | FROM_NODE | LENIENT, fitness_answer,
                            &log_fitness_view_type},
     /* the catalogue and the object store */

@@ -28,7 +28,7 @@
 #include "logd/cluster/replicas.h"
 #include "logd/cluster/removed.h"
 #include "logd/cluster/stopped.h"
-#include "logd/consumers/elsewhere.h"
+#include "logd/consumers/remote.h"
 #include "logd/records/cold.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/forward.h"
@@ -41,7 +41,7 @@
 #include "logd/catalog/parking.h"
 #include "logd/stream/read_index.h"
 #include "logd/stream/last_keys.h"
-#include "logd/stream/pace.h"
+#include "logd/stream/read_rate.h"
 #include "logd/stream/ends.h"
 #include "logd/stream/readers.h"
 #include "logd/stream/rereader.h"
@@ -262,13 +262,13 @@ static void logd_turn_end(void *ud)
      * for the next turn. Otherwise this turn might never end. */
     struct list dirty;
     readers_turn(self->readers);
-    pace_begin_turn(self->pace);
+    read_rate_begin_turn(self->read_rate);
     list_take_all(&dirty, &self->dirty);
     struct list *node;
     while ((node = list_pop_front(&dirty)) != NULL) {
         logd_turn_stream(self, LIST_ENTRY(node, struct stream, dirty_link));
     }
-    pace_end_turn(self->pace);
+    read_rate_end_turn(self->read_rate);
     logd_turn_neighbours(self);
     events_flush(self->events);
     logd_send_now(self); /* followers write while this thread does */
@@ -307,7 +307,7 @@ static void logd_turn_end(void *ud)
 
 static void logd_save(struct logd *self)
 {
-    int error = state_save(self->state, loop_now_ms(self->loop));
+    int error = database_save(self->database, loop_now_ms(self->loop));
     if (error != 0) {
         logd_fail(self, "database failed", err_name(error));
     }
@@ -325,7 +325,7 @@ static void logd_age_caches(struct logd *self)
 
 static bool logd_has_chores(const struct logd *self)
 {
-    return state_is_dirty(self->state) || self->has_removed || self->has_damage ||
+    return database_is_dirty(self->database) || self->has_removed || self->has_damage ||
            sealer_waits(self->sealer) || cold_bytes(self->cold) != 0 ||
            tail_bytes(self->tail) > self->options.tail_bytes / 8 || !list_is_empty(&self->configs);
 }
@@ -592,8 +592,8 @@ static void logd_start_clock(struct logd *self, bool found)
 static int logd_load_state(struct logd *self)
 {
     bool rebuilt = false;
-    int error = state_open(self, self->options.data_dir, self->options.db_cache_bytes, &rebuilt,
-                           &self->state);
+    int error = database_open(self, self->options.data_dir, self->options.db_cache_bytes, &rebuilt,
+                              &self->database);
     if (error == 0 && rebuilt) {
         log_warn("the database was damaged",
                  "dir=%s/db action=\"rebuilt from the journal, without the message IDs of removed "
@@ -601,9 +601,9 @@ static int logd_load_state(struct logd *self)
                  self->options.data_dir);
     }
     if (error == 0) {
-        error = state_load(self->state);
+        error = database_load(self->database);
     }
-    return error == 0 ? ids_cold_load(self->ids, state_bdb(self->state)) : error;
+    return error == 0 ? ids_cold_load(self->ids, database_bdb(self->database)) : error;
 }
 
 /* Drop what was loaded before the database was found to be damaged. */
@@ -629,7 +629,7 @@ static int logd_open_data(struct logd *self)
     }
     /* the damage was found while reading: opening the database again rebuilds it */
     if (error == ERR_CORRUPT) {
-        state_close(&self->state);
+        database_close(&self->database);
         logd_forget_streams(self);
         error = logd_load_state(self);
     }
@@ -652,6 +652,8 @@ static struct logd *logd_new(const struct logd_options *options)
     self->loop = options->loop;
     self->bus = options->bus;
     self->time = options->time != NULL ? options->time : timesource_system();
+    self->owner = owner_new(self->loop);
+    self->workers = owner_new(self->loop);
     self->dir_fd = -1;
     self->lock_fd = -1;
     list_init(&self->dirty);
@@ -660,45 +662,46 @@ static struct logd *logd_new(const struct logd_options *options)
     list_init(&self->unsaved_control);
     list_init(&self->unsaved_offsets);
     logd_flushes_init(self);
-    wheel_timer_init(&self->save_timer, logd_on_save_timer, self);
-    wheel_timer_init(&self->ready_timer, logd_on_ready_timer, self);
-    wheel_timer_init(&self->clock_timer, logd_on_clock_timer, self);
+    owner_timer(self->owner, &self->save_timer, logd_on_save_timer, self);
+    owner_timer(self->owner, &self->ready_timer, logd_on_ready_timer, self);
+    owner_timer(self->owner, &self->clock_timer, logd_on_clock_timer, self);
     logd_make_counters(self);
     self->streams = hash64_new();
     self->stream_ids = hash_new();
-    self->links = hash64_new();
+    links_init(self);
     self->groups = group_index_new();
     self->tail = tail_new(options->tail_bytes);
     self->members = members_new();
     self->neighbours = neighbours_new(self);
     self->handover = handover_new(self);
     self->fitness = fitness_new(self);
-    self->clocks = clocks_new();
+    self->clocks = clocks_new(self);
     self->leads = leads_new(self);
     self->fetcher = fetcher_new(self);
     self->repairer = repairer_new(self);
     self->regroup = regroup_new(self);
-    self->reports = reports_new(self);
-    self->survivors = survivors_new(self);
-    self->removed = hash64_new();
-    self->append = append_new(self);
+    self->removed = owner_hash64(self->owner, mem_free);
     self->ids = ids_pool_new(self, options->ids_bytes);
     self->readers = readers_new(self);
     self->read_index = read_index_new(self);
-    self->pace = pace_new(self);
+    self->read_rate = read_rate_new(self);
     self->last_keys = last_keys_pool_new(self);
     self->parking = parking_new(self);
     self->retention = retention_new(self);
     self->release = release_new(self);
     self->sealer = sealer_new(self);
-    self->wants = wants_new();
+    self->wants = wants_new(self);
     self->shipper = shipper_new(self);
     self->gatherer = gatherer_new(self);
     self->lag = lag_new(self);
     self->events = events_new(self, stream_path, stream_reports);
-    self->elsewheres = elsewheres_new(self);
+    self->remote_streams = remote_streams_new(self);
     self->deadletter = deadletter_new(self);
-    self->forwarder = forwarder_new(self, self->elsewheres);
+    self->forwarder = forwarder_new(self, self->remote_streams);
+    /* Parts end in reverse order. These must end before the gatherer and the forwarder. */
+    self->pending_repairs = pending_repairs_new(self);
+    self->reports = reports_new(self);
+    self->append = append_new(self);
     return self;
 }
 
@@ -760,58 +763,25 @@ void logd_close(struct logd **self)
     }
     loop_fd_remove(&logd->journal_watch);
     if (logd->recovered && !logd->failed) {
-        int error = state_save_all(logd->state);
+        int error = database_save_all(logd->database);
         if (error != 0) {
             log_error("the database cannot be saved",
                       "error=%s action=\"the journal is replayed at the next start\"",
                       err_name(error));
         }
     }
-    catalog_client_destroy(&logd->catalog);
-    parking_destroy(&logd->parking);
-    reports_destroy(&logd->reports);
-    survivors_destroy(&logd->survivors);
-    gatherer_destroy(&logd->gatherer);
-    release_destroy(&logd->release);
-    sealer_destroy(&logd->sealer);
-    rereader_destroy(&logd->rereader);
-    lag_destroy(&logd->lag);
-    shipper_destroy(&logd->shipper);
-    wants_destroy(&logd->wants);
+    owner_destroy(&logd->workers);
     journal_close(&logd->journal);
     tail_shrink(logd->tail, 0); /* dropping everything at once is faster than stream by stream */
     streams_destroy_all(logd);
-    append_destroy(&logd->append);
-    forwarder_destroy(&logd->forwarder);
-    deadletter_destroy(&logd->deadletter);
-    ids_pool_destroy(&logd->ids);
-    readers_destroy(&logd->readers);
-    read_index_destroy(&logd->read_index);
-    pace_destroy(&logd->pace);
-    last_keys_pool_destroy(&logd->last_keys);
-    retention_destroy(&logd->retention);
-    links_destroy_all(logd);
     replica_set_destroy(&logd->replicas);
-    regroup_destroy(&logd->regroup);
-    removed_release(logd);
-    fetcher_destroy(&logd->fetcher);
-    repairer_destroy(&logd->repairer);
-    neighbours_destroy(&logd->neighbours);
-    leads_destroy(&logd->leads);
-    handover_destroy(&logd->handover);
-    fitness_destroy(&logd->fitness);
-    clocks_destroy(&logd->clocks);
+    owner_destroy(&logd->owner); /* its parts may still use the chunks and the database */
     cold_destroy(&logd->cold);
     chunks_close(&logd->chunks);
     tail_destroy(&logd->tail);
     members_destroy(&logd->members);
-    events_destroy(&logd->events);
     group_index_destroy(&logd->groups);
-    state_close(&logd->state);
-    wheel_cancel(loop_wheel(logd->loop), &logd->flush_timer);
-    wheel_cancel(loop_wheel(logd->loop), &logd->save_timer);
-    wheel_cancel(loop_wheel(logd->loop), &logd->ready_timer);
-    wheel_cancel(loop_wheel(logd->loop), &logd->clock_timer);
+    database_close(&logd->database);
     steady_close(&logd->steady);
     heap_release(&logd->flushes);
     buf_release(&logd->scratch);

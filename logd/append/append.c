@@ -25,13 +25,26 @@
 
 enum { APPEND_POOL_MAX = 1024 };
 
+static void append_on_end(void *ud)
+{
+    struct append *self = ud;
+    LIST_FOREACH (&self->waiting, node) {
+        publish_free(self, LIST_ENTRY(node, struct publish, link));
+    }
+    LIST_FOREACH (&self->pool, node) {
+        mem_free(LIST_ENTRY(node, struct publish, link));
+    }
+    mem_free(self->marks);
+}
+
 struct append *append_new(struct logd *logd)
 {
-    struct append *self = MEM_NEW(struct append);
+    struct append *self = OWNER_NEW(logd->owner, struct append);
     self->logd = logd;
     list_init(&self->waiting);
     list_init(&self->holding);
     list_init(&self->pool);
+    owner_on_end(logd->owner, append_on_end, self);
     return self;
 }
 
@@ -67,21 +80,6 @@ void publish_free(struct append *self, struct publish *publish)
     } else {
         mem_free(publish);
     }
-}
-
-void append_destroy(struct append **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    LIST_FOREACH (&(*self)->waiting, node) {
-        publish_free(*self, LIST_ENTRY(node, struct publish, link));
-    }
-    LIST_FOREACH (&(*self)->pool, node) {
-        mem_free(LIST_ENTRY(node, struct publish, link));
-    }
-    mem_free((*self)->marks);
-    MEM_FREE(*self);
 }
 
 uint64_t append_open_count(const struct append *self)

@@ -16,7 +16,6 @@ struct logd;
 struct stream;
 
 struct append *append_new(struct logd *logd);
-void append_destroy(struct append **self);
 
 /* Handle BUS_LOG_PUBLISH. Answers now or later, and keeps the message's credit until then. */
 void append_handle(struct append *self, struct bus_link *link, struct bus_message *message,

@@ -29,24 +29,11 @@ struct clocks {
     int64_t highest_us;
 };
 
-struct clocks *clocks_new(void)
+struct clocks *clocks_new(struct logd *logd)
 {
-    struct clocks *self = MEM_NEW(struct clocks);
-    self->others = hash64_new();
+    struct clocks *self = OWNER_NEW(logd->owner, struct clocks);
+    self->others = owner_hash64(logd->owner, mem_free);
     return self;
-}
-
-void clocks_destroy(struct clocks **self)
-{
-    struct other *other;
-    if (*self == NULL) {
-        return;
-    }
-    for (size_t cursor = 0; (other = hash64_next((*self)->others, &cursor)) != NULL;) {
-        mem_free(other);
-    }
-    hash64_destroy(&(*self)->others);
-    MEM_FREE(*self);
 }
 
 void clocks_note(struct clocks *self, uint32_t node, uint64_t real_us, uint64_t from_us,

@@ -13,8 +13,7 @@ struct logd;
 
 enum { CLOCKS_TOLERATED_S = 60 };
 
-struct clocks *clocks_new(void);
-void clocks_destroy(struct clocks **self); /* accepts NULL */
+struct clocks *clocks_new(struct logd *logd);
 
 /* The node's wall clock showed `real_us` at some moment between these two times of this node's
  * steady clock. */

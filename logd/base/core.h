@@ -22,44 +22,11 @@
 #include "common/run/loop.h"
 #include "common/run/metrics.h"
 #include "common/replica/replica.h"
+#include "common/run/owner.h"
 #include "common/store/journal.h"
 #include "common/wire/batch.h"
 #include "common/wire/mode.h"
 #include "logd/base/logd.h"
-
-struct append;
-struct catalog_client;
-struct chunks;
-struct clocks;
-struct cold;
-struct read_index;
-struct deadletter;
-struct events;
-struct fetcher;
-struct fitness;
-struct forwarder;
-struct freshness;
-struct repairer;
-struct group_index;
-struct ids_pool;
-struct lag;
-struct last_keys_pool;
-struct leads;
-struct neighbours;
-struct parking;
-struct readers;
-struct rereader;
-struct regroup;
-struct gatherer;
-struct release;
-struct retention;
-struct sealer;
-struct state;
-struct steady;
-struct stream_listeners;
-struct shipper;
-struct tail;
-struct wants;
 
 enum {
     LOGD_CATALOG_WAIT_MS = 2000,
@@ -161,6 +128,10 @@ struct logd {
     const struct stream_listeners *listeners;
     struct loop *loop;
     struct bus *bus;
+    /* `owner` has the memory and the timers of all parts. A part that uses the journal or the
+ * streams on its own, perhaps in a thread, gives its end function to `workers` instead. */
+    struct owner *owner;
+    struct owner *workers;
     const struct timesource *time;
     struct steady *steady;
     struct logd_counters count;
@@ -185,12 +156,12 @@ struct logd {
     struct regroup *regroup;
     struct gatherer *gatherer;
     struct reports *reports;
-    struct survivors *survivors;
+    struct pending_repairs *pending_repairs;
     struct hash64 *removed; /* see cluster/removed.h */
     bool has_removed;       /* this list has changed since it was written */
     bool has_given_up;      /* a stream may be in STREAM_GIVEN_UP */
     bool is_removing;       /* this node is being removed from the cluster */
-    struct state *state;
+    struct database *database;
     /* struct stream by log group; never removed while the daemon runs */
     struct hash64 *streams;
     struct hash *stream_ids; /* all streams by stream ID */
@@ -206,7 +177,7 @@ struct logd {
     struct list end_watchers; /* see stream/ends.h */
     struct read_index *read_index;
     struct last_keys_pool *last_keys;
-    struct pace *pace;
+    struct read_rate *read_rate;
     struct parking *parking;
     struct retention *retention;
     struct release *release;
@@ -220,12 +191,12 @@ struct logd {
     struct catalog_progress catalog_progress;
     struct freshness *freshness; /* belongs to `catalog`; NULL without it */
     struct events *events;
-    struct elsewheres *elsewheres;
+    struct remote_streams *remote_streams;
     struct deadletter *deadletter;
     struct forwarder *forwarder;
     uint64_t outbox_bytes; /* memory of the outboxes of all streams */
     bool has_outboxes;     /* it has led a stream with transactions since it started */
-    /* struct link_streams by link id: the streams that had members of that link */
+    /* by link id: a table of the streams that had members of that link, by log group */
     struct hash64 *links;
 
     struct list dirty;   /* streams with work at the end of this turn */
@@ -291,7 +262,7 @@ void logd_flushes_init(struct logd *self);
  * left to do. */
 void logd_start_saving(struct logd *self);
 
-void links_destroy_all(struct logd *self);
+void links_init(struct logd *self);
 
 /* Write the cluster's id into the data directory, unless it has another one. Returns 0,
  * ERR_WRONG_CLUSTER or ERR_IO. */

@@ -42,16 +42,6 @@ struct events {
     struct buf one; /* the current event, encoded */
 };
 
-struct events *events_new(struct logd *logd, events_path_fn *path_of, events_reports_fn *reports)
-{
-    struct events *self = MEM_NEW(struct events);
-    self->logd = logd;
-    self->path_of = path_of;
-    self->reports = reports;
-    list_init(&self->watchers);
-    return self;
-}
-
 static void watcher_destroy(struct events *self, struct watcher *watcher)
 {
     list_remove(&watcher->node);
@@ -63,17 +53,24 @@ static void watcher_destroy(struct events *self, struct watcher *watcher)
     self->count--;
 }
 
-void events_destroy(struct events **self)
+static void events_on_end(void *ud)
 {
-    struct events *events = *self;
-    if (events == NULL) {
-        return;
+    struct events *self = ud;
+    LIST_FOREACH (&self->watchers, node) {
+        watcher_destroy(self, LIST_ENTRY(node, struct watcher, node));
     }
-    LIST_FOREACH (&events->watchers, node) {
-        watcher_destroy(events, LIST_ENTRY(node, struct watcher, node));
-    }
-    buf_release(&events->one);
-    MEM_FREE(*self);
+    buf_release(&self->one);
+}
+
+struct events *events_new(struct logd *logd, events_path_fn *path_of, events_reports_fn *reports)
+{
+    struct events *self = OWNER_NEW(logd->owner, struct events);
+    self->logd = logd;
+    self->path_of = path_of;
+    self->reports = reports;
+    list_init(&self->watchers);
+    owner_on_end(logd->owner, events_on_end, self);
+    return self;
 }
 
 /* --- sending --- */

@@ -21,7 +21,6 @@ typedef struct span events_path_fn(const struct stream *stream);
 /* `reports` says whether this replica is the one that reports what happens to the stream now. */
 typedef bool events_reports_fn(const struct stream *stream);
 struct events *events_new(struct logd *logd, events_path_fn *path_of, events_reports_fn *reports);
-void events_destroy(struct events **self);
 
 /* Zeroed fields are absent. Spans are borrowed for the call. */
 struct event {

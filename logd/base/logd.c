@@ -79,7 +79,7 @@ void logd_start_saving(struct logd *self)
 {
     if (!wheel_timer_is_running(&self->save_timer)) {
         loop_timer_start(self->loop, &self->save_timer, self->options.save_ms);
-    } else if (self->state != NULL && self->unsaved_bytes >= STATE_CONTROL_BYTES_MAX &&
+    } else if (self->database != NULL && self->unsaved_bytes >= STATE_CONTROL_BYTES_MAX &&
                self->save_timer.due_ms > loop_now_ms(self->loop)) {
         loop_timer_start(self->loop, &self->save_timer, 0);
     }

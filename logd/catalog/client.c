@@ -21,7 +21,7 @@
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/consumers/dead_move.h"
-#include "logd/consumers/elsewhere.h"
+#include "logd/consumers/remote.h"
 #include "logd/consumers/groups.h"
 #include "logd/txn/outputs.h"
 #include "logd/stream/group_index.h"
@@ -98,52 +98,46 @@ static void catalog_on_freshness(void *ud)
     }
 }
 
+static void catalog_client_on_end(void *ud)
+{
+    struct catalog_client *self = ud;
+    if (self->logd->bus != NULL) {
+        bus_request_cancel(self->logd->bus, self->request);
+    }
+    struct buf *told;
+    for (size_t at = 0; (told = hash64_next(self->later, &at)) != NULL;) {
+        later_free(told);
+    }
+    hash64_destroy(&self->later);
+    freshness_destroy(&self->logd->freshness);
+    hash64_destroy(&self->progress->log_groups);
+    hash64_destroy(&self->named_streams);
+    hash64_destroy(&self->named_groups);
+    self->logd->catalog = NULL;
+}
+
 struct catalog_client *catalog_client_new(struct logd *logd, const char *peer)
 {
-    struct catalog_client *self = MEM_NEW(struct catalog_client);
+    struct catalog_client *self = OWNER_NEW(logd->owner, struct catalog_client);
     self->logd = logd;
     self->progress = &logd->catalog_progress;
     self->progress->log_groups = hash64_new();
-    wheel_timer_init(&self->retry, catalog_on_retry, self);
-    wheel_timer_init(&self->later_timer, catalog_on_later, self);
+    owner_timer(logd->owner, &self->retry, catalog_on_retry, self);
+    owner_timer(logd->owner, &self->later_timer, catalog_on_later, self);
     self->later = hash64_new();
     logd->freshness = freshness_new(&(struct freshness_options){
         .loop = logd->loop,
         .bus = logd->bus,
         .is_logd = true,
-        .revision = state_revision(logd->state),
+        .revision = database_revision(logd->database),
         .on_change = catalog_on_freshness,
         .ud = logd,
     });
     self->deleted = deleted_new(logd);
     self->peer = bus_connect(logd->bus, peer);
     self->grace = grace_new(logd, self->peer);
+    owner_on_end(logd->workers, catalog_client_on_end, self);
     return self;
-}
-
-void catalog_client_destroy(struct catalog_client **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    struct catalog_client *client = *self;
-    if (client->logd->bus != NULL) {
-        bus_request_cancel(client->logd->bus, client->request);
-    }
-    wheel_cancel(loop_wheel(client->logd->loop), &client->retry);
-    wheel_cancel(loop_wheel(client->logd->loop), &client->later_timer);
-    struct buf *told;
-    for (size_t at = 0; (told = hash64_next(client->later, &at)) != NULL;) {
-        later_free(told);
-    }
-    hash64_destroy(&client->later);
-    deleted_destroy(&client->deleted);
-    grace_destroy(&client->grace);
-    freshness_destroy(&client->logd->freshness);
-    hash64_destroy(&client->progress->log_groups);
-    hash64_destroy(&client->named_streams);
-    hash64_destroy(&client->named_groups);
-    MEM_FREE(*self);
 }
 
 uint64_t catalog_client_revision(const struct catalog_client *self)
@@ -349,9 +343,9 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
                          CATALOG_LATER_MS + hash64_count(self->later) / 4);
     }
     if (place != PLACE_ALONE) {
-        elsewhere_put(logd->elsewheres, told.log_group, path, bytes, self->node);
+        remote_put(logd->remote_streams, told.log_group, path, bytes, self->node);
     } else {
-        elsewhere_remove(logd->elsewheres, told.log_group);
+        remote_remove(logd->remote_streams, told.log_group);
     }
     if (next != PLACE_OPENS || place == PLACE_ELSEWHERE) {
         if (place == PLACE_ELSEWHERE) {
@@ -379,7 +373,7 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
         return;
     }
     place_begin(stream, bytes, self->node);
-    survivors_take(logd->survivors, stream, bytes, self->node);
+    pending_repairs_take(logd->pending_repairs, stream, bytes, self->node);
     LOCAL_BUF(packed);
     config_pack(&packed, &told, path);
     const struct buf *current = stream->wanted.size != 0 ? &stream->wanted : &stream->config;
@@ -429,7 +423,7 @@ static void catalog_delete_stream(struct catalog_client *self, uint64_t log_grou
 {
     later_free(hash64_remove(self->later, log_group));
     (void) hash64_remove(self->progress->log_groups, log_group); /* it may be absent */
-    elsewhere_remove(self->logd->elsewheres, log_group);
+    remote_remove(self->logd->remote_streams, log_group);
     struct stream *stream = streams_find(self->logd, log_group);
     if (stream != NULL) {
         deleted_add(self->deleted, stream);
@@ -490,7 +484,7 @@ static void catalog_begin_snapshot(struct catalog_client *self)
  * everything that logd knows. */
 static bool catalog_may_forget(const struct catalog_client *self, uint64_t revision)
 {
-    uint64_t seen = state_revision(self->logd->state);
+    uint64_t seen = database_revision(self->logd->database);
     if (hash64_count(self->logd->streams) == 0) {
         return true; /* there is nothing to delete */
     }
@@ -520,7 +514,7 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
     struct logd *logd = self->logd;
     self->progress->went_back = !catalog_may_forget(self, revision);
     if (!self->progress->went_back) {
-        elsewhere_keep(logd->elsewheres, self->named_streams);
+        remote_keep(logd->remote_streams, self->named_streams);
         size_t cursor = 0;
         struct stream *stream;
         while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {
@@ -655,8 +649,8 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
         if (head.revision > self->progress->revision) {
             self->progress->revision = head.revision;
         }
-        if (head.revision > state_revision(logd->state)) {
-            state_set_revision(logd->state, head.revision);
+        if (head.revision > database_revision(logd->database)) {
+            database_set_revision(logd->database, head.revision);
         }
         self->progress->has_read = true;
         catalog_tell_ready(self);

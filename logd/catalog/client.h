@@ -16,7 +16,6 @@ struct stream;
 
 /* Connect to `peer` ("raftd-0") and watch it. */
 struct catalog_client *catalog_client_new(struct logd *logd, const char *peer);
-void catalog_client_destroy(struct catalog_client **self);
 
 /* A session began or ended. Call it before anything is sent there. Accepts NULL. */
 void catalog_client_on_up(struct catalog_client *self, struct bus_link *link);

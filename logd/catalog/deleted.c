@@ -109,24 +109,9 @@ void deleted_add(struct deleted *self, struct stream *stream)
 
 struct deleted *deleted_new(struct logd *logd)
 {
-    struct deleted *self = MEM_NEW(struct deleted);
+    struct deleted *self = OWNER_NEW(logd->owner, struct deleted);
     self->logd = logd;
-    self->streams = hash64_new();
-    wheel_timer_init(&self->timer, on_timer, self);
+    self->streams = owner_hash64(logd->owner, mem_free);
+    owner_timer(logd->owner, &self->timer, on_timer, self);
     return self;
-}
-
-void deleted_destroy(struct deleted **self)
-{
-    struct waiting *waiting;
-    if (*self == NULL) {
-        return;
-    }
-    for (size_t at = 0; (waiting = hash64_next((*self)->streams, &at)) != NULL;) {
-        (void) hash64_remove((*self)->streams, waiting->stream->log_group); /* it is `waiting` */
-        mem_free(waiting);
-    }
-    hash64_destroy(&(*self)->streams);
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    MEM_FREE(*self);
 }

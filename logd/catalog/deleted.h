@@ -12,7 +12,6 @@ struct logd;
 struct stream;
 
 struct deleted *deleted_new(struct logd *logd);
-void deleted_destroy(struct deleted **self); /* accepts NULL */
 
 /* The catalogue has deleted the stream for good. May be called again. */
 void deleted_add(struct deleted *self, struct stream *stream);

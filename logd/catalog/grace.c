@@ -130,14 +130,8 @@ void grace_look(struct grace *self)
 
 struct grace *grace_new(struct logd *logd, struct bus_peer *raftd)
 {
-    struct grace *self = MEM_NEW(struct grace);
+    struct grace *self = OWNER_NEW(logd->owner, struct grace);
     *self = (struct grace){.logd = logd, .raftd = raftd};
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(logd->owner, &self->timer, on_timer, self);
     return self;
-}
-
-void grace_destroy(struct grace **self)
-{
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    MEM_FREE(*self);
 }

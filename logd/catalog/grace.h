@@ -15,7 +15,6 @@ struct grace;
 struct logd;
 
 struct grace *grace_new(struct logd *logd, struct bus_peer *raftd);
-void grace_destroy(struct grace **self);
 
 /* A stream has begun its grace period. */
 void grace_look(struct grace *self);

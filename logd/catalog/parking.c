@@ -103,25 +103,22 @@ static void parking_on_timer(struct wheel_timer *timer, void *ud)
     parking_start_timer(self);
 }
 
-struct parking *parking_new(struct logd *logd)
+static void parking_on_end(void *ud)
 {
-    struct parking *self = MEM_NEW(struct parking);
-    self->logd = logd;
-    list_init(&self->parked);
-    wheel_timer_init(&self->timer, parking_on_timer, self);
-    return self;
+    struct parking *self = ud;
+    LIST_FOREACH (&self->parked, node) {
+        parking_free(self, LIST_ENTRY(node, struct parked, link));
+    }
 }
 
-void parking_destroy(struct parking **self)
+struct parking *parking_new(struct logd *logd)
 {
-    if (*self == NULL) {
-        return;
-    }
-    LIST_FOREACH (&(*self)->parked, node) {
-        parking_free(*self, LIST_ENTRY(node, struct parked, link));
-    }
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    MEM_FREE(*self);
+    struct parking *self = OWNER_NEW(logd->owner, struct parking);
+    self->logd = logd;
+    list_init(&self->parked);
+    owner_timer(logd->owner, &self->timer, parking_on_timer, self);
+    owner_on_end(logd->workers, parking_on_end, self);
+    return self;
 }
 
 static void parking_add(struct parking *self, struct bus_link *link, struct bus_message *message,

@@ -13,7 +13,6 @@ struct parking;
 struct stream;
 
 struct parking *parking_new(struct logd *logd);
-void parking_destroy(struct parking **self);
 
 /* Keep a request for an unknown stream until logd has seen this `revision` of the catalogue, then
  * pass the request to logd_dispatch again. With `revision` 0 it is only kept if the stream may be

@@ -491,27 +491,23 @@ void fetch_begin(struct fetcher *self, struct stream *stream)
     }
 }
 
+static void fetcher_on_end(void *ud)
+{
+    struct fetcher *self = ud;
+    LIST_FOREACH (&self->fetches, node) {
+        fetch_end(LIST_ENTRY(node, struct fetch, link));
+    }
+}
+
 struct fetcher *fetcher_new(struct logd *logd)
 {
-    struct fetcher *self = MEM_NEW(struct fetcher);
+    struct fetcher *self = OWNER_NEW(logd->owner, struct fetcher);
     self->logd = logd;
     self->filler = filler_new(logd);
     list_init(&self->fetches);
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(logd->owner, &self->timer, on_timer, self);
+    owner_on_end(logd->owner, fetcher_on_end, self);
     return self;
-}
-
-void fetcher_destroy(struct fetcher **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    LIST_FOREACH (&(*self)->fetches, node) {
-        fetch_end(LIST_ENTRY(node, struct fetch, link));
-    }
-    filler_destroy(&(*self)->filler);
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    MEM_FREE(*self);
 }
 
 static void on_asked(void *ud, enum bus_outcome outcome, const struct bus_message *reply)

@@ -20,7 +20,6 @@ struct logd;
 struct stream;
 
 struct fetcher *fetcher_new(struct logd *logd);
-void fetcher_destroy(struct fetcher **self); /* accepts NULL */
 
 /* The stream's replica lacks entries (replica_handlers.behind). */
 void fetch_begin(struct fetcher *self, struct stream *stream);

@@ -118,21 +118,20 @@ struct filler {
     int error;                 /* and why */
 };
 
-struct filler *filler_new(struct logd *logd)
+static void filler_on_end(void *ud)
 {
-    struct filler *self = MEM_NEW(struct filler);
-    self->logd = logd;
-    self->number = 1;
-    return self;
+    struct filler *self = ud;
+    job_destroy(&self->job);
+    buf_release(&self->held);
 }
 
-void filler_destroy(struct filler **self)
+struct filler *filler_new(struct logd *logd)
 {
-    if (*self != NULL) {
-        job_destroy(&(*self)->job);
-        buf_release(&(*self)->held);
-        MEM_FREE(*self);
-    }
+    struct filler *self = OWNER_NEW(logd->owner, struct filler);
+    self->logd = logd;
+    self->number = 1;
+    owner_on_end(logd->owner, filler_on_end, self);
+    return self;
 }
 
 bool filler_begin(struct filler *self, const struct fill *fill)

@@ -43,7 +43,6 @@ int fill_take_heads(const struct fill *self, const struct stream *stream, uint64
 
 struct filler; /* makes the chunk files; one for all streams */
 struct filler *filler_new(struct logd *logd);
-void filler_destroy(struct filler **self); /* accepts NULL */
 
 /* Streams write one after the other. May this one write now? If so, it must go on until it lacks
  * nothing, and then call filler_pass. */

@@ -248,28 +248,24 @@ void fitness_on_down(struct fitness *self, const struct bus_link *link)
 
 /* --- life --- */
 
-struct fitness *fitness_new(struct logd *logd)
+static void fitness_on_end(void *ud)
 {
-    struct fitness *self = MEM_NEW(struct fitness);
-    self->logd = logd;
-    self->peers = hash64_new();
-    disk_watch_init(&self->disk, logd->loop);
-    wheel_timer_init(&self->timer, on_timer, self);
-    return self;
-}
-
-void fitness_destroy(struct fitness **self)
-{
+    struct fitness *self = ud;
     struct peer *peer;
-    if (*self == NULL) {
-        return;
-    }
-    for (size_t cursor = 0; (peer = hash64_next((*self)->peers, &cursor)) != NULL;) {
+    for (size_t cursor = 0; (peer = hash64_next(self->peers, &cursor)) != NULL;) {
         peer_cancel(peer);
         mem_free(peer);
     }
-    hash64_destroy(&(*self)->peers);
-    disk_watch_release(&(*self)->disk);
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    MEM_FREE(*self);
+    disk_watch_release(&self->disk);
+}
+
+struct fitness *fitness_new(struct logd *logd)
+{
+    struct fitness *self = OWNER_NEW(logd->owner, struct fitness);
+    self->logd = logd;
+    self->peers = owner_hash64(logd->owner, NULL);
+    disk_watch_init(&self->disk, logd->loop);
+    owner_timer(logd->owner, &self->timer, on_timer, self);
+    owner_on_end(logd->owner, fitness_on_end, self);
+    return self;
 }

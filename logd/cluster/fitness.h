@@ -17,7 +17,6 @@ struct logd;
 enum { FITNESS_OLD_CATALOG = 1, FITNESS_SLOW_DISK = 2, FITNESS_FULL_DISK = 4 };
 
 struct fitness *fitness_new(struct logd *logd);
-void fitness_destroy(struct fitness **self); /* accepts NULL */
 
 /* This logd has the problem, or no longer has it. Problems of the disk are found by fitness_turn. */
 void fitness_set(struct fitness *self, unsigned problem, bool has_it);

@@ -6,7 +6,6 @@
 #include <inttypes.h>
 #include <limits.h>
 
-#include "common/base/mem.h"
 #include "common/bus/bus.h"
 #include "common/replica/replica.h"
 #include "common/wire/catalog.view.h"
@@ -312,20 +311,18 @@ bool handover_has_left(const struct handover *self)
 
 /* --- life --- */
 
-struct handover *handover_new(struct logd *logd)
+static void handover_on_end(void *ud)
 {
-    struct handover *self = MEM_NEW(struct handover);
-    self->logd = logd;
-    self->drained = hash64_new();
-    wheel_timer_init(&self->timer, on_timer, self);
-    return self;
+    struct handover *self = ud;
+    hash64_destroy(&self->drained);
 }
 
-void handover_destroy(struct handover **self)
+struct handover *handover_new(struct logd *logd)
 {
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-        hash64_destroy(&(*self)->drained);
-        MEM_FREE(*self);
-    }
+    struct handover *self = OWNER_NEW(logd->owner, struct handover);
+    self->logd = logd;
+    self->drained = hash64_new();
+    owner_timer(logd->owner, &self->timer, on_timer, self);
+    owner_on_end(logd->owner, handover_on_end, self);
+    return self;
 }

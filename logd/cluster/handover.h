@@ -19,7 +19,6 @@ struct handover;
 struct logd;
 
 struct handover *handover_new(struct logd *logd);
-void handover_destroy(struct handover **self); /* accepts NULL */
 
 /* The node that should lead this stream (replica_handlers.first_node). */
 uint32_t handover_first_node(void *group_ud);

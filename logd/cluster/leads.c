@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "common/base/buf.h"
-#include "common/base/mem.h"
 #include "common/bus/bus.h"
 #include "common/replica/voters.h"
 #include "common/wire/bus.pb-c.h"
@@ -27,21 +26,12 @@ struct leads {
 
 struct leads *leads_new(struct logd *logd)
 {
-    struct leads *self = MEM_NEW(struct leads);
+    struct leads *self = OWNER_NEW(logd->owner, struct leads);
     self->logd = logd;
-    self->owed = hash64_new();
-    self->told = hash64_new();
+    self->owed = owner_hash64(logd->owner, NULL);
+    self->told = owner_hash64(logd->owner, NULL);
+    owner_buf(logd->owner, &self->changes);
     return self;
-}
-
-void leads_destroy(struct leads **self)
-{
-    if (*self != NULL) {
-        buf_release(&(*self)->changes);
-        hash64_destroy(&(*self)->owed);
-        hash64_destroy(&(*self)->told);
-        MEM_FREE(*self);
-    }
 }
 
 static void put_stream(struct buf *out, const struct stream *stream, bool leads, bool has_in_sync)

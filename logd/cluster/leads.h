@@ -13,7 +13,6 @@ struct logd;
 struct stream;
 
 struct leads *leads_new(struct logd *logd);
-void leads_destroy(struct leads **self); /* accepts NULL */
 
 /* This logd begins to lead the stream, or stops. Frontds are told at the end of the turn. */
 void leads_put(struct leads *self, const struct stream *stream, bool leads);

@@ -67,36 +67,31 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     replica_set_advance(self->logd->replicas, loop_now_us(self->logd->loop));
 }
 
-struct neighbours *neighbours_new(struct logd *logd)
+static void neighbours_on_end(void *ud)
 {
-    struct neighbours *self = MEM_NEW(struct neighbours);
-    self->logd = logd;
-    self->nodes = hash64_new();
-    self->partners = partners_new(logd);
-    wheel_timer_init(&self->timer, on_timer, self);
-    return self;
-}
-
-void neighbours_destroy(struct neighbours **self)
-{
-    if (*self == NULL) {
-        return;
-    }
+    struct neighbours *self = ud;
     size_t cursor = 0;
     struct neighbour *neighbour;
-    while ((neighbour = hash64_next((*self)->nodes, &cursor)) != NULL) {
-        (void) hash64_remove((*self)->nodes, neighbour->node);
-        backlog_release(&neighbour->backlog, (*self)->logd->bus);
+    while ((neighbour = hash64_next(self->nodes, &cursor)) != NULL) {
+        (void) hash64_remove(self->nodes, neighbour->node);
+        backlog_release(&neighbour->backlog, self->logd->bus);
         buf_release(&neighbour->out);
         buf_release(&neighbour->copies);
         mem_free(neighbour);
     }
-    hash64_destroy(&(*self)->nodes);
-    old_copy_close(&(*self)->old_copy);
-    partners_destroy(&(*self)->partners);
-    buf_release(&(*self)->early);
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    MEM_FREE(*self);
+    old_copy_close(&self->old_copy);
+    buf_release(&self->early);
+}
+
+struct neighbours *neighbours_new(struct logd *logd)
+{
+    struct neighbours *self = OWNER_NEW(logd->owner, struct neighbours);
+    self->logd = logd;
+    self->nodes = owner_hash64(logd->owner, NULL);
+    self->partners = partners_new(logd);
+    owner_timer(logd->owner, &self->timer, on_timer, self);
+    owner_on_end(logd->owner, neighbours_on_end, self);
+    return self;
 }
 
 int neighbours_open(struct neighbours *self)

@@ -16,7 +16,6 @@ struct neighbours;
 struct replica_handlers;
 
 struct neighbours *neighbours_new(struct logd *logd);
-void neighbours_destroy(struct neighbours **self); /* accepts NULL */
 
 /* Fill in the handlers for streams with several replicas. Call it before replica_set_new. */
 void neighbours_handlers(struct replica_handlers *handlers);

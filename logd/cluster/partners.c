@@ -118,22 +118,20 @@ void partners_learn(struct partners *self, struct span changes)
     }
 }
 
-struct partners *partners_new(struct logd *logd)
+static void partners_on_end(void *ud)
 {
-    struct partners *self = MEM_NEW(struct partners);
-    self->logd = logd;
-    wheel_timer_init(&self->timer, on_timer, self);
-    return self;
+    struct partners *self = ud;
+    bits_release(&self->all);
+    bits_release(&self->near);
+    bits_release(&self->used);
+    bits_release(&self->rested);
 }
 
-void partners_destroy(struct partners **self)
+struct partners *partners_new(struct logd *logd)
 {
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-        bits_release(&(*self)->all);
-        bits_release(&(*self)->near);
-        bits_release(&(*self)->used);
-        bits_release(&(*self)->rested);
-        MEM_FREE(*self);
-    }
+    struct partners *self = OWNER_NEW(logd->owner, struct partners);
+    self->logd = logd;
+    owner_timer(logd->owner, &self->timer, on_timer, self);
+    owner_on_end(logd->owner, partners_on_end, self);
+    return self;
 }

@@ -10,7 +10,6 @@
 struct partners;
 
 struct partners *partners_new(struct logd *logd);
-void partners_destroy(struct partners **self); /* accepts NULL */
 
 /* Call it for each CatalogChanges, after logd has taken the mode from them. */
 void partners_learn(struct partners *self, struct span changes);

@@ -5,7 +5,6 @@
 
 #include <inttypes.h>
 
-#include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
@@ -406,30 +405,26 @@ void regroup_take(struct regroup *self, uint64_t log_group, const struct placed 
 
 /* --- life --- */
 
-struct regroup *regroup_new(struct logd *logd)
+static void regroup_on_end(void *ud)
 {
-    struct regroup *self = MEM_NEW(struct regroup);
-    self->logd = logd;
-    self->changes = hash64_new();
-    if (logd->bus != NULL && logd->options.catalog != NULL) {
-        self->raftd = bus_connect(logd->bus, logd->options.catalog);
-    }
-    wheel_timer_init(&self->timer, on_timer, self);
-    return self;
-}
-
-void regroup_destroy(struct regroup **self)
-{
-    if (*self == NULL) {
-        return;
-    }
+    struct regroup *self = ud;
     struct change *change;
     size_t cursor = 0;
-    while ((change = hash64_next((*self)->changes, &cursor)) != NULL) {
+    while ((change = hash64_next(self->changes, &cursor)) != NULL) {
         change_end(change);
         cursor = 0; /* the table has changed */
     }
-    hash64_destroy(&(*self)->changes);
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    MEM_FREE(*self);
+}
+
+struct regroup *regroup_new(struct logd *logd)
+{
+    struct regroup *self = OWNER_NEW(logd->owner, struct regroup);
+    self->logd = logd;
+    self->changes = owner_hash64(logd->owner, NULL);
+    if (logd->bus != NULL && logd->options.catalog != NULL) {
+        self->raftd = bus_connect(logd->bus, logd->options.catalog);
+    }
+    owner_timer(logd->owner, &self->timer, on_timer, self);
+    owner_on_end(logd->owner, regroup_on_end, self);
+    return self;
 }

@@ -14,7 +14,6 @@ struct placed;
 struct regroup;
 
 struct regroup *regroup_new(struct logd *logd);
-void regroup_destroy(struct regroup **self); /* accepts NULL */
 
 /* Take what the catalogue says about a stream that has, or had, a replica here. */
 void regroup_take(struct regroup *self, uint64_t log_group, const struct placed *placed);

@@ -192,12 +192,3 @@ int removed_save(struct logd *self)
     int error = save_list(self, STOPPED);
     return error == 0 ? save_list(self, REMOVED) : error;
 }
-
-void removed_release(struct logd *self)
-{
-    struct removed *removed;
-    for (size_t cursor = 0; (removed = hash64_next(self->removed, &cursor)) != NULL;) {
-        mem_free(removed);
-    }
-    hash64_destroy(&self->removed);
-}

@@ -31,6 +31,5 @@ void removed_add_stopped(struct logd *logd, uint64_t log_group, uint32_t incarna
 /* Write the lists. Only then may data of these replicas be removed. Returns 0, or an error that has
  * been logged. */
 int removed_save(struct logd *logd);
-void removed_release(struct logd *logd);
 
 #endif

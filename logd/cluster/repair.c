@@ -5,7 +5,6 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/ranges.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/log.view.h"
@@ -60,17 +59,6 @@ static void end(struct repairer *self)
     filler_pass(self->filler, &self->fill);
     fill_release(&self->fill);
     self->fill = (struct fill){0};
-}
-
-void repairer_destroy(struct repairer **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    end(*self);
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    filler_destroy(&(*self)->filler);
-    MEM_FREE(*self);
 }
 
 static void wake(const struct repairer *self)
@@ -297,12 +285,19 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     }
 }
 
+static void repairer_on_end(void *ud)
+{
+    struct repairer *self = ud;
+    end(self);
+}
+
 struct repairer *repairer_new(struct logd *logd)
 {
-    struct repairer *self = MEM_NEW(struct repairer);
+    struct repairer *self = OWNER_NEW(logd->owner, struct repairer);
     self->logd = logd;
     self->filler = filler_new(logd);
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(logd->owner, &self->timer, on_timer, self);
+    owner_on_end(logd->owner, repairer_on_end, self);
     return self;
 }
 

@@ -7,7 +7,6 @@ struct logd;
 struct repairer;
 
 struct repairer *repairer_new(struct logd *logd);
-void repairer_destroy(struct repairer **self); /* accepts NULL */
 
 /* A damaged record was found that other replicas may have. */
 void repairer_look(struct repairer *self);

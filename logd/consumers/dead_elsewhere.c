@@ -22,7 +22,7 @@ enum {
 
 struct dead_answers {
     struct logd *logd;
-    struct elsewheres *elsewheres;
+    struct remote_streams *remote_streams;
     struct list all; /* struct answer, oldest first */
     unsigned count;
 };
@@ -82,7 +82,7 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
 }
 
 /* Returns the answer if it is here. Otherwise asks, if nobody has asked yet, and returns NULL. */
-static struct answer *answer_get(struct dead_answers *self, const struct elsewhere *dlq,
+static struct answer *answer_get(struct dead_answers *self, const struct remote_stream *dlq,
                                  uint64_t offset, struct span id, struct stream *source)
 {
     LIST_FOREACH (&self->all, node) {
@@ -123,11 +123,11 @@ static struct answer *answer_get(struct dead_answers *self, const struct elsewhe
     struct bus_outgoing request = {.type = id.size != 0 ? RAILGUN__BUS_TYPE__BUS_LOG_DEDUP
                                                         : RAILGUN__BUS_TYPE__BUS_LOG_READ,
                                    .meta = buf_span(&meta)};
-    elsewhere_ask(self->elsewheres, dlq, &request, on_answer, answer);
+    remote_ask(self->remote_streams, dlq, &request, on_answer, answer);
     return NULL;
 }
 
-int dead_read(struct dead_answers *self, const struct elsewhere *dlq, uint64_t offset,
+int dead_read(struct dead_answers *self, const struct remote_stream *dlq, uint64_t offset,
               struct stream *source, struct slice *ret_record)
 {
     struct answer *answer = answer_get(self, dlq, offset, (struct span){0}, source);
@@ -155,7 +155,7 @@ int dead_read(struct dead_answers *self, const struct elsewhere *dlq, uint64_t o
     return 0;
 }
 
-int dead_find(struct dead_answers *self, const struct elsewhere *dlq, struct span id,
+int dead_find(struct dead_answers *self, const struct remote_stream *dlq, struct span id,
               struct stream *source, uint64_t *ret_offset)
 {
     struct answer *answer = answer_get(self, dlq, 0, id, source);
@@ -169,21 +169,20 @@ int dead_find(struct dead_answers *self, const struct elsewhere *dlq, struct spa
 
 /* --- life --- */
 
-struct dead_answers *dead_answers_new(struct logd *logd, struct elsewheres *elsewheres)
+static void dead_answers_on_end(void *ud)
 {
-    struct dead_answers *self = MEM_NEW(struct dead_answers);
-    self->logd = logd;
-    self->elsewheres = elsewheres;
-    list_init(&self->all);
-    return self;
+    struct dead_answers *self = ud;
+    LIST_FOREACH (&self->all, node) {
+        answer_end(LIST_ENTRY(node, struct answer, node));
+    }
 }
 
-void dead_answers_destroy(struct dead_answers **self)
+struct dead_answers *dead_answers_new(struct logd *logd, struct remote_streams *remote_streams)
 {
-    if (*self != NULL) {
-        LIST_FOREACH (&(*self)->all, node) {
-            answer_end(LIST_ENTRY(node, struct answer, node));
-        }
-        MEM_FREE(*self);
-    }
+    struct dead_answers *self = OWNER_NEW(logd->owner, struct dead_answers);
+    self->logd = logd;
+    self->remote_streams = remote_streams;
+    list_init(&self->all);
+    owner_on_end(logd->owner, dead_answers_on_end, self);
+    return self;
 }

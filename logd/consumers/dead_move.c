@@ -37,27 +37,17 @@ struct move {
 
 struct deadletter {
     struct logd *logd;
-    struct elsewheres *elsewheres;
+    struct remote_streams *remote_streams;
     struct dead_answers *answers; /* about dead letters on other nodes */
 };
 
 struct deadletter *deadletter_new(struct logd *logd)
 {
-    struct deadletter *self = MEM_NEW(struct deadletter);
+    struct deadletter *self = OWNER_NEW(logd->owner, struct deadletter);
     self->logd = logd;
-    self->elsewheres = logd->elsewheres;
-    self->answers = dead_answers_new(logd, self->elsewheres);
+    self->remote_streams = logd->remote_streams;
+    self->answers = dead_answers_new(logd, self->remote_streams);
     return self;
-}
-
-void deadletter_destroy(struct deadletter **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    dead_answers_destroy(&(*self)->answers);
-    elsewheres_destroy(&(*self)->elsewheres);
-    MEM_FREE(*self);
 }
 
 /* --- names --- */
@@ -92,7 +82,7 @@ static struct forward_target dlq_find(struct groups *groups, struct hosted *host
             return dlq;
         }
     }
-    struct elsewhere *away = elsewhere_find_path(logd->deadletter->elsewheres, path);
+    struct remote_stream *away = remote_find_path(logd->deadletter->remote_streams, path);
     hosted->progress.dlq_log_group = away != NULL ? away->log_group : 0;
     return (struct forward_target){.away = away};
 }

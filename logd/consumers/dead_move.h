@@ -18,7 +18,7 @@
 #include "common/base/uuid.h"
 
 struct deadletter;
-struct elsewheres;
+struct remote_streams;
 struct dead_letters;
 struct groups;
 struct hosted;
@@ -27,7 +27,6 @@ struct stream;
 struct stream_page;
 
 struct deadletter *deadletter_new(struct logd *logd);
-void deadletter_destroy(struct deadletter **self); /* call it after append_destroy; accepts NULL */
 
 /* Continue moving messages of this group. Returns the loop time of the next call; UINT64_MAX: after
  * the next event. */

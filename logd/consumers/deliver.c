@@ -15,7 +15,7 @@
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/body.h"
 #include "logd/base/logd.h"
-#include "logd/stream/pace.h"
+#include "logd/stream/read_rate.h"
 #include "logd/stream/stream.h"
 
 /* How often the messages of a page were delivered before. Collected before the page is read. */
@@ -179,10 +179,11 @@ int groups_read(struct groups *self, struct hosted *hosted, uint64_t first, uint
     }
     *ret_corrupt_last = first;
     uint32_t count = (uint32_t) min_u64(last - first + 1, UINT32_MAX);
-    int error = is_copy ? deadletter_read_copy(self, hosted, first, ret_read)
-                : group_replicated(hosted->group)->limits.has_gaps
-                    ? pace_scan(self->stream, first, count, bytes_max, ret_read, ret_corrupt_last)
-                    : pace_read(self->stream, first, count, bytes_max, ret_read, ret_corrupt_last);
+    int error =
+        is_copy ? deadletter_read_copy(self, hosted, first, ret_read)
+        : group_replicated(hosted->group)->limits.has_gaps
+            ? read_rate_scan(self->stream, first, count, bytes_max, ret_read, ret_corrupt_last)
+            : read_rate_read(self->stream, first, count, bytes_max, ret_read, ret_corrupt_last);
     if (is_copy && error == ERR_NOT_FOUND) {
         copy_missing(self, hosted, first);
         return error;

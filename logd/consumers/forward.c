@@ -10,7 +10,7 @@
 #include "common/wire/log.view.h"
 #include "logd/append/append.h"
 #include "logd/base/answer.h"
-#include "logd/consumers/elsewhere.h"
+#include "logd/consumers/remote.h"
 #include "logd/stream/body.h"
 
 /* A replica that has stopped leading may never learn what became of its entries. */
@@ -30,14 +30,14 @@ struct flight {
 
 struct forwarder {
     struct logd *logd;
-    struct elsewheres *elsewheres;
+    struct remote_streams *remote_streams;
     struct list flights;
 };
 
 struct forward_target forward_find(const struct forwarder *self, uint64_t log_group)
 {
     struct stream *stream = streams_find(self->logd, log_group);
-    struct elsewhere *away = elsewhere_find(self->elsewheres, log_group);
+    struct remote_stream *away = remote_find(self->remote_streams, log_group);
     if (stream != NULL && !stream_is_gone(stream) && (away == NULL || stream_leads(stream))) {
         return (struct forward_target){.here = stream};
     }
@@ -178,7 +178,7 @@ void forward_send(struct forwarder *self, struct forward_target target,
     flight->done = done;
     flight->ud = ud;
     if (target.away != NULL) {
-        elsewhere_ask(self->elsewheres, target.away, request, on_reply, flight);
+        remote_ask(self->remote_streams, target.away, request, on_reply, flight);
     } else {
         flight_store(flight, target.here, request->meta, &request->body);
     }
@@ -195,21 +195,20 @@ void forward_answer(const struct request *request)
 
 /* --- life --- */
 
-struct forwarder *forwarder_new(struct logd *logd, struct elsewheres *elsewheres)
+static void forwarder_on_end(void *ud)
 {
-    struct forwarder *self = MEM_NEW(struct forwarder);
-    self->logd = logd;
-    self->elsewheres = elsewheres;
-    list_init(&self->flights);
-    return self;
+    struct forwarder *self = ud;
+    LIST_FOREACH (&self->flights, node) {
+        flight_free(LIST_ENTRY(node, struct flight, node));
+    }
 }
 
-void forwarder_destroy(struct forwarder **self)
+struct forwarder *forwarder_new(struct logd *logd, struct remote_streams *remote_streams)
 {
-    if (*self != NULL) {
-        LIST_FOREACH (&(*self)->flights, node) {
-            flight_free(LIST_ENTRY(node, struct flight, node));
-        }
-        MEM_FREE(*self);
-    }
+    struct forwarder *self = OWNER_NEW(logd->owner, struct forwarder);
+    self->logd = logd;
+    self->remote_streams = remote_streams;
+    list_init(&self->flights);
+    owner_on_end(logd->owner, forwarder_on_end, self);
+    return self;
 }

@@ -10,20 +10,19 @@
 #include "common/bus/bus.h"
 #include "logd/base/request.h"
 
-struct elsewhere;
-struct elsewheres;
+struct remote_stream;
+struct remote_streams;
 struct forwarder;
 struct logd;
 struct stream;
 
-struct forwarder *forwarder_new(struct logd *logd, struct elsewheres *elsewheres);
-void forwarder_destroy(struct forwarder **self); /* call it after append_destroy; accepts NULL */
+struct forwarder *forwarder_new(struct logd *logd, struct remote_streams *remote_streams);
 
 /* A stream: the replica here if that leads, else what is known of the others. Both are NULL if
  * there is no such stream, or if it is deleted. */
 struct forward_target {
     struct stream *here;
-    struct elsewhere *away;
+    struct remote_stream *away;
 };
 struct forward_target forward_find(const struct forwarder *self, uint64_t log_group);
 /* Empty if there is no such stream. */

@@ -325,6 +325,18 @@ static int letters_apply(struct group_state *self, uint32_t number, struct span 
     return 0;
 }
 
+int group_dead_apply(struct group_state *self, const struct entry_acks__of_group_view *acks)
+{
+    struct view_list lists[] = {acks->dead, acks->buried, acks->replayed, acks->dropped};
+    int error = 0;
+    for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
+        for (struct span item; error == 0 && view_next_bytes(&lists[i], &item);) {
+            error = letters_apply(self, lists[i].number, item);
+        }
+    }
+    return error;
+}
+
 /* --- checks --- */
 
 static bool all_settled(const struct group_state *self, const struct dead_list *list,
@@ -354,16 +366,4 @@ bool group_dead_invariant(const struct group_state *self)
     return dead_list_invariant(&dead->dying) && dead_list_invariant(&dead->dead) &&
            dead_list_invariant(&dead->reopened) && all_settled(self, &dead->dying, true) &&
            all_settled(self, &dead->dead, true) && all_settled(self, &dead->reopened, false);
-}
-
-int group_dead_apply(struct group_state *self, const struct entry_acks__of_group_view *acks)
-{
-    struct view_list lists[] = {acks->dead, acks->buried, acks->replayed, acks->dropped};
-    int error = 0;
-    for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
-        for (struct span item; error == 0 && view_next_bytes(&lists[i], &item);) {
-            error = letters_apply(self, lists[i].number, item);
-        }
-    }
-    return error;
 }

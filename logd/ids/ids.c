@@ -25,9 +25,16 @@ static void put_metrics(void *ud, const struct metrics_out *out)
     metrics_put(out, "railgun_dedup_ids", ids_pool_count(ud), "Message IDs that are remembered.");
 }
 
+static void ids_pool_on_end(void *ud)
+{
+    struct ids_pool *self = ud;
+    INVARIANT(list_is_empty(&self->members));
+    ids_cold_pool_release(self);
+}
+
 struct ids_pool *ids_pool_new(struct logd *logd, uint64_t bytes_max)
 {
-    struct ids_pool *self = MEM_NEW(struct ids_pool);
+    struct ids_pool *self = OWNER_NEW(logd->owner, struct ids_pool);
     struct metrics *metrics = logd->options.metrics;
     self->logd = logd;
     self->bytes_max = bytes_max;
@@ -43,16 +50,8 @@ struct ids_pool *ids_pool_new(struct logd *logd, uint64_t bytes_max)
     self->mismatches = metrics_counter(metrics, "railgun_dedup_mismatches_total",
                                        "Message IDs that were used again with another payload.");
     metrics_source(metrics, put_metrics, self);
+    owner_on_end(logd->owner, ids_pool_on_end, self);
     return self;
-}
-
-void ids_pool_destroy(struct ids_pool **self)
-{
-    if (*self != NULL) {
-        INVARIANT(list_is_empty(&(*self)->members));
-        ids_cold_pool_release(*self);
-        MEM_FREE(*self);
-    }
 }
 
 uint64_t ids_pool_memory(const struct ids_pool *self)

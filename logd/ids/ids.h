@@ -31,7 +31,6 @@ struct stream;
 
 /* All streams share one memory limit. */
 struct ids_pool *ids_pool_new(struct logd *logd, uint64_t bytes_max);
-void ids_pool_destroy(struct ids_pool **self); /* destroy all struct ids before; accepts NULL */
 uint64_t ids_pool_memory(const struct ids_pool *self);
 /* Do IDs arrive faster than the database can take them? Then publishes with IDs must wait. */
 bool ids_pool_is_behind(const struct ids_pool *self);

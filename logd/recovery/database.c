@@ -1,4 +1,4 @@
-/* state: see the header. Owns the Berkeley DB environment and the list of streams of the current
+/* database: see the header. Owns the Berkeley DB environment and the list of streams of the current
  * sweep (a pass that saves what was unsaved at its start). A stream and its groups are always
  * saved in one transaction, with the index of the last entry applied to them. Must never hold the
  * only copy of anything: the journal can restore all of it. */
@@ -29,13 +29,13 @@ enum {
     STATE_STREAMS_PER_TXN = 128,
     STATE_STREAMS_PER_SAVE = 1024,
     STATE_KEY_SIZE = 16,
-    STATE_HEAVY_BYTES = 1 << 20,  /* see state_pause */
+    STATE_HEAVY_BYTES = 1 << 20,  /* see database_pause */
     STATE_LIGHT_BYTES = 1024,     /* a save of this size is always worth it */
     STATE_LOG_PER_BYTE = 4,       /* for each further byte, the log must grow by so many */
     STATE_PARTIAL_SWEEPS_MAX = 9, /* in a row */
 };
 
-struct state {
+struct database {
     struct logd *logd;
     struct bdb *bdb;
     struct bdb_table *streams;
@@ -55,14 +55,14 @@ struct state {
     uint64_t sweeps_done;
     int load_error; /* error of a visit; needed because bdb_walk does not return it */
     struct buf value;
-    uint64_t urgent_sweep; /* the last number that state_hurry has returned */
+    uint64_t urgent_sweep; /* the last number that database_hurry has returned */
 };
 
-static const char *const state_tables[] = {"streams", "groups", "applied",
-                                           "idruns",  "ids", /* see ids/cold.h */
-                                           NULL};
+static const char *const database_tables[] = {"streams", "groups", "applied",
+                                              "idruns",  "ids", /* see ids/cold.h */
+                                              NULL};
 
-static int state_get_number(struct state *self, const char *name, uint64_t *ret_number)
+static int database_get_number(struct database *self, const char *name, uint64_t *ret_number)
 {
     int error = bdb_get(self->applied, NULL, span_of(name), &self->value);
     if (error == ERR_NOT_FOUND || (error == 0 && self->value.size != 8)) {
@@ -75,8 +75,8 @@ static int state_get_number(struct state *self, const char *name, uint64_t *ret_
     return error;
 }
 
-static int state_put_number(struct state *self, struct bdb_txn *txn, const char *name,
-                            uint64_t number)
+static int database_put_number(struct database *self, struct bdb_txn *txn, const char *name,
+                               uint64_t number)
 {
     uint8_t bytes[8];
     bytes_put_u64(bytes, number);
@@ -91,27 +91,27 @@ static bool give_room(const char *dir)
     return journal_give_room(journal);
 }
 
-int state_open(struct logd *logd, const char *dir, uint64_t cache_bytes, bool *ret_rebuilt,
-               struct state **ret_state)
+int database_open(struct logd *logd, const char *dir, uint64_t cache_bytes, bool *ret_rebuilt,
+                  struct database **ret_database)
 {
-    struct state *self = MEM_NEW(struct state);
+    struct database *self = MEM_NEW(struct database);
     self->logd = logd;
     list_init(&self->sweep);
     char path[4100];
     /* cannot be cut off: data_dir has at most 4,000 characters */
     (void) snprintf(path, sizeof(path), "%s/db", dir);
-    int error = bdb_open(path, cache_bytes, state_tables, ret_rebuilt, &self->bdb);
+    int error = bdb_open(path, cache_bytes, database_tables, ret_rebuilt, &self->bdb);
     while (error == ERR_STORAGE_FULL && give_room(dir)) {
-        error = bdb_open(path, cache_bytes, state_tables, ret_rebuilt, &self->bdb);
+        error = bdb_open(path, cache_bytes, database_tables, ret_rebuilt, &self->bdb);
     }
     if (error == 0) {
         self->streams = bdb_table(self->bdb, "streams");
         self->groups = bdb_table(self->bdb, "groups");
         self->applied = bdb_table(self->bdb, "applied");
-        error = state_get_number(self, "position", &self->saved_position);
+        error = database_get_number(self, "position", &self->saved_position);
     }
     if (error == 0) {
-        error = state_get_number(self, "revision", &self->revision);
+        error = database_get_number(self, "revision", &self->revision);
         self->revision_saved = self->revision;
         self->revision_written = self->revision;
     }
@@ -122,14 +122,14 @@ int state_open(struct logd *logd, const char *dir, uint64_t cache_bytes, bool *r
                   error == ERR_BAD_FORMAT ? "remove the file DB_CONFIG"
                                           : "remove the cause, or move the folder away: it is "
                                             "rebuilt from the journal");
-        state_close(&self);
+        database_close(&self);
         return error;
     }
-    *ret_state = self;
+    *ret_database = self;
     return 0;
 }
 
-void state_close(struct state **self)
+void database_close(struct database **self)
 {
     if (*self == NULL) {
         return;
@@ -139,22 +139,22 @@ void state_close(struct state **self)
     MEM_FREE(*self);
 }
 
-struct bdb *state_bdb(const struct state *self)
+struct bdb *database_bdb(const struct database *self)
 {
     return self->bdb;
 }
 
-uint64_t state_saved_position(const struct state *self)
+uint64_t database_saved_position(const struct database *self)
 {
     return self->saved_position;
 }
 
-uint64_t state_revision(const struct state *self)
+uint64_t database_revision(const struct database *self)
 {
     return self->revision;
 }
 
-void state_set_revision(struct state *self, uint64_t revision)
+void database_set_revision(struct database *self, uint64_t revision)
 {
     self->revision = revision;
 }
@@ -162,7 +162,7 @@ void state_set_revision(struct state *self, uint64_t revision)
 /* --- loading --- */
 
 /* Add one mark of the timeline. Returns 0 or ERR_BAD_FORMAT. */
-static int state_decode_mark(struct stream *stream, struct span value)
+static int database_decode_mark(struct stream *stream, struct span value)
 {
     struct clock_mark_view view;
     int error = clock_mark_view_read(value, &view);
@@ -174,7 +174,7 @@ static int state_decode_mark(struct stream *stream, struct span value)
     return error;
 }
 
-int state_decode_stream(struct stream *stream, struct span value)
+int database_decode_stream(struct stream *stream, struct span value)
 {
     timeline_release(&stream->timeline);
     origins_destroy(&stream->origins);
@@ -190,7 +190,7 @@ int state_decode_stream(struct stream *stream, struct span value)
     error = error == 0 ? outbox_read(&stream->outbox, value) : error;
     error = error == 0 ? received_read(&stream->received, value) : error;
     for (struct span item; error == 0 && view_next_bytes(&state.clock, &item);) {
-        error = state_decode_mark(stream, item);
+        error = database_decode_mark(stream, item);
     }
     for (struct span item; error == 0 && view_next_bytes(&state.producers, &item);) {
         stream->origins = stream->origins != NULL ? stream->origins : origins_new();
@@ -223,20 +223,20 @@ static bool is_removed(const struct logd *logd, uint64_t log_group, struct span 
            !entry_config_view(stream_state_view(value).config).deleted;
 }
 
-static int state_visit_stream(void *ud, struct span key, struct span value)
+static int database_visit_stream(void *ud, struct span key, struct span value)
 {
-    struct state *self = ud;
+    struct database *self = ud;
     if (key.size != 8) {
         self->load_error = ERR_BAD_FORMAT;
     } else if (!is_removed(self->logd, bytes_get_big_u64(key.data), value)) {
         struct stream *stream = streams_get_or_make(self->logd, bytes_get_big_u64(key.data));
         stream->incarnation = stream_state_view(value).incarnation;
-        self->load_error = state_decode_stream(stream, value);
+        self->load_error = database_decode_stream(stream, value);
     }
     return self->load_error;
 }
 
-static int state_read_group(struct state *self, struct span key, struct span value)
+static int database_read_group(struct database *self, struct span key, struct span value)
 {
     if (key.size != STATE_KEY_SIZE) {
         return ERR_BAD_FORMAT;
@@ -252,21 +252,21 @@ static int state_read_group(struct state *self, struct span key, struct span val
     return error;
 }
 
-static int state_visit_group(void *ud, struct span key, struct span value)
+static int database_visit_group(void *ud, struct span key, struct span value)
 {
-    struct state *self = ud;
-    self->load_error = state_read_group(self, key, value);
+    struct database *self = ud;
+    self->load_error = database_read_group(self, key, value);
     return self->load_error;
 }
 
-int state_load(struct state *self)
+int database_load(struct database *self)
 {
-    int error = bdb_walk(self->streams, (struct span){0}, state_visit_stream, self);
+    int error = bdb_walk(self->streams, (struct span){0}, database_visit_stream, self);
     if (error == 0) {
         error = self->load_error;
     }
     if (error == 0) {
-        error = bdb_walk(self->groups, (struct span){0}, state_visit_group, self);
+        error = bdb_walk(self->groups, (struct span){0}, database_visit_group, self);
     }
     if (error == 0) {
         error = self->load_error;
@@ -282,7 +282,7 @@ int state_load(struct state *self)
 
 /* --- what has to be saved --- */
 
-uint64_t state_hurry(struct state *self)
+uint64_t database_hurry(struct database *self)
 {
     self->is_hurried = true;
     self->next_sweep_ms = 0;
@@ -291,12 +291,12 @@ uint64_t state_hurry(struct state *self)
     return self->urgent_sweep;
 }
 
-bool state_has_saved(const struct state *self, uint64_t number)
+bool database_has_saved(const struct database *self, uint64_t number)
 {
     return self->sweeps_done >= number;
 }
 
-bool state_is_dirty(const struct state *self)
+bool database_is_dirty(const struct database *self)
 {
     return !list_is_empty(&self->logd->unsaved_control) ||
            !list_is_empty(&self->logd->unsaved_offsets) || self->is_sweeping || self->is_hurried ||
@@ -305,24 +305,24 @@ bool state_is_dirty(const struct state *self)
 
 /* --- saving --- */
 
-struct state_group_save {
-    struct state *state;
+struct database_group_save {
+    struct database *database;
     struct bdb_txn *txn;
     uint64_t log_group;
 };
 
-static int state_save_group(void *ud, uint64_t group_id, bool dropped, struct span value)
+static int database_save_group(void *ud, uint64_t group_id, bool dropped, struct span value)
 {
-    struct state_group_save *save = ud;
+    struct database_group_save *save = ud;
     uint8_t key[STATE_KEY_SIZE];
     bytes_put_big_u64(key, save->log_group);
     bytes_put_big_u64(key + 8, group_id);
     struct span key_span = span_make(key, sizeof(key));
-    return dropped ? bdb_delete(save->state->groups, save->txn, key_span)
-                   : bdb_put(save->state->groups, save->txn, key_span, value);
+    return dropped ? bdb_delete(save->database->groups, save->txn, key_span)
+                   : bdb_put(save->database->groups, save->txn, key_span, value);
 }
 
-static int state_collect_key(void *ud, struct span key, struct span value)
+static int database_collect_key(void *ud, struct span key, struct span value)
 {
     (void) value;
     buf_append(ud, key);
@@ -330,17 +330,17 @@ static int state_collect_key(void *ud, struct span key, struct span value)
 }
 
 /* Delete all groups of a stream. */
-static int state_drop_groups(struct state *self, struct bdb_txn *txn, struct span prefix)
+static int database_drop_groups(struct database *self, struct bdb_txn *txn, struct span prefix)
 {
     LOCAL_BUF(keys);
-    int error = bdb_walk(self->groups, prefix, state_collect_key, &keys);
+    int error = bdb_walk(self->groups, prefix, database_collect_key, &keys);
     for (size_t at = 0; error == 0 && at + STATE_KEY_SIZE <= keys.size; at += STATE_KEY_SIZE) {
         error = bdb_delete(self->groups, txn, span_make(keys.data + at, STATE_KEY_SIZE));
     }
     return error;
 }
 
-void state_encode_stream(const struct stream *stream, struct buf *out)
+void database_encode_stream(const struct stream *stream, struct buf *out)
 {
     VIEW_WRITE(out, stream_state, .config = buf_span(&stream->config),
                WITH(applied_index, stream->applied_index), WITH(next_offset, stream->next_offset),
@@ -364,13 +364,13 @@ void state_encode_stream(const struct stream *stream, struct buf *out)
     received_write(&stream->received, out);
 }
 
-static int state_save_stream(struct state *self, struct bdb_txn *txn, struct stream *stream)
+static int database_save_stream(struct database *self, struct bdb_txn *txn, struct stream *stream)
 {
     uint8_t key[8];
     bytes_put_big_u64(key, stream->log_group);
     struct buf *value = &self->value;
     buf_reset(value);
-    state_encode_stream(stream, value);
+    database_encode_stream(stream, value);
     outbox_write(&stream->outbox, true, value);
     peaks_write(stream, value);
     if (stream->clock.is_known) {
@@ -386,11 +386,11 @@ static int state_save_stream(struct state *self, struct bdb_txn *txn, struct str
     int error = bdb_put(self->streams, txn, span_make(key, sizeof(key)), buf_span(value));
     if (error == 0 && (stream->deleted || stream->groups_replaced)) {
         stream->groups_replaced = false;
-        error = state_drop_groups(self, txn, span_make(key, sizeof(key)));
+        error = database_drop_groups(self, txn, span_make(key, sizeof(key)));
     }
     if (error == 0 && stream->groups != NULL) {
-        struct state_group_save save = {self, txn, stream->log_group};
-        error = groups_save(stream->groups, state_save_group, &save);
+        struct database_group_save save = {self, txn, stream->log_group};
+        error = groups_save(stream->groups, database_save_group, &save);
     }
     return error;
 }
@@ -398,7 +398,7 @@ static int state_save_stream(struct state *self, struct bdb_txn *txn, struct str
 /* Decide when the stream, which was just saved, is saved again. Its log must grow in proportion to
  * what was written. It also waits one second for each STATE_HEAVY_BYTES of its groups and its
  * outbox. Nothing is lost: the journal has everything. */
-static void state_pause(const struct state *self, struct stream *stream, uint64_t now_ms)
+static void database_pause(const struct database *self, struct stream *stream, uint64_t now_ms)
 {
     uint64_t groups = stream->groups == NULL ? 0 : groups_saved_bytes(stream->groups);
     uint64_t bytes = groups + self->value.size;
@@ -407,7 +407,7 @@ static void state_pause(const struct state *self, struct stream *stream, uint64_
 }
 
 /* Move the streams that must not be saved yet to `aside`. */
-static void state_set_aside(struct list *unsaved, uint64_t now_ms, struct list *aside)
+static void database_set_aside(struct list *unsaved, uint64_t now_ms, struct list *aside)
 {
     LIST_FOREACH (unsaved, node) {
         const struct stream *stream = LIST_ENTRY(node, struct stream, unsaved_link);
@@ -419,7 +419,8 @@ static void state_set_aside(struct list *unsaved, uint64_t now_ms, struct list *
 }
 
 /* Save at most `most` streams from the front of the list. */
-static int state_save_list(struct state *self, struct list *unsaved, unsigned most, uint64_t now_ms)
+static int database_save_list(struct database *self, struct list *unsaved, unsigned most,
+                              uint64_t now_ms)
 {
     while (most > 0 && !list_is_empty(unsaved)) {
         struct bdb_txn *txn = NULL;
@@ -430,8 +431,8 @@ static int state_save_list(struct state *self, struct list *unsaved, unsigned mo
             list_remove(&stream->unsaved_link);
             stream->unsaved = STREAM_SAVED;
             stream->in_sweep = false;
-            error = state_save_stream(self, txn, stream);
-            state_pause(self, stream, now_ms);
+            error = database_save_stream(self, txn, stream);
+            database_pause(self, stream, now_ms);
             most--;
         }
         if (error == 0) {
@@ -448,7 +449,7 @@ static int state_save_list(struct state *self, struct list *unsaved, unsigned mo
 
 /* A partial sweep leaves out the streams that are not worth saving yet, so the saved position
  * stays. */
-static void state_begin_sweep(struct state *self)
+static void database_begin_sweep(struct database *self)
 {
     struct list *sources[] = {&self->logd->unsaved_control, &self->logd->unsaved_offsets};
     bool takes_all = self->is_hurried || self->partial_sweeps == STATE_PARTIAL_SWEEPS_MAX;
@@ -471,17 +472,17 @@ static void state_begin_sweep(struct state *self)
 }
 
 /* Everything below sweep_position is saved: record that and write a checkpoint. */
-static int state_end_sweep(struct state *self)
+static int database_end_sweep(struct database *self)
 {
     struct bdb_txn *txn = NULL;
     uint64_t position =
         self->sweep_position > self->saved_position ? self->sweep_position : self->saved_position;
     int error = bdb_begin(self->bdb, &txn);
     if (error == 0) {
-        error = state_put_number(self, txn, "position", position);
+        error = database_put_number(self, txn, "position", position);
     }
     if (error == 0) {
-        error = state_put_number(self, txn, "revision", self->revision);
+        error = database_put_number(self, txn, "revision", self->revision);
     }
     if (error == 0) {
         error = bdb_commit(&txn);
@@ -504,11 +505,11 @@ static int state_end_sweep(struct state *self)
 
 /* Do not wait for the next sweep: a logd that starts without raftd serves no stream that has
  * changed after this revision. */
-static int state_write_revision(struct state *self)
+static int database_write_revision(struct database *self)
 {
     struct bdb_txn *txn = NULL;
     int error = bdb_begin(self->bdb, &txn);
-    error = error == 0 ? state_put_number(self, txn, "revision", self->revision) : error;
+    error = error == 0 ? database_put_number(self, txn, "revision", self->revision) : error;
     error = error == 0 ? bdb_commit(&txn) : error;
     if (error != 0) {
         bdb_abort(&txn);
@@ -518,18 +519,19 @@ static int state_write_revision(struct state *self)
     return 0;
 }
 
-int state_save(struct state *self, uint64_t now_ms)
+int database_save(struct database *self, uint64_t now_ms)
 {
     struct list aside;
     struct list *node;
-    if (state_is_dirty(self) &&
-        !bdb_has_room(self->bdb, !state_has_saved(self, self->urgent_sweep))) {
+    if (database_is_dirty(self) &&
+        !bdb_has_room(self->bdb, !database_has_saved(self, self->urgent_sweep))) {
         self->logd->unsaved_bytes = 0; /* do not try again at once; the journal has everything */
         return 0;
     }
     list_init(&aside);
-    state_set_aside(&self->logd->unsaved_control, now_ms, &aside);
-    int error = state_save_list(self, &self->logd->unsaved_control, STATE_STREAMS_PER_SAVE, now_ms);
+    database_set_aside(&self->logd->unsaved_control, now_ms, &aside);
+    int error =
+        database_save_list(self, &self->logd->unsaved_control, STATE_STREAMS_PER_SAVE, now_ms);
     if (error == 0 && list_is_empty(&self->logd->unsaved_control)) {
         self->logd->unsaved_bytes = 0;
     }
@@ -537,28 +539,29 @@ int state_save(struct state *self, uint64_t now_ms)
         list_push_back(&self->logd->unsaved_control, node);
     }
     if (error == 0 && self->revision != self->revision_written) {
-        error = state_write_revision(self);
+        error = database_write_revision(self);
     }
-    if (error == 0 && !self->is_sweeping && now_ms >= self->next_sweep_ms && state_is_dirty(self)) {
-        state_begin_sweep(self);
+    if (error == 0 && !self->is_sweeping && now_ms >= self->next_sweep_ms &&
+        database_is_dirty(self)) {
+        database_begin_sweep(self);
         self->next_sweep_ms = now_ms + self->logd->options.checkpoint_ms;
     }
     if (error == 0 && self->is_sweeping) {
-        error = state_save_list(self, &self->sweep, STATE_STREAMS_PER_SAVE, now_ms);
+        error = database_save_list(self, &self->sweep, STATE_STREAMS_PER_SAVE, now_ms);
         if (error == 0 && list_is_empty(&self->sweep)) {
-            error = state_end_sweep(self);
+            error = database_end_sweep(self);
         }
     }
     return error;
 }
 
-int state_save_all(struct state *self)
+int database_save_all(struct database *self)
 {
-    int error = self->is_sweeping ? state_save_list(self, &self->sweep, UINT32_MAX, 0) : 0;
+    int error = self->is_sweeping ? database_save_list(self, &self->sweep, UINT32_MAX, 0) : 0;
     if (error == 0) {
         self->is_hurried = true;
-        state_begin_sweep(self);
-        error = state_save_list(self, &self->sweep, UINT32_MAX, 0);
+        database_begin_sweep(self);
+        error = database_save_list(self, &self->sweep, UINT32_MAX, 0);
     }
-    return error == 0 ? state_end_sweep(self) : error;
+    return error == 0 ? database_end_sweep(self) : error;
 }

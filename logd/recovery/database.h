@@ -1,6 +1,6 @@
-/* state: logd's Berkeley DB. It stores what was derived from each stream's log, together with the
- * index up to which it was applied, in one transaction. It is written with a delay, so a little is
- * replayed after a crash. Tables:
+/* database: logd's Berkeley DB. It stores what was derived from each stream's log, together with
+ * the index up to which it was applied, in one transaction. It is written with a delay, so a little
+ * is replayed after a crash. Tables:
  *
  *   streams  log group (8 bytes, big-endian)     -> StreamState
  *   groups   log group, group id (8 bytes each)  -> GroupState
@@ -17,40 +17,40 @@
 #include "logd/stream/body.h"
 
 struct bdb;
-struct state;
+struct database;
 
 /* Open DIR/db. Logs errors. *ret_rebuilt: the database was lost or damaged, and is empty now. */
-int state_open(struct logd *logd, const char *dir, uint64_t cache_bytes, bool *ret_rebuilt,
-               struct state **ret_state);
-void state_close(struct state **self);
+int database_open(struct logd *logd, const char *dir, uint64_t cache_bytes, bool *ret_rebuilt,
+                  struct database **ret_database);
+void database_close(struct database **self);
 /* The Berkeley DB environment, which also has tables of other modules. */
-struct bdb *state_bdb(const struct state *self);
+struct bdb *database_bdb(const struct database *self);
 
 /* Create the saved streams with their groups. After ERR_CORRUPT, opening the database again
  * rebuilds it. Other errors are logged. */
-int state_load(struct state *self);
+int database_load(struct database *self);
 
 /* Everything below this position of the journal was applied and saved. */
-uint64_t state_saved_position(const struct state *self);
-uint64_t state_revision(const struct state *self);
-void state_set_revision(struct state *self, uint64_t revision);
+uint64_t database_saved_position(const struct database *self);
+uint64_t database_revision(const struct database *self);
+void database_set_revision(struct database *self, uint64_t revision);
 
 /* Encode the stream as a StreamState of log.proto. */
-void state_encode_stream(const struct stream *stream, struct buf *out);
+void database_encode_stream(const struct stream *stream, struct buf *out);
 /* Set the stream's state from a StreamState. Returns 0 or ERR_BAD_FORMAT. */
-int state_decode_stream(struct stream *stream, struct span value);
+int database_decode_stream(struct stream *stream, struct span value);
 
-/* Save everything soon, and write it to stable storage. Returns a number. When state_has_saved
+/* Save everything soon, and write it to stable storage. Returns a number. When database_has_saved
  * returns true for this number, everything up to now is on stable storage. */
-uint64_t state_hurry(struct state *self);
-bool state_has_saved(const struct state *self, uint64_t number);
+uint64_t database_hurry(struct database *self);
+bool database_has_saved(const struct database *self, uint64_t number);
 /* Is there anything left to save? */
-bool state_is_dirty(const struct state *self);
+bool database_is_dirty(const struct database *self);
 
 /* Save some of the unsaved streams, a limited number per call. After an error the daemon must
  * end. */
-int state_save(struct state *self, uint64_t now_ms);
+int database_save(struct database *self, uint64_t now_ms);
 /* Save everything and checkpoint. */
-int state_save_all(struct state *self);
+int database_save_all(struct database *self);
 
 #endif

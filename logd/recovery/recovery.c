@@ -123,7 +123,7 @@ static void recovery_on_flaw(void *ud, const char *name, const char *problem, co
  * knows which log groups their entries belonged to. */
 static uint64_t recovery_suspect_bytes(const struct recovery *self, const struct stream *stream)
 {
-    uint64_t saved = state_saved_position(self->logd->state);
+    uint64_t saved = database_saved_position(self->logd->database);
     uint64_t end = 0;
     if (stream->extents.count != 0) {
         const struct extent *last = &stream->extents.items[stream->extents.count - 1];

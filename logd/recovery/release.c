@@ -6,7 +6,6 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "logd/cluster/fetch.h"
 #include "logd/ids/ids.h"
@@ -31,7 +30,7 @@ struct release {
     struct wheel_timer timer;
     struct snapshot snapshot;
     uint64_t agreed_upto; /* files up to this one are released when agreed_save is done */
-    uint64_t agreed_save; /* the number of a save of the database, from state_hurry */
+    uint64_t agreed_save; /* the number of a save of the database, from database_hurry */
     /* Files are released only when the database has the message IDs of their trimmed records. True
      * while the IDs of the files up to ids_upto are being written. */
     bool waits_for_ids;
@@ -168,7 +167,7 @@ static void release_files(struct release *self, uint64_t upto)
 static void agree(struct release *self, uint64_t upto)
 {
     self->agreed_upto = upto;
-    self->agreed_save = state_hurry(self->logd->state);
+    self->agreed_save = database_hurry(self->logd->database);
 }
 
 /* Release the agreed files if the database has saved its state. Returns true if the save is not
@@ -179,10 +178,10 @@ static bool release_agreed(struct release *self, uint64_t first_seq)
     if (self->agreed_upto < first_seq) {
         return false;
     }
-    if (!state_has_saved(logd->state, self->agreed_save)) {
+    if (!database_has_saved(logd->database, self->agreed_save)) {
         return true;
     }
-    if (seq_of(state_saved_position(logd->state)) <= self->agreed_upto) {
+    if (seq_of(database_saved_position(logd->database)) <= self->agreed_upto) {
         if (seq_of(logd->applied_position) > self->agreed_upto) {
             agree(self, self->agreed_upto); /* an ordinary save may not move the position */
         }
@@ -298,22 +297,19 @@ static void release_on_timer(struct wheel_timer *timer, void *ud)
     release_look(ud);
 }
 
-struct release *release_new(struct logd *logd)
+static void release_on_end(void *ud)
 {
-    struct release *self = MEM_NEW(struct release);
-    self->logd = logd;
-    wheel_timer_init(&self->timer, release_on_timer, self);
-    return self;
+    struct release *self = ud;
+    snapshot_drop(&self->snapshot);
 }
 
-void release_destroy(struct release **self)
+struct release *release_new(struct logd *logd)
 {
-    if (*self == NULL) {
-        return;
-    }
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    snapshot_drop(&(*self)->snapshot);
-    MEM_FREE(*self);
+    struct release *self = OWNER_NEW(logd->owner, struct release);
+    self->logd = logd;
+    owner_timer(logd->owner, &self->timer, release_on_timer, self);
+    owner_on_end(logd->workers, release_on_end, self);
+    return self;
 }
 
 void release_note(struct release *self)

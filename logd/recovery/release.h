@@ -18,7 +18,6 @@ struct release;
 struct stream;
 
 struct release *release_new(struct logd *logd);
-void release_destroy(struct release **self);
 
 /* Something is no longer needed: search soon. */
 void release_note(struct release *self);

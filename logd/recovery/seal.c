@@ -55,21 +55,19 @@ struct sealer {
     bool unpins;             /* this round is that of find_pins */
 };
 
-struct sealer *sealer_new(struct logd *logd)
+static void sealer_on_end(void *ud)
 {
-    struct sealer *self = MEM_NEW(struct sealer);
-    self->logd = logd;
-    return self;
+    struct sealer *self = ud;
+    job_destroy(&self->job);
+    mem_free(self->due);
 }
 
-void sealer_destroy(struct sealer **self)
+struct sealer *sealer_new(struct logd *logd)
 {
-    if (*self == NULL) {
-        return;
-    }
-    job_destroy(&(*self)->job);
-    mem_free((*self)->due);
-    MEM_FREE(*self);
+    struct sealer *self = OWNER_NEW(logd->owner, struct sealer);
+    self->logd = logd;
+    owner_on_end(logd->workers, sealer_on_end, self);
+    return self;
 }
 
 /* --- what is due --- */

@@ -18,8 +18,6 @@ struct logd;
 struct sealer;
 
 struct sealer *sealer_new(struct logd *logd);
-/* Waits until the current file is stored. Accepts NULL. */
-void sealer_destroy(struct sealer **self);
 
 /* Begin if something is due. Call it from time to time after something was published. */
 void sealer_look(struct sealer *self);

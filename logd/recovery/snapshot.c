@@ -37,7 +37,7 @@ static void make(struct snapshot *self, struct stream *stream, bool has_outputs)
 {
     buf_reset(&self->content);
     size_t state = pb_begin(&self->content, STATE_CONTENT__STREAM);
-    state_encode_stream(stream, &self->content);
+    database_encode_stream(stream, &self->content);
     outbox_write(&stream->outbox, has_outputs, &self->content);
     peaks_write(stream, &self->content);
     pb_end(&self->content, state);
@@ -170,7 +170,7 @@ static int snapshot_load(struct stream *stream, struct span content, uint64_t ap
     groups_unload(stream->groups);
     stream->groups_replaced = true;
     struct state_content_view view = state_content_view(content);
-    error = error == 0 && view.has_stream ? state_decode_stream(stream, view.stream) : error;
+    error = error == 0 && view.has_stream ? database_decode_stream(stream, view.stream) : error;
     for (struct span group;
          error == 0 && stream->groups != NULL && view_next_bytes(&view.groups, &group);) {
         error = content_load_group(stream, group);

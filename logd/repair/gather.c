@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/store/fs.h"
 #include "logd/base/core.h"
 #include "logd/ship/requests.h"
@@ -135,25 +134,23 @@ struct recents *gatherer_recents(struct gatherer *self)
     return self->recents;
 }
 
+static void gatherer_on_end(void *ud)
+{
+    struct gatherer *self = ud;
+    recents_destroy(&self->recents);
+    listing_release(&self->listing);
+    buf_release(&self->names);
+}
+
 struct gatherer *gatherer_new(struct logd *logd)
 {
-    struct gatherer *self = MEM_NEW(struct gatherer);
+    struct gatherer *self = OWNER_NEW(logd->owner, struct gatherer);
     self->logd = logd;
     self->listing = (struct listing){
         .store = shipper_store(logd->shipper), .visit = on_name, .done = read_next, .ud = self};
     list_init(&self->waiting);
     list_init(&self->served);
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(logd->owner, &self->timer, on_timer, self);
+    owner_on_end(logd->workers, gatherer_on_end, self);
     return self;
-}
-
-void gatherer_destroy(struct gatherer **self)
-{
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-        recents_destroy(&(*self)->recents);
-        listing_release(&(*self)->listing);
-        buf_release(&(*self)->names);
-        MEM_FREE(*self);
-    }
 }

@@ -11,7 +11,6 @@ struct gatherer;
 struct logd;
 
 struct gatherer *gatherer_new(struct logd *logd); /* after the shipper */
-void gatherer_destroy(struct gatherer **self);    /* when the bus is closed; accepts NULL */
 
 struct gather_wait {
     struct list link; /* remove it to stop waiting */

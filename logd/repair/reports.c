@@ -420,7 +420,7 @@ void reports_answer(const struct request *request)
     struct logd *logd = self->logd;
     const Railgun__Repair *repair = request->fields;
     struct answer_error refusal = {0};
-    if (!logd_has_read_catalog(logd) || state_revision(logd->state) < repair->revision) {
+    if (!logd_has_read_catalog(logd) || database_revision(logd->database) < repair->revision) {
         /* Replicas that it has not opened yet would count as lost. */
         refusal.error = ERR_NO_QUORUM;
         refusal.detail = "logd does not have the newest catalogue yet";
@@ -433,25 +433,22 @@ void reports_answer(const struct request *request)
     loop_timer_start(logd->loop, &self->timer, LOOK_MS);
 }
 
+static void reports_on_end(void *ud)
+{
+    struct reports *self = ud;
+    LIST_FOREACH (&self->pauses, node) {
+        pause_end(self, LIST_ENTRY(node, struct pause, link));
+    }
+    stored_destroy_all(&self->stored);
+}
+
 struct reports *reports_new(struct logd *logd)
 {
-    struct reports *self = MEM_NEW(struct reports);
+    struct reports *self = OWNER_NEW(logd->owner, struct reports);
     self->logd = logd;
     list_init(&self->pauses);
     list_init(&self->stored);
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(logd->owner, &self->timer, on_timer, self);
+    owner_on_end(logd->workers, reports_on_end, self);
     return self;
-}
-
-void reports_destroy(struct reports **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    LIST_FOREACH (&(*self)->pauses, node) {
-        pause_end(*self, LIST_ENTRY(node, struct pause, link));
-    }
-    stored_destroy_all(&(*self)->stored);
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    MEM_FREE(*self);
 }

@@ -10,7 +10,6 @@ struct logd;
 struct reports;
 
 struct reports *reports_new(struct logd *logd);
-void reports_destroy(struct reports **self); /* accepts NULL */
 
 /* Answer a BUS_LOG_REPAIR. */
 void reports_answer(const struct request *request);

@@ -39,7 +39,7 @@ struct survivor {
     size_t written;
 };
 
-struct survivors {
+struct pending_repairs {
     struct logd *logd;
     struct list all;
     struct list stored;
@@ -145,7 +145,7 @@ static int note_incarnation(const struct survivor *self)
     return 0;
 }
 
-static int run_stage(struct survivors *all, struct survivor *self, unsigned reading)
+static int run_stage(struct pending_repairs *all, struct survivor *self, unsigned reading)
 {
     switch (self->stage) {
     case WAITING:
@@ -194,7 +194,7 @@ static bool is_void(const struct survivor *self)
 }
 
 /* Returns false if there is nothing more to do. */
-static bool step(struct survivors *all, struct survivor *self, unsigned reading)
+static bool step(struct pending_repairs *all, struct survivor *self, unsigned reading)
 {
     uint64_t now_ms = loop_now_ms(all->logd->loop);
     if (self->stage == RENAMING ? self->stream->replica == NULL || self->stream->is_stopped
@@ -225,7 +225,7 @@ static bool step(struct survivors *all, struct survivor *self, unsigned reading)
 
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
-    struct survivors *self = ud;
+    struct pending_repairs *self = ud;
     unsigned reading = 0;
     if (self->logd->failed || self->logd->draining) {
         return;
@@ -258,7 +258,8 @@ static bool is_done(const struct stream *stream, const struct placed *placed)
     return raft_members_find(&members, placed->own) != NULL;
 }
 
-void survivors_take(struct survivors *self, struct stream *stream, struct span told, uint32_t node)
+void pending_repairs_take(struct pending_repairs *self, struct stream *stream, struct span told,
+                          uint32_t node)
 {
     struct placed placed;
     if (catalog_stream_view(told).repair.size == 0) {
@@ -295,25 +296,22 @@ void survivors_take(struct survivors *self, struct stream *stream, struct span t
     }
 }
 
-struct survivors *survivors_new(struct logd *logd)
+static void pending_repairs_on_end(void *ud)
 {
-    struct survivors *self = MEM_NEW(struct survivors);
+    struct pending_repairs *self = ud;
+    LIST_FOREACH (&self->all, node) {
+        survivor_free(LIST_ENTRY(node, struct survivor, link));
+    }
+    stored_destroy_all(&self->stored);
+}
+
+struct pending_repairs *pending_repairs_new(struct logd *logd)
+{
+    struct pending_repairs *self = OWNER_NEW(logd->owner, struct pending_repairs);
     self->logd = logd;
     list_init(&self->all);
     list_init(&self->stored);
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(logd->owner, &self->timer, on_timer, self);
+    owner_on_end(logd->workers, pending_repairs_on_end, self);
     return self;
-}
-
-void survivors_destroy(struct survivors **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    LIST_FOREACH (&(*self)->all, node) {
-        survivor_free(LIST_ENTRY(node, struct survivor, link));
-    }
-    stored_destroy_all(&(*self)->stored);
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    MEM_FREE(*self);
 }

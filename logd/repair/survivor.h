@@ -10,12 +10,12 @@
 
 struct logd;
 struct stream;
-struct survivors;
+struct pending_repairs;
 
-struct survivors *survivors_new(struct logd *logd);
-void survivors_destroy(struct survivors **self); /* accepts NULL */
+struct pending_repairs *pending_repairs_new(struct logd *logd);
 
 /* Take what the catalogue says about a stream with a replica here. Call it after place_begin. */
-void survivors_take(struct survivors *self, struct stream *stream, struct span told, uint32_t node);
+void pending_repairs_take(struct pending_repairs *self, struct stream *stream, struct span told,
+                          uint32_t node);
 
 #endif

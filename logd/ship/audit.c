@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/chunk/stream_head.h"
 #include "common/wire/log.view.h"
 #include "logd/chunk/chunks.h"
@@ -439,25 +438,14 @@ void auditor_forget(struct auditor *self)
 
 struct auditor *auditor_new(struct logd *logd, struct store *store, struct due_queue *due)
 {
-    struct auditor *self = MEM_NEW(struct auditor);
+    struct auditor *self = OWNER_NEW(logd->owner, struct auditor);
     self->logd = logd;
     self->store = store;
     self->due = due;
     list_init(&self->streams);
-    self->proof = proof_new(store);
+    self->proof = proof_new(logd, store);
     self->resender = resender_new(logd, store);
-    self->to_read = hash64_new();
-    self->reader = proof_new(store);
+    self->to_read = owner_hash64(logd->owner, NULL);
+    self->reader = proof_new(logd, store);
     return self;
-}
-
-void auditor_destroy(struct auditor **self)
-{
-    if (*self != NULL) {
-        proof_destroy(&(*self)->proof);
-        resender_destroy(&(*self)->resender);
-        hash64_destroy(&(*self)->to_read);
-        proof_destroy(&(*self)->reader);
-        MEM_FREE(*self);
-    }
 }

@@ -14,7 +14,6 @@
 struct auditor;
 
 struct auditor *auditor_new(struct logd *logd, struct store *store, struct due_queue *due);
-void auditor_destroy(struct auditor **self); /* accepts NULL */
 
 /* Check the stream. Checks that read objects go first, because a command waits for them. */
 void auditor_check(struct auditor *self, struct stream *stream, enum ship_check depth);

@@ -7,7 +7,6 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
-#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/chunk/object.h"
 #include "common/chunk/relatives.h"
@@ -15,7 +14,7 @@
 #include "common/wire/log.view.h"
 #include "common/wire/tier.view.h"
 #include "logd/consumers/dead_move.h"
-#include "logd/consumers/elsewhere.h"
+#include "logd/consumers/remote.h"
 #include "logd/base/clocks.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
@@ -220,7 +219,7 @@ static bool begin_source(struct cleaner *self, const struct stream *stream)
         const struct uuid *id = &stream->shipped.marks[self->source++].stream;
         const struct stream *other = hash_get(self->logd->stream_ids, uuid_span(id));
         if (!uuid_equal(id, &self->id) && !uuid_equal(id, &stream->id) &&
-            (other == NULL || other->deleted) && !elsewhere_has_id(self->logd->elsewheres, id)) {
+            (other == NULL || other->deleted) && !remote_has_id(self->logd->remote_streams, id)) {
             begin_folder(self, id);
             return true;
         }
@@ -445,10 +444,10 @@ static bool is_known_here(const struct logd *logd, uint64_t log_group)
  * also at deleted ones: they may be undeleted. Then delete the objects. */
 static void look_for_successor(struct cleaner *self, const struct stream *stream)
 {
-    const struct elsewheres *all = self->logd->elsewheres;
-    const struct elsewhere *successor;
+    const struct remote_streams *all = self->logd->remote_streams;
+    const struct remote_stream *successor;
     do {
-        successor = elsewhere_next(all, stream_path(stream), self->successor);
+        successor = remote_next(all, stream_path(stream), self->successor);
         if (successor != NULL && successor->log_group != stream->log_group &&
             relatives_are(&successor->id, &stream->id)) {
             self->step = IDLE;
@@ -531,22 +530,21 @@ void cleaner_look(struct cleaner *self)
     }
 }
 
+static void cleaner_on_end(void *ud)
+{
+    struct cleaner *self = ud;
+    buf_release(&self->page);
+    buf_release(&self->unsettled);
+    hash64_destroy(&self->users);
+}
+
 struct cleaner *cleaner_new(struct logd *logd, struct store *store)
 {
-    struct cleaner *self = MEM_NEW(struct cleaner);
+    struct cleaner *self = OWNER_NEW(logd->owner, struct cleaner);
     self->logd = logd;
     self->store = store;
     self->deletes = metrics_counter(logd->options.metrics, "railgun_ship_deletes_total",
                                     "Objects deleted in the object store.");
+    owner_on_end(logd->workers, cleaner_on_end, self);
     return self;
-}
-
-void cleaner_destroy(struct cleaner **self)
-{
-    if (*self != NULL) {
-        buf_release(&(*self)->page);
-        buf_release(&(*self)->unsettled);
-        hash64_destroy(&(*self)->users);
-        MEM_FREE(*self);
-    }
 }

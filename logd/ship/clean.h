@@ -18,7 +18,6 @@ struct cleaner;
 struct logd;
 
 struct cleaner *cleaner_new(struct logd *logd, struct store *store);
-void cleaner_destroy(struct cleaner **self); /* accepts NULL */
 
 /* Look at all streams again. */
 void cleaner_begin(struct cleaner *self);

@@ -200,20 +200,18 @@ bool evictor_is_crowded(const struct evictor *self)
     return self->is_crowded;
 }
 
-struct evictor *evictor_new(struct logd *logd, struct store *store)
+static void evictor_on_end(void *ud)
 {
-    struct evictor *self = MEM_NEW(struct evictor);
-    self->logd = logd;
-    self->store = store;
-    self->proof = proof_new(store);
-    return self;
+    struct evictor *self = ud;
+    end_batch(self);
 }
 
-void evictor_destroy(struct evictor **self)
+struct evictor *evictor_new(struct logd *logd, struct store *store)
 {
-    if (*self != NULL) {
-        end_batch(*self);
-        proof_destroy(&(*self)->proof);
-        MEM_FREE(*self);
-    }
+    struct evictor *self = OWNER_NEW(logd->owner, struct evictor);
+    self->logd = logd;
+    self->store = store;
+    self->proof = proof_new(logd, store);
+    owner_on_end(logd->workers, evictor_on_end, self);
+    return self;
 }

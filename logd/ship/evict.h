@@ -14,7 +14,6 @@
 struct evictor;
 
 struct evictor *evictor_new(struct logd *logd, struct store *store);
-void evictor_destroy(struct evictor **self); /* accepts NULL */
 
 /* Look whether the disk needs room, and begin to make some. */
 void evictor_look(struct evictor *self);

@@ -282,9 +282,18 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Streams that this node leads, with changes that are not in the object store yet.");
 }
 
+static void lag_on_end(void *ud)
+{
+    struct lag *self = ud;
+    parts_destroy(&self->parts);
+    listing_release(&self->listing);
+    writing_release(&self->writing);
+    mem_free(self->due);
+}
+
 struct lag *lag_new(struct logd *logd)
 {
-    struct lag *self = MEM_NEW(struct lag);
+    struct lag *self = OWNER_NEW(logd->owner, struct lag);
     struct metrics *metrics = logd->options.metrics;
     self->logd = logd;
     self->store = shipper_store(logd->shipper);
@@ -296,21 +305,7 @@ struct lag *lag_new(struct logd *logd)
         metrics_counter(metrics, "railgun_ship_recent_objects_total",
                         "Objects with the recent changes of many streams that were uploaded.");
     metrics_source(metrics, put_metrics, self);
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(logd->owner, &self->timer, on_timer, self);
+    owner_on_end(logd->workers, lag_on_end, self);
     return self;
-}
-
-void lag_destroy(struct lag **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    parts_destroy(&(*self)->parts);
-    listing_release(&(*self)->listing);
-    writing_release(&(*self)->writing);
-    sweeper_destroy(&(*self)->sweeper);
-    pendings_destroy(&(*self)->pendings);
-    mem_free((*self)->due);
-    MEM_FREE(*self);
 }

@@ -12,8 +12,6 @@ struct lag;
 struct logd;
 
 struct lag *lag_new(struct logd *logd); /* after the shipper */
-/* Waits for its thread. Call it when the bus is closed. Accepts NULL. */
-void lag_destroy(struct lag **self);
 
 /* Call it at the end of each turn. */
 void lag_turn(struct lag *self);

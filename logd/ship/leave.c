@@ -4,7 +4,6 @@
 
 #include <inttypes.h>
 
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
@@ -14,7 +13,7 @@
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/consumers/dead_move.h"
-#include "logd/consumers/elsewhere.h"
+#include "logd/consumers/remote.h"
 #include "logd/records/cold.h"
 #include "logd/ship/proof.h"
 #include "logd/stream/body.h"
@@ -162,7 +161,8 @@ static void on_report(void *ud, enum bus_outcome outcome, const struct bus_messa
 static void ask_next(struct leaver *self)
 {
     struct logd *logd = self->logd;
-    const struct elsewhere *away = elsewhere_find_any(logd->elsewheres, self->stream->log_group);
+    const struct remote_stream *away =
+        remote_find_any(logd->remote_streams, self->stream->log_group);
     LOCAL_BUF(meta);
     bool is_sent = false;
     VIEW_WRITE(&meta, repair, WITH(step, RAILGUN__REPAIR__STEP__REPORT),
@@ -221,17 +221,9 @@ void leaver_forget(struct leaver *self)
 
 struct leaver *leaver_new(struct logd *logd, struct store *store)
 {
-    struct leaver *self = MEM_NEW(struct leaver);
+    struct leaver *self = OWNER_NEW(logd->owner, struct leaver);
     self->logd = logd;
     self->store = store;
-    self->proof = proof_new(store);
+    self->proof = proof_new(logd, store);
     return self;
-}
-
-void leaver_destroy(struct leaver **self)
-{
-    if (*self != NULL) {
-        proof_destroy(&(*self)->proof);
-        MEM_FREE(*self);
-    }
 }

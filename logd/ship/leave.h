@@ -22,7 +22,6 @@ uint64_t leave_local_from(const struct stream *stream);
 bool leave_holds_node(const struct stream *stream);
 
 struct leaver *leaver_new(struct logd *logd, struct store *store);
-void leaver_destroy(struct leaver **self); /* call it when the bus is closed; accepts NULL */
 
 /* Go on with the checks. Call it at the end of each turn. */
 void leaver_turn(struct leaver *self);

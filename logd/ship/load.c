@@ -9,7 +9,6 @@
 #include <openssl/crypto.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/chunk/object.h"
 #include "common/wire/client.view.h"
@@ -77,9 +76,26 @@ struct loader {
     uint64_t *errors;
 };
 
+static void source_close(struct source *self)
+{
+    chunk_close(&self->chunk);
+    *self = (struct source){0};
+}
+
+static void loader_on_end(void *ud)
+{
+    struct loader *self = ud;
+    for (size_t i = 0; i < OBJECTS_MAX; i++) {
+        source_close(&self->sources[i]);
+    }
+    for (size_t i = 0; i < LOADS_MAX; i++) {
+        buf_release(&self->loads[i].head);
+    }
+}
+
 struct loader *loader_new(struct logd *logd, struct store *store)
 {
-    struct loader *self = MEM_NEW(struct loader);
+    struct loader *self = OWNER_NEW(logd->owner, struct loader);
     self->logd = logd;
     self->store = store;
     self->fetches = metrics_counter(logd->options.metrics, "railgun_ship_fetches_total",
@@ -87,27 +103,8 @@ struct loader *loader_new(struct logd *logd, struct store *store)
     self->errors = metrics_counter(
         logd->options.metrics, "railgun_ship_fetch_errors_total",
         "Reads of records from the object store that failed; they are tried again.");
+    owner_on_end(logd->workers, loader_on_end, self);
     return self;
-}
-
-static void source_close(struct source *self)
-{
-    chunk_close(&self->chunk);
-    *self = (struct source){0};
-}
-
-void loader_destroy(struct loader **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    for (size_t i = 0; i < OBJECTS_MAX; i++) {
-        source_close(&(*self)->sources[i]);
-    }
-    for (size_t i = 0; i < LOADS_MAX; i++) {
-        buf_release(&(*self)->loads[i].head);
-    }
-    MEM_FREE(*self);
 }
 
 /* --- the end of a fetch --- */

@@ -9,7 +9,6 @@ struct logd;
 struct loader;
 
 struct loader *loader_new(struct logd *logd, struct store *store);
-void loader_destroy(struct loader **self); /* accepts NULL */
 
 /* Begin to fetch wanted records. Call it at the end of each turn, and once a second. */
 void loader_turn(struct loader *self);

@@ -243,23 +243,10 @@ uint64_t pendings_count(const struct pendings *self)
 
 struct pendings *pendings_new(struct logd *logd)
 {
-    struct pendings *self = MEM_NEW(struct pendings);
+    struct pendings *self = OWNER_NEW(logd->owner, struct pendings);
     self->logd = logd;
-    self->streams = hash64_new();
+    self->streams = owner_hash64(logd->owner, mem_free);
     self->written_us = read_file(logd);
     self->inherited_us = self->written_us;
     return self;
-}
-
-void pendings_destroy(struct pendings **self)
-{
-    struct pending *pending;
-    if (*self == NULL) {
-        return;
-    }
-    for (size_t at = 0; (pending = hash64_next((*self)->streams, &at)) != NULL;) {
-        mem_free(pending);
-    }
-    hash64_destroy(&(*self)->streams);
-    MEM_FREE(*self);
 }

@@ -42,7 +42,6 @@ struct pending {
 };
 
 struct pendings *pendings_new(struct logd *logd);
-void pendings_destroy(struct pendings **self); /* accepts NULL */
 
 /* Look at all streams. A change is due after `interval_ms`; a new series earlier. Returns whether
  * one is due. */

@@ -365,25 +365,23 @@ void proof_outdate(struct proof *self)
     self->result.has_failed = true;
 }
 
-struct proof *proof_new(struct store *store)
+static void proof_on_end(void *ud)
 {
-    struct proof *self = MEM_NEW(struct proof);
+    struct proof *self = ud;
+    ranges_destroy(&self->result.gaps);
+    ranges_destroy(&self->result.read);
+    ranges_destroy(&self->result.readable);
+    buf_release(&self->result.damaged);
+    mem_free(self->page);
+}
+
+struct proof *proof_new(struct logd *logd, struct store *store)
+{
+    struct proof *self = OWNER_NEW(logd->owner, struct proof);
     self->store = store;
     self->page = MEM_NEW_ARRAY(LIST_MAX, struct listed);
     self->result =
         (struct proof_result){.gaps = ranges_new(), .read = ranges_new(), .readable = ranges_new()};
+    owner_on_end(logd->workers, proof_on_end, self);
     return self;
-}
-
-void proof_destroy(struct proof **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    ranges_destroy(&(*self)->result.gaps);
-    ranges_destroy(&(*self)->result.read);
-    ranges_destroy(&(*self)->result.readable);
-    buf_release(&(*self)->result.damaged);
-    mem_free((*self)->page);
-    MEM_FREE(*self);
 }

@@ -15,6 +15,7 @@
 #include "logd/ship/store.h"
 #include "logd/stream/ship_state.h"
 
+struct logd;
 struct proof;
 
 struct proof_result {
@@ -26,8 +27,7 @@ struct proof_result {
     struct buf damaged;      /* these objects: struct chunk_object */
 };
 
-struct proof *proof_new(struct store *store);
-void proof_destroy(struct proof **self); /* accepts NULL */
+struct proof *proof_new(struct logd *logd, struct store *store);
 
 /* Look for the records from `first` to before `end`. At any depth, an object is read if its size is
  * wrong, or if it should have missing records. Call it only while there is a result. */

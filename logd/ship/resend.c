@@ -7,7 +7,6 @@
 #include <openssl/crypto.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/pack.h"
 #include "logd/ship/keys.h"
@@ -184,9 +183,15 @@ bool resender_has_sent(const struct resender *self)
     return self->has_sent;
 }
 
+static void resender_on_end(void *ud)
+{
+    struct resender *self = ud;
+    pack_destroy(&self->pack);
+}
+
 struct resender *resender_new(struct logd *logd, struct store *store)
 {
-    struct resender *self = MEM_NEW(struct resender);
+    struct resender *self = OWNER_NEW(logd->owner, struct resender);
     self->logd = logd;
     self->store = store;
     self->resends = metrics_counter(logd->options.metrics, "railgun_ship_reuploads_total",
@@ -194,13 +199,6 @@ struct resender *resender_new(struct logd *logd, struct store *store)
     self->errors = metrics_counter(
         logd->options.metrics, "railgun_ship_upload_errors_total",
         "Uploads of records that failed; they are tried again, and the records stay on this disk.");
+    owner_on_end(logd->workers, resender_on_end, self);
     return self;
-}
-
-void resender_destroy(struct resender **self)
-{
-    if (*self != NULL) {
-        pack_destroy(&(*self)->pack);
-        MEM_FREE(*self);
-    }
 }

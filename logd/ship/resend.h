@@ -14,7 +14,6 @@
 struct resender;
 
 struct resender *resender_new(struct logd *logd, struct store *store);
-void resender_destroy(struct resender **self); /* waits for its thread; accepts NULL */
 
 /* Upload those of the stream's missing records that are in chunks here. It ends early if the store
  * fails. */

@@ -2,7 +2,6 @@
  * work. */
 #include "logd/ship/ship.h"
 
-#include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/log.view.h"
 #include "logd/ship/audit.h"
@@ -80,7 +79,7 @@ void shipper_turn(struct shipper *self)
 
 struct shipper *shipper_new(struct logd *logd)
 {
-    struct shipper *self = MEM_NEW(struct shipper);
+    struct shipper *self = OWNER_NEW(logd->owner, struct shipper);
     self->logd = logd;
     self->store = store_new(logd);
     self->loader = loader_new(logd, self->store);
@@ -90,24 +89,8 @@ struct shipper *shipper_new(struct logd *logd)
     due_init(&self->due, logd, self->store);
     self->auditor = auditor_new(logd, self->store, &self->due);
     self->uploader = uploader_new(logd, self->store, &self->due);
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(logd->owner, &self->timer, on_timer, self);
     return self;
-}
-
-void shipper_destroy(struct shipper **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    uploader_destroy(&(*self)->uploader);
-    cleaner_destroy(&(*self)->cleaner);
-    loader_destroy(&(*self)->loader);
-    evictor_destroy(&(*self)->evictor);
-    leaver_destroy(&(*self)->leaver);
-    auditor_destroy(&(*self)->auditor);
-    store_destroy(&(*self)->store);
-    MEM_FREE(*self);
 }
 
 void shipper_ship(struct shipper *self, struct stream *stream)

@@ -15,8 +15,6 @@ struct shipper;
 struct stream;
 
 struct shipper *shipper_new(struct logd *logd);
-/* Waits for its thread. Call it when the bus is closed. Accepts NULL. */
-void shipper_destroy(struct shipper **self);
 
 /* Continue uploads and begin to fetch wanted records. Call it at the end of each turn. */
 void shipper_turn(struct shipper *self);

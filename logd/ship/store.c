@@ -6,7 +6,6 @@
 #include <openssl/crypto.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/chunk/key.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
@@ -55,11 +54,18 @@ static void on_again(struct wheel_timer *timer, void *ud)
     store_ask_settings(ud);
 }
 
+static void store_on_end(void *ud)
+{
+    struct store *self = ud;
+    OPENSSL_cleanse(self->masters.data, self->masters.size);
+    buf_release(&self->masters);
+}
+
 struct store *store_new(struct logd *logd)
 {
-    struct store *self = MEM_NEW(struct store);
+    struct store *self = OWNER_NEW(logd->owner, struct store);
     self->logd = logd;
-    wheel_timer_init(&self->again, on_again, self);
+    owner_timer(logd->owner, &self->again, on_again, self);
     if (logd->bus != NULL) {
         self->peer = bus_connect(logd->bus, PEER);
     }
@@ -69,17 +75,8 @@ struct store *store_new(struct logd *logd)
     if (logd->options.store_keys.size != 0) {
         take_keys(self, logd->options.store_keys, (struct span){0});
     }
+    owner_on_end(logd->workers, store_on_end, self);
     return self;
-}
-
-void store_destroy(struct store **self)
-{
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->again);
-        OPENSSL_cleanse((*self)->masters.data, (*self)->masters.size);
-        buf_release(&(*self)->masters);
-        MEM_FREE(*self);
-    }
 }
 
 bool store_is_readable(const struct store *self)

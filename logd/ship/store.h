@@ -15,7 +15,6 @@ struct store;
 struct stream;
 
 struct store *store_new(struct logd *logd);
-void store_destroy(struct store **self); /* accepts NULL */
 
 /* Is there a store that works, and the key for it? */
 bool store_is_readable(const struct store *self);

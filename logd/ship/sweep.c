@@ -4,7 +4,6 @@
 
 #include <string.h>
 
-#include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/chunk/recent.h"
@@ -399,9 +398,18 @@ bool sweeper_look(struct sweeper *self)
     return has_lost;
 }
 
+static void sweeper_on_end(void *ud)
+{
+    struct sweeper *self = ud;
+    end(self);
+    hash64_destroy(&self->written);
+    listing_release(&self->listing);
+    writing_release(&self->writing);
+}
+
 struct sweeper *sweeper_new(struct logd *logd)
 {
-    struct sweeper *self = MEM_NEW(struct sweeper);
+    struct sweeper *self = OWNER_NEW(logd->owner, struct sweeper);
     self->logd = logd;
     self->written = hash64_new();
     self->store = shipper_store(logd->shipper);
@@ -409,14 +417,6 @@ struct sweeper *sweeper_new(struct logd *logd)
                                     "Objects deleted in the object store.");
     self->listing = (struct listing){.store = self->store, .ud = self};
     self->writing = (struct writing){.store = self->store, .done = on_copied, .ud = self};
+    owner_on_end(logd->workers, sweeper_on_end, self);
     return self;
-}
-
-void sweeper_destroy(struct sweeper **self)
-{
-    end(*self);
-    hash64_destroy(&(*self)->written);
-    listing_release(&(*self)->listing);
-    writing_release(&(*self)->writing);
-    MEM_FREE(*self);
 }

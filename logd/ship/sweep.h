@@ -17,7 +17,6 @@ struct logd;
 struct sweeper;
 
 struct sweeper *sweeper_new(struct logd *logd);
-void sweeper_destroy(struct sweeper **self); /* call it when the bus is closed */
 
 /* This node has written another object. */
 void sweeper_note_written(struct sweeper *self, const char *name);

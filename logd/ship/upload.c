@@ -1,5 +1,31 @@
 /* upload: see the header. Owns the upload that is going on. Must never propose an object that it
- * has not read back. */
+ * has not read back.
+ *
+ * A node has one upload at a time. When it is IDLE, `begin` takes the next due stream, and makes
+ * the first of these steps that the stream needs. Each line ends in IDLE again.
+ *
+ *     it has no key          LOOKING ---------------------------> WRITING
+ *     it needs another key   -----------------------------------> WRITING
+ *     a new master key       PUTTING_HEAD ---------> WRAPPING --> WRITING
+ *     its groups changed     -----------------------------------> WRITING
+ *     no head or no records  PUTTING_HEAD
+ *     next records are lost  -----------------------------------> WRITING
+ *     otherwise              PACKING -> UPLOADING -> PROPOSING -> COMMITTING -> (PUTTING_HEAD)
+ *
+ *     waits for:             a thread or the store   log's room   the commit
+ *
+ * The order keeps a restore possible at each moment. The key is in the log before anything is
+ * encrypted with it, and in a head (the stream's state) before the first object. An object is put
+ * and read back before the log says that the store has it; only then may its records leave the
+ * disks. A head follows the first object with a new mark, because a restore finds objects by mark.
+ *
+ * The store's callbacks end LOOKING, PUTTING_HEAD and UPLOADING. `go_on` ends the other stages, at
+ * the end of a turn. It gives up if the node no longer leads, or the mark has changed.
+ *
+ * From each stage, a failure leads through `end` to IDLE, usually with a pause. `end` deletes the
+ * object in `name`. So `name` is emptied as soon as the object may count: when its entry is
+ * proposed, or when a head was read back. No stage is saved: after a crash, the log says where to
+ * go on, and readers ignore an object without an entry. */
 #include "logd/ship/upload.h"
 
 #include <inttypes.h>
@@ -8,7 +34,6 @@
 
 #include "common/base/err.h"
 #include "common/base/hash.h"
-#include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/chunk/stream_head.h"
 #include "common/wire/tier.view.h"
@@ -117,6 +142,17 @@ static int propose(struct uploader *self, struct stream *stream,
     return error;
 }
 
+/* Propose an entry without an object. */
+static void write_entry(struct uploader *self, struct stream *stream,
+                        const struct shipped_upload *upload)
+{
+    int error = propose(self, stream, upload);
+    self->stage = WRITING;
+    if (error != 0) {
+        end(self, error);
+    }
+}
+
 static void make_key(struct uploader *self, struct stream *stream)
 {
     uint8_t wrapped[CHUNK_WRAPPED_BYTES];
@@ -134,12 +170,7 @@ static void make_key(struct uploader *self, struct stream *stream)
 /* Write to the log that the next records are lost, so that uploads can go on after them. */
 static void skip(struct uploader *self, struct stream *stream, uint64_t end_offset)
 {
-    int error =
-        propose(self, stream, &(struct shipped_upload){.from = self->from, .end = end_offset});
-    self->stage = WRITING;
-    if (error != 0) {
-        end(self, error);
-    }
+    write_entry(self, stream, &(struct shipped_upload){.from = self->from, .end = end_offset});
 }
 
 /* If the store already has a state of the stream, this disk has lost the records and the key. A new
@@ -346,11 +377,7 @@ static void add_entry(struct uploader *self, struct stream *stream)
                                     .end = self->from,
                                     .key_id = &stream->shipped.key_id,
                                     .key = stream->shipped.key};
-    int error = propose(self, stream, &upload);
-    self->stage = WRITING;
-    if (error != 0) {
-        end(self, error);
-    }
+    write_entry(self, stream, &upload);
 }
 
 static void begin(struct uploader *self)
@@ -456,9 +483,16 @@ void uploader_hurry(struct uploader *self, const struct stream *stream)
     self->pause_until_ms = 0;
 }
 
+static void uploader_on_end(void *ud)
+{
+    struct uploader *self = ud;
+    pack_destroy(&self->pack);
+    slice_release(&self->content);
+}
+
 struct uploader *uploader_new(struct logd *logd, struct store *store, struct due_queue *due)
 {
-    struct uploader *self = MEM_NEW(struct uploader);
+    struct uploader *self = OWNER_NEW(logd->owner, struct uploader);
     self->logd = logd;
     self->store = store;
     self->due = due;
@@ -468,14 +502,6 @@ struct uploader *uploader_new(struct logd *logd, struct store *store, struct due
     self->errors = metrics_counter(
         logd->options.metrics, "railgun_ship_upload_errors_total",
         "Uploads of records that failed; they are tried again, and the records stay on this disk.");
+    owner_on_end(logd->workers, uploader_on_end, self);
     return self;
-}
-
-void uploader_destroy(struct uploader **self)
-{
-    if (*self != NULL) {
-        pack_destroy(&(*self)->pack);
-        slice_release(&(*self)->content);
-        MEM_FREE(*self);
-    }
 }

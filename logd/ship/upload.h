@@ -13,7 +13,6 @@
 struct uploader;
 
 struct uploader *uploader_new(struct logd *logd, struct store *store, struct due_queue *due);
-void uploader_destroy(struct uploader **self); /* waits for its thread; accepts NULL */
 
 /* Go on with the upload, or begin the next one. Call it at the end of each turn. Returns whether an
  * entry about an upload was committed. */

@@ -158,7 +158,7 @@ struct stream {
     struct list held;      /* publishes that wait for one in flight, oldest first */
     struct list held_link;
     struct list readers; /* reads that wait for records */
-    struct list pace_link;
+    struct list read_rate_link;
     struct last_keys *last_keys; /* NULL: nobody has asked for the last record of a key */
     struct peaks *peaks;         /* NULL: none */
 

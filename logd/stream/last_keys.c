@@ -6,7 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "logd/stream/body.h"
-#include "logd/stream/pace.h"
+#include "logd/stream/read_rate.h"
 #include "logd/stream/pick.h"
 
 enum {
@@ -45,7 +45,7 @@ static void put_metrics(void *ud, const struct metrics_out *out)
 
 struct last_keys_pool *last_keys_pool_new(struct logd *logd)
 {
-    struct last_keys_pool *self = MEM_NEW(struct last_keys_pool);
+    struct last_keys_pool *self = OWNER_NEW(logd->owner, struct last_keys_pool);
     list_init(&self->tables);
     self->scans = metrics_counter(logd->options.metrics, "railgun_key_tables_built_total",
                                   "Scans of a stream for the last record of each key.");
@@ -53,11 +53,6 @@ struct last_keys_pool *last_keys_pool_new(struct logd *logd)
                                     "Such tables that were dropped for lack of memory.keys.");
     metrics_source(logd->options.metrics, put_metrics, self);
     return self;
-}
-
-void last_keys_pool_destroy(struct last_keys_pool **self)
-{
-    MEM_FREE(*self);
 }
 
 static void free_table(struct last_keys *self)
@@ -153,7 +148,7 @@ void last_keys_turn(struct stream *stream)
             logd_mark_dirty(stream->logd, stream);
             return;
         }
-        int error = pace_read(stream, self->next, UINT32_MAX, TURN_BYTES, &page, &last);
+        int error = read_rate_read(stream, self->next, UINT32_MAX, TURN_BYTES, &page, &last);
         if (error == ERR_CORRUPT) {
             last = min_u64(last, stream->next_offset - 1);
             ranges_set(self->damaged, self->next, last, 0);

@@ -11,8 +11,6 @@ struct logd;
 struct stream;
 
 struct last_keys_pool *last_keys_pool_new(struct logd *logd);
-/* Call it after the streams were destroyed. Accepts NULL. */
-void last_keys_pool_destroy(struct last_keys_pool **self);
 
 /* Get the table of all records that the stream has now; valid until the next call of a function
  * here. It may name offsets that are removed. Returns 0 or:

@@ -10,7 +10,7 @@
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/stream/body.h"
-#include "logd/stream/pace.h"
+#include "logd/stream/read_rate.h"
 
 enum {
     /* A peak covers so many bytes, and some more for each other peak. So their size and their
@@ -177,7 +177,7 @@ int peaks_search(struct stream *stream, uint64_t wanted_ms, uint64_t *offset, st
     for (uint64_t bytes = 0; at != 0 && at <= peak.last && bytes < STEP_BYTES;) {
         struct stream_page page;
         uint32_t records = (uint32_t) min_u64(peak.last - at + 1, UINT32_MAX);
-        error = pace_scan(stream, at, records, STEP_BYTES, &page, ret_corrupt_last);
+        error = read_rate_scan(stream, at, records, STEP_BYTES, &page, ret_corrupt_last);
         if (error != 0) {
             break;
         }

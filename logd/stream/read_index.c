@@ -32,18 +32,10 @@ struct read_index {
 
 struct read_index *read_index_new(struct logd *logd)
 {
-    struct read_index *self = MEM_NEW(struct read_index);
+    struct read_index *self = OWNER_NEW(logd->owner, struct read_index);
     self->logd = logd;
-    self->streams = hash64_new();
+    self->streams = owner_hash64(logd->owner, NULL);
     return self;
-}
-
-void read_index_destroy(struct read_index **self)
-{
-    if (*self != NULL) {
-        hash64_destroy(&(*self)->streams);
-        MEM_FREE(*self);
-    }
 }
 
 /* --- waiting --- */

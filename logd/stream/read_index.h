@@ -19,8 +19,6 @@ struct logd;
 struct stream;
 
 struct read_index *read_index_new(struct logd *logd);
-/* Call it after the streams were destroyed. Accepts NULL. */
-void read_index_destroy(struct read_index **self);
 
 /* Like answer_ok and answer_error, but confirmed. */
 void read_index_answer(struct stream *stream, uint64_t ticket, uint16_t type, struct span meta,

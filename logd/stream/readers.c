@@ -19,7 +19,7 @@
 #include "logd/stream/ends.h"
 #include "logd/stream/read_index.h"
 #include "logd/stream/last_keys.h"
-#include "logd/stream/pace.h"
+#include "logd/stream/read_rate.h"
 #include "logd/stream/search.h"
 #include "logd/stream/unsent.h"
 
@@ -53,7 +53,7 @@ struct reader {
     bool is_from_end;     /* its offset was counted from the end of the stream */
     bool may_wait;        /* at the end of the stream */
     bool has_waited;      /* for new records */
-    bool waits_for_store; /* for an older record: see pace_read and stream_read */
+    bool waits_for_store; /* for an older record: see read_rate_read and stream_read */
     bool waits_for_keys;  /* see last_keys_get */
     struct search search;
     struct wheel_timer timer;
@@ -74,24 +74,22 @@ static void readers_on_timer(struct wheel_timer *timer, void *ud)
     readers_turn(ud);
 }
 
+static void readers_on_end(void *ud)
+{
+    struct readers *self = ud;
+    pick_release(&self->pick);
+}
+
 struct readers *readers_new(struct logd *logd)
 {
-    struct readers *self = MEM_NEW(struct readers);
+    struct readers *self = OWNER_NEW(logd->owner, struct readers);
     self->logd = logd;
     for (unsigned i = 0; i < UNSENT_ACCOUNTS; i++) {
         list_init(&self->queues[i]);
     }
-    wheel_timer_init(&self->timer, readers_on_timer, self);
+    owner_timer(logd->owner, &self->timer, readers_on_timer, self);
+    owner_on_end(logd->owner, readers_on_end, self);
     return self;
-}
-
-void readers_destroy(struct readers **self)
-{
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-        pick_release(&(*self)->pick);
-    }
-    MEM_FREE(*self);
 }
 
 /* --- the answer --- */
@@ -180,8 +178,8 @@ static bool read_answer(struct reader *reader)
             return true;
         }
     } else if (error == 0 && reader->offset != stream->next_offset) {
-        error = pace_read(stream, reader->offset, reader->records_max, reader->bytes_max, &page,
-                          &corrupt_last);
+        error = read_rate_read(stream, reader->offset, reader->records_max, reader->bytes_max,
+                               &page, &corrupt_last);
     }
     if (error == ERR_AGAIN) {
         return false;
@@ -238,7 +236,7 @@ static void reader_on_timer(struct wheel_timer *timer, void *ud)
     } else if (reader->waits_for_store && !is_evicted &&
                stream_is_corrupt(stream, reader->offset, &last)) {
         answer_corrupt(reader, last);
-    } else if (reader->waits_for_store && list_is_linked(&stream->pace_link) && !is_evicted) {
+    } else if (reader->waits_for_store && list_is_linked(&stream->read_rate_link) && !is_evicted) {
         loop_timer_start(stream->logd->loop, timer, STORE_WAIT_MS); /* other reads go first */
         return;
     } else if (reader->waits_for_store && reader->wait_ms != STORE_WAIT_MS) {

@@ -10,8 +10,6 @@ struct readers;
 struct stream;
 
 struct readers *readers_new(struct logd *logd);
-/* Call it only when no read is waiting. */
-void readers_destroy(struct readers **self);
 
 /* Answer the read as soon as there is something to read, at the latest when its waiting time is
  * over. */

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/search.h"
 #include "logd/chunk/chunks.h"
@@ -200,28 +199,25 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     loop_timer_start(self->logd->loop, timer, in_ms);
 }
 
+static void rereader_on_end(void *ud)
+{
+    struct rereader *self = ud;
+    atomic_store(&self->reread.is_stopped, true);
+    (void) task_end(&self->task);
+}
+
 struct rereader *rereader_new(struct logd *logd)
 {
-    struct rereader *self = MEM_NEW(struct rereader);
+    struct rereader *self = OWNER_NEW(logd->owner, struct rereader);
     self->logd = logd;
     self->reread.dir_fd = logd->dir_fd;
     self->reread.pause_ms = (unsigned) at_most_round(self, PAUSE_MS);
     reread_load(&self->reread);
     self->ended_us = self->reread.ended_us;
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(logd->owner, &self->timer, on_timer, self);
     loop_timer_start(logd->loop, &self->timer, logd->options.reread_ms / PARTS);
+    owner_on_end(logd->workers, rereader_on_end, self);
     return self;
-}
-
-void rereader_destroy(struct rereader **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    atomic_store(&(*self)->reread.is_stopped, true);
-    (void) task_end(&(*self)->task);
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    MEM_FREE(*self);
 }
 
 uint64_t rereader_ended_us(const struct rereader *self)

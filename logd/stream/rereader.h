@@ -11,7 +11,6 @@ struct rereader;
 
 /* Call it when the data are recovered. */
 struct rereader *rereader_new(struct logd *logd);
-void rereader_destroy(struct rereader **self); /* waits for the thread, less than a second */
 
 /* When the last complete round ended, by the wall clock; 0: never. */
 uint64_t rereader_ended_us(const struct rereader *self);

@@ -279,26 +279,25 @@ static void restore_free(struct restore *restore)
 int restore_apply(struct stream *stream, const struct journal_entry *entry)
 {
     struct chunks *chunks = stream->logd->chunks;
-    struct span head = {0};
-    uint64_t end = 0;
-    int error = PB_READ(entry->payload.bytes, PB_TO(ENTRY_SHIPPED__END, &end),
-                        PB_TO(ENTRY_SHIPPED__HEAD, &head));
-    if (error != 0 || head.size == 0 || stream->deleted) {
+    struct entry_shipped_view view;
+    int error = entry_shipped_view_read(entry->payload.bytes, &view);
+    if (error != 0 || view.head.size == 0 || stream->deleted) {
         restore_applied(stream, entry->index);
         return error;
     }
     /* After a restart, the entry may be applied again. */
-    if (chunks_covered(chunks, &stream->id, end - 1) < end && chunks_add(chunks, head) != 0) {
+    if (chunks_covered(chunks, &stream->id, view.end - 1) < view.end &&
+        chunks_add(chunks, view.head) != 0) {
         logd_fail(stream->logd, "the list of records in the object store cannot be saved",
                   "make room on the disk, then start logd again");
     }
-    if (stream->next_offset < end) {
-        stream->next_offset = end;
+    if (stream->next_offset < view.end) {
+        stream->next_offset = view.end;
         stream->last_ts_us = entry->ts_us;
         ends_note(stream);
     }
-    if (stream->next_proposed < end) {
-        stream->next_proposed = end;
+    if (stream->next_proposed < view.end) {
+        stream->next_proposed = view.end;
     }
     if (stream->replica != NULL) { /* the first chunk may have records that were removed */
         trim_chunks(stream);

@@ -359,23 +359,20 @@ void retention_resume(struct retention *self)
 
 /* --- the limits --- */
 
-struct retention *retention_new(struct logd *logd)
+static void retention_on_end(void *ud)
 {
-    struct retention *self = MEM_NEW(struct retention);
-    self->logd = logd;
-    heap_init(&self->looks, look_less);
-    wheel_timer_init(&self->timer, retention_on_timer, self);
-    return self;
+    struct retention *self = ud;
+    heap_release(&self->looks);
 }
 
-void retention_destroy(struct retention **self)
+struct retention *retention_new(struct logd *logd)
 {
-    if (*self == NULL) {
-        return;
-    }
-    wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    heap_release(&(*self)->looks);
-    MEM_FREE(*self);
+    struct retention *self = OWNER_NEW(logd->owner, struct retention);
+    self->logd = logd;
+    heap_init(&self->looks, look_less);
+    owner_timer(logd->owner, &self->timer, retention_on_timer, self);
+    owner_on_end(logd->owner, retention_on_end, self);
+    return self;
 }
 
 void retention_forget(struct retention *self, struct stream *stream)

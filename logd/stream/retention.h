@@ -46,8 +46,6 @@ struct retention_limits { /* limits; 0 means no limit */
 };
 
 struct retention *retention_new(struct logd *logd);
-/* Call retention_forget for all streams first. Accepts NULL. */
-void retention_destroy(struct retention **self);
 
 /* Set the stream's limits. */
 void retention_configure(struct retention *self, struct stream *stream,

@@ -7,7 +7,7 @@
 #include "common/wire/client.view.h"
 #include "logd/stream/body.h"
 #include "logd/stream/last_keys.h"
-#include "logd/stream/pace.h"
+#include "logd/stream/read_rate.h"
 #include "logd/stream/peaks.h"
 
 enum {
@@ -130,7 +130,7 @@ int search_run(struct search *self, struct stream *stream, uint64_t *offset, uin
     for (bool goes_on = true; error == 0 && goes_on && scan.offset < scan.end;) {
         struct stream_page page;
         uint32_t records = (uint32_t) min_u64(scan.end - scan.offset, UINT32_MAX);
-        error = pace_scan(stream, scan.offset, records, STEP_BYTES, &page, ret_corrupt_last);
+        error = read_rate_scan(stream, scan.offset, records, STEP_BYTES, &page, ret_corrupt_last);
         if (error == 0) {
             self->scanned += page.batch.bytes.size;
             goes_on = scan_page(&scan, &page, pick) && !search_is_spent(self);

@@ -26,7 +26,7 @@ bool search_is_spent(const struct search *self);
 
 /* Add the matching records from *offset on to the empty pick, and move *offset behind those that
  * were scanned. Returns 0 if it has moved, even without a match; for a search by time, see peaks.h.
- * Errors: those of pace_scan and last_keys_get. With ERR_CORRUPT, the records from *offset to
+ * Errors: those of read_rate_scan and last_keys_get. With ERR_CORRUPT, the records from *offset to
  * *ret_corrupt_last are damaged. */
 int search_run(struct search *self, struct stream *stream, uint64_t *offset, uint32_t records_max,
                uint64_t bytes_max, struct pick *pick, uint64_t *ret_corrupt_last);

@@ -14,7 +14,7 @@
 #include "logd/ids/ids.h"
 #include "logd/ids/origins.h"
 #include "logd/base/kinds.h"
-#include "logd/stream/pace.h"
+#include "logd/stream/read_rate.h"
 #include "logd/stream/peaks.h"
 #include "logd/stream/readers.h"
 #include "logd/stream/restore.h"
@@ -38,7 +38,7 @@ static void stream_init(struct stream *self, struct logd *logd, uint64_t log_gro
     list_init(&self->held);
     list_init(&self->held_link);
     list_init(&self->readers);
-    list_init(&self->pace_link);
+    list_init(&self->read_rate_link);
     list_init(&self->purges);
     list_init(&self->restores);
     list_init(&self->unsaved_link);
@@ -61,7 +61,7 @@ static void stream_release(struct stream *stream)
 {
     stream->logd->listeners->append_forget(stream);
     readers_forget(stream);
-    list_remove(&stream->pace_link);
+    list_remove(&stream->read_rate_link);
     purge_refuse(stream, 0, 0);
     restore_refuse(stream, 0, 0);
     retention_forget(stream->logd->retention, stream);
@@ -417,7 +417,7 @@ static void stream_apply_batch(struct stream *self, const struct journal_entry *
     stream_count_bytes(&self->rate, entry->ts_us, entry->payload.bytes.size);
     self->has_fresh = true;
     ends_note(self);
-    pace_note_new(self->logd->pace, entry->payload.bytes.size);
+    read_rate_note_new(self->logd->read_rate, entry->payload.bytes.size);
     if (self->retained != NULL) {
         retention_touch(self);
     }

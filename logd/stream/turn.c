@@ -67,5 +67,5 @@ static void logd_on_flush_timer(struct wheel_timer *timer, void *ud)
 void logd_flushes_init(struct logd *self)
 {
     heap_init(&self->flushes, flush_less);
-    wheel_timer_init(&self->flush_timer, logd_on_flush_timer, self);
+    owner_timer(self->owner, &self->flush_timer, logd_on_flush_timer, self);
 }

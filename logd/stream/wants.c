@@ -4,20 +4,14 @@
 #include <string.h>
 
 #include "common/base/backoff.h"
-#include "common/base/mem.h"
 #include "logd/base/core.h"
 #include "logd/stream/body.h"
 
 enum { PAUSE_MS_MAX = 30000 };
 
-struct wants *wants_new(void)
+struct wants *wants_new(struct logd *logd)
 {
-    return MEM_NEW(struct wants);
-}
-
-void wants_destroy(struct wants **self)
-{
-    MEM_FREE(*self);
+    return OWNER_NEW(logd->owner, struct wants);
 }
 
 static size_t find(const struct wants *self, uint64_t log_group, uint64_t offset)

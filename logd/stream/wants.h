@@ -29,8 +29,7 @@ struct wants {
     size_t count;
 };
 
-struct wants *wants_new(void);
-void wants_destroy(struct wants **self);
+struct wants *wants_new(struct logd *logd);
 
 /* Note an offset, unless the list is full. Readers and groups then try again later. Returns true if
  * nobody has wanted it yet. */

@@ -17,7 +17,7 @@
 #include "common/wire/pb.h"
 #include "logd/base/kinds.h"
 #include "logd/consumers/dead_move.h"
-#include "logd/consumers/elsewhere.h"
+#include "logd/consumers/remote.h"
 #include "logd/consumers/forward.h"
 #include "logd/consumers/body.h"
 #include "logd/group/txn.h"
@@ -51,7 +51,7 @@ struct sending {
 static struct span target_name(const struct stream *stream, const struct outbox_target *target)
 {
     const struct logd *logd = stream->logd;
-    const struct elsewhere *away = elsewhere_find_any(logd->elsewheres, target->log_group);
+    const struct remote_stream *away = remote_find_any(logd->remote_streams, target->log_group);
     const struct stream *here = streams_find(logd, target->log_group);
     if (away != NULL) {
         return name_path_name(buf_span(&away->path));

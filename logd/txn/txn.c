@@ -18,7 +18,7 @@
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
 #include "logd/consumers/dead_move.h"
-#include "logd/consumers/elsewhere.h"
+#include "logd/consumers/remote.h"
 #include "logd/txn/outputs.h"
 #include "logd/consumers/body.h"
 #include "logd/group/txn.h"
@@ -171,7 +171,7 @@ static bool is_reserved(const struct logd *logd, struct span id)
     }
     const struct stream *origin = hash_get(logd->stream_ids, uuid_span(&stream_id));
     return origin != NULL ? !origin->deleted && !origin->deleting
-                          : elsewhere_has_id(logd->elsewheres, &stream_id);
+                          : remote_has_id(logd->remote_streams, &stream_id);
 }
 
 static int check_ids(struct attempt *self, struct span batch, bool are_required)

@@ -303,7 +303,7 @@ TEST(an_older_catalogue_deletes_nothing)
     node_init(&node);
     node_start(&node);
     (void) node_publish(&node, NODE_STREAM, 1, 1, 10);
-    ck_assert_uint_eq(state_revision(node.logd->state), 7);
+    ck_assert_uint_eq(database_revision(node.logd->database), 7);
     node_stop(&node);
     node.revision = 6;
     snapshot_begin(&node.changes, 6, false);

@@ -19,7 +19,7 @@
 #include "logd/stream/lead.h"
 #include "tests/lib/test.h"
 
-enum { PACE_MS = 1 };
+enum { READ_RATE_MS = 1 };
 
 /* --- a disk that stops in the middle --- */
 
@@ -60,7 +60,7 @@ static void forget_dropped_writes(const struct trio_node *self)
 static void on_pace(struct wheel_timer *timer, void *ud)
 {
     const struct trio_node *self = ud;
-    loop_timer_start(self->node.loop, timer, PACE_MS); /* so that no loop waits for long */
+    loop_timer_start(self->node.loop, timer, READ_RATE_MS); /* so that no loop waits for long */
 }
 
 void trio_turn(void *ud)
@@ -316,8 +316,8 @@ void trio_start(struct trio *self, unsigned number)
     if (uuid_is_nil(&self->replicas.disks[number][1])) {
         self->replicas.disks[number][1] = own->disk;
     }
-    wheel_timer_init(&own->pace, on_pace, own);
-    loop_timer_start(own->node.loop, &own->pace, 0);
+    wheel_timer_init(&own->read_rate, on_pace, own);
+    loop_timer_start(own->node.loop, &own->read_rate, 0);
     ck_assert_int_eq(bus_set_identity(own->node.bus, &own->identity), 0);
     listen_somewhere(own);
     for (unsigned i = 0; i < TRIO; i++) {
@@ -370,20 +370,20 @@ void trio_begin(struct trio *self)
 }
 
 struct save {
-    const struct state *state;
+    const struct database *state;
     uint64_t number;
 };
 
 static bool has_saved(void *ud)
 {
     const struct save *save = ud;
-    return state_has_saved(save->state, save->number);
+    return database_has_saved(save->state, save->number);
 }
 
 void trio_save(struct trio *self, unsigned number)
 {
-    struct state *state = self->nodes[number].node.logd->state;
-    struct save save = {state, state_hurry(state)};
+    struct database *state = self->nodes[number].node.logd->database;
+    struct save save = {state, database_hurry(state)};
     trio_run_until(self, has_saved, &save);
 }
 

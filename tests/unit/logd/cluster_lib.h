@@ -23,7 +23,7 @@ struct trio_node {
     struct fs_ops ops;
     _Atomic int64_t writes_left; /* how many writes succeed before the process dies */
     bool runs;
-    struct wheel_timer pace;
+    struct wheel_timer read_rate;
 };
 
 /* What the catalogue says about the stream's replicas. All fields are 0 if it says nothing. */

@@ -166,9 +166,10 @@ TEST_WITH(trio, a_trickle_does_not_save_many_producers_and_a_crash_forgets_none)
     trickle_after_many_producers(trio);
     for (unsigned i = 0; i < TRIO; i++) {
         struct node *node = &trio->nodes[i].node;
-        ck_assert_int_eq(state_save(node->logd->state, loop_now_ms(node->loop) + 3600000), 0);
+        ck_assert_int_eq(database_save(node->logd->database, loop_now_ms(node->loop) + 3600000), 0);
         ck_assert_int_ne(node_stream(node, TRIO_STREAM)->unsaved, STREAM_SAVED);
-        ck_assert_uint_lt(state_saved_position(node->logd->state), node->logd->applied_position);
+        ck_assert_uint_lt(database_saved_position(node->logd->database),
+                          node->logd->applied_position);
         trio_kill(trio, i, 0);
     }
     for (unsigned i = 0; i < TRIO; i++) {
@@ -185,10 +186,11 @@ TEST_WITH(trio, a_large_state_is_saved_for_a_release_at_a_stop_and_at_the_tenth_
 {
     trickle_after_many_producers(trio);
     trio_save(trio, 0);
-    ck_assert_int_eq(state_save_all(trio->nodes[1].node.logd->state), 0);
+    ck_assert_int_eq(database_save_all(trio->nodes[1].node.logd->database), 0);
     struct node *node = &trio->nodes[2].node;
     for (uint64_t i = 1; i <= 10; i++) {
-        ck_assert_int_eq(state_save(node->logd->state, loop_now_ms(node->loop) + i * 3600000), 0);
+        ck_assert_int_eq(database_save(node->logd->database, loop_now_ms(node->loop) + i * 3600000),
+                         0);
     }
     for (unsigned i = 0; i < TRIO; i++) {
         ck_assert_int_eq(node_stream(&trio->nodes[i].node, TRIO_STREAM)->unsaved, STREAM_SAVED);

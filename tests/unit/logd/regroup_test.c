@@ -481,8 +481,8 @@ static void check_holes(unsigned lost)
     while (replica_needs(before->replica) < positions[HOLES - 1]) {
         trio_turn(&trio); /* until a hard state follows the records */
     }
-    uint64_t save = state_hurry(first->logd->state);
-    while (!state_has_saved(first->logd->state, save)) {
+    uint64_t save = database_hurry(first->logd->database);
+    while (!database_has_saved(first->logd->database, save)) {
         trio_turn(&trio);
     }
     trio_kill(&trio, 0, 0);

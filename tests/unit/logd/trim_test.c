@@ -372,16 +372,16 @@ TEST(no_file_is_released_before_the_snapshot_that_replaces_it_is_durable)
     node_start(&node);
     fill_files(&node, 3);
     (void) purge(&node, 0, UINT64_MAX);
-    ck_assert_int_eq(state_save_all(node.logd->state), 0);
+    ck_assert_int_eq(database_save_all(node.logd->database), 0);
     /* proposed, but not applied, because the loop does not run */
     for (unsigned i = 0; i < 3; i++) {
         release_look(node.logd->release);
-        ck_assert_int_eq(state_save_all(node.logd->state), 0);
+        ck_assert_int_eq(database_save_all(node.logd->database), 0);
         ck_assert_uint_eq(first_file(&node), 1);
     }
     node_run_until(&node, has_snapshot, node_stream(&node, NODE_STREAM));
     release_look(node.logd->release);
-    ck_assert_int_eq(state_save_all(node.logd->state), 0);
+    ck_assert_int_eq(database_save_all(node.logd->database), 0);
     release_look(node.logd->release);
     ck_assert_uint_eq(first_file(&node), 4);
 }
@@ -402,7 +402,7 @@ TEST(no_file_is_released_before_the_database_has_saved_its_entries)
         release_look(node.logd->release);
         ck_assert_uint_eq(first_file(&node), 1);
     }
-    ck_assert_int_eq(state_save_all(node.logd->state), 0);
+    ck_assert_int_eq(database_save_all(node.logd->database), 0);
     release_look(node.logd->release);
     ck_assert_uint_eq(first_file(&node), 4);
 }

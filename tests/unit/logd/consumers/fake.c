@@ -14,7 +14,7 @@
 #include "logd/txn/outputs.h"
 #include "logd/handlers.h"
 #include "logd/stream/retention.h"
-#include "logd/stream/pace.h"
+#include "logd/stream/read_rate.h"
 #include "logd/stream/read_index.h"
 #include "logd/txn/txn.h"
 #include "tests/lib/test.h"
@@ -214,16 +214,16 @@ static uint64_t record_size(const struct stream *self, uint64_t offset)
     return offset == self->large ? 10000 : FAKE_RECORD;
 }
 
-int pace_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
-              struct stream_page *ret_page, uint64_t *ret_corrupt_last)
+int read_rate_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
+                   struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
-    return pace_read(self, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
+    return read_rate_read(self, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
 }
 
 int stream_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
                 struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
-    return pace_read(self, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
+    return read_rate_read(self, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
 }
 
 static void record_put(uint8_t *at, uint64_t offset)
@@ -240,8 +240,8 @@ static void record_put(uint8_t *at, uint64_t offset)
     memcpy(at, record.data, record.size);
 }
 
-int pace_read(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
-              struct stream_page *ret_page, uint64_t *ret_corrupt_last)
+int read_rate_read(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
+                   struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
     self->reads++;
     ck_assert_uint_ge(offset, self->first);

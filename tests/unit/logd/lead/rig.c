@@ -15,7 +15,7 @@
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/consumers/dead_move.h"
-#include "logd/consumers/elsewhere.h"
+#include "logd/consumers/remote.h"
 #include "logd/consumers/groups.h"
 #include "tests/lib/test.h"
 
@@ -565,8 +565,8 @@ static void name_nodes(unsigned number, uint64_t log_group)
         pb_append_varint(&told, CATALOG_REPLICA__NODE, i + 1);
         pb_end(&told, founder);
     }
-    elsewhere_put(rig.node[number].logd->elsewheres, log_group, span_of(name_of(log_group)),
-                  buf_span(&told), number + 1);
+    remote_put(rig.node[number].logd->remote_streams, log_group, span_of(name_of(log_group)),
+               buf_span(&told), number + 1);
 }
 
 /* --- starting and stopping nodes --- */

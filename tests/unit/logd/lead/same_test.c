@@ -290,7 +290,7 @@ static void check_stream(unsigned node, uint64_t log_group)
     for (unsigned i = 0; i < 2; i++) {
         struct stream stream = *rig_stream(i == 0 ? 0 : node, log_group);
         stream.last_ts_us = 0; /* this value is not exact after a restart */
-        state_encode_stream(&stream, &states[i]);
+        database_encode_stream(&stream, &states[i]);
     }
     check_equal(&states[0], &states[1], node);
 }

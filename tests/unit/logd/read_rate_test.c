@@ -6,7 +6,7 @@
 #include "common/wire/pb.h"
 #include "logd/consumers/body.h"
 #include "logd/records/tail.h"
-#include "logd/stream/pace.h"
+#include "logd/stream/read_rate.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/node_lib.h"
 
@@ -31,7 +31,7 @@ static int read_from(struct stream *stream, uint64_t offset)
 {
     struct stream_page page = {0};
     uint64_t corrupt;
-    int error = pace_read(stream, offset, RECORDS, 4 << 20, &page, &corrupt);
+    int error = read_rate_read(stream, offset, RECORDS, 4 << 20, &page, &corrupt);
     stream_page_release(&page);
     return error;
 }
@@ -39,7 +39,7 @@ static int read_from(struct stream *stream, uint64_t offset)
 /* Read older records until the others go first. */
 static void read_all_allowed(struct stream *stream)
 {
-    pace_note_new(stream->logd->pace, 1);
+    read_rate_note_new(stream->logd->read_rate, 1);
     unsigned reads = 0;
     while (read_from(stream, 1) == 0) {
         ck_assert_uint_lt(++reads, 10000);

@@ -1,15 +1,14 @@
-/* pace: see the header. Owns the list of streams that wait; one after the other, each gets a turn.
- * Must never delay records that are in memory. */
-#include "logd/stream/pace.h"
+/* read_rate: see the header. Owns the list of streams that wait; one after the other, each gets a
+ * turn. Must never delay records that are in memory. */
+#include "logd/stream/read_rate.h"
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "logd/base/core.h"
 #include "logd/records/cold.h"
 #include "logd/records/tail.h"
 #include "logd/stream/body.h"
 
-struct pace {
+struct read_rate {
     struct logd *logd;
     struct list waiting; /* streams with readers or groups that need older records */
     struct stream *turn; /* may read although others wait; NULL: none */
@@ -27,43 +26,36 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     (void) ud;
 }
 
-struct pace *pace_new(struct logd *logd)
+struct read_rate *read_rate_new(struct logd *logd)
 {
-    struct pace *self = MEM_NEW(struct pace);
+    struct read_rate *self = OWNER_NEW(logd->owner, struct read_rate);
     self->logd = logd;
     list_init(&self->waiting);
-    wheel_timer_init(&self->timer, on_timer, self);
+    owner_timer(logd->owner, &self->timer, on_timer, self);
     return self;
 }
 
-void pace_destroy(struct pace **self)
-{
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->logd->loop), &(*self)->timer);
-    }
-    MEM_FREE(*self);
-}
-
-void pace_note_new(struct pace *self, uint64_t bytes)
+void read_rate_note_new(struct read_rate *self, uint64_t bytes)
 {
     self->new_ms = loop_now_ms(self->logd->loop);
     self->new_bytes += bytes;
 }
 
-static bool is_limited(const struct pace *self)
+static bool is_limited(const struct read_rate *self)
 {
-    return self->new_ms != 0 && loop_now_ms(self->logd->loop) - self->new_ms < PACE_MS;
+    return self->new_ms != 0 && loop_now_ms(self->logd->loop) - self->new_ms < READ_RATE_MS;
 }
 
-static bool has_left(struct pace *self)
+static bool has_left(struct read_rate *self)
 {
     uint64_t now_ms = loop_now_ms(self->logd->loop);
     if (now_ms != self->filled_ms) {
-        int64_t most = (int64_t) 2 * PACE_BYTES;
+        int64_t most = (int64_t) 2 * READ_RATE_BYTES;
         uint64_t passed_ms = now_ms - self->filled_ms;
-        self->left += (int64_t) (passed_ms < PACE_MS ? passed_ms : PACE_MS) * PACE_BYTES;
+        self->left +=
+            (int64_t) (passed_ms < READ_RATE_MS ? passed_ms : READ_RATE_MS) * READ_RATE_BYTES;
         self->left = self->left < most ? self->left : most;
-        self->left += passed_ms < PACE_MS ? (int64_t) self->new_bytes * PACE_TIMES : 0;
+        self->left += passed_ms < READ_RATE_MS ? (int64_t) self->new_bytes * READ_RATE_TIMES : 0;
         self->new_bytes = 0;
         self->filled_ms = now_ms;
     }
@@ -76,18 +68,18 @@ typedef int read_fn(struct stream *stream, uint64_t offset, uint32_t records_max
 static int paced(read_fn *read_page, struct stream *stream, uint64_t offset, uint32_t records_max,
                  uint64_t bytes_max, struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
-    struct pace *self = stream->logd->pace;
+    struct read_rate *self = stream->logd->read_rate;
     bool is_old = offset < stream->next_offset && tail_find(&stream->tail, offset) == NULL;
     bool is_paced = is_old && is_limited(self);
     if (is_paced && (!has_left(self) || (!list_is_empty(&self->waiting) && self->turn != stream))) {
-        if (!list_is_linked(&stream->pace_link)) {
-            list_push_back(&self->waiting, &stream->pace_link);
+        if (!list_is_linked(&stream->read_rate_link)) {
+            list_push_back(&self->waiting, &stream->read_rate_link);
         }
         return ERR_AGAIN;
     }
     /* Short pages delay new records less, but only if the cache can keep the rest of their batch. */
-    if (is_paced && bytes_max > PACE_BYTES && !cold_is_crowded(self->logd->cold)) {
-        bytes_max = PACE_BYTES;
+    if (is_paced && bytes_max > READ_RATE_BYTES && !cold_is_crowded(self->logd->cold)) {
+        bytes_max = READ_RATE_BYTES;
     }
     int error = read_page(stream, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
     if (is_old && error == 0) {
@@ -97,29 +89,29 @@ static int paced(read_fn *read_page, struct stream *stream, uint64_t offset, uin
     return error;
 }
 
-int pace_read(struct stream *stream, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
-              struct stream_page *ret_page, uint64_t *ret_corrupt_last)
+int read_rate_read(struct stream *stream, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
+                   struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
     return paced(stream_read, stream, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
 }
 
-int pace_scan(struct stream *stream, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
-              struct stream_page *ret_page, uint64_t *ret_corrupt_last)
+int read_rate_scan(struct stream *stream, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
+                   struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
     return paced(stream_scan, stream, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
 }
 
-void pace_begin_turn(struct pace *self)
+void read_rate_begin_turn(struct read_rate *self)
 {
     if (list_is_empty(&self->waiting) || (is_limited(self) && !has_left(self))) {
         return;
     }
-    self->turn = LIST_ENTRY(list_pop_front(&self->waiting), struct stream, pace_link);
+    self->turn = LIST_ENTRY(list_pop_front(&self->waiting), struct stream, read_rate_link);
     self->turn->has_fresh = true;
     logd_mark_dirty(self->logd, self->turn);
 }
 
-void pace_end_turn(struct pace *self)
+void read_rate_end_turn(struct read_rate *self)
 {
     self->turn = NULL;
     if (list_is_empty(&self->waiting)) {

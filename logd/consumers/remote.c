@@ -1,6 +1,6 @@
-/* elsewhere: see the header. Owns the table and the requests under way. Must never repeat a
+/* remote: see the header. Owns the table and the requests under way. Must never repeat a
  * request whose outcome is unknown: that is up to its first sender. */
-#include "logd/consumers/elsewhere.h"
+#include "logd/consumers/remote.h"
 
 #include <string.h>
 
@@ -24,54 +24,52 @@ enum {
 
 static const char PEER[] = "logd-0";
 
-struct elsewheres {
+struct remote_streams {
     struct logd *logd;
-    struct hash64 *streams; /* struct elsewhere by log group */
+    struct hash64 *streams; /* struct remote_stream by log group */
 };
 
-struct elsewheres *elsewheres_new(struct logd *logd)
+static void remote_streams_on_end(void *ud)
 {
-    struct elsewheres *self = MEM_NEW(struct elsewheres);
-    self->logd = logd;
-    self->streams = hash64_new();
-    return self;
+    struct remote_streams *self = ud;
+    const struct remote_stream *stream;
+    for (size_t at = 0; (stream = hash64_next(self->streams, &at)) != NULL;) {
+        remote_remove(self, stream->log_group);
+    }
 }
 
-void elsewheres_destroy(struct elsewheres **self)
+struct remote_streams *remote_streams_new(struct logd *logd)
 {
-    const struct elsewhere *stream;
-    if (*self != NULL) {
-        for (size_t at = 0; (stream = hash64_next((*self)->streams, &at)) != NULL;) {
-            elsewhere_remove(*self, stream->log_group);
-        }
-        hash64_destroy(&(*self)->streams);
-        MEM_FREE(*self);
-    }
+    struct remote_streams *self = OWNER_NEW(logd->owner, struct remote_streams);
+    self->logd = logd;
+    self->streams = owner_hash64(logd->owner, NULL);
+    owner_on_end(logd->owner, remote_streams_on_end, self);
+    return self;
 }
 
 /* --- the table --- */
 
-static void add_node(struct elsewhere *self, uint32_t node, uint32_t own)
+static void add_node(struct remote_stream *self, uint32_t node, uint32_t own)
 {
     for (unsigned i = 0; i < self->node_count; i++) {
         if (self->nodes[i] == node) {
             return;
         }
     }
-    if (node != 0 && node != own && self->node_count < ELSEWHERE_NODES_MAX) {
+    if (node != 0 && node != own && self->node_count < REMOTE_NODES_MAX) {
         self->nodes[self->node_count++] = node;
     }
 }
 
-void elsewhere_put(struct elsewheres *table, uint64_t log_group, struct span path, struct span told,
-                   uint32_t own)
+void remote_put(struct remote_streams *table, uint64_t log_group, struct span path,
+                struct span told, uint32_t own)
 {
     struct catalog_stream_view stream = catalog_stream_view(told);
     struct view_list lists[] = {stream.founders, stream.placement, stream.members};
     bool is_placed = false;
-    struct elsewhere *self = hash64_get(table->streams, log_group);
+    struct remote_stream *self = hash64_get(table->streams, log_group);
     if (self == NULL) {
-        self = MEM_NEW(struct elsewhere);
+        self = MEM_NEW(struct remote_stream);
         self->log_group = log_group;
         (void) hash64_put(table->streams, log_group, self); /* it was not in the table */
     }
@@ -92,39 +90,39 @@ void elsewhere_put(struct elsewheres *table, uint64_t log_group, struct span pat
     }
 }
 
-void elsewhere_remove(struct elsewheres *self, uint64_t log_group)
+void remote_remove(struct remote_streams *self, uint64_t log_group)
 {
-    struct elsewhere *stream = hash64_remove(self->streams, log_group);
+    struct remote_stream *stream = hash64_remove(self->streams, log_group);
     if (stream != NULL) {
         buf_release(&stream->path);
         mem_free(stream);
     }
 }
 
-void elsewhere_keep(struct elsewheres *self, const struct hash64 *log_groups)
+void remote_keep(struct remote_streams *self, const struct hash64 *log_groups)
 {
-    const struct elsewhere *stream;
+    const struct remote_stream *stream;
     for (size_t at = 0; (stream = hash64_next(self->streams, &at)) != NULL;) {
         if (hash64_get(log_groups, stream->log_group) == NULL) {
-            elsewhere_remove(self, stream->log_group);
+            remote_remove(self, stream->log_group);
         }
     }
 }
 
-struct elsewhere *elsewhere_find(const struct elsewheres *self, uint64_t log_group)
+struct remote_stream *remote_find(const struct remote_streams *self, uint64_t log_group)
 {
-    struct elsewhere *stream = hash64_get(self->streams, log_group);
+    struct remote_stream *stream = hash64_get(self->streams, log_group);
     return stream != NULL && !stream->is_deleted ? stream : NULL;
 }
 
-const struct elsewhere *elsewhere_find_any(const struct elsewheres *self, uint64_t log_group)
+const struct remote_stream *remote_find_any(const struct remote_streams *self, uint64_t log_group)
 {
     return hash64_get(self->streams, log_group);
 }
 
-struct elsewhere *elsewhere_find_path(const struct elsewheres *self, struct span path)
+struct remote_stream *remote_find_path(const struct remote_streams *self, struct span path)
 {
-    struct elsewhere *stream;
+    struct remote_stream *stream;
     for (size_t at = 0; (stream = hash64_next(self->streams, &at)) != NULL;) {
         if (!stream->is_deleted && span_equal(buf_span(&stream->path), path)) {
             return stream;
@@ -133,11 +131,11 @@ struct elsewhere *elsewhere_find_path(const struct elsewheres *self, struct span
     return NULL;
 }
 
-const struct elsewhere *elsewhere_next(const struct elsewheres *self, struct span path,
-                                       uint64_t log_group)
+const struct remote_stream *remote_next(const struct remote_streams *self, struct span path,
+                                        uint64_t log_group)
 {
-    const struct elsewhere *found = NULL;
-    const struct elsewhere *stream;
+    const struct remote_stream *found = NULL;
+    const struct remote_stream *stream;
     for (size_t at = 0; (stream = hash64_next(self->streams, &at)) != NULL;) {
         if (stream->log_group > log_group && span_equal(buf_span(&stream->path), path) &&
             (found == NULL || stream->log_group < found->log_group)) {
@@ -147,9 +145,9 @@ const struct elsewhere *elsewhere_next(const struct elsewheres *self, struct spa
     return found;
 }
 
-bool elsewhere_has_id(const struct elsewheres *self, const struct uuid *id)
+bool remote_has_id(const struct remote_streams *self, const struct uuid *id)
 {
-    const struct elsewhere *stream;
+    const struct remote_stream *stream;
     for (size_t at = 0; (stream = hash64_next(self->streams, &at)) != NULL;) {
         if (uuid_equal(&stream->id, id)) {
             return true;
@@ -161,7 +159,7 @@ bool elsewhere_has_id(const struct elsewheres *self, const struct uuid *id)
 /* --- requests --- */
 
 struct question {
-    struct elsewheres *table;
+    struct remote_streams *table;
     uint64_t log_group;
     uint16_t type;
     struct buf meta;
@@ -199,7 +197,7 @@ static void ask_next(struct question *question);
 static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct question *question = ud;
-    struct elsewhere *stream = elsewhere_find(question->table, question->log_group);
+    struct remote_stream *stream = remote_find(question->table, question->log_group);
     if (stream != NULL && question->via != 0) {
         stream->via = outcome == BUS_OK && reply->status == 0 ? question->via : 0;
     }
@@ -212,7 +210,8 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
 
 /* The session with the node that was of use last time, or else with a random one. Nobody knows
  * which links between logds work, so each failure leads to another try. NULL: there is none. */
-static struct bus_link *choose_via(const struct question *question, const struct elsewhere *stream)
+static struct bus_link *choose_via(const struct question *question,
+                                   const struct remote_stream *stream)
 {
     struct bus_link *chosen = NULL;
     struct bus_link *link;
@@ -233,7 +232,7 @@ static struct bus_link *choose_via(const struct question *question, const struct
 
 /* No replica that this node reaches leads. If it does not reach all of them, let another node try,
  * once. Returns false if nothing was sent. */
-static bool ask_around(struct question *question, const struct elsewhere *stream,
+static bool ask_around(struct question *question, const struct remote_stream *stream,
                        struct bus_outgoing out)
 {
     struct bus *bus = question->table->logd->bus;
@@ -259,7 +258,7 @@ static bool ask_around(struct question *question, const struct elsewhere *stream
 static void ask_next(struct question *question)
 {
     struct bus *bus = question->table->logd->bus;
-    struct elsewhere *stream = elsewhere_find(question->table, question->log_group);
+    struct remote_stream *stream = remote_find(question->table, question->log_group);
     struct bus_outgoing out = {.type = question->type,
                                .subject = question->log_group,
                                .meta = buf_span(&question->meta),
@@ -282,8 +281,8 @@ static void ask_next(struct question *question)
     }
 }
 
-void elsewhere_ask(struct elsewheres *self, const struct elsewhere *stream,
-                   const struct bus_outgoing *request, bus_done_fn *done, void *ud)
+void remote_ask(struct remote_streams *self, const struct remote_stream *stream,
+                const struct bus_outgoing *request, bus_done_fn *done, void *ud)
 {
     struct question *question = MEM_NEW(struct question);
     *question = (struct question){.table = self,
@@ -297,11 +296,11 @@ void elsewhere_ask(struct elsewheres *self, const struct elsewhere *stream,
     ask_next(question);
 }
 
-void elsewhere_pass(const struct request *request)
+void remote_pass(const struct request *request)
 {
     const struct log_pass_view *pass = request->fields;
     struct question *question = MEM_NEW(struct question);
-    *question = (struct question){.table = request->logd->elsewheres,
+    *question = (struct question){.table = request->logd->remote_streams,
                                   .log_group = request->message->subject,
                                   .type = (uint16_t) pass->type,
                                   .body = slice_ref(&request->message->body),
