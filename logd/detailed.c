@@ -120,11 +120,9 @@ void detailed_handle(void *ud, struct http_request *request)
 {
     struct logd *logd = ud;
     struct detailed *self = MEM_NEW(struct detailed);
-    const struct stream *stream = NULL;
-    size_t cursor = 0;
     self->logd = logd;
     self->log_groups = mem_new_array(hash64_count(logd->streams), sizeof(self->log_groups[0]));
-    while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (logd, stream) {
         self->log_groups[self->count++] = stream->log_group;
     }
     for (unsigned i = 0; i < FAMILIES; i++) {

@@ -19,7 +19,6 @@
 #include "logd/catalog/parking.h"
 #include "logd/ship/ship.h"
 #include "logd/stream/ends.h"
-#include "logd/stream/restore.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
 

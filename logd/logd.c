@@ -6,7 +6,6 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/daemon/daemon.h"
 #include "logd/base/core.h"
 #include "logd/detailed.h"

@@ -141,9 +141,8 @@ static void put_missing(const struct logd *logd, struct buf *out)
 static uint64_t read_stuck(void *ud)
 {
     const struct logd *logd = ud;
-    const struct stream *stream;
     uint64_t count = 0;
-    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+    STREAM_EACH (logd, stream) {
         count += outputs_are_stuck(stream);
     }
     return count;
@@ -153,9 +152,8 @@ static uint64_t read_stuck(void *ud)
 static void put_stuck(const struct logd *logd, struct buf *out)
 {
     const Railgun__DaemonProblem__Kind kind = RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT;
-    const struct stream *stream;
     uint64_t count = 0;
-    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+    STREAM_EACH (logd, stream) {
         if (outputs_are_stuck(stream) && count++ < STUCK_STREAMS_MAX) {
             VIEW_WRITE(out, daemon_report,
                        WITH_MESSAGE(problems, daemon_problem, WITH(kind, kind), .number = 1,
@@ -189,7 +187,6 @@ static void put_pushes(const struct logd *logd, struct buf *out)
 void report_write(void *ud, struct span ask, struct buf *out)
 {
     struct logd *logd = ud;
-    const struct stream *stream;
     unsigned problems = fitness_problems(logd->fitness);
     uint64_t clock_s = (uint64_t) imaxabs(clocks_error_s(logd));
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL,
@@ -210,7 +207,7 @@ void report_write(void *ud, struct span ask, struct buf *out)
     put_missing(logd, out);
     put_disk(logd, out);
     size_t streams = pb_begin(out, DAEMON_REPORT__STREAMS);
-    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+    STREAM_EACH (logd, stream) {
         stopped += stream->is_stopped && !stream->is_removed && !stream_is_gone(stream);
         leaving += leave_holds_node(stream);
         if (has_replica(stream)) {
@@ -224,9 +221,8 @@ void report_write(void *ud, struct span ask, struct buf *out)
 
 static uint64_t count_replicas(const struct logd *logd, bool only_leaders)
 {
-    const struct stream *stream;
     uint64_t count = 0;
-    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+    STREAM_EACH (logd, stream) {
         count += has_replica(stream) && (!only_leaders || stream_leads(stream));
     }
     return count;
@@ -235,9 +231,8 @@ static uint64_t count_replicas(const struct logd *logd, bool only_leaders)
 static uint64_t read_missing(void *ud)
 {
     const struct logd *logd = ud;
-    const struct stream *stream;
     uint64_t count = 0;
-    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+    STREAM_EACH (logd, stream) {
         count += count_missing(stream);
     }
     return count;

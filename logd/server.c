@@ -108,9 +108,7 @@ void logd_became_ready(struct logd *self)
     self->ready = true;
     wheel_cancel(loop_wheel(self->loop), &self->ready_timer);
     sealer_look(self->sealer); /* an earlier version may have left a large journal */
-    size_t cursor = 0;
-    struct stream *stream;
-    while ((stream = hash64_next(self->streams, &cursor)) != NULL) {
+    STREAM_EACH (self, stream) {
         if (stream->groups != NULL) {
             groups_usable_again(stream->groups);
         }
@@ -137,9 +135,7 @@ static void logd_take_no_work(struct logd *self)
 {
     self->draining = true;
     parking_refuse(self->parking, ERR_GOING_AWAY);
-    size_t cursor = 0;
-    struct stream *stream;
-    while ((stream = hash64_next(self->streams, &cursor)) != NULL) {
+    STREAM_EACH (self, stream) {
         readers_refuse(stream, stream_leave_error(stream));
         /* propose acknowledgements now instead of batching them */
         if (stream->groups != NULL && stream_leads(stream)) {
@@ -556,9 +552,7 @@ static uint64_t logd_last_entry_us(const struct logd *self)
 {
     uint64_t real_us = timesource_real_us(self->time);
     uint64_t last_us = 0;
-    size_t cursor = 0;
-    const struct stream *stream;
-    while ((stream = hash64_next(self->streams, &cursor)) != NULL) {
+    STREAM_EACH (self, stream) {
         uint64_t at_us = timeline_steady(&stream->timeline, stream->ts_us);
         if (stream->timeline.count == 0 && at_us > real_us) {
             at_us = real_us; /* the wall clock was ahead when the entry was written */

@@ -13,7 +13,6 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
-#include "common/wire/bus.pb-c.h"
 #include "logd/append/private.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"

@@ -226,6 +226,11 @@ struct logd {
     bool failed;
 };
 
+/* Loop over all streams. `break` and `continue` work as usual. */
+#define STREAM_EACH(logd, item)                                                                    \
+    for (size_t item##_at = 0, item##_once = 1; item##_once != 0; item##_once = 0)                 \
+        for (struct stream * item; ((item) = hash64_next((logd)->streams, &item##_at)) != NULL;)
+
 /* Recover the data directory and start. Returns 0, or an error that has been logged. */
 int logd_open(const struct logd_options *options, struct logd **ret_logd);
 /* Save, checkpoint and close the journal. Accepts NULL. */

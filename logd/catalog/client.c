@@ -10,6 +10,7 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/daemon/freshness.h"
 #include "common/daemon/nodes.h"
@@ -20,7 +21,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
-#include "logd/consumers/dead_move.h"
 #include "logd/consumers/remote.h"
 #include "logd/consumers/groups.h"
 #include "logd/txn/outputs.h"
@@ -515,9 +515,7 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
     self->progress->went_back = !catalog_may_forget(self, revision);
     if (!self->progress->went_back) {
         remote_keep(logd->remote_streams, self->named_streams);
-        size_t cursor = 0;
-        struct stream *stream;
-        while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {
+        STREAM_EACH (logd, stream) {
             if (!catalog_has_lost(self, stream) &&
                 hash64_get(self->named_streams, stream->log_group) == NULL) {
                 catalog_delete_stream(self, stream->log_group);
@@ -646,9 +644,7 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
         if (self->progress->in_snapshot) {
             catalog_end_snapshot(self, head.revision, catalog_changes_view(changes).next_group_id);
         }
-        if (head.revision > self->progress->revision) {
-            self->progress->revision = head.revision;
-        }
+        self->progress->revision = max_u64(self->progress->revision, head.revision);
         if (head.revision > database_revision(logd->database)) {
             database_set_revision(logd->database, head.revision);
         }

@@ -92,14 +92,13 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     struct logd *logd = self->logd;
     struct bus_link *link = bus_peer_link(self->raftd);
     const struct stream **found = NULL;
-    const struct stream *stream;
     size_t count = 0;
     size_t capacity = 0;
     bool is_full = (fitness_problems(logd->fitness) & FITNESS_FULL_DISK) != 0;
     bool is_due = is_full && self->was_full && link != NULL && !logd->mode.is_on_hold &&
                   logd->mode.level >= CLUSTER_LEVEL_JOBS;
     self->was_full = false;
-    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+    STREAM_EACH (logd, stream) {
         if (!stream->closed || stream->deleted || stream->deleting) {
             continue;
         }

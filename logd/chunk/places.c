@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/search.h"
 #include "common/run/log.h"
 #include "logd/chunk/private.h"
@@ -80,9 +81,7 @@ void places_add(struct chunks *chunks, struct place_list *self, const struct chu
             older = &self->places[from];
         }
         places_narrow(self, from, older->first, place->first - 1);
-        if (older->last_ts_us > place->last_ts_us) {
-            older->last_ts_us = place->last_ts_us;
-        }
+        older->last_ts_us = min_u64(older->last_ts_us, place->last_ts_us);
         from++;
     }
     size_t to = from;

@@ -150,11 +150,9 @@ void shipped_write(const struct shipped *self, struct buf *out)
 
 static int read_mark(struct shipped *self, struct span message)
 {
-    struct shipped_mark mark = {0};
     struct shipped_mark_view view;
     int error = shipped_mark_view_read(message, &view);
-    mark.from = view.from;
-    mark.mark = view.mark;
+    struct shipped_mark mark = {.from = view.from, .mark = view.mark};
     if (error != 0 || uuid_from_bytes(view.stream_id, &mark.stream) != 0 ||
         (self->count != 0 && mark.from <= self->marks[self->count - 1].from)) {
         return ERR_BAD_FORMAT;

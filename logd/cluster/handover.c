@@ -6,7 +6,6 @@
 #include <inttypes.h>
 #include <limits.h>
 
-#include "common/bus/bus.h"
 #include "common/replica/replica.h"
 #include "common/wire/catalog.view.h"
 #include "logd/cluster/fitness.h"
@@ -278,8 +277,6 @@ void handover_hurry(struct handover *self)
 
 void handover_take_nodes(struct handover *self, struct span nodes)
 {
-    size_t cursor = 0;
-    struct stream *stream;
     hash64_destroy(&self->drained);
     self->drained = hash64_new();
     VIEW_EACH (cluster_node, node, cluster_table_view(nodes).nodes) {
@@ -288,7 +285,7 @@ void handover_take_nodes(struct handover *self, struct span nodes)
             (void) hash64_put(self->drained, node.node, self);
         }
     }
-    while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (self->logd, stream) {
         stream->stays_until_ms = 0;
         stream->is_seen_elsewhere = stream->is_seen_elsewhere && self->logd->is_removing;
     }

@@ -62,8 +62,7 @@ void leads_put(struct leads *self, const struct stream *stream, bool leads)
 static void leads_look(struct leads *self)
 {
     LOCAL_BUF(item);
-    const struct stream *stream;
-    for (size_t cursor = 0; (stream = hash64_next(self->logd->streams, &cursor)) != NULL;) {
+    STREAM_EACH (self->logd, stream) {
         if (stream->term != 0 && stream_leads(stream)) {
             buf_reset(&item);
             put_stream(&item, stream, true, true);
@@ -89,9 +88,7 @@ static bool leads_send(struct bus_link *link, struct span leads)
 static void leads_send_all(struct leads *self, struct bus_link *link)
 {
     LOCAL_BUF(all);
-    size_t cursor = 0;
-    const struct stream *stream;
-    while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (self->logd, stream) {
         if (stream->term != 0 && stream_leads(stream)) {
             put_stream(&all, stream, true, hash64_get(self->told, stream->log_group) != NULL);
         }

@@ -78,9 +78,7 @@ static bool decides_alone(const struct stream *stream)
 
 static bool has_lone_streams(const struct logd *logd)
 {
-    const struct stream *stream;
-    size_t cursor = 0;
-    while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (logd, stream) {
         if (decides_alone(stream)) {
             return true;
         }

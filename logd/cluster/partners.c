@@ -41,9 +41,8 @@ bool partners_needs(const struct partners *self, uint32_t node)
 
 static void use_members(struct partners *self)
 {
-    const struct stream *stream;
     struct raft_members members;
-    for (size_t at = 0; (stream = hash64_next(self->logd->streams, &at)) != NULL;) {
+    STREAM_EACH (self->logd, stream) {
         members.count = 0;
         if (stream->replica != NULL) {
             (void) replica_members(stream->replica, &members); /* committed or not */

@@ -28,8 +28,7 @@ static void stop_if_listed(struct stream *stream)
 
 void stopped_begin(struct logd *logd)
 {
-    struct stream *stream;
-    for (size_t cursor = 0; (stream = hash64_next(logd->streams, &cursor)) != NULL;) {
+    STREAM_EACH (logd, stream) {
         stop_if_listed(stream);
     }
 }
@@ -44,8 +43,7 @@ void stopped_add(struct stream *stream, uint32_t incarnation)
 
 int stopped_make_old(struct logd *logd)
 {
-    struct stream *stream;
-    for (size_t cursor = 0; (stream = hash64_next(logd->streams, &cursor)) != NULL;) {
+    STREAM_EACH (logd, stream) {
         stopped_add(stream, UINT32_MAX);
     }
     int error = removed_save(logd);
@@ -58,8 +56,7 @@ int stopped_make_old(struct logd *logd)
 
 int stopped_add_with(struct logd *logd, uint32_t node)
 {
-    struct stream *stream;
-    for (size_t cursor = 0; (stream = hash64_next(logd->streams, &cursor)) != NULL;) {
+    STREAM_EACH (logd, stream) {
         struct raft_members members = {0};
         if (stream->replica != NULL) {
             (void) replica_members(stream->replica, &members); /* they need not be committed */

@@ -6,8 +6,6 @@
 #include "common/wire/hot.h"
 #include "common/wire/strict.h"
 #include "logd/consumers/body.h"
-#include "logd/base/logd.h"
-#include "logd/stream/stream.h"
 
 static void answer(struct groups *self, const struct bus_message *message, int error,
                    const char *detail)

@@ -5,12 +5,10 @@
 #include "logd/consumers/groups.h"
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
-#include "common/wire/client.pb-c.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/log.pb-c.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/consumers/body.h"
@@ -94,9 +92,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     groups_exclusive_joined(self, member, &attach->comeback);
     group_grant(hosted->group, &member->share, attach->ask.credit_messages,
                 attach->ask.credit_bytes);
-    if (attach->ask.revision > hosted->spec_revision) {
-        hosted->spec_revision = attach->ask.revision;
-    }
+    hosted->spec_revision = max_u64(hosted->spec_revision, attach->ask.revision);
     struct group_numbers numbers;
     group_numbers(hosted->group, &numbers);
     const struct group_state *state = group_replicated(hosted->group);

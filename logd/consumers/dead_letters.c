@@ -6,7 +6,6 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/log.pb-c.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/consumers/dead_move.h"

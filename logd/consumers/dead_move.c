@@ -12,7 +12,6 @@
 #include "common/base/name.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/pb.h"
 #include "logd/consumers/dead_elsewhere.h"
 #include "logd/consumers/forward.h"
 #include "logd/consumers/body.h"

@@ -6,7 +6,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/wire/client.pb-c.h"
 #include "common/wire/log.pb-c.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/body.h"

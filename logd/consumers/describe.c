@@ -10,7 +10,6 @@
 #include "common/wire/pb.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
-#include "logd/base/logd.h"
 #include "logd/stream/stream.h"
 
 enum { INFO_MEMBERS_MAX = 1000, PENDING_DEFAULT = 1000, PENDING_MAX = 4000 };

@@ -4,7 +4,6 @@
 #include "logd/consumers/groups.h"
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
@@ -12,7 +11,6 @@
 #include "common/wire/pb.h"
 #include "logd/consumers/body.h"
 #include "logd/base/kinds.h"
-#include "logd/base/logd.h"
 #include "logd/stream/read_index.h"
 #include "logd/stream/stream.h"
 

@@ -7,7 +7,6 @@
 #include <stdio.h>
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/run/log.h"
 #include "common/wire/log.view.h"

@@ -11,7 +11,6 @@
 #include "logd/consumers/body.h"
 #include "logd/group/keys.h"
 #include "logd/stream/body.h"
-#include "logd/stream/read_rate.h"
 #include "logd/stream/pick.h"
 
 enum { BLOCKED_KEY_SIZE_MAX = 256, SCAN_STEP_KEYS = 32 };

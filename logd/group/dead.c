@@ -3,7 +3,6 @@
 #include "logd/group/dead.h"
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"

@@ -4,8 +4,8 @@
 
 #include <stdlib.h>
 
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "logd/group/private.h"
 
 enum { FULL_CHECK_MAX = 128 };

@@ -6,7 +6,6 @@
 
 #include "common/base/bytes.h"
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/store/bdb.h"
 #include "logd/base/core.h"

@@ -114,7 +114,7 @@ struct ids *ids_new(struct ids_pool *pool, const struct ids_stream *of)
     self->next_run = pool->first_run;
     self->hot = ids_hot_new();
     list_init(&self->pool_link);
-    list_init(&self->asks);
+    list_init(&self->asks.all);
     list_init(&self->runs);
     self->settled_end = ids_hot_end(self->hot);
     list_push_back(&pool->members, &self->pool_link);
@@ -128,7 +128,7 @@ void ids_destroy(struct ids **self)
     if (ids == NULL) {
         return;
     }
-    ids_forget_asks(ids);
+    waits_refuse(&ids->asks, ids->pool->logd, 0, ERR_STREAM_DELETED);
     ids_spill_cancel(ids);
     ids_cold_release(ids);
     /* a new replica of the stream must not use the numbers of runs that are being deleted */

@@ -4,6 +4,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/list.h"
+#include "logd/base/waits.h"
 #include "logd/ids/ids.h"
 
 struct bdb;
@@ -60,16 +61,13 @@ struct ids {
     uint64_t full_told_ms;
     uint64_t forgotten;      /* IDs forgotten by the last applied entry */
     uint64_t cold_forgotten; /* IDs removed from runs by request, since the start */
-    struct list asks;        /* requests that wait for a log entry */
-    unsigned ask_count;
+    struct waits asks;       /* requests that wait for a log entry */
 };
 
 /* Is the memory limit exceeded, so that IDs must be written to the database? */
 bool ids_pool_is_over(const struct ids_pool *self);
 /* Get the ID that expires next. Returns false if there is none. */
 bool ids_oldest(struct ids *self, struct ids_entry *ret_entry);
-/* End the waiting requests: the stream is deleted. */
-void ids_forget_asks(struct ids *self);
 /* IDs whose window began at this time or before are expired. */
 uint64_t ids_window_start(const struct ids *self, uint64_t ts_us);
 

@@ -4,7 +4,6 @@
 #include "logd/records/cold.h"
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "logd/base/origin.h"

@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/search.h"
 #include "common/store/journal.h"
 
@@ -123,9 +124,7 @@ __extension__ typedef unsigned __int128 extents_wide;
 
 void extents_trim(struct extents *self, uint64_t first_offset, uint64_t last_index)
 {
-    if (first_offset > self->first_offset) {
-        self->first_offset = first_offset;
-    }
+    self->first_offset = max_u64(self->first_offset, first_offset);
     while (self->live < self->count && !extent_is_live(self, &self->items[self->live])) {
         self->bytes -= extent_record_bytes(&self->items[self->live++]);
     }

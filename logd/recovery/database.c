@@ -9,7 +9,6 @@
 
 #include "common/base/bytes.h"
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/store/bdb.h"

@@ -14,7 +14,6 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/run/small_file.h"
@@ -27,7 +26,6 @@
 #include "logd/records/cold.h"
 #include "logd/ids/copy.h"
 #include "logd/ids/ids.h"
-#include "logd/base/kinds.h"
 #include "logd/recovery/found.h"
 #include "logd/recovery/snapshot.h"
 #include "logd/recovery/database.h"

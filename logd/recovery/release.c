@@ -89,9 +89,7 @@ static void look_for_control(const struct release *self, uint64_t upto, uint64_t
 {
     uint64_t oldest = UINT64_MAX;
     uint64_t cost = 0;
-    size_t cursor = 0;
-    const struct stream *stream;
-    while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (self->logd, stream) {
         uint64_t needed = needs_any(stream);
         oldest = min_u64(oldest, needed);
         if (needed <= upto && stream->state_proposed <= stream->applied_index) {
@@ -119,9 +117,7 @@ static void write_snapshots(struct release *self, uint64_t upto)
     unsigned count = 0;
     unsigned asked = 0;
     uint64_t bytes = 0;
-    size_t cursor = 0;
-    struct stream *stream;
-    while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (self->logd, stream) {
         bool is_wanted = stream->state_wanted > stream->state_index;
         if ((!is_wanted && (upto == 0 || needs_any(stream) > upto)) || stream->deleted ||
             stream->deleting || stream->state_proposed > stream->applied_index) {
@@ -151,9 +147,7 @@ static void release_files(struct release *self, uint64_t upto)
     journal_stats_read(logd->journal, &stats);
     uint64_t bytes = journal_file_bytes(logd->journal, stats.first_seq, upto);
     journal_release_before(logd->journal, (upto + 1) << 32);
-    size_t cursor = 0;
-    struct stream *stream;
-    while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (logd, stream) {
         if (stream->replica != NULL && replica_is_member(stream->replica)) {
             trim_extents(stream); /* forget the extents that the journal has released */
         }
@@ -196,10 +190,8 @@ static bool release_agreed(struct release *self, uint64_t first_seq)
  * Returns the newest file that is not needed for IDs; UINT64_MAX: still being written. */
 static uint64_t look_for_ids(struct release *self, uint64_t upto)
 {
-    size_t cursor = 0;
-    struct stream *stream;
     bool is_done = true;
-    while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (self->logd, stream) {
         if (stream->ids == NULL) {
             continue;
         }
@@ -219,9 +211,7 @@ static uint64_t look_for_ids(struct release *self, uint64_t upto)
 static uint64_t look_for_replicas(const struct release *self, uint64_t upto)
 {
     uint64_t oldest = UINT64_MAX;
-    size_t cursor = 0;
-    const struct stream *stream;
-    while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (self->logd, stream) {
         uint64_t needed =
             stream->replica != NULL ? seq_of(replica_needs(stream->replica)) : UINT64_MAX;
         if (needed <= upto && replica_renew(stream->replica) != 0) {

@@ -78,8 +78,7 @@ static uint64_t most_for_extents(const struct logd *logd, uint64_t bytes)
 {
     uint64_t count = 0;
     uint64_t count_max = logd->options.seal_above / EXTENT_PARTS / sizeof(struct extent);
-    const struct stream *stream;
-    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+    STREAM_EACH (logd, stream) {
         count += stream->extents.count;
     }
     return count > count_max ? bytes / count * count_max : bytes;
@@ -161,12 +160,11 @@ static void find_pins(struct sealer *self)
 {
     struct logd *logd = self->logd;
     struct journal_stats stats;
-    struct stream *stream;
     uint64_t last = journal_durable_upto(logd->journal) >> 32;
     uint64_t oldest = last;
     uint64_t live = 0;
     journal_stats_read(logd->journal, &stats);
-    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+    STREAM_EACH (logd, stream) {
         const struct extent *item =
             extents_find_offset(&stream->extents, stream->extents.first_offset);
         if (item != NULL && can_seal(stream)) {
@@ -177,7 +175,7 @@ static void find_pins(struct sealer *self)
     if (oldest == last || live > journal_file_bytes(logd->journal, stats.first_seq, last - 1) / 2) {
         return;
     }
-    for (size_t at = 0; (stream = hash64_next(logd->streams, &at)) != NULL;) {
+    STREAM_EACH (logd, stream) {
         uint64_t bytes = plan_bytes_below(&stream->extents, (oldest + 1) << 32);
         if (bytes != 0 && can_seal(stream)) {
             add_due(self, (struct due){stream, bytes, 0, 0});
@@ -189,10 +187,8 @@ static void find_due(struct sealer *self)
 {
     struct logd *logd = self->logd;
     uint64_t position = due_position(logd);
-    size_t cursor = 0;
-    struct stream *stream;
     struct plan plan;
-    while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (logd, stream) {
         uint64_t due = stream->ship.upto > stream->extents.first_offset ? UINT64_MAX : position;
         if (due != 0 && can_seal(stream) && plan_chunk(&stream->extents, due, PLAN_BYTES, &plan)) {
             add_due(self, (struct due){stream, plan.bytes, 0, 0});

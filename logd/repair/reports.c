@@ -215,8 +215,7 @@ static void put_page(struct buf *out, const struct logd *logd, uint64_t after)
 {
     uint64_t *numbers = MEM_NEW_ARRAY(hash64_count(logd->streams) + 1, uint64_t);
     size_t count = 0;
-    const struct stream *stream;
-    for (size_t cursor = 0; (stream = hash64_next(logd->streams, &cursor)) != NULL;) {
+    STREAM_EACH (logd, stream) {
         if (stream->log_group > after && find(logd, stream->log_group) != NULL) {
             numbers[count++] = stream->log_group;
         }

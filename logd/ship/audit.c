@@ -387,7 +387,6 @@ void auditor_turn(struct auditor *self)
 
 void auditor_look(struct auditor *self)
 {
-    struct stream *stream;
     uint64_t now_ms = loop_now_ms(self->logd->loop);
     bool is_usable = store_is_usable(self->store);
     bool is_back = is_usable && !self->was_usable;
@@ -395,7 +394,7 @@ void auditor_look(struct auditor *self)
     self->address = store_address_hash(self->store);
     bool is_moved = is_usable && self->is_moved;
     bool is_first = true; /* of the streams that nobody waits for: their requests cost money */
-    for (size_t at = 0; (stream = hash64_next(self->logd->streams, &at)) != NULL;) {
+    STREAM_EACH (self->logd, stream) {
         const struct ship_state *ship = &stream->ship;
         clear_missing(stream, 0, can_check(stream) ? stream->first_offset - 1 : UINT64_MAX);
         if (is_moved && (due_can_write(stream) || ship->missing != NULL)) {
@@ -427,11 +426,10 @@ static void forget_corrupt(struct stream *stream)
 
 void auditor_forget(struct auditor *self)
 {
-    struct stream *stream;
     proof_outdate(self->proof);
     self->is_outdated = true;
     self->was_usable = false;
-    for (size_t at = 0; (stream = hash64_next(self->logd->streams, &at)) != NULL;) {
+    STREAM_EACH (self->logd, stream) {
         forget_corrupt(stream);
     }
 }

@@ -13,7 +13,6 @@
 #include "common/chunk/stream_head.h"
 #include "common/wire/log.view.h"
 #include "common/wire/tier.view.h"
-#include "logd/consumers/dead_move.h"
 #include "logd/consumers/remote.h"
 #include "logd/base/clocks.h"
 #include "logd/stream/body.h"
@@ -108,12 +107,11 @@ static void add_user(struct cleaner *self, const struct uuid *id, struct stream 
 /* A stream comes to share objects only while it is restored, that is, while it is new. */
 static void collect_users(struct cleaner *self)
 {
-    struct stream *stream;
     hash64_destroy(&self->users);
     buf_reset(&self->unsettled);
     self->users = hash64_new();
     self->streams = hash64_count(self->logd->streams);
-    for (size_t at = 0; (stream = hash64_next(self->logd->streams, &at)) != NULL;) {
+    STREAM_EACH (self->logd, stream) {
         if (stream->deleted) {
             continue;
         }

@@ -92,8 +92,7 @@ void due_add(struct due_queue *self, struct stream *stream)
 
 void due_look(struct due_queue *self)
 {
-    struct stream *stream;
-    for (size_t cursor = 0; (stream = hash64_next(self->logd->streams, &cursor)) != NULL;) {
+    STREAM_EACH (self->logd, stream) {
         struct list *link = &stream->ship.due_link;
         uint64_t bytes = 0;
         if (!is_due(self, stream, &bytes)) {

@@ -195,12 +195,11 @@ static void on_heads(void *ud, int error)
 
 static void begin(struct lag *self)
 {
-    struct stream *stream;
     bool lacks_heads = false;
     self->due = mem_resize(self->due, hash64_count(self->logd->streams), sizeof(struct pending *));
     self->count = 0;
     self->next = 0;
-    for (size_t at = 0; (stream = hash64_next(self->logd->streams, &at)) != NULL;) {
+    STREAM_EACH (self->logd, stream) {
         struct pending *pending = pendings_get(self->pendings, stream);
         if (pendings_is_open(self->pendings, pending)) {
             self->due[self->count++] = pending;

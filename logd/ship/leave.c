@@ -12,7 +12,6 @@
 #include "common/wire/repair.view.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/neighbours.h"
-#include "logd/consumers/dead_move.h"
 #include "logd/consumers/remote.h"
 #include "logd/records/cold.h"
 #include "logd/ship/proof.h"

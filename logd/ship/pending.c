@@ -195,10 +195,9 @@ bool pendings_look(struct pendings *self, uint64_t interval_ms)
     uint64_t now_us = logd_now(self->logd).steady_us;
     uint64_t now_ms = loop_now_ms(self->logd->loop);
     bool is_due = false;
-    struct stream *stream;
     self->interval_ms = interval_ms;
     self->oldest_us = 0;
-    for (size_t at = 0; (stream = hash64_next(self->logd->streams, &at)) != NULL;) {
+    STREAM_EACH (self->logd, stream) {
         struct pending *pending = pendings_get(self, stream);
         look_at(self, pending, now_us);
         if (pending->since_us != 0 &&
@@ -231,9 +230,8 @@ uint64_t pendings_age_ms(const struct pendings *self)
 
 uint64_t pendings_count(const struct pendings *self)
 {
-    const struct stream *stream;
     uint64_t count = 0;
-    for (size_t at = 0; (stream = hash64_next(self->logd->streams, &at)) != NULL;) {
+    STREAM_EACH (self->logd, stream) {
         const struct pending *pending = hash64_get(self->streams, stream->log_group);
         uint64_t facts = facts_of(self, stream);
         count += facts != 0 && (pending == NULL || pending->facts != facts || has_changed(pending));

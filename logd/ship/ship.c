@@ -31,12 +31,10 @@ struct shipper {
 
 void shipper_begin_round(struct shipper *self)
 {
-    size_t cursor = 0;
-    struct stream *stream;
     self->round_ms = loop_now_ms(self->logd->loop) + self->logd->options.ship_ms;
     self->began_ms = loop_now_ms(self->logd->loop);
     cleaner_begin(self->cleaner);
-    while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (self->logd, stream) {
         if (due_can_ship(stream)) {
             shipper_ship(self, stream);
             auditor_check(self->auditor, stream, SHIP_CHECK_NAMES);

@@ -118,9 +118,7 @@ bool store_needs_wrap(const struct store *self, const struct stream *stream)
 /* Does no replica on this node need an older master key? */
 static bool is_done(const struct store *self)
 {
-    size_t cursor = 0;
-    const struct stream *stream;
-    while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (self->logd, stream) {
         if (!stream->is_lost && !stream->is_removed && store_needs_wrap(self, stream)) {
             return false;
         }
@@ -138,9 +136,7 @@ void store_take_state(struct store *self, struct span meta)
 /* Streams whose key could not be opened need not wait any longer: the master key may be back. */
 static void end_pauses(const struct store *self)
 {
-    size_t cursor = 0;
-    struct stream *stream;
-    while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (self->logd, stream) {
         stream->ship.after_ms = 0;
     }
 }

@@ -38,13 +38,11 @@
 #include "common/chunk/stream_head.h"
 #include "common/wire/tier.view.h"
 #include "logd/base/kinds.h"
-#include "logd/chunk/chunks.h"
 #include "logd/chunk/pack.h"
 #include "logd/recovery/snapshot.h"
 #include "logd/ship/keys.h"
 #include "logd/ship/proof.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 
 enum {
     FAILED_LOOKS = 5,    /* after a failure, wait for so many intervals */

@@ -9,6 +9,7 @@
 #include "common/base/ranges.h"
 #include "common/wire/log.view.h"
 #include "logd/base/core.h"
+#include "logd/base/waits.h"
 #include "logd/chunk/shipped.h"
 #include "logd/ids/received.h"
 #include "logd/records/cold.h"
@@ -139,8 +140,8 @@ struct stream {
     uint64_t state_bytes;    /* size of the last snapshot without its outbox; 0: not known */
     uint64_t state_wanted;   /* another replica needs a snapshot with the entries up to this one */
     struct retained *retained; /* the stream's limits (retention.c); NULL: none */
-    struct list purges;        /* requests in flight, oldest first */
-    struct list restores;      /* the same */
+    struct waits purges;       /* requests in flight, oldest first */
+    struct waits restores;     /* the same */
 
     struct shipped shipped;   /* what is in the object store */
     struct outbox outbox;     /* as the source of transactions */

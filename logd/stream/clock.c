@@ -72,13 +72,12 @@ static int64_t off_us(const struct stream *self)
 static int stream_propose_clock(struct stream *self, const struct timeline_mark *mark)
 {
     struct stream_clock *clock = &self->clock;
-    struct buf packed = {0};
+    LOCAL_BUF(packed);
     VIEW_WRITE(&packed, entry_clock, WITH(steady_us, mark->steady_us), WITH(slow, mark->is_slow));
     if (self->term != 0) {
         pb_append_fixed64(&packed, ENTRY_CLOCK__OFF_US, (uint64_t) off_us(self));
     }
     struct payload *copy = payload_copy(buf_span(&packed));
-    buf_release(&packed);
     if (copy == NULL) {
         return ERR_NO_MEMORY;
     }

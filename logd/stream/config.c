@@ -11,7 +11,6 @@
 #include "logd/records/cold.h"
 #include "logd/stream/body.h"
 #include "logd/stream/readers.h"
-#include "logd/stream/restore.h"
 #include "logd/stream/peaks.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/trim.h"
@@ -19,50 +18,22 @@
 struct config_fields {
     struct uuid id;
     struct uuid sender_id;
-    uint32_t repairs;
-    uint64_t version;
-    uint64_t record_bytes_max;
-    struct retention_limits retention;
+    struct entry_config_view config;
+    struct stream_spec_view spec;
     struct ids_spec ids;
-    struct span fence; /* points into the bytes that were read */
-    bool deleted;
-    bool restoring;
 };
 
-static int config_read_spec(struct span spec, struct config_fields *fields)
+static int config_read(struct span packed, struct config_fields *fields)
 {
-    struct stream_spec_view view;
-    int error = stream_spec_view_read(spec, &view);
-    fields->retention = (struct retention_limits){
-        .max_age_ms = view.max_age_ms,
-        .max_bytes = view.max_bytes,
-        .max_records = view.max_records,
-        .acked = view.retention != RAILGUN__STREAM_SPEC__RETENTION__LIMITS,
-        .interest = view.retention == RAILGUN__STREAM_SPEC__RETENTION__INTEREST,
-        .force = view.retention_force,
-    };
-    fields->record_bytes_max = view.record_max_bytes;
-    fields->fence = view.fence;
-    fields->restoring = view.restoring;
-    return error == 0 && view.has_dedup ? ids_spec_read(view.dedup, &fields->ids) : error;
-}
-
-static int config_read(struct span packed, struct config_fields *ret_fields)
-{
-    struct config_fields fields = {0};
-    struct entry_config_view config;
-    int error = entry_config_view_read(packed, &config);
-    fields.repairs = config.repairs;
-    fields.version = config.version;
-    fields.deleted = config.deleted;
-    if (error != 0 ||
-        (config.has_stream_id && uuid_from_bytes(config.stream_id, &fields.id) != 0) ||
-        (config.has_sender_id && uuid_from_bytes(config.sender_id, &fields.sender_id) != 0) ||
-        config_read_spec(config.spec, &fields) != 0) {
-        return ERR_BAD_FORMAT;
-    }
-    *ret_fields = fields;
-    return 0;
+    const struct entry_config_view *config = &fields->config;
+    *fields = (struct config_fields){0};
+    bool is_good =
+        entry_config_view_read(packed, &fields->config) == 0 &&
+        (!config->has_stream_id || uuid_from_bytes(config->stream_id, &fields->id) == 0) &&
+        (!config->has_sender_id || uuid_from_bytes(config->sender_id, &fields->sender_id) == 0) &&
+        stream_spec_view_read(config->spec, &fields->spec) == 0 &&
+        (!fields->spec.has_dedup || ids_spec_read(fields->spec.dedup, &fields->ids) == 0);
+    return is_good ? 0 : ERR_BAD_FORMAT;
 }
 
 /* Release the memory of a deleted stream. Its log group stays known, so that requests get
@@ -72,8 +43,8 @@ static void stream_delete(struct stream *self)
     struct logd *logd = self->logd;
     self->deleted = true;
     readers_refuse(self, ERR_STREAM_DELETED);
-    purge_refuse(self, 0, ERR_STREAM_DELETED);
-    restore_refuse(self, 0, ERR_STREAM_DELETED);
+    waits_refuse(&self->purges, self->logd, 0, ERR_STREAM_DELETED);
+    waits_refuse(&self->restores, self->logd, 0, ERR_STREAM_DELETED);
     retention_forget(logd->retention, self);
     self->logd->listeners->groups_cancel(self->groups, ERR_STREAM_DELETED);
     self->logd->listeners->groups_destroy(&self->groups);
@@ -151,15 +122,23 @@ static void stream_take_fields(struct stream *self, const struct config_fields *
 {
     stream_take_id(self, &fields->id);
     stream_take_sender(self, &fields->sender_id);
-    if (self->repairs != fields->repairs) {
+    if (self->repairs != fields->config.repairs) {
         peaks_destroy(&self->peaks); /* offsets may get other records */
     }
-    self->repairs = fields->repairs;
-    self->version = fields->version;
-    self->record_bytes_max = fields->record_bytes_max;
-    self->is_restoring = fields->restoring;
-    retention_configure(self->logd->retention, self, &fields->retention);
-    stream_take_fence(self, fields->fence);
+    self->repairs = fields->config.repairs;
+    self->version = fields->config.version;
+    self->record_bytes_max = fields->spec.record_max_bytes;
+    self->is_restoring = fields->spec.restoring;
+    struct retention_limits limits = {
+        .max_age_ms = fields->spec.max_age_ms,
+        .max_bytes = fields->spec.max_bytes,
+        .max_records = fields->spec.max_records,
+        .acked = fields->spec.retention != RAILGUN__STREAM_SPEC__RETENTION__LIMITS,
+        .interest = fields->spec.retention == RAILGUN__STREAM_SPEC__RETENTION__INTEREST,
+        .force = fields->spec.retention_force,
+    };
+    retention_configure(self->logd->retention, self, &limits);
+    stream_take_fence(self, fields->spec.fence);
     if (fields->ids.mode != IDS_OFF && self->ids == NULL && !self->deleted) {
         self->ids = stream_make_ids(self);
     }
@@ -178,7 +157,7 @@ int stream_take_config(struct stream *self, struct span packed)
     buf_reset(&self->config);
     buf_append(&self->config, packed);
     stream_take_fields(self, &fields);
-    if (fields.deleted && !self->deleted) {
+    if (fields.config.deleted && !self->deleted) {
         stream_delete(self);
     }
     return 0;
@@ -193,13 +172,13 @@ void stream_want_config(struct stream *self, struct span packed)
     buf_reset(&self->wanted);
     buf_append(&self->wanted, packed);
     self->wanted_index = 0;
-    self->deleting = fields.deleted;
+    self->deleting = fields.config.deleted;
     if (!stream_leads(self)) {
         return; /* stream_lead_config proposes it when this replica leads */
     }
     /* Everything published from now on is after this entry in the log. */
-    stream_take_fence(self, fields.fence);
-    self->record_bytes_max = fields.record_bytes_max;
+    stream_take_fence(self, fields.spec.fence);
+    self->record_bytes_max = fields.spec.record_max_bytes;
     if (self->ids != NULL) {
         ids_configure(self->ids, &fields.ids);
     }
@@ -223,7 +202,7 @@ void stream_lead_config(struct stream *self)
     struct buf wanted = self->wanted;
     self->wanted = (struct buf){0};
     bool is_known = span_equal(buf_span(&wanted), buf_span(&self->config));
-    if (!is_known && fields.version >= self->version && !self->deleted) {
+    if (!is_known && fields.config.version >= self->version && !self->deleted) {
         stream_want_config(self, buf_span(&wanted));
     }
     buf_release(&wanted);

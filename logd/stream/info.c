@@ -153,11 +153,10 @@ static void info_put_used(struct buf *meta, const struct logd *logd, struct view
     struct quota_view *all = MEM_NEW_ARRAY(namespaces.count, struct quota_view);
     struct span name;
     struct hash *by_namespace = hash_new();
-    const struct stream *stream;
     for (size_t i = 0; view_next_bytes(&namespaces, &name); i++) {
         (void) hash_put(by_namespace, name, &all[i]); /* no namespace comes twice */
     }
-    for (size_t cursor = 0; (stream = hash64_next(logd->streams, &cursor)) != NULL;) {
+    STREAM_EACH (logd, stream) {
         struct quota_view *used = hash_get(by_namespace, name_path_namespace(stream_path(stream)));
         if (used != NULL && !stream->deleted && stream_leads(stream)) {
             used->streams++;

@@ -8,9 +8,7 @@
 #include "logd/ids/origins.h"
 #include "logd/stream/body.h"
 #include "logd/stream/readers.h"
-#include "logd/stream/restore.h"
 #include "logd/stream/retention.h"
-#include "logd/stream/trim.h"
 
 bool stream_leads(const struct stream *self)
 {
@@ -75,8 +73,8 @@ void stream_follow(struct stream *self)
 void stream_cut(struct stream *self, uint64_t from)
 {
     self->logd->listeners->append_cut(self, from);
-    purge_refuse(self, from, ERR_NOT_LEADER);
-    restore_refuse(self, from, ERR_NOT_LEADER);
+    waits_refuse(&self->purges, self->logd, from, ERR_NOT_LEADER);
+    waits_refuse(&self->restores, self->logd, from, ERR_NOT_LEADER);
     if (self->ids != NULL) {
         ids_cut(self->ids, from);
     }

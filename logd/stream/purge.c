@@ -2,7 +2,6 @@
  * purge comes after all publishes that were accepted earlier. So a purge of all records also
  * removes the records of these publishes. Never answers before the entry is durable. */
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/log.view.h"
@@ -11,12 +10,6 @@
 #include "logd/stream/read_index.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/trim.h"
-
-struct purge {
-    struct list link; /* member of the stream's purges, in order of index */
-    uint64_t ticket;
-    uint64_t index;
-};
 
 /* The new first offset; never below the current one. */
 static uint64_t purge_target(const struct stream *stream, const struct purge_view *meta)
@@ -73,47 +66,19 @@ void purge_handle(const struct request *request)
         answer_error(request->logd, request->message->ticket, &refusal);
         return;
     }
-    struct purge *purge = MEM_NEW(struct purge);
-    purge->ticket = request->message->ticket;
-    purge->index = index;
-    list_init(&purge->link);
-    list_push_back(&stream->purges, &purge->link);
-}
-
-static void purge_free(struct purge *purge)
-{
-    list_remove(&purge->link);
-    mem_free(purge);
+    waits_add(&stream->purges, request->message->ticket, index);
 }
 
 void purge_applied(struct stream *stream, uint64_t index, uint64_t removed)
 {
-    if (list_is_empty(&stream->purges)) {
-        return;
-    }
     struct logd *logd = stream->logd;
-    struct purge *purge = LIST_ENTRY(stream->purges.next, struct purge, link);
-    if (purge->index != index) {
+    if (waits_first(&stream->purges) != index) {
         return; /* the trim was made by retention, not by a purge */
     }
     struct buf *meta = &logd->scratch;
     buf_reset(meta);
     VIEW_WRITE(meta, purge_ok, WITH(purged, removed), WITH(first_offset, stream->first_offset),
                WITH(next_offset, stream->next_offset));
-    answer_ok(logd, purge->ticket, RAILGUN__BUS_TYPE__BUS_LOG_PURGE, buf_span(meta), NULL);
-    purge_free(purge);
-}
-
-void purge_refuse(struct stream *stream, uint64_t from, int error)
-{
-    LIST_FOREACH (&stream->purges, node) {
-        struct purge *purge = LIST_ENTRY(node, struct purge, link);
-        if (purge->index < from) {
-            continue;
-        }
-        if (error != 0) {
-            answer_error(stream->logd, purge->ticket, &(struct answer_error){.error = error});
-        }
-        purge_free(purge);
-    }
+    answer_ok(logd, waits_take(&stream->purges), RAILGUN__BUS_TYPE__BUS_LOG_PURGE, buf_span(meta),
+              NULL);
 }

@@ -4,7 +4,6 @@
 
 #include <stdio.h>
 
-#include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"

@@ -4,7 +4,7 @@
 #include "logd/stream/restore.h"
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
@@ -20,12 +20,6 @@
 #include "logd/stream/ends.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/trim.h"
-
-struct restore {
-    struct list link; /* member of the stream's restores, in order of index */
-    uint64_t ticket;
-    uint64_t index; /* of the last entry */
-};
 
 /* What a request has and was not proposed yet. */
 struct restoring {
@@ -257,23 +251,13 @@ void restore_handle(const struct request *request)
         refusal.error = restore_propose(&restoring);
     }
     if (restoring.index != 0) { /* a part is proposed: the sender continues after it */
-        struct restore *restore = MEM_NEW(struct restore);
-        restore->ticket = request->message->ticket;
-        restore->index = restoring.index;
-        list_init(&restore->link);
-        list_push_back(&stream->restores, &restore->link);
+        waits_add(&stream->restores, request->message->ticket, restoring.index);
     } else if (refusal.error != 0) {
         refusal.error = refusal.error == ERR_AGAIN ? ERR_OVERLOADED : refusal.error;
         answer_error(request->logd, request->message->ticket, &refusal);
     } else {
         answer(stream, request->message->ticket);
     }
-}
-
-static void restore_free(struct restore *restore)
-{
-    list_remove(&restore->link);
-    mem_free(restore);
 }
 
 int restore_apply(struct stream *stream, const struct journal_entry *entry)
@@ -296,9 +280,7 @@ int restore_apply(struct stream *stream, const struct journal_entry *entry)
         stream->last_ts_us = entry->ts_us;
         ends_note(stream);
     }
-    if (stream->next_proposed < view.end) {
-        stream->next_proposed = view.end;
-    }
+    stream->next_proposed = max_u64(stream->next_proposed, view.end);
     if (stream->replica != NULL) { /* the first chunk may have records that were removed */
         trim_chunks(stream);
         restore_applied(stream, entry->index);
@@ -308,26 +290,7 @@ int restore_apply(struct stream *stream, const struct journal_entry *entry)
 
 void restore_applied(struct stream *stream, uint64_t index)
 {
-    while (!list_is_empty(&stream->restores)) {
-        struct restore *restore = LIST_ENTRY(stream->restores.next, struct restore, link);
-        if (restore->index > index) {
-            return;
-        }
-        answer(stream, restore->ticket);
-        restore_free(restore);
-    }
-}
-
-void restore_refuse(struct stream *stream, uint64_t from, int error)
-{
-    LIST_FOREACH (&stream->restores, node) {
-        struct restore *restore = LIST_ENTRY(node, struct restore, link);
-        if (restore->index < from) {
-            continue;
-        }
-        if (error != 0) {
-            answer_error(stream->logd, restore->ticket, &(struct answer_error){.error = error});
-        }
-        restore_free(restore);
+    while (waits_first(&stream->restores) <= index) {
+        answer(stream, waits_take(&stream->restores));
     }
 }

@@ -19,8 +19,5 @@ void restore_handle(const struct request *request);
 int restore_apply(struct stream *stream, const struct journal_entry *entry);
 /* An entry was applied. */
 void restore_applied(struct stream *stream, uint64_t index);
-/* End the requests that wait for the entry `from` or a later one: with this error, or without an
- * answer if `error` is 0. */
-void restore_refuse(struct stream *stream, uint64_t from, int error);
 
 #endif

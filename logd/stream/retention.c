@@ -9,8 +9,6 @@
 #include "common/base/minmax.h"
 #include "common/store/steady.h"
 #include "common/wire/log.view.h"
-#include "logd/base/events.h"
-#include "logd/stream/group_index.h"
 #include "logd/stream/body.h"
 #include "logd/stream/trim.h"
 
@@ -348,9 +346,7 @@ void retention_resume(struct retention *self)
         return;
     }
     self->waits_for_catalog = false; /* set again if a check still has to wait */
-    size_t cursor = 0;
-    struct stream *stream;
-    while ((stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (self->logd, stream) {
         if (stream->retained != NULL) {
             retention_touch(stream);
         }

@@ -39,8 +39,8 @@ static void stream_init(struct stream *self, struct logd *logd, uint64_t log_gro
     list_init(&self->held_link);
     list_init(&self->readers);
     list_init(&self->read_rate_link);
-    list_init(&self->purges);
-    list_init(&self->restores);
+    list_init(&self->purges.all);
+    list_init(&self->restores.all);
     list_init(&self->unsaved_link);
     list_init(&self->dirty_link);
     outbox_init(&self->outbox, &logd->outbox_bytes);
@@ -62,8 +62,8 @@ static void stream_release(struct stream *stream)
     stream->logd->listeners->append_forget(stream);
     readers_forget(stream);
     list_remove(&stream->read_rate_link);
-    purge_refuse(stream, 0, 0);
-    restore_refuse(stream, 0, 0);
+    waits_refuse(&stream->purges, stream->logd, 0, 0);
+    waits_refuse(&stream->restores, stream->logd, 0, 0);
     retention_forget(stream->logd->retention, stream);
     ids_destroy(&stream->ids);
     origins_destroy(&stream->origins);
@@ -355,9 +355,7 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
  * itself. */
 static void stream_take_batch(struct stream *self, const struct journal_entry *entry)
 {
-    if (self->next_proposed < self->next_offset) {
-        self->next_proposed = self->next_offset;
-    }
+    self->next_proposed = max_u64(self->next_proposed, self->next_offset);
     stream_heed_clock(self, entry->ts_us);
     if (self->ids != NULL) {
         ids_replay(self->ids, entry, entry->base);

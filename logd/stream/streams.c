@@ -81,10 +81,8 @@ void streams_propose_configs(struct logd *logd)
 
 uint64_t streams_lost_records(const struct logd *logd)
 {
-    size_t cursor = 0;
-    const struct stream *stream;
     uint64_t count = 0;
-    while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (logd, stream) {
         struct range range = {0};
         for (uint64_t from = 0;
              stream->corrupt != NULL && ranges_find_from(stream->corrupt, from, &range);
@@ -100,9 +98,7 @@ void streams_destroy_all(struct logd *logd)
     if (logd->streams == NULL) {
         return;
     }
-    size_t cursor = 0;
-    struct stream *stream;
-    while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {
+    STREAM_EACH (logd, stream) {
         (void) hash64_remove(logd->streams, stream->log_group);
         stream_destroy(&stream);
     }

@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
@@ -204,9 +205,7 @@ int trim_apply(struct stream *stream, const struct journal_entry *entry)
         /* The journal has released the trimmed records, or they are not in the backup: continue
          * after them. */
         stream->next_offset = trim.first_offset;
-        if (stream->next_proposed < trim.first_offset) {
-            stream->next_proposed = trim.first_offset;
-        }
+        stream->next_proposed = max_u64(stream->next_proposed, trim.first_offset);
     }
     if (trim.first_offset > first) {
         trim_keep_last_id(stream, &trim);

@@ -43,8 +43,5 @@ uint64_t trim_offset_after(const struct stream *stream, uint64_t bytes);
 void purge_handle(const struct request *request);
 /* The entry of a purge was applied, and removed this many records. */
 void purge_applied(struct stream *stream, uint64_t index, uint64_t removed);
-/* End the purges that wait for the entry `from` or a later one: with this error, or without an
- * answer if `error` is 0. */
-void purge_refuse(struct stream *stream, uint64_t from, int error);
 
 #endif

@@ -16,7 +16,6 @@
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/base/kinds.h"
-#include "logd/consumers/dead_move.h"
 #include "logd/consumers/remote.h"
 #include "logd/consumers/forward.h"
 #include "logd/consumers/body.h"
