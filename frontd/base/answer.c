@@ -19,10 +19,8 @@ void answer_error_body(struct buf *out, int error, const char *detail)
     if (info == NULL || info->class_ == ERR_CLASS_LOCAL) {
         info = err_find(ERR_INTERNAL);
     }
-    VIEW_WRITE(out, error, WITH(code, (uint32_t) info->number), WITH(text, span_of(info->meaning)));
-    if (detail != NULL) {
-        pb_append_bytes(out, ERROR__DETAIL, span_of(detail));
-    }
+    VIEW_WRITE(out, error, WITH(code, (uint32_t) info->number), WITH(text, span_of(info->meaning)),
+               .has_detail = detail != NULL, .detail = span_of(detail != NULL ? detail : ""));
 }
 
 /* How long a client should wait before a retry: short for errors that pass by themselves. */

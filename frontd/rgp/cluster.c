@@ -35,7 +35,7 @@ enum { PROBE_MS = 2000 };  /* a raftd that does not answer in this time counts a
 
 enum {
     /* The role operator may do it. Other operations need the role root, because whoever adds a node
- * or a certificate authority can do everything. */
+     * or a certificate authority can do everything. */
     FOR_OPERATORS = 1,
     ONLY_ASKS = 2, /* it is not logged */
     /* The level is raised, or the hold has ended, only when the logds and frontds know it. */

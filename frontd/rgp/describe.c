@@ -91,7 +91,7 @@ static void describe_done(struct request *request, enum bus_outcome outcome,
     if (request->session != NULL && outcome == BUS_OK && reply->status == 0) {
         if (request->number == DESCRIBE_OK__STREAM) {
             /* The leader is the logd that has answered. When the request began, the stream may have
- * had another leader, or none yet. */
+             * had another leader, or none yet. */
             pb_append_varint(&request->keep, STREAM_INFO__LEADER,
                              to_logd_node(request->frontd, request->upstream));
         }

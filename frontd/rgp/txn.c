@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -61,10 +62,11 @@ static int check_target(struct session *self, const struct frame_view *view,
     if (spec.restoring) {
         return session_refuse_step(self, view, ERR_READ_ONLY, "the stream is being restored");
     }
+    /* not stream->id, which changes with a repair */
+    struct span id = catalog_stream_view(stream->message).stream_id;
     VIEW_WRITE(meta, log_txn,
                WITH_MESSAGE(targets, log_target, WITH(log_group, stream->log_group),
-                            WITH(stream_id, uuid_span(&stream->id)),
-                            WITH(record_max_bytes, spec.record_max_bytes),
+                            WITH(stream_id, id), WITH(record_max_bytes, spec.record_max_bytes),
                             WITH(dedup, dedup_spec_view(spec.dedup).mode)));
     return 0;
 }

@@ -39,8 +39,8 @@
  *              - when this node is cut off from the stream's leader for too long (cut_off.h).
  *
  * Three rules hold in all states:
- * - `corr` is set until Consume is answered. So long, the client hears of the end by an Error, and
- *   later by a Cancel (attach_refuse).
+ * - `corr` is set until Consume is answered. Until then, the client hears of the end by an Error,
+ *   and later by a Cancel (attach_refuse).
  * - A member must not outlive its channel, or it would keep its messages for ever. So a Detach is
  *   repeated until logd answers, and a member that logd makes for a removed channel is detached.
  * - A channel may go while a request is open. So requests keep the consumer number, no pointer.
