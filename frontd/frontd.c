@@ -462,7 +462,7 @@ static int frontd_start(struct daemon_context *context, void **ret_self)
     if (result != 0) {
         return result;
     }
-    self->dashboard = dashboard_new(self, session_open);
+    self->dashboard = dashboard_new(self);
     if (listener_is_insecure(self->settings)) {
         warn_insecure(&self->hourly_timer, self);
     }

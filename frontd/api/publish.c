@@ -148,8 +148,7 @@ static void send_batch(struct publish *self)
     if (!uuid_is_nil(&self->stream_id)) {
         pb_append_bytes(out, PUBLISH__STREAM_ID, uuid_span(&self->stream_id));
     }
-    (void) web_ask_parts(call, 0, RAILGUN__FRAME__BODY_PUBLISH,
-                         span_make(head, (size_t) (end - head)), buf_span(out));
+    web_ask_parts(call, 0, BODY(PUBLISH), span_make(head, (size_t) (end - head)), buf_span(out));
     buf_reset(out);
 }
 
@@ -227,14 +226,14 @@ static void one_body(struct web_call *call, struct span body)
     send_batch(self);
 }
 
-static void one_answer(struct web_call *call, const struct web_answer *answer)
+static void one_answer(struct web_call *call, const struct gateway_answer *answer)
 {
     struct publish *self = call->ud;
     struct buf *out = &self->message;
     struct span duplicate = {0};
     uint64_t offset = 0;
     uint64_t ts_us = 0;
-    if (answer->type != RAILGUN__FRAME__BODY_PUBLISH_OK) {
+    if (answer->type != BODY(PUBLISH_OK)) {
         return;
     }
     /* logd's messages are well-formed */
@@ -342,7 +341,7 @@ static void check_stream(struct publish *self)
     struct buf *out = &self->message;
     VIEW_WRITE(out, describe, WITH(kind, RAILGUN__KIND__KIND_STREAM),
                WITH(name, span_of(web_param(self->call, "stream"))));
-    (void) web_ask(self->call, 0, RAILGUN__FRAME__BODY_DESCRIBE, buf_span(out));
+    web_ask(self->call, 0, BODY(DESCRIBE), buf_span(out));
     buf_reset(out);
     self->is_open = true;
 }
@@ -413,10 +412,10 @@ static void pin_stream(struct publish *self)
     }
 }
 
-static void lines_answer(struct web_call *call, const struct web_answer *answer)
+static void lines_answer(struct web_call *call, const struct gateway_answer *answer)
 {
     struct publish *self = call->ud;
-    if (answer->type == RAILGUN__FRAME__BODY_PUBLISH_OK) {
+    if (answer->type == BODY(PUBLISH_OK)) {
         count_stored(self, answer->body);
         pin_stream(self);
     }
@@ -427,7 +426,7 @@ static void lines_answer(struct web_call *call, const struct web_answer *answer)
     }
 }
 
-static void lines_error(struct web_call *call, const struct web_answer *answer)
+static void lines_error(struct web_call *call, const struct gateway_answer *answer)
 {
     struct publish *self = call->ud;
     uint64_t record = UINT64_MAX;
@@ -444,7 +443,7 @@ static void lines_error(struct web_call *call, const struct web_answer *answer)
     LOCAL_BUF(error);
     buf_append(&error, answer->body);
     if (self->stored_lines != 0) { /* the detail may say that nothing was stored */
-        struct span detail = error_view(answer->body).detail;
+        struct span detail = answer->detail;
         const struct err_info *info = err_find((int) code);
         size_t begin = pb_begin(&error, ERROR__DETAIL); /* the last one counts */
         buf_printf(&error, "the first %" PRIu64 " lines are stored. As to the next batch: ",

@@ -20,8 +20,6 @@
 #include "frontd/api/commit.h"
 #include "frontd/api/receipts.h"
 
-#define BODY(name) RAILGUN__FRAME__BODY_##name
-
 WEB_FILE(queue_openapi, "frontd/api/queue.json");
 
 enum {
@@ -57,7 +55,7 @@ static void fetch_leave(struct web_call *call)
     if (self->is_attached && !self->is_leaving) {
         self->is_leaving = true;
         VIEW_WRITE(&cancel, cancel, .lease = true, WITH(lease_ms, self->lease_ms));
-        (void) web_ask(call, CHANNEL, BODY(CANCEL), buf_span(&cancel));
+        web_ask(call, CHANNEL, BODY(CANCEL), buf_span(&cancel));
         buf_release(&cancel);
     }
 }
@@ -157,7 +155,7 @@ static void fetch_event(struct web_call *call, uint64_t type)
     }
 }
 
-static void fetch_answer(struct web_call *call, const struct web_answer *answer)
+static void fetch_answer(struct web_call *call, const struct gateway_answer *answer)
 {
     struct fetch *self = call->ud;
     struct span body = answer->body;
@@ -240,7 +238,7 @@ static void fetch(struct web_call *call)
                WITH(consumer, span_of(name != NULL ? name : "http")), .takes_skips = true);
     VIEW_WRITE(&consume, consume,
                WITH_MESSAGE(credit, credit, WITH(messages, limit), WITH(bytes, FETCH_BYTES)));
-    (void) web_ask(call, CHANNEL, BODY(CONSUME), buf_span(&consume));
+    web_ask(call, CHANNEL, BODY(CONSUME), buf_span(&consume));
     buf_release(&consume);
 }
 
@@ -251,7 +249,7 @@ struct settling {
     struct buf members;  /* of the JSON object, each with a comma before it */
 };
 
-static void settle_answer(struct web_call *call, const struct web_answer *answer)
+static void settle_answer(struct web_call *call, const struct gateway_answer *answer)
 {
     struct settling *self = call->ud;
     const struct receipt *receipts = (const void *) self->receipts.data;
@@ -334,7 +332,7 @@ static void settle(struct web_call *call, Railgun__Settle__Op op, const char *ti
             pb_append_varint(&body, SETTLE__MS, ms);
         }
         receipts_encode(buf_span(&self->receipts), &body, SETTLE__RECEIPTS);
-        (void) web_ask(call, 0, BODY(SETTLE), buf_span(&body));
+        web_ask(call, 0, BODY(SETTLE), buf_span(&body));
     }
 }
 
@@ -359,7 +357,7 @@ static void extend(struct web_call *call)
 
 /* --- commit --- */
 
-static void commit_answer(struct web_call *call, const struct web_answer *answer)
+static void commit_answer(struct web_call *call, const struct gateway_answer *answer)
 {
     const struct commit_counts *counts = call->ud;
     LOCAL_BUF(out);
@@ -391,7 +389,7 @@ static void commit(struct web_call *call)
                    problem);
         web_fail(call, ERR_BAD_REQUEST, buf_text(&txn));
     } else {
-        (void) web_ask(call, 0, BODY(TXN), buf_span(&txn));
+        web_ask(call, 0, BODY(TXN), buf_span(&txn));
     }
     buf_release(&txn);
 }

@@ -195,7 +195,7 @@ static void reader_ask(struct reader *self, struct position from)
     if (self->last_per_key) {
         pb_append_varint(&read, READ__LAST_PER_KEY, 1);
     }
-    (void) web_ask(self->call, 0, RAILGUN__FRAME__BODY_READ, buf_span(&read));
+    web_ask(self->call, 0, BODY(READ), buf_span(&read));
 }
 
 /* --- tails --- */
@@ -397,15 +397,15 @@ static void reader_on_timer(struct wheel_timer *timer, void *ud)
     reader_stop_waiting(ud);
 }
 
-static void reader_answer(struct web_call *call, const struct web_answer *answer)
+static void reader_answer(struct web_call *call, const struct gateway_answer *answer)
 {
-    if (answer->type == RAILGUN__FRAME__BODY_READ_OK && is_by_key(call->ud) &&
+    if (answer->type == BODY(READ_OK) && is_by_key(call->ud) &&
         !read_ok_view(answer->body).filtered) {
         web_fail(call, ERR_UNSUPPORTED, "the stream's leader cannot read by key: upgrade it");
-    } else if (answer->type == RAILGUN__FRAME__BODY_READ_OK) {
+    } else if (answer->type == BODY(READ_OK)) {
         struct page page = page_of(answer->body, answer->batch);
         reader_take(call->ud, &page, (struct span){0});
-    } else if (answer->type == RAILGUN__FRAME__BODY_GO_AWAY) {
+    } else if (answer->type == BODY(GO_AWAY)) {
         reader_stop_waiting(call->ud);
     }
 }

@@ -17,8 +17,6 @@
 #include "frontd/base/answer.h"
 #include "frontd/rgp/frames.h"
 
-#define BODY(name) RAILGUN__FRAME__BODY_##name
-
 WEB_FILE(socket_openapi, "frontd/api/socket.json");
 
 enum { FRAMES_PER_TURN = 256, FRAME_RATE_MIN = 1024, KEY_SIZE = 24, ACCEPT_SIZE = 28 };

@@ -15,8 +15,6 @@
 #include "frontd/api/spec.h"
 #include "frontd/catalog/catalog.h"
 
-#define BODY(name) RAILGUN__FRAME__BODY_##name
-
 WEB_FILE(streams_json, "frontd/api/streams.json");
 
 enum { LIST_PAGE = 1000 };
@@ -32,7 +30,7 @@ static void ask_about(struct web_call *call, uint32_t type, struct buf *more)
     if (group != NULL) {
         pb_append_bytes(more, DESCRIBE__GROUP, span_of(group));
     }
-    (void) web_ask(call, 0, type, buf_span(more));
+    web_ask(call, 0, type, buf_span(more));
     buf_release(more);
 }
 
@@ -65,7 +63,7 @@ static bool read_flag(struct web_call *call, const char *name, uint32_t field, s
 
 /* --- describe --- */
 
-static void described(struct web_call *call, const struct web_answer *answer)
+static void described(struct web_call *call, const struct gateway_answer *answer)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, ok);
     if (answer->type != BODY(DESCRIBE_OK) ||
@@ -166,7 +164,7 @@ static void ensure_end(struct web_call *call)
     }
 }
 
-static void ensured(struct web_call *call, const struct web_answer *answer)
+static void ensured(struct web_call *call, const struct gateway_answer *answer)
 {
     static const char *const results[] = {"unknown", "created",       "unchanged",
                                           "updated", "stale_version", "differs"};
@@ -252,7 +250,7 @@ static void ensure(struct web_call *call)
 
 /* --- delete --- */
 
-static void deleted(struct web_call *call, const struct web_answer *answer)
+static void deleted(struct web_call *call, const struct gateway_answer *answer)
 {
     LOCAL_MESSAGE(Railgun__DeleteOk, ok);
     if (answer->type != BODY(DELETE_OK) ||
@@ -304,10 +302,10 @@ static void list_ask(struct web_call *call)
                WITH(after, buf_span(&self->after)),
                WITH(limit, (uint32_t) min_u64(self->left, LIST_PAGE)),
                WITH(counts, self->has_counts));
-    (void) web_ask(call, 0, BODY(LIST), buf_span(&message));
+    web_ask(call, 0, BODY(LIST), buf_span(&message));
 }
 
-static void listed(struct web_call *call, const struct web_answer *answer)
+static void listed(struct web_call *call, const struct gateway_answer *answer)
 {
     struct listing *self = call->ud;
     LOCAL_MESSAGE(Railgun__ListOk, ok);

@@ -18,8 +18,6 @@
 #include "frontd/api/lines.h"
 #include "frontd/api/records.h"
 
-#define BODY(name) RAILGUN__FRAME__BODY_##name
-
 WEB_FILE(topics_openapi, "frontd/api/topics.json");
 
 enum { CHANNEL = 1, FRAME_BYTES = 64 << 10, TIMEOUT_MS_MAX = 600000, REPLIES_MAX = 65535 };
@@ -39,7 +37,7 @@ static void ask_with_message(struct web_call *call, uint32_t type, struct buf *b
     if (api_key_and_headers(call, &key, &headers)) {
         es_append(body, param(call, "topic"), call->body, key, buf_span(&headers),
                   (struct span){0});
-        (void) web_ask(call, 0, type, buf_span(body));
+        web_ask(call, 0, type, buf_span(body));
     }
     buf_release(body);
 }
@@ -111,7 +109,7 @@ static void publish_go_on(struct web_call *call)
         has_more = add_line(call);
     }
     if (self->frame.size != 0) {
-        (void) web_ask(call, 0, BODY(ES_PUBLISH), buf_span(&self->frame));
+        web_ask(call, 0, BODY(ES_PUBLISH), buf_span(&self->frame));
         buf_reset(&self->frame);
         self->is_open = true;
     } else if (!self->is_open && self->lines.error != 0) {
@@ -138,7 +136,7 @@ static void publish_body(struct web_call *call, struct span piece)
     publish_go_on(call);
 }
 
-static void publish_answer(struct web_call *call, const struct web_answer *answer)
+static void publish_answer(struct web_call *call, const struct gateway_answer *answer)
 {
     struct publishing *self = call->ud;
     if (answer->type != BODY(ES_PUBLISH_OK)) {
@@ -205,7 +203,7 @@ static void append_event(struct buf *out, struct span event)
 }
 
 /* The subscription sends only what the connection has room for, and queues or drops the rest. */
-static void subscription_answer(struct web_call *call, const struct web_answer *answer)
+static void subscription_answer(struct web_call *call, const struct gateway_answer *answer)
 {
     struct span rest = answer->body;
     struct span message;
@@ -258,14 +256,14 @@ static void subscribe(struct web_call *call)
         VIEW_WRITE(&body, es_subscribe, WITH(group, param(call, "group")),
                    WITH(policy, (uint32_t) policy), WITH(max_messages, (uint32_t) messages_max),
                    WITH(sticky_by_key, is_sticky), WITH(consumer, span_of("http")));
-        (void) web_ask(call, CHANNEL, BODY(ES_SUBSCRIBE), buf_span(&body));
+        web_ask(call, CHANNEL, BODY(ES_SUBSCRIBE), buf_span(&body));
         buf_release(&body);
     }
 }
 
 /* --- requests and replies --- */
 
-static void request_answer(struct web_call *call, const struct web_answer *answer)
+static void request_answer(struct web_call *call, const struct gateway_answer *answer)
 {
     struct result_view result;
     LOCAL_BUF(out);
@@ -307,7 +305,7 @@ static void request(struct web_call *call)
     }
 }
 
-static void reply_answer(struct web_call *call, const struct web_answer *answer)
+static void reply_answer(struct web_call *call, const struct gateway_answer *answer)
 {
     if (answer->type == BODY(REPLY_OK)) {
         web_respond(call, 204, NULL, (struct span){0});

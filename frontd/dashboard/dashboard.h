@@ -5,13 +5,11 @@
 #ifndef FRONTD_DASHBOARD_DASHBOARD_H
 #define FRONTD_DASHBOARD_DASHBOARD_H
 
-#include "frontd/conn/listener.h"
-
+struct frontd;
 struct dashboard;
 
-/* The dashboard connects to this frontd like a client. `accept` takes the frontd's end of each
- * connection. Returns NULL if HTTP is off. */
-struct dashboard *dashboard_new(struct frontd *frontd, listener_accepted_fn *accept);
+/* Returns NULL if HTTP is off. */
+struct dashboard *dashboard_new(struct frontd *frontd);
 /* Answers open requests. Accepts NULL. */
 void dashboard_destroy(struct dashboard **self);
 

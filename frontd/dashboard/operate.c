@@ -15,14 +15,16 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
-#define BODY(name) RAILGUN__FRAME__BODY_##name
-
 enum { STATUS_OK = 200, LIMIT_MAX = 10000, CHANNEL = 1 };
 
 WEB_FILE(operate_json, "frontd/dashboard/operate.json");
 
-/* Append the answer as JSON. Returns false if it is malformed. */
-static bool append_json(struct buf *out, const ProtobufCMessageDescriptor *type, struct span body)
+const ProtobufCMessageDescriptor *operate_message_of(uint32_t type)
+{
+    return protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, type)->descriptor;
+}
+
+bool operate_json_append(struct buf *out, const ProtobufCMessageDescriptor *type, struct span body)
 {
     LOCAL_MESSAGE(ProtobufCMessage, message);
     if (scan_unpack(body, type, NULL, &message) != 0) {
@@ -32,14 +34,12 @@ static bool append_json(struct buf *out, const ProtobufCMessageDescriptor *type,
     return true;
 }
 
-static void on_answer(struct web_call *call, const struct web_answer *answer)
+static void on_answer(struct web_call *call, const struct gateway_answer *answer)
 {
     if (answer->corr == 0) {
         return;
     }
-    const ProtobufCMessageDescriptor *type =
-        protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, answer->type)
-            ->descriptor;
+    const ProtobufCMessageDescriptor *type = operate_message_of(answer->type);
     struct span body = answer->body;
     struct span rest = body;
     struct pb_field only;
@@ -50,7 +50,7 @@ static void on_answer(struct web_call *call, const struct web_answer *answer)
         body = only.bytes;
     }
     LOCAL_BUF(json);
-    if (append_json(&json, type, body)) {
+    if (operate_json_append(&json, type, body)) {
         buf_append_byte(&json, '\n');
         web_respond(call, STATUS_OK, WEB_JSON, buf_span(&json));
     } else {
@@ -63,7 +63,7 @@ static void ask(struct web_call *call, uint32_t type, struct buf *body)
 {
     static const struct web_events events = {.on_answer = on_answer};
     call->events = &events;
-    (void) web_ask(call, 0, type, buf_span(body)); /* it is the only request */
+    web_ask(call, 0, type, buf_span(body));
     buf_release(body);
 }
 
@@ -302,7 +302,7 @@ static void post_drop(struct web_call *call)
 
 /* --- events --- */
 
-static void on_events(struct web_call *call, const struct web_answer *answer)
+static void on_events(struct web_call *call, const struct gateway_answer *answer)
 {
     LOCAL_BUF(json);
     LOCAL_BUF(out);
@@ -316,7 +316,7 @@ static void on_events(struct web_call *call, const struct web_answer *answer)
     } else if (answer->type == BODY(EVENTS)) {
         for (struct span rest = answer->body; pb_next_bytes(&rest, EVENTS__EVENTS, &event);) {
             buf_reset(&json);
-            if (append_json(&json, &railgun__event__descriptor, event)) {
+            if (operate_json_append(&json, &railgun__event__descriptor, event)) {
                 web_event(&out, NULL, NULL, buf_span(&json));
             }
         }
@@ -331,7 +331,7 @@ static void get_events(struct web_call *call)
     call->events = &events;
     put_text(&body, WATCH__STREAM, call, "stream");
     put_text(&body, WATCH__GROUP, call, "group");
-    (void) web_ask(call, CHANNEL, BODY(WATCH), buf_span(&body)); /* it is the only request */
+    web_ask(call, CHANNEL, BODY(WATCH), buf_span(&body));
 }
 
 #define GROUP "/v1/streams/{stream}/groups/{group}"

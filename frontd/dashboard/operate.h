@@ -6,4 +6,9 @@
 
 extern const struct web_part operate_part;
 
+/* The message that a frame of this type has. */
+const ProtobufCMessageDescriptor *operate_message_of(uint32_t type);
+/* Append a message as JSON. Returns false if it is malformed. */
+bool operate_json_append(struct buf *out, const ProtobufCMessageDescriptor *type, struct span body);
+
 #endif

@@ -1,37 +1,38 @@
-/* client: a connection of a gateway; see gateway.h. Owns the frames that wait for the session, and
- * the start of an incomplete command. Must never pass a frame from inside the outlet, nor allocate
- * memory for a length that a peer only announced. */
+/* client: see gateway.h. Owns the frames, and the start of an incomplete request. Must never pass a
+ * frame from inside the outlet, nor allocate memory for a length that a peer only announced. */
 #include "frontd/gateway/gateway.h"
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
-#define BODY(name) RAILGUN__FRAME__BODY_##name
-#define HELLO_CORR UINT64_MAX
+#include "frontd/rgp/frames.h"
 
-enum {
-    STEPS_PER_TURN = 8192,
-    PIECE_BYTES_MIN = 256, /* added to an incomplete command at once */
-    KEPT_BYTES_MAX = 4096, /* a larger buffer is freed when it is empty */
-    TLS_START_SIZE = 3,
-    TLS_START = 0x16,
-};
+enum { TLS_START = 0x16, TLS_START_SIZE = 3 };
 
-static bool is_open(const struct gateway_client *self)
+/* --- the connection --- */
+
+void gateway_begin(struct gateway_client *self, struct session *session,
+                   const struct gateway_protocol *protocol)
 {
-    return conn_state(self->conn) < CONN_CLOSING;
+    self->protocol = protocol;
+    self->frontd = session->frontd;
+    self->session = session;
+    self->conn = session->conn;
+    self->asked = hash64_new();
+    list_init(&self->queue);
+    session->outlet = &protocol->outlet;
+    session->outlet_ud = self;
+    conn_use_protocol(self->conn, &protocol->conn, self);
 }
 
-static void empty(struct buf *buffer)
+void gateway_free(struct gateway_client *self)
 {
-    if (buffer->capacity > KEPT_BYTES_MAX) {
-        buf_release(buffer);
-    }
-    buf_reset(buffer);
+    gateway_drop_queue(self);
+    hash64_destroy(&self->asked);
+    buf_erase(&self->partial);
+    mem_free(self);
 }
 
 void gateway_wake(struct gateway_client *self)
@@ -43,245 +44,261 @@ void gateway_wake(struct gateway_client *self)
     }
 }
 
-/* --- frames for the session --- */
-
-void gateway_send(struct gateway_client *self, uint32_t channel, uint64_t corr, uint32_t type,
-                  struct span first, struct span second)
+bool gateway_work(struct gateway_client *self, struct span *input)
 {
-    if (is_open(self) && !inner_push(&self->frames, channel, corr, type, first, second)) {
-        conn_fail(self->conn, ERR_OVERLOADED, "no memory for the request");
+    unsigned left = self->protocol->steps_max;
+    self->is_working = true;
+    while (left != 0 && conn_state(self->conn) < CONN_CLOSING &&
+           self->protocol->step(self, input)) {
+        left--;
     }
-    if (!self->is_working) {
+    self->is_working = false;
+    if (left == 0) {
         conn_wake(self->conn);
     }
+    return left != 0;
 }
 
-/* Returns false if the frame must wait. */
-static bool pass_frame(struct gateway_client *self)
+static void fail_without_memory(struct gateway_client *self)
 {
-    int result = inner_pass(&self->frames, self->session);
-    if (result != 0 && result != ERR_AGAIN) {
-        conn_fail(self->conn, result, "a name or another text is not valid");
+    conn_fail(self->conn, ERR_OVERLOADED, "no memory for the request");
+}
+
+size_t gateway_keep_input(struct gateway_client *self, struct span *input, size_t count)
+{
+    count = min_u64(count, input->size);
+    if (count == 0) {
+        return 0;
     }
-    return result != ERR_AGAIN;
+    if (buf_try_reserve(&self->partial, count) == NULL) {
+        fail_without_memory(self);
+        return 0;
+    }
+    buf_append(&self->partial, span_make(input->data, count));
+    *input = span_make(input->data + count, input->size - count);
+    return count;
 }
 
-/* --- logging in --- */
-
-void gateway_login(struct gateway_client *self, struct span token, struct span program)
+bool gateway_begins_tls(struct gateway_client *self, struct span *input)
 {
-    struct buf hello = {0};
+    self->has_begun |= self->partial.size == 0 && input->size != 0 && input->data[0] != TLS_START;
+    if (self->has_begun) {
+        return false;
+    }
+    (void) gateway_keep_input(self, input, input->size);
+    self->has_begun = self->partial.size >= TLS_START_SIZE;
+    if (self->has_begun && conn_begin_tls(self->conn, buf_span(&self->partial))) {
+        buf_release(&self->partial);
+        return true;
+    }
+    return !self->has_begun;
+}
+
+/* --- frames --- */
+
+static struct gateway_frame *frame_new(uint64_t corr)
+{
+    struct gateway_frame *frame = MEM_NEW(struct gateway_frame);
+    frame->corr = corr;
+    list_init(&frame->of_queue);
+    list_init(&frame->of_call);
+    return frame;
+}
+
+static bool enqueue(struct gateway_client *self, struct gateway_frame *frame, uint32_t channel,
+                    uint32_t type, struct span first, struct span second)
+{
+    uint8_t head[FRAME_HEAD_SIZE_MAX];
+    size_t size = frame_put_head(head, channel, frame->corr, type, first.size + second.size);
+    const struct span parts[] = {span_make(head + FRAME_PREFIX_SIZE, size - FRAME_PREFIX_SIZE),
+                                 first, second};
+    frame->type = type;
+    frame->bytes = payload_new(parts[0].size + first.size + second.size);
+    if (frame->bytes == NULL) {
+        return false;
+    }
+    uint8_t *at = payload_data(frame->bytes);
+    for (size_t i = 0; i < 3; i++) {
+        at = parts[i].size != 0 ? mempcpy(at, parts[i].data, parts[i].size) : at;
+    }
+    list_push_back(&self->queue, &frame->of_queue);
+    self->queued_bytes += payload_size(frame->bytes);
+    gateway_wake(self);
+    return true;
+}
+
+static void dequeue(struct gateway_client *self, struct gateway_frame *frame)
+{
+    self->queued_bytes -= frame->bytes != NULL ? payload_size(frame->bytes) : 0;
+    payload_unref(&frame->bytes);
+    list_remove(&frame->of_queue);
+}
+
+static void frame_free(struct gateway_client *self, struct gateway_frame *frame)
+{
+    dequeue(self, frame);
+    if (frame->call != NULL) {
+        list_remove(&frame->of_call);
+        (void) hash64_remove(self->asked, frame->corr); /* returns `frame` */
+    }
+    mem_free(frame->note);
+    mem_free(frame);
+}
+
+bool gateway_try_send(struct gateway_client *self, uint32_t channel, uint64_t corr, uint32_t type,
+                      struct span first, struct span second)
+{
+    struct gateway_frame *frame = frame_new(corr);
+    bool is_open = conn_state(self->conn) < CONN_CLOSING;
+    if (is_open && enqueue(self, frame, channel, type, first, second)) {
+        return true;
+    }
+    frame_free(self, frame);
+    return !is_open;
+}
+
+void gateway_send(struct gateway_client *self, uint32_t channel, uint64_t corr, uint32_t type,
+                  struct span body)
+{
+    if (!gateway_try_send(self, channel, corr, type, body, (struct span){0})) {
+        fail_without_memory(self);
+    }
+}
+
+int gateway_pass(struct gateway_client *self)
+{
+    struct gateway_frame *frame = LIST_ENTRY(self->queue.next, struct gateway_frame, of_queue);
+    uint64_t asked = frame->call != NULL ? frame->corr : 0; /* an answer at once frees the frame */
+    struct payload *bytes = payload_ref(frame->bytes);
+    int result = session_frame(self->session, payload_span(bytes), bytes);
+    payload_unref(&bytes);
+    if (result == ERR_AGAIN) {
+        conn_block(self->conn);
+    } else if (asked == 0) {
+        frame_free(self, frame);
+    } else if (hash64_get(self->asked, asked) != NULL) {
+        dequeue(self, frame);
+    }
+    return result;
+}
+
+void gateway_drop_queue(struct gateway_client *self)
+{
+    LIST_FOREACH (&self->queue, node) {
+        frame_free(self, LIST_ENTRY(node, struct gateway_frame, of_queue));
+    }
+}
+
+void gateway_put_hello(struct buf *hello, struct span program, const struct span *token)
+{
     if (pb_is_text(program)) {
-        pb_append_bytes(&hello, HELLO__CLIENT, program);
+        VIEW_WRITE(hello, hello, .client = program);
     }
-    inner_put_token(&hello, token);
-    gateway_send(self, 0, HELLO_CORR, BODY(HELLO), buf_span(&hello), (struct span){0});
-    buf_erase(&hello);
+    if (token != NULL) {
+        VIEW_WRITE(hello, hello,
+                   WITH_MESSAGE(auth, auth, .mechanism = span_of("token"), WITH(data, *token)));
+    }
 }
 
-bool gateway_needs_tls(const struct gateway_client *self)
+/* --- calls --- */
+
+void gateway_call_begin(struct gateway_call *call, struct gateway_client *client,
+                        gateway_answer_fn *on_answer)
 {
-    return !limits_address_is_loopback(&self->session->address) &&
-           !self->frontd->settings->insecure_listen;
+    *call = (struct gateway_call){.client = client, .on_answer = on_answer};
+    list_init(&call->frames);
 }
 
-bool gateway_needs_token(const struct gateway_client *self)
+void gateway_call_end(struct gateway_call *call)
 {
-    return gateway_needs_tls(self) || self->session->is_proxy ||
-           strcmp(self->frontd->settings->listen_local, "none") == 0;
+    LIST_FOREACH (&call->frames, node) {
+        frame_free(call->client, LIST_ENTRY(node, struct gateway_frame, of_call));
+    }
+    for (size_t at = 0; at < call->memory.size; at += sizeof(void *)) {
+        void *memory = NULL;
+        memcpy(&memory, call->memory.data + at, sizeof(memory));
+        mem_free(memory);
+    }
+    buf_release(&call->memory);
+}
+
+struct gateway_frame *gateway_expect(struct gateway_call *call, uint64_t marks)
+{
+    struct gateway_frame *frame = frame_new(marks | ++call->client->corr);
+    frame->call = call;
+    list_push_back(&call->frames, &frame->of_call);
+    (void) hash64_put(call->client->asked, frame->corr, frame); /* the number is new */
+    return frame;
+}
+
+struct gateway_frame *gateway_ask(struct gateway_call *call, uint32_t channel, uint64_t marks,
+                                  uint32_t type, struct span body)
+{
+    struct gateway_frame *frame = gateway_expect(call, marks);
+    if (!enqueue(call->client, frame, channel, type, body, (struct span){0})) {
+        fail_without_memory(call->client);
+    }
+    return frame;
+}
+
+void *gateway_new_array(struct gateway_call *call, size_t count, size_t size)
+{
+    void *memory = mem_new_array(count, size);
+    buf_append(&call->memory, span_make(&memory, sizeof(memory)));
+    return memory;
 }
 
 /* --- the outlet --- */
 
-static void answer(struct session *session, uint32_t channel, uint64_t corr, uint32_t type,
-                   struct span body, struct span batch)
+void gateway_deliver(struct gateway_client *self, const struct gateway_answer *answer)
 {
-    struct gateway_client *self = session->outlet_ud;
-    if (type == BODY(PING)) { /* deliveries wait for this after a change of leader */
-        static_assert(PING__DATA == PONG__DATA, "a Pong has the bytes of its Ping");
-        gateway_send(self, 0, corr, BODY(PONG), body, (struct span){0});
-    } else if (corr != HELLO_CORR) {
-        self->events->on_frame(self, &(struct gateway_frame){channel, corr, type, body, batch});
-    } else if (type == BODY(HELLO_OK)) {
-        self->is_logged_in = true;
-        self->events->on_login(self, 0, (struct span){0});
+    struct gateway_frame *frame = answer->corr != 0 ? hash64_get(self->asked, answer->corr) : NULL;
+    if (frame != NULL) {
+        struct gateway_frame done = *frame;
+        frame->note = NULL;
+        frame_free(self, frame);
+        done.call->on_answer(done.call, done.note, answer);
+        mem_free(done.note);
     } else {
-        self->events->on_login(self, -(int) error_view(body).code, error_view(body).detail);
+        self->protocol->on_frame(self, answer);
+    }
+    if (self->is_waiting && answer->corr != 0) {
+        gateway_wake(self);
     }
 }
 
-/* --- input --- */
-
-static void advance(struct span *input, size_t count)
+struct gateway_answer gateway_answer_of(uint32_t type, struct span body)
 {
-    *input = span_make(input->data + count, input->size - count);
+    struct gateway_answer answer = {.type = type, .body = body};
+    if (type == BODY(ERROR)) {
+        struct error_view error = error_view(body);
+        answer.error = -(int) error.code;
+        answer.detail = error.detail;
+    }
+    return answer;
 }
 
-/* Like on_input. The first bytes may begin a TLS handshake instead. */
-static size_t show(struct gateway_client *self, struct span *bytes)
+void gateway_take_batch(struct session *session, uint32_t channel, uint64_t corr, uint32_t type,
+                        struct span meta, const struct slice *batch)
 {
-    if (!self->has_begun && bytes->data[0] == TLS_START) {
-        if (bytes->size < TLS_START_SIZE) {
-            return TLS_START_SIZE;
-        }
-        self->has_begun = true;
-        if (conn_begin_tls(self->conn, *bytes)) {
-            advance(bytes, bytes->size);
-            return 0;
-        }
+    struct gateway_answer answer = gateway_answer_of(type, meta);
+    answer.channel = channel;
+    answer.corr = corr;
+    answer.batch = batch->bytes;
+    if (!session->is_dead) {
+        gateway_deliver(session->outlet_ud, &answer);
     }
-    self->has_begun = true;
-    return self->events->on_input(self, bytes);
 }
 
-/* Move bytes of the input to the incomplete command. */
-static size_t keep(struct gateway_client *self, struct span *input, size_t count)
+void gateway_take(struct session *session, uint32_t channel, uint64_t corr, uint32_t type,
+                  struct span body)
 {
-    count = min_u64(count, input->size);
-    uint8_t *room = count != 0 ? buf_try_reserve(&self->partial, count) : NULL;
-    if (room != NULL) {
-        memcpy(room, input->data, count);
-        buf_advance(&self->partial, count);
-        advance(input, count);
-    } else if (count != 0) {
-        conn_fail(self->conn, ERR_OVERLOADED, "no memory for the request");
-    }
-    return room != NULL ? count : 0;
+    gateway_take_batch(session, channel, corr, type, body, &(struct slice){0});
 }
 
-/* Show input to the module. Returns false if it waits, or needs more than has arrived. */
-static bool take_input(struct gateway_client *self, struct span *input)
+void gateway_take_messages(struct session *session, uint32_t channel, struct span messages,
+                           struct payload *owner)
 {
-    if (self->partial.size == 0) {
-        size_t result = input->size != 0 ? show(self, input) : GATEWAY_WAIT;
-        if (result != 0 && result != GATEWAY_WAIT) {
-            self->needed = result;
-            (void) keep(self, input, input->size);
-        }
-        return result == 0;
-    }
-    size_t added = 0;
-    if (self->needed > self->partial.size) {
-        size_t missing = self->needed - self->partial.size;
-        added = keep(self, input, self->has_begun ? max_u64(missing, PIECE_BYTES_MIN) : SIZE_MAX);
-        if (added < missing) {
-            return false;
-        }
-    }
-    struct span rest = buf_span(&self->partial);
-    size_t result = show(self, &rest);
-    self->needed = result != GATEWAY_WAIT ? result : 0;
-    if (rest.size <= added && result == 0) { /* what follows is still in the input */
-        *input =
-            rest.size != 0 ? span_make(input->data - rest.size, input->size + rest.size) : *input;
-        rest.size = 0;
-    }
-    buf_consume(&self->partial, self->partial.size - rest.size);
-    if (self->partial.size == 0) {
-        empty(&self->partial);
-    }
-    return result != GATEWAY_WAIT;
-}
-
-/* Do the next thing that is possible. Returns false if there is none. */
-static bool step(struct gateway_client *self, struct span *input)
-{
-    if (self->frames.bytes != 0) {
-        return pass_frame(self);
-    }
-    self->is_woken = false;
-    if (take_input(self, input) || self->frames.bytes != 0) {
-        return true;
-    }
-    if (self->events->on_turn != NULL && is_open(self)) {
-        self->events->on_turn(self);
-    }
-    return self->frames.bytes != 0 || self->is_woken;
-}
-
-static void client_input(void *ud, struct span *input, struct payload *owner)
-{
-    struct gateway_client *self = ud;
-    unsigned steps = 0;
     (void) owner;
-    self->is_working = true;
-    while (is_open(self) && step(self, input)) {
-        if (++steps == STEPS_PER_TURN) {
-            conn_wake(self->conn);
-            break;
-        }
-    }
-    self->is_working = false;
-    if (!conn_keep_input(self->conn, self->frames.bytes + self->partial.size)) {
-        conn_fail(self->conn, ERR_OVERLOADED, "too much is being received at once");
-    }
-    bool waits = self->frames.bytes != 0 || (self->partial.size != 0 && self->needed == 0);
-    if (self->is_ended && !self->is_done && !waits && steps < STEPS_PER_TURN) {
-        self->is_done = true;
-        conn_end_input(self->conn); /* the session may still hold the connection open */
-    }
-}
-
-/* --- the connection --- */
-
-/* What the peer has sent before it ended its side is still passed on. */
-static void client_end(void *ud)
-{
-    struct gateway_client *self = ud;
-    self->is_ended = true;
-    if (self->is_done) {
-        conn_finish(self->conn);
-    } else {
-        conn_wake(self->conn);
-    }
-}
-
-static void client_last(void *ud, int error, const char *detail)
-{
-    struct gateway_client *self = ud;
-    if (self->events->on_last != NULL) {
-        self->events->on_last(self, error, detail);
-    }
-}
-
-static void client_quiet(void *ud)
-{
-    struct gateway_client *self = ud;
-    self->events->on_quiet(self);
-}
-
-static void client_room(void *ud)
-{
-    struct gateway_client *self = ud;
-    if (self->events->on_room != NULL) {
-        self->events->on_room(self);
-    }
-}
-
-static void client_closed(void *ud)
-{
-    struct gateway_client *self = ud;
-    static const struct inner_outlet nowhere = INNER_OUTLET("gateway", answer);
-    self->session->is_dead = true;
-    self->session->outlet = &nowhere.outlet; /* the session outlives the client for a moment */
-    inner_clear(&self->frames);
-    buf_erase(&self->partial);
-    self->events->on_closed(self);
-}
-
-void gateway_begin(struct gateway_client *self, struct session *session, const char *protocol,
-                   const struct gateway_events *events)
-{
-    static const struct conn_protocol with_heartbeats = {client_input, client_end,  client_last,
-                                                         client_quiet, client_room, client_closed};
-    static const struct conn_protocol without = {client_input, client_end,  client_last,
-                                                 NULL,         client_room, client_closed};
-    self->frontd = session->frontd;
-    self->session = session;
-    self->conn = session->conn;
-    self->events = events;
-    self->outlet = (struct inner_outlet) INNER_OUTLET(protocol, answer);
-    session->outlet = &self->outlet.outlet;
-    session->outlet_ud = self;
-    conn_use_protocol(self->conn, events->on_quiet != NULL ? &with_heartbeats : &without, self);
+    gateway_take(session, channel, 0, BODY(ES_DELIVER), messages);
 }

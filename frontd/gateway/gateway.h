@@ -1,97 +1,149 @@
-/* gateway: what the modules for other protocols (NATS, Kafka) share. A module is a client inside
- * the process: it turns its input into frames of client.proto, and translates the answers. This
- * room assembles the input, starts TLS, logs in, and passes frames to the session in order, but
- * never from inside the outlet. A connection's memory is valid until on_closed. */
+/* gateway: a client inside the process. NATS, JetStream, Kafka, HTTP and the dashboard turn their
+ * input into frames of client.proto, and translate the answers. The frames go to an ordinary
+ * session, so roles, rules, quotas and the audit log apply.
+ *
+ *   input --> the protocol --gateway_send, gateway_ask--> queue --gateway_pass--> session
+ *                 ^                                                                  |
+ *                 '----- on_answer of the call that has asked, else on_frame <-- outlet
+ *
+ * The session may answer before gateway_pass returns, and must not get a frame meanwhile. So the
+ * callbacks only take notes and queue frames. All other work is done in steps (gateway_work), whose
+ * order is the protocol's own. */
 #ifndef FRONTD_GATEWAY_GATEWAY_H
 #define FRONTD_GATEWAY_GATEWAY_H
 
+#include "common/wire/client.pb-c.h"
+
 #include "frontd/base/foreign_name.h"
-#include "frontd/rgp/inner.h"
+#include "frontd/session/session.h"
 
-struct gateway_client;
+/* The type of a frame: its message's number in Frame.body. */
+#define BODY(name) RAILGUN__FRAME__BODY_##name
 
-/* A frame from the session. All bytes are borrowed. */
-struct gateway_frame {
+/* What the session has sent: an answer, a delivery or an event. Valid during the callback. */
+struct gateway_answer {
     uint32_t channel;
-    uint64_t corr;
-    uint32_t type;     /* the message's number in Frame.body */
-    struct span body;  /* EsDeliver: its messages */
-    struct span batch; /* field 15 of Deliver, ReadOk and Result; it is not part of `body` */
+    uint64_t corr; /* 0: it answers nothing */
+    uint32_t type;
+    struct span body;   /* EsDeliver: its messages */
+    struct span batch;  /* field 15 of Deliver, ReadOk and Result; it is not part of `body` */
+    int error;          /* 0, or the code of an Error, such as ERR_NOT_FOUND */
+    struct span detail; /* of an Error, for people; else its data is NULL */
 };
 
-#define GATEWAY_WAIT SIZE_MAX
+/* Also sets `error` and `detail`. */
+struct gateway_answer gateway_answer_of(uint32_t type, struct span body);
 
-/* Only on_input and on_turn are certain to run outside the outlet. */
-struct gateway_events {
-    /* Remove whole commands from the front of *input, which is never empty, and return 0. It is
-     * called again when all frames have been passed. If the first command is incomplete, return
-     * how many bytes it has at least, which must be within the module's limit. Return GATEWAY_WAIT
-     * to get the same bytes again after gateway_wake. */
-    size_t (*on_input)(struct gateway_client *client, struct span *input);
-    /* The input at hand has been taken or waits, or gateway_wake was called. May be NULL. */
-    void (*on_turn)(struct gateway_client *client);
-    /* The outcome of gateway_login. After an error, the connection finishes when this returns. */
-    void (*on_login)(struct gateway_client *client, int error, struct span detail);
-    /* Every other frame, also GoAway, Peers and Credit on channel 0. */
-    void (*on_frame)(struct gateway_client *client, const struct gateway_frame *frame);
-    /* As in conn_protocol; each may be NULL. Without on_quiet, TCP keepalive finds dead peers. */
-    void (*on_quiet)(struct gateway_client *client);
-    void (*on_last)(struct gateway_client *client, int error, const char *detail);
-    void (*on_room)(struct gateway_client *client);
-    /* The last call: free the client. Open requests get no answer. */
-    void (*on_closed)(struct gateway_client *client);
+struct gateway_protocol {
+    struct outlet outlet;      /* begin it with GATEWAY_OUTLET */
+    struct conn_protocol conn; /* `ud` is the client; on_input calls gateway_work */
+    /* Do the next thing that is possible. Return false if there is none. */
+    bool (*step)(void *client, struct span *input);
+    unsigned steps_max; /* then other connections have their turn */
+    /* Each frame that no call waits for, also GoAway, Peers and Credit on channel 0. */
+    void (*on_frame)(void *client, const struct gateway_answer *frame);
 };
 
-/* The first member of a module's struct for a connection. */
+/* The first member of a protocol's struct for a connection. */
 struct gateway_client {
+    const struct gateway_protocol *protocol;
     struct frontd *frontd;
     struct session *session;
-    struct conn *conn; /* for conn_send, conn_fail and the like */
-    bool is_logged_in;
-    /* for this room: */
-    const struct gateway_events *events;
-    struct inner_outlet outlet;
-    struct inner_queue frames;
-    struct buf partial; /* the start of a command */
-    size_t needed;
-    bool has_begun; /* it is too late for TLS */
+    struct conn *conn;
+    struct buf partial;    /* the start of a request */
+    struct list queue;     /* struct gateway_frame: the session has not taken them yet */
+    uint64_t queued_bytes; /* 0: the queue is empty */
+    struct hash64 *asked;  /* the frames of calls, by corr, until they have their answers */
+    uint64_t corr;         /* the last one that was counted out */
+    bool is_waiting;       /* set by the protocol: each answer wakes the client */
+    bool has_begun;        /* it is too late for TLS */
     bool is_working;
-    bool is_woken;
-    bool is_ended;
-    bool is_done;
+    bool is_woken; /* during the work */
 };
 
-struct gateway_module {
-    const char *name; /* "nats": in settings, files, metrics and lists of connections */
-    /* Sent to a client beyond the limit of connections; may be NULL. */
-    const char *refusal;
-    /* Called if the protocol is enabled, before its port opens. Returns the module's state. */
-    void *(*start)(struct frontd *frontd);
-    void (*stop)(void *state); /* after all connections have closed */
-    /* A client has connected: allocate its struct, and call gateway_begin. */
-    void (*begin)(void *state, struct session *session);
-};
+/* --- the connection --- */
 
-/* `self` is zeroed. `protocol` is the module's name. */
-void gateway_begin(struct gateway_client *self, struct session *session, const char *protocol,
-                   const struct gateway_events *events);
-
-/* Send Hello, once. An empty token is none. `program` is shown in lists of connections. Other
- * frames may be sent at once, but before Hello they end the connection. */
-void gateway_login(struct gateway_client *self, struct span token, struct span program);
-/* Would a login without a token be refused? */
-bool gateway_needs_token(const struct gateway_client *self);
-/* Would a token be refused unless it comes with TLS? */
-bool gateway_needs_tls(const struct gateway_client *self);
-
-/* Queue a frame whose message is `first` and then `second`; both are copied. Allowed everywhere.
- * The module chooses `corr` (0: no answer; never UINT64_MAX) and `channel`. */
-void gateway_send(struct gateway_client *self, uint32_t channel, uint64_t corr, uint32_t type,
-                  struct span first, struct span second);
-/* Call on_turn soon, and on_input if input waits. Allowed everywhere. */
+/* `self` is zeroed. */
+void gateway_begin(struct gateway_client *self, struct session *session,
+                   const struct gateway_protocol *protocol);
+/* Free the client, after its calls. Its session must be dead, or have another outlet. */
+void gateway_free(struct gateway_client *self);
+/* Do steps. Returns false if some are left for the next turn. */
+bool gateway_work(struct gateway_client *self, struct span *input);
+/* Do steps soon. Allowed everywhere. */
 void gateway_wake(struct gateway_client *self);
+/* Move up to `count` bytes of the input to `partial`. Returns how many. */
+size_t gateway_keep_input(struct gateway_client *self, struct span *input, size_t count);
+/* Call it before taking input. Returns true if the input has begun a TLS handshake, or if more must
+ * arrive to tell. Bytes that only looked like TLS are left in `partial`. */
+bool gateway_begins_tls(struct gateway_client *self, struct span *input);
+
+/* --- frames --- */
+
+struct gateway_frame {
+    struct list of_queue;
+    struct list of_call;
+    struct gateway_call *call; /* NULL: none waits for the answer */
+    void *note;                /* for on_answer; freed with the frame */
+    uint64_t corr;
+    uint32_t type;
+    struct payload *bytes; /* NULL once the session has them */
+};
+
+/* Queue a copy of a message. With corr 0 it gets no answer. If memory is short, the connection
+ * fails. Allowed everywhere. */
+void gateway_send(struct gateway_client *self, uint32_t channel, uint64_t corr, uint32_t type,
+                  struct span body);
+/* The same for a message in two parts. But if memory is short, it only returns false. */
+bool gateway_try_send(struct gateway_client *self, uint32_t channel, uint64_t corr, uint32_t type,
+                      struct span first, struct span second);
+/* In a step: pass the first frame of the queue. Returns like session_frame. After ERR_AGAIN the
+ * frame stays, and the connection is blocked. Other errors mean GATEWAY_BAD_TEXT. */
+int gateway_pass(struct gateway_client *self);
+#define GATEWAY_BAD_TEXT "a name or another text is not valid"
+void gateway_drop_queue(struct gateway_client *self);
+/* Act as if the session had sent this. */
+void gateway_deliver(struct gateway_client *self, const struct gateway_answer *answer);
+/* Append fields of a Hello. `program` is shown in lists of connections. `token` may be NULL. */
+void gateway_put_hello(struct buf *hello, struct span program, const struct span *token);
+
+/* --- calls: a request of the peer, with the frames and the memory that it needs --- */
+
+typedef void gateway_answer_fn(struct gateway_call *call, void *note,
+                               const struct gateway_answer *answer);
+
+struct gateway_call {
+    struct gateway_client *client;
+    gateway_answer_fn *on_answer; /* once for each frame; it may end the call */
+    struct list frames;           /* without an answer */
+    struct buf memory;            /* pointers to free */
+};
+
+void gateway_call_begin(struct gateway_call *call, struct gateway_client *client,
+                        gateway_answer_fn *on_answer);
+/* Drop its frames, and free its memory. The call may then be used again. */
+void gateway_call_end(struct gateway_call *call);
+/* Like gateway_send, and the call gets the answer. `marks` are bits for the corr (session.h). */
+struct gateway_frame *gateway_ask(struct gateway_call *call, uint32_t channel, uint64_t marks,
+                                  uint32_t type, struct span body);
+/* Send nothing, but wait for a gateway_deliver with the corr of the result. */
+struct gateway_frame *gateway_expect(struct gateway_call *call, uint64_t marks);
+/* Zeroed memory that ends with the call. */
+void *gateway_new_array(struct gateway_call *call, size_t count, size_t size);
 
 /* Append one line about an error, for clients that have no field for the detail. */
 void gateway_error_text(struct buf *out, int error, struct span detail);
+
+/* --- the outlet --- */
+
+#define GATEWAY_OUTLET(name)                                                                       \
+    .protocol = (name), .send = gateway_take, .send_batch = gateway_take_batch,                    \
+    .send_messages = gateway_take_messages
+void gateway_take(struct session *session, uint32_t channel, uint64_t corr, uint32_t type,
+                  struct span body);
+void gateway_take_batch(struct session *session, uint32_t channel, uint64_t corr, uint32_t type,
+                        struct span meta, const struct slice *batch);
+void gateway_take_messages(struct session *session, uint32_t channel, struct span messages,
+                           struct payload *owner);
 
 #endif

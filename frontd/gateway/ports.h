@@ -5,6 +5,17 @@
 
 #include "frontd/gateway/gateway.h"
 
+struct gateway_module {
+    const char *name; /* "nats": in settings, files, metrics and lists of connections */
+    /* Sent to a client beyond the limit of connections; may be NULL. */
+    const char *refusal;
+    /* Called if the protocol is enabled, before its port opens. Returns the module's state. */
+    void *(*start)(struct frontd *frontd);
+    void (*stop)(void *state); /* after all connections have closed */
+    /* A client has connected: allocate its struct, and call gateway_begin. */
+    void (*begin)(void *state, struct session *session);
+};
+
 /* Sets frontd->ports. `modules` ends with NULL. Return values: see listener_open. */
 int ports_open(struct frontd *frontd, const struct gateway_module *const *modules);
 /* These three accept NULL. The first two: see listener_ignore_new and listener_take_waiting. */

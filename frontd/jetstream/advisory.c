@@ -1,6 +1,6 @@
 /* advisory: tells subscribers and streams that a consumer has given a message up. The server does
  * that, so the worker needs no right for it. */
-#include "frontd/jetstream/private.h"
+#include "frontd/jetstream/member.h"
 
 #include <inttypes.h>
 
@@ -53,9 +53,11 @@ void jet_advise(struct jet_member *member, const struct jet_advisory *advisory)
         size_t batch = pb_begin(&body, PUBLISH__BATCH);
         batch_append(&body, buf_span(&text), none, buf_span(&subject), none);
         pb_end(&body, batch);
-        jet_tell(jet, 0, SESSION_CORR_OWN | ++jet->last_corr, BODY(PUBLISH), buf_span(&body));
+        gateway_send(jet->client, 0, SESSION_CORR_OWN | ++jet->client->corr, BODY(PUBLISH),
+                     buf_span(&body));
         buf_reset(&body);
     }
     es_append(&body, buf_span(&subject), buf_span(&text), none, none, none);
-    jet_tell(jet, 0, SESSION_CORR_OWN | ++jet->last_corr, BODY(ES_PUBLISH), buf_span(&body));
+    gateway_send(jet->client, 0, SESSION_CORR_OWN | ++jet->client->corr, BODY(ES_PUBLISH),
+                 buf_span(&body));
 }

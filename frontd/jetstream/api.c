@@ -1,62 +1,18 @@
 /* api: finds the function for a request of the JetStream API, and makes the lists. Every request
  * gets an answer. */
-#include "frontd/jetstream/private.h"
+#include "frontd/jetstream/member.h"
 
 #include <inttypes.h>
 
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
-#include "common/wire/client.view.h"
 
 #include "frontd/session/auth.h"
 
 enum { NAMES_PAGE = 1024, LIST_PAGE = 256 };
 
-bool jet_request_read(struct jet_call *call, struct jet_object *request, struct span json,
-                      const char *names)
-{
-    LOCAL_BUF(problem);
-    bool is_valid = jet_object_read(request, json);
-    if (!is_valid) {
-        jet_refuse(call, JET_BAD_REQUEST, "invalid JSON");
-    } else if (!jet_object_has_only(request, names, &problem)) {
-        jet_refuse(call, JET_REFUSED, buf_text(&problem));
-        is_valid = false;
-    }
-    return is_valid;
-}
-
-void jet_deleted(struct jet_call *call, const struct jet_answer *answer)
-{
-    if (!jet_has_failed(call, answer)) {
-        buf_append_text(&call->data, "{\"success\":true}");
-        jet_info_done(call);
-    }
-}
-
 /* --- lists --- */
-
-void jet_info_done(struct jet_call *call)
-{
-    struct span rest = span_make(call->items.data, call->items.size);
-    struct span name = rest.size != 0 ? str_take(&rest, ' ') : rest;
-    bool is_first = call->data.size != 0 && strchr("[,", call->data.data[call->data.size - 1]);
-    if (name.size != 0) {
-        struct buf *next = call->lists_groups ? &call->group : &call->stream;
-        buf_reset(next);
-        buf_append(next, name);
-        buf_consume(&call->items, call->items.size - rest.size);
-        buf_append_text(&call->data, is_first ? "" : ",");
-        (call->lists_groups ? jet_consumer_info : jet_stream_info)(call, (struct span){0});
-        return;
-    }
-    call->data.size -= call->data.size != 0 && call->data.data[call->data.size - 1] == ',';
-    buf_append_text(&call->data, call->is_list ? "]}" : "");
-    call->data.size--; /* the closing brace */
-    buf_printf(&call->data, ",\"type\":\"io.nats.jetstream.api.v1.%s_response\"}", call->type);
-    jet_send(call->jet, buf_span(&call->reply), buf_span(&call->data));
-}
 
 static bool stream_is_listed(const struct jet *jet, const struct catalog_stream *stream,
                              struct span matcher)
@@ -102,8 +58,8 @@ static void list_page(struct jet_call *call, uint64_t offset, struct span matche
     struct span name = {0};
     LOCAL_BUF(names);
     LOCAL_BUF(shown);
-    call->is_list = true;
     call->lists_groups = call->stream.size != 0;
+    call->describe_item = call->lists_groups ? jet_consumer_info : jet_stream_info;
     for (; (name = name_after(call, name, matcher)).size != 0; total++) {
         if (total >= offset && total - offset < limit && has_infos) {
             buf_append(&call->items, name);
@@ -128,7 +84,7 @@ static void list_page(struct jet_call *call, uint64_t offset, struct span matche
 
 static void list(struct jet_call *call, struct span json, bool has_infos)
 {
-    struct jet_object request;
+    LOCAL_OBJECT(request);
     LOCAL_BUF(matcher);
     if (jet_request_read(call, &request, json, "offset subject")) {
         struct span subject = jet_text(&request, "subject");
@@ -138,7 +94,6 @@ static void list(struct jet_call *call, struct span json, bool has_infos)
             list_page(call, jet_number(&request, "offset"), buf_span(&matcher), has_infos);
         }
     }
-    buf_release(&request.bytes);
 }
 
 static void list_names(struct jet_call *call, struct span json)
@@ -153,16 +108,14 @@ static void list_infos(struct jet_call *call, struct span json)
 
 /* --- the account --- */
 
-static void account_listed(struct jet_call *call, const struct jet_answer *answer)
+static void account_listed(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct span rest = answer->body;
-    struct span item;
     uint64_t bytes = 0;
     size_t streams = 0;
     size_t groups = 0;
     const struct catalog_stream *stream = NULL;
-    while (answer->error == 0 && pb_next_bytes(&rest, LIST_OK__ITEMS, &item)) {
-        bytes += list_item_view(item).bytes;
+    VIEW_EACH (list_item, item, list_ok_view(answer->body).items) {
+        bytes += answer->error == 0 ? item.bytes : 0;
     }
     for (struct span name = {0}; (name = name_after(call, name, (struct span){0})).size != 0;) {
         stream = jet_find_stream(call->jet, name);
@@ -181,10 +134,10 @@ static void account_listed(struct jet_call *call, const struct jet_answer *answe
 
 static void account_info(struct jet_call *call, struct span json)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     (void) json;
     VIEW_WRITE(&body, list, WITH(kind, RAILGUN__KIND__KIND_STREAM), .counts = true);
-    jet_ask(call, 0, BODY(LIST), &body, account_listed);
+    jet_ask(call, 0, BODY(LIST), buf_span(&body), account_listed);
 }
 
 /* --- routes --- */

@@ -17,7 +17,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-#include "frontd/gateway/nats_wire.h"
+#include "frontd/nats_wire/nats_wire.h"
 
 #define AT(name)        RAILGUN__START__AT__AT_##name
 #define RETENTION(name) RAILGUN__STREAM_SPEC__RETENTION__##name

@@ -23,7 +23,19 @@ struct jet_object {
     } members[JET_FIELDS_MAX];
 };
 
-/* An empty text is an empty object. Returns false if it is malformed. Always release `bytes`. */
+static inline void jet_object_release(struct jet_object *self)
+{
+    buf_release(&self->bytes);
+}
+/* Declare an object that is released when the block ends. Read it once. */
+#define LOCAL_OBJECT(name)                                                                         \
+    __attribute__((cleanup(jet_object_release))) struct jet_object name;                           \
+    (name).bytes = (struct buf)                                                                    \
+    {                                                                                              \
+        0                                                                                          \
+    }
+
+/* An empty text is an empty object. Returns false if it is malformed. */
 bool jet_object_read(struct jet_object *self, struct span json);
 /* These return an empty text, 0 or false if the member is absent. Negative numbers are 0. */
 struct span jet_json(const struct jet_object *self, const char *name);

@@ -1,170 +1,15 @@
 /* consumers: the requests of the JetStream API about one consumer, which is a group. */
-#include "frontd/jetstream/private.h"
+#include "frontd/jetstream/member.h"
 
 #include <inttypes.h>
 
-#include "common/base/clock.h"
-#include "common/base/err.h"
 #include "common/base/json.h"
-#include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
-#include "common/wire/client.view.h"
 
 #include "frontd/session/auth.h"
 
-enum { COUNTED_RECORDS_MAX = 100000, COUNTED_BYTES_MAX = 16 << 20 };
-
-static struct jet_member *member_of(struct jet_call *call)
-{
-    return jet_member_find(call->jet, buf_span(&call->stream), buf_span(&call->group));
-}
-
-static const struct catalog_group *group_of(const struct jet_call *call)
-{
-    return jet_find_group(call->jet, buf_span(&call->stream), buf_span(&call->group));
-}
-
-/* --- information --- */
-
-static uint64_t unacknowledged(struct span info)
-{
-    return group_info_view(info).in_flight + group_info_view(info).delayed +
-           group_info_view(info).redelivery;
-}
-
-/* Does a subscription get the messages of this push consumer? */
-static bool is_bound(struct span info, const struct jet_member *member)
-{
-    struct span item;
-    uint64_t count = 0;
-    while (pb_next_bytes(&info, GROUP_INFO__MEMBERS, &item)) {
-        count += !member_info_view(item).draining &&
-                 span_begins_with(member_info_view(item).consumer, span_of(JET_PUSHER));
-    }
-    if (member == NULL || member->deliver_subject.size == 0) {
-        return count != 0;
-    }
-    return count > (member->state == MEMBER_OPEN && member->is_pushing) ||
-           member->jet->host->is_bound(member->jet->client, buf_span(&member->deliver_subject),
-                                       buf_span(&member->deliver_group));
-}
-
-static struct span spec_of(struct jet_call *call)
-{
-    const struct jet_member *member = member_of(call);
-    return member != NULL && member->is_in_memory ? buf_span(&member->spec)
-                                                  : group_info_view(buf_span(&call->info)).spec;
-}
-
-/* Append members that tell of a pause, and a comma. */
-static void pause_append(struct buf *out, struct span spec, bool is_group_paused)
-{
-    struct jet_object config;
-    jet_settings_read(&config, group_spec_view(spec).labels);
-    uint64_t until_us = jet_time_read(jet_text(&config, "pause_until"));
-    uint64_t left_us = until_us - min_u64(until_us, timesource_real_us(timesource_system()));
-    buf_printf(out, "\"paused\":%s,\"pause_remaining\":%" PRIu64 ",",
-               left_us != 0 || is_group_paused ? "true" : "false",
-               min_u64(left_us, INT64_MAX / JET_NS_PER_US) * JET_NS_PER_US);
-    buf_release(&config.bytes);
-}
-
-static void info_answer(struct jet_call *call, uint64_t pending)
-{
-    const struct jet_member *member = member_of(call);
-    const struct catalog_group *group = group_of(call);
-    struct span info = buf_span(&call->info);
-    struct buf *out = &call->data;
-    LOCAL_BUF(name);
-    uint64_t open = unacknowledged(info);
-    uint64_t sequence = member != NULL ? member->sequence : 0;
-    jet_show_name(&name, buf_span(&call->group), true);
-    buf_append_byte(out, '{');
-    pause_append(out, spec_of(call), group_info_view(info).paused);
-    buf_append_text(out, "\"stream_name\":\"");
-    jet_show_name(out, buf_span(&call->stream), false);
-    buf_append_text(out, "\",\"name\":");
-    json_string(out, buf_span(&name));
-    buf_append_text(out, ",\"created\":\"");
-    jet_time_append(out, group != NULL    ? group->created_us
-                         : member != NULL ? member->created_us
-                                          : 0);
-    buf_append_text(out, "\",\"config\":");
-    jet_group_config(out, buf_span(&name), spec_of(call));
-    buf_printf(out,
-               ",\"delivered\":{\"consumer_seq\":%" PRIu64 ",\"stream_seq\":%" PRIu64
-               "},\"ack_floor\":{\"consumer_seq\":%" PRIu64 ",\"stream_seq\":%" PRIu64
-               "},\"num_ack_pending\":%" PRIu64 ",\"num_redelivered\":%" PRIu64
-               ",\"num_waiting\":%" PRIu64 ",\"num_pending\":%" PRIu64 ",\"push_bound\":%s}",
-               sequence, max_u64(group_info_view(info).next_offset, 1) - 1,
-               sequence - min_u64(open, sequence), group_info_view(info).floor, open,
-               min_u64(open, group_info_view(info).redelivered_total),
-               member != NULL && member->deliver_subject.size == 0 ? member->pull_count : 0,
-               pending, is_bound(info, member) ? "true" : "false");
-    jet_info_done(call);
-}
-
-/* An upper bound of the messages that were not delivered yet. */
-static uint64_t remaining(struct span info)
-{
-    uint64_t lag = group_info_view(info).lag;
-    return lag - min_u64(lag, unacknowledged(info));
-}
-
-static void counted(struct jet_call *call, const struct jet_answer *answer)
-{
-    info_answer(call, answer->error == 0 ? call->scan.count : remaining(buf_span(&call->info)));
-}
-
-static void described(struct jet_call *call, const struct jet_answer *answer)
-{
-    uint64_t until = 0;
-    if (call->is_list && answer->error == ERR_NOT_FOUND) {
-        jet_info_done(call);
-        return;
-    }
-    if (jet_has_failed(call, answer)) {
-        return;
-    }
-    /* An in-memory group outlasts a crashed gateway for a while, but nobody can pull from it. */
-    if (!call->is_list && group_of(call) == NULL && member_of(call) == NULL) {
-        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
-        return;
-    }
-    buf_reset(&call->info);
-    buf_append(&call->info, describe_ok_view(answer->body).group);
-    struct span spec = spec_of(call);
-    struct span filter = group_spec_view(spec).filter;
-    uint64_t next = group_info_view(buf_span(&call->info)).next_offset;
-    uint64_t left = remaining(buf_span(&call->info));
-    (void) str_to_u64(jet_label(group_spec_view(spec).labels, JET_LABEL_UNTIL), &until);
-    if (left != 0 && (next < until || (filter.size != 0 && left <= COUNTED_RECORDS_MAX))) {
-        call->scan.keeps_offsets = false;
-        call->scan.bytes_max = next < until ? 0 : COUNTED_BYTES_MAX;
-        jet_scan(call, next, filter, next < until, counted);
-    } else {
-        info_answer(call, left);
-    }
-}
-
-void jet_consumer_describe(struct jet_call *call, jet_done_fn *done)
-{
-    struct buf body = {0};
-    VIEW_WRITE(&body, describe, WITH(kind, RAILGUN__KIND__KIND_GROUP),
-               WITH(name, buf_span(&call->stream)), WITH(group, buf_span(&call->group)));
-    jet_ask(call, 0, BODY(DESCRIBE), &body, done);
-}
-
-void jet_consumer_info(struct jet_call *call, struct span json)
-{
-    (void) json;
-    jet_consumer_describe(call, described);
-}
-
-/* --- creating and updating --- */
-
-static void updated(struct jet_call *call, const struct jet_answer *answer)
+static void updated(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (jet_has_failed(call, answer)) {
         return;
@@ -180,24 +25,24 @@ static void updated(struct jet_call *call, const struct jet_answer *answer)
 
 static void update(struct jet_call *call, const struct catalog_group *group, struct span spec)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     VIEW_WRITE(&body, ensure, WITH(kind, RAILGUN__KIND__KIND_GROUP),
                WITH(name, buf_span(&call->stream)), WITH(group, group->name),
                WITH(version, group->version + 1),
-               WITH(mode, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY), .allow_data_loss = true);
-    pb_append_bytes(&body, ENSURE__GROUP_SPEC, spec);
-    jet_ask(call, 0, BODY(ENSURE), &body, updated);
+               WITH(mode, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY), .allow_data_loss = true,
+               .group_spec = spec);
+    jet_ask(call, 0, BODY(ENSURE), buf_span(&body), updated);
 }
 
 /* Workers that start together may each ask for a deliver_subject of their own. The others must be
  * refused, or the first would never get a message. */
-static void update_if_unbound(struct jet_call *call, const struct jet_answer *answer)
+static void update_if_unbound(struct jet_call *call, const struct gateway_answer *answer)
 {
-    const struct catalog_group *group = group_of(call);
+    const struct catalog_group *group = jet_group_of(call);
     if (jet_has_failed(call, answer)) {
         return;
     }
-    if (group == NULL || is_bound(describe_ok_view(answer->body).group, member_of(call))) {
+    if (group == NULL || jet_is_bound(describe_ok_view(answer->body).group, jet_member_of(call))) {
         jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE);
     } else {
         update(call, group, buf_span(&call->spec));
@@ -206,8 +51,8 @@ static void update_if_unbound(struct jet_call *call, const struct jet_answer *an
 
 static void update_check(struct jet_call *call, const struct catalog_group *group, struct span spec)
 {
-    struct jet_object wanted;
-    struct jet_object stored;
+    LOCAL_OBJECT(wanted);
+    LOCAL_OBJECT(stored);
     jet_settings_read(&wanted, group_spec_view(spec).labels);
     jet_settings_read(&stored, group_spec_view(group->spec).labels);
     if (span_equal(jet_text(&wanted, "deliver_subject"), jet_text(&stored, "deliver_subject"))) {
@@ -216,24 +61,21 @@ static void update_check(struct jet_call *call, const struct catalog_group *grou
         buf_append(&call->spec, spec);
         jet_consumer_describe(call, update_if_unbound);
     }
-    buf_release(&wanted.bytes);
-    buf_release(&stored.bytes);
 }
 
 static bool has_room(const struct jet_call *call)
 {
     const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
-    struct jet_object config;
+    LOCAL_OBJECT(config);
     jet_stream_settings(call, &config);
     uint64_t max = jet_number(&config, "max_consumers");
-    buf_release(&config.bytes);
     return max == 0 || stream == NULL || stream->group_count < max;
 }
 
 static void create(struct jet_call *call, struct span json, struct span action, bool is_in_memory)
 {
-    const struct catalog_group *group = group_of(call);
-    struct jet_member *member = member_of(call);
+    const struct catalog_group *group = jet_group_of(call);
+    struct jet_member *member = jet_member_of(call);
     bool is_local = member != NULL && (member->is_in_memory || member->is_new);
     bool may_update = group != NULL && !span_is(action, "create");
     LOCAL_BUF(name);
@@ -297,7 +139,7 @@ static bool may_be_in_memory(const struct jet_call *call, const struct jet_objec
            str_to_u64(span_make(end + 1, (size_t) (name.data + name.size - end) - 1), &serial) == 0;
 }
 
-static void dead_ensured(struct jet_call *call, const struct jet_answer *answer)
+static void dead_ensured(struct jet_call *call, const struct gateway_answer *answer)
 {
     struct buf json = call->spec;
     call->spec = (struct buf){0};
@@ -309,8 +151,8 @@ static void dead_ensured(struct jet_call *call, const struct jet_answer *answer)
 
 void jet_consumer_create(struct jet_call *call, struct span json)
 {
-    struct jet_object request;
-    struct jet_object config;
+    LOCAL_OBJECT(request);
+    LOCAL_OBJECT(config);
     if (jet_request_read(call, &request, json, "stream_name config action pedantic")) {
         (void) jet_object_read(&config, jet_json(&request, "config"));
         struct span durable = jet_text(&config, "durable_name");
@@ -327,15 +169,13 @@ void jet_consumer_create(struct jet_call *call, struct span json)
             create(call, jet_json(&request, "config"), jet_text(&request, "action"),
                    may_be_in_memory(call, &config));
         }
-        buf_release(&config.bytes);
     }
-    buf_release(&request.bytes);
 }
 
 void jet_consumer_pause(struct jet_call *call, struct span json)
 {
-    const struct catalog_group *group = group_of(call);
-    struct jet_object request;
+    const struct catalog_group *group = jet_group_of(call);
+    LOCAL_OBJECT(request);
     LOCAL_BUF(name);
     LOCAL_BUF(spec);
     if (group == NULL) {
@@ -348,25 +188,24 @@ void jet_consumer_pause(struct jet_call *call, struct span json)
         jet_show_name(&name, group->name, true);
         jet_group_pause(&spec, buf_span(&name), group->spec, until_us != 0 ? until : span_of(""));
         buf_append_byte(&call->data, '{');
-        pause_append(&call->data, buf_span(&spec), false);
+        jet_pause_append(&call->data, buf_span(&spec), false);
         buf_append_text(&call->data, "\"pause_until\":");
         json_string(&call->data, until_us != 0 ? until : span_of("0001-01-01T00:00:00Z"));
         buf_append_byte(&call->data, '}');
         update(call, group, buf_span(&spec));
     }
-    buf_release(&request.bytes);
 }
 
 void jet_consumer_delete(struct jet_call *call, struct span json)
 {
-    struct jet_member *member = member_of(call);
-    const struct catalog_group *group = group_of(call);
-    struct jet_object config;
-    struct buf body = {0};
+    struct jet_member *member = jet_member_of(call);
+    const struct catalog_group *group = jet_group_of(call);
+    LOCAL_OBJECT(config);
+    LOCAL_BUF(body);
     (void) json;
     if (member != NULL && member->is_in_memory) { /* it ends without its member */
         jet_member_end(member, JET_DELETED);
-        jet_deleted(call, &(struct jet_answer){0});
+        jet_deleted(call, &(struct gateway_answer){0});
         return;
     }
     buf_reset(&call->jet->lost);
@@ -377,9 +216,8 @@ void jet_consumer_delete(struct jet_call *call, struct span json)
                WITH(name, buf_span(&call->stream)), WITH(group, buf_span(&call->group)));
     jet_settings_read(&config, group_spec_view(group != NULL ? group->spec : span_of("")).labels);
     if (config.count != 0 && is_reader(&config) && may_consume(call)) { /* readers clean up */
-        jet_ask_own(call, BODY(DELETE), &body, jet_deleted);
+        jet_ask_own(call, BODY(DELETE), buf_span(&body), jet_deleted);
     } else {
-        jet_ask(call, 0, BODY(DELETE), &body, jet_deleted);
+        jet_ask(call, 0, BODY(DELETE), buf_span(&body), jet_deleted);
     }
-    buf_release(&config.bytes);
 }

@@ -1,13 +1,12 @@
 /* copies: gives each message of a push consumer without a deliver_group to all its subscribers.
  * Each of their connections is a member of the group, but only the oldest one takes messages, which
  * keeps their order. It publishes copies to the deliver_subject. */
-#include "frontd/jetstream/private.h"
+#include "frontd/jetstream/member.h"
 
 #include <inttypes.h>
 
 #include "common/base/str.h"
 #include "common/base/topic.h"
-#include "common/wire/client.view.h"
 
 #include "frontd/session/auth.h"
 
@@ -25,7 +24,7 @@ void jet_copies_name(struct jet_member *self, struct buf *name)
     struct span topic = topic_split_inbox(buf_span(&self->deliver_subject), &key);
     bool is_inbox = topic_is_inbox(topic);
     bool is_ordered = is_inbox && self->has_flow_control && self->policy == ACK_NONE &&
-                      group_spec_view(buf_span(&self->spec)).inactive_ttl_ms != 0;
+                      self->settings.inactive_ttl_ms != 0;
     self->takes_turns = self->is_pushing && self->deliver_group.size == 0 && !is_ordered;
     self->copies =
         self->takes_turns &&
@@ -41,24 +40,21 @@ void jet_copies_name(struct jet_member *self, struct buf *name)
 
 /* --- whose turn it is --- */
 
-static void described(struct jet_call *call, const struct jet_answer *answer)
+static void described(struct jet_call *call, const struct gateway_answer *answer)
 {
     struct jet_member *self = hash64_get(call->jet->channels, call->channel);
-    struct span rest = describe_ok_view(answer->body).group;
-    struct span item;
+    struct span info = answer->error == 0 ? describe_ok_view(answer->body).group : span_of("");
     uint64_t oldest = UINT64_MAX;
     bool is_ours = answer->error == 0;
     if (self == NULL) {
         return;
     }
     buf_printf(&call->data, COPIER "%" PRIx64, call->jet->id);
-    while (answer->error == 0 && pb_next_bytes(&rest, GROUP_INFO__MEMBERS, &item)) {
-        struct span name = member_info_view(item).consumer;
-        uint64_t number = member_info_view(item).member;
-        if (number < oldest && !member_info_view(item).draining &&
-            span_begins_with(name, span_of(COPIER))) {
-            oldest = number;
-            is_ours = span_equal(name, buf_span(&call->data));
+    VIEW_EACH (member_info, each, group_info_view(info).members) {
+        if (each.member < oldest && !each.draining &&
+            span_begins_with(each.consumer, span_of(COPIER))) {
+            oldest = each.member;
+            is_ours = span_equal(each.consumer, buf_span(&call->data));
         }
     }
     self->turn = is_ours ? TURN_OURS : TURN_UNKNOWN;
@@ -84,8 +80,8 @@ bool jet_copies_has_turn(struct jet_member *self)
 void jet_copies_flush(struct jet *jet)
 {
     if (jet->copies.size != 0) {
-        jet_tell(jet, 0, SESSION_CORR_NO_ECHO | ++jet->last_corr, BODY(ES_PUBLISH),
-                 buf_span(&jet->copies));
+        gateway_send(jet->client, 0, SESSION_CORR_NO_ECHO | ++jet->client->corr, BODY(ES_PUBLISH),
+                     buf_span(&jet->copies));
         buf_release(&jet->copies);
     }
 }
@@ -115,19 +111,16 @@ static bool delivers_to(const struct jet *jet, struct span stream, struct span c
 {
     LOCAL_BUF(stream_name);
     LOCAL_BUF(group_name);
-    struct jet_object config;
-    bool delivers = false;
+    LOCAL_OBJECT(config);
     jet_stream_name(&stream_name, stream);
     jet_group_name(&group_name, consumer);
     const struct catalog_group *group =
         jet_find_group(jet, buf_span(&stream_name), buf_span(&group_name));
-    if (group != NULL) {
-        struct span labels = group_spec_view(group->spec).labels;
-        (void) jet_object_read(&config, jet_label(labels, JET_LABEL_CONFIG)); /* else it is empty */
-        delivers = span_equal(jet_text(&config, "deliver_subject"), subject);
-        buf_release(&config.bytes);
+    if (group == NULL) {
+        return false;
     }
-    return delivers;
+    jet_settings_read(&config, group_spec_view(group->spec).labels);
+    return span_equal(jet_text(&config, "deliver_subject"), subject);
 }
 
 bool jet_copy_read(struct jet *self, const struct es_message *native, struct nats_message *message)

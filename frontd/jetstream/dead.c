@@ -2,11 +2,10 @@
  * them in the queue. So this stream follows the queue's limits and lifetime, is in no list, and is
  * read when a client asks the queue for such a job. Its frames need no rights: a caller must have
  * checked the user's right for the queue. Must never change another stream of that name. */
-#include "frontd/jetstream/private.h"
+#include "frontd/jetstream/member.h"
 
 #include "common/base/err.h"
 #include "common/base/str.h"
-#include "common/wire/client.view.h"
 
 #include "frontd/session/spec_rights.h"
 
@@ -21,8 +20,7 @@ static const struct catalog_stream *dead_of(const struct jet *jet, struct span q
     LOCAL_BUF(name);
     buf_append(&name, queue);
     buf_append_text(&name, DEAD_SUFFIX);
-    const struct catalog_stream *dead = jet_find_stream(jet, buf_span(&name));
-    return dead;
+    return jet_find_stream(jet, buf_span(&name));
 }
 
 static void name_append(struct buf *out, uint32_t field, struct span queue)
@@ -44,10 +42,10 @@ void jet_dead_append(struct buf *spec, struct span queue)
 /* Has JetStream given this group its dead letters? */
 static bool uses_dead(struct span queue, struct span spec)
 {
-    struct span dlq = group_spec_view(spec).dlq;
-    return spec_names_dead_of(dlq_spec_view(dlq).stream, queue) &&
-           dlq_spec_view(dlq).max_failed == 0 &&
-           jet_label(group_spec_view(spec).labels, JET_LABEL_CONFIG).size != 0;
+    struct group_spec_view group = group_spec_view(spec);
+    struct dlq_spec_view dlq = dlq_spec_view(group.dlq);
+    return spec_names_dead_of(dlq.stream, queue) && dlq.max_failed == 0 &&
+           jet_label(group.labels, JET_LABEL_CONFIG).size != 0;
 }
 
 bool jet_dead_exists(const struct jet *jet, struct span queue)
@@ -77,14 +75,12 @@ bool jet_dead_is_hidden(const struct jet *jet, const struct catalog_stream *stre
 
 void jet_dead_ensure(struct jet_call *call, bool updates, jet_done_fn *done)
 {
-    static const uint32_t limits[] = {STREAM_SPEC__MAX_AGE_MS, STREAM_SPEC__MAX_BYTES,
-                                      STREAM_SPEC__MAX_RECORDS};
     const struct catalog_stream *queue = jet_find_stream(call->jet, buf_span(&call->stream));
     const struct catalog_stream *dead = dead_of(call->jet, buf_span(&call->stream));
     bool is_labelled = spec_is_dead_of_queue(dead);
     bool sets_limits = queue != NULL && (updates || dead == NULL);
     bool differs = dead == NULL || !is_labelled;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     pb_append_varint(&body, ENSURE__KIND, RAILGUN__KIND__KIND_STREAM);
     name_append(&body, ENSURE__NAME, buf_span(&call->stream));
     VIEW_WRITE(&body, ensure, WITH(version, dead != NULL ? dead->version + 1 : 1),
@@ -92,10 +88,13 @@ void jet_dead_ensure(struct jet_call *call, bool updates, jet_done_fn *done)
                                        : RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY),
                WITH(allow_data_loss, updates));
     size_t spec = pb_begin(&body, ENSURE__STREAM);
-    for (size_t i = 0; sets_limits && i < sizeof(limits) / sizeof(limits[0]); i++) {
-        uint64_t limit = pb_find_varint(queue->spec, limits[i]);
-        differs = differs || limit != pb_find_varint(dead->spec, limits[i]);
-        pb_append_varint(&body, limits[i], limit);
+    if (sets_limits) {
+        struct stream_spec_view wanted = stream_spec_view(queue->spec);
+        struct stream_spec_view old = stream_spec_view(dead != NULL ? dead->spec : span_of(""));
+        differs = differs || wanted.max_age_ms != old.max_age_ms ||
+                  wanted.max_bytes != old.max_bytes || wanted.max_records != old.max_records;
+        VIEW_WRITE(&body, stream_spec, WITH(max_age_ms, wanted.max_age_ms),
+                   WITH(max_bytes, wanted.max_bytes), WITH(max_records, wanted.max_records));
     }
     if (!is_labelled) {
         pb_append_bytes(&body, STREAM_SPEC__LABELS, span_of(DEAD_LABEL));
@@ -108,14 +107,13 @@ void jet_dead_ensure(struct jet_call *call, bool updates, jet_done_fn *done)
     }
     pb_end(&body, spec);
     if (queue != NULL && differs && (dead == NULL || jet_dead_exists(call->jet, queue->name))) {
-        jet_ask_own(call, BODY(ENSURE), &body, done);
+        jet_ask_own(call, BODY(ENSURE), buf_span(&body), done);
     } else {
-        buf_release(&body);
-        done(call, &(struct jet_answer){0});
+        done(call, &(struct gateway_answer){0});
     }
 }
 
-static void ignored(struct jet_call *call, const struct jet_answer *answer)
+static void ignored(struct jet_call *call, const struct gateway_answer *answer)
 {
     (void) call;
     (void) answer;
@@ -137,13 +135,13 @@ void jet_dead_check(struct jet_member *member)
 
 void jet_dead_remove(struct jet_call *call, uint32_t type, jet_done_fn *done)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     if (type == BODY(DELETE)) {
         pb_append_varint(&body, DELETE__KIND, RAILGUN__KIND__KIND_STREAM);
     }
     name_append(&body, type == BODY(DELETE) ? DELETE__NAME : PURGE__STREAM,
                 buf_span(&call->stream));
-    jet_ask_own(call, type, &body, done);
+    jet_ask_own(call, type, buf_span(&body), done);
 }
 
 /* --- finding a job --- */
@@ -171,8 +169,8 @@ static bool copy_answer(struct jet_call *call, const struct batch_record *copy)
         batch_append(&batch, copy->payload, (struct span){0}, copy->key, buf_span(&headers));
         VIEW_WRITE(&body, read_ok, WITH(base_offset, offset),
                    WITH_MESSAGE(times, time_mark, WITH(ts_us, ts_us)));
-        call->scan.done(call,
-                        &(struct jet_answer){BODY(READ_OK), buf_span(&body), buf_span(&batch), 0});
+        call->scan.done(call, &(struct gateway_answer){
+                                  .type = BODY(READ_OK), buf_span(&body), buf_span(&batch)});
     }
     return offset == call->scan.last;
 }
@@ -181,13 +179,13 @@ static jet_done_fn searched;
 
 static void search(struct jet_call *call, Railgun__Start__At at, uint64_t number)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     name_append(&body, READ__STREAM, buf_span(&call->stream));
     VIEW_WRITE(&body, read, WITH_MESSAGE(start, start, WITH(at, at), WITH(offset, number)));
-    jet_ask_own(call, BODY(READ), &body, searched);
+    jet_ask_own(call, BODY(READ), buf_span(&body), searched);
 }
 
-static void searched(struct jet_call *call, const struct jet_answer *answer)
+static void searched(struct jet_call *call, const struct gateway_answer *answer)
 {
     uint64_t next = read_ok_view(answer->body).next_offset;
     for (struct jet_walk walk = jet_walk_of(answer); jet_walk_next(&walk); call->scan.count++) {
@@ -202,7 +200,7 @@ static void searched(struct jet_call *call, const struct jet_answer *answer)
     } else if (call->scan.count >= NEWEST_COUNT && call->scan.retries++ == 0) {
         search(call, RAILGUN__START__AT__AT_FIRST, 0);
     } else {
-        call->scan.done(call, &(struct jet_answer){.error = ERR_OUT_OF_RANGE});
+        call->scan.done(call, &(struct gateway_answer){.error = ERR_OUT_OF_RANGE});
     }
 }
 

@@ -5,7 +5,7 @@
  * stream of the same name. So its subject has a tag of the group's ID: the last three digits are
  * the nanoseconds of the time, and the next ten bits are counts of zeros before other numbers.
  * (Some clients misread the longer form of the subject, which has room for an ID.) */
-#include "frontd/jetstream/private.h"
+#include "frontd/jetstream/member.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,16 +15,11 @@
 #include "common/base/json.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
-#include "common/wire/client.view.h"
+#include "common/base/mem.h"
 
 enum { FLOW_BYTES = 1 << 20, ACKS_SIZE = 32 << 10, DELAY_MS_MAX = 7 * 24 * 3600 * 1000 };
-enum { ATTACH_MS = 3000 }; /* so long may the connection wait for an acknowledgement's channel */
-enum { HURRY_MS = 30000, HURRIED_ATTACH_MS = 100 }; /* enough for a stream that has a leader */
-
-/* The numbers in the subject of an acknowledgement. Clients compare SEQUENCE as a text. */
-enum { ATTEMPT, OFFSET, SEQUENCE, NS, PENDING, COUNT };
-enum { TAGS = JET_NS_PER_US << 10 };
-static const unsigned tag_bits[COUNT] = {[ATTEMPT] = 4, [OFFSET] = 3, [PENDING] = 3};
+static const unsigned tag_bits[NUMBER_COUNT] = {
+    [NUMBER_ATTEMPT] = 4, [NUMBER_OFFSET] = 3, [NUMBER_PENDING] = 3};
 
 /* --- acknowledgements for the group --- */
 
@@ -52,7 +47,7 @@ void jet_acks_flush(struct jet_member *self)
     run_end(self);
     if (self->acks.size != 0 && jet_member_is_current(self)) {
         pb_append_varint(&self->acks, ACK__LATE, 1);
-        jet_tell(self->jet, self->channel, 0, BODY(ACK), buf_span(&self->acks));
+        gateway_send(self->jet->client, self->channel, 0, BODY(ACK), buf_span(&self->acks));
     }
     buf_reset(&self->acks);
     list_remove(&self->acking);
@@ -106,9 +101,8 @@ void jet_returns_flush(struct jet_member *self)
 /* Never deliver this message again. It becomes a dead letter if the group has them. */
 static void terminate(struct jet_member *self, uint64_t offset, bool may_be_dead)
 {
-    struct span dlq = group_spec_view(buf_span(&self->spec)).dlq;
     self->may_have_more = true;
-    if (may_be_dead && dlq_spec_view(dlq).stream.size != 0) {
+    if (may_be_dead && dlq_spec_view(self->settings.dlq).stream.size != 0) {
         jet_dead_check(self);
         nack(self, offset, NACK__REJECT, 1);
     } else {
@@ -119,12 +113,33 @@ static void terminate(struct jet_member *self, uint64_t offset, bool may_be_dead
 
 /* --- deliveries --- */
 
+void jet_pull_end(struct jet_member *member, struct jet_pull *pull, const char *status)
+{
+    LOCAL_BUF(text);
+    if (status != NULL) {
+        buf_append_text(&text, status);
+        if (!pull->is_push) {
+            buf_printf(&text,
+                       "\r\nNats-Pending-Messages: %" PRIu64 "\r\nNats-Pending-Bytes: %" PRIu64,
+                       pull->messages, pull->bytes);
+        }
+        jet_send_status(member->jet, buf_span(&pull->to), buf_text(&text));
+    }
+    member->served = member->served == pull ? NULL : member->served;
+    member->pull_count--;
+    member->jet->pull_count--;
+    member->used_ms = jet_now(member);
+    list_remove(&pull->link);
+    buf_release(&pull->to);
+    mem_free(pull);
+}
+
 bool jet_is_stalled(const struct jet_member *self)
 {
     return self->flow_number != 0 && self->flow_bytes >= FLOW_BYTES;
 }
 
-static void flow_check(struct jet_member *self)
+void jet_flow_check(struct jet_member *self)
 {
     struct span to = buf_span(&self->deliver_subject);
     LOCAL_BUF(reply);
@@ -150,7 +165,8 @@ static void message_make(struct jet_member *self, const struct jet_walk *walk, u
     buf_reset(&jet->text);
     buf_append_text(&jet->text, "$JS.ACK.");
     buf_append(&jet->text, buf_span(&self->key));
-    for (uint64_t i = 0, tag = self->group_id / JET_NS_PER_US; i < COUNT; tag >>= tag_bits[i++]) {
+    for (uint64_t i = 0, tag = self->group_id / JET_NS_PER_US; i < NUMBER_COUNT;
+         tag >>= tag_bits[i++]) {
         buf_append(&jet->text, span_make(".000000000000000", 1 + tag % (1U << tag_bits[i])));
         json_unsigned(&jet->text, numbers[i]);
     }
@@ -219,9 +235,8 @@ static bool backs_off(const struct jet_member *self, uint64_t attempt)
     if (self->backoff.size == 0) {
         return false;
     }
-    struct span dlq = group_spec_view(buf_span(&self->spec)).dlq;
-    uint64_t max = dlq_spec_view(dlq).max_failed;
-    return dlq_spec_view(dlq).stream.size == 0 || max == 0 || attempt < max;
+    struct dlq_spec_view dlq = dlq_spec_view(self->settings.dlq);
+    return dlq.stream.size == 0 || dlq.max_failed == 0 || attempt < dlq.max_failed;
 }
 
 /* `backoff` is the ack_wait for each attempt; the group knows only the first. A later attempt is
@@ -232,17 +247,15 @@ static void back_off(struct jet_member *self, uint64_t offset, uint64_t attempt)
     nack(self, offset, NACK__DELAY_MS, min_u64(ms, DELAY_MS_MAX));
 }
 
-void jet_deliver(struct jet_member *self, const struct jet_answer *answer)
+void jet_deliver(struct jet_member *self, struct deliver_view *deliver, struct jet_walk walk)
 {
-    uint64_t remaining = deliver_view(answer->body).remaining;
-    struct span rest = answer->body;
     struct span bytes;
     struct redelivered_view again = {0};
     struct nats_message message;
     self->is_giving_back |= !jet_member_is_current(self) || jet_member_pause_ms(self) != 0;
-    for (struct jet_walk walk = jet_walk_of(answer); jet_walk_next(&walk);) {
-        while (again.last < walk.offset && pb_next_bytes(&rest, DELIVER__REDELIVERED, &bytes)) {
-            (void) redelivered_view_check(bytes, &again);
+    while (jet_walk_next(&walk)) {
+        while (again.last < walk.offset && view_next_bytes(&deliver->redelivered, &bytes)) {
+            again = redelivered_view(bytes);
         }
         bool is_again = again.first <= walk.offset && walk.offset <= again.last;
         uint64_t attempt = is_again ? (uint64_t) again.failed + 1 : 1;
@@ -259,7 +272,7 @@ void jet_deliver(struct jet_member *self, const struct jet_answer *answer)
             terminate(self, walk.offset, is_spent);
             continue;
         }
-        message_make(self, &walk, attempt, remaining + walk.count - walk.taken, &message);
+        message_make(self, &walk, attempt, deliver->remaining + walk.count - walk.taken, &message);
         if (self->is_giving_back || !message_send(self, &message)) {
             self->is_giving_back = true; /* also the rest, to keep the order */
             nack_append(&self->returns, walk.offset, NACK__NO_COUNT, 1);
@@ -279,39 +292,18 @@ void jet_deliver(struct jet_member *self, const struct jet_answer *answer)
         if (self->policy != ACK_NONE && attempt > 1 && backs_off(self, attempt)) {
             back_off(self, walk.offset, attempt);
         }
-        flow_check(self);
+        jet_flow_check(self);
     }
 }
 
 /* --- answers of the client --- */
 
-/* Cut "STREAM.CONSUMER." off the subject. */
-static struct span key_take(struct span *subject)
-{
-    struct span stream = str_take(subject, '.');
-    struct span group = str_take(subject, '.');
-    return span_make(stream.data, stream.size + (group.size != 0 ? 1 + group.size : 0));
-}
-
-void jet_flow_answer(struct jet *jet, struct span subject)
-{
-    struct jet_member *self = hash_get(jet->members, key_take(&subject));
-    uint64_t number = 0;
-    if (self != NULL && str_to_u64(subject, &number) == 0 && number == self->flow_number) {
-        self->flow_number = 0;
-        flow_check(self);
-        jet_member_run(self);
-    }
-}
-
 /* Clients take every answer as success, except the status 503. */
-static void confirmed(struct jet_call *call, const struct jet_answer *answer)
+static void confirmed(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct span rest = answer->body;
-    struct span result;
     bool is_done = answer->error == 0;
-    while (is_done && pb_next_bytes(&rest, ACK_OK__RESULTS, &result)) {
-        is_done = ack_result_view(result).code == (uint64_t) -ERR_ALREADY;
+    VIEW_EACH (ack_result, result, ack_ok_view(answer->body).results) {
+        is_done = is_done && result.code == (uint32_t) -ERR_ALREADY;
     }
     if (is_done) {
         jet_send(call->jet, buf_span(&call->reply), (struct span){0});
@@ -322,14 +314,9 @@ static void confirmed(struct jet_call *call, const struct jet_answer *answer)
 
 static uint64_t delay_ms_of(struct span text)
 {
-    struct jet_object request;
-    uint64_t ms = 0;
-    if (jet_object_read(&request, text)) {
-        ms = jet_ms(&request, "delay");
-    } else {
-        ms = jet_duration_ms(str_trim(text));
-    }
-    buf_release(&request.bytes);
+    LOCAL_OBJECT(request);
+    uint64_t ms = jet_object_read(&request, text) ? jet_ms(&request, "delay")
+                                                  : jet_duration_ms(str_trim(text));
     return min_u64(ms, DELAY_MS_MAX);
 }
 
@@ -341,96 +328,45 @@ static void extend(struct jet_member *self, uint64_t offset, struct span reply)
     range_append(&body, EXTEND__RANGES, offset, offset);
     pb_append_varint(&body, EXTEND__LATE, 1);
     if (reply.size != 0) {
-        jet_ask(jet_call_new(self->jet, reply), self->channel, BODY(EXTEND), &body, confirmed);
+        jet_ask(jet_call_new(self->jet, reply), self->channel, BODY(EXTEND), buf_span(&body),
+                confirmed);
     } else {
-        jet_tell(self->jet, self->channel, 0, BODY(EXTEND), buf_span(&body));
+        gateway_send(self->jet->client, self->channel, 0, BODY(EXTEND), buf_span(&body));
     }
 }
 
-/* Read the numbers of an acknowledgement's subject, and return its tag. */
-static uint64_t numbers_read(struct span subject, uint64_t ret_numbers[COUNT])
+uint64_t jet_numbers_read(struct span subject, uint64_t ret_numbers[NUMBER_COUNT])
 {
     uint64_t tag = 0;
-    for (unsigned i = 0, shift = 0; i < COUNT; shift += tag_bits[i++]) {
+    for (unsigned i = 0, shift = 0; i < NUMBER_COUNT; shift += tag_bits[i++]) {
         struct span word = str_take(&subject, '.');
         (void) str_to_u64(word, &ret_numbers[i]); /* else it stays as it is */
         for (size_t at = 0; at + 1 < word.size && word.data[at] == '0'; at++) {
             tag += UINT64_C(1) << shift;
         }
     }
-    return tag * JET_NS_PER_US + ret_numbers[NS] % JET_NS_PER_US;
+    return tag * JET_NS_PER_US + ret_numbers[NUMBER_NS] % JET_NS_PER_US;
 }
 
-/* Do the tag and the time of an acknowledgement fit the member's group and stream? */
-static bool fits(const struct jet_member *self, uint64_t tag, uint64_t ns)
+bool jet_ack_apply(struct jet_member *self, const uint64_t numbers[NUMBER_COUNT], struct span word,
+                   struct span more, struct span reply)
 {
-    if (self == NULL || ns / JET_NS_PER_US < self->since_us) {
-        return false;
-    }
-    /* a node with version 0.2.0 sends only the part of the tag that is in the time */
-    return tag == self->group_id % TAGS ||
-           (tag == self->group_id % JET_NS_PER_US &&
-            catalog_mode(self->jet->frontd->catalog)->level < CLUSTER_LEVEL_JOBS);
-}
-
-/* The member that passes an acknowledgement on, or NULL. The caller waits until it is attached. */
-static struct jet_member *member_for(struct jet *jet, struct span key, uint64_t tag, uint64_t ns)
-{
-    struct jet_member *self = hash_get(jet->members, key);
-    /* the catalogue is asked only for the first of those that are sent together */
-    bool is_known =
-        fits(self, tag, ns) && (list_is_linked(&self->acking) || jet_member_is_current(self));
-    uint64_t now_ms = loop_now_ms(jet->frontd->loop);
-    if (!jet->refuses_ack && !is_known) {
-        self = jet_member_join_key(jet, key);
-    }
-    if (jet->refuses_ack || !fits(self, tag, ns)) {
-        jet->refuses_ack = false;
-        return NULL;
-    }
-    self->used_ms = now_ms;
-    if (!jet_member_is_attached(self) && self->ack_by_ms == 0) {
-        self->ack_by_ms = now_ms + (now_ms < jet->hurry_until_ms ? HURRIED_ATTACH_MS : ATTACH_MS);
-        jet_member_wake(self);
-    }
-    if (self->state < MEMBER_OPEN && now_ms >= self->ack_by_ms) {
-        jet->hurry_until_ms = now_ms + HURRY_MS;
-        return NULL;
-    }
-    return self;
-}
-
-bool jet_ack(struct jet *jet, struct span subject, const struct nats_message *message)
-{
-    struct span key = key_take(&subject);
-    struct span more = message->payload;
-    struct span word = str_take(&more, ' ');
     bool is_next = span_is(word, "+NXT");
-    uint64_t numbers[COUNT] = {0};
-    uint64_t tag = numbers_read(subject, numbers);
-    uint64_t offset = numbers[OFFSET];
-    struct jet_member *self = offset != 0 ? member_for(jet, key, tag, numbers[NS]) : NULL;
-    if (self == NULL) {
-        jet_send_status(jet, message->reply, "503");
-        return true;
-    }
-    if (self->state < MEMBER_OPEN) {
+    uint64_t offset = numbers[NUMBER_OFFSET];
+    if (span_is(word, "+WPI") && !backs_off(self, numbers[NUMBER_ATTEMPT])) {
+        extend(self, offset, reply);
         return false;
     }
-    if (span_is(word, "+WPI") && !backs_off(self, numbers[ATTEMPT])) {
-        extend(self, offset, message->reply);
-        return true;
-    }
-    if (message->reply.size != 0) { /* the answer must be about this message alone */
+    if (reply.size != 0) { /* the answer must be about this message alone */
         jet_acks_flush(self);
     }
     if (span_is(word, "-NAK")) {
         nack(self, offset, NACK__DELAY_MS, delay_ms_of(more));
     } else if (span_is(word, "+WPI")) {
-        back_off(self, offset, max_u64(numbers[ATTEMPT], 1));
+        back_off(self, offset, max_u64(numbers[NUMBER_ATTEMPT], 1));
     } else if (span_is(word, "+TERM")) {
-        jet_advise(self, &(struct jet_advisory){true, offset, numbers[ATTEMPT], numbers[SEQUENCE],
-                                                str_trim(more)});
+        jet_advise(self, &(struct jet_advisory){true, offset, numbers[NUMBER_ATTEMPT],
+                                                numbers[NUMBER_SEQUENCE], str_trim(more)});
         terminate(self, offset, true);
         if (self->policy == ACK_ALL) {
             acknowledge(self, offset);
@@ -438,17 +374,16 @@ bool jet_ack(struct jet *jet, struct span subject, const struct nats_message *me
     } else if (word.size == 0 || span_is(word, "+ACK") || span_is(word, "+OK") || is_next) {
         acknowledge(self, offset);
     } else {
-        jet_send_status(jet, message->reply, "503");
-        return true;
+        jet_send_status(self->jet, reply, "503");
+        return false;
     }
-    if (is_next) {
-        jet_pull_request(jet, key, message->reply, more);
-    } else if (message->reply.size != 0) {
+    if (!is_next && reply.size != 0) {
         run_end(self);
         list_remove(&self->acking);
         VIEW_WRITE(&self->acks, ack, .sync = true, .late = true);
-        jet_ask(jet_call_new(jet, message->reply), self->channel, BODY(ACK), &self->acks,
+        jet_ask(jet_call_new(self->jet, reply), self->channel, BODY(ACK), buf_span(&self->acks),
                 confirmed);
+        buf_release(&self->acks);
     }
-    return true;
+    return is_next;
 }

@@ -6,7 +6,6 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
-#include "common/wire/client.view.h"
 
 enum { CHECK_MS = 100 };
 
@@ -86,10 +85,11 @@ static void on_stream(void *ud, const struct catalog_stream *stream, bool has_co
 {
     struct jetstream *self = ud;
     static const char no_ack[] = "\"no_ack\":true";
-    struct span labels = stream_spec_view(stream->spec).labels;
+    struct stream_spec_view spec = stream_spec_view(stream->spec);
+    struct span labels = spec.labels;
     bool is_silent =
         labels.size != 0 && memmem(labels.data, labels.size, no_ack, sizeof(no_ack) - 1) != NULL;
-    for (struct span all = stream_spec_view(stream->spec).subjects; all.size != 0;) {
+    for (struct span all = spec.subjects; all.size != 0;) {
         struct span matcher = str_take(&all, ' ');
         struct span fixed = span_make(matcher.data, 0);
         unsigned depth = 0;
@@ -122,21 +122,12 @@ static bool has_push(const struct hash *table, struct span key, const struct cat
     return entry != NULL;
 }
 
-static void push_attach(struct jet *jet, struct span subject, struct span stream, struct span group)
-{
-    struct jet_member *member =
-        jet->host->send(jet->client, subject, NULL) ? jet_member_join(jet, stream, group) : NULL;
-    if (member != NULL) {
-        jet_member_wake(member);
-    }
-}
-
 static void group_add(struct jetstream *self, const struct hash *old, struct span namespace_,
                       const struct catalog_group *group)
 {
     static const char name[] = "\"deliver_subject\"";
     struct span label = jet_label(group_spec_view(group->spec).labels, JET_LABEL_CONFIG);
-    struct jet_object config;
+    LOCAL_OBJECT(config);
     if (label.size == 0 || memmem(label.data, label.size, name, sizeof(name) - 1) == NULL) {
         return;
     }
@@ -149,11 +140,10 @@ static void group_add(struct jetstream *self, const struct hash *old, struct spa
         LIST_FOREACH (&self->connections, node) {
             struct jet *jet = LIST_ENTRY(node, struct jet, link);
             if (span_equal(jet->session->namespace_, namespace_)) {
-                push_attach(jet, subject, group->stream, group->name);
+                self->attach(jet, subject, group->stream, group->name);
             }
         }
     }
-    buf_release(&config.bytes);
 }
 
 /* Add the groups that are newer than all in the index. Returns false if another has changed. `old`
@@ -237,14 +227,15 @@ void jet_index_attach(struct jet *jet, struct span subject)
     const struct entry *entry =
         hash_get(self->pushes, key_of(self, jet->session->namespace_, subject));
     for (; entry != NULL; entry = entry->next) {
-        push_attach(jet, subject, buf_span(&entry->stream), buf_span(&entry->what));
+        self->attach(jet, subject, buf_span(&entry->stream), buf_span(&entry->what));
     }
 }
 
-struct jetstream *jetstream_new(struct frontd *frontd)
+struct jetstream *jet_index_new(struct frontd *frontd, jet_attach_fn *attach)
 {
     struct jetstream *self = MEM_NEW(struct jetstream);
     self->frontd = frontd;
+    self->attach = attach;
     self->streams = hash_new();
     self->pushes = hash_new();
     catalog_listen(frontd->catalog, on_stream, self); /* it has no streams yet */

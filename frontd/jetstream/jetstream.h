@@ -10,7 +10,7 @@
 #include "common/wire/es.h"
 
 #include "frontd/gateway/gateway.h"
-#include "frontd/gateway/nats_wire.h"
+#include "frontd/nats_wire/nats_wire.h"
 
 /* Channels and corrs from this number on belong to JetStream. */
 enum { JET_NUMBERS_FROM = 1 << 30 };
@@ -43,7 +43,7 @@ enum jet_result {
     JET_NONE,   /* an ordinary message */
     JET_STORED, /* a stream takes and answers it; subscribers get it too, if the user may */
     JET_TAKEN,  /* it was for the API: do nothing more */
-    JET_AGAIN,  /* nothing was done: return GATEWAY_WAIT, and pass it again */
+    JET_AGAIN,  /* nothing was done: pass it again when the client is woken */
 };
 /* Call it for each PUB and HPUB. */
 enum jet_result jet_publish(struct jet *self, const struct nats_message *message);
@@ -54,9 +54,9 @@ void jet_interest(struct jet *self, struct span subject);
 /* If this is a copy of a push consumer's message, set *message to the original. If there is no such
  * consumer, the subject becomes empty, and the caller must drop the message. */
 bool jet_copy_read(struct jet *self, const struct es_message *native, struct nats_message *message);
-/* Send the records and acknowledgements that were collected. Call it in on_turn. */
+/* Send the records and acknowledgements that were collected. Call it when the input is taken. */
 void jet_flush(struct jet *self);
-/* Call it for each frame whose channel or corr belongs to JetStream. */
-void jet_output(struct jet *self, const struct gateway_frame *frame);
+/* Call it for each frame whose channel or corr belongs to JetStream, and that no call takes. */
+void jet_output(struct jet *self, const struct gateway_answer *frame);
 
 #endif

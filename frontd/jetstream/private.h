@@ -1,17 +1,20 @@
 /* private: what the files of JetStream share. Names of streams and groups are native unless they
- * are called "shown". */
+ * are called "shown".
+ *
+ * A file calls only the files that come before it in this list:
+ *
+ *   config names call index publish records dead retention get advisory     this header
+ *   settings info copies deliver channel member acks                        member.h
+ *   consumers streams api jetstream                                         the requests */
 #ifndef FRONTD_JETSTREAM_PRIVATE_H
 #define FRONTD_JETSTREAM_PRIVATE_H
 
 #include "common/wire/batch.h"
-#include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/jetstream/config.h"
 #include "frontd/jetstream/jetstream.h"
-
-#define BODY(name) RAILGUN__FRAME__BODY_##name
 
 #define JET_DELETED "409 Consumer Deleted"
 #define JET_PUSHER  "nats push" /* begins the name of a member that serves a subscription */
@@ -43,7 +46,12 @@ enum jet_code {
     JET_NOTHING_TO_UPDATE = 10149,
 };
 
+/* A subscription of this connection may want the messages of this push consumer. */
+typedef void jet_attach_fn(struct jet *jet, struct span subject, struct span stream,
+                           struct span group);
+
 struct jetstream {
+    jet_attach_fn *attach;
     struct frontd *frontd;
     struct list connections; /* struct jet */
     struct wheel_timer timer;
@@ -65,16 +73,13 @@ struct jet {
     const struct jet_host *host;
     struct gateway_client *client;
     uint64_t id; /* random */
-    uint64_t last_corr;
     uint32_t last_channel;
     uint64_t catalog_mark;
-    bool is_waiting;         /* for the answer to a call */
     bool is_silent;          /* the stream that jet_index_stream has found has no_ack */
     bool refuses_ack;        /* the member that it waited for has ended */
     uint64_t hurry_until_ms; /* a wait for a channel was in vain: until then, others are short */
     uint64_t collected;      /* bytes in `batches` */
     uint64_t pull_count;     /* of all members */
-    struct hash64 *calls;    /* by corr */
     struct list batches;     /* calls that collect records */
     struct hash *members;    /* by "STREAM.CONSUMER", as shown */
     struct hash64 *channels; /* the same by channel */
@@ -85,25 +90,20 @@ struct jet {
     struct buf headers;      /* scratch */
 };
 
-struct jet_answer {
-    uint32_t type;
-    struct span body;
-    struct span batch;
-    int error; /* of an Error, else 0 */
-};
-
 struct jet_call;
-typedef void jet_done_fn(struct jet_call *call, const struct jet_answer *answer);
+struct jet_member;
+typedef void jet_done_fn(struct jet_call *call, const struct gateway_answer *answer);
 
 /* A request of the client, or some work of ours, as a chain of frames. It ends when a step returns
  * without jet_ask. */
 struct jet_call {
+    struct gateway_call inner;
     struct jet *jet;
     struct list link;
-    jet_done_fn *done; /* NULL: no frame is open */
+    jet_done_fn *done; /* the next step */
     const char *type;  /* of the answer: "stream_info" */
     struct wheel_timer timer;
-    uint64_t corr;
+    uint64_t corr;    /* of a pause */
     struct buf reply; /* the subject for the answer; empty: none */
     struct buf stream;
     struct buf group;
@@ -113,7 +113,7 @@ struct jet_call {
     struct buf spec;  /* the GroupSpec that the client wants */
     uint32_t count;
     uint32_t channel; /* of the member that waits for the end of this call */
-    bool is_list;
+    void (*describe_item)(struct jet_call *call, struct span json); /* NULL: it is no list */
     bool lists_groups;
     bool is_direct;
     bool has_dead; /* the stream's NAME-dead is to be purged or deleted, too */
@@ -133,16 +133,15 @@ struct jet_call {
     } scan;
 };
 
-/* --- jetstream.c --- */
-void jet_tell(struct jet *self, uint32_t channel, uint64_t corr, uint32_t type, struct span body);
+/* --- call.c --- */
 struct jet_call *jet_call_new(struct jet *jet, struct span reply);
 /* End the call, unless it has an open frame. */
 void jet_call_leave(struct jet_call *call);
-/* Send a frame, and release its body. */
-void jet_ask(struct jet_call *call, uint32_t channel, uint32_t type, struct buf *body,
+/* Send a frame. `done` is the next step. */
+void jet_ask(struct jet_call *call, uint32_t channel, uint32_t type, struct span body,
              jet_done_fn *done);
 /* The same as the server's own work, which needs none of the user's rights. */
-void jet_ask_own(struct jet_call *call, uint32_t type, struct buf *body, jet_done_fn *done);
+void jet_ask_own(struct jet_call *call, uint32_t type, struct span body, jet_done_fn *done);
 /* Go on after a while, with an empty answer. */
 void jet_pause(struct jet_call *call, uint64_t ms, jet_done_fn *done);
 void jet_send(struct jet *self, struct span to, struct span payload);
@@ -153,7 +152,19 @@ void jet_send_error(struct jet *self, struct span to, enum jet_code code, const 
 void jet_send_failure(struct jet *self, struct span to, int error, struct span detail);
 void jet_refuse(struct jet_call *call, enum jet_code code, const char *text);
 /* If the answer is an Error, tell the client. */
-bool jet_has_failed(struct jet_call *call, const struct jet_answer *answer);
+bool jet_has_failed(struct jet_call *call, const struct gateway_answer *answer);
+/* Answer with call->data, or go on with the next item of a list. */
+void jet_info_done(struct jet_call *call);
+void jet_deleted(struct jet_call *call, const struct gateway_answer *answer);
+/* Read a request that may have these members. Returns false after a refusal. */
+bool jet_request_read(struct jet_call *call, struct jet_object *request, struct span json,
+                      const char *names);
+void jet_consumer_describe(struct jet_call *call, jet_done_fn *done);
+
+/* --- names.c --- */
+/* Append "STREAM.CONSUMER", as shown. */
+void jet_key_append(struct buf *out, struct span stream, struct span group);
+struct jet_member *jet_member_find(struct jet *jet, struct span stream, struct span group);
 void jet_stream_name(struct buf *out, struct span shown);
 void jet_group_name(struct buf *out, struct span shown);
 /* Append the name of a stream or group as it is shown. */
@@ -163,6 +174,7 @@ const struct catalog_group *jet_find_group(const struct jet *self, struct span s
                                            struct span name);
 
 /* --- index.c --- */
+struct jetstream *jet_index_new(struct frontd *frontd, jet_attach_fn *attach);
 /* The name of the stream that stores this subject, or all of a valid matcher; empty: none. */
 struct span jet_index_stream(struct jet *jet, struct span subject, bool is_matcher);
 /* Attach the push consumers that deliver to this subject. */
@@ -175,9 +187,8 @@ void jet_store_flush(struct jet *self);
 /* --- records.c --- */
 struct jet_walk {
     struct span batch;
-    struct span skips;
-    struct span times;
-    uint32_t times_field;
+    struct view_list skips;
+    struct view_list times;
     uint32_t count; /* of all records */
     uint32_t taken;
     uint32_t next_time_at;
@@ -186,7 +197,7 @@ struct jet_walk {
     struct batch_record record;
 };
 /* Walk over the records of a Deliver or ReadOk. */
-struct jet_walk jet_walk_of(const struct jet_answer *answer);
+struct jet_walk jet_walk_of(const struct gateway_answer *answer);
 bool jet_walk_next(struct jet_walk *self);
 struct span jet_subject_of(const struct batch_record *record, struct span shown_stream);
 /* Append the record's headers and the lines `more` as on the wire; nothing if there are none. */
@@ -194,31 +205,29 @@ void jet_headers_append(struct buf *out, const struct batch_record *record, cons
 /* Read the call's stream from an offset (0: the first) to its end, and fill call->scan. */
 void jet_scan(struct jet_call *call, uint64_t from, struct span filter, bool is_last_per_key,
               jet_done_fn *done);
+/* Go on with the scan at this offset. */
+void jet_scan_from(struct jet_call *call, uint64_t from);
+/* Send one Read for the call's stream. `more` has its other fields. */
+void jet_read(struct jet_call *call, uint64_t from, struct span more, jet_done_fn *done);
+
+/* --- get.c --- */
 void jet_get(struct jet_call *call, struct span json, struct span subject);
 
 /* --- api.c, streams.c and consumers.c --- */
 /* `subject` is what follows "$JS.". */
 void jet_api(struct jet *self, struct span subject, const struct nats_message *message);
-/* Answer with call->data, or go on with the next item of a list. */
-void jet_info_done(struct jet_call *call);
-void jet_deleted(struct jet_call *call, const struct jet_answer *answer);
-/* Read a request that may have these members. Returns false after a refusal. */
-bool jet_request_read(struct jet_call *call, struct jet_object *request, struct span json,
-                      const char *names);
-/* Read the settings that are kept in the labels of the call's stream. */
-void jet_stream_settings(const struct jet_call *call, struct jet_object *ret_config);
 void jet_stream_create(struct jet_call *call, struct span json);
 void jet_stream_update(struct jet_call *call, struct span json);
 void jet_stream_info(struct jet_call *call, struct span json);
 void jet_stream_delete(struct jet_call *call, struct span json);
 void jet_stream_purge(struct jet_call *call, struct span json);
 void jet_consumer_create(struct jet_call *call, struct span json);
-void jet_consumer_info(struct jet_call *call, struct span json);
-void jet_consumer_describe(struct jet_call *call, jet_done_fn *done);
 void jet_consumer_pause(struct jet_call *call, struct span json);
 void jet_consumer_delete(struct jet_call *call, struct span json);
 
 /* --- retention.c --- */
+/* Read the settings that are kept in the labels of the call's stream. */
+void jet_stream_settings(const struct jet_call *call, struct jet_object *ret_config);
 /* Does the call's stream remove what is acknowledged? */
 bool jet_retention_is_acked(const struct jet_call *call);
 /* Would it remove a message that a consumer with these settings gives up? */
@@ -228,123 +237,6 @@ bool jet_retention_needs_dead(const struct jet_call *call, const struct jet_obje
 bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span old);
 /* Does a subject match both matchers? It may wrongly return true unless `#` is the last word. */
 bool jet_matchers_overlap(struct span one, struct span other);
-
-/* --- member.c and deliver.c --- */
-
-/* What waits for messages: a pull request, or the subscription of a push consumer. */
-struct jet_pull {
-    struct list link;
-    struct buf to;
-    uint64_t messages;   /* that are left */
-    uint64_t bytes;      /* that are left; 0: no limit */
-    uint64_t expires_ms; /* 0: never */
-    uint64_t grace_ms;   /* until then, even an expired one waits for the answer to its Pull */
-    uint64_t heartbeat_ms;
-    uint64_t sent_ms;
-    bool is_push;
-    bool is_no_wait;
-    bool needs_first; /* no_wait with `expires` waits for one message */
-    bool has_got;
-};
-
-/* This connection as a member of a group. */
-struct jet_member {
-    struct jet *jet;
-    struct buf key;
-    struct buf stream;
-    struct buf group;
-    struct buf spec;
-    uint64_t group_id; /* 0: in memory, or new */
-    uint64_t since_us; /* older records were in a deleted stream of this name */
-    uint32_t channel;
-    uint64_t attach_serial; /* of the channel */
-    enum { MEMBER_CLOSED, MEMBER_OPENING, MEMBER_OPEN, MEMBER_DRAINING } state;
-    bool is_new; /* a request is creating the group */
-    bool is_in_memory;
-    bool is_successor; /* of a lost ordered consumer; until its first pull request */
-    bool is_pushing;   /* the channel was opened for a subscription */
-    bool may_hold;     /* it may have messages that are not acknowledged */
-    bool takes_turns;  /* with the other subscribers: see copies.c */
-    bool copies;       /* its messages for them */
-    enum { TURN_UNKNOWN, TURN_ASKED, TURN_OURS } turn;
-    struct wheel_timer timer;
-    uint64_t dead_check_ms; /* until then, NAME-dead is not created again */
-    uint64_t created_us;
-    uint64_t used_ms;
-    uint64_t retry_ms;
-    uint64_t ack_by_ms; /* until then, acknowledgements wait for the channel; 0: none has come */
-    /* from the settings */
-    enum { ACK_EXPLICIT, ACK_ALL, ACK_NONE } policy;
-    struct buf deliver_subject;
-    struct buf deliver_group;
-    struct buf backoff; /* JSON */
-    uint64_t paused_until_us;
-    uint64_t heartbeat_ms;
-    uint64_t max_deliver;
-    uint64_t max_waiting;
-    uint64_t max_batch;
-    uint64_t max_expires_ms;
-    uint64_t max_bytes;
-    bool has_flow_control;
-    bool is_headers_only;
-    bool starts_at_last;
-    bool is_last_per_subject;
-    uint64_t until;   /* see JET_LABEL_UNTIL */
-    struct buf lasts; /* uint64_t: the offsets below it that are delivered */
-    /* deliveries */
-    struct list pulls;
-    uint64_t pull_count;
-    uint64_t pull_corr;      /* of the open Pull; 0: none */
-    struct jet_pull *served; /* for which it was sent; NULL: that has ended */
-    bool is_last_pull;       /* `served` ends with it */
-    uint64_t pull_bytes;     /* that the open Pull has got */
-    bool is_narrow;          /* it is limited by the client's max_bytes */
-    bool may_not_fit;        /* the last delivery may have stopped at that limit */
-    bool may_have_more;      /* the open Pull may end short although there are messages */
-    bool is_giving_back;     /* the rest of the open Pull */
-    uint64_t sequence;
-    uint64_t last_offset;
-    uint64_t flow_bytes;  /* sent since the last flow control request */
-    uint64_t flow_number; /* of the request that has no answer; 0: none */
-    /* acknowledgements that are not sent yet */
-    struct list acking;
-    struct buf acks;
-    struct buf returns; /* nacks that wait for the end of the Pull */
-    uint64_t ack_first;
-    uint64_t ack_last;
-};
-
-struct jet_member *jet_member_find(struct jet *jet, struct span stream, struct span group);
-/* Find the member or make one. Returns NULL if the group does not exist. */
-struct jet_member *jet_member_join(struct jet *jet, struct span stream, struct span group);
-/* The same for "STREAM.CONSUMER", as shown. */
-struct jet_member *jet_member_join_key(struct jet *jet, struct span key);
-/* Is its group the one that has this name now? Then it also takes the newest settings. */
-bool jet_member_is_current(struct jet_member *self);
-/* Has it a channel to the stream's leader? */
-bool jet_member_is_attached(struct jet_member *self);
-/* How long its pause still lasts. */
-uint64_t jet_member_pause_ms(const struct jet_member *self);
-/* Create the call's group, and answer with its information. */
-void jet_member_create(struct jet_call *call, struct span spec, bool is_in_memory);
-/* The same for a group that another request of this connection is creating. Set call->spec. */
-void jet_member_create_too(struct jet_call *call, struct jet_member *member);
-/* Do what is due. This may free the member. */
-void jet_member_run(struct jet_member *self);
-void jet_member_wake(struct jet_member *self);
-/* Close the channel, end all pulls with this status (NULL: none), and free the member. */
-void jet_member_end(struct jet_member *self, const char *status);
-void jet_member_output(struct jet_member *self, uint64_t corr, const struct jet_answer *answer);
-void jet_pull_end(struct jet_member *member, struct jet_pull *pull, const char *status);
-void jet_pull_request(struct jet *jet, struct span key, struct span to, struct span json);
-bool jet_is_stalled(const struct jet_member *self);
-void jet_deliver(struct jet_member *self, const struct jet_answer *answer);
-/* Give back the messages that nobody has taken. */
-void jet_returns_flush(struct jet_member *self);
-void jet_acks_flush(struct jet_member *self);
-/* `subject` is what follows "$JS.ACK." or "$JS.FC.". Returns false if the input must wait. */
-bool jet_ack(struct jet *jet, struct span subject, const struct nats_message *message);
-void jet_flow_answer(struct jet *jet, struct span subject);
 
 /* --- dead.c: NAME-dead, for the call's stream --- */
 /* Append the dead letters of a GroupSpec. */
@@ -370,13 +262,5 @@ struct jet_advisory {
     struct span reason;
 };
 void jet_advise(struct jet_member *member, const struct jet_advisory *advisory);
-
-/* --- copies.c --- */
-/* Decide whether the member takes turns and copies, and append its name in the group. */
-void jet_copies_name(struct jet_member *self, struct buf *name);
-/* May it take messages? If not, it is woken later. */
-bool jet_copies_has_turn(struct jet_member *self);
-void jet_copies_add(struct jet_member *self, const struct nats_message *message);
-void jet_copies_flush(struct jet *jet);
 
 #endif

@@ -8,12 +8,16 @@
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
-#include "common/wire/client.view.h"
 
 #include "frontd/session/auth.h"
 
 enum { BATCH_BYTES = 256 << 10, BATCH_RECORDS = 2048, BATCHES_MAX = 32, ID_SIZE_MAX = 128 };
-enum { ITEM_REPLY = 1, ITEM_SUBJECT = 2 }; /* call->items has one of them for each record */
+
+/* call->items has one for each record, followed by the bytes of the subject. */
+struct item {
+    bool is_reply; /* else it is the subject of a message that wants no answer */
+    struct span subject;
+};
 
 struct wishes {
     struct span id;
@@ -23,21 +27,33 @@ struct wishes {
     struct buf problem;
 };
 
-static void item_fail(struct jet *jet, const struct pb_field *item, int error, struct span detail)
+static bool item_next(struct span *items, struct item *ret_item)
 {
-    if (item->number == ITEM_REPLY) {
-        jet_send_failure(jet, item->bytes, error, detail);
+    if (items->size == 0) {
+        return false;
+    }
+    memcpy(ret_item, items->data, sizeof(*ret_item));
+    size_t size = sizeof(*ret_item) + ret_item->subject.size;
+    ret_item->subject.data = items->data + sizeof(*ret_item);
+    *items = span_make(items->data + size, items->size - size);
+    return true;
+}
+
+static void item_fail(struct jet *jet, const struct item *item, int error, struct span detail)
+{
+    if (item->is_reply) {
+        jet_send_failure(jet, item->subject, error, detail);
     } else {
         LOCAL_BUF(text);
         gateway_error_text(&text, error, detail);
-        jet->host->refuse(jet->client, item->bytes, buf_text(&text));
+        jet->host->refuse(jet->client, item->subject, buf_text(&text));
     }
 }
 
-static void store_failed(struct jet_call *call, const struct jet_answer *answer)
+static void store_failed(struct jet_call *call, const struct gateway_answer *answer)
 {
     struct span items = buf_span(&call->items);
-    struct pb_field item;
+    struct item item;
     LOCAL_BUF(text);
     bool is_by_id = expect_view(buf_span(&call->info)).last_id.data != NULL;
     if (is_by_id) {
@@ -47,43 +63,40 @@ static void store_failed(struct jet_call *call, const struct jet_answer *answer)
         buf_printf(&text, "wrong last sequence: %" PRIu64,
                    error_view(answer->body).next_offset - 1);
     }
-    while (pb_next(&items, &item) == 1) {
-        if (answer->error == ERR_WRONG_OFFSET && item.number == ITEM_REPLY) {
-            jet_send_error(call->jet, item.bytes, is_by_id ? JET_WRONG_LAST_ID : JET_WRONG_SEQUENCE,
-                           buf_text(&text));
+    while (item_next(&items, &item)) {
+        if (answer->error == ERR_WRONG_OFFSET && item.is_reply) {
+            jet_send_error(call->jet, item.subject,
+                           is_by_id ? JET_WRONG_LAST_ID : JET_WRONG_SEQUENCE, buf_text(&text));
         } else {
-            item_fail(call->jet, &item, answer->error, error_view(answer->body).detail);
+            item_fail(call->jet, &item, answer->error, answer->detail);
         }
     }
 }
 
-static void exception_next(struct span *rest, struct record_result_view *ret_result)
+static struct record_result_view exception_next(struct view_list *rest)
 {
     struct span bytes;
-    if (!pb_next_bytes(rest, PUBLISH_OK__EXCEPTIONS, &bytes) ||
-        record_result_view_check(bytes, ret_result) != 0) {
-        ret_result->record = UINT32_MAX;
-    }
+    return view_next_bytes(rest, &bytes) ? record_result_view(bytes)
+                                         : (struct record_result_view){.record = UINT32_MAX};
 }
 
-static void stored(struct jet_call *call, const struct jet_answer *answer)
+static void stored(struct jet_call *call, const struct gateway_answer *answer)
 {
     struct span items = buf_span(&call->items);
-    struct span exceptions = answer->body;
-    struct record_result_view exception = {0};
-    struct pb_field item;
+    struct publish_ok_view ok = publish_ok_view(answer->body);
+    struct item item;
     LOCAL_BUF(out);
     if (answer->error != 0) {
         store_failed(call, answer);
         return;
     }
-    uint64_t offset = publish_ok_view(answer->body).base_offset;
+    uint64_t offset = ok.base_offset;
     buf_append_text(&out, "{\"stream\":\"");
     jet_show_name(&out, buf_span(&call->stream), false);
     buf_append_text(&out, "\",\"seq\":");
     size_t size = out.size;
-    exception_next(&exceptions, &exception);
-    for (uint32_t i = 0; pb_next(&items, &item) == 1; i++) {
+    struct record_result_view exception = exception_next(&ok.exceptions);
+    for (uint32_t i = 0; item_next(&items, &item); i++) {
         int error = exception.record == i ? -(int) exception.code : 0;
         out.size = size;
         json_unsigned(&out, error == 0 ? offset++ : exception.offset);
@@ -91,27 +104,24 @@ static void stored(struct jet_call *call, const struct jet_answer *answer)
         if (error != 0 && error != ERR_DUPLICATE && error != ERR_DUPLICATE_MISMATCH &&
             error != ERR_DUPLICATE_ID) {
             item_fail(call->jet, &item, error, exception.detail);
-        } else if (item.number == ITEM_REPLY) {
-            jet_send(call->jet, item.bytes, buf_span(&out));
+        } else if (item.is_reply) {
+            jet_send(call->jet, item.subject, buf_span(&out));
         }
         if (error != 0) {
-            exception_next(&exceptions, &exception);
+            exception = exception_next(&ok.exceptions);
         }
     }
 }
 
 static void batch_send(struct jet_call *call)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     list_remove(&call->link);
-    VIEW_WRITE(&body, publish, WITH(stream, buf_span(&call->stream)), WITH(atomic, false));
-    if (call->info.size != 0) {
-        pb_append_bytes(&body, PUBLISH__EXPECT, buf_span(&call->info));
-    }
-    pb_append_bytes(&body, PUBLISH__BATCH, buf_span(&call->data));
+    VIEW_WRITE(&body, publish, WITH(stream, buf_span(&call->stream)), WITH(atomic, false),
+               .expect = buf_span(&call->info), .batch = buf_span(&call->data));
     call->jet->collected -= call->data.size;
     buf_release(&call->data);
-    jet_ask(call, 0, BODY(PUBLISH), &body, stored);
+    jet_ask(call, 0, BODY(PUBLISH), buf_span(&body), stored);
 }
 
 void jet_store_flush(struct jet *self)
@@ -230,8 +240,9 @@ void jet_store(struct jet *self, struct span stream, const struct nats_message *
         size_t size = call->data.size;
         batch_append(&call->data, message->payload, wishes.id, message->subject,
                      buf_span(&self->headers));
-        pb_append_bytes(&call->items, has_reply ? ITEM_REPLY : ITEM_SUBJECT,
-                        has_reply ? message->reply : message->subject);
+        struct item item = {has_reply, has_reply ? message->reply : message->subject};
+        buf_append(&call->items, span_make(&item, sizeof(item)));
+        buf_append(&call->items, item.subject);
         self->collected += call->data.size - size;
         if (is_alone || ++call->count == BATCH_RECORDS || self->collected > BATCH_BYTES) {
             jet_store_flush(self);

@@ -3,7 +3,6 @@
 #include "frontd/jetstream/private.h"
 
 #include "common/base/str.h"
-#include "common/wire/client.view.h"
 
 bool jet_matchers_overlap(struct span one, struct span other)
 {
@@ -47,6 +46,13 @@ static bool has_rival(const struct jet_call *call, struct span filter)
     return group != NULL;
 }
 
+void jet_stream_settings(const struct jet_call *call, struct jet_object *ret_config)
+{
+    const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
+    struct span spec = stream != NULL ? stream->spec : span_of("");
+    jet_settings_read(ret_config, stream_spec_view(spec).labels);
+}
+
 bool jet_retention_is_acked(const struct jet_call *call)
 {
     const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
@@ -67,8 +73,8 @@ bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span o
     }
     struct span filter = group_spec_view(buf_span(spec)).filter;
     struct span dead_letters = dlq_spec_view(group_spec_view(old).dlq).stream;
-    struct jet_object settings;
-    struct jet_object config;
+    LOCAL_OBJECT(settings);
+    LOCAL_OBJECT(config);
     bool is_allowed = false;
     jet_stream_settings(call, &settings);
     jet_settings_read(&config, group_spec_view(buf_span(spec)).labels);
@@ -86,7 +92,5 @@ bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span o
     if (dead_letters.size == 0 && jet_retention_needs_dead(call, &config)) {
         jet_dead_append(spec, buf_span(&call->stream));
     }
-    buf_release(&settings.bytes);
-    buf_release(&config.bytes);
     return is_allowed;
 }

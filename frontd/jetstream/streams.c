@@ -6,67 +6,58 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
-#include "common/wire/client.view.h"
 
 #define STREAM_EXISTS "stream name already in use with a different configuration"
 
-static void described(struct jet_call *call, const struct jet_answer *answer)
+static void described(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct span info = describe_ok_view(answer->body).stream;
+    struct stream_info_view info = stream_info_view(describe_ok_view(answer->body).stream);
     struct buf *out = &call->data;
     LOCAL_BUF(name);
-    uint64_t created_us = 0;
-    uint64_t first_us = 0;
-    uint64_t last_us = 0;
-    if (call->is_list && (answer->error == ERR_NOT_FOUND || answer->error == ERR_STREAM_DELETED)) {
+    if (call->describe_item != NULL &&
+        (answer->error == ERR_NOT_FOUND || answer->error == ERR_STREAM_DELETED)) {
         jet_info_done(call);
         return;
     }
     if (jet_has_failed(call, answer)) {
         return;
     }
-    (void) PB_READ(info, PB_TO(STREAM_INFO__CREATED_US, &created_us),
-                   PB_TO(STREAM_INFO__FIRST_TS_US, &first_us),
-                   PB_TO(STREAM_INFO__LAST_TS_US, &last_us));
-    uint64_t last = max_u64(stream_info_view(info).next_offset, 1) - 1;
+    uint64_t last = max_u64(info.next_offset, 1) - 1;
     jet_show_name(&name, buf_span(&call->stream), false);
     buf_append_text(out, "{\"config\":");
-    jet_stream_config(out, buf_span(&name), stream_info_view(info).spec);
+    jet_stream_config(out, buf_span(&name), info.spec);
     buf_append_text(out, ",\"created\":\"");
-    jet_time_append(out, created_us);
+    jet_time_append(out, info.created_us);
     buf_printf(out,
                "\",\"state\":{\"messages\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"first_seq\":%" PRIu64
                ",\"last_seq\":%" PRIu64 ",\"consumer_count\":%" PRIu32 ",\"first_ts\":\"",
-               stream_info_view(info).records, stream_info_view(info).bytes,
-               last != 0 ? stream_info_view(info).first_offset : 0, last,
-               stream_info_view(info).groups);
-    jet_time_append(out, first_us);
+               info.records, info.bytes, last != 0 ? info.first_offset : 0, last, info.groups);
+    jet_time_append(out, info.first_ts_us);
     buf_append_text(out, "\",\"last_ts\":\"");
-    jet_time_append(out, last_us);
+    jet_time_append(out, info.last_ts_us);
     buf_append_text(out, "\"}}");
     jet_info_done(call);
 }
 
 void jet_stream_info(struct jet_call *call, struct span json)
 {
-    struct jet_object request;
-    struct buf body = {0};
+    LOCAL_OBJECT(request);
+    LOCAL_BUF(body);
     if (jet_request_read(call, &request, json, "offset deleted_details")) {
         VIEW_WRITE(&body, describe, WITH(kind, RAILGUN__KIND__KIND_STREAM),
                    WITH(name, buf_span(&call->stream)));
-        jet_ask(call, 0, BODY(DESCRIBE), &body, described);
+        jet_ask(call, 0, BODY(DESCRIBE), buf_span(&body), described);
     }
-    buf_release(&request.bytes);
 }
 
-static void dead_ensured(struct jet_call *call, const struct jet_answer *answer)
+static void dead_ensured(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (!jet_has_failed(call, answer)) {
         jet_stream_info(call, (struct span){0});
     }
 }
 
-static void ensured(struct jet_call *call, const struct jet_answer *answer)
+static void ensured(struct jet_call *call, const struct gateway_answer *answer)
 {
     uint64_t result = ensure_ok_view(answer->body).result;
     if (jet_has_failed(call, answer)) {
@@ -87,10 +78,10 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
 {
     const struct catalog_stream *old = jet_find_stream(call->jet, buf_span(&call->stream));
     const char *reason = name_check(buf_span(&call->stream));
-    struct buf name = {0};
+    LOCAL_BUF(name);
     LOCAL_BUF(spec);
     LOCAL_BUF(problem);
-    struct buf body = {0};
+    LOCAL_BUF(body);
     jet_show_name(&name, buf_span(&call->stream), false);
     is_update = is_update && old != NULL;
     if (reason != NULL) {
@@ -113,11 +104,9 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
                    WITH(version, old != NULL ? old->version + is_update : 1),
                    WITH(mode, is_update ? RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY
                                         : RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY),
-                   WITH(allow_data_loss, is_update));
-        pb_append_bytes(&body, ENSURE__STREAM, buf_span(&spec));
-        jet_ask(call, 0, BODY(ENSURE), &body, ensured);
+                   WITH(allow_data_loss, is_update), .stream = buf_span(&spec));
+        jet_ask(call, 0, BODY(ENSURE), buf_span(&body), ensured);
     }
-    buf_release(&name);
 }
 
 void jet_stream_create(struct jet_call *call, struct span json)
@@ -130,7 +119,7 @@ void jet_stream_update(struct jet_call *call, struct span json)
     ensure(call, json, true);
 }
 
-static void deleted(struct jet_call *call, const struct jet_answer *answer)
+static void deleted(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (answer->error == 0 && call->has_dead) {
         jet_dead_remove(call, BODY(DELETE), jet_deleted);
@@ -141,21 +130,21 @@ static void deleted(struct jet_call *call, const struct jet_answer *answer)
 
 void jet_stream_delete(struct jet_call *call, struct span json)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     (void) json;
     VIEW_WRITE(&body, delete, WITH(kind, RAILGUN__KIND__KIND_STREAM),
                WITH(name, buf_span(&call->stream)));
     call->has_dead = jet_dead_exists(call->jet, buf_span(&call->stream));
-    jet_ask(call, 0, BODY(DELETE), &body, deleted);
+    jet_ask(call, 0, BODY(DELETE), buf_span(&body), deleted);
 }
 
-static void purged(struct jet_call *call, const struct jet_answer *answer)
+static void purged(struct jet_call *call, const struct gateway_answer *answer)
 {
     uint64_t end = error_view(answer->body).next_offset;
     if (answer->error == ERR_OUT_OF_RANGE && call->count++ == 0) { /* `seq` is beyond the end */
-        struct buf body = {0};
+        LOCAL_BUF(body);
         VIEW_WRITE(&body, purge, WITH(stream, buf_span(&call->stream)), WITH(before, end));
-        jet_ask(call, 0, BODY(PURGE), &body, purged);
+        jet_ask(call, 0, BODY(PURGE), buf_span(&body), purged);
     } else if (answer->error == 0 && call->has_dead) {
         call->has_dead = false;
         call->scan.count = purge_ok_view(answer->body).purged;
@@ -167,18 +156,11 @@ static void purged(struct jet_call *call, const struct jet_answer *answer)
     }
 }
 
-void jet_stream_settings(const struct jet_call *call, struct jet_object *ret_config)
-{
-    const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
-    struct span spec = stream != NULL ? stream->spec : span_of("");
-    jet_settings_read(ret_config, stream_spec_view(spec).labels);
-}
-
 void jet_stream_purge(struct jet_call *call, struct span json)
 {
-    struct jet_object request;
-    struct jet_object config;
-    struct buf body = {0};
+    LOCAL_OBJECT(request);
+    LOCAL_OBJECT(config);
+    LOCAL_BUF(body);
     jet_stream_settings(call, &config);
     if (jet_request_read(call, &request, json, "seq keep")) {
         uint64_t before = jet_number(&request, "seq");
@@ -192,9 +174,7 @@ void jet_stream_purge(struct jet_call *call, struct span json)
             call->has_dead =
                 before + keep == 0 && jet_dead_exists(call->jet, buf_span(&call->stream));
             pb_append_varint(&body, before != 0 ? PURGE__BEFORE : PURGE__KEEP, before + keep);
-            jet_ask(call, 0, BODY(PURGE), &body, purged);
+            jet_ask(call, 0, BODY(PURGE), buf_span(&body), purged);
         }
     }
-    buf_release(&request.bytes);
-    buf_release(&config.bytes);
 }

@@ -1,143 +1,76 @@
-/* call: see the header. Owns a call's memory and its frames for the session. Must never pass a
+/* call: see the header. Gives up frames whose partitions have no leader. Must never pass a
  * frame or free a call from inside the outlet: only client.c asks for that. */
 #include "frontd/kafka/private.h"
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 
 #include "frontd/kafka/brokers.h"
-#include "frontd/rgp/frames.h"
-
-#define BODY(name) RAILGUN__FRAME__BODY_##name
 
 enum { LOOK_MS = 250, COPY_BYTES_MAX = 4096 };
 
-/* A frame for the session, until it has its answer. */
-struct ask {
-    struct list of_call;
-    struct list of_unsent;
-    struct open_call *call; /* NULL: nobody waits for the answer */
-    kafka_answer_fn *answer;
-    void *ud;
-    uint64_t corr;
-    uint32_t type;
-    struct uuid stream;    /* whose leader it needs; else zero */
-    struct payload *frame; /* NULL once the session has it */
-};
-
-static void wake(struct kafka_client *client)
-{
-    if (!client->is_working) {
-        conn_wake(client->session->conn);
-    }
-}
-
 /* --- frames --- */
 
-struct ask *kafka_queue_frame(struct kafka_client *client, struct open_call *call, uint32_t type,
-                              struct span body, kafka_answer_fn *answer, void *ud)
-{
-    uint8_t head[FRAME_HEAD_SIZE_MAX];
-    size_t size = frame_put_head(head, 0, ++client->corr, type, body.size) - FRAME_PREFIX_SIZE;
-    struct payload *frame = payload_new(size + body.size);
-    if (frame == NULL) {
-        conn_abort(client->session->conn);
-        return NULL;
-    }
-    memcpy(payload_data(frame), head + FRAME_PREFIX_SIZE, size);
-    if (body.size != 0) {
-        memcpy(payload_data(frame) + size, body.data, body.size);
-    }
-    struct ask *ask = MEM_NEW(struct ask);
-    *ask = (struct ask){.call = call,
-                        .answer = answer,
-                        .ud = ud,
-                        .corr = client->corr,
-                        .type = type,
-                        .frame = frame};
-    list_init(&ask->of_call);
-    if (call != NULL) {
-        list_push_back(&call->asks, &ask->of_call);
-    }
-    list_push_back(&client->unsent, &ask->of_unsent);
-    (void) hash64_put(client->asks, ask->corr, ask); /* the number is new */
-    client->kept_bytes += payload_size(frame);
-    wake(client);
-    return ask;
-}
+struct note {
+    kafka_answer_fn *answer;
+    void *ud;
+    struct open_call *call;
+    struct uuid stream; /* whose leader the frame needs; else zero */
+};
 
 void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_answer_fn *answer,
                void *ud)
 {
     struct open_call *self = open_call_of(call);
-    struct ask *ask = kafka_queue_frame(self->client, self, type, body, answer, ud);
+    struct note *note = mem_copy(&(struct note){answer, ud, .call = self}, sizeof(*note));
+    gateway_ask(&self->inner, 0, 0, type, body)->note = note;
     static_assert(PUBLISH__STREAM == READ__STREAM && GROUP_CONTROL__STREAM == READ__STREAM, "");
-    if (ask == NULL || !kafka_is_in_cluster(call->frontd) ||
+    if (!kafka_is_in_cluster(call->frontd) ||
         (type != BODY(PUBLISH) && type != BODY(READ) && type != BODY(GROUP_CONTROL))) {
         return;
     }
     const struct catalog_stream *stream = catalog_find_stream(
         call->frontd->catalog, call->session->namespace_, read_view(body).stream);
     if (stream != NULL) {
-        ask->stream = stream->id;
+        note->stream = stream->id;
     }
     if (!wheel_timer_is_running(&self->timer)) {
         loop_timer_start(call->frontd->loop, &self->timer, LOOK_MS);
     }
 }
 
-static void drop_frame(struct kafka_client *client, struct ask *ask)
+static void on_answer(struct gateway_call *inner, void *ud, const struct gateway_answer *answer)
 {
-    client->kept_bytes -= ask->frame != NULL ? payload_size(ask->frame) : 0;
-    payload_unref(&ask->frame);
-    list_remove(&ask->of_unsent);
+    const struct note *note = ud;
+    struct gateway_answer told = *answer;
+    if (told.type == BODY(ERROR) && told.detail.size == 0) {
+        told.detail = span_of(err_text(told.error));
+    }
+    if (note->call->reply == REPLY_NOT_YET && note->answer != NULL) {
+        note->answer(&note->call->call, note->ud, &told);
+    }
+    gateway_wake(inner->client);
 }
 
-static void ask_free(struct kafka_client *client, struct ask *ask)
+static void refuse(struct kafka_client *client, uint64_t corr, int error, const char *detail)
 {
-    drop_frame(client, ask);
-    list_remove(&ask->of_call);
-    (void) hash64_remove(client->asks, ask->corr); /* returns `ask` */
-    mem_free(ask);
-}
-
-void kafka_drop_frames(struct kafka_client *client)
-{
-    struct ask *ask = NULL;
-    for (size_t cursor = 0; (ask = hash64_next(client->asks, &cursor)) != NULL;) {
-        ask_free(client, ask);
-    }
-}
-
-static void deliver(struct kafka_client *client, uint64_t corr, const struct kafka_answer *answer)
-{
-    struct ask *ask = hash64_get(client->asks, corr);
-    if (ask == NULL) {
-        return;
-    }
-    struct ask done = *ask;
-    ask_free(client, ask);
-    if (done.call != NULL && done.call->reply == REPLY_NOT_YET && done.answer != NULL) {
-        done.answer(&done.call->call, done.ud, answer);
-    }
-    wake(client);
+    struct gateway_answer answer = {.corr = corr, .error = error, .detail = span_of(detail)};
+    gateway_deliver(&client->gateway, &answer);
 }
 
 /* Answer the frame if its stream has no leader. Returns whether it has done so. */
-static bool gives_up(struct kafka_client *client, const struct ask *ask)
+static bool gives_up(struct kafka_client *client, const struct gateway_frame *frame)
 {
+    const struct note *note = frame->note;
     const struct catalog_stream *stream =
-        uuid_is_nil(&ask->stream)
+        note == NULL || uuid_is_nil(&note->stream)
             ? NULL
-            : catalog_find_stream_id(client->kafka->frontd->catalog, uuid_span(&ask->stream));
-    bool is_missed = stream != NULL && kafka_misses_leader(&ask->call->call, stream);
+            : catalog_find_stream_id(client->kafka->frontd->catalog, uuid_span(&note->stream));
+    bool is_missed = stream != NULL && kafka_misses_leader(&note->call->call, stream);
     if (is_missed) {
-        deliver(client, ask->corr,
-                &(struct kafka_answer){.error = ERR_NO_QUORUM,
-                                       .detail = span_of("the partition has no leader")});
+        refuse(client, frame->corr, ERR_NO_QUORUM, "the partition has no leader");
     }
     return is_missed;
 }
@@ -145,87 +78,42 @@ static bool gives_up(struct kafka_client *client, const struct ask *ask)
 static void look_for_leaders(struct wheel_timer *timer, void *ud)
 {
     struct open_call *self = ud;
-    LIST_FOREACH (&self->asks, node) {
-        struct ask *ask = LIST_ENTRY(node, struct ask, of_call);
+    LIST_FOREACH (&self->inner.frames, node) {
+        const struct gateway_frame *frame = LIST_ENTRY(node, struct gateway_frame, of_call);
         /* A publish that is under way keeps its time: a retry might store it twice. */
-        if (ask->frame == NULL && ask->type != BODY(PUBLISH)) {
-            (void) gives_up(self->client, ask);
+        if (frame->bytes == NULL && frame->type != BODY(PUBLISH)) {
+            (void) gives_up(self->client, frame);
         }
     }
-    if (!list_is_empty(&self->asks)) {
+    if (!list_is_empty(&self->inner.frames)) {
         loop_timer_start(self->call.frontd->loop, timer, LOOK_MS);
     }
 }
 
 bool kafka_pass_frame(struct kafka_client *client)
 {
-    struct session *session = client->session;
-    struct ask *ask = LIST_ENTRY(client->unsent.next, struct ask, of_unsent);
-    uint64_t corr = ask->corr;
+    const struct session *session = client->gateway.session;
+    const struct gateway_frame *frame =
+        LIST_ENTRY(client->gateway.queue.next, struct gateway_frame, of_queue);
+    uint64_t corr = frame->corr;
     if (client->login != LOGIN_ASKED) {
-        deliver(client, corr,
-                &(struct kafka_answer){.error = ERR_DENIED,
-                                       .detail = span_of("log in with SASL and a token")});
+        refuse(client, corr, ERR_DENIED, "log in with SASL and a token");
         return true;
     }
-    if (gives_up(client, ask)) {
+    if (gives_up(client, frame)) {
         return true;
     }
-    if (ask->type == BODY(PUBLISH) && session->publish_bytes != 0 &&
-        session->publish_bytes + payload_size(ask->frame) > session->publish_window) {
-        return false; /* until an earlier one has ended */
+    if (frame->type == BODY(PUBLISH) && session->publish_bytes != 0 &&
+        session->publish_bytes + payload_size(frame->bytes) > session->publish_window) {
+        conn_block(session->conn); /* until an earlier one has ended */
+        return false;
     }
-    struct payload *frame = payload_ref(ask->frame); /* an answer at once frees `ask` */
-    int result = session_frame(session, payload_span(frame), frame);
-    payload_unref(&frame);
-    if (result != ERR_AGAIN && (ask = hash64_get(client->asks, corr)) != NULL) {
-        drop_frame(client, ask);
-    }
+    int result = gateway_pass(&client->gateway);
     if (result != ERR_AGAIN && result != 0) {
-        deliver(client, corr,
-                &(struct kafka_answer){.error = ERR_BAD_REQUEST,
-                                       .detail = span_of("a name or another text is not valid")});
+        refuse(client, corr, ERR_BAD_REQUEST, GATEWAY_BAD_TEXT);
     }
     return result != ERR_AGAIN;
 }
-
-/* --- the outlet --- */
-
-static void outlet_send_batch(struct session *session, uint32_t channel, uint64_t corr,
-                              uint32_t type, struct span meta, const struct slice *batch)
-{
-    struct kafka_client *client = session->outlet_ud;
-    struct kafka_answer answer = {.body = meta, .batch = batch->bytes};
-    (void) channel;
-    if (session->is_dead) {
-        return;
-    }
-    if (type == BODY(GO_AWAY)) {
-        client->is_leaving = true;
-        wake(client);
-    } else if (type == BODY(ERROR)) {
-        answer.error = -(int) error_view(meta).code;
-        answer.detail = error_view(meta).detail;
-        if (answer.detail.size == 0) {
-            answer.detail = span_of(err_text(answer.error));
-        }
-    }
-    deliver(client, corr, &answer);
-}
-
-static void outlet_send(struct session *session, uint32_t channel, uint64_t corr, uint32_t type,
-                        struct span body)
-{
-    outlet_send_batch(session, channel, corr, type, body, &(struct slice){0});
-}
-
-/* send_messages is not needed: Kafka clients have no subscriptions. */
-const struct outlet kafka_outlet = {
-    .protocol = "kafka",
-    .send = outlet_send,
-    .send_batch = outlet_send_batch,
-    .checks_limits = true,
-};
 
 /* --- the call --- */
 
@@ -233,17 +121,17 @@ struct open_call *kafka_call_new(struct kafka_client *client)
 {
     struct open_call *self = MEM_NEW(struct open_call);
     self->client = client;
-    self->request = client->request;
-    client->request = (struct buf){0};
+    self->request = client->gateway.partial;
+    client->gateway.partial = (struct buf){0};
     self->call = (struct kafka_call){
         .kafka = client->kafka,
         .frontd = client->kafka->frontd,
-        .session = client->session,
+        .session = client->gateway.session,
         .in.rest = buf_span(&self->request),
     };
     KAFKA_READ(&self->call.in, SKIP(I32));
     KAFKA_WRITE(&self->call.out, PUT(I32, 0)); /* room for the length */
-    list_init(&self->asks);
+    gateway_call_begin(&self->inner, &client->gateway, on_answer);
     list_init(&self->inserts);
     wheel_timer_init(&self->timer, look_for_leaders, self);
     list_push_back(&client->calls, &self->of_client);
@@ -261,23 +149,15 @@ void kafka_call_free(struct open_call *self)
     if (self->confirming != NULL) {
         self->confirming->ud = NULL;
     }
-    LIST_FOREACH (&self->asks, node) {
-        ask_free(client, LIST_ENTRY(node, struct ask, of_call));
-    }
     LIST_FOREACH (&self->inserts, node) {
         slice_release(&LIST_ENTRY(node, struct insert, link)->bytes);
     }
-    for (size_t at = 0; at < self->memory.size; at += sizeof(void *)) {
-        void *memory = NULL;
-        memcpy(&memory, self->memory.data + at, sizeof(memory));
-        mem_free(memory);
-    }
+    gateway_call_end(&self->inner);
     wheel_cancel(loop_wheel(self->call.frontd->loop), &self->timer);
     kafka_hold_large(&self->call, 0);
     list_remove(&self->of_client);
     client->call_count--;
     client->kept_bytes -= self->request.size + self->call.kept_bytes;
-    buf_release(&self->memory);
     buf_release(&self->request);
     buf_release(&self->call.out.bytes);
     mem_free(self);
@@ -286,7 +166,7 @@ void kafka_call_free(struct open_call *self)
 void kafka_then(struct kafka_call *call, kafka_step_fn *next)
 {
     open_call_of(call)->next = next;
-    wake(open_call_of(call)->client);
+    gateway_wake(open_call_of(call)->inner.client);
 }
 
 void kafka_write_owned(struct kafka_call *call, struct buf *bytes)
@@ -317,7 +197,7 @@ void kafka_call_end(struct kafka_call *call, enum reply reply)
         kafka_put_number(call->out.bytes.data, 4,
                          (int64_t) (call->out.bytes.size + self->inserted_bytes) - 4);
         kafka_call_count(call, call->out.bytes.size);
-        wake(self->client);
+        gateway_wake(self->inner.client);
     }
 }
 
@@ -348,10 +228,8 @@ void kafka_hold_large(struct kafka_call *call, size_t bytes)
 void *kafka_new_array(struct kafka_call *call, int64_t count, size_t size)
 {
     size_t items = count > 0 ? (size_t) count : 1;
-    void *memory = mem_new_array(items, size);
-    kafka_call_count(call, items * size + sizeof(memory));
-    buf_append(&open_call_of(call)->memory, span_make(&memory, sizeof(memory)));
-    return memory;
+    kafka_call_count(call, items * size + sizeof(void *));
+    return gateway_new_array(&open_call_of(call)->inner, items, size);
 }
 
 struct span kafka_keep(struct kafka_call *call, struct span bytes)

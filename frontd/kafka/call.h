@@ -13,7 +13,7 @@
 
 #include "frontd/kafka/codec.h"
 #include "frontd/kafka/errors.h"
-#include "frontd/session/session.h"
+#include "frontd/gateway/gateway.h"
 
 struct kafka;
 struct kafka_call;
@@ -64,14 +64,9 @@ struct kafka_call {
     kafka_step_fn *on_end;
 };
 
-/* What the session said to a frame. The spans are valid only during the callback. */
-struct kafka_answer {
-    int error;          /* 0, or the code of an Error, such as ERR_NOT_FOUND */
-    struct span detail; /* of an Error, for people; else its data is NULL */
-    struct span body;   /* the message of client.proto */
-    struct span batch;  /* of a ReadOk */
-};
-typedef void kafka_answer_fn(struct kafka_call *call, void *ud, const struct kafka_answer *answer);
+/* An Error always has a detail here. */
+typedef void kafka_answer_fn(struct kafka_call *call, void *ud,
+                             const struct gateway_answer *answer);
 
 /* Send a frame of client.proto as this connection's user. `type` is its number in Frame.body, and
  * `body` is copied. Frames are passed on in order. `answer` is called once, and never from inside

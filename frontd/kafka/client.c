@@ -28,6 +28,11 @@ static struct open_call *call_of(struct list *node)
     return LIST_ENTRY(node, struct open_call, of_client);
 }
 
+static uint64_t kept_bytes(const struct kafka_client *self)
+{
+    return self->kept_bytes + self->gateway.queued_bytes + self->gateway.partial.size;
+}
+
 /* --- the next request --- */
 
 struct header {
@@ -38,7 +43,7 @@ struct header {
 
 static struct header read_header(const struct kafka_client *self)
 {
-    struct kafka_in in = {.rest = buf_span(&self->request)};
+    struct kafka_in in = {.rest = buf_span(&self->gateway.partial)};
     struct header header = {0};
     int64_t length = 0;
     KAFKA_READ(&in, GET(I32, &length), GET(I16, &header.key), SKIP(I16), SKIP(I32),
@@ -49,41 +54,33 @@ static struct header read_header(const struct kafka_client *self)
 
 static bool is_complete(const struct kafka_client *self)
 {
-    return self->request.size == read_header(self).size;
+    return self->gateway.partial.size == read_header(self).size;
 }
 
 /* Collect the next request. A large one must wait for the login after its first part. */
 static bool take_input(struct kafka_client *self, struct span *input)
 {
-    struct conn *conn = self->session->conn;
+    struct conn *conn = self->gateway.conn;
+    if (gateway_begins_tls(&self->gateway, input)) {
+        return false;
+    }
     uint64_t wanted = read_header(self).size;
     uint64_t size_max = settings_of(self)->frame_bytes_max;
     bool is_stranger = conn_state(conn) == CONN_CONNECTED;
-    if (wanted > size_max && is_stranger && !self->has_begun) {
-        buf_append(&self->request, *input); /* the start of TLS looks like a huge length */
-        *input = (struct span){0};
-        if (conn_begin_tls(conn, buf_span(&self->request))) {
-            buf_release(&self->request);
-            return false;
-        }
-    }
-    if (wanted > size_max || (is_stranger && self->request.size == STRANGER_BYTES_MAX)) {
+    if (wanted > size_max || (is_stranger && self->gateway.partial.size == STRANGER_BYTES_MAX)) {
         conn_fail(conn, ERR_TOO_LARGE, "request");
         return false;
     }
     wanted = is_stranger ? min_u64(wanted, STRANGER_BYTES_MAX) : wanted;
-    size_t size = min_u64(wanted - self->request.size, input->size);
+    size_t size = min_u64(wanted - self->gateway.partial.size, input->size);
     if (size == 0) {
         return false;
     }
-    if (!conn_keep_input(conn, self->kept_bytes + self->request.size + size) ||
-        buf_try_reserve(&self->request, size) == NULL) {
+    if (!conn_keep_input(conn, kept_bytes(self) + size)) {
         conn_fail(conn, ERR_OVERLOADED, "too much is being received at once");
         return false;
     }
-    buf_append(&self->request, span_make(input->data, size));
-    *input = span_make(input->data + size, input->size - size);
-    self->arrived_bytes += size;
+    self->arrived_bytes += gateway_keep_input(&self->gateway, input, size);
     return true;
 }
 
@@ -94,7 +91,7 @@ static bool needs_login(int64_t key)
 
 static bool may_begin(struct kafka_client *self, int64_t key)
 {
-    struct conn *conn = self->session->conn;
+    struct conn *conn = self->gateway.conn;
     const struct frontd *frontd = self->kafka->frontd;
     uint64_t room =
         conn_state(conn) == CONN_CONNECTED ? 1 : frontd->settings->outbound_bytes_max / 2;
@@ -120,9 +117,9 @@ static bool may_begin(struct kafka_client *self, int64_t key)
 static bool take_request(struct kafka_client *self, struct span *input)
 {
     struct header header = read_header(self);
-    bool is_whole = self->request.size == header.size;
+    bool is_whole = self->gateway.partial.size == header.size;
     if (self->login == LOGIN_NONE && needs_login(header.key) &&
-        (is_whole || self->request.size == STRANGER_BYTES_MAX)) {
+        (is_whole || self->gateway.partial.size == STRANGER_BYTES_MAX)) {
         kafka_log_in_locally(self, header.client_id);
         return true;
     }
@@ -133,7 +130,6 @@ static bool take_request(struct kafka_client *self, struct span *input)
         return false;
     }
     struct kafka_call *call = &kafka_call_new(self)->call;
-    self->has_begun = true;
     if (self->login == LOGIN_EXPECTS_BYTES) {
         kafka_take_password(call, call->in.rest);
     } else {
@@ -155,17 +151,17 @@ static void send_reply(struct kafka_client *self, struct open_call *call)
     LIST_FOREACH (&call->inserts, node) {
         const struct insert *insert = LIST_ENTRY(node, struct insert, link);
         struct span before = span_make(out->data + sent, insert->at - sent);
-        conn_send(self->session->conn, &before, 1, &insert->bytes);
+        conn_send(self->gateway.conn, &before, 1, &insert->bytes);
         sent = insert->at;
     }
     struct span rest = span_make(out->data + sent, out->size - sent);
-    conn_send(self->session->conn, &rest, 1, NULL);
+    conn_send(self->gateway.conn, &rest, 1, NULL);
 }
 
-/* Do the next thing that is possible. Returns false if there is none. */
-static bool client_step(struct kafka_client *self, struct span *input)
+static bool client_step(void *ud, struct span *input)
 {
-    struct conn *conn = self->session->conn;
+    struct kafka_client *self = ud;
+    struct conn *conn = self->gateway.conn;
     struct open_call *first = self->call_count != 0 ? call_of(self->calls.next) : NULL;
     if (first != NULL && first->reply == REPLY_CLOSE) {
         conn_fail(conn, first->call.in.is_bad ? ERR_PROTOCOL : ERR_GOING_AWAY, NULL);
@@ -176,19 +172,15 @@ static bool client_step(struct kafka_client *self, struct span *input)
         kafka_call_free(first);
         return true;
     }
-    if (!list_is_empty(&self->unsent)) {
-        if (kafka_pass_frame(self)) {
-            return true;
-        }
-        conn_block(conn);
-        return false;
+    if (self->gateway.queued_bytes != 0) {
+        return kafka_pass_frame(self);
     }
-    if (first != NULL && first->next != NULL && list_is_empty(&first->asks) &&
+    if (first != NULL && first->next != NULL && list_is_empty(&first->inner.frames) &&
         first->confirming == NULL) {
         kafka_step_fn *next = first->next;
         first->next = NULL;
         next(&first->call);
-        if (first->next == next && list_is_empty(&first->asks)) {
+        if (first->next == next && list_is_empty(&first->inner.frames)) {
             conn_wake(conn); /* it has more to do: let other connections have their turn */
             return false;
         }
@@ -212,25 +204,17 @@ static bool client_step(struct kafka_client *self, struct span *input)
 static void client_input(void *ud, struct span *input, struct payload *owner)
 {
     struct kafka_client *self = ud;
-    struct conn *conn = self->session->conn;
-    unsigned steps = 0;
+    struct conn *conn = self->gateway.conn;
     (void) owner;
-    self->is_working = true;
-    while (conn_state(conn) < CONN_CLOSING && client_step(self, input)) {
-        if (++steps == STEPS_PER_TURN) {
-            conn_wake(conn);
-            break;
-        }
-    }
-    self->is_working = false;
+    (void) gateway_work(&self->gateway, input);
     /* take_input enforces the limit */
-    (void) conn_keep_input(conn, self->kept_bytes + self->request.size);
-    if (self->request.size != 0 && !wheel_timer_is_running(&self->timer)) {
+    (void) conn_keep_input(conn, kept_bytes(self));
+    if (self->gateway.partial.size != 0 && !wheel_timer_is_running(&self->timer)) {
         self->arrived_bytes = 0;
         loop_timer_start(self->kafka->frontd->loop, &self->timer,
                          settings_of(self)->frame_grace_ms);
     }
-    if (self->request.size == 0 && conn_state(conn) != CONN_CONNECTED) {
+    if (self->gateway.partial.size == 0 && conn_state(conn) != CONN_CONNECTED) {
         wheel_cancel(loop_wheel(self->kafka->frontd->loop), &self->timer);
     }
 }
@@ -240,7 +224,16 @@ static void client_input(void *ud, struct span *input, struct payload *owner)
 static void client_wake(void *ud)
 {
     const struct kafka_client *self = ud;
-    conn_wake(self->session->conn);
+    conn_wake(self->gateway.conn);
+}
+
+static void client_frame(void *ud, const struct gateway_answer *frame)
+{
+    struct kafka_client *self = ud;
+    self->is_leaving |= frame->type == BODY(GO_AWAY);
+    if (frame->type == BODY(GO_AWAY) || frame->type == BODY(HELLO_OK)) {
+        gateway_wake(&self->gateway);
+    }
 }
 
 static void client_end(void *ud)
@@ -264,21 +257,18 @@ static void client_last(void *ud, int error, const char *detail)
 static void client_closed(void *ud)
 {
     struct kafka_client *self = ud;
-    self->session->is_dead = true; /* the outlet must not reach the client any more */
+    self->gateway.session->is_dead = true; /* the outlet must not reach the client any more */
     LIST_FOREACH (&self->calls, node) {
         kafka_call_free(call_of(node));
     }
-    kafka_drop_frames(self);
     wheel_cancel(loop_wheel(self->kafka->frontd->loop), &self->timer);
     self->kafka->connections--;
-    hash64_destroy(&self->asks);
     kafka_producers_free(self);
     hash64_destroy(&self->beyond);
     hash64_destroy(&self->seen);
     kafka_fetched_free(self);
-    scram_destroy(&self->session->scram);
-    buf_erase(&self->request);
-    mem_free(self);
+    scram_destroy(&self->gateway.session->scram);
+    gateway_free(&self->gateway);
 }
 
 /* The time for the login, or for a part of a request, is over. An idle client that has logged in
@@ -286,18 +276,18 @@ static void client_closed(void *ud)
 static void client_tick(struct wheel_timer *timer, void *ud)
 {
     struct kafka_client *self = ud;
-    struct conn *conn = self->session->conn;
+    struct conn *conn = self->gateway.conn;
     uint64_t grace_ms = settings_of(self)->frame_grace_ms;
     if (self->login == LOGIN_NONE) {
         kafka_log_in_locally(self, (struct span){0});
     }
     if (self->login != LOGIN_ASKED) {
         conn_fail(conn, ERR_HELLO_REQUIRED, NULL);
-    } else if (conn_state(conn) != CONN_CONNECTED && self->request.size != 0 &&
-               !is_complete(self) && list_is_empty(&self->unsent) &&
+    } else if (conn_state(conn) != CONN_CONNECTED && self->gateway.partial.size != 0 &&
+               !is_complete(self) && self->gateway.queued_bytes == 0 &&
                self->arrived_bytes < grace_ms * RATE_MIN / 1000) {
         conn_fail(conn, ERR_PROTOCOL, NULL);
-    } else if (self->request.size != 0) {
+    } else if (self->gateway.partial.size != 0) {
         self->arrived_bytes = 0;
         loop_timer_start(self->kafka->frontd->loop, timer, grace_ms);
     }
@@ -305,28 +295,23 @@ static void client_tick(struct wheel_timer *timer, void *ud)
 
 void kafka_begin(void *kafka, struct session *session)
 {
-    static const struct conn_protocol protocol = {
-        .on_input = client_input,
-        .on_end = client_end,
-        .on_last = client_last,
-        .on_room = client_wake,
-        .on_closed = client_closed,
+    static const struct gateway_protocol protocol = {
+        .outlet = {GATEWAY_OUTLET("kafka"), .checks_limits = true},
+        .conn = {client_input, client_end, client_last, .on_room = client_wake, client_closed},
+        .step = client_step,
+        .steps_max = STEPS_PER_TURN,
+        .on_frame = client_frame,
     };
     struct kafka_client *self = MEM_NEW(struct kafka_client);
     self->kafka = kafka;
     self->kafka->connections++;
-    self->session = session;
-    self->session->outlet = &kafka_outlet;
-    self->session->outlet_ud = self;
-    self->asks = hash64_new();
     self->producers = hash64_new();
     self->beyond = hash64_new();
     self->seen = hash64_new();
     self->fetched = hash64_new();
     self->pauses = kafka_count_pauses(self->kafka);
     list_init(&self->calls);
-    list_init(&self->unsent);
     wheel_timer_init(&self->timer, client_tick, self);
     loop_timer_start(self->kafka->frontd->loop, &self->timer, settings_of(self)->hello_timeout_ms);
-    conn_use_protocol(session->conn, &protocol, self);
+    gateway_begin(&self->gateway, session, &protocol);
 }

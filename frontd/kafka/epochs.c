@@ -52,7 +52,7 @@ int64_t kafka_epoch_end(const struct kafka_call *call, const struct catalog_stre
 
 /* --- OffsetForLeaderEpoch --- */
 
-static void on_end_known(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void on_end_known(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct kafka_partition *partition = ud;
     int64_t end = kafka_offset_in(answer, READ_OK__END_OFFSET);

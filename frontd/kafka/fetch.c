@@ -98,7 +98,7 @@ static void fetch_end(struct kafka_call *call)
 
 /* Is the consumer beyond the end of a restored stream? Then list_offsets.c has to know. */
 static void note_beyond(struct kafka_call *call, struct kafka_partition *partition,
-                        const struct kafka_answer *answer)
+                        const struct gateway_answer *answer)
 {
     const struct fetch *self = call->state;
     const struct catalog_stream *stream = kafka_partition_begin(&self->partitions, call, partition);
@@ -173,7 +173,7 @@ static bool needs_no_read(struct kafka_call *call, struct kafka_partition *parti
 /* --- answers of Reads --- */
 
 static void note_offsets(struct kafka_call *call, struct kafka_partition *partition,
-                         const struct kafka_answer *answer)
+                         const struct gateway_answer *answer)
 {
     struct fetch *self = call->state;
     struct fetched *known = partition->known;
@@ -211,7 +211,7 @@ static bool is_out_of_range(const struct kafka_partition *partition)
                                           partition->offset > partition->end_offset);
 }
 
-static void on_offsets(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void on_offsets(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct fetch *self = call->state;
     struct kafka_partition *partition = ud;
@@ -237,7 +237,7 @@ static bool drops_page(struct kafka_call *call, struct kafka_partition *partitio
     return true;
 }
 
-static void on_page(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void on_page(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct fetch *self = call->state;
     struct kafka_partition *partition = ud;

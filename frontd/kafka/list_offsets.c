@@ -43,7 +43,7 @@ static void search(struct kafka_call *call, struct kafka_partition *partition, u
 }
 
 /* The logd of version 0.2.0 does not search, but sends all records. */
-static void on_searched(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void on_searched(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct kafka_partition *partition = ud;
     struct kafka_page page =
@@ -77,7 +77,7 @@ static void on_searched(struct kafka_call *call, void *ud, const struct kafka_an
 
 /* A consumer that a restore has left beyond the end asks for the end next. It must not skip the
  * records that were stored since the restore. */
-static void on_offsets(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void on_offsets(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct kafka_partition *partition = ud;
     const struct catalog_stream *stream =

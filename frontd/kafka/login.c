@@ -5,9 +5,6 @@
 #include "common/access/scram.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/session/auth.h"
 
@@ -15,15 +12,13 @@ static void say_hello(struct kafka_client *client, struct open_call *call, struc
                       const struct span *token, kafka_answer_fn *answer)
 {
     struct buf hello = {0};
-    if (pb_is_text(client_id)) {
-        pb_append_bytes(&hello, HELLO__CLIENT, client_id);
-    }
-    if (token != NULL) {
-        VIEW_WRITE(&hello, hello,
-                   WITH_MESSAGE(auth, auth, WITH(mechanism, span_of("token")), WITH(data, *token)));
-    }
+    gateway_put_hello(&hello, client_id, token);
     client->login = LOGIN_ASKED;
-    kafka_queue_frame(client, call, RAILGUN__FRAME__BODY_HELLO, buf_span(&hello), answer, NULL);
+    if (call != NULL) {
+        kafka_ask(&call->call, BODY(HELLO), buf_span(&hello), answer, NULL);
+    } else {
+        gateway_send(&client->gateway, 0, ++client->gateway.corr, BODY(HELLO), buf_span(&hello));
+    }
     buf_erase(&hello);
 }
 
@@ -33,11 +28,11 @@ void kafka_log_in_locally(struct kafka_client *client, struct span client_id)
 {
     const Railgun__Hello hello = RAILGUN__HELLO__INIT;
     const char *detail = NULL;
-    if (auth_greet(client->session, &hello, &detail) == 0) {
+    if (auth_greet(client->gateway.session, &hello, &detail) == 0) {
         say_hello(client, NULL, client_id, NULL, NULL);
     } else {
         client->login = LOGIN_LACKING;
-        client->session->who.verbs = 0;
+        client->gateway.session->who.verbs = 0;
     }
 }
 
@@ -54,8 +49,8 @@ void kafka_sasl_handshake(struct kafka_call *call)
         error = KAFKA_ILLEGAL_SASL_STATE;
     } else {
         client->login = call->in.version == 0 ? LOGIN_EXPECTS_BYTES : LOGIN_EXPECTS_REQUEST;
-        struct scram *earlier = client->session->scram;
-        client->session->scram = scram;
+        struct scram *earlier = client->gateway.session->scram;
+        client->gateway.session->scram = scram;
         scram = earlier;
     }
     scram_destroy(&scram);
@@ -90,7 +85,7 @@ static void send_message(struct kafka_call *call, struct span message)
 }
 
 /* Clients give up for good after error 58. So a failure that may pass only ends the connection. */
-static void on_hello(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void on_hello(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     const struct scram *scram = call->session->scram;
     (void) ud;

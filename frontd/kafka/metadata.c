@@ -112,7 +112,7 @@ static void metadata_reply(struct kafka_call *call)
     kafka_reply(call);
 }
 
-static void on_answer(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void on_answer(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct kafka_wanted *wanted = ud;
     enum kafka_error error = kafka_error_of(answer->error);
@@ -135,8 +135,7 @@ static void ask_for(struct kafka_call *call, struct kafka_wanted *wanted)
         VIEW_WRITE(body, ensure, WITH(mode, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY),
                    WITH(stream, span_of("")));
     }
-    kafka_ask(call, creates ? RAILGUN__FRAME__BODY_ENSURE : RAILGUN__FRAME__BODY_DESCRIBE,
-              buf_span(body), on_answer, wanted);
+    kafka_ask(call, creates ? BODY(ENSURE) : BODY(DESCRIBE), buf_span(body), on_answer, wanted);
 }
 
 /* Is the topic just being created, or was only its first stream deleted? A new topic with one

@@ -131,10 +131,10 @@ void kafka_partition_ask(struct kafka_call *call, struct kafka_partition *partit
     pb_end(body, start);
     pb_append_varint(body, READ__MAX_RECORDS, PAGE_RECORDS_MAX);
     pb_append_varint(body, READ__MAX_BYTES, max_u64(bytes_max, 1)); /* at least one record comes */
-    kafka_ask(call, RAILGUN__FRAME__BODY_READ, buf_span(body), answer, partition);
+    kafka_ask(call, BODY(READ), buf_span(body), answer, partition);
 }
 
-int64_t kafka_offset_in(const struct kafka_answer *answer, uint32_t field)
+int64_t kafka_offset_in(const struct gateway_answer *answer, uint32_t field)
 {
     return answer->error == 0 ? (int64_t) pb_find_varint(answer->body, field) - 1 : -1;
 }

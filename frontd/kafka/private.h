@@ -48,14 +48,11 @@ enum login {
 };
 
 struct kafka_client {
+    struct gateway_client gateway; /* `partial` has the next request, with its length */
     struct kafka *kafka;
-    struct session *session;
     enum login login;
-    struct buf request; /* what has arrived of the next request, with its length */
-    struct list calls;  /* struct open_call, in the order of the requests */
+    struct list calls; /* struct open_call, in the order of the requests */
     size_t call_count;
-    struct list unsent;       /* struct ask: frames that the session has not taken yet */
-    struct hash64 *asks;      /* frames without an answer, by corr */
     struct hash64 *producers; /* see producers.h */
     struct hash64 *beyond;    /* log groups: see note_beyond */
     struct hash64 *seen;      /* see is_reused */
@@ -63,12 +60,9 @@ struct kafka_client {
     uint64_t record_bytes;    /* the mean size in the last page that was fetched */
     uint64_t page_count;      /* of all Fetches */
     uint64_t pauses;          /* of the process, before this connection began */
-    uint64_t corr;            /* the last one used */
-    uint64_t kept_bytes;      /* of open calls and unsent frames */
+    uint64_t kept_bytes;      /* of open calls and producers */
     uint64_t arrived_bytes;   /* since the timer was started */
     struct wheel_timer timer;
-    bool has_begun; /* it is too late for TLS */
-    bool is_working;
     bool is_ended;   /* the peer sends no more */
     bool is_leaving; /* close after the open calls */
 };
@@ -87,8 +81,7 @@ struct open_call {
     struct kafka_client *client;
     struct list of_client;
     struct buf request;
-    struct list asks;  /* without an answer */
-    struct buf memory; /* pointers to free */
+    struct gateway_call inner;
     struct list inserts;
     size_t inserted_bytes;
     kafka_step_fn *next;
@@ -109,7 +102,7 @@ static inline struct open_call *open_call_of(const struct kafka_call *call)
 
 /* --- call.c --- */
 
-/* A new last call of the client, which takes client->request. */
+/* A new last call of the client, which takes the request that has arrived. */
 struct open_call *kafka_call_new(struct kafka_client *client);
 void kafka_call_free(struct open_call *self);
 /* The call holds so much more memory until it ends. It counts in limits.inbound_total. */
@@ -123,13 +116,8 @@ void kafka_hold_large(struct kafka_call *call, size_t bytes);
 void kafka_write_owned(struct kafka_call *call, struct buf *bytes);
 /* Like kafka_reply, but also for a call that has no reply, or that closes the connection. */
 void kafka_call_end(struct kafka_call *call, enum reply reply);
-/* Queue a frame. Without a call, nobody gets the answer. Returns NULL if memory is short. */
-struct ask *kafka_queue_frame(struct kafka_client *client, struct open_call *call, uint32_t type,
-                              struct span body, kafka_answer_fn *answer, void *ud);
 /* Pass the first unsent frame to the session. Returns false if it must wait. */
 bool kafka_pass_frame(struct kafka_client *client);
-void kafka_drop_frames(struct kafka_client *client);
-extern const struct outlet kafka_outlet;
 
 /* --- kafka.c --- */
 

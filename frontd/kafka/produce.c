@@ -90,7 +90,7 @@ static void append_numbers(struct buf *body, const struct kafka_batch *batch, bo
 
 /* --- Produce --- */
 
-static void on_published(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void on_published(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct kafka_partition *partition = ud;
     partition->problem = kafka_keep(call, answer->detail);
@@ -182,7 +182,7 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
     if (exists && !self->must_close &&
         kafka_takes_batch(call->frontd, stream, partition, records) &&
         (!partition->is_compacted || has_keys(call, partition, records))) {
-        kafka_ask(call, RAILGUN__FRAME__BODY_PUBLISH, buf_span(body), on_published, partition);
+        kafka_ask(call, BODY(PUBLISH), buf_span(body), on_published, partition);
     }
     return body->size + kafka->plain.size;
 }

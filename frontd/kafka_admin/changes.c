@@ -63,7 +63,7 @@ static void change_refuse(struct kafka_call *call, struct change *change, int er
     }
 }
 
-static void change_answer(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void change_answer(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct change *change = ud;
     int error = kafka_error_of(answer->error);
@@ -141,7 +141,7 @@ static void changes_step(struct kafka_call *call, bool is_for_first, partition_s
     kafka_then(call, next);
 }
 
-static void ensure_answer(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void ensure_answer(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct change *change = ud;
     change_answer(call, ud, answer);
@@ -157,7 +157,7 @@ static void ensure_answer(struct kafka_call *call, void *ud, const struct kafka_
     }
 }
 
-static void created_answer(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void created_answer(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct change *change = ud;
     change_answer(call, ud, answer);
@@ -192,11 +192,11 @@ static void ensure_stream(struct kafka_call *call, struct change *change, struct
         settings_to_labels(change->settings, stream, change->count, &body);
     }
     pb_end(&body, spec);
-    kafka_ask(call, RAILGUN__FRAME__BODY_ENSURE, buf_span(&body),
+    kafka_ask(call, BODY(ENSURE), buf_span(&body),
               is_first && version == 0 ? created_answer : ensure_answer, change);
 }
 
-static void leftover_answer(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void leftover_answer(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct change *change = ud;
     struct span info = describe_ok_view(answer->body).stream;
@@ -211,8 +211,7 @@ static void leftover_answer(struct kafka_call *call, void *ud, const struct kafk
 static void leftover_look(struct kafka_call *call, struct change *change, struct span name)
 {
     if (change->old_count < change->count && stream_named(call, name) != NULL) {
-        admin_ask_about(call, RAILGUN__FRAME__BODY_DESCRIBE, name, span_of(""), leftover_answer,
-                        change);
+        admin_ask_about(call, BODY(DESCRIBE), name, span_of(""), leftover_answer, change);
     }
 }
 
@@ -500,7 +499,7 @@ static void delete_write(struct kafka_call *call, const struct change *change)
                 PUT_BYTES(NULLABLE, change->message, .since = 5));
 }
 
-static void delete_answer(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void delete_answer(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     if (answer->error != ERR_NOT_FOUND) {
         change_answer(call, ud, answer);
@@ -509,7 +508,7 @@ static void delete_answer(struct kafka_call *call, void *ud, const struct kafka_
 
 static void delete_stream(struct kafka_call *call, struct change *change, struct span name)
 {
-    admin_ask_about(call, RAILGUN__FRAME__BODY_DELETE, name, span_of(""), delete_answer, change);
+    admin_ask_about(call, BODY(DELETE), name, span_of(""), delete_answer, change);
 }
 
 static void delete_first(struct kafka_call *call)

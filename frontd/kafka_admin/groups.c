@@ -416,7 +416,7 @@ struct deletions {
 };
 
 /* The answer to a Describe or a Delete. */
-static void deletion_answer(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void deletion_answer(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct deletion *deletion = ud;
     (void) call;
@@ -425,7 +425,7 @@ static void deletion_answer(struct kafka_call *call, void *ud, const struct kafk
     }
 }
 
-static void deletion_look(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void deletion_look(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct deletion *deletion = ud;
     struct span info = describe_ok_view(answer->body).group;
@@ -461,7 +461,7 @@ static void deletions_reply(struct kafka_call *call)
 
 static void deletions_apply(struct kafka_call *call)
 {
-    deletions_ask(call, RAILGUN__FRAME__BODY_DELETE, deletion_answer);
+    deletions_ask(call, BODY(DELETE), deletion_answer);
     kafka_then(call, deletions_reply);
 }
 
@@ -485,7 +485,7 @@ void admin_delete_groups(struct kafka_call *call)
         }
     }
     hash_destroy(&known.by_native);
-    deletions_ask(call, RAILGUN__FRAME__BODY_DESCRIBE, deletion_look);
+    deletions_ask(call, BODY(DESCRIBE), deletion_look);
     kafka_then(call, deletions_apply);
 }
 
@@ -518,14 +518,14 @@ static void refuse_subscribed(const struct kafka_group *group, struct partitions
     hash_destroy(&unused);
 }
 
-static void position_gone(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void position_gone(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
     (void) call;
     partition->error = answer->error == ERR_NOT_FOUND ? 0 : groups_error_of(answer->error);
 }
 
-static void position_look(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void position_look(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
     struct span info = describe_ok_view(answer->body).group;
@@ -534,8 +534,8 @@ static void position_look(struct kafka_call *call, void *ud, const struct kafka_
     } else if (pb_find_bytes(info, GROUP_INFO__MEMBERS).data != NULL) {
         partition->error = KAFKA_GROUP_SUBSCRIBED_TO_TOPIC;
     } else {
-        admin_ask_about(call, RAILGUN__FRAME__BODY_DELETE, partition->stream, partition->group,
-                        position_gone, partition);
+        admin_ask_about(call, BODY(DELETE), partition->stream, partition->group, position_gone,
+                        partition);
     }
 }
 
@@ -565,8 +565,7 @@ void admin_offset_delete(struct kafka_call *call)
     for (struct partition *each = list->first; each != NULL; each = each->next) {
         each->group = native;
         if (each->error == 0) {
-            admin_ask_about(call, RAILGUN__FRAME__BODY_DESCRIBE, each->stream, native,
-                            position_look, each);
+            admin_ask_about(call, BODY(DESCRIBE), each->stream, native, position_look, each);
         }
     }
     kafka_then(call, positions_reply);

@@ -104,10 +104,10 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
     pb_append_bytes(&body, GROUP_CONTROL__NOTE, note);
     int64_t keep_ms = ((const struct commit *) call->state)->keep_ms;
     pb_append_varint(&body, GROUP_CONTROL__KEEP_MS, keep_ms > 0 ? (uint64_t) keep_ms : KEEP_MS);
-    kafka_ask(call, RAILGUN__FRAME__BODY_GROUP_CONTROL, buf_span(&body), answer, partition);
+    kafka_ask(call, BODY(GROUP_CONTROL), buf_span(&body), answer, partition);
 }
 
-static void commit_done(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void commit_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
     struct group_position *position = position_of(call, partition);
@@ -121,7 +121,7 @@ static void commit_done(struct kafka_call *call, void *ud, const struct kafka_an
 /* An offset may be beyond the end, and kafkajs commits -1 for "latest" and -2 for "earliest". The
  * floor stays, and the note has the number, that floor and the metadata, such as "-2 17 text": the
  * number holds until a native consumer moves on. */
-static void commit_outside(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void commit_outside(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
     partition->error = groups_error_of(answer->error);
@@ -180,7 +180,7 @@ static void commit_refuse(struct kafka_call *call, struct partition *partition)
 
 /* The floor is not the expected one. Commits and the removal of records may have moved it. And
  * meanwhile, the partition may have got another owner. */
-static void commit_described(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void commit_described(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct commit *self = call->state;
     struct partition *partition = ud;
@@ -217,8 +217,8 @@ static void commit_describe(struct kafka_call *call, struct partition *partition
     if (++partition->tries > TRIES_MAX) {
         partition->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
     } else {
-        admin_ask_about(call, RAILGUN__FRAME__BODY_DESCRIBE, partition->stream, partition->group,
-                        commit_described, partition);
+        admin_ask_about(call, BODY(DESCRIBE), partition->stream, partition->group, commit_described,
+                        partition);
     }
 }
 
@@ -235,7 +235,7 @@ static void commit_beyond(struct kafka_call *call, struct partition *partition)
     }
 }
 
-static void commit_tried(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void commit_tried(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     if (answer->error == ERR_OUT_OF_RANGE) {
         commit_beyond(call, ud);
@@ -340,7 +340,7 @@ static bool is_in_catalog(const struct kafka_call *call, const struct partition 
     return stream != NULL && catalog_find_group(catalog, stream, partition->group) != NULL;
 }
 
-static void fetch_done(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void fetch_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
     struct span note = {0};
@@ -430,8 +430,7 @@ static void fetch_ask(struct kafka_call *call, struct fetched_group *group, stru
         } else {
             --*room;
             each->group = native;
-            admin_ask_about(call, RAILGUN__FRAME__BODY_DESCRIBE, each->stream, native, fetch_done,
-                            each);
+            admin_ask_about(call, BODY(DESCRIBE), each->stream, native, fetch_done, each);
         }
     }
 }

@@ -77,8 +77,7 @@ static void describe_all(struct kafka_call *call, kafka_answer_fn *answer, kafka
     const struct partitions *list = call->state;
     for (struct partition *each = list->first; each != NULL; each = each->next) {
         if (each->error == 0 && !call->in.is_bad) {
-            admin_ask_about(call, RAILGUN__FRAME__BODY_DESCRIBE, each->stream, span_of(""), answer,
-                            each);
+            admin_ask_about(call, BODY(DESCRIBE), each->stream, span_of(""), answer, each);
         }
     }
     kafka_then(call, next);
@@ -97,7 +96,7 @@ static void purge_write(struct kafka_out *out, const struct partition *partition
                 PUT(I16, partition->error));
 }
 
-static void purge_done(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void purge_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
     (void) call;
@@ -105,7 +104,7 @@ static void purge_done(struct kafka_call *call, void *ud, const struct kafka_ans
     partition->number = (int64_t) purge_ok_view(answer->body).first_offset - 1;
 }
 
-static void purge_begin(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void purge_begin(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
     struct span info = describe_ok_view(answer->body).stream;
@@ -123,7 +122,7 @@ static void purge_begin(struct kafka_call *call, void *ud, const struct kafka_an
         LOCAL_BUF(body);
         VIEW_WRITE(&body, purge, WITH(stream, partition->stream), WITH(before, before),
                    WITH(stream_id, stream_info_view(info).stream_id));
-        kafka_ask(call, RAILGUN__FRAME__BODY_PURGE, buf_span(&body), purge_done, partition);
+        kafka_ask(call, BODY(PURGE), buf_span(&body), purge_done, partition);
     }
 }
 
@@ -144,7 +143,7 @@ void admin_delete_records(struct kafka_call *call)
 /* --- DescribeLogDirs --- */
 
 /* The size stays -1 unless this node has a replica. */
-static void size_done(struct kafka_call *call, void *ud, const struct kafka_answer *answer)
+static void size_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
     struct span info = describe_ok_view(answer->body).stream;

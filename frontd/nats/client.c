@@ -10,16 +10,21 @@
 #include "common/base/minmax.h"
 #include "common/base/topic.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/catalog/peers.h"
 #include "frontd/conn/listener.h"
-#include "frontd/gateway/ports.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/to_logd.h"
 
+#define HELLO_CORR UINT64_MAX
+#define WAITS      SIZE_MAX
+
 enum {
-    PING_HEARTBEATS = 12, /* two minutes, as clients expect */
+    STEPS_PER_TURN = 8192,
+    PIECE_BYTES_MIN = 256, /* added to an incomplete command at once */
+    KEPT_BYTES_MAX = 4096, /* a larger buffer is freed when it is empty */
+    PING_HEARTBEATS = 12,  /* two minutes, as clients expect */
     PINGS_MAX = 2,
     RECORD_OVERHEAD = 2048, /* subjects, a message ID, and the encoding of headers */
     OWN_NUMBER_MAX = JET_NUMBERS_FROM - 1,
@@ -63,9 +68,9 @@ void nats_refuse(struct nats_client *self, const char *what, struct span subject
 
 /* Clients give up for good after most texts. So failures that pass are not reported: the client
  * then connects again. */
-static void client_last(struct gateway_client *gateway, int error, const char *detail)
+static void client_last(void *self, int error, const char *detail)
 {
-    struct buf line = {0};
+    LOCAL_BUF(line);
     const char *text = error == ERR_PROTOCOL         ? detail
                        : error == ERR_AUTH_FAILED    ? "Authorization Violation"
                        : error == ERR_AUTH_EXPIRED   ? "User Authentication Expired"
@@ -75,17 +80,30 @@ static void client_last(struct gateway_client *gateway, int error, const char *d
                                                      : NULL;
     if (text != NULL) {
         buf_printf(&line, "-ERR '%s'\r\n", text);
-        send_text((struct nats_client *) gateway, buf_text(&line));
-        buf_release(&line);
+        send_text(self, buf_text(&line));
     }
 }
 
 /* --- INFO and CONNECT --- */
 
+/* Would a token be refused unless it comes with TLS? */
+static bool token_needs_tls(const struct gateway_client *self)
+{
+    return !limits_address_is_loopback(&self->session->address) &&
+           !self->frontd->settings->insecure_listen;
+}
+
+/* Would a login without a token be refused? */
+static bool needs_token(const struct gateway_client *self)
+{
+    return token_needs_tls(self) || self->session->is_proxy ||
+           strcmp(self->frontd->settings->listen_local, "none") == 0;
+}
+
 /* TLS is required or not offered: nats.js would use an optional one, and distrust it. */
 static bool needs_tls(const struct nats_client *self)
 {
-    return self->nats->frontd->settings->nats_needs_tls || gateway_needs_tls(&self->gateway);
+    return self->nats->frontd->settings->nats_needs_tls || token_needs_tls(&self->gateway);
 }
 
 static void send_info(struct nats_client *self)
@@ -105,7 +123,7 @@ static void send_info(struct nats_client *self)
     buf_append_text(&line, ",\"client_ip\":");
     json_string(&line, span_make(from + (from[0] == '['),
                                  from[0] == '[' ? strcspn(from + 1, "]") : strcspn(from, ":")));
-    buf_append_text(&line, gateway_needs_token(&self->gateway) ? ",\"auth_required\":true" : "");
+    buf_append_text(&line, needs_token(&self->gateway) ? ",\"auth_required\":true" : "");
     buf_append_text(&line, needs_tls(self) ? ",\"tls_required\":true" : "");
     buf_append_text(&line, self->is_leaving ? ",\"ldm\":true" : "");
     buf_append_text(&line, ",\"connect_urls\":[");
@@ -123,7 +141,7 @@ static void log_in(struct nats_client *self, struct span text)
 {
     struct nats_options options = self->options;
     struct buf json = {0};
-    LOCAL_BUF(program);
+    struct buf hello = {0};
     self->has_connected = true;
     buf_append(&json, text);
     if (!nats_options_read(&json, &options)) {
@@ -134,8 +152,10 @@ static void log_in(struct nats_client *self, struct span text)
         conn_fail(self->gateway.conn, ERR_PROTOCOL,
                   "Authorization Violation: Railgun takes tokens, no NKeys or JWTs");
     } else {
-        buf_append(&program, options.name.size != 0 ? options.name : options.language);
-        gateway_login(&self->gateway, options.token, buf_span(&program));
+        gateway_put_hello(&hello, options.name.size != 0 ? options.name : options.language,
+                          options.token.size != 0 ? &options.token : NULL);
+        gateway_send(&self->gateway, 0, HELLO_CORR, BODY(HELLO), buf_span(&hello));
+        buf_erase(&hello);
     }
     options.token = options.name = options.language = (struct span){0};
     options.takes_no_responders &= options.takes_headers;
@@ -159,22 +179,13 @@ static bool knows_streams(struct nats_client *self)
     return false;
 }
 
-static void client_login(struct gateway_client *gateway, int error, struct span detail)
-{
-    struct nats_client *self = (struct nats_client *) gateway;
-    (void) detail;
-    if (error == 0) {
-        self->jet = jet_new(self->nats->jetstream, gateway, &nats_jet_host);
-    }
-    client_last(gateway, error, NULL);
-}
-
 static void client_tick(struct wheel_timer *timer, void *ud)
 {
     struct nats_client *self = ud;
     const struct frontd *frontd = self->nats->frontd;
     if (!self->has_connected) {
-        conn_fail(self->gateway.conn, self->is_waiting ? ERR_NO_QUORUM : ERR_HELLO_REQUIRED, NULL);
+        conn_fail(self->gateway.conn, self->gateway.is_waiting ? ERR_NO_QUORUM : ERR_HELLO_REQUIRED,
+                  NULL);
     } else if (self->pings++ > PINGS_MAX) {
         conn_fail(self->gateway.conn, ERR_HEARTBEAT_LOST, NULL);
     } else if (self->pings > 1) {
@@ -199,7 +210,7 @@ static bool must_wait(struct nats_client *self, const struct nats_command *comma
 /* Returns false if the command must wait. */
 static bool take(struct nats_client *self, const struct nats_command *command)
 {
-    if (!self->gateway.is_logged_in && command->op != NATS_EMPTY) {
+    if (!self->is_logged_in && command->op != NATS_EMPTY) {
         if (!self->has_connected && knows_streams(self)) {
             /* people who type the commands leave out CONNECT */
             log_in(self, command->op == NATS_CONNECT ? command->message.payload : span_of("{}"));
@@ -236,48 +247,139 @@ static bool take(struct nats_client *self, const struct nats_command *command)
     return true;
 }
 
-static size_t client_input(struct gateway_client *gateway, struct span *input)
+/* --- input --- */
+
+/* Remove a whole command from the front of *input, and return 0. Or return how many bytes the
+ * incomplete command has at least. After WAITS, the same bytes come again. */
+static size_t take_command(struct nats_client *self, struct span *input)
 {
-    struct nats_client *self = (struct nats_client *) gateway;
     struct nats_command command;
     self->pings = 0;
     int result = nats_parse(*input, self->nats->payload_max, &command);
-    if (result == ERR_INCOMPLETE && (gateway->is_logged_in || command.size <= NATS_LINE_SIZE_MAX)) {
+    if (result == ERR_INCOMPLETE && (self->is_logged_in || command.size <= NATS_LINE_SIZE_MAX)) {
         return command.size;
     }
     if (result == ERR_PROTOCOL) {
-        conn_fail(gateway->conn, result, command.problem);
-        return GATEWAY_WAIT;
+        conn_fail(self->gateway.conn, result, command.problem);
+        return WAITS;
     }
     command.op = result == 0 ? command.op : NATS_PUB; /* a large one comes after the login */
-    self->is_waiting = !take(self, &command);
-    if (self->is_waiting) {
-        return GATEWAY_WAIT;
+    self->gateway.is_waiting = !take(self, &command);
+    if (self->gateway.is_waiting) {
+        return WAITS;
     }
     *input = span_make(input->data + command.size, input->size - command.size);
     return 0;
 }
 
-static void client_turn(struct gateway_client *gateway)
+/* Take a command. Returns false if it waits, or needs more than has arrived. */
+static bool take_input(struct nats_client *self, struct span *input)
 {
-    struct nats_client *self = (struct nats_client *) gateway;
-    nats_subscriptions_sweep(self);
-    nats_flush(self);
-    if (self->jet != NULL) {
-        jet_flush(self->jet);
+    struct buf *partial = &self->gateway.partial;
+    if (partial->size == 0) {
+        size_t result = input->size != 0 ? take_command(self, input) : WAITS;
+        if (result != 0 && result != WAITS) {
+            self->needed = result;
+            (void) gateway_keep_input(&self->gateway, input, input->size);
+        }
+        return result == 0;
+    }
+    size_t added = 0;
+    if (self->needed > partial->size) {
+        size_t missing = self->needed - partial->size;
+        added = gateway_keep_input(&self->gateway, input, max_u64(missing, PIECE_BYTES_MIN));
+        if (added < missing) {
+            return false;
+        }
+    }
+    struct span rest = buf_span(partial);
+    size_t result = take_command(self, &rest);
+    self->needed = result != WAITS ? result : 0;
+    if (rest.size <= added && result == 0) { /* what follows is still in the input */
+        *input =
+            rest.size != 0 ? span_make(input->data - rest.size, input->size + rest.size) : *input;
+        rest.size = 0;
+    }
+    buf_consume(partial, partial->size - rest.size);
+    if (partial->size == 0 && partial->capacity > KEPT_BYTES_MAX) {
+        buf_release(partial);
+    }
+    return result != WAITS;
+}
+
+static bool client_step(void *ud, struct span *input)
+{
+    struct nats_client *self = ud;
+    struct gateway_client *gateway = &self->gateway;
+    if (gateway->queued_bytes != 0) {
+        int result = gateway_pass(gateway);
+        if (result != 0 && result != ERR_AGAIN) {
+            conn_fail(gateway->conn, result, GATEWAY_BAD_TEXT);
+        }
+        return result != ERR_AGAIN;
+    }
+    gateway->is_woken = false;
+    if ((!gateway_begins_tls(gateway, input) && take_input(self, input)) ||
+        gateway->queued_bytes != 0) {
+        return true;
+    }
+    if (conn_state(gateway->conn) < CONN_CLOSING) { /* the input at hand is taken, or waits */
+        nats_subscriptions_sweep(self);
+        nats_flush(self);
+        if (self->jet != NULL) {
+            jet_flush(self->jet);
+        }
+    }
+    return gateway->is_woken;
+}
+
+static void client_input(void *ud, struct span *input, struct payload *owner)
+{
+    struct nats_client *self = ud;
+    struct gateway_client *gateway = &self->gateway;
+    (void) owner;
+    bool waits = !gateway_work(gateway, input) || gateway->queued_bytes != 0 ||
+                 (gateway->has_begun && gateway->partial.size != 0 && self->needed == 0);
+    if (!conn_keep_input(gateway->conn, gateway->queued_bytes + gateway->partial.size)) {
+        conn_fail(gateway->conn, ERR_OVERLOADED, "too much is being received at once");
+    }
+    if (self->is_ended && !self->is_done && !waits) {
+        self->is_done = true;
+        conn_end_input(gateway->conn); /* the session may still hold the connection open */
     }
 }
 
-static void client_frame(struct gateway_client *gateway, const struct gateway_frame *frame)
+/* What the peer has sent before it ended its side is still passed on. */
+static void client_end(void *ud)
 {
-    struct nats_client *self = (struct nats_client *) gateway;
-    if (frame->channel >= JET_NUMBERS_FROM || frame->corr >= JET_NUMBERS_FROM) {
+    struct nats_client *self = ud;
+    self->is_ended = true;
+    if (self->is_done) {
+        conn_finish(self->gateway.conn);
+    } else {
+        conn_wake(self->gateway.conn);
+    }
+}
+
+static void client_frame(void *ud, const struct gateway_answer *frame)
+{
+    struct nats_client *self = ud;
+    struct gateway_client *gateway = &self->gateway;
+    if (frame->type == BODY(PING)) { /* deliveries wait for this after a change of leader */
+        static_assert(PING__DATA == PONG__DATA, "a Pong has the bytes of its Ping");
+        gateway_send(gateway, 0, frame->corr, BODY(PONG), frame->body);
+    } else if (frame->type == BODY(HELLO_OK)) {
+        self->is_logged_in = true;
+        self->jet = jet_new(self->nats->jetstream, gateway, &nats_jet_host);
+    } else if (frame->corr == HELLO_CORR) { /* the session then finishes the connection */
+        client_last(self, frame->error, NULL);
+    } else if (frame->channel >= JET_NUMBERS_FROM || frame->corr >= JET_NUMBERS_FROM) {
         jet_output(self->jet, frame);
     } else if (frame->channel != 0) {
         nats_channel_frame(self, frame);
     } else if (frame->corr != 0) {
         nats_published(self, frame);
-    } else if (frame->type == BODY(PEERS) && pb_find_bytes(frame->body, PEERS__CUT_OFF).size != 0 &&
+    } else if (frame->type == BODY(PEERS) && peers_view(frame->body).cut_off.count != 0 &&
                to_logd_is_cut_off(gateway->frontd->logd)) {
         conn_finish(gateway->conn); /* it waits for a stream, and moves only if it has to */
     } else if ((frame->type == BODY(GO_AWAY) || frame->type == BODY(PEERS)) &&
@@ -285,34 +387,31 @@ static void client_frame(struct gateway_client *gateway, const struct gateway_fr
         self->is_leaving |= frame->type == BODY(GO_AWAY);
         send_info(self);
     }
-    if (self->is_waiting && frame->corr != 0) {
-        gateway_wake(gateway);
-    }
 }
 
 /* --- life cycle --- */
 
-static void client_closed(struct gateway_client *gateway)
+static void client_closed(void *ud)
 {
-    struct nats_client *self = (struct nats_client *) gateway;
-    wheel_cancel(loop_wheel(gateway->frontd->loop), &self->timer);
+    struct nats_client *self = ud;
+    self->gateway.session->is_dead = true; /* the outlet must not reach the client any more */
+    wheel_cancel(loop_wheel(self->nats->frontd->loop), &self->timer);
     jet_destroy(&self->jet);
     nats_batches_free(self);
     nats_subscriptions_free(self);
     list_remove(&self->link);
     self->nats->connections--;
-    mem_free(self);
+    gateway_free(&self->gateway);
 }
 
 static void nats_begin(void *state, struct session *session)
 {
-    static const struct gateway_events events = {
-        .on_input = client_input,
-        .on_turn = client_turn,
-        .on_login = client_login,
+    static const struct gateway_protocol protocol = {
+        .outlet = {GATEWAY_OUTLET("nats"), .key_start = nats_key_start},
+        .conn = {client_input, client_end, client_last, .on_closed = client_closed},
+        .step = client_step,
+        .steps_max = STEPS_PER_TURN,
         .on_frame = client_frame,
-        .on_last = client_last,
-        .on_closed = client_closed,
     };
     struct nats_client *self = MEM_NEW(struct nats_client);
     self->nats = state;
@@ -324,8 +423,7 @@ static void nats_begin(void *state, struct session *session)
     self->by_channel = hash64_new();
     list_init(&self->batches);
     list_init(&self->ended);
-    gateway_begin(&self->gateway, session, nats_module.name, &events);
-    self->gateway.outlet.outlet.key_start = nats_key_start;
+    gateway_begin(&self->gateway, session, &protocol);
     wheel_timer_init(&self->timer, client_tick, self);
     loop_timer_start(session->frontd->loop, &self->timer,
                      session->frontd->settings->hello_timeout_ms);

@@ -142,7 +142,7 @@ void nats_isolation_look(struct wheel_timer *timer, void *ud)
         client->has_had_turn &= was_isolated;
         if (is_closed(self)) {
             conn_finish(client->gateway.conn);
-        } else if (client->gateway.is_logged_in && !client->has_had_turn &&
+        } else if (client->is_logged_in && !client->has_had_turn &&
                    now_of(self) >= client->gateway.session->greeted_ms + VISIT_MS) {
             send_away_once(self, client);
         }

@@ -2,7 +2,7 @@
 #ifndef FRONTD_NATS_NATS_H
 #define FRONTD_NATS_NATS_H
 
-#include "frontd/gateway/gateway.h"
+#include "frontd/gateway/ports.h"
 
 extern const struct gateway_module nats_module;
 

@@ -5,11 +5,9 @@
 
 #include "common/wire/client.pb-c.h"
 
-#include "frontd/gateway/nats_wire.h"
+#include "frontd/nats_wire/nats_wire.h"
 #include "frontd/jetstream/jetstream.h"
 #include "frontd/nats/nats.h"
-
-#define BODY(name) RAILGUN__FRAME__BODY_##name
 
 /* What all connections share. */
 struct nats {
@@ -36,9 +34,12 @@ struct nats_client {
     struct nats *nats;
     struct jet *jet;             /* NULL before the login */
     struct nats_options options; /* without its texts */
+    size_t needed; /* bytes of the incomplete command, at least; 0: it is whole, and waits */
     bool has_connected;
+    bool is_logged_in;
+    bool is_ended;     /* the peer sends no more */
+    bool is_done;      /* and all that it has sent was passed on */
     bool is_leaving;   /* it was told to use another server */
-    bool is_waiting;   /* a command waits for answers */
     bool has_had_turn; /* this isolated node has sent it away, or lets it stay */
     uint64_t warn_ms;  /* no warning about that before this time */
     unsigned pings;    /* sent since the last command */
@@ -85,7 +86,7 @@ bool nats_publish(struct nats_client *self, const struct nats_message *message);
 /* Send the open batch. */
 void nats_flush(struct nats_client *self);
 /* Handle an answer on channel 0. */
-void nats_published(struct nats_client *self, const struct gateway_frame *frame);
+void nats_published(struct nats_client *self, const struct gateway_answer *frame);
 void nats_batches_free(struct nats_client *self);
 
 /* --- subscribe.c --- */
@@ -99,7 +100,7 @@ struct span nats_key_start(const struct session *session, uint32_t channel);
 /* As in struct jet_host. */
 bool nats_is_bound(struct gateway_client *client, struct span subject, struct span queue);
 /* Handle a frame on a subscription's channel. */
-void nats_channel_frame(struct nats_client *self, const struct gateway_frame *frame);
+void nats_channel_frame(struct nats_client *self, const struct gateway_answer *frame);
 /* Write a message for this connection's subscriptions that match `to`. Returns false if there is
  * none. If `message` is NULL, it only looks. */
 bool nats_send_here(struct nats_client *self, struct span to, const struct nats_message *message);

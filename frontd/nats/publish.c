@@ -12,6 +12,7 @@
 #include "frontd/responses/reply_to.h"
 #include "frontd/routes/routes.h"
 #include "frontd/session/auth.h"
+#include "frontd/rgp/reply_rights.h"
 
 enum {
     SMALL_BATCH_BYTES = 4 << 10,
@@ -44,8 +45,7 @@ void nats_flush(struct nats_client *self)
         self->batch = NULL;
         batch->corr = nats_next_number(self);
         list_push_back(&self->batches, &batch->of_client);
-        gateway_send(&self->gateway, 0, batch->corr, BODY(ES_PUBLISH), buf_span(&batch->messages),
-                     (struct span){0});
+        gateway_send(&self->gateway, 0, batch->corr, BODY(ES_PUBLISH), buf_span(&batch->messages));
     }
 }
 
@@ -57,7 +57,7 @@ static void reply(struct nats_client *self, const struct nats_message *message, 
     nats_flush(self);
     pb_append_bytes(&body, REPLY__REPLY_TO, message->subject);
     es_append(&body, none, message->payload, none, headers, none);
-    gateway_send(&self->gateway, 0, 0, BODY(REPLY), buf_span(&body), none);
+    gateway_send(&self->gateway, 0, 0, BODY(REPLY), buf_span(&body));
 }
 
 static const char *subject_problem(const struct nats_client *self, struct span subject,
@@ -83,12 +83,11 @@ static const char *subject_problem(const struct nats_client *self, struct span s
 
 static const char *reply_problem(const struct nats_client *self, struct span subject)
 {
-    struct span key;
     /* an answer must not acknowledge a message of JetStream */
     if (topic_check(subject) != NULL || span_begins_with(subject, span_of("$JS.ACK."))) {
         return "the reply subject is not valid";
     }
-    return auth_allows_topic(self->gateway.session, ACCESS_PUB, topic_split_inbox(subject, &key))
+    return reply_subject_is_allowed(self->gateway.session, subject)
                ? NULL
                : "no role or rule allows publishing to the reply subject";
 }
@@ -198,21 +197,27 @@ bool nats_publish(struct nats_client *self, const struct nats_message *message)
 
 /* --- answers --- */
 
-static void read_receipt(struct nats_client *self, const struct batch *batch, struct span matched)
+static void read_receipt(struct nats_client *self, const struct batch *batch, struct span body)
 {
-    struct span rest = buf_span(&batch->messages);
-    struct pb_field field;
+    struct view_list matched = es_publish_ok_view(body).matched;
+    struct view_list scanned = matched;
+    struct span message;
     uint64_t receivers = 0;
-    if (matched.size == batch->count &&
-        (!batch->has_requests || memchr(matched.data, 0, matched.size) == NULL)) {
+    /* Usually each number is one byte, and no request lacks receivers. */
+    if (view_next_number(&scanned, &receivers) && receivers != UINT32_MAX &&
+        scanned.packed.size + 1 == batch->count &&
+        (!batch->has_requests ||
+         (receivers != 0 && memchr(scanned.packed.data, 0, scanned.packed.size) == NULL))) {
         return;
     }
-    for (uint32_t i = 0; pb_take_varint(&matched, &receivers) && pb_next(&rest, &field) == 1; i++) {
+    struct view_list messages = es_publish_view(buf_span(&batch->messages)).messages;
+    for (uint32_t i = 0;
+         view_next_number(&matched, &receivers) && view_next_bytes(&messages, &message); i++) {
         if (receivers == UINT32_MAX) {
-            nats_refuse(self, "Publish", es_message_view(field.bytes).topic,
+            nats_refuse(self, "Publish", es_message_view(message).topic,
                         span_of("the message has too many receivers"));
         } else if (receivers == 0 && batch->is_request[i]) {
-            struct span to = es_message_view(field.bytes).reply_to;
+            struct span to = es_message_view(message).reply_to;
             struct nats_message status = {.subject = span_make(to.data + 1, to.size - 1),
                                           .headers = span_of("NATS/1.0 503\r\n\r\n")};
             (void) nats_send_here(self, status.subject, &status); /* it may listen elsewhere */
@@ -220,7 +225,7 @@ static void read_receipt(struct nats_client *self, const struct batch *batch, st
     }
 }
 
-void nats_published(struct nats_client *self, const struct gateway_frame *frame)
+void nats_published(struct nats_client *self, const struct gateway_answer *frame)
 {
     LIST_FOREACH (&self->batches, node) {
         struct batch *batch = LIST_ENTRY(node, struct batch, of_client);
@@ -229,15 +234,15 @@ void nats_published(struct nats_client *self, const struct gateway_frame *frame)
         }
         if (frame->type == BODY(ERROR)) {
             LOCAL_BUF(reason);
-            struct span detail = error_view(frame->body).detail;
-            buf_append(&reason, detail.size != 0 ? detail : error_view(frame->body).text);
+            buf_append(&reason,
+                       frame->detail.size != 0 ? frame->detail : error_view(frame->body).text);
             if (batch->count > 1) {
                 buf_printf(&reason, " (also for %u earlier messages)", batch->count - 1);
             }
             nats_refuse(self, "Publish", span_make(batch->subject, batch->subject_size),
                         buf_span(&reason));
         } else {
-            read_receipt(self, batch, pb_find_bytes(frame->body, ES_PUBLISH_OK__MATCHED));
+            read_receipt(self, batch, frame->body);
         }
         batch_free(batch);
         return;

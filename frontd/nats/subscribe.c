@@ -98,15 +98,14 @@ static void subscription_free(struct nats_subscription *self)
 void nats_subscriptions_sweep(struct nats_client *self)
 {
     struct list *node = NULL;
-    struct span none = {0};
     while ((node = list_pop_front(&self->ended)) != NULL) {
         struct nats_subscription *one = LIST_ENTRY(node, struct nats_subscription, of_index);
-        gateway_send(&self->gateway, one->channel, 0, BODY(CANCEL), none, none);
+        gateway_send(&self->gateway, one->channel, 0, BODY(CANCEL), (struct span){0});
         if (one->unused.size != 0) {
             LOCAL_BUF(head);
             pb_append_bytes(&head, ES_RETURN__GROUP, buf_span(&one->group));
-            gateway_send(&self->gateway, 0, 0, BODY(ES_RETURN), buf_span(&head),
-                         buf_span(&one->unused));
+            buf_append(&head, buf_span(&one->unused));
+            gateway_send(&self->gateway, 0, 0, BODY(ES_RETURN), buf_span(&head));
         }
         confirm(self, one);
         (void) hash64_remove(self->by_channel, one->channel);
@@ -157,8 +156,7 @@ static void send_subscribe(struct nats_client *self, const struct nats_subscript
     }
     VIEW_WRITE(&body, es_subscribe, WITH(policy, RAILGUN__ES_SUBSCRIBE__POLICY__WAIT),
                WITH(no_echo, !self->options.has_echo));
-    gateway_send(&self->gateway, one->channel, one->channel, BODY(ES_SUBSCRIBE), buf_span(&body),
-                 (struct span){0});
+    gateway_send(&self->gateway, one->channel, one->channel, BODY(ES_SUBSCRIBE), buf_span(&body));
 }
 
 void nats_subscribe(struct nats_client *self, const struct nats_command *command)
@@ -406,7 +404,7 @@ bool nats_is_bound(struct gateway_client *client, struct span subject, struct sp
     return one != NULL;
 }
 
-void nats_channel_frame(struct nats_client *self, const struct gateway_frame *frame)
+void nats_channel_frame(struct nats_client *self, const struct gateway_answer *frame)
 {
     struct nats_subscription *one = hash64_get(self->by_channel, frame->channel);
     if (one == NULL) {
@@ -421,7 +419,7 @@ void nats_channel_frame(struct nats_client *self, const struct gateway_frame *fr
         if (frame->type == BODY(CANCEL) || info == NULL || info->class_ == ERR_CLASS_RETRY) {
             conn_finish(self->gateway.conn); /* only then do clients subscribe again */
         } else {
-            nats_refuse(self, "Subscription", one->subject, error_view(frame->body).detail);
+            nats_refuse(self, "Subscription", one->subject, frame->detail);
         }
         end(self, one);
     }

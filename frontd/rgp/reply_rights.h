@@ -7,12 +7,16 @@
 
 #include "frontd/session/auth.h"
 
+static inline bool reply_subject_is_allowed(const struct session *session, struct span subject)
+{
+    struct span key;
+    return auth_allows_topic(session, ACCESS_PUB, topic_split_inbox(subject, &key));
+}
+
 /* May the client send a message with this reply_to, which has passed topic_check_reply? */
 static inline bool reply_is_allowed(const struct session *session, struct span reply_to)
 {
-    struct span key;
-    struct span subject = span_make(reply_to.data + 1, reply_to.size - 1);
-    return auth_allows_topic(session, ACCESS_PUB, topic_split_inbox(subject, &key));
+    return reply_subject_is_allowed(session, span_make(reply_to.data + 1, reply_to.size - 1));
 }
 
 #endif

@@ -115,7 +115,7 @@ void web_log_out(struct web_client *self)
 {
     if (self->login.size != 0) {
         buf_erase(&self->login);
-        self->call.session = session_replace(self->call.session);
+        self->call.session = self->gateway.session = session_replace(self->call.session);
     }
 }
 
@@ -125,8 +125,8 @@ static void log_in(struct web_client *self)
     const char *namespace_ = web_param(&self->call, "namespace");
     buf_reset(hello);
     pb_append_bytes(hello, HELLO__NAMESPACE, span_of(namespace_ != NULL ? namespace_ : ""));
-    inner_put_token(hello, buf_span(&self->token));
-    if (hello->size == self->login.size && conn_state(self->conn) == CONN_READY &&
+    gateway_put_hello(hello, span_of(""), self->token.size != 0 ? &self->call.token : NULL);
+    if (hello->size == self->login.size && conn_state(self->gateway.conn) == CONN_READY &&
         CRYPTO_memcmp(hello->data, self->login.data, hello->size) == 0) {
         web_logged_in(self);
         return;
@@ -135,12 +135,13 @@ static void log_in(struct web_client *self)
     buf_append(&login, buf_span(hello));
     web_log_out(self);
     self->login = login;
-    self->hello_corr = web_ask(&self->call, 0, RAILGUN__FRAME__BODY_HELLO, buf_span(&login));
+    web_ask(&self->call, 0, BODY(HELLO), buf_span(&login));
+    self->hello_corr = self->gateway.corr;
 }
 
 void web_use_credential(struct web_client *self)
 {
-    if (conn_state(self->conn) == CONN_DRAINING) {
+    if (conn_state(self->gateway.conn) == CONN_DRAINING) {
         web_fail(&self->call, ERR_GOING_AWAY, NULL);
     } else if (web_check_origin(self, self->token.size != 0)) {
         self->call.token = buf_span(&self->token);

@@ -6,12 +6,8 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
 
 #include "frontd/base/answer.h"
-
-#define BODY(name) RAILGUN__FRAME__BODY_##name
 
 enum {
     STEPS_PER_TURN = 1024,
@@ -21,18 +17,12 @@ enum {
     KEPT_BYTES_MAX = 2048, /* a larger buffer is freed after the call */
 };
 
-void web_client_wake(struct web_client *self)
-{
-    if (!self->is_working) {
-        conn_wake(self->conn);
-    }
-}
-
 /* --- frames for the session --- */
 
 static bool account(struct web_client *self)
 {
-    return conn_keep_input(self->conn, self->frames.bytes + self->body.size + self->now.kept_bytes);
+    return conn_keep_input(self->gateway.conn,
+                           self->gateway.queued_bytes + self->body.size + self->now.kept_bytes);
 }
 
 bool web_keep_body(struct web_call *call, size_t bytes)
@@ -45,45 +35,38 @@ bool web_keep_body(struct web_call *call, size_t bytes)
     return self->now.writing != WRITING_DONE;
 }
 
-static void queue_frame(struct web_client *self, uint32_t channel, uint64_t corr, uint32_t type,
-                        struct span first, struct span second)
+void web_ask_parts(struct web_call *call, uint32_t channel, uint32_t type, struct span first,
+                   struct span second)
 {
+    struct web_client *self = client_of(call);
+    uint64_t corr = ++self->gateway.corr;
     if (self->now.writing == WRITING_DONE) {
         return;
     }
-    if (!inner_push(&self->frames, channel, corr, type, first, second)) {
-        web_fail(&self->call, ERR_OVERLOADED, "no memory for the request");
+    if (!gateway_try_send(&self->gateway, channel, corr, type, first, second)) {
+        web_fail(call, ERR_OVERLOADED, "no memory for the request");
     }
     self->now.used_channels |= channel != 0;
-    web_client_wake(self);
 }
 
-uint64_t web_ask_parts(struct web_call *call, uint32_t channel, uint32_t type, struct span first,
-                       struct span second)
+void web_ask(struct web_call *call, uint32_t channel, uint32_t type, struct span body)
 {
-    struct web_client *self = client_of(call);
-    queue_frame(self, channel, ++self->corr, type, first, second);
-    return self->corr;
-}
-
-uint64_t web_ask(struct web_call *call, uint32_t channel, uint32_t type, struct span body)
-{
-    return web_ask_parts(call, channel, type, body, (struct span){0});
+    web_ask_parts(call, channel, type, body, (struct span){0});
 }
 
 /* Returns false if the frame must wait. */
 static bool pass_frame(struct web_client *self)
 {
-    int result = inner_pass(&self->frames, self->call.session);
+    int result = gateway_pass(&self->gateway);
     if (result != 0 && result != ERR_AGAIN) {
-        web_fail(&self->call, ERR_BAD_REQUEST, "a name or another text is not valid");
+        web_fail(&self->call, ERR_BAD_REQUEST, GATEWAY_BAD_TEXT);
     }
     return result != ERR_AGAIN;
 }
 
 /* --- the outlet --- */
 
-static void client_error(struct web_client *self, const struct web_answer *answer)
+static void client_error(struct web_client *self, const struct gateway_answer *answer)
 {
     const struct web_events *events = self->call.events;
     if (events != NULL && events->on_error != NULL) {
@@ -93,9 +76,9 @@ static void client_error(struct web_client *self, const struct web_answer *answe
     }
 }
 
-static void refuse_login(struct web_client *self, struct span error)
+static void refuse_login(struct web_client *self, const struct gateway_answer *answer)
 {
-    int code = -(int) error_view(error).code;
+    int code = answer->error;
     self->is_last = true;
     if (code == ERR_QUOTA) { /* unlike other quotas, this one passes by itself */
         web_refuse(self, HTTP_STATUS_TOO_MANY_REQUESTS, code,
@@ -105,29 +88,27 @@ static void refuse_login(struct web_client *self, struct span error)
                  "the token (rgt1..., without the rest of a connection string) is wrong, expired, "
                  "revoked or not for this namespace, or it came without TLS");
     } else {
-        web_fail_with(&self->call, error);
+        web_fail_with(&self->call, answer->body);
     }
 }
 
-static void client_answer(struct session *session, uint32_t channel, uint64_t corr, uint32_t type,
-                          struct span body, struct span batch)
+static void client_answer(void *ud, const struct gateway_answer *answer)
 {
-    const struct web_answer *answer = &(struct web_answer){channel, corr, type, body, batch};
-    struct web_client *self = session->outlet_ud;
+    struct web_client *self = ud;
     struct web_call *call = &self->call;
     if (answer->type == BODY(GO_AWAY)) {
         self->is_last = true;
         if (self->now.writing == WRITING_EVENTS) {
             web_end(call);
         }
-        web_client_wake(self);
+        gateway_wake(&self->gateway);
     }
     if (answer->corr != 0 && answer->corr == self->hello_corr) {
         self->hello_corr = 0;
         if (answer->type == BODY(HELLO_OK)) {
             web_logged_in(self);
         } else {
-            refuse_login(self, answer->body);
+            refuse_login(self, answer);
         }
     } else if (!self->now.is_started || self->now.writing == WRITING_DONE ||
                (answer->corr != 0 && answer->corr < self->now.first_corr) ||
@@ -141,9 +122,14 @@ static void client_answer(struct session *session, uint32_t channel, uint64_t co
     }
 }
 
-static const struct inner_outlet web_outlet = INNER_OUTLET("http", client_answer);
-
 /* --- the end of a call --- */
+
+void *web_use_state(struct web_call *call, const struct web_events *events, size_t size)
+{
+    call->events = events;
+    call->ud = gateway_new_array(&client_of(call)->inner, 1, size);
+    return call->ud;
+}
 
 static void end_route(struct web_client *self)
 {
@@ -153,7 +139,8 @@ static void end_route(struct web_client *self)
     if (events != NULL && events->on_end != NULL) {
         events->on_end(call);
     }
-    inner_clear(&self->frames);
+    gateway_call_end(&self->inner);
+    gateway_drop_queue(&self->gateway);
     gzip_destroy(&self->gzip);
     self->hello_corr = 0;
     self->now.kept_bytes = 0;
@@ -187,10 +174,10 @@ static void next_call(struct web_client *self)
 /* Close when all output is written: a closing connection has only a second for that. */
 static void finish(struct web_client *self)
 {
-    if (conn_outbound_bytes(self->conn) == 0) {
-        conn_finish(self->conn);
+    if (conn_outbound_bytes(self->gateway.conn) == 0) {
+        conn_finish(self->gateway.conn);
     } else {
-        conn_want_room_below(self->conn, 1);
+        conn_want_room_below(self->gateway.conn, 1);
     }
 }
 
@@ -206,7 +193,7 @@ static void client_free(struct web_client *self)
     buf_release(&self->params);
     buf_release(&self->body);
     buf_release(&self->headers);
-    mem_free(self);
+    gateway_free(&self->gateway);
 }
 
 /* --- the connection --- */
@@ -214,22 +201,23 @@ static void client_free(struct web_client *self)
 /* May the next request begin? Without a login, only one response is kept in memory. */
 static bool may_begin(struct web_client *self)
 {
-    if (conn_state(self->conn) == CONN_CONNECTED && conn_outbound_bytes(self->conn) != 0) {
-        conn_want_room_below(self->conn, 1);
+    if (conn_state(self->gateway.conn) == CONN_CONNECTED &&
+        conn_outbound_bytes(self->gateway.conn) != 0) {
+        conn_want_room_below(self->gateway.conn, 1);
         return false;
     }
     return web_has_room(&self->call);
 }
 
-/* Do the next thing that is possible. Returns false if there is none. */
-static bool client_step(struct web_client *self, struct span *input)
+static bool client_step(void *ud, struct span *input)
 {
+    struct web_client *self = ud;
     struct web_call *call = &self->call;
     struct progress *now = &self->now;
     if (now->writing == WRITING_DONE) {
         end_route(self);
     }
-    if (self->frames.bytes != 0) {
+    if (self->gateway.queued_bytes != 0) {
         return pass_frame(self);
     }
     bool is_over = now->writing == WRITING_DONE && now->reading == READING_DONE;
@@ -251,13 +239,13 @@ static bool client_step(struct web_client *self, struct span *input)
             now->is_started = true;
             call->body = buf_span(&self->body);
             now->route->start(call);
-            return true;
+            return !self->is_upgraded;
         }
         if (!now->is_continued && now->reading == READING_BODY && !call->is_body_paused) {
             now->is_continued = true;
             if (!now->is_old && web_header_has(call, "Expect", "100-continue")) {
                 struct span line = span_of("HTTP/1.1 100 Continue\r\n\r\n");
-                conn_send(self->conn, &line, 1, NULL);
+                conn_send(self->gateway.conn, &line, 1, NULL);
             }
         }
     }
@@ -277,22 +265,13 @@ static bool client_step(struct web_client *self, struct span *input)
 static void client_input(void *ud, struct span *input, struct payload *owner)
 {
     struct web_client *self = ud;
-    unsigned steps = 0;
     (void) owner;
-    self->is_working = true;
-    while (!self->is_upgraded && conn_state(self->conn) < CONN_CLOSING &&
-           client_step(self, input)) {
-        if (++steps == STEPS_PER_TURN) {
-            conn_wake(self->conn);
-            break;
-        }
-    }
+    (void) gateway_work(&self->gateway, input);
     if (self->is_upgraded) {
-        (void) conn_keep_input(self->conn, 0);
+        (void) conn_keep_input(self->gateway.conn, 0);
         client_free(self);
         return;
     }
-    self->is_working = false;
     (void) account(self); /* web_keep_body enforces the limit */
 }
 
@@ -305,9 +284,9 @@ static void client_end(void *ud)
         self->now.reading = READING_DONE;
     }
     if (self->call.ends_with_client && self->now.writing != WRITING_DONE) {
-        conn_abort(self->conn);
+        conn_abort(self->gateway.conn);
     }
-    conn_wake(self->conn);
+    conn_wake(self->gateway.conn);
 }
 
 static void client_last(void *ud, int error, const char *detail)
@@ -326,12 +305,10 @@ static void client_last(void *ud, int error, const char *detail)
     const struct session *session = self->call.session;
     bool is_unsure = self->parser.method != HTTP_GET && self->now.writing == WRITING_NOTHING &&
                      (session->request_count != 0 || !list_is_empty(&session->asked));
-    answer_error_body(&message,
-                      is_unsure    ? ERR_TIMEOUT
-                      : error != 0 ? error
-                                   : ERR_GOING_AWAY,
-                      detail);
-    client_error(self, &(struct web_answer){.type = BODY(ERROR), .body = buf_span(&message)});
+    error = is_unsure ? ERR_TIMEOUT : error != 0 ? error : ERR_GOING_AWAY;
+    answer_error_body(&message, error, detail);
+    struct gateway_answer last = gateway_answer_of(BODY(ERROR), buf_span(&message));
+    client_error(self, &last);
     web_fail_with(&self->call, buf_span(&message)); /* unless the route has done so */
 }
 
@@ -345,7 +322,7 @@ static void client_room(void *ud)
             events->on_room(&self->call);
         }
     }
-    conn_wake(self->conn);
+    conn_wake(self->gateway.conn);
 }
 
 static void client_closed(void *ud)
@@ -368,7 +345,7 @@ static bool request_is_slow(struct web_client *self)
     if (now->writing == WRITING_DONE) {
         return passed_ms >= settings->frame_grace_ms; /* the rest of the body is being skipped */
     }
-    if (self->frames.bytes != 0 || self->call.is_body_paused) {
+    if (self->gateway.queued_bytes != 0 || self->call.is_body_paused) {
         web_restart_body_clock(self); /* it is this frontd that does not read */
         return false;
     }
@@ -383,50 +360,48 @@ static void client_tick(struct wheel_timer *timer, void *ud)
 {
     struct web_client *self = ud;
     const struct settings *settings = self->call.frontd->settings;
-    uint64_t quiet_ms = web_now_ms(self) - conn_sent_ms(self->conn);
+    uint64_t quiet_ms = web_now_ms(self) - conn_sent_ms(self->gateway.conn);
     uint64_t idle_ms = IDLE_HEARTBEATS * settings->heartbeat_ms;
     uint64_t tick_ms = min_u64(settings->heartbeat_ms,
                                min_u64(settings->hello_timeout_ms, settings->frame_grace_ms));
     bool had_output = self->had_output; /* else it may have been queued in this turn */
-    self->had_output = conn_outbound_bytes(self->conn) != 0;
+    self->had_output = conn_outbound_bytes(self->gateway.conn) != 0;
     loop_timer_start(self->call.frontd->loop, timer, tick_ms / 2);
     if (request_is_slow(self)) {
         self->is_last = true;
         web_refuse(self, HTTP_STATUS_REQUEST_TIMEOUT, ERR_BAD_REQUEST,
                    "the request came too slowly");
-        conn_finish(self->conn);
-    } else if (conn_outbound_bytes(self->conn) != 0) {
+        conn_finish(self->gateway.conn);
+    } else if (conn_outbound_bytes(self->gateway.conn) != 0) {
         if (had_output && quiet_ms >= idle_ms) {
-            conn_abort(self->conn);
+            conn_abort(self->gateway.conn);
         }
     } else if (self->now.writing == WRITING_EVENTS && quiet_ms >= settings->heartbeat_ms) {
         web_write(&self->call, span_of(":\n\n"));
     } else if (self->now.reading == READING_NOTHING && quiet_ms >= idle_ms) {
-        conn_finish(self->conn);
+        conn_finish(self->gateway.conn);
     }
 }
 
 void web_client_begin(void *web, struct conn *conn)
 {
-    static const struct conn_protocol protocol = {
-        .on_input = client_input,
-        .on_end = client_end,
-        .on_last = client_last,
-        .on_room = client_room,
-        .on_closed = client_closed,
+    static const struct gateway_protocol protocol = {
+        .outlet = {GATEWAY_OUTLET("http")},
+        .conn = {client_input, client_end, client_last, .on_room = client_room, client_closed},
+        .step = client_step,
+        .steps_max = STEPS_PER_TURN,
+        .on_frame = client_answer,
     };
     struct web_client *self = MEM_NEW(struct web_client);
     struct session *session = conn_ud(conn);
     self->web = web;
     self->web->connections++;
-    self->conn = conn;
     self->call = (struct web_call){.frontd = session->frontd, .session = session};
-    session->outlet = &web_outlet.outlet;
-    session->outlet_ud = self;
+    gateway_call_begin(&self->inner, &self->gateway, NULL);
     memcpy(self->peer_text, session->address_text, sizeof(self->peer_text));
     web_parser_init(self);
     wheel_timer_init(&self->timer, client_tick, self);
     loop_timer_start(session->frontd->loop, &self->timer,
                      session->frontd->settings->hello_timeout_ms);
-    conn_use_protocol(conn, &protocol, self);
+    gateway_begin(&self->gateway, session, &protocol);
 }

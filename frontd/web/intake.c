@@ -57,7 +57,7 @@ static void take_head(struct web_client *self)
     struct web_call *call = &self->call;
     const char *problem = NULL;
     self->now.reading = READING_BODY;
-    self->now.first_corr = self->corr + 1;
+    self->now.first_corr = self->gateway.corr + 1;
     self->is_last |= !http_should_keep_alive(&self->parser);
     self->is_last |= limits_admit(call->frontd->limits, &call->session->address) != 0;
     web_restart_body_clock(self);
@@ -176,7 +176,7 @@ void web_pause_body(struct web_call *call, bool is_paused)
 {
     struct web_client *self = client_of(call);
     if (call->is_body_paused && !is_paused) {
-        web_client_wake(self);
+        gateway_wake(&self->gateway);
     }
     call->is_body_paused = is_paused;
 }

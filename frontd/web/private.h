@@ -6,7 +6,6 @@
 
 #include <http_parser.h>
 
-#include "frontd/rgp/inner.h"
 #include "frontd/web/gzip.h"
 #include "frontd/web/server.h"
 
@@ -65,9 +64,10 @@ struct progress {
 
 /* A connection that uses HTTP. */
 struct web_client {
-    struct web_call call; /* must be first */
+    struct gateway_client gateway;
+    struct gateway_call inner; /* has the memory of `call`, whose answers go to client_answer */
+    struct web_call call;
     struct web *web;
-    struct conn *conn;
     struct progress now;
     http_parser parser;
     enum parsed parsed;
@@ -80,19 +80,16 @@ struct web_client {
     struct buf login;   /* the Hello of the session; empty: it has had none */
     struct buf token;
     char peer_text[ADDRESS_TEXT_SIZE]; /* the other end of the connection */
-    struct inner_queue frames;
-    uint64_t corr;       /* the last one used */
-    uint64_t hello_corr; /* of a Hello without an answer; 0: none */
-    bool is_last;        /* the connection ends after this response */
-    bool had_output;     /* at the last tick */
+    uint64_t hello_corr;               /* of a Hello without an answer; 0: none */
+    bool is_last;                      /* the connection ends after this response */
+    bool had_output;                   /* at the last tick */
     bool is_upgraded;
-    bool is_working; /* inside client_input */
     struct wheel_timer timer;
 };
 
-static inline struct web_client *client_of(struct web_call *call)
+static inline struct web_client *client_of(const struct web_call *call)
 {
-    return (struct web_client *) (void *) call;
+    return (struct web_client *) ((uintptr_t) call - offsetof(struct web_client, call));
 }
 
 static inline uint64_t web_now_ms(const struct web_client *self)
@@ -115,8 +112,6 @@ bool web_find_route(struct web_client *self);
 
 /* A conn_visit_fn for a connection that begins with HTTP. */
 void web_client_begin(void *web, struct conn *conn);
-/* Go on with the connection soon. */
-void web_client_wake(struct web_client *self);
 
 /* --- intake.c --- */
 

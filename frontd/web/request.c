@@ -260,7 +260,7 @@ static bool next_pair(const struct buf *pairs, size_t *at, const char **ret_name
 bool web_next_header(const struct web_call *call, size_t *cursor, const char **ret_name,
                      const char **ret_value)
 {
-    const struct web_client *self = (const void *) call;
+    const struct web_client *self = client_of(call);
     if (*cursor == 0) {
         *cursor = self->now.headers_at;
     }
@@ -296,7 +296,7 @@ bool web_header_has(const struct web_call *call, const char *name, const char *w
 
 const char *web_param(const struct web_call *call, const char *name)
 {
-    const struct web_client *self = (const void *) call;
+    const struct web_client *self = client_of(call);
     const char *found = NULL;
     const char *value = NULL;
     for (size_t at = 0; next_pair(&self->params, &at, &found, &value);) {

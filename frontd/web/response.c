@@ -11,7 +11,7 @@ enum { SKIPPED_BYTES_MAX = 64 << 10 }; /* of a body that is not wanted; more end
 
 static void send_bytes(struct web_client *self, struct span bytes)
 {
-    conn_send(self->conn, &bytes, 1, NULL);
+    conn_send(self->gateway.conn, &bytes, 1, NULL);
 }
 
 void web_add_header(struct web_call *call, const char *name, struct span value)
@@ -87,7 +87,7 @@ void web_response_done(struct web_client *self)
     self->web->event_streams -= self->now.writing == WRITING_EVENTS;
     self->now.writing = WRITING_DONE;
     self->now.since_ms = loop_now_ms(self->call.frontd->loop);
-    web_client_wake(self);
+    gateway_wake(&self->gateway);
 }
 
 void web_respond(struct web_call *call, unsigned status, const char *type, struct span body)
@@ -103,7 +103,7 @@ void web_respond(struct web_call *call, unsigned status, const char *type, struc
     web_response_done(self); /* first, because sending may end the connection */
     web_send_head(self, status, type, length);
     if (!self->now.is_head && body.size != 0) {
-        conn_allow_records(self->conn, body.size);
+        conn_allow_records(self->gateway.conn, body.size);
         send_bytes(self, body);
     }
 }
@@ -112,7 +112,7 @@ void web_respond(struct web_call *call, unsigned status, const char *type, struc
  * chunks. Other clients of HTTP/1.0 have no reason to say that the connection closes. */
 static bool is_old_proxy(struct web_client *self)
 {
-    return self->now.is_old && conn_is_encrypted(self->conn) &&
+    return self->now.is_old && conn_is_encrypted(self->gateway.conn) &&
            (self->call.session->is_proxy || web_header_has(&self->call, "Connection", "close"));
 }
 
@@ -130,7 +130,7 @@ void web_begin(struct web_call *call, const char *type)
         self->now.is_old = false;
     } else if (self->now.is_old) { /* the end of the connection is that of the body */
         self->is_last = true;
-        conn_end_means_whole(self->conn, self->now.is_head);
+        conn_end_means_whole(self->gateway.conn, self->now.is_head);
     }
     if (is_events) {
         call->ends_with_client = true;
@@ -147,7 +147,7 @@ void web_begin(struct web_call *call, const char *type)
 
 bool web_has_begun(const struct web_call *call)
 {
-    const struct web_client *self = (const void *) call;
+    const struct web_client *self = client_of(call);
     return self->now.writing != WRITING_NOTHING;
 }
 
@@ -163,13 +163,13 @@ void web_write(struct web_call *call, struct span bytes)
     if (!is_streaming(self) || bytes.size == 0) {
         return;
     }
-    conn_allow_records(self->conn, bytes.size);
+    conn_allow_records(self->gateway.conn, bytes.size);
     if (self->now.is_old) {
         send_bytes(self, bytes);
         return;
     }
     (void) snprintf(size, sizeof(size), "%zx\r\n", bytes.size);
-    conn_send(self->conn, (struct span[]){span_of(size), bytes, span_of("\r\n")}, 3, NULL);
+    conn_send(self->gateway.conn, (struct span[]){span_of(size), bytes, span_of("\r\n")}, 3, NULL);
 }
 
 void web_end(struct web_call *call)
@@ -178,7 +178,7 @@ void web_end(struct web_call *call)
     if (is_streaming(self)) {
         web_response_done(self);
         if (self->now.is_old) {
-            conn_end_means_whole(self->conn, true);
+            conn_end_means_whole(self->gateway.conn, true);
         } else {
             send_bytes(self, span_of("0\r\n\r\n"));
         }
@@ -188,11 +188,11 @@ void web_end(struct web_call *call)
 bool web_has_room(struct web_call *call)
 {
     struct web_client *self = client_of(call);
-    if (conn_outbound_bytes(self->conn) < WEB_OUTPUT_BYTES) {
+    if (conn_outbound_bytes(self->gateway.conn) < WEB_OUTPUT_BYTES) {
         return true;
     }
     self->now.wants_room = true;
-    conn_want_room_below(self->conn, WEB_OUTPUT_BYTES);
+    conn_want_room_below(self->gateway.conn, WEB_OUTPUT_BYTES);
     return false;
 }
 
@@ -215,12 +215,12 @@ struct session *web_upgrade(struct web_call *call, const struct conn_protocol *p
     struct web_client *self = client_of(call);
     web_response_done(self);
     web_send_head(self, HTTP_STATUS_SWITCHING_PROTOCOLS, NULL, "");
-    if (conn_state(self->conn) >= CONN_CLOSING) {
+    if (conn_state(self->gateway.conn) >= CONN_CLOSING) {
         return NULL;
     }
     self->is_upgraded = true;
     call->session->outlet = outlet;
     call->session->outlet_ud = ud;
-    conn_use_protocol(self->conn, protocol, ud);
+    conn_use_protocol(self->gateway.conn, protocol, ud);
     return call->session;
 }

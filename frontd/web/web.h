@@ -2,7 +2,7 @@
  * A route turns the request into frames of client.proto (web_ask), and their answers into the
  * response. The frames go to an ordinary session, so roles, rules, quotas and the audit log apply.
  *
- *     static void on_answer(struct web_call *call, const struct web_answer *answer)
+ *     static void on_answer(struct web_call *call, const struct gateway_answer *answer)
  *     {
  *         web_respond(call, 200, WEB_JSON, ...);
  *     }
@@ -12,7 +12,7 @@
  *         static const struct web_events events = {.on_answer = on_answer};
  *         call->events = &events;
  *         ... pb_append_bytes(&body, DESCRIBE__NAME, span_of(web_param(call, "stream")));
- *         web_ask(call, 0, RAILGUN__FRAME__BODY_DESCRIBE, buf_span(&body));
+ *         web_ask(call, 0, BODY(DESCRIBE), buf_span(&body));
  *     }
  *
  *     static const struct web_route routes[] = {
@@ -38,7 +38,7 @@
 #include "common/base/payload.h"
 #include "common/base/span.h"
 
-#include "frontd/session/session.h"
+#include "frontd/gateway/gateway.h"
 
 #define WEB_JSON       "application/json"
 #define WEB_JSON_LINES "application/x-ndjson"
@@ -51,21 +51,12 @@
 
 struct web_call;
 
-/* What the session has sent: an answer, a delivery or an event. Valid during the callback. */
-struct web_answer {
-    uint32_t channel;
-    uint64_t corr; /* as web_ask returned it; 0: it answers nothing */
-    uint32_t type; /* RAILGUN__FRAME__BODY_... */
-    struct span body;
-    struct span batch; /* field 15 of Deliver, ReadOk and Result, which `body` then lacks */
-};
-
 /* Each may be NULL. */
 struct web_events {
     /* Also gets GoAway: then answer soon. Event streams end by themselves. */
-    void (*on_answer)(struct web_call *call, const struct web_answer *answer);
+    void (*on_answer)(struct web_call *call, const struct gateway_answer *answer);
     /* An Error message, also one that ends the connection. NULL: web_fail_with. */
-    void (*on_error)(struct web_call *call, const struct web_answer *answer);
+    void (*on_error)(struct web_call *call, const struct gateway_answer *answer);
     /* WEB_BODY_IN_PIECES: the next piece of the body, which is empty after the last one. */
     void (*on_body)(struct web_call *call, struct span piece);
     /* After web_has_room has returned false: there is room again. */
@@ -148,11 +139,13 @@ bool web_keep_body(struct web_call *call, size_t bytes);
 
 /* --- the session --- */
 
-/* Queue a frame for the session. `type` is RAILGUN__FRAME__BODY_.... Returns its corr. */
-uint64_t web_ask(struct web_call *call, uint32_t channel, uint32_t type, struct span body);
+/* Queue a frame for the session. `type` is BODY(...). */
+void web_ask(struct web_call *call, uint32_t channel, uint32_t type, struct span body);
 /* Like web_ask, for a body in two parts. */
-uint64_t web_ask_parts(struct web_call *call, uint32_t channel, uint32_t type, struct span first,
-                       struct span second);
+void web_ask_parts(struct web_call *call, uint32_t channel, uint32_t type, struct span first,
+                   struct span second);
+/* Set the call's events, and let `ud` be zeroed memory that is freed after on_end. Returns `ud`. */
+void *web_use_state(struct web_call *call, const struct web_events *events, size_t size);
 
 /* --- the response --- */
 

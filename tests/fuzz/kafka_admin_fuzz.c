@@ -276,7 +276,7 @@ static void call_run(struct fake_call *self, kafka_step_fn *step, int error)
         for (size_t at = 0; at < self->asks.size; at += sizeof(struct ask)) {
             struct ask ask;
             memcpy(&ask, self->asks.data + at, sizeof(ask));
-            const struct kafka_answer answer = {
+            const struct gateway_answer answer = {
                 .error = error, .body = span_make(offsets, ask.is_read ? sizeof(offsets) : 0)};
             ask.answer(&self->open.call, ask.ud, &answer);
         }

@@ -331,7 +331,7 @@ static void event_step(size_t index)
         event.client->call.is_catalog_confirmed = !is_lost;
     } else if (event.client != NULL) {
         event.answer(&event.client->call, event.ud,
-                     &(struct kafka_answer){.body = buf_span(&event.bytes)});
+                     &(struct gateway_answer){.body = buf_span(&event.bytes)});
     }
     if (event.client != NULL) {
         event.client->awaited--;

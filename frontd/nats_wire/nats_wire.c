@@ -1,5 +1,5 @@
 /* nats_wire: see the header. Must never trust a length in the input. */
-#include "frontd/gateway/nats_wire.h"
+#include "frontd/nats_wire/nats_wire.h"
 
 #include "common/base/err.h"
 #include "common/base/json_reader.h"

@@ -1,0 +1,202 @@
+/* call: a request as a chain of frames, and the answers to the client. Owns the open calls. */
+#include "frontd/jetstream/member.h"
+
+#include "common/base/err.h"
+#include "common/base/json.h"
+#include "common/base/mem.h"
+#include "common/base/str.h"
+
+/* --- frames and calls --- */
+
+static void pause_end(struct wheel_timer *timer, void *ud)
+{
+    const struct jet_call *call = ud;
+    (void) timer;
+    gateway_deliver(call->jet->client, &(struct gateway_answer){.corr = call->corr});
+}
+
+static void on_answer(struct gateway_call *inner, void *note, const struct gateway_answer *answer)
+{
+    struct jet_call *call = (struct jet_call *) inner;
+    struct jet *jet = call->jet;
+    (void) note;
+    call->done(call, answer);
+    jet_call_leave(call);
+    if (!list_is_empty(&jet->acking)) {
+        gateway_wake(jet->client);
+    }
+}
+
+struct jet_call *jet_call_new(struct jet *jet, struct span reply)
+{
+    struct jet_call *call = MEM_NEW(struct jet_call);
+    gateway_call_begin(&call->inner, jet->client, on_answer);
+    call->jet = jet;
+    list_init(&call->link);
+    wheel_timer_init(&call->timer, pause_end, call);
+    buf_append(&call->reply, reply);
+    return call;
+}
+
+void jet_call_leave(struct jet_call *call)
+{
+    if (!list_is_empty(&call->inner.frames)) {
+        return;
+    }
+    struct jet_member *member = hash64_get(call->jet->channels, call->channel);
+    if (member != NULL && member->is_new) {
+        member->is_new = false;
+        jet_member_wake(member);
+    }
+    struct buf *bufs[] = {&call->reply,     &call->stream,       &call->group,
+                          &call->items,     &call->data,         &call->info,
+                          &call->scan.read, &call->scan.offsets, &call->spec};
+    for (size_t i = 0; i < sizeof(bufs) / sizeof(bufs[0]); i++) {
+        buf_release(bufs[i]);
+    }
+    list_remove(&call->link);
+    wheel_cancel(loop_wheel(call->jet->frontd->loop), &call->timer);
+    gateway_call_end(&call->inner);
+    mem_free(call);
+}
+
+void jet_ask(struct jet_call *call, uint32_t channel, uint32_t type, struct span body,
+             jet_done_fn *done)
+{
+    call->done = done;
+    (void) gateway_ask(&call->inner, channel, 0, type, body);
+}
+
+void jet_ask_own(struct jet_call *call, uint32_t type, struct span body, jet_done_fn *done)
+{
+    call->done = done;
+    (void) gateway_ask(&call->inner, 0, SESSION_CORR_OWN, type, body);
+}
+
+void jet_pause(struct jet_call *call, uint64_t ms, jet_done_fn *done)
+{
+    call->done = done;
+    call->corr = gateway_expect(&call->inner, 0)->corr;
+    loop_timer_start(call->jet->frontd->loop, &call->timer, ms);
+}
+
+/* --- answers --- */
+
+void jet_send(struct jet *self, struct span to, struct span payload)
+{
+    struct nats_message message = {.subject = to, .payload = payload};
+    if (to.size != 0) {
+        (void) self->host->send(self->client, to, &message);
+    }
+}
+
+void jet_send_status(struct jet *self, struct span to, const char *status)
+{
+    LOCAL_BUF(headers);
+    buf_printf(&headers, "NATS/1.0 %s\r\n\r\n", status);
+    struct nats_message message = {.subject = to, .headers = buf_span(&headers)};
+    if (to.size != 0) {
+        (void) self->host->send(self->client, to, &message);
+    }
+}
+
+void jet_send_error(struct jet *self, struct span to, enum jet_code code, const char *text)
+{
+    LOCAL_BUF(out);
+    if ((code == JET_NO_STREAM || code == JET_NO_CONSUMER) &&
+        self->host->is_isolated(self->client)) {
+        code = JET_UNAVAILABLE;
+        text = "this node is cut off or outdated, and does not know the name";
+    }
+    bool is_missing = code == JET_NO_STREAM || code == JET_NO_CONSUMER || code == JET_NO_MESSAGE;
+    int status = code == JET_UNAVAILABLE ? 503 : 400;
+    buf_printf(&out, "{\"error\":{\"code\":%d,\"err_code\":%d,\"description\":",
+               is_missing ? 404 : status, (int) code);
+    json_string(&out, span_of(text));
+    buf_append_text(&out, "}}");
+    jet_send(self, to, buf_span(&out));
+}
+
+void jet_send_failure(struct jet *self, struct span to, int error, struct span detail)
+{
+    const struct err_info *info = err_find(error);
+    enum jet_code code =
+        info != NULL && info->class_ == ERR_CLASS_REJECT ? JET_BAD_REQUEST : JET_UNAVAILABLE;
+    LOCAL_BUF(text);
+    gateway_error_text(&text, error, detail);
+    if (error == ERR_BAD_CONFIG || error == ERR_IMMUTABLE) {
+        code = strstr(buf_text(&text), "overlap") != NULL ? JET_OVERLAP : JET_REFUSED;
+    }
+    if (error == ERR_NOT_FOUND || error == ERR_ENSURE_FIRST || error == ERR_STREAM_DELETED) {
+        jet_send_error(self, to, JET_NO_STREAM, "stream not found");
+    } else {
+        jet_send_error(self, to, error == ERR_TOO_LARGE ? JET_TOO_LARGE : code, buf_text(&text));
+    }
+}
+
+void jet_refuse(struct jet_call *call, enum jet_code code, const char *text)
+{
+    jet_send_error(call->jet, buf_span(&call->reply), code, text);
+}
+
+bool jet_has_failed(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (answer->error == ERR_NOT_FOUND && call->group.size != 0 &&
+        jet_find_stream(call->jet, buf_span(&call->stream)) != NULL) {
+        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+    } else if (answer->error != 0) {
+        jet_send_failure(call->jet, buf_span(&call->reply), answer->error, answer->detail);
+    }
+    return answer->error != 0;
+}
+
+bool jet_request_read(struct jet_call *call, struct jet_object *request, struct span json,
+                      const char *names)
+{
+    LOCAL_BUF(problem);
+    bool is_valid = jet_object_read(request, json);
+    if (!is_valid) {
+        jet_refuse(call, JET_BAD_REQUEST, "invalid JSON");
+    } else if (!jet_object_has_only(request, names, &problem)) {
+        jet_refuse(call, JET_REFUSED, buf_text(&problem));
+        is_valid = false;
+    }
+    return is_valid;
+}
+
+void jet_info_done(struct jet_call *call)
+{
+    struct span rest = span_make(call->items.data, call->items.size);
+    struct span name = rest.size != 0 ? str_take(&rest, ' ') : rest;
+    bool is_first = call->data.size != 0 && strchr("[,", call->data.data[call->data.size - 1]);
+    if (name.size != 0) {
+        struct buf *next = call->lists_groups ? &call->group : &call->stream;
+        buf_reset(next);
+        buf_append(next, name);
+        buf_consume(&call->items, call->items.size - rest.size);
+        buf_append_text(&call->data, is_first ? "" : ",");
+        call->describe_item(call, (struct span){0});
+        return;
+    }
+    call->data.size -= call->data.size != 0 && call->data.data[call->data.size - 1] == ',';
+    buf_append_text(&call->data, call->describe_item != NULL ? "]}" : "");
+    call->data.size--; /* the closing brace */
+    buf_printf(&call->data, ",\"type\":\"io.nats.jetstream.api.v1.%s_response\"}", call->type);
+    jet_send(call->jet, buf_span(&call->reply), buf_span(&call->data));
+}
+
+void jet_deleted(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (!jet_has_failed(call, answer)) {
+        buf_append_text(&call->data, "{\"success\":true}");
+        jet_info_done(call);
+    }
+}
+
+void jet_consumer_describe(struct jet_call *call, jet_done_fn *done)
+{
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, describe, WITH(kind, RAILGUN__KIND__KIND_GROUP),
+               WITH(name, buf_span(&call->stream)), WITH(group, buf_span(&call->group)));
+    jet_ask(call, 0, BODY(DESCRIBE), buf_span(&body), done);
+}

@@ -1,0 +1,249 @@
+/* channel: opens and closes the channel of a member, and ends the member. See member.h. */
+#include "frontd/jetstream/member.h"
+
+#include <inttypes.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+
+#include "frontd/stream/channel.h"
+
+/* Acknowledgements that waited for the channel go before its first Pull. */
+enum { ACKS_FIRST_MS = 20 };
+
+/* Later frames of the channel are dropped. The group takes back what the client holds. */
+void jet_channel_close(struct jet_member *self, bool is_open)
+{
+    jet_returns_flush(self);
+    jet_acks_flush(self);
+    if (is_open && self->state != MEMBER_CLOSED) {
+        gateway_send(self->jet->client, self->channel, ++self->jet->client->corr, BODY(CANCEL),
+                     (struct span){0});
+    }
+    (void) hash64_remove(self->jet->channels, self->channel);
+    self->state = MEMBER_CLOSED;
+    self->channel = 0;
+    self->may_hold = false;
+    self->turn = TURN_UNKNOWN;
+    self->pull_corr = 0;
+    self->served = NULL;
+}
+
+/* A channel that has lost its leader is not left to attach by itself: it would drop the
+ * acknowledgements until then, and get their messages again. */
+bool jet_member_is_attached(struct jet_member *self)
+{
+    const struct channel *channel = session_find_channel(self->jet->session, self->channel);
+    if (self->state >= MEMBER_OPEN && (channel == NULL || channel->logd == NULL)) {
+        jet_channel_close(self, true);
+        jet_member_wake(self);
+    } else if (self->state >= MEMBER_OPEN && channel->attach_serial != self->attach_serial) {
+        self->attach_serial = channel->attach_serial;
+        self->may_have_more = true;
+        self->turn = TURN_UNKNOWN;
+    }
+    return self->state >= MEMBER_OPEN;
+}
+
+void jet_member_end(struct jet_member *self, const char *status)
+{
+    if (status != NULL && jet_now(self) < self->ack_by_ms) {
+        self->jet->refuses_ack = true;
+        gateway_wake(self->jet->client);
+    }
+    LIST_FOREACH (&self->pulls, node) {
+        jet_pull_end(self, LIST_ENTRY(node, struct jet_pull, link), status);
+    }
+    jet_channel_close(self, true);
+    (void) hash_remove(self->jet->members, buf_span(&self->key));
+    wheel_cancel(loop_wheel(self->jet->frontd->loop), &self->timer);
+    struct buf *bufs[] = {
+        &self->key,  &self->stream,          &self->group,         &self->spec,    &self->lasts,
+        &self->acks, &self->deliver_subject, &self->deliver_group, &self->backoff, &self->returns};
+    for (size_t i = 0; i < sizeof(bufs) / sizeof(bufs[0]); i++) {
+        buf_release(bufs[i]);
+    }
+    mem_free(self);
+}
+
+/* The channel has ended. Try again unless that cannot help. */
+void jet_channel_lost(struct jet_member *self, int error, struct span detail, bool is_open)
+{
+    const struct err_info *info = err_find(error);
+    LOCAL_BUF(status);
+    jet_channel_close(self, is_open);
+    if (error == ERR_NOT_FOUND || error == ERR_STREAM_DELETED || error == ERR_STREAM_CHANGED) {
+        jet_member_end(self, JET_DELETED);
+    } else if (self->is_new ||
+               (info != NULL && info->class_ == ERR_CLASS_REJECT && error != ERR_STALE_DELIVERY &&
+                error != ERR_FENCED && (error != ERR_QUOTA || !self->is_pushing))) {
+        buf_append_text(&status, "400 ");
+        gateway_error_text(&status, error, detail);
+        jet_member_end(self, buf_text(&status));
+    } else {
+        self->retry_ms = error != 0 ? jet_now(self) + JET_RETRY_MS : 0;
+        jet_member_wake(self);
+    }
+}
+
+/* --- attaching --- */
+
+static void spec_replace(struct jet_member *self, uint32_t number, struct span bytes)
+{
+    LOCAL_BUF(spec);
+    jet_spec_replace(&spec, buf_span(&self->spec), number, bytes);
+    jet_member_set_spec(self, buf_span(&spec));
+}
+
+static void start_at(struct jet_member *self, uint64_t offset)
+{
+    LOCAL_BUF(start);
+    VIEW_WRITE(&start, start, WITH(at, RAILGUN__START__AT__AT_OFFSET), WITH(offset, offset),
+               .allow_future = true);
+    spec_replace(self, GROUP_SPEC__START, buf_span(&start));
+}
+
+static void consume_ask(struct jet_call *call, struct jet_member *self, uint32_t channel,
+                        jet_done_fn *done)
+{
+    LOCAL_BUF(body);
+    LOCAL_BUF(name);
+    jet_copies_name(self, &name);
+    VIEW_WRITE(&body, consume, WITH(stream, buf_span(&self->stream)),
+               WITH(group, buf_span(&self->group)), .consumer = buf_span(&name),
+               .spec = self->is_new || self->is_in_memory ? buf_span(&self->spec) : span_of(""),
+               WITH(ephemeral, self->is_in_memory),
+               WITH(on_gap, RAILGUN__CONSUME__ON_GAP__GAP_FIRST), .takes_skips = true,
+               .counts_remaining = true);
+    jet_ask(call, channel, BODY(CONSUME), buf_span(&body), done);
+}
+
+/* The member that a step of attaching is for. Returns NULL if it has ended, or the step failed. */
+static struct jet_member *member_after(struct jet_call *call, const struct gateway_answer *answer)
+{
+    struct jet_member *self = hash64_get(call->jet->channels, call->channel);
+    if (jet_has_failed(call, answer) && self != NULL) {
+        jet_channel_lost(self, answer->error, answer->detail, true);
+    } else if (answer->error == 0 && self == NULL) {
+        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+    } else if (self != NULL && call->scan.offsets.size != 0) {
+        self->lasts = call->scan.offsets;
+        call->scan.offsets = (struct buf){0};
+    }
+    return answer->error == 0 ? self : NULL;
+}
+
+static void opened(struct jet_call *call, const struct gateway_answer *answer)
+{
+    struct jet_member *self = member_after(call, answer);
+    if (self == NULL) {
+        return;
+    }
+    self->state = MEMBER_OPEN;
+    self->retry_ms = self->ack_by_ms != 0 ? jet_now(self) + ACKS_FIRST_MS : 0;
+    self->ack_by_ms = 0;
+    if (self->is_new) {
+        jet_consumer_info(call, (struct span){0});
+    } else {
+        jet_member_wake(self);
+    }
+}
+
+static void attached(struct jet_call *call, const struct gateway_answer *answer)
+{
+    struct jet_member *self = member_after(call, answer);
+    struct consume_ok_view ok = consume_ok_view(answer->body);
+    uint64_t next = ok.floor + 1;
+    if (self == NULL) {
+        return;
+    }
+    const struct catalog_group *group =
+        jet_find_group(self->jet, buf_span(&self->stream), buf_span(&self->group));
+    if (self->is_in_memory) { /* "new" and "last" must not be resolved a second time */
+        start_at(self, next);
+    } else if (self->is_new && group != NULL) {
+        self->group_id = group->group_id;
+        if (!ok.created &&
+            !jet_config_equal(jet_group_config, group->name, buf_span(&self->spec), group->spec)) {
+            jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE); /* another connection was faster */
+            jet_member_end(self, NULL);
+            return;
+        }
+    }
+    if (self->sequence == 0) {
+        /* So an ordered client goes on after a reconnect, unless a gap tells of lost messages. */
+        self->sequence = ok.acked_total;
+    }
+    if (!self->is_new && next < self->until && self->lasts.size == 0) {
+        call->scan.keeps_offsets = true;
+        jet_scan(call, 0, self->settings.filter, true, opened);
+    } else {
+        opened(call, answer);
+    }
+}
+
+/* For a new consumer: the last record of each subject is known. */
+static void lasts_found(struct jet_call *call, const struct gateway_answer *answer)
+{
+    struct jet_member *self = member_after(call, answer);
+    LOCAL_BUF(labels);
+    uint64_t first = call->scan.end;
+    if (self == NULL) {
+        return;
+    }
+    if (self->lasts.size != 0) {
+        memcpy(&first, self->lasts.data, sizeof(first));
+    }
+    start_at(self, self->starts_at_last && call->scan.last != 0 ? call->scan.last : first);
+    if (self->is_last_per_subject) {
+        buf_append(&labels, self->settings.labels);
+        buf_printf(&labels, "\n" JET_LABEL_UNTIL "=%" PRIu64, call->scan.end);
+        spec_replace(self, GROUP_SPEC__LABELS, buf_span(&labels));
+    }
+    consume_ask(call, self, self->channel, attached);
+}
+
+static uint32_t channel_next(struct jet *jet)
+{
+    return JET_NUMBERS_FROM + ++jet->last_channel % JET_NUMBERS_FROM;
+}
+
+void jet_channel_open(struct jet_member *self, struct jet_call *call)
+{
+    if (self->is_in_memory && self->last_offset != 0) {
+        start_at(self, self->last_offset + 1);
+    }
+    struct span filter = self->settings.filter;
+    self->state = MEMBER_OPENING;
+    self->channel = call->channel = channel_next(self->jet);
+    (void) hash64_put(self->jet->channels, self->channel, self);
+    self->is_pushing = self->deliver_subject.size != 0 && (self->is_new || self->pull_count != 0);
+    if (self->is_new && (self->is_last_per_subject || (self->starts_at_last && filter.size != 0))) {
+        call->scan.keeps_offsets = self->is_last_per_subject;
+        jet_scan(call, 0, filter, true, lasts_found);
+    } else {
+        consume_ask(call, self, self->channel, attached);
+    }
+}
+
+/* Even a refusal waits for the group, because clients then ask for its settings. */
+static void created_too(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (jet_has_failed(call, answer)) {
+        return;
+    }
+    gateway_send(call->jet->client, call->channel, ++call->jet->client->corr, BODY(CANCEL),
+                 (struct span){0});
+    if (jet_config_equal(jet_group_config, buf_span(&call->group), buf_span(&call->spec),
+                         consume_ok_view(answer->body).spec)) {
+        jet_consumer_info(call, (struct span){0});
+    } else {
+        jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE);
+    }
+}
+
+void jet_member_create_too(struct jet_call *call, struct jet_member *member)
+{
+    call->channel = channel_next(call->jet);
+    consume_ask(call, member, call->channel, created_too);
+}

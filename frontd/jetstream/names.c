@@ -1,0 +1,66 @@
+/* names: the names of streams and consumers, native and as shown, and what has such a name. */
+#include "frontd/jetstream/private.h"
+
+static void append_replacing(struct buf *out, struct span name, uint8_t from, uint8_t to)
+{
+    for (size_t i = 0; i < name.size; i++) {
+        buf_append_byte(out, name.data[i] == from ? to : name.data[i]);
+    }
+}
+
+void jet_stream_name(struct buf *out, struct span shown)
+{
+    append_replacing(out, shown, '~', '.');
+}
+
+void jet_group_name(struct buf *out, struct span shown)
+{
+    LOCAL_BUF(name);
+    append_replacing(&name, shown, '~', '.');
+    if (name.size != 0) {
+        foreign_name_encode(out, buf_span(&name));
+    }
+}
+
+void jet_show_name(struct buf *out, struct span name, bool is_group)
+{
+    LOCAL_BUF(given);
+    if (is_group) {
+        foreign_name_decode(&given, name);
+    }
+    append_replacing(out, is_group ? buf_span(&given) : name, '.', '~');
+}
+
+const struct catalog_stream *jet_find_stream(const struct jet *self, struct span name)
+{
+    return catalog_find_stream(self->frontd->catalog, self->session->namespace_, name);
+}
+
+const struct catalog_group *jet_find_group(const struct jet *self, struct span stream,
+                                           struct span name)
+{
+    const struct catalog_stream *found = jet_find_stream(self, stream);
+    return found != NULL ? catalog_find_group(self->frontd->catalog, found, name) : NULL;
+}
+
+void jet_key_append(struct buf *out, struct span stream, struct span group)
+{
+    jet_show_name(out, stream, false);
+    buf_append_byte(out, '.');
+    size_t size = out->size;
+    jet_show_name(out, group, true);
+    for (size_t i = size; i < out->size; i++) {
+        if (out->data[i] <= ' ') { /* such a name cannot be a word of a subject */
+            out->size = size;
+            buf_append(out, group);
+            return;
+        }
+    }
+}
+
+struct jet_member *jet_member_find(struct jet *jet, struct span stream, struct span group)
+{
+    LOCAL_BUF(key);
+    jet_key_append(&key, stream, group);
+    return hash_get(jet->members, buf_span(&key));
+}

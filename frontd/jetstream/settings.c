@@ -1,0 +1,65 @@
+/* settings: what a member knows about its group. It follows the catalogue. */
+#include "frontd/jetstream/member.h"
+
+#include "common/base/clock.h"
+#include "common/base/minmax.h"
+#include "common/base/str.h"
+
+enum { MEMBER_PULLS_MAX = 1024 }; /* each request walks them */
+
+void jet_member_set_spec(struct jet_member *self, struct span spec)
+{
+    LOCAL_OBJECT(config);
+    LOCAL_BUF(json);
+    buf_reset(&self->spec);
+    buf_append(&self->spec, spec);
+    self->settings = group_spec_view(buf_span(&self->spec));
+    jet_group_config(&json, buf_span(&self->group), spec);
+    (void) jet_object_read(&config, buf_span(&json));
+    struct span policy = jet_text(&config, "ack_policy");
+    self->policy = span_is(policy, "none")  ? ACK_NONE
+                   : span_is(policy, "all") ? ACK_ALL
+                                            : ACK_EXPLICIT;
+    buf_reset(&self->deliver_subject);
+    buf_append(&self->deliver_subject, jet_text(&config, "deliver_subject"));
+    buf_reset(&self->deliver_group);
+    buf_append(&self->deliver_group, jet_text(&config, "deliver_group"));
+    buf_reset(&self->backoff);
+    if (self->settings.mode == RAILGUN__GROUP_SPEC__MODE__MODE_SHARED) {
+        buf_append(&self->backoff, jet_json(&config, "backoff"));
+    }
+    self->paused_until_us = jet_time_read(jet_text(&config, "pause_until"));
+    self->heartbeat_ms = jet_ms(&config, "idle_heartbeat");
+    self->max_deliver = jet_number(&config, "max_deliver");
+    self->max_waiting = min_u64(jet_number(&config, "max_waiting") - 1, MEMBER_PULLS_MAX - 1) + 1;
+    self->max_batch = jet_number(&config, "max_batch");
+    self->max_expires_ms = jet_ms(&config, "max_expires");
+    self->max_bytes = jet_number(&config, "max_bytes");
+    self->has_flow_control = jet_flag(&config, "flow_control");
+    self->is_headers_only = jet_flag(&config, "headers_only");
+    self->starts_at_last = span_is(jet_text(&config, "deliver_policy"), "last");
+    self->is_last_per_subject = span_is(jet_text(&config, "deliver_policy"), "last_per_subject");
+    (void) str_to_u64(jet_label(self->settings.labels, JET_LABEL_UNTIL), &self->until);
+}
+
+bool jet_member_is_current(struct jet_member *self)
+{
+    const struct catalog_group *group =
+        jet_find_group(self->jet, buf_span(&self->stream), buf_span(&self->group));
+    if (self->is_in_memory || self->is_new) {
+        return true;
+    }
+    if (group == NULL || group->group_id != self->group_id) {
+        return false;
+    }
+    if (!span_equal(group->spec, buf_span(&self->spec))) {
+        jet_member_set_spec(self, group->spec);
+    }
+    return true;
+}
+
+uint64_t jet_member_pause_ms(const struct jet_member *self)
+{
+    uint64_t now_us = self->paused_until_us != 0 ? timesource_real_us(timesource_system()) : 0;
+    return self->paused_until_us > now_us ? (self->paused_until_us - now_us) / 1000 + 1 : 0;
+}
