@@ -9,7 +9,6 @@
 
 #include "common/base/err.h"
 #include "common/base/json.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/show/record_json.h"
@@ -163,7 +162,6 @@ static void publish_end(struct web_call *call)
     buf_release(&self->next);
     buf_release(&self->numbers);
     buf_release(&self->open_numbers);
-    mem_free(self);
 }
 
 /* --- one record --- */
@@ -230,20 +228,17 @@ static void one_answer(struct web_call *call, const struct gateway_answer *answe
 {
     struct publish *self = call->ud;
     struct buf *out = &self->message;
-    struct span duplicate = {0};
-    uint64_t offset = 0;
-    uint64_t ts_us = 0;
     if (answer->type != BODY(PUBLISH_OK)) {
         return;
     }
-    /* logd's messages are well-formed */
-    (void) PB_READ(answer->body, PB_TO(PUBLISH_OK__BASE_OFFSET, &offset),
-                   PB_TO(PUBLISH_OK__TS_US, &ts_us), PB_TO(PUBLISH_OK__EXCEPTIONS, &duplicate));
-    (void) PB_READ(duplicate, PB_TO(RECORD_RESULT__OFFSET, &offset),
-                   PB_TO(RECORD_RESULT__TS_US, &ts_us));
-    record_json_begin(out, offset, ts_us);
-    buf_append_text(out,
-                    duplicate.size != 0 ? "\"duplicate\": true}\n" : "\"duplicate\": false}\n");
+    struct publish_ok_view ok = publish_ok_view(answer->body);
+    VIEW_EACH (record_result, original, ok.exceptions) {
+        ok.base_offset = original.has_offset ? original.offset : ok.base_offset;
+        ok.ts_us = original.has_ts_us ? original.ts_us : ok.ts_us;
+    }
+    record_json_begin(out, ok.base_offset, ok.ts_us);
+    buf_append_text(out, ok.exceptions.count != 0 ? "\"duplicate\": true}\n"
+                                                  : "\"duplicate\": false}\n");
     web_respond(call, 200, WEB_JSON, buf_span(out));
 }
 
@@ -385,14 +380,14 @@ static void lines_body(struct web_call *call, struct span piece)
     lines_go_on(self);
 }
 
-static void count_stored(struct publish *self, struct span ok)
+static void count_stored(struct publish *self, struct publish_ok_view ok)
 {
-    uint64_t base = publish_ok_view(ok).base_offset;
-    uint64_t count = publish_ok_view(ok).count;
+    uint64_t base = ok.base_offset;
+    uint64_t count = ok.count;
     uint64_t next = count != 0 ? base + count : 0;
-    for (struct span duplicate; pb_next_bytes(&ok, PUBLISH_OK__EXCEPTIONS, &duplicate);) {
+    VIEW_EACH (record_result, duplicate, ok.exceptions) {
         self->duplicates++;
-        next = max_u64(next, record_result_view(duplicate).offset + 1);
+        next = max_u64(next, duplicate.offset + 1);
     }
     if (count != 0) {
         self->first_offset = self->records == 0 ? base : self->first_offset;
@@ -416,7 +411,7 @@ static void lines_answer(struct web_call *call, const struct gateway_answer *ans
 {
     struct publish *self = call->ud;
     if (answer->type == BODY(PUBLISH_OK)) {
-        count_stored(self, answer->body);
+        count_stored(self, publish_ok_view(answer->body));
         pin_stream(self);
     }
     if (answer->corr != 0) {
@@ -429,10 +424,9 @@ static void lines_answer(struct web_call *call, const struct gateway_answer *ans
 static void lines_error(struct web_call *call, const struct gateway_answer *answer)
 {
     struct publish *self = call->ud;
-    uint64_t record = UINT64_MAX;
-    uint64_t code = 0;
-    (void) PB_READ(answer->body, PB_TO(ERROR__CODE, &code), PB_TO(ERROR__RECORD, &record));
-    if (answer->corr != 0 && code != (uint64_t) -ERR_TIMEOUT) {
+    struct error_view refusal = error_view(answer->body);
+    uint64_t record = refusal.has_record ? refusal.record : UINT64_MAX;
+    if (answer->corr != 0 && answer->error != ERR_TIMEOUT) {
         self->sent_lines = self->stored_lines; /* the batch is not stored */
     }
     self->lines.bad_line = 0;
@@ -444,7 +438,7 @@ static void lines_error(struct web_call *call, const struct gateway_answer *answ
     buf_append(&error, answer->body);
     if (self->stored_lines != 0) { /* the detail may say that nothing was stored */
         struct span detail = answer->detail;
-        const struct err_info *info = err_find((int) code);
+        const struct err_info *info = err_find(answer->error);
         size_t begin = pb_begin(&error, ERROR__DETAIL); /* the last one counts */
         buf_printf(&error, "the first %" PRIu64 " lines are stored. As to the next batch: ",
                    self->stored_lines);
@@ -476,11 +470,10 @@ static void publish(struct web_call *call)
         .on_problem = lines_problem,
         .on_end = publish_end,
     };
-    struct publish *self = MEM_NEW(struct publish);
+    struct publish *self =
+        web_use_state(call, api_is_json_lines(call) ? &lines : &one, sizeof(*self));
     self->call = call;
     wheel_timer_init(&self->timer, lines_linger, self);
-    call->ud = self;
-    call->events = api_is_json_lines(call) ? &lines : &one;
     if (!read_conditions(self) || !api_key_and_headers(call, &self->key, &self->headers)) {
         return;
     }

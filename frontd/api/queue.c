@@ -6,7 +6,6 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/text.h"
 #include "common/show/record_json.h"
@@ -39,7 +38,7 @@ struct fetch {
     struct wheel_timer timer;
     uint64_t until_ms; /* the end of `wait` */
     uint64_t lease_ms;
-    struct buf deliveries; /* for each Deliver, the fields 1: the message, and 2: its batch */
+    struct buf deliveries; /* for each Deliver, two sizes, the message, and its batch */
     bool is_attached;
     bool is_due; /* leave as soon as it is attached */
     bool is_leaving;
@@ -50,13 +49,12 @@ struct fetch {
 static void fetch_leave(struct web_call *call)
 {
     struct fetch *self = call->ud;
-    struct buf cancel = {0};
+    LOCAL_BUF(cancel);
     self->is_due = true;
     if (self->is_attached && !self->is_leaving) {
         self->is_leaving = true;
         VIEW_WRITE(&cancel, cancel, .lease = true, WITH(lease_ms, self->lease_ms));
         web_ask(call, CHANNEL, BODY(CANCEL), buf_span(&cancel));
-        buf_release(&cancel);
     }
 }
 
@@ -118,8 +116,7 @@ static void fetch_respond(struct web_call *call, struct span cancel_ok)
     const struct fetch *self = call->ud;
     struct span lease = cancel_ok_view(cancel_ok).lease;
     struct span rest = buf_span(&self->deliveries);
-    struct span meta;
-    struct span batch;
+    size_t sizes[2];
     struct receipt receipt;
     LOCAL_BUF(out);
     if (cancel_ok.size == 0) {
@@ -128,8 +125,12 @@ static void fetch_respond(struct web_call *call, struct span cancel_ok)
     }
     buf_append_text(&out, "{\"messages\": [");
     /* without a lease, the group has taken the messages back */
-    while (lease.size == sizeof(receipt.lease) && pb_next_bytes(&rest, 1, &meta) &&
-           pb_next_bytes(&rest, 2, &batch)) {
+    while (lease.size == sizeof(receipt.lease) && rest.size != 0) {
+        memcpy(sizes, rest.data, sizeof(sizes));
+        struct span meta = span_make(rest.data + sizeof(sizes), sizes[0]);
+        struct span batch = span_make(meta.data + meta.size, sizes[1]);
+        rest =
+            span_make(batch.data + batch.size, rest.size - sizeof(sizes) - meta.size - batch.size);
         LOCAL_MESSAGE(Railgun__Deliver, deliver);
         memcpy(receipt.lease, lease.data, lease.size);
         if (SCAN_UNPACK(meta, railgun__deliver, &deliver) == 0) { /* frontd has checked it */
@@ -159,6 +160,7 @@ static void fetch_answer(struct web_call *call, const struct gateway_answer *ans
 {
     struct fetch *self = call->ud;
     struct span body = answer->body;
+    const size_t sizes[] = {body.size, answer->batch.size};
     switch (answer->type) {
     case BODY(CONSUME_OK):
         self->is_attached = true;
@@ -170,8 +172,9 @@ static void fetch_answer(struct web_call *call, const struct gateway_answer *ans
                              : DELIVERY_MS);
         break;
     case BODY(DELIVER):
-        pb_append_bytes(&self->deliveries, 1, body);
-        pb_append_bytes(&self->deliveries, 2, answer->batch);
+        buf_append(&self->deliveries, span_make(sizes, sizeof(sizes)));
+        buf_append(&self->deliveries, body);
+        buf_append(&self->deliveries, answer->batch);
         fetch_leave(call);
         break;
     case BODY(GO_AWAY):
@@ -202,7 +205,6 @@ static void fetch_end(struct web_call *call)
     struct fetch *self = call->ud;
     wheel_cancel(loop_wheel(call->frontd->loop), &self->timer);
     buf_release(&self->deliveries);
-    mem_free(self);
 }
 
 static void fetch(struct web_call *call)
@@ -225,21 +227,17 @@ static void fetch(struct web_call *call)
         web_fail(call, ERR_BAD_REQUEST, "a fetch has no body: limit, wait and lease go in the URL");
         return;
     }
-    struct fetch *self = MEM_NEW(struct fetch);
-    struct buf consume = {0};
+    struct fetch *self = web_use_state(call, &events, sizeof(*self));
+    LOCAL_BUF(consume);
     self->until_ms = loop_now_ms(call->frontd->loop) + wait_ms;
     self->lease_ms = lease_ms;
     wheel_timer_init(&self->timer, fetch_fire, call);
-    call->ud = self;
-    call->events = &events;
     call->ends_with_client = wait_ms != 0;
     VIEW_WRITE(&consume, consume, WITH(stream, span_of(web_param(call, "stream"))),
                WITH(group, span_of(web_param(call, "group"))),
-               WITH(consumer, span_of(name != NULL ? name : "http")), .takes_skips = true);
-    VIEW_WRITE(&consume, consume,
+               WITH(consumer, span_of(name != NULL ? name : "http")), .takes_skips = true,
                WITH_MESSAGE(credit, credit, WITH(messages, limit), WITH(bytes, FETCH_BYTES)));
     web_ask(call, CHANNEL, BODY(CONSUME), buf_span(&consume));
-    buf_release(&consume);
 }
 
 /* --- ack, nack and extend --- */
@@ -262,7 +260,6 @@ static void settle_answer(struct web_call *call, const struct gateway_answer *an
     }
     if (SCAN_UNPACK(answer->body, railgun__settle_ok, &ok) != 0 ||
         ok->n_codes != self->receipts.size / sizeof(*receipts)) {
-        SCAN_FREE(&ok);
         web_fail(call, ERR_INTERNAL, "logd has sent a malformed answer");
         return;
     }
@@ -305,7 +302,6 @@ static void settle_end(struct web_call *call)
     struct settling *self = call->ud;
     buf_release(&self->receipts);
     buf_release(&self->members);
-    mem_free(self);
 }
 
 /* `time` names the parameter for Settle.ms. */
@@ -313,12 +309,10 @@ static void settle(struct web_call *call, Railgun__Settle__Op op, const char *ti
 {
     static const struct web_events events = {
         .on_answer = settle_answer, .on_problem = settle_problem, .on_end = settle_end};
-    struct settling *self = MEM_NEW(struct settling);
+    struct settling *self = web_use_state(call, &events, sizeof(*self));
     const char *reason = web_param(call, "reason");
     LOCAL_BUF(body);
     uint64_t ms = UINT64_MAX;
-    call->ud = self;
-    call->events = &events;
     const char *problem = receipts_read(call->body, &self->receipts);
     if (problem != NULL) {
         buf_printf(&body, "the body must be {\"receipts\": [...]}, or a receipt on each line: %s",
@@ -367,20 +361,14 @@ static void commit_answer(struct web_call *call, const struct gateway_answer *an
     }
 }
 
-static void commit_end(struct web_call *call)
-{
-    mem_free(call->ud);
-}
-
 static void commit(struct web_call *call)
 {
-    static const struct web_events events = {.on_answer = commit_answer, .on_end = commit_end};
-    struct buf txn = {0};
-    call->ud = MEM_NEW(struct commit_counts);
-    call->events = &events;
+    static const struct web_events events = {.on_answer = commit_answer};
+    LOCAL_BUF(txn);
+    struct commit_counts *counts = web_use_state(call, &events, sizeof(*counts));
     VIEW_WRITE(&txn, txn, WITH(stream, span_of(web_param(call, "stream"))),
                WITH(group, span_of(web_param(call, "group"))));
-    const char *problem = commit_read(call->body, &txn, call->ud);
+    const char *problem = commit_read(call->body, &txn, counts);
     if (problem != NULL) {
         buf_reset(&txn);
         buf_printf(&txn,
@@ -391,7 +379,6 @@ static void commit(struct web_call *call)
     } else {
         web_ask(call, 0, BODY(TXN), buf_span(&txn));
     }
-    buf_release(&txn);
 }
 
 static const struct web_route routes[] = {

@@ -20,7 +20,6 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/hot.h"
 #include "common/wire/pb.h"
 
 #include "frontd/stream/crowd.h"
@@ -79,25 +78,10 @@ struct reader {
     uint64_t told_ms; /* when there was last an ID without an event */
 };
 
-struct page {
-    uint64_t base;
-    uint64_t count;
-    uint64_t next;
-    uint64_t end; /* of the stream */
-    struct span stream_id;
-    struct span skips;
-    struct span meta;
-    struct span batch;
-};
-
-static struct page page_of(struct span meta, struct span batch)
+static struct read_ok_view page_of(struct span meta, struct span batch)
 {
-    struct page page = {.meta = meta, .batch = batch};
-    /* logd's messages are well-formed */
-    (void) PB_READ(meta, PB_TO(READ_OK__BASE_OFFSET, &page.base),
-                   PB_TO(READ_OK__COUNT, &page.count), PB_TO(READ_OK__NEXT_OFFSET, &page.next),
-                   PB_TO(READ_OK__END_OFFSET, &page.end), PB_TO(READ_OK__SKIPS, &page.skips),
-                   PB_TO(READ_OK__STREAM_ID, &page.stream_id));
+    struct read_ok_view page = read_ok_view(meta);
+    page.batch = batch;
     return page;
 }
 
@@ -107,26 +91,27 @@ static bool is_by_key(const struct reader *self)
 }
 
 /* Write the records of the page that the reader wants, and move the reader behind them. */
-static void page_write(const struct page *page, struct reader *reader, struct buf *out)
+static void page_write(const struct read_ok_view *page, struct reader *reader, struct buf *out)
 {
     const struct uuid *events_of = reader->is_events ? &reader->at.stream_id : NULL;
     struct span key = span_of(reader->key != NULL ? reader->key : "");
-    struct span skips = page->skips;
-    uint64_t offset = page->base;
-    struct span marks = page->meta;
+    struct view_list skips = page->skips;
+    uint64_t offset = page->base_offset;
+    struct view_list marks = page->times;
     struct span batch = page->batch;
     struct span mark;
     struct batch_record record;
     char id[UUID_TEXT_SIZE];
     uint64_t ts_us = 0;
-    bool has_mark = pb_next_bytes(&marks, READ_OK__TIMES, &mark);
+    bool has_mark = view_next_bytes(&marks, &mark);
     uint64_t after = has_mark ? time_mark_view(mark).after : 0;
     buf_reset(out);
     if (events_of != NULL) {
         uuid_format(events_of, id);
     }
     for (uint64_t i = 0; i < page->count && batch_next(&batch, &record) == 1; i++, offset++) {
-        offset += skips.size != 0 ? hot_skip_take(&skips) : 0;
+        uint64_t skip = 0;
+        offset += skips.count != 0 && view_next_number(&skips, &skip) ? skip : 0;
         if (reader->left == 0 || offset >= reader->end) {
             reader->at.offset = min_u64(offset, reader->end);
             return;
@@ -138,8 +123,8 @@ static void page_write(const struct page *page, struct reader *reader, struct bu
         reader->left--;
         reader->told = offset + 1;
         while (has_mark && after <= i) {
-            (void) PB_READ(mark, PB_TO(TIME_MARK__TS_US, &ts_us));
-            has_mark = pb_next_bytes(&marks, READ_OK__TIMES, &mark);
+            ts_us = time_mark_view(mark).ts_us;
+            has_mark = view_next_bytes(&marks, &mark);
             after = has_mark ? time_mark_view(mark).after : 0;
         }
         if (events_of != NULL) {
@@ -154,7 +139,7 @@ static void page_write(const struct page *page, struct reader *reader, struct bu
             buf_append_byte(out, '\n');
         }
     }
-    reader->at.offset = min_u64(page->next, reader->end);
+    reader->at.offset = min_u64(page->next_offset, reader->end);
 }
 
 static void put_read(struct buf *out, struct span name, const struct uuid *stream_id,
@@ -200,11 +185,11 @@ static void reader_ask(struct reader *self, struct position from)
 
 /* --- tails --- */
 
-static void reader_take(struct reader *self, const struct page *page, struct span events);
+static void reader_take(struct reader *self, const struct read_ok_view *page, struct span events);
 static void reader_room(struct web_call *call);
 
 /* With many readers, take only the beginning of the page. They get the rest from the next tail. */
-static void tail_cut(const struct tail *self, struct page *page)
+static void tail_cut(const struct tail *self, struct read_ok_view *page)
 {
     uint64_t readers = 0;
     uint32_t count = 0;
@@ -217,7 +202,7 @@ static void tail_cut(const struct tail *self, struct page *page)
                            &page->batch, &count); /* it has a record */
     }
     page->count = count;
-    page->next = page->base + count;
+    page->next_offset = page->base_offset + count;
 }
 
 static void tail_done(struct request *request, enum bus_outcome outcome,
@@ -227,7 +212,8 @@ static void tail_done(struct request *request, enum bus_outcome outcome,
     LOCAL_BUF(events);
     struct list *node = NULL;
     bool is_read = outcome == BUS_OK && reply->status == 0;
-    struct page page = is_read ? page_of(reply->meta, reply->body.bytes) : (struct page){0};
+    struct read_ok_view page =
+        is_read ? page_of(reply->meta, reply->body.bytes) : (struct read_ok_view){0};
     (void) hash_remove(self->of->tails, span_make(&self->at, sizeof(self->at)));
     tail_cut(self, &page);
     struct reader all = {.at = self->at, .left = UINT64_MAX, .end = UINT64_MAX, .is_events = true};
@@ -341,32 +327,32 @@ static void reader_hold(struct reader *self, struct span lines, uint64_t stream_
 }
 
 /* `events` is the whole page as events if it comes from a tail, else empty. */
-static void reader_take(struct reader *self, const struct page *page, struct span events)
+static void reader_take(struct reader *self, const struct read_ok_view *page, struct span events)
 {
     struct web_call *call = self->call;
     struct readers *readers = call->part;
     bool holds = is_by_key(self) && !self->is_events && !web_has_begun(call);
     if (!web_has_begun(call)) {
         (void) uuid_from_bytes(page->stream_id, &self->at.stream_id); /* logd sends 16 bytes */
-        self->at.offset = page->count != 0 ? page->base : page->next;
+        self->at.offset = page->count != 0 ? page->base_offset : page->next_offset;
         if (!holds && (page->count != 0 || !self->may_wait)) {
-            reader_begin(self, page->end);
+            reader_begin(self, page->end_offset);
         }
     } else if (self->last_per_key && !self->is_events) {
-        self->end = page->end; /* else a key that has changed meanwhile would be missing */
+        self->end = page->end_offset; /* else a key that has changed meanwhile would be missing */
     }
     /* Decided before the page is written, so that logd reads while the client does. */
     bool has_room = web_has_room(call);
     bool is_in_step = self->is_events && events.size != 0; /* with the other readers of a tail */
     if (is_in_step && !is_by_key(self) && self->left >= page->count) {
         self->left -= page->count;
-        self->told = self->at.offset = page->next;
+        self->told = self->at.offset = page->next_offset;
     } else {
         page_write(page, self, &readers->text);
         events = buf_span(&readers->text);
     }
     if (holds) {
-        reader_hold(self, events, page->end);
+        reader_hold(self, events, page->end_offset);
     } else {
         web_write(call, events);
     }
@@ -377,7 +363,8 @@ static void reader_take(struct reader *self, const struct page *page, struct spa
     if (self->is_get ||
         (web_has_begun(call) && (self->left == 0 || self->at.offset == self->end))) {
         web_end(call);
-    } else if (has_room && ((!is_in_step && self->at.offset < page->end) || !tail_join(self))) {
+    } else if (has_room &&
+               ((!is_in_step && self->at.offset < page->end_offset) || !tail_join(self))) {
         reader_room(call);
     }
 }
@@ -403,7 +390,7 @@ static void reader_answer(struct web_call *call, const struct gateway_answer *an
         !read_ok_view(answer->body).filtered) {
         web_fail(call, ERR_UNSUPPORTED, "the stream's leader cannot read by key: upgrade it");
     } else if (answer->type == BODY(READ_OK)) {
-        struct page page = page_of(answer->body, answer->batch);
+        struct read_ok_view page = page_of(answer->body, answer->batch);
         reader_take(call->ud, &page, (struct span){0});
     } else if (answer->type == BODY(GO_AWAY)) {
         reader_stop_waiting(call->ud);
@@ -417,7 +404,6 @@ static void reader_end(struct web_call *call)
     wheel_cancel(loop_wheel(call->frontd->loop), &self->timer);
     key_filter_destroy(&self->filter);
     buf_release(&self->held);
-    mem_free(self);
 }
 
 /* Read an event's ID, STREAM_ID:OFFSET, as the position after it. */
@@ -485,12 +471,10 @@ static struct reader *reader_new(struct web_call *call)
 {
     static const struct web_events events = {
         .on_answer = reader_answer, .on_room = reader_room, .on_end = reader_end};
-    struct reader *self = MEM_NEW(struct reader);
+    struct reader *self = web_use_state(call, &events, sizeof(*self));
     *self = (struct reader){.call = call, .left = UINT64_MAX, .end = UINT64_MAX};
     list_init(&self->of_tail);
     wheel_timer_init(&self->timer, reader_on_timer, self);
-    call->ud = self;
-    call->events = &events;
     return self;
 }
 

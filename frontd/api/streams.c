@@ -351,7 +351,6 @@ static void list_end(struct web_call *call)
 {
     struct listing *self = call->ud;
     buf_release(&self->after);
-    mem_free(self);
 }
 
 static void list(struct web_call *call, bool is_of_groups)
@@ -359,11 +358,9 @@ static void list(struct web_call *call, bool is_of_groups)
     static const struct web_events events = {
         .on_answer = listed, .on_room = list_ask, .on_end = list_end};
     const char *after = web_param(call, "after");
-    struct listing *self = MEM_NEW(struct listing);
+    struct listing *self = web_use_state(call, &events, sizeof(*self));
     *self = (struct listing){.is_of_groups = is_of_groups, .has_counts = true, .left = UINT64_MAX};
     buf_append_text(&self->after, after != NULL ? after : "");
-    call->ud = self;
-    call->events = &events;
     if (web_param_number(call, "limit", UINT64_MAX, &self->left) && self->left == 0) {
         web_fail(call, ERR_BAD_REQUEST, "limit: must be 1 or more");
     }

@@ -6,7 +6,6 @@
 
 #include "common/base/err.h"
 #include "common/base/json.h"
-#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/show/record_json.h"
@@ -29,7 +28,7 @@ static struct span param(const struct web_call *call, const char *name)
     return span_of(text != NULL ? text : "");
 }
 
-/* Send a frame that is `body`, then the request's body as an EsMessage. Releases `body`. */
+/* Send a frame that is `body`, then the request's body as an EsMessage. */
 static void ask_with_message(struct web_call *call, uint32_t type, struct buf *body)
 {
     LOCAL_BUF(headers);
@@ -39,23 +38,23 @@ static void ask_with_message(struct web_call *call, uint32_t type, struct buf *b
                   (struct span){0});
         web_ask(call, 0, type, buf_span(body));
     }
-    buf_release(body);
 }
 
 /* Append a message as `adminctl es sub -o json` writes it. A reply has no topic. */
 static void append_message(struct buf *out, struct span message, bool is_reply)
 {
-    struct span reply_to = es_message_view(message).reply_to;
+    struct es_message_view view = es_message_view(message);
+    struct span reply_to = view.reply_to;
     buf_append_byte(out, '{');
     if (!is_reply) {
-        record_json_field(out, "topic", es_message_view(message).topic);
+        record_json_field(out, "topic", view.topic);
         buf_append_text(out, ", ");
     }
     if (reply_to.size != 0) {
         record_json_field(out, "reply_to", reply_to);
         buf_append_text(out, ", ");
     }
-    record_json_end(out, es_message_view(message).key, message, es_message_view(message).payload);
+    record_json_end(out, view.key, message, view.payload);
 }
 
 /* --- publishing --- */
@@ -143,12 +142,9 @@ static void publish_answer(struct web_call *call, const struct gateway_answer *a
         return;
     }
     /* a varint for each message: more than SCAN_UNPACK takes */
-    struct span matched = pb_find_bytes(answer->body, ES_PUBLISH_OK__MATCHED);
-    for (size_t i = 0, shift = 0; i < matched.size; i++) {
-        bool is_last = matched.data[i] < 0x80;
-        self->matched += (uint64_t) (matched.data[i] & 0x7f) << shift;
-        self->published += is_last;
-        shift = is_last ? 0 : shift + 7;
+    struct view_list matched = es_publish_ok_view(answer->body).matched;
+    for (uint64_t count = 0; view_next_number(&matched, &count); self->published++) {
+        self->matched += count;
     }
     self->is_open = false;
     publish_go_on(call);
@@ -166,7 +162,6 @@ static void publish_end(struct web_call *call)
     api_lines_release(&self->lines);
     buf_release(&self->headers);
     buf_release(&self->frame);
-    mem_free(self);
 }
 
 static void publish(struct web_call *call)
@@ -175,9 +170,7 @@ static void publish(struct web_call *call)
                                              .on_answer = publish_answer,
                                              .on_problem = publish_problem,
                                              .on_end = publish_end};
-    struct publishing *self = MEM_NEW(struct publishing);
-    call->ud = self;
-    call->events = &events;
+    struct publishing *self = web_use_state(call, &events, sizeof(*self));
     if (api_key_and_headers(call, &self->key, &self->headers) && !api_is_json_lines(call)) {
         web_collect_body(call, call->frontd->settings->record_bytes_max, "limits.record");
     }
@@ -187,17 +180,18 @@ static void publish(struct web_call *call)
 
 static void append_event(struct buf *out, struct span event)
 {
-    uint64_t type = group_event_view(event).type;
+    struct group_event_view view = group_event_view(event);
+    uint64_t type = view.type;
     if (type == RAILGUN__GROUP_EVENT__TYPE__EVENT_DROPPED) {
-        buf_printf(out, "event: dropped\ndata: {\"count\":%" PRIu64 ",\"first_topic\":",
-                   group_event_view(event).count);
-        json_string(out, group_event_view(event).first_topic);
+        buf_printf(out,
+                   "event: dropped\ndata: {\"count\":%" PRIu64 ",\"first_topic\":", view.count);
+        json_string(out, view.first_topic);
         buf_append_text(out, ",\"last_topic\":");
-        json_string(out, group_event_view(event).last_topic);
+        json_string(out, view.last_topic);
         buf_append_text(out, "}\n\n");
     } else if (type == RAILGUN__GROUP_EVENT__TYPE__EVENT_MISSED) {
         buf_append_text(out, "event: missed\ndata: {\"detail\":");
-        json_string(out, group_event_view(event).detail);
+        json_string(out, view.detail);
         buf_append_text(out, "}\n\n");
     }
 }
@@ -218,8 +212,8 @@ static void subscription_answer(struct web_call *call, const struct gateway_answ
     } else if (answer->type == BODY(GROUP_EVENT)) {
         append_event(&out, rest);
     }
-    while (answer->type == BODY(ES_DELIVER) &&
-           pb_next_bytes(&rest, ES_DELIVER__MESSAGES, &message)) {
+    struct view_list messages = es_deliver_view(rest).messages;
+    while (answer->type == BODY(ES_DELIVER) && view_next_bytes(&messages, &message)) {
         buf_append_text(&out, "data: ");
         append_message(&out, message, false);
         buf_append_byte(&out, '\n');
@@ -234,7 +228,7 @@ static void subscribe(struct web_call *call)
     static const char *const policies[] = {"drop-old",   "drop-new", "conflate",
                                            "disconnect", "wait",     NULL};
     struct span name = param(call, "policy");
-    struct buf body = {0};
+    LOCAL_BUF(body);
     bool is_sticky = false;
     uint64_t messages_max = 0;
     size_t policy = 0;
@@ -257,7 +251,6 @@ static void subscribe(struct web_call *call)
                    WITH(policy, (uint32_t) policy), WITH(max_messages, (uint32_t) messages_max),
                    WITH(sticky_by_key, is_sticky), WITH(consumer, span_of("http")));
         web_ask(call, CHANNEL, BODY(ES_SUBSCRIBE), buf_span(&body));
-        buf_release(&body);
     }
 }
 
@@ -292,7 +285,7 @@ static void request_answer(struct web_call *call, const struct gateway_answer *a
 static void request(struct web_call *call)
 {
     static const struct web_events events = {.on_answer = request_answer};
-    struct buf body = {0};
+    LOCAL_BUF(body);
     uint64_t timeout_ms = 0;
     uint64_t replies = 0;
     if (web_param_duration(call, "timeout", TIMEOUT_MS_MAX, &timeout_ms) &&
@@ -315,7 +308,7 @@ static void reply_answer(struct web_call *call, const struct gateway_answer *ans
 static void reply(struct web_call *call)
 {
     static const struct web_events events = {.on_answer = reply_answer};
-    struct buf body = {0};
+    LOCAL_BUF(body);
     call->events = &events;
     pb_append_bytes(&body, REPLY__REPLY_TO, param(call, "address"));
     ask_with_message(call, BODY(REPLY), &body);

@@ -66,12 +66,8 @@ static void sample_clear(struct sample *self)
     self->frontds = 0;
 }
 
-static bool is_graphed(const struct pb_field *field)
+static bool is_graphed(struct span name)
 {
-    if (field->number != DAEMON_INFO__COUNTERS && field->number != DAEMON_INFO__HISTOGRAMS) {
-        return field->number == DAEMON_INFO__DAEMON;
-    }
-    struct span name = counter_view(field->bytes).name;
     const char *at = memmem(graphed, sizeof(graphed), name.data, name.size);
     return at != NULL && at != graphed && at[-1] == ' ' && at[name.size] == ' ';
 }
@@ -79,14 +75,19 @@ static bool is_graphed(const struct pb_field *field)
 /* `status` is a DaemonInfo; empty: the daemon has not answered. */
 static void add_daemon(struct buf *out, uint64_t node, struct span status)
 {
-    struct pb_field field;
+    struct daemon_info_view all = daemon_info_view(status);
     size_t info = pb_begin(out, NODE_INFO__DAEMONS);
-    pb_append_varint(out, DAEMON_INFO__NODE, node);
-    while (pb_next(&status, &field) == 1) {
-        if (field.number == DAEMON_INFO__UPTIME_MS || field.number == DAEMON_INFO__EPOCH) {
-            pb_append_varint(out, field.number, field.value);
-        } else if (is_graphed(&field)) {
-            pb_append_bytes(out, field.number, field.bytes);
+    VIEW_WRITE(out, daemon_info, .daemon = all.daemon, .has_uptime_ms = all.has_uptime_ms,
+               .uptime_ms = all.uptime_ms, .has_epoch = all.has_epoch, .epoch = all.epoch,
+               WITH(node, (uint32_t) node));
+    VIEW_EACH (counter, counter, all.counters) {
+        if (is_graphed(counter.name)) {
+            pb_append_bytes(out, DAEMON_INFO__COUNTERS, counter.encoded);
+        }
+    }
+    VIEW_EACH (histogram, histogram, all.histograms) {
+        if (is_graphed(histogram.name)) {
+            pb_append_bytes(out, DAEMON_INFO__HISTOGRAMS, histogram.encoded);
         }
     }
     pb_end(out, info);
@@ -98,15 +99,15 @@ static void part_done(struct request *part, enum bus_outcome outcome,
 {
     struct sample *sample = part->ud;
     struct span answer = outcome == BUS_OK && reply->status == 0 ? reply->meta : (struct span){0};
-    struct span questions = buf_span(&part->keep);
+    struct view_list questions = log_counts_view(buf_span(&part->keep)).items;
+    struct view_list items = list_ok_view(answer).items;
     struct span question;
     struct span item;
     sample->open--;
-    if (questions.size == 0) {
+    if (questions.count == 0) {
         add_daemon(&sample->daemons, part->number, answer);
     }
-    while (pb_next_bytes(&questions, LOG_COUNTS__ITEMS, &question) &&
-           pb_next_bytes(&answer, LIST_OK__ITEMS, &item)) {
+    while (view_next_bytes(&questions, &question) && view_next_bytes(&items, &item)) {
         if (item.size != 0) { /* else another logd leads the stream */
             pb_append_bytes(&sample->items, 1, question);
             pb_append_bytes(&sample->items, 1, item);
@@ -165,10 +166,11 @@ static void put_questions(struct buf *out, const struct catalog *catalog)
 
 static void ask_frontds(struct frontd *frontd, struct sample *sample)
 {
-    struct buf own = {0};
+    LOCAL_BUF(own);
     describe_node_own_status(&own, frontd);
-    add_daemon(&sample->daemons, frontd->node, pb_find_bytes(buf_span(&own), NODE_INFO__DAEMONS));
-    buf_release(&own);
+    VIEW_EACH (daemon_info, status, node_info_view(buf_span(&own)).daemons) {
+        add_daemon(&sample->daemons, frontd->node, status.encoded);
+    }
     describe_exchange_append_all(&sample->topics, frontd);
     sample->frontds++;
     int number = 0;
@@ -234,13 +236,19 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 
 /* --- the routes --- */
 
+static struct view_list pairs_of(const struct buf *pairs)
+{
+    static_assert(LIST_OK__ITEMS == 1, "pairs are encoded like these items");
+    return list_ok_view(buf_span(pairs)).items;
+}
+
 /* Append the ListItem that answers the LogCount `wanted`, if there is one. */
 static void put_item(struct buf *out, const struct sample *sample, struct span wanted)
 {
-    struct span rest = buf_span(&sample->items);
+    struct view_list rest = pairs_of(&sample->items);
     struct span question;
     struct span item;
-    while (pb_next_bytes(&rest, 1, &question) && pb_next_bytes(&rest, 1, &item)) {
+    while (view_next_bytes(&rest, &question) && view_next_bytes(&rest, &item)) {
         if (span_equal(question, wanted)) {
             buf_append(out, item);
             return;
@@ -251,19 +259,19 @@ static void put_item(struct buf *out, const struct sample *sample, struct span w
 /* Append an ExchangeInfo with the sums of all frontds. */
 static void put_exchange(struct buf *out, const struct sample *sample, struct span wanted)
 {
-    static const uint32_t fields[] = {EXCHANGE_INFO__PUBLISHED, EXCHANGE_INFO__DELIVERED,
-                                      EXCHANGE_INFO__DROPPED};
-    struct span name;
-    struct span info;
-    for (size_t i = 0; sample->frontds != 0 && i < sizeof(fields) / sizeof(fields[0]); i++) {
-        uint64_t sum = 0;
-        for (struct span rest = buf_span(&sample->topics);
-             pb_next_bytes(&rest, 1, &name) && pb_next_bytes(&rest, 1, &info);) {
-            sum += span_equal(name, wanted) ? pb_find_varint(info, fields[i]) : 0;
+    struct view_list rest = pairs_of(&sample->topics);
+    struct exchange_info_view sum = {WITH(frontds, (uint32_t) sample->frontds)};
+    sum.has_published = sum.has_delivered = sum.has_dropped = sample->frontds != 0;
+    for (struct span name, bytes;
+         view_next_bytes(&rest, &name) && view_next_bytes(&rest, &bytes);) {
+        if (span_equal(name, wanted)) {
+            struct exchange_info_view info = exchange_info_view(bytes);
+            sum.published += info.published;
+            sum.delivered += info.delivered;
+            sum.dropped += info.dropped;
         }
-        pb_append_varint(out, fields[i], sum);
     }
-    pb_append_varint(out, EXCHANGE_INFO__FRONTDS, sample->frontds);
+    (void) exchange_info_view_write(out, &sum);
 }
 
 static void put_daemons(struct buf *out, const struct sample *sample, struct span wanted)
@@ -333,9 +341,9 @@ static void get_of_stream_or_group(struct web_call *call)
         web_fail(call, ERR_NOT_FOUND, stream == NULL ? "no such stream" : "no such group");
     } else {
         LOCAL_BUF(question);
-        put_question(&question, stream->log_group, group != NULL ? group->group_id : 0);
-        respond(call, &railgun__list_item__descriptor, put_item,
-                pb_find_bytes(buf_span(&question), LOG_COUNTS__ITEMS));
+        VIEW_WRITE(&question, log_count, WITH(log_group, stream->log_group),
+                   WITH(group_id, group != NULL ? group->group_id : 0));
+        respond(call, &railgun__list_item__descriptor, put_item, buf_span(&question));
     }
 }
 

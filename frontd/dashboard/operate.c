@@ -41,13 +41,12 @@ static void on_answer(struct web_call *call, const struct gateway_answer *answer
     }
     const ProtobufCMessageDescriptor *type = operate_message_of(answer->type);
     struct span body = answer->body;
-    struct span rest = body;
-    struct pb_field only;
+    struct describe_ok_view wrapper = describe_ok_view(body);
     /* A DescribeOk of a node or an exchange is only a wrapper. */
-    if (answer->type == BODY(DESCRIBE_OK) && pb_next(&rest, &only) == 1 &&
-        only.number != DESCRIBE_OK__FRONTDS) {
-        type = protobuf_c_message_descriptor_get_field(type, only.number)->descriptor;
-        body = only.bytes;
+    if (answer->type == BODY(DESCRIBE_OK) && (wrapper.has_node || wrapper.has_exchange)) {
+        type = wrapper.has_node ? &railgun__node_info__descriptor
+                                : &railgun__exchange_info__descriptor;
+        body = wrapper.has_node ? wrapper.node : wrapper.exchange;
     }
     LOCAL_BUF(json);
     if (operate_json_append(&json, type, body)) {
@@ -58,13 +57,11 @@ static void on_answer(struct web_call *call, const struct gateway_answer *answer
     }
 }
 
-/* Releases `body`. */
-static void ask(struct web_call *call, uint32_t type, struct buf *body)
+static void ask(struct web_call *call, uint32_t type, const struct buf *body)
 {
     static const struct web_events events = {.on_answer = on_answer};
     call->events = &events;
     web_ask(call, 0, type, buf_span(body));
-    buf_release(body);
 }
 
 /* Append a parameter as a field. If it is absent, the field is empty. */
@@ -89,21 +86,21 @@ static void put_number(struct buf *body, uint32_t field, struct web_call *call, 
 
 static void get_cluster(struct web_call *call)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     pb_append_varint(&body, CLUSTER__OP, RAILGUN__CLUSTER__OP__STATUS);
     ask(call, BODY(CLUSTER), &body);
 }
 
 static void get_plan(struct web_call *call)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     pb_append_varint(&body, CLUSTER__OP, RAILGUN__CLUSTER__OP__PLAN);
     ask(call, BODY(CLUSTER), &body);
 }
 
 static void describe(struct web_call *call, Railgun__Kind kind, const char *parameter)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     pb_append_varint(&body, DESCRIBE__KIND, kind);
     put_text(&body, DESCRIBE__NAME, call, parameter);
     ask(call, BODY(DESCRIBE), &body);
@@ -121,7 +118,7 @@ static void get_connections(struct web_call *call)
 
 static void delete_connection(struct web_call *call)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     pb_append_varint(&body, CLUSTER__OP, RAILGUN__CLUSTER__OP__CLOSE_CONNECTION);
     put_text(&body, CLUSTER__CONNECTION, call, "id");
     ask(call, BODY(CLUSTER), &body);
@@ -134,7 +131,7 @@ static void get_topics(struct web_call *call)
 
 static void list(struct web_call *call, Railgun__Kind kind)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     pb_append_varint(&body, LIST__KIND, kind);
     put_text(&body, LIST__AFTER, call, "after");
     put_number(&body, LIST__LIMIT, call, "limit", LIMIT_MAX);
@@ -153,14 +150,14 @@ static void get_namespaces(struct web_call *call)
 
 static void get_whoami(struct web_call *call)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     pb_append_varint(&body, ACCESS__OP, RAILGUN__ACCESS__OP__WHOAMI);
     ask(call, BODY(ACCESS), &body);
 }
 
 static void get_users(struct web_call *call)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     pb_append_varint(&body, ACCESS__OP, RAILGUN__ACCESS__OP__USERS);
     put_text(&body, ACCESS__AFTER, call, "after");
     ask(call, BODY(ACCESS), &body);
@@ -173,7 +170,7 @@ static void post_purge(struct web_call *call)
 {
     const char *pin = web_param(call, "stream_id");
     struct uuid id;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     put_text(&body, PURGE__STREAM, call, "stream");
     size_t size = body.size;
     put_number(&body, PURGE__BEFORE, call, "before", UINT64_MAX);
@@ -202,7 +199,7 @@ static void ask_group(struct web_call *call, uint32_t type, struct buf *body)
 
 static void get_pending(struct web_call *call)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     put_number(&body, PENDING__AFTER, call, "after", UINT64_MAX);
     put_number(&body, PENDING__LIMIT, call, "limit", LIMIT_MAX);
     ask_group(call, BODY(PENDING), &body);
@@ -210,14 +207,14 @@ static void get_pending(struct web_call *call)
 
 static void post_pause(struct web_call *call)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     pb_append_varint(&body, GROUP_CONTROL__OP, RAILGUN__GROUP_CONTROL__OP__PAUSE);
     ask_group(call, BODY(GROUP_CONTROL), &body);
 }
 
 static void post_resume(struct web_call *call)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     bool accepts_loss = false;
     if (!web_param_flag(call, "accept_loss", &accepts_loss)) {
         return;
@@ -231,7 +228,7 @@ static void post_seek(struct web_call *call)
 {
     const char *text = web_param(call, "to");
     struct position to;
-    struct buf body = {0};
+    LOCAL_BUF(body);
     if (text == NULL || position_parse(text, &to) != 0) {
         web_fail(call, ERR_BAD_REQUEST, "to: must be first, latest, OFFSET, -COUNT or @TIME");
         return;
@@ -250,7 +247,7 @@ static void post_seek(struct web_call *call)
 
 static void get_dead_letters(struct web_call *call)
 {
-    struct buf body = {0};
+    LOCAL_BUF(body);
     pb_append_varint(&body, DEAD_LETTERS__OP, RAILGUN__DEAD_LETTERS__OP__LIST);
     put_number(&body, DEAD_LETTERS__AFTER, call, "after", UINT64_MAX);
     put_number(&body, DEAD_LETTERS__LIMIT, call, "limit", LIMIT_MAX);
@@ -277,7 +274,7 @@ static void change_dead_letters(struct web_call *call, Railgun__DeadLetters__Op 
 {
     const char *text = web_param(call, "offsets");
     struct span rest = span_of(text != NULL ? text : "");
-    struct buf body = {0};
+    LOCAL_BUF(body);
     bool is_all = span_is(rest, "all");
     bool is_valid = rest.size != 0;
     while (!is_all && is_valid && rest.size != 0) {
@@ -306,7 +303,6 @@ static void on_events(struct web_call *call, const struct gateway_answer *answer
 {
     LOCAL_BUF(json);
     LOCAL_BUF(out);
-    struct span event;
     if (answer->type == BODY(WATCH_OK)) {
         web_begin(call, WEB_EVENTS);
     } else if (answer->type == BODY(CANCEL)) {
@@ -314,9 +310,9 @@ static void on_events(struct web_call *call, const struct gateway_answer *answer
     } else if (answer->type == BODY(EVENTS) && !web_has_room(call)) {
         web_fail(call, ERR_OVERLOADED, "the events are read too slowly");
     } else if (answer->type == BODY(EVENTS)) {
-        for (struct span rest = answer->body; pb_next_bytes(&rest, EVENTS__EVENTS, &event);) {
+        VIEW_EACH (event, event, events_view(answer->body).events) {
             buf_reset(&json);
-            if (operate_json_append(&json, &railgun__event__descriptor, event)) {
+            if (operate_json_append(&json, &railgun__event__descriptor, event.encoded)) {
                 web_event(&out, NULL, NULL, buf_span(&json));
             }
         }

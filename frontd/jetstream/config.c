@@ -135,20 +135,9 @@ bool jet_object_has_only(const struct jet_object *self, const char *names, struc
 
 /* --- labels, subjects and times --- */
 
-struct span jet_label(struct span labels, const char *name)
-{
-    while (labels.size != 0) {
-        struct span line = str_take(&labels, '\n');
-        if (span_is(str_take(&line, '='), name)) {
-            return line;
-        }
-    }
-    return (struct span){0};
-}
-
 void jet_settings_read(struct jet_object *self, struct span labels)
 {
-    (void) jet_object_read(self, jet_label(labels, JET_LABEL_CONFIG));
+    (void) jet_object_read(self, label_of(labels, JET_LABEL_CONFIG));
 }
 
 void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct span bytes)
@@ -164,7 +153,7 @@ void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct
 static void labels_append(struct buf *spec, uint32_t field, struct span config, struct span old)
 {
     size_t begin = pb_begin(spec, field);
-    for (struct span rest = pb_find_bytes(old, field); rest.size != 0;) {
+    for (struct span rest = old; rest.size != 0;) {
         struct span line = str_take(&rest, '\n');
         if (!span_begins_with(line, span_of(JET_LABEL_CONFIG "="))) {
             buf_append(spec, line);
@@ -442,7 +431,7 @@ static bool value_append(struct buf *out, const struct setting *setting,
 static bool settings_append(struct buf *out, const struct setting *table, struct span json,
                             struct buf *problem)
 {
-    struct jet_object object;
+    LOCAL_OBJECT(object);
     LOCAL_BUF(names);
     bool is_valid = jet_object_read(&object, json) || refuse(problem, span_of("invalid JSON"), "");
     char separator = '{';
@@ -467,7 +456,6 @@ static bool settings_append(struct buf *out, const struct setting *table, struct
     }
     buf_append_byte(out, '}');
     is_valid = is_valid && jet_object_has_only(&object, buf_text(&names), problem);
-    buf_release(&object.bytes);
     return is_valid;
 }
 
@@ -576,38 +564,35 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
     if (subjects.size != 0) {
         pb_append_bytes(spec, STREAM_SPEC__SUBJECTS, buf_span(&subjects));
     }
-    labels_append(spec, STREAM_SPEC__LABELS, buf_span(&label), old);
+    labels_append(spec, STREAM_SPEC__LABELS, buf_span(&label), stream_spec_view(old).labels);
     buf_release(&config.bytes);
     return is_valid;
 }
 
 void jet_stream_config(struct buf *out, struct span name, struct span spec)
 {
-    struct span label = jet_label(stream_spec_view(spec).labels, JET_LABEL_CONFIG);
-    struct span dedup = stream_spec_view(spec).dedup;
-    struct span subjects = stream_spec_view(spec).subjects;
-    struct jet_object stored;
+    struct stream_spec_view native = stream_spec_view(spec);
+    struct span label = label_of(native.labels, JET_LABEL_CONFIG);
+    struct dedup_spec_view dedup = dedup_spec_view(native.dedup);
+    struct span subjects = native.subjects;
+    LOCAL_OBJECT(stored);
     struct buf all = {0};
-    struct buf stored_subjects = {0};
+    LOCAL_BUF(stored_subjects);
     object_begin(&all, jet_object_read(&stored, label) ? label : span_of(""), name);
     buf_append_text(&all, ",\"description\":");
-    json_string(&all, stream_spec_view(spec).description);
+    json_string(&all, native.description);
     if (!matchers_append(&stored_subjects, jet_json(&stored, "subjects"), ' ') ||
         !span_equal(buf_span(&stored_subjects), subjects)) {
         subjects_append(&all, "subjects", subjects, ' ');
     }
-    buf_release(&stored_subjects);
-    buf_printf(&all, ",\"retention\":\"%s\"", retention_name(stream_spec_view(spec).retention));
-    number_append(&all, "num_replicas", stream_spec_view(spec).replicas);
-    number_append(&all, "max_msgs", stream_spec_view(spec).max_records);
-    number_append(&all, "max_bytes", stream_spec_view(spec).max_bytes);
-    number_append(&all, "max_msg_size", stream_spec_view(spec).record_max_bytes);
-    number_append(&all, "max_age", stream_spec_view(spec).max_age_ms * JET_NS_PER_MS);
-    number_append(
-        &all, "duplicate_window",
-        dedup_spec_view(dedup).mode != 0 ? dedup_spec_view(dedup).window_ms * JET_NS_PER_MS : 0);
+    buf_printf(&all, ",\"retention\":\"%s\"", retention_name(native.retention));
+    number_append(&all, "num_replicas", native.replicas);
+    number_append(&all, "max_msgs", native.max_records);
+    number_append(&all, "max_bytes", native.max_bytes);
+    number_append(&all, "max_msg_size", native.record_max_bytes);
+    number_append(&all, "max_age", native.max_age_ms * JET_NS_PER_MS);
+    number_append(&all, "duplicate_window", dedup.mode != 0 ? dedup.window_ms * JET_NS_PER_MS : 0);
     (void) object_end(out, stream_settings, &all, NULL);
-    buf_release(&stored.bytes);
 }
 
 /* --- consumers --- */
@@ -648,7 +633,7 @@ static const char *fixed_setting(const struct jet_object *config, struct span na
 {
     static const char *const fixed[] = {"deliver_policy", "opt_start_seq", "opt_start_time",
                                         "ack_policy", "deliver_subject"};
-    struct jet_object stored;
+    LOCAL_OBJECT(stored);
     LOCAL_BUF(json);
     const char *changed = NULL;
     jet_group_config(&json, name, old);
@@ -659,7 +644,6 @@ static const char *fixed_setting(const struct jet_object *config, struct span na
         bool may_move = strcmp(fixed[i], "deliver_subject") == 0 && was.size != 0 && is.size != 0;
         changed = span_equal(was, is) || may_move ? changed : fixed[i];
     }
-    buf_release(&stored.bytes);
     return changed;
 }
 
@@ -669,7 +653,7 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
     struct jet_object config;
     struct buf given = {0};
     LOCAL_BUF(label);
-    struct buf filter = {0};
+    LOCAL_BUF(filter);
     (void) jet_object_read(&config, json);
     object_begin(&given, json, name);
     if (jet_text(&config, "durable_name").size == 0 && jet_ms(&config, "inactive_threshold") == 0) {
@@ -709,19 +693,19 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
                WITH(inactive_ttl_ms, jet_ms(&config, "inactive_threshold")));
     VIEW_WRITE(spec, group_spec, WITH(description, jet_text(&config, "description")),
                WITH(filter, buf_span(&filter)));
-    labels_append(spec, GROUP_SPEC__LABELS, buf_span(&label), old);
+    labels_append(spec, GROUP_SPEC__LABELS, buf_span(&label), group_spec_view(old).labels);
     buf_release(&config.bytes);
-    buf_release(&filter);
     return is_valid;
 }
 
 void jet_group_config(struct buf *out, struct span name, struct span spec)
 {
-    struct span label = jet_label(group_spec_view(spec).labels, JET_LABEL_CONFIG);
-    struct span filter = group_spec_view(spec).filter;
-    uint64_t in_flight = group_spec_view(spec).max_in_flight;
-    uint64_t wait_ms = group_spec_view(spec).ack_wait_ms;
-    struct jet_object stored;
+    struct group_spec_view native = group_spec_view(spec);
+    struct span label = label_of(native.labels, JET_LABEL_CONFIG);
+    struct span filter = native.filter;
+    uint64_t in_flight = native.max_in_flight;
+    uint64_t wait_ms = native.ack_wait_ms;
+    LOCAL_OBJECT(stored);
     struct buf all = {0};
     LOCAL_BUF(stored_filter);
     bool is_native = !jet_object_read(&stored, label) || label.size == 0;
@@ -731,21 +715,19 @@ void jet_group_config(struct buf *out, struct span name, struct span spec)
         json_string(&all, name);
     }
     buf_append_text(&all, ",\"description\":");
-    json_string(&all, group_spec_view(spec).description);
+    json_string(&all, native.description);
     if (wait_ms != 0) {
         number_append(&all, "ack_wait", wait_ms * JET_NS_PER_MS);
     }
     if (in_flight < IN_FLIGHT_MAX) {
         number_append(&all, "max_ack_pending", in_flight);
     }
-    number_append(&all, "inactive_threshold",
-                  group_spec_view(spec).inactive_ttl_ms * JET_NS_PER_MS);
+    number_append(&all, "inactive_threshold", native.inactive_ttl_ms * JET_NS_PER_MS);
     if (!filter_append(&stored_filter, &stored) || !span_equal(buf_span(&stored_filter), filter)) {
         buf_append_text(&all, ",\"filter_subject\":null");
         subjects_append(&all, "filter_subjects", filter, ',');
     }
     (void) object_end(out, group_settings, &all, NULL);
-    buf_release(&stored.bytes);
 }
 
 void jet_group_pause(struct buf *spec, struct span name, struct span old, struct span until)
@@ -758,7 +740,7 @@ void jet_group_pause(struct buf *spec, struct span name, struct span old, struct
     buf_append_text(&json, ",\"pause_until\":");
     json_string(&json, until);
     (void) object_end(&label, group_settings, &json, NULL);
-    labels_append(&field, GROUP_SPEC__LABELS, buf_span(&label), old);
+    labels_append(&field, GROUP_SPEC__LABELS, buf_span(&label), group_spec_view(old).labels);
     jet_spec_replace(spec, old, GROUP_SPEC__LABELS, group_spec_view(buf_span(&field)).labels);
 }
 

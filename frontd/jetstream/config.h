@@ -8,6 +8,8 @@
 #include "common/base/buf.h"
 #include "common/base/span.h"
 
+#include "frontd/gateway/label.h"
+
 enum { JET_FIELDS_MAX = 96, JET_JSON_SIZE_MAX = 64 << 10, JET_NS_PER_MS = 1000000 };
 
 #define JET_UNSUPPORTED " is not supported by Railgun"
@@ -47,8 +49,6 @@ uint64_t jet_ms(const struct jet_object *self, const char *name);
 /* Returns false, and appends the reason, if a member is set that is not in the list of words. */
 bool jet_object_has_only(const struct jet_object *self, const char *names, struct buf *problem);
 
-/* The value of a line of `labels`; empty if there is none. */
-struct span jet_label(struct span labels, const char *name);
 /* Read the settings that are kept in `labels`. */
 void jet_settings_read(struct jet_object *self, struct span labels);
 /* Append a specification in which one field has other bytes. */

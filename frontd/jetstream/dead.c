@@ -45,7 +45,7 @@ static bool uses_dead(struct span queue, struct span spec)
     struct group_spec_view group = group_spec_view(spec);
     struct dlq_spec_view dlq = dlq_spec_view(group.dlq);
     return spec_names_dead_of(dlq.stream, queue) && dlq.max_failed == 0 &&
-           jet_label(group.labels, JET_LABEL_CONFIG).size != 0;
+           label_of(group.labels, JET_LABEL_CONFIG).size != 0;
 }
 
 bool jet_dead_exists(const struct jet *jet, struct span queue)

@@ -126,7 +126,7 @@ static void group_add(struct jetstream *self, const struct hash *old, struct spa
                       const struct catalog_group *group)
 {
     static const char name[] = "\"deliver_subject\"";
-    struct span label = jet_label(group_spec_view(group->spec).labels, JET_LABEL_CONFIG);
+    struct span label = label_of(group_spec_view(group->spec).labels, JET_LABEL_CONFIG);
     LOCAL_OBJECT(config);
     if (label.size == 0 || memmem(label.data, label.size, name, sizeof(name) - 1) == NULL) {
         return;

@@ -124,7 +124,7 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     struct group_spec_view spec = group_spec_view(spec_of(call));
     uint64_t next = group_info_view(buf_span(&call->info)).next_offset;
     uint64_t left = remaining(buf_span(&call->info));
-    (void) str_to_u64(jet_label(spec.labels, JET_LABEL_UNTIL), &until);
+    (void) str_to_u64(label_of(spec.labels, JET_LABEL_UNTIL), &until);
     if (left != 0 && (next < until || (spec.filter.size != 0 && left <= COUNTED_RECORDS_MAX))) {
         call->scan.keeps_offsets = false;
         call->scan.bytes_max = next < until ? 0 : COUNTED_BYTES_MAX;

@@ -8,8 +8,6 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/client_address.h"
 #include "common/wire/cluster.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/catalog/peers.h"
 #include "frontd/conn/advertise.h"
@@ -96,6 +94,15 @@ bool kafka_misses_leader(const struct kafka_call *call, const struct catalog_str
     return is_missed;
 }
 
+struct view_list kafka_nodes(const struct frontd *frontd)
+{
+    struct view_list nodes = {0};
+    VIEW_EACH (cluster_table, table, catalog_changes_view(buf_span(&frontd->nodes)).cluster) {
+        nodes = table.nodes;
+    }
+    return nodes;
+}
+
 static int compare_brokers(const void *a, const void *b)
 {
     return (int) (((const struct kafka_broker *) a)->id - ((const struct kafka_broker *) b)->id);
@@ -104,28 +111,22 @@ static int compare_brokers(const void *a, const void *b)
 static const struct kafka_broker *list_brokers(struct kafka_call *call, size_t *ret_count)
 {
     const struct frontd *frontd = call->frontd;
-    struct span table = pb_find_bytes(buf_span(&frontd->nodes), CATALOG_CHANGES__CLUSTER);
-    struct span node;
-    int64_t nodes = 0;
+    struct view_list nodes = kafka_nodes(frontd);
     size_t count = 0;
-    for (struct span rest = table; pb_next_bytes(&rest, CLUSTER_TABLE__NODES, &node);) {
-        nodes++;
-    }
-    struct kafka_broker *brokers = KAFKA_NEW(call, nodes + 1, struct kafka_broker);
-    brokers[count++] = own_broker(call, nodes <= 1);
+    struct kafka_broker *brokers = KAFKA_NEW(call, nodes.count + 1, struct kafka_broker);
+    brokers[count++] = own_broker(call, nodes.count <= 1);
     /* A client learns about the cluster only after its login. A client on another machine cannot
      * use a loopback address. */
     bool is_known = conn_state(call->session->conn) != CONN_CONNECTED;
     bool is_local = limits_address_is_loopback(&call->session->address);
     bool lists_all = to_logd_is_cut_off(frontd->logd);
-    while (is_known && pb_next_bytes(&table, CLUSTER_TABLE__NODES, &node)) {
-        uint32_t id = cluster_node_view(node).node;
-        bool is_drained = cluster_node_view(node).drained != 0;
+    VIEW_EACH (cluster_node, node, is_known ? nodes : (struct view_list){0}) {
+        uint32_t id = node.node;
+        bool is_drained = node.drained != 0;
         char address[CLUSTER_CLIENT_SIZE];
         brokers[0].is_drained |= is_drained && id == own_id(frontd);
-        if (str_copy(address, sizeof(address), cluster_node_view(node).kafka) == 0 &&
-            address[0] != '\0' && id != own_id(frontd) &&
-            (lists_all || kafka_is_live(frontd, id)) &&
+        if (str_copy(address, sizeof(address), node.kafka) == 0 && address[0] != '\0' &&
+            id != own_id(frontd) && (lists_all || kafka_is_live(frontd, id)) &&
             (is_local || !client_address_is_loopback(address))) {
             brokers[count] = broker_at(call, id, address);
             brokers[count].is_drained = is_drained;

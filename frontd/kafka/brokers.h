@@ -2,6 +2,8 @@
 #ifndef FRONTD_KAFKA_BROKERS_H
 #define FRONTD_KAFKA_BROKERS_H
 
+#include "common/wire/view.h"
+
 #include "frontd/kafka/call.h"
 
 struct kafka_broker {
@@ -34,5 +36,8 @@ int64_t kafka_controller(const struct frontd *frontd, const struct kafka_broker 
                          size_t count);
 /* The cluster's ID as text; freed with the call. */
 struct span kafka_cluster_id(struct kafka_call *call);
+
+/* The ClusterNodes of the newest table. */
+struct view_list kafka_nodes(const struct frontd *frontd);
 
 #endif

@@ -4,8 +4,6 @@
 
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/kafka/partitions.h"
 #include "frontd/kafka/private.h"
@@ -19,29 +17,29 @@ static int64_t first_epoch(const struct catalog_stream *stream)
     return seconds > 0 && seconds < INT32_MAX - UINT16_MAX ? seconds : 1;
 }
 
-static int64_t of_repair(const struct catalog_stream *stream, uint32_t field)
+static struct catalog_repair_view repair_of(const struct catalog_stream *stream)
 {
-    return (int64_t) pb_find_varint(catalog_stream_view(stream->message).repair, field);
+    return catalog_repair_view(catalog_stream_view(stream->message).repair);
 }
 
 int64_t kafka_epoch(const struct kafka_call *call, const struct catalog_stream *stream)
 {
     return catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS
-               ? first_epoch(stream) + of_repair(stream, CATALOG_REPAIR__COUNT)
+               ? first_epoch(stream) + (int64_t) repair_of(stream).count
                : -1;
 }
 
 int64_t kafka_continued_at(const struct catalog_stream *stream)
 {
-    return of_repair(stream, CATALOG_REPAIR__COUNT) != 0
-               ? of_repair(stream, CATALOG_REPAIR__LOST_FROM) - 1
-               : (int64_t) stream_spec_view(stream->spec).restored_end - 1;
+    struct catalog_repair_view repair = repair_of(stream);
+    return repair.count != 0 ? (int64_t) repair.lost_from - 1
+                             : (int64_t) stream_spec_view(stream->spec).restored_end - 1;
 }
 
 int64_t kafka_epoch_end(const struct kafka_call *call, const struct catalog_stream *stream,
                         int64_t epoch)
 {
-    int64_t repairs = of_repair(stream, CATALOG_REPAIR__COUNT);
+    int64_t repairs = (int64_t) repair_of(stream).count;
     int64_t present = kafka_epoch(call, stream);
     if (epoch <= 0 || epoch >= present) { /* some clients send 0 for none */
         return INT64_MAX;
@@ -55,7 +53,7 @@ int64_t kafka_epoch_end(const struct kafka_call *call, const struct catalog_stre
 static void on_end_known(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct kafka_partition *partition = ud;
-    int64_t end = kafka_offset_in(answer, READ_OK__END_OFFSET);
+    int64_t end = kafka_offset_in(answer, read_ok_view(answer->body).end_offset);
     (void) call;
     partition->error = kafka_error_of(answer->error);
     partition->offset = end < partition->offset ? end : partition->offset;

@@ -45,6 +45,7 @@ static void search(struct kafka_call *call, struct kafka_partition *partition, u
 /* The logd of version 0.2.0 does not search, but sends all records. */
 static void on_searched(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
+    struct read_ok_view ok = read_ok_view(answer->body);
     struct kafka_partition *partition = ud;
     struct kafka_page page =
         kafka_page_make(answer->body, answer->batch, partition->has_append_time);
@@ -55,7 +56,7 @@ static void on_searched(struct kafka_call *call, void *ud, const struct gateway_
                                                              : kafka_error_of(answer->error);
         return;
     }
-    partition->end_offset = kafka_offset_in(answer, READ_OK__END_OFFSET);
+    partition->end_offset = kafka_offset_in(answer, ok.end_offset);
     for (int64_t time_ms = 0; kafka_page_next(&page, &record, &time_ms);) {
         if (is_highest ? time_ms > partition->time_ms : time_ms >= partition->wanted_ms) {
             partition->offset = page.base + page.count - 1;
@@ -65,12 +66,12 @@ static void on_searched(struct kafka_call *call, void *ud, const struct gateway_
             }
         }
     }
-    uint64_t next = read_ok_view(answer->body).next_offset;
+    uint64_t next = ok.next_offset;
     if (is_highest && partition->has_append_time && page.count != 0) {
         partition->wanted_ms = partition->time_ms; /* earlier records may have this time, too */
         search(call, partition, AT(FIRST), 0);
     } else if ((int64_t) next <= partition->end_offset) {
-        bool remembers = read_ok_view(answer->body).filtered; /* how far it is */
+        bool remembers = ok.filtered; /* how far it is */
         search(call, partition, remembers ? AT(FIRST) : AT(OFFSET), next);
     }
 }
@@ -79,12 +80,13 @@ static void on_searched(struct kafka_call *call, void *ud, const struct gateway_
  * records that were stored since the restore. */
 static void on_offsets(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
+    struct read_ok_view ok = read_ok_view(answer->body);
     struct kafka_partition *partition = ud;
     const struct catalog_stream *stream =
         answer->error == 0 ? kafka_partition_begin(call->state, call, partition) : NULL;
     struct hash64 *beyond = open_call_of(call)->client->beyond;
-    int64_t first = kafka_offset_in(answer, READ_OK__FIRST_OFFSET);
-    int64_t end = kafka_offset_in(answer, READ_OK__END_OFFSET);
+    int64_t first = kafka_offset_in(answer, ok.first_offset);
+    int64_t end = kafka_offset_in(answer, ok.end_offset);
     int64_t continued = stream != NULL ? kafka_continued_at(stream) : -1;
     if (continued >= 0 && hash64_remove(beyond, stream->log_group) != NULL && continued < end) {
         end = continued > first ? continued : first;

@@ -134,9 +134,9 @@ void kafka_partition_ask(struct kafka_call *call, struct kafka_partition *partit
     kafka_ask(call, BODY(READ), buf_span(body), answer, partition);
 }
 
-int64_t kafka_offset_in(const struct gateway_answer *answer, uint32_t field)
+int64_t kafka_offset_in(const struct gateway_answer *answer, uint64_t offset)
 {
-    return answer->error == 0 ? (int64_t) pb_find_varint(answer->body, field) - 1 : -1;
+    return answer->error == 0 ? (int64_t) offset - 1 : -1;
 }
 
 uint64_t kafka_partition_key(const struct kafka_partition *partition)

@@ -67,8 +67,8 @@ const struct catalog_stream *kafka_partition_begin(const struct kafka_partitions
  * time. */
 void kafka_partition_ask(struct kafka_call *call, struct kafka_partition *partition, unsigned at,
                          uint64_t from, uint64_t bytes_max, kafka_answer_fn *answer);
-/* One of our offsets in a ReadOk, as Kafka's. */
-int64_t kafka_offset_in(const struct gateway_answer *answer, uint32_t field);
+/* One of our offsets in a ReadOk, as Kafka's; -1 after an error. */
+int64_t kafka_offset_in(const struct gateway_answer *answer, uint64_t offset);
 
 /* A number for its topic and index. */
 uint64_t kafka_partition_key(const struct kafka_partition *partition);

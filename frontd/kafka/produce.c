@@ -10,7 +10,6 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
-#include "common/wire/pb.h"
 
 #include "frontd/kafka/limits.h"
 #include "frontd/kafka/old_records.h"
@@ -92,6 +91,7 @@ static void append_numbers(struct buf *body, const struct kafka_batch *batch, bo
 
 static void on_published(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
+    struct publish_ok_view ok = publish_ok_view(answer->body);
     struct kafka_partition *partition = ud;
     partition->problem = kafka_keep(call, answer->detail);
     partition->error = answer->error == ERR_WRONG_OFFSET ? KAFKA_OUT_OF_ORDER_SEQUENCE_NUMBER
@@ -99,13 +99,11 @@ static void on_published(struct kafka_call *call, void *ud, const struct gateway
                            ? KAFKA_INVALID_PRODUCER_EPOCH
                            : kafka_error_of(answer->error);
     if (answer->error == 0) {
-        partition->offset = (int64_t) publish_ok_view(answer->body).base_offset - 1;
-        *call->kafka->produced += publish_ok_view(answer->body).count;
+        partition->offset = (int64_t) ok.base_offset - 1;
+        *call->kafka->produced += ok.count;
     }
     if (answer->error == 0 && partition->has_append_time) {
-        uint64_t time_us = 0;
-        (void) PB_READ(answer->body, PB_TO(PUBLISH_OK__TS_US, &time_us));
-        partition->time_ms = time_us != 0 ? (int64_t) (time_us / 1000) : -1;
+        partition->time_ms = ok.ts_us != 0 ? (int64_t) (ok.ts_us / 1000) : -1;
     }
 }
 

@@ -200,21 +200,20 @@ static void write_record(const struct batch_record *record, int64_t number, int6
 }
 
 /* Read the next time of storing. After the last one, `after` is never reached. */
-static struct time_mark_view next_time(struct span *meta)
+static struct time_mark_view next_time(struct view_list *times)
 {
-    struct time_mark_view time = {0};
     struct span mark;
-    if (!pb_next_bytes(meta, READ_OK__TIMES, &mark) || time_mark_view_check(mark, &time) != 0) {
-        time.after = UINT32_MAX;
-    }
-    return time;
+    return view_next_bytes(times, &mark) ? time_mark_view(mark)
+                                         : (struct time_mark_view){.after = UINT32_MAX};
 }
 
 struct kafka_page kafka_page_make(struct span meta, struct span batch, bool has_append_time)
 {
-    struct kafka_page self = {.meta = meta, .batch = batch, .has_append_time = has_append_time};
-    self.base = (int64_t) read_ok_view(meta).base_offset - 1;
-    self.next = next_time(&self.meta);
+    struct read_ok_view ok = read_ok_view(meta);
+    struct kafka_page self = {
+        .times = ok.times, .batch = batch, .has_append_time = has_append_time};
+    self.base = (int64_t) ok.base_offset - 1;
+    self.next = next_time(&self.times);
     self.epoch = -1;
     return self;
 }
@@ -227,7 +226,7 @@ bool kafka_page_next(struct kafka_page *self, struct batch_record *ret_record, i
     }
     if (self->count++ == self->next.after) {
         self->stored_ms = (int64_t) (self->next.ts_us / 1000);
-        self->next = next_time(&self->meta);
+        self->next = next_time(&self->times);
     }
     *ret_ms = ret_record->has_event_ms && !self->has_append_time
                   ? (int64_t) (ret_record->event_ms & INT64_MAX)

@@ -23,7 +23,7 @@ enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct b
 
 /* The records of a ReadOk that have not been taken yet. */
 struct kafka_page {
-    struct span meta;
+    struct view_list times;
     struct span batch;
     bool has_append_time; /* all records show the time of storing */
     int64_t base;         /* Kafka's offset of the first record */

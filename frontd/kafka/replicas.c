@@ -4,8 +4,6 @@
 
 #include "common/raft/members.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/epochs.h"
@@ -44,15 +42,14 @@ struct hash64 *kafka_node_states(struct kafka_call *call)
 {
     const struct frontd *frontd = call->frontd;
     struct hash64 *states = hash64_new();
-    struct span table = pb_find_bytes(buf_span(&frontd->nodes), CATALOG_CHANGES__CLUSTER);
     size_t count = 0;
     const struct kafka_broker *brokers = kafka_brokers(call, &count);
     for (size_t i = 0; i < count; i++) {
         state_add(states, (uint64_t) brokers[i].id, IS_BROKER);
     }
-    for (struct span node; pb_next_bytes(&table, CLUSTER_TABLE__NODES, &node);) {
-        if (cluster_node_view(node).kafka.size == 0) {
-            state_add(states, cluster_node_view(node).node, HAS_NO_GATEWAY);
+    VIEW_EACH (cluster_node, node, kafka_nodes(frontd)) {
+        if (node.kafka.size == 0) {
+            state_add(states, node.node, HAS_NO_GATEWAY);
         }
     }
     const struct upstream *logd = NULL;
@@ -75,19 +72,23 @@ static size_t replicas_find(const struct replicas *self, int64_t node)
     return at;
 }
 
-static void replicas_read(struct replicas *self, const struct catalog_stream *stream)
+static void replicas_add(struct replicas *self, struct view_list list)
 {
-    bool has_moved = pb_find_bytes(stream->message, CATALOG_STREAM__MEMBERS).size != 0;
-    struct pb_field field;
-    for (struct span rest = stream->message; pb_next(&rest, &field) == 1;) {
-        if (field.number == CATALOG_STREAM__PLACEMENT ||
-            field.number == (has_moved ? CATALOG_STREAM__MEMBERS : CATALOG_STREAM__FOUNDERS)) {
-            int64_t node = (int64_t) catalog_replica_view(field.bytes).node;
-            if (self->count < NODES_MAX && replicas_find(self, node) == self->count) {
-                self->nodes[self->count++] = node;
-            }
+    VIEW_EACH (catalog_replica, replica, list) {
+        if (self->count < NODES_MAX && replicas_find(self, replica.node) == self->count) {
+            self->nodes[self->count++] = replica.node;
         }
     }
+}
+
+static void replicas_read(struct replicas *self, const struct catalog_stream *stream)
+{
+    struct catalog_stream_view stored = catalog_stream_view(stream->message);
+    if (stored.members.count == 0) { /* it has never moved */
+        replicas_add(self, stored.founders);
+    }
+    replicas_add(self, stored.placement);
+    replicas_add(self, stored.members);
     if (self->count == 0) {
         self->nodes[self->count++] = stream->home;
     }

@@ -6,10 +6,9 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
+#include "common/wire/catalog.view.h"
 
 #include "frontd/stream/to_logd.h"
 
@@ -70,8 +69,7 @@ static void visit(struct kafka_room *self, const struct catalog_stream *stream,
     uint8_t room[NAME_PATH_SIZE_MAX];
     bool has_members = hash_get(catalog_rosters(frontd->catalog)->by_key,
                                 name_path(stream->namespace_, group->name, room)) != NULL;
-    bool is_plain =
-        group->version == 1 && pb_find_bytes(group->message, CATALOG_GROUP__LOCKED).size == 0;
+    bool is_plain = group->version == 1 && catalog_group_view(group->message).locked.count == 0;
     if ((has_members ? !self->names_members : !is_plain || !lacks_room(self, stream)) ||
         !to_logd_has_room(frontd->logd)) {
         return;

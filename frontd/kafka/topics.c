@@ -8,6 +8,7 @@
 #include "common/wire/client.view.h"
 
 #include "frontd/session/auth.h"
+#include "frontd/gateway/label.h"
 
 struct span kafka_partition_name(struct span topic, int64_t partition, char room[NAME_SIZE_MAX])
 {
@@ -54,14 +55,7 @@ bool kafka_is_internal(struct span topic)
 
 struct span kafka_label(const struct catalog_stream *first, const char *name)
 {
-    struct span labels = stream_spec_view(first->spec).labels;
-    while (labels.size != 0) {
-        struct span value = str_take(&labels, '\n');
-        if (span_is(str_take(&value, '='), name)) {
-            return value;
-        }
-    }
-    return span_of("");
+    return label_of(stream_spec_view(first->spec).labels, name);
 }
 
 int64_t kafka_partition_count(const struct catalog_stream *first)

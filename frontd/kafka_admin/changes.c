@@ -143,16 +143,16 @@ static void changes_step(struct kafka_call *call, bool is_for_first, partition_s
 
 static void ensure_answer(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
+    struct ensure_ok_view ok = ensure_ok_view(answer->body);
     struct change *change = ud;
     change_answer(call, ud, answer);
-    for (struct span rest = answer->body, diff;
-         answer->error == 0 && pb_next_bytes(&rest, ENSURE_OK__DIFF, &diff);) {
-        if (span_is(diff_view(diff).effect, "locked")) {
-            change_refuse(call, change, KAFKA_POLICY_VIOLATION, diff_view(diff).path,
+    VIEW_EACH (diff, diff, ok.diff) {
+        if (answer->error == 0 && span_is(diff.effect, "locked")) {
+            change_refuse(call, change, KAFKA_POLICY_VIOLATION, diff.path,
                           span_of("an operator has locked this field"));
         }
     }
-    if (ensure_ok_view(answer->body).result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
+    if (ok.result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
         change_fail(change, KAFKA_REQUEST_TIMED_OUT, "the topic was changed meanwhile: try again");
     }
 }
@@ -199,10 +199,10 @@ static void ensure_stream(struct kafka_call *call, struct change *change, struct
 static void leftover_answer(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct change *change = ud;
-    struct span info = describe_ok_view(answer->body).stream;
+    struct stream_info_view info = stream_info_view(describe_ok_view(answer->body).stream);
     change_answer(call, ud, answer);
-    if (stream_info_view(info).next_offset > 1) {
-        change_refuse(call, change, KAFKA_POLICY_VIOLATION, stream_info_view(info).name,
+    if (info.next_offset > 1) {
+        change_refuse(call, change, KAFKA_POLICY_VIOLATION, info.name,
                       span_of("this stream has had records: delete it first"));
     }
 }

@@ -8,8 +8,6 @@
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/gateway/gateway.h"
 #include "frontd/kafka/brokers.h"
@@ -430,7 +428,7 @@ static void deletion_look(struct kafka_call *call, void *ud, const struct gatewa
     struct deletion *deletion = ud;
     struct span info = describe_ok_view(answer->body).group;
     deletion_answer(call, ud, answer);
-    if (answer->error == 0 && pb_find_bytes(info, GROUP_INFO__MEMBERS).data != NULL) {
+    if (answer->error == 0 && group_info_view(info).members.count != 0) {
         deletion->error = KAFKA_NON_EMPTY_GROUP;
     }
 }
@@ -531,7 +529,7 @@ static void position_look(struct kafka_call *call, void *ud, const struct gatewa
     struct span info = describe_ok_view(answer->body).group;
     if (answer->error != 0) {
         position_gone(call, ud, answer);
-    } else if (pb_find_bytes(info, GROUP_INFO__MEMBERS).data != NULL) {
+    } else if (group_info_view(info).members.count != 0) {
         partition->error = KAFKA_GROUP_SUBSCRIBED_TO_TOPIC;
     } else {
         admin_ask_about(call, BODY(DELETE), partition->stream, partition->group, position_gone,

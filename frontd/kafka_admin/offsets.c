@@ -51,14 +51,18 @@ static struct group_position *position_of(struct kafka_call *call,
     return position;
 }
 
-/* From the answer to a Describe. UNKNOWN if the group has no position. */
-static void position_read(struct span answer, struct group_position *position)
+/* From the answer to a Describe; empty after an error. */
+static struct group_info_view info_of(const struct gateway_answer *answer)
 {
-    struct span info = describe_ok_view(answer).group;
-    uint64_t floor = group_info_view(info).floor;
-    bool is_used = floor != 0 || group_info_view(info).next_offset != 0;
-    position->floor = is_used ? floor : UNKNOWN;
-    position->settled = is_used ? floor - group_info_view(info).gap_records : UNKNOWN;
+    return group_info_view(answer->error == 0 ? describe_ok_view(answer->body).group : span_of(""));
+}
+
+/* UNKNOWN if the group has no position. */
+static void position_read(const struct group_info_view *info, struct group_position *position)
+{
+    bool is_used = info->floor != 0 || info->next_offset != 0;
+    position->floor = is_used ? info->floor : UNKNOWN;
+    position->settled = is_used ? info->floor - info->gap_records : UNKNOWN;
 }
 
 /* --- OffsetCommit --- */
@@ -192,14 +196,10 @@ static void commit_described(struct kafka_call *call, void *ud, const struct gat
     }
     const struct group_position *known = position_of(call, partition);
     struct group_position now;
-    struct span body = answer->error == 0 ? answer->body : span_of("");
-    struct span note = {0};
-    uint64_t noted = UNKNOWN;
-    bool holds = false;
-    position_read(body, &now);
-    (void) PB_READ(describe_ok_view(body).group, PB_TO(GROUP_INFO__NOTE, &note),
-                   PB_TO(GROUP_INFO__NOTE_FLOOR, &noted), PB_TO(GROUP_INFO__NOTE_HOLDS, &holds));
-    bool is_committed = holds || (noted == UNKNOWN && note.size != 0); /* see commit_outside */
+    struct group_info_view info = info_of(answer);
+    position_read(&info, &now);
+    /* see commit_outside */
+    bool is_committed = info.note_holds || (!info.has_note_floor && info.note.size != 0);
     if (known != NULL && known->floor != UNREAD &&
         (known->floor == REPLACED || (!is_committed && now.settled != known->settled))) {
         commit_refuse(call, partition);
@@ -343,16 +343,15 @@ static bool is_in_catalog(const struct kafka_call *call, const struct partition 
 static void fetch_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
-    struct span note = {0};
-    uint64_t floor = 0;
-    uint64_t noted = UINT64_MAX;
-    uint64_t next = 0; /* stays 0 if the group has never been used */
-    bool holds = false;
+    struct group_info_view info = info_of(answer);
+    struct span note = info.note;
+    uint64_t noted = info.has_note_floor ? info.note_floor : UINT64_MAX;
+    uint64_t next = info.next_offset; /* 0 if the group has never been used */
     struct group_position *known = position_of(call, partition);
     /* Only the first answer counts: a later one may go to a console, not to a member. */
     if (known != NULL && known->floor == UNREAD &&
         (answer->error == 0 || answer->error == ERR_NOT_FOUND)) {
-        position_read(answer->error == 0 ? answer->body : span_of(""), known);
+        position_read(&info, known);
     }
     if (answer->error == ERR_NOT_FOUND) {
         partition->error = is_in_catalog(call, partition) ? KAFKA_COORDINATOR_LOAD_IN_PROGRESS : 0;
@@ -363,10 +362,8 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct gateway_a
     if (partition->error != 0) {
         return;
     }
-    (void) PB_READ(describe_ok_view(answer->body).group, PB_TO(GROUP_INFO__FLOOR, &floor),
-                   PB_TO(GROUP_INFO__NOTE, &note), PB_TO(GROUP_INFO__NOTE_FLOOR, &noted),
-                   PB_TO(GROUP_INFO__NEXT_OFFSET, &next), PB_TO(GROUP_INFO__NOTE_HOLDS, &holds));
-    floor = holds ? noted : floor; /* if records are lost, the client learns it from its Fetch */
+    /* if records are lost, the client learns it from its Fetch */
+    uint64_t floor = info.note_holds ? noted : info.floor;
     partition->number = floor != 0 || noted != UINT64_MAX || next != 0 ? (int64_t) floor : -1;
     if (noted == floor) {
         partition->note = kafka_keep(call, note);

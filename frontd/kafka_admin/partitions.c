@@ -4,8 +4,6 @@
 
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 struct partition *partitions_add(struct kafka_call *call, struct partitions *self,
                                  struct span topic, int64_t index)
@@ -107,8 +105,8 @@ static void purge_done(struct kafka_call *call, void *ud, const struct gateway_a
 static void purge_begin(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
-    struct span info = describe_ok_view(answer->body).stream;
-    uint64_t end = stream_info_view(info).next_offset;
+    struct stream_info_view info = stream_info_view(describe_ok_view(answer->body).stream);
+    uint64_t end = info.next_offset;
     uint64_t before = partition->number == -1 ? end : (uint64_t) partition->number + 1;
     const struct catalog_stream *first =
         catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->topic);
@@ -121,7 +119,7 @@ static void purge_begin(struct kafka_call *call, void *ud, const struct gateway_
     if (partition->error == 0) {
         LOCAL_BUF(body);
         VIEW_WRITE(&body, purge, WITH(stream, partition->stream), WITH(before, before),
-                   WITH(stream_id, stream_info_view(info).stream_id));
+                   WITH(stream_id, info.stream_id));
         kafka_ask(call, BODY(PURGE), buf_span(&body), purge_done, partition);
     }
 }
@@ -146,11 +144,11 @@ void admin_delete_records(struct kafka_call *call)
 static void size_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
-    struct span info = describe_ok_view(answer->body).stream;
-    struct pb_field field;
-    for (struct span rest = info; answer->error == 0 && pb_next(&rest, &field) == 1;) {
-        if (field.number == STREAM_INFO__NODES && field.value == call->frontd->node) {
-            partition->number = (int64_t) stream_info_view(info).bytes;
+    struct stream_info_view info = stream_info_view(describe_ok_view(answer->body).stream);
+    uint64_t node = 0;
+    while (answer->error == 0 && view_next_number(&info.nodes, &node)) {
+        if (node == call->frontd->node) {
+            partition->number = (int64_t) info.bytes;
         }
     }
 }

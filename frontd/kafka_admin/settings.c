@@ -214,15 +214,16 @@ static uint64_t limit_value(struct span settings, const struct limit *limit)
 void settings_of_stream(const struct catalog_stream *stream, struct buf *out)
 {
     const struct span prefix = span_of(LABEL_PREFIX);
-    struct span labels = stream_spec_view(stream->spec).labels;
-    for (struct span name, value; next_line(&labels, &name, &value);) {
+    struct stream_spec_view spec = stream_spec_view(stream->spec);
+    const uint64_t values[LIMIT_COUNT] = {spec.max_age_ms, spec.max_bytes, spec.record_max_bytes};
+    for (struct span name, value; next_line(&spec.labels, &name, &value);) {
         if (span_begins_with(name, prefix)) {
             line_append(out, "", span_make(name.data + prefix.size, name.size - prefix.size),
                         value);
         }
     }
     for (size_t i = 0; i < LIMIT_COUNT; i++) {
-        uint64_t value = pb_find_varint(stream->spec, LIMITS[i].field);
+        uint64_t value = values[i]; /* in the order of LIMITS */
         if (value != 0) {
             line_replace(out, span_of(LIMITS[i].name), NULL);
             buf_printf(out, "%s=%" PRIu64 "\n", LIMITS[i].name, value);

@@ -1,0 +1,83 @@
+/* fetch: Fetch, without fetch sessions. Its Reads do not wait, so all offsets come from the
+ * leader. It reads in rounds, and each round asks only for what is likely to fit into the reply.
+ * A partition without records waits with ends.h, and needs no Read until its end moves:
+ *
+ *   unprobed --Read of its offsets only--> unread
+ *
+ *   unread --Read--> has records, or an error
+ *    ^  |
+ *    |  '--at its end--> waits --the end moves--> woken --.
+ *    '------------- while the reply has no records -------'
+ */
+#ifndef FRONTD_KAFKA_FETCH_H
+#define FRONTD_KAFKA_FETCH_H
+
+#include "frontd/kafka/partitions.h"
+#include "frontd/kafka/private.h"
+
+enum {
+    PAGE_BYTES_MIN = 16 << 10, /* if many partitions share the size of a reply */
+    SMALL_BYTES = 64 << 10,    /* a Fetch that expects less does not wait for the budget */
+    MANY_PARTITIONS = 8,
+    ROUND_READS = 256,
+    WAIT_MS_MAX = 60000,
+    RETRY_MS = 100, /* after the waiting has failed, or a large page has found no room */
+    FRESH_MS = 500, /* so long, a partition that is left out is reported with its earlier offsets */
+    SLOW_MS = 250,  /* a round that takes longer is the last one, and gives its budget to others */
+};
+
+/* What a connection knows about a partition from its earlier Fetches. */
+struct fetched {
+    uint64_t log_group;
+    uint64_t seen_key; /* in the connection's `seen` */
+    uint64_t revision; /* of the catalogue, when the client was last allowed to read it */
+    int64_t epoch;
+    int64_t first_offset;
+    int64_t end_offset;    /* -1: not known */
+    uint64_t record_bytes; /* the mean size in its last page */
+    uint64_t read_ms;      /* when the offsets were read */
+    uint64_t page_number;  /* of its last page, among those of the connection */
+};
+
+struct fetch {
+    struct kafka_partitions partitions;
+    struct list unprobed; /* partitions, by the links of their waiters */
+    struct list unread;
+    struct list woken;
+    size_t unread_count; /* when they were sorted; 0: not yet */
+    uint64_t bytes;      /* of all pages */
+    uint64_t bytes_max;
+    uint64_t until_ms;
+    uint64_t wake_ms; /* when to read the woken partitions, or to reply */
+    bool skips_idle;  /* it may rely on ends.h, whose news take a moment */
+    bool takes_turns; /* our limit for a reply is lower than the client's */
+    bool is_admitted; /* by the budget */
+    bool has_dropped; /* a page, which it reads again when it is admitted */
+    bool is_reading;  /* a round is open */
+    bool is_waiting;  /* for records */
+    bool is_slow;
+    bool is_full;
+    bool has_news; /* an error, or offsets that the client should get now */
+    bool lacks_room;
+    struct fetch_claim claim;
+};
+
+/* --- fetch_known.c --- */
+void fetch_wake(struct end_waiter *waiter, bool has_moved);
+/* Use the offsets of an earlier Read, if the partition is idle, or if its records must wait for the
+ * next Fetch anyway. */
+bool fetch_needs_no_read(struct kafka_call *call, struct kafka_partition *partition);
+/* Like kafka_partition_begin, and check the client's position. Returns false after an error. */
+bool fetch_begin_read(struct kafka_call *call, struct kafka_partition *partition);
+void fetch_note_offsets(struct kafka_call *call, struct kafka_partition *partition,
+                        const struct gateway_answer *answer);
+
+/* --- fetch_page.c --- */
+/* Without the offsets, nothing says whether its page will be empty or large. */
+bool fetch_needs_probe(const struct kafka_call *call, const struct kafka_partition *partition);
+/* Ask for the partition's records, or only for its offsets. `expected`: the size of the reply after
+ * this round. Returns false if the partition must wait for the next round, or for the budget. */
+bool fetch_ask_partition(struct kafka_call *call, struct kafka_partition *partition,
+                         uint64_t *expected);
+
+#endif

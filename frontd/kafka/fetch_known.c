@@ -1,0 +1,158 @@
+/* fetch_known: what a connection remembers about a partition, so that it needs fewer Reads and
+ * notices a restore. */
+#include "frontd/kafka/fetch.h"
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/wire/client.view.h"
+
+#include "frontd/kafka/epochs.h"
+#include "frontd/session/auth.h"
+
+void kafka_fetched_free(struct kafka_client *client)
+{
+    struct fetched *each = NULL;
+    for (size_t cursor = 0; (each = hash64_next(client->fetched, &cursor)) != NULL;) {
+        mem_free(each);
+    }
+    hash64_destroy(&client->fetched);
+}
+
+/* --- restored streams --- */
+
+/* Is the consumer beyond the end of a restored stream? Then list_offsets.c has to know. */
+static void note_beyond(struct kafka_call *call, struct kafka_partition *partition,
+                        const struct gateway_answer *answer)
+{
+    const struct fetch *self = call->state;
+    const struct catalog_stream *stream = kafka_partition_begin(&self->partitions, call, partition);
+    if (stream != NULL && kafka_continued_at(stream) >= 0 && partition->offset >= 0 &&
+        (uint64_t) partition->offset >= error_view(answer->body).next_offset) {
+        (void) hash64_put(open_call_of(call)->client->beyond, stream->log_group, call->kafka);
+    }
+}
+
+/* Is the offset one that this connection has seen before a restore, and that is now used again?
+ * The client is told only once. Even one that sends epochs may never ask where its own has ended.
+ * The connection has the last epoch and end of each stream, as the halves of one number. */
+static bool is_reused(struct kafka_call *call, const struct kafka_partition *partition,
+                      const struct catalog_stream *stream)
+{
+    struct kafka_client *client = open_call_of(call)->client;
+    uint64_t seen = (uintptr_t) hash64_get(client->seen, partition->known->seen_key);
+    if ((int32_t) (seen - (uint64_t) partition->offset) < 0 ||
+        partition->offset <= kafka_epoch_end(call, stream, (int64_t) (seen >> 32)) ||
+        kafka_continued_at(stream) < 0) {
+        return false;
+    }
+    (void) hash64_remove(client->seen, partition->known->seen_key);
+    (void) hash64_put(client->beyond, stream->log_group, call->kafka);
+    return true;
+}
+
+/* --- waiting --- */
+
+void fetch_wake(struct end_waiter *waiter, bool has_moved)
+{
+    struct kafka_call *call = waiter->ud;
+    struct fetch *self = call->state;
+    struct loop *loop = call->frontd->loop;
+    list_push_back(&self->woken, &waiter->link);
+    self->wake_ms = min_u64(self->wake_ms, loop_now_ms(loop) + (has_moved ? 0 : RETRY_MS));
+    if (self->is_waiting) {
+        wheel_add(loop_wheel(loop), &self->claim.timer, self->wake_ms);
+    }
+}
+
+static bool waits_at_end(const struct kafka_call *call, struct kafka_partition *partition)
+{
+    const struct fetched *known = partition->known;
+    return known->end_offset >= 0 && partition->offset == known->end_offset &&
+           ends_wait(call->frontd, known->log_group, (uint64_t) known->first_offset + 1,
+                     (uint64_t) known->end_offset + 1, &partition->waiter);
+}
+
+bool fetch_needs_no_read(struct kafka_call *call, struct kafka_partition *partition)
+{
+    struct fetch *self = call->state;
+    const struct fetched *known = partition->known;
+    if (known == NULL || known->revision != catalog_revision(call->frontd->catalog) ||
+        (partition->client_epoch > 0 && partition->client_epoch < known->epoch)) {
+        return false;
+    }
+    bool is_behind =
+        known->first_offset <= partition->offset && partition->offset < known->end_offset;
+    bool is_fresh = loop_now_ms(call->frontd->loop) < known->read_ms + FRESH_MS;
+    if (is_behind ? !self->is_full || !is_fresh
+                  : !self->skips_idle || !waits_at_end(call, partition)) {
+        return false;
+    }
+    partition->first_offset = known->first_offset;
+    partition->end_offset = known->end_offset;
+    return true;
+}
+
+/* --- before and after a Read --- */
+
+bool fetch_begin_read(struct kafka_call *call, struct kafka_partition *partition)
+{
+    const struct fetch *self = call->state;
+    const struct catalog_stream *stream = kafka_partition_begin(&self->partitions, call, partition);
+    if (stream == NULL) {
+        return false;
+    }
+    if (partition->known == NULL) {
+        partition->known = MEM_NEW(struct fetched);
+        (void) hash64_put(open_call_of(call)->client->fetched, kafka_partition_key(partition),
+                          partition->known); /* no partition is named twice */
+    }
+    struct fetched *known = partition->known;
+    if (known->log_group != stream->log_group || known->epoch != partition->epoch ||
+        !auth_may(call->session,
+                  &(struct rules_wish){ACCESS_SUB, RULES_STREAM, stream->name, {0}})) {
+        /* by name, because a restore changes the topic's ID */
+        *known = (struct fetched){stream->log_group, hash_bytes(stream->name, 0),
+                                  .epoch = partition->epoch, .end_offset = -1};
+    }
+    known->revision = catalog_revision(call->frontd->catalog);
+    if (partition->offset > kafka_epoch_end(call, stream, partition->client_epoch)) {
+        partition->error = KAFKA_FENCED_LEADER_EPOCH;
+    } else if (is_reused(call, partition, stream)) {
+        partition->error = KAFKA_OFFSET_OUT_OF_RANGE;
+    }
+    return partition->error == KAFKA_OK;
+}
+
+void fetch_note_offsets(struct kafka_call *call, struct kafka_partition *partition,
+                        const struct gateway_answer *answer)
+{
+    struct read_ok_view page = read_ok_view(answer->body);
+    struct fetch *self = call->state;
+    struct fetched *known = partition->known;
+    if (answer->error == ERR_OUT_OF_RANGE) {
+        note_beyond(call, partition, answer);
+    }
+    known->read_ms = loop_now_ms(call->frontd->loop);
+    partition->error = kafka_error_of(answer->error);
+    partition->first_offset = known->first_offset = kafka_offset_in(answer, page.first_offset);
+    partition->end_offset = known->end_offset = kafka_offset_in(answer, page.end_offset);
+    if (answer->error != 0) {
+        self->has_news = true;
+        return;
+    }
+    if (partition->epoch > 0) {
+        uintptr_t seen = (uintptr_t) partition->epoch << 32 | (uint32_t) partition->end_offset;
+        (void) hash64_put(open_call_of(call)->client->seen, known->seen_key, (void *) seen);
+    }
+    const struct catalog_stream *stream =
+        catalog_find_stream_id(call->frontd->catalog, page.stream_id);
+    if (stream != NULL &&
+        (uint64_t) partition->offset + page.count == (uint64_t) known->end_offset) {
+        ends_watch(call->frontd, stream, (uint64_t) known->first_offset + 1,
+                   (uint64_t) known->end_offset + 1);
+    }
+    if (partition->offset == known->end_offset && !waits_at_end(call, partition)) {
+        fetch_wake(&partition->waiter, false);
+    }
+}

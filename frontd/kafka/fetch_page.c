@@ -1,0 +1,155 @@
+/* fetch_page: chooses the size of a partition's Read, and turns its answer into a page. */
+#include "frontd/kafka/fetch.h"
+
+#include "common/base/minmax.h"
+#include "common/wire/client.view.h"
+
+#include "frontd/kafka/old_records.h"
+#include "frontd/kafka/records.h"
+
+/* --- answers of Reads --- */
+
+/* Has this Fetch found that the partition lacks the client's offset? */
+static bool is_out_of_range(const struct kafka_partition *partition)
+{
+    return partition->end_offset >= 0 && (partition->offset < partition->first_offset ||
+                                          partition->offset > partition->end_offset);
+}
+
+static void on_offsets(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
+{
+    struct fetch *self = call->state;
+    struct kafka_partition *partition = ud;
+    fetch_note_offsets(call, partition, answer);
+    if (is_out_of_range(partition) || (!self->is_full && partition->error == KAFKA_OK &&
+                                       partition->offset < partition->end_offset)) {
+        list_push_back(&self->unread, &partition->waiter.link);
+    }
+}
+
+/* A page may be much larger than expected, or come after its claim was given to others. Returns
+ * whether it must be read again for lack of room. */
+static bool drops_page(struct kafka_call *call, struct kafka_partition *partition, size_t size)
+{
+    struct fetch *self = call->state;
+    if (self->bytes + size <= max_u64(2 * self->claim.bytes, SMALL_BYTES) ||
+        (self->has_dropped && self->is_admitted) || fetch_budget_has_room(call->kafka)) {
+        return false;
+    }
+    self->has_dropped = true;
+    self->is_admitted = false;
+    list_push_back(&self->unread, &partition->waiter.link);
+    return true;
+}
+
+static void on_page(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
+{
+    struct fetch *self = call->state;
+    struct kafka_partition *partition = ud;
+    size_t size = answer->batch.size;
+    fetch_note_offsets(call, partition, answer);
+    self->has_news |= partition->offset != partition->end_offset;
+    if (size == 0) {
+        return;
+    }
+    partition->known->record_bytes = open_call_of(call)->client->record_bytes =
+        size / max_u64(read_ok_view(answer->body).count, 1);
+    if (self->bytes != 0 && self->bytes + size > self->bytes_max) {
+        self->is_full = true;
+        return;
+    }
+    if (drops_page(call, partition, size)) {
+        return;
+    }
+    if (size > KAFKA_LARGE_BYTES && !kafka_has_room_for_large(call)) {
+        self->lacks_room = true;
+        return;
+    }
+    struct kafka_page page =
+        kafka_page_make(answer->body, answer->batch, partition->has_append_time);
+    page.epoch = partition->epoch;
+    (void) buf_reserve(&partition->page, size + size / 16 + 256); /* so that it seldom moves */
+    int64_t count = call->in.version >= 4
+                        ? kafka_records_write(page, &partition->page)
+                        : kafka_old_records_write(page, call->in.version >= 2,
+                                                  (size_t) partition->bytes_max, &partition->page);
+    *call->kafka->fetched += (uint64_t) count;
+    partition->known->page_number = ++open_call_of(call)->client->page_count;
+    self->bytes += partition->page.size;
+    kafka_call_count(call, partition->page.size);
+    kafka_hold_large(call, self->bytes);
+    fetch_budget_set(call->kafka, &self->claim, max_u64(self->claim.bytes, self->bytes));
+}
+
+/* --- asking --- */
+
+/* The likely size of the partition's records; 0: not known. */
+static uint64_t record_bytes(const struct kafka_call *call, const struct fetched *known)
+{
+    return known->record_bytes != 0 ? known->record_bytes
+                                    : open_call_of(call)->client->record_bytes;
+}
+
+bool fetch_needs_probe(const struct kafka_call *call, const struct kafka_partition *partition)
+{
+    const struct fetched *known = partition->known;
+    if (known == NULL || known->end_offset < 0) {
+        return true;
+    }
+    uint64_t each = record_bytes(call, known);
+    return partition->end_offset < 0 && partition->offset >= known->end_offset &&
+           (each == 0 || each > SMALL_BYTES);
+}
+
+/* Returns the likely size of the partition's page; *ret_most is the size to ask for. A partition
+ * that is behind gets a large page, because logd reads whole batches from the disk. */
+static uint64_t plan_page(const struct kafka_call *call, const struct kafka_partition *partition,
+                          uint64_t *ret_most)
+{
+    const struct fetch *self = call->state;
+    const struct fetched *known = partition->known;
+    uint64_t room = self->bytes_max - min_u64(self->bytes, self->bytes_max / 4 * 3);
+    uint64_t most = min_u64((uint64_t) partition->bytes_max, room);
+    uint64_t each = record_bytes(call, known);
+    uint64_t count = known->end_offset > partition->offset
+                         ? (uint64_t) known->end_offset - (uint64_t) partition->offset
+                         : 1;
+    uint64_t behind = each != 0 ? min_u64(count, INT32_MAX) * each : most;
+    uint64_t share = max_u64(self->bytes_max / max_u64(self->unread_count, 1), PAGE_BYTES_MIN);
+    *ret_most = min_u64(most, max_u64(share, 2 * behind));
+    return max_u64(min_u64(behind, most), each); /* a Read brings at least one record */
+}
+
+bool fetch_ask_partition(struct kafka_call *call, struct kafka_partition *partition,
+                         uint64_t *expected)
+{
+    struct fetch *self = call->state;
+    uint64_t most = 0;
+    uint64_t likely = plan_page(call, partition, &most);
+    bool fits = *expected == 0 || *expected + likely <= self->bytes_max;
+    bool needs_budget =
+        !self->is_admitted && (self->has_dropped || *expected + likely > SMALL_BYTES);
+    if (self->bytes != 0 && !self->is_reading && (!fits || self->is_slow)) {
+        self->is_full = true;
+    }
+    if (is_out_of_range(partition)) { /* the client needs the error, even in a full reply */
+        kafka_partition_ask(call, partition, AT(OFFSET), (uint64_t) partition->offset + 1, 1,
+                            on_page);
+        return true;
+    }
+    if (self->is_full || fetch_needs_probe(call, partition)) {
+        kafka_partition_ask(call, partition, AT(LAST_N), 0, 1, on_offsets);
+        return true;
+    }
+    if (!fits || (needs_budget && !fetch_budget_admit(call->kafka, &self->claim))) {
+        if (fits && self->bytes != 0) { /* it must not hold records while it waits */
+            self->is_full = true;
+        }
+        return false;
+    }
+    self->is_admitted |= needs_budget;
+    *expected += likely;
+    kafka_partition_ask(call, partition, AT(OFFSET), (uint64_t) partition->offset + 1, most,
+                        on_page);
+    return true;
+}
