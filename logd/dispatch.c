@@ -89,7 +89,7 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
         error = ERR_STREAM_DELETED;
     }
     if (error != 0) {
-        answer_error(self, message->ticket, &(struct answer_error){.error = error});
+        answer_status(self, message->ticket, error);
         return;
     }
     if (stream->is_restoring && (flags & WHILE_RESTORING) == 0) {
@@ -103,8 +103,7 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
     if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_ATTACH) {
         catalog_client_note_revision(self->catalog, request_revision(message));
         if (self->draining) {
-            answer_error(self, message->ticket,
-                         &(struct answer_error){.error = stream_leave_error(stream)});
+            answer_status(self, message->ticket, stream_leave_error(stream));
             return;
         }
         links_note(self, link, stream);
@@ -143,7 +142,7 @@ void logd_dispatch(struct logd *self, struct bus_link *link, struct bus_message 
     bool is_known = (handler->flags & (message->is_request ? AS_REQUEST : AS_EVENT)) != 0 &&
                     (is_from_node || (handler->flags & FROM_NODE) == 0);
     if (!is_known && message->is_request) {
-        answer_error(self, message->ticket, &(struct answer_error){.error = ERR_UNKNOWN_FRAME});
+        answer_status(self, message->ticket, ERR_UNKNOWN_FRAME);
     } else if (!is_known) {
         (*self->count.unknown_events)++;
     } else if (handler->of_member != NULL) {

@@ -30,7 +30,7 @@
 #include "logd/cluster/stopped.h"
 #include "logd/consumers/remote.h"
 #include "logd/records/cold.h"
-#include "logd/consumers/dead_move.h"
+#include "logd/consumers/dead_elsewhere.h"
 #include "logd/consumers/forward.h"
 #include "logd/txn/outputs.h"
 #include "logd/base/clocks.h"
@@ -690,8 +690,8 @@ static struct logd *logd_new(const struct logd_options *options)
     self->lag = lag_new(self);
     self->events = events_new(self, stream_path, stream_reports);
     self->remote_streams = remote_streams_new(self);
-    self->deadletter = deadletter_new(self);
-    self->forwarder = forwarder_new(self, self->remote_streams);
+    self->dead_answers = dead_answers_new(self);
+    self->forwarder = forwarder_new(self);
     /* Parts end in reverse order. These must end before the gatherer and the forwarder. */
     self->pending_repairs = pending_repairs_new(self);
     self->reports = reports_new(self);

@@ -34,6 +34,11 @@ struct answer_error {
 void answer_ok(struct logd *logd, uint64_t ticket, uint16_t type, struct span meta,
                const struct slice *body);
 void answer_error(struct logd *logd, uint64_t ticket, const struct answer_error *error);
+/* Answer with an error that has no details. */
+static inline void answer_status(struct logd *logd, uint64_t ticket, int error)
+{
+    answer_error(logd, ticket, &(struct answer_error){.error = error});
+}
 /* Replace `meta` by that of such a reply. Returns its status. */
 int answer_pack_error(const struct answer_error *error, struct buf *meta);
 /* Give back the credit of a held message. */

@@ -192,7 +192,7 @@ struct logd {
     struct freshness *freshness; /* belongs to `catalog`; NULL without it */
     struct events *events;
     struct remote_streams *remote_streams;
-    struct deadletter *deadletter;
+    struct dead_answers *dead_answers;
     struct forwarder *forwarder;
     uint64_t outbox_bytes; /* memory of the outboxes of all streams */
     bool has_outboxes;     /* it has led a stream with transactions since it started */

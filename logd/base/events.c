@@ -177,7 +177,7 @@ void events_handle_watch(const struct request *request)
         error = ERR_QUOTA;
     }
     if (error != 0) {
-        answer_error(self->logd, request->message->ticket, &(struct answer_error){.error = error});
+        answer_status(self->logd, request->message->ticket, error);
         return;
     }
     struct watcher *watcher = MEM_NEW(struct watcher);

@@ -42,7 +42,7 @@ void waits_refuse(struct waits *self, struct logd *logd, uint64_t from, int erro
     LIST_FOREACH (&self->all, node) {
         struct wait *wait = LIST_ENTRY(node, struct wait, node);
         if (wait->index >= from && error != 0) {
-            answer_error(logd, take(self, wait), &(struct answer_error){.error = error});
+            answer_status(logd, take(self, wait), error);
         } else if (wait->index >= from) {
             (void) take(self, wait);
         }

@@ -6,8 +6,6 @@
 
 #include "logd/base/request.h"
 
-struct logd;
-
 /* Answer BUS_LOG_SEEN. */
 void confirm_answer(const struct request *request);
 

@@ -201,9 +201,8 @@ void parking_refuse(struct parking *self, int error)
         struct parked *parked = LIST_ENTRY(node, struct parked, link);
         answer_release(self->logd, parked->message.ticket);
         const struct stream *stream = streams_find(self->logd, parked->message.subject);
-        answer_error(
-            self->logd, parked->message.ticket,
-            &(struct answer_error){.error = stream != NULL ? stream_leave_error(stream) : error});
+        answer_status(self->logd, parked->message.ticket,
+                      stream != NULL ? stream_leave_error(stream) : error);
         parking_free(self, parked);
     }
 }

@@ -126,11 +126,10 @@ static int compare(const void *a, const void *b)
 int chunks_open(const char *folder, const struct fs_ops *ops, struct chunks **ret_chunks)
 {
     struct names names = {0};
-    struct buf address = {0};
+    LOCAL_BUF(address);
     struct chunks *self = MEM_NEW(struct chunks);
     buf_printf(&address, "dir:%s", folder);
     int error = objects_open(&self->objects, buf_text(&address), ops);
-    buf_release(&address);
     if (error != 0) {
         mem_free(self);
         return error;

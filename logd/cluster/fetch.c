@@ -614,8 +614,7 @@ void fetch_answer(const struct request *request)
                     : read_piece(stream, request->fields, &meta, &piece);
     struct payload *copy = error == 0 ? payload_copy(buf_span(&piece)) : NULL;
     if (copy == NULL) {
-        answer_error(logd, request->message->ticket,
-                     &(struct answer_error){.error = error != 0 ? error : ERR_NO_MEMORY});
+        answer_status(logd, request->message->ticket, error != 0 ? error : ERR_NO_MEMORY);
     } else {
         struct slice body = {copy, payload_span(copy)};
         answer_ok(logd, request->message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_FETCH, buf_span(&meta),

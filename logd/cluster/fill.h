@@ -10,7 +10,6 @@
 #include "common/base/payload.h"
 #include "common/base/uuid.h"
 
-struct chunks;
 struct journal_entry;
 struct logd;
 struct ranges;

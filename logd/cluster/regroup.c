@@ -67,7 +67,6 @@ static void send_request(struct change *self, struct buf *meta, uint64_t pause_m
         self->request = 0;
         self->adds_term = 0;
     }
-    buf_release(meta);
 }
 
 /* Report these members to the catalogue, in this field of CatalogReplicas. Does nothing if the
@@ -77,7 +76,7 @@ static void tell(struct change *self, uint32_t field, const struct raft_members 
                  raft_term term)
 {
     struct regroup *regroup = self->regroup;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     bool all_vote = true;
     pb_append_varint(&meta, CATALOG_REPLICAS__LOG_GROUP, self->log_group);
     pb_append_varint(&meta, CATALOG_REPLICAS__REPORT, term << 32 | ++regroup->reports);
@@ -105,7 +104,7 @@ static bool must_be_replaced(const struct stream *stream, const struct placed *p
 static void ask_to_leave(struct change *self)
 {
     const struct placed *placed = &self->placed;
-    struct buf meta = {0};
+    LOCAL_BUF(meta);
     pb_append_varint(&meta, CATALOG_REPLICAS__LOG_GROUP, self->log_group);
     for (unsigned i = 0; i < placed->wanted.count; i++) {
         pb_append_varint(&meta, CATALOG_REPLICAS__BEFORE, placed->order[i]);

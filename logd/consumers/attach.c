@@ -21,16 +21,13 @@
 static struct attach *attach_new(struct groups *self, const struct bus_message *message,
                                  const struct wish *wish, uint64_t index)
 {
-    struct comeback_view comeback = comeback_view(wish->ask.comeback);
     struct attach *attach = MEM_NEW(struct attach);
     *attach = (struct attach){
         .ticket = message->ticket,
         .type = message->type,
         .index = index,
         .ask = wish->ask,
-        .comeback = {.is_back = comeback.encoded.size != 0,
-                     .is_planned = comeback.planned,
-                     .epoch = comeback.epoch},
+        .comeback = comeback_view(wish->ask.comeback),
         .name = mem_text(wish->ask.name.data, wish->ask.name.size),
         .address = mem_text(wish->ask.address.data, wish->ask.address.size),
         .start_given = wish->start.at != START_DEFAULT,
@@ -196,15 +193,6 @@ int groups_start_floor(struct groups *self, const struct start *start, enum star
     return error == ERR_AGAIN ? ERR_TIER_UNAVAILABLE : error;
 }
 
-static int start_of(const struct wish *wish, struct start *ret_start)
-{
-    if (wish->start.at != START_DEFAULT) {
-        *ret_start = wish->start;
-        return 0;
-    }
-    return start_of_spec(wish->ask.spec, ret_start);
-}
-
 /* Propose the entry, or find the one already proposed. */
 static int attach_prepare(struct groups *self, const struct wish *wish, struct hosted *hosted,
                           uint64_t *ret_index, bool *ret_created)
@@ -217,12 +205,12 @@ static int attach_prepare(struct groups *self, const struct wish *wish, struct h
         return 0;
     }
     uint64_t floor = 0;
-    struct start start;
+    struct start start = wish->start;
     if (hosted == NULL && !is_opening) {
         if (groups_count(self) + self->attach_count >= GROUPS_MAX) {
             return ERR_QUOTA;
         }
-        int error = start_of(wish, &start);
+        int error = start.at == START_DEFAULT ? start_of_spec(wish->ask.spec, &start) : 0;
         if (error == 0) {
             error = groups_start_floor(self, &start, wish->ask.on_gap, &floor);
         }
@@ -306,9 +294,8 @@ void groups_handle_attach(const struct request *request)
     uint64_t index = 0;
     bool created = false;
     if (ask->ephemeral) {
-        struct memory_group_wish open = {ask->group, ask->spec, wish.start, ask->on_gap};
         is_newer = false;
-        error = memory_groups_open(self, &open, &hosted, &created);
+        error = memory_groups_open(self, &wish, &hosted, &created);
     }
     if (is_newer && hosted != NULL && groups_changes_queue_filter(self, hosted, ask->spec)) {
         (void) groups_configure(self, ask->group_id, ask->group, ask->spec, ask->revision);

@@ -5,6 +5,7 @@
 #include "common/base/hash.h"
 #include "common/base/list.h"
 #include "common/run/log.h"
+#include "common/wire/client.view.h"
 #include "common/wire/log.view.h"
 #include "logd/base/retry.h"
 #include "logd/consumers/agenda.h"
@@ -77,13 +78,6 @@ struct hosted {
     struct group_changes changes; /* used while an entry is built */
 };
 
-/* A Comeback of client.proto. */
-struct comeback {
-    bool is_back;
-    bool is_planned;
-    uint64_t epoch;
-};
-
 /* A request that waits for the GROUP entry that creates or changes its group: a consumer that
  * joins, or an operator's request for a group without a position. */
 struct attach {
@@ -98,7 +92,7 @@ struct attach {
     char *address;
     bool created;
     bool start_given;
-    struct comeback comeback;
+    struct comeback_view comeback;
     struct buf control; /* the LogGroupControl, if an operator sent the request */
 };
 
@@ -220,7 +214,7 @@ void groups_exclusive_applied(struct groups *self, struct hosted *hosted);
 void groups_exclusive_check(struct groups *self, struct hosted *hosted);
 /* The member has joined, or is about to leave. Its group may wait for consumers that come back. */
 void groups_exclusive_joined(struct groups *self, struct member *member,
-                             const struct comeback *comeback);
+                             const struct comeback_view *comeback);
 void groups_exclusive_leaves(struct groups *self, const struct member *member);
 /* Tell the frontds of the members that this leader is about to hand over. */
 void groups_exclusive_announce(struct hosted *hosted);

@@ -18,7 +18,6 @@
 struct control {
     struct group_control_view ask;
     struct start to;
-    enum start_gap on_gap;
     struct offset_range_view range; /* all offsets, if the request has no range */
 };
 
@@ -26,7 +25,6 @@ static int control_read(struct span bytes, struct control *control)
 {
     const struct group_control_view *ask = &control->ask;
     control->ask = group_control_view(bytes);
-    control->on_gap = (enum start_gap) ask->on_gap;
     control->range = ask->has_range
                          ? offset_range_view(ask->range)
                          : (struct offset_range_view){.first = 1, .last = GROUP_OFFSET_MAX};
@@ -38,7 +36,7 @@ static int control_read(struct span bytes, struct control *control)
         /* This is a seek to the offset after the floor. Without a floor, `to` is START_DEFAULT. */
         control->to = ask->has_floor ? (struct start){.at = START_OFFSET, .offset = ask->floor + 1}
                                      : (struct start){0};
-        control->on_gap = START_GAP_FIRST;
+        control->ask.on_gap = START_GAP_FIRST;
     }
     return 0;
 }
@@ -66,7 +64,7 @@ bool groups_pause(struct groups *self, struct hosted *hosted, uint32_t how)
 static int control_seek(struct groups *self, struct hosted *hosted, const struct control *control)
 {
     uint64_t floor;
-    int error = groups_start_floor(self, &control->to, control->on_gap, &floor);
+    int error = groups_start_floor(self, &control->to, control->ask.on_gap, &floor);
     if (error != 0) {
         return error;
     }
@@ -233,7 +231,7 @@ static int control_unopened(struct groups *self, const struct control *control,
     case RAILGUN__GROUP_CONTROL__OP__SEEK:
     case RAILGUN__GROUP_CONTROL__OP__SET_FLOOR:
         opening.start = control->to;
-        opening.ask.on_gap = control->on_gap;
+        opening.ask.on_gap = control->ask.on_gap;
         return groups_open(self, message, &opening, ret_detail);
     case RAILGUN__GROUP_CONTROL__OP__PAUSE:
         return groups_open(self, message, &opening, ret_detail);

@@ -22,7 +22,6 @@ enum {
 
 struct dead_answers {
     struct logd *logd;
-    struct remote_streams *remote_streams;
     struct list all; /* struct answer, oldest first */
     unsigned count;
 };
@@ -123,7 +122,7 @@ static struct answer *answer_get(struct dead_answers *self, const struct remote_
     struct bus_outgoing request = {.type = id.size != 0 ? RAILGUN__BUS_TYPE__BUS_LOG_DEDUP
                                                         : RAILGUN__BUS_TYPE__BUS_LOG_READ,
                                    .meta = buf_span(&meta)};
-    remote_ask(self->remote_streams, dlq, &request, on_answer, answer);
+    remote_ask(self->logd->remote_streams, dlq, &request, on_answer, answer);
     return NULL;
 }
 
@@ -177,11 +176,10 @@ static void dead_answers_on_end(void *ud)
     }
 }
 
-struct dead_answers *dead_answers_new(struct logd *logd, struct remote_streams *remote_streams)
+struct dead_answers *dead_answers_new(struct logd *logd)
 {
     struct dead_answers *self = OWNER_NEW(logd->owner, struct dead_answers);
     self->logd = logd;
-    self->remote_streams = remote_streams;
     list_init(&self->all);
     owner_on_end(logd->owner, dead_answers_on_end, self);
     return self;

@@ -9,7 +9,7 @@
 struct dead_answers;
 struct stream;
 
-struct dead_answers *dead_answers_new(struct logd *logd, struct remote_streams *remote_streams);
+struct dead_answers *dead_answers_new(struct logd *logd);
 
 /* Both return ERR_AGAIN until the answer is here. Then `source`, the stream that has the dead
  * letters, gets a turn. */

@@ -34,21 +34,6 @@ struct move {
     uint64_t offsets[MOVE_RECORDS_MAX];
 };
 
-struct deadletter {
-    struct logd *logd;
-    struct remote_streams *remote_streams;
-    struct dead_answers *answers; /* about dead letters on other nodes */
-};
-
-struct deadletter *deadletter_new(struct logd *logd)
-{
-    struct deadletter *self = OWNER_NEW(logd->owner, struct deadletter);
-    self->logd = logd;
-    self->remote_streams = logd->remote_streams;
-    self->answers = dead_answers_new(logd, self->remote_streams);
-    return self;
-}
-
 /* --- names --- */
 
 static bool dlq_exists(const struct forward_target *dlq)
@@ -81,7 +66,7 @@ static struct forward_target dlq_find(struct groups *groups, struct hosted *host
             return dlq;
         }
     }
-    struct remote_stream *away = remote_find_path(logd->deadletter->remote_streams, path);
+    struct remote_stream *away = remote_find_path(logd->remote_streams, path);
     hosted->progress.dlq_log_group = away != NULL ? away->log_group : 0;
     return (struct forward_target){.away = away};
 }
@@ -129,8 +114,7 @@ static int dlq_read(struct groups *groups, const struct forward_target *dlq, uin
     uint64_t corrupt_last;
     if (dlq->away != NULL) {
         ret_page->count = 1;
-        return dead_read(logd->deadletter->answers, dlq->away, offset, groups->stream,
-                         &ret_page->batch);
+        return dead_read(logd->dead_answers, dlq->away, offset, groups->stream, &ret_page->batch);
     }
     /* until the catalogue is read, other nodes may have the record */
     if (here != NULL ? !stream_leads(here) : !logd_has_read_catalog(logd)) {
@@ -235,8 +219,8 @@ static int load_find(struct loading *self, const struct dead_letters *letters, u
     int error = 0;
     deadletter_id(&self->origin, offset, letters->round, &id);
     if (here == NULL) {
-        error = dead_find(logd->deadletter->answers, self->dlq.away, buf_span(&id),
-                          self->groups->stream, ret_offset);
+        error = dead_find(logd->dead_answers, self->dlq.away, buf_span(&id), self->groups->stream,
+                          ret_offset);
         self->is_waiting = error != 0;
     } else {
         struct ids_key key = ids_key_make(&here->id, buf_span(&id));

@@ -17,16 +17,10 @@
 #include "common/base/span.h"
 #include "common/base/uuid.h"
 
-struct deadletter;
-struct remote_streams;
 struct dead_letters;
 struct groups;
 struct hosted;
-struct logd;
-struct stream;
 struct stream_page;
-
-struct deadletter *deadletter_new(struct logd *logd);
 
 /* Continue moving messages of this group. Returns the loop time of the next call; UINT64_MAX: after
  * the next event. */

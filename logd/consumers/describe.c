@@ -2,6 +2,7 @@
 #include "logd/consumers/groups.h"
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -246,8 +247,7 @@ void groups_handle_pending(const struct request *request)
     if (!group_ref_find(self, request, &hosted)) {
         return;
     }
-    size_t limit = ref->limit == 0 ? PENDING_DEFAULT : PENDING_MAX;
-    limit = ref->limit != 0 && ref->limit < PENDING_MAX ? (size_t) ref->limit : limit;
+    size_t limit = ref->limit == 0 ? PENDING_DEFAULT : min_u64(ref->limit, PENDING_MAX);
     if (hosted != NULL) {
         groups_tick(self, hosted);
         if (!group_pending_list(hosted->group, ref->after, limit, pending_append, self)) {

@@ -8,6 +8,7 @@
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "logd/base/events.h"
 #include "logd/consumers/body.h"
 #include "logd/stream/stream.h"
@@ -22,17 +23,18 @@ enum {
 /* --- waiting for members that come back --- */
 
 void groups_exclusive_joined(struct groups *self, struct member *member,
-                             const struct comeback *comeback)
+                             const struct comeback_view *comeback)
 {
     struct hosted *hosted = member->hosted;
     uint64_t now_ms = groups_now_ms(self);
     bool is_new_leader = self->leads_since_ms != 0 && now_ms < self->leads_since_ms + GATHER_MS;
     group_member_claim(&member->share, comeback->epoch,
-                       comeback->is_planned ? GROUP_CLAIM_ALWAYS : GROUP_CLAIM_TIES);
+                       comeback->planned ? GROUP_CLAIM_ALWAYS : GROUP_CLAIM_TIES);
     bool was_used = group_replicated(hosted->group)->epoch.epoch != 0;
     if (group_member_count(hosted->group) == 1 &&
-        (comeback->is_back || (is_new_leader && was_used)) && hosted->choose_at_ms <= now_ms) {
-        hosted->choose_at_ms = now_ms + (comeback->is_planned ? HANDOVER_MS : GATHER_MS);
+        (comeback->encoded.size != 0 || (is_new_leader && was_used)) &&
+        hosted->choose_at_ms <= now_ms) {
+        hosted->choose_at_ms = now_ms + (comeback->planned ? HANDOVER_MS : GATHER_MS);
     }
 }
 

@@ -30,14 +30,13 @@ struct flight {
 
 struct forwarder {
     struct logd *logd;
-    struct remote_streams *remote_streams;
     struct list flights;
 };
 
 struct forward_target forward_find(const struct forwarder *self, uint64_t log_group)
 {
     struct stream *stream = streams_find(self->logd, log_group);
-    struct remote_stream *away = remote_find(self->remote_streams, log_group);
+    struct remote_stream *away = remote_find(self->logd->remote_streams, log_group);
     if (stream != NULL && !stream_is_gone(stream) && (away == NULL || stream_leads(stream))) {
         return (struct forward_target){.here = stream};
     }
@@ -63,7 +62,7 @@ static void flight_tell(struct flight *self, int error, struct span meta, const 
     if (done != NULL) {
         done(self->ud, error, meta, body->bytes);
     } else if (self->ticket != 0 && error != 0) {
-        answer_error(logd, self->ticket, &(struct answer_error){.error = error});
+        answer_status(logd, self->ticket, error);
     } else if (self->ticket != 0) {
         answer_ok(logd, self->ticket, self->type, meta, body);
     }
@@ -178,7 +177,7 @@ void forward_send(struct forwarder *self, struct forward_target target,
     flight->done = done;
     flight->ud = ud;
     if (target.away != NULL) {
-        remote_ask(self->remote_streams, target.away, request, on_reply, flight);
+        remote_ask(self->logd->remote_streams, target.away, request, on_reply, flight);
     } else {
         flight_store(flight, target.here, request->meta, &request->body);
     }
@@ -203,11 +202,10 @@ static void forwarder_on_end(void *ud)
     }
 }
 
-struct forwarder *forwarder_new(struct logd *logd, struct remote_streams *remote_streams)
+struct forwarder *forwarder_new(struct logd *logd)
 {
     struct forwarder *self = OWNER_NEW(logd->owner, struct forwarder);
     self->logd = logd;
-    self->remote_streams = remote_streams;
     list_init(&self->flights);
     owner_on_end(logd->owner, forwarder_on_end, self);
     return self;

@@ -11,12 +11,11 @@
 #include "logd/base/request.h"
 
 struct remote_stream;
-struct remote_streams;
 struct forwarder;
 struct logd;
 struct stream;
 
-struct forwarder *forwarder_new(struct logd *logd, struct remote_streams *remote_streams);
+struct forwarder *forwarder_new(struct logd *logd);
 
 /* A stream: the replica here if that leads, else what is known of the others. Both are NULL if
  * there is no such stream, or if it is deleted. */

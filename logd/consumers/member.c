@@ -9,7 +9,6 @@
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/hot.h"
 #include "common/wire/log.view.h"
 #include "logd/consumers/body.h"
 #include "logd/base/logd.h"

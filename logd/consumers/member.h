@@ -14,7 +14,6 @@
 struct groups;
 struct hosted;
 struct member;
-struct members;
 
 /* A GroupEvent for a member. Zeroed fields are absent. */
 struct told {

@@ -57,11 +57,11 @@ static bool limits_are_fair(const struct group_limits *limits)
            limits->delayed_max <= LIMIT_MAX && limits->waiting_max <= LIMIT_MAX;
 }
 
-static int memory_group_begin(struct groups *groups, const struct memory_group_wish *wish,
-                              struct span name, struct group_state *state)
+static int memory_group_begin(struct groups *groups, const struct wish *wish, struct span name,
+                              struct group_state *state)
 {
     struct start start = wish->start;
-    int error = group_state_configure(state, name, wish->spec);
+    int error = group_state_configure(state, name, wish->ask.spec);
     if (error != 0) {
         return ERR_BAD_REQUEST;
     }
@@ -69,21 +69,21 @@ static int memory_group_begin(struct groups *groups, const struct memory_group_w
         return ERR_BAD_CONFIG;
     }
     if (start.at == START_DEFAULT) {
-        error = start_of_spec(wish->spec, &start);
+        error = start_of_spec(wish->ask.spec, &start);
     }
     if (error == 0) {
-        error = groups_start_floor(groups, &start, wish->on_gap, &state->floor);
+        error = groups_start_floor(groups, &start, wish->ask.on_gap, &state->floor);
     }
     state->delivered = state->floor;
     return error;
 }
 
-int memory_groups_open(struct groups *groups, const struct memory_group_wish *wish,
-                       struct hosted **ret_hosted, bool *ret_created)
+int memory_groups_open(struct groups *groups, const struct wish *wish, struct hosted **ret_hosted,
+                       bool *ret_created)
 {
     struct memory_groups *self = &groups->memory_groups;
     char made[32];
-    struct span name = wish->name;
+    struct span name = wish->ask.group;
     struct hosted *hosted = name.size > 0 ? memory_groups_find(groups, name) : NULL;
     if (hosted == NULL && name.size > 0) {
         hosted = durable_find(groups, name);

@@ -10,7 +10,6 @@
 #include "common/base/hash.h"
 #include "common/base/list.h"
 #include "common/base/span.h"
-#include "logd/consumers/start.h"
 
 struct groups;
 struct hosted;
@@ -27,17 +26,12 @@ struct memory_groups {
 void memory_groups_init(struct memory_groups *self);
 void memory_groups_release(struct memory_groups *self);
 
-struct memory_group_wish {
-    struct span name; /* empty: a name is generated */
-    struct span spec;
-    struct start start;
-    enum start_gap on_gap;
-};
+struct wish;
 /* Find or create the group of that name. If there is a durable group of this name, returns the
  * durable group. May return ERR_QUOTA, ERR_BAD_CONFIG (dead letters are set, or a limit is too
- * high), and the errors of start_resolve. */
-int memory_groups_open(struct groups *groups, const struct memory_group_wish *wish,
-                       struct hosted **ret_hosted, bool *ret_created);
+ * high), and the errors of start_resolve. If the name is empty, one is generated. */
+int memory_groups_open(struct groups *groups, const struct wish *wish, struct hosted **ret_hosted,
+                       bool *ret_created);
 /* Returns NULL if there is none. */
 struct hosted *memory_groups_find(const struct groups *groups, struct span name);
 

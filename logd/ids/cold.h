@@ -13,7 +13,6 @@
 #include "logd/ids/ids.h"
 
 struct bdb;
-struct ids_cold;
 
 /* For the daemon: open the tables, and load the runs of all loaded streams. Returns 0, or an error
  * of the database. */

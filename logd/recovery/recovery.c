@@ -626,14 +626,13 @@ static void on_journal_file(void *ud, const char *name)
 static int recovery_check_journal(const struct logd *logd)
 {
     struct objects files;
-    struct buf dir = {0};
+    LOCAL_BUF(dir);
     bool has_file = false;
     if (chunks_files(logd->chunks) == 0 || hash64_count(logd->streams) != 0) {
         return 0;
     }
     buf_printf(&dir, "dir:%s/journal", logd->options.data_dir);
     int error = objects_open(&files, buf_text(&dir), NULL);
-    buf_release(&dir);
     if (error == 0) {
         error = objects_list(&files, on_journal_file, &has_file);
         objects_close(&files);

@@ -10,7 +10,6 @@
 
 #include "common/base/buf.h"
 
-struct journal_entry;
 struct stream;
 
 /* A snapshot being written, part by part. A zeroed struct means: none. */

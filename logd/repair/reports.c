@@ -71,7 +71,6 @@ static void answer(struct logd *logd, uint64_t ticket, struct buf *ok)
     pb_append_bytes(ok, REPAIR_OK__DISK, uuid_span(&logd->disk));
     pb_append_bytes(&meta, CLUSTER_OK__REPAIR, buf_span(ok));
     answer_ok(logd, ticket, RAILGUN__BUS_TYPE__BUS_LOG_REPAIR, buf_span(&meta), NULL);
-    buf_release(ok);
 }
 
 /* --- one replica --- */
@@ -299,9 +298,9 @@ static int ask_store(struct reports *self, const Railgun__Repair *request, uint6
 static void answer_store(struct logd *logd, const struct question *question)
 {
     const struct stored_stream *stored = question->stored;
-    struct buf ok = {0};
+    LOCAL_BUF(ok);
     if (stored->error == ERR_AGAIN) {
-        answer_error(logd, question->ticket, &(struct answer_error){.error = ERR_OVERLOADED});
+        answer_status(logd, question->ticket, ERR_OVERLOADED);
         return;
     }
     if (stored->error != 0) {
@@ -394,7 +393,7 @@ static void put_one(struct reports *self, const Railgun__Repair *request, struct
 
 static int run(struct reports *self, const Railgun__Repair *request, uint64_t ticket)
 {
-    struct buf ok = {0};
+    LOCAL_BUF(ok);
     switch ((int) request->step) {
     case RAILGUN__REPAIR__STEP__STORE:
         return ask_store(self, request, ticket);

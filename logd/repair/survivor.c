@@ -262,7 +262,8 @@ void pending_repairs_take(struct pending_repairs *self, struct stream *stream, s
                           uint32_t node)
 {
     struct placed placed;
-    if (catalog_stream_view(told).repair.size == 0) {
+    struct catalog_stream_view view = catalog_stream_view(told);
+    if (view.repair.size == 0) {
         return;
     }
     placed_read(told, node, &self->logd->disk, &placed);
@@ -286,7 +287,7 @@ void pending_repairs_take(struct pending_repairs *self, struct stream *stream, s
     survivor->placed = placed;
     survivor->disk = self->logd->disk;
     /* the caller has checked the ID */
-    (void) uuid_from_bytes(catalog_stream_view(told).stream_id, &survivor->id);
+    (void) uuid_from_bytes(view.stream_id, &survivor->id);
     list_init(&survivor->link);
     list_push_back(&self->all, &survivor->link);
     stream->is_stopped = true;

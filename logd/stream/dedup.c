@@ -60,7 +60,7 @@ static void dedup_show(struct stream *stream, struct bus_message *message,
         error = dedup->has_id ? dedup_put_id(stream, dedup->id, meta) : 0;
     }
     if (error != 0) {
-        answer_error(logd, message->ticket, &(struct answer_error){.error = error});
+        answer_status(logd, message->ticket, error);
         return;
     }
     answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_DEDUP, buf_span(meta), NULL);

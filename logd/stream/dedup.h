@@ -4,8 +4,6 @@
 
 #include "logd/base/request.h"
 
-struct stream;
-
 /* BUS_LOG_DEDUP: shows what is remembered, or forgets IDs. */
 void dedup_handle(const struct request *request);
 

@@ -6,7 +6,6 @@
 
 #include "logd/base/request.h"
 
-struct logd;
 struct stream;
 
 /* Returns how many records can be read. */

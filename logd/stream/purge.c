@@ -55,18 +55,14 @@ void purge_handle(const struct request *request)
         trim.forget_ids = meta->forget_ids;
         refusal.error = trim_propose(stream, &trim, &index);
     }
+    refusal.error = refusal.error == ERR_AGAIN ? ERR_OVERLOADED : refusal.error;
     if (refusal.error == ERR_OUT_OF_RANGE) {
         read_index_error(stream, request->message->ticket, &refusal);
-        return;
-    }
-    if (refusal.error != 0) {
-        if (refusal.error == ERR_AGAIN) {
-            refusal.error = ERR_OVERLOADED;
-        }
+    } else if (refusal.error != 0) {
         answer_error(request->logd, request->message->ticket, &refusal);
-        return;
+    } else {
+        waits_add(&stream->purges, request->message->ticket, index);
     }
-    waits_add(&stream->purges, request->message->ticket, index);
 }
 
 void purge_applied(struct stream *stream, uint64_t index, uint64_t removed)

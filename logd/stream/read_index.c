@@ -156,7 +156,7 @@ static void held_end(struct read_index *self, struct held *held, bool is_confirm
     } else if (is_confirmed || (is_counts && error != 0)) {
         dispatch(self, held); /* streams that are no longer led here are not counted */
     } else if (error != 0) {
-        answer_error(self->logd, held->message.ticket, &(struct answer_error){.error = error});
+        answer_status(self->logd, held->message.ticket, error);
     }
     buf_release(&held->meta);
     slice_release(&held->message.body);

@@ -243,8 +243,7 @@ static void reader_on_timer(struct wheel_timer *timer, void *ud)
         loop_timer_start(stream->logd->loop, timer, STORE_WAIT_MS - KEYS_WAIT_MS);
         return;
     } else if (reader->waits_for_store) {
-        answer_error(reader->stream->logd, reader->ticket,
-                     &(struct answer_error){.error = ERR_TIER_UNAVAILABLE});
+        answer_status(reader->stream->logd, reader->ticket, ERR_TIER_UNAVAILABLE);
     } else {
         read_answer_page(reader, &empty);
     }
@@ -296,7 +295,7 @@ void readers_refuse(struct stream *stream, int error)
     last_keys_drop(stream);
     LIST_FOREACH (&stream->readers, node) {
         struct reader *reader = LIST_ENTRY(node, struct reader, link);
-        answer_error(stream->logd, reader->ticket, &(struct answer_error){.error = error});
+        answer_status(stream->logd, reader->ticket, error);
         reader_free(reader);
     }
 }

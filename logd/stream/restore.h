@@ -9,7 +9,6 @@
 #include "logd/base/request.h"
 
 struct journal_entry;
-struct logd;
 struct stream;
 
 /* Handle BUS_LOG_RESTORE. Answers when the records are durable. */

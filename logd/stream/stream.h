@@ -13,7 +13,6 @@
 #include "common/replica/replica.h"
 #include "common/store/extent.h"
 
-struct groups;
 struct logd;
 struct stream;
 

@@ -14,7 +14,6 @@
 #include "logd/base/request.h"
 
 struct journal_entry;
-struct logd;
 struct stream;
 
 /* Propose a trim. Returns 0, an error of replica_propose, or ERR_STREAM_DELETED. */

@@ -95,7 +95,7 @@ static int read_extent(const struct stream *stream, const struct extent *extent,
 static int read_block(const struct stream *stream, const struct chunk_place *place,
                       struct reading *reading, uint64_t *cost)
 {
-    struct buf content = {0};
+    LOCAL_BUF(content);
     struct chunk_block block = {0};
     struct chunk_records records;
     struct chunk_batch batch;
@@ -104,7 +104,6 @@ static int read_block(const struct stream *stream, const struct chunk_place *pla
     while (error == 0 && chunk_batch_next(&records, &batch) == 1 &&
            add_batch(reading, batch.base, batch.count, batch.ts_us, batch.batch) == 0) {
     }
-    buf_release(&content);
     *cost += block.raw_bytes;
     if (error == ERR_AGAIN) { /* the object store has the records, which are checked when read */
         if (reading->next == reading->first) {
@@ -186,7 +185,7 @@ void verify_answer(const struct request *request)
         }
     }
     if (error != 0) {
-        answer_error(logd, request->message->ticket, &(struct answer_error){.error = error});
+        answer_status(logd, request->message->ticket, error);
         return;
     }
     struct buf *meta = &logd->scratch;

@@ -9,7 +9,6 @@
 
 #include "logd/base/request.h"
 
-struct logd;
 struct stream;
 
 struct verify_part {
