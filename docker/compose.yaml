@@ -49,7 +49,7 @@ services:
     profiles: [gateway]
     image: railgun/frontd
     build: {context: .., dockerfile: docker/Dockerfile, target: frontd}
-    command: ["--instance=15", "--set=nats.enabled=true", "--set=kafka.enabled=true", "--set=listen.address=::"]
+    command: ["--instance=gateway", "--set=nats.enabled=true", "--set=kafka.enabled=true", "--set=listen.address=::"]
     environment: *clients
     ports: ["127.0.0.1:4222:4222", "127.0.0.1:9092:9092"]
   pushd:

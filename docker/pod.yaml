@@ -133,7 +133,7 @@ spec:
     #| - name: gateway
     #|   image: railgun/frontd:latest
     #|   imagePullPolicy: Never
-    #|   args: ["--instance=15", "--set=nats.enabled=true", "--set=kafka.enabled=true",
+    #|   args: ["--instance=gateway", "--set=nats.enabled=true", "--set=kafka.enabled=true",
     #|          "--set=http.address=::", "--set=listen.address=::", "--set=listen.local=none"]
     #|   ports: [{containerPort: 4222}, {containerPort: 9092}]
     #|   livenessProbe:

@@ -196,7 +196,7 @@ spec:
           imagePullPolicy: IfNotPresent
           args:
             {{- if eq $role "gateway" }}
-            - --instance=15
+            - --instance=gateway
             - --set=nats.enabled={{ $v.nats | default false }}
             - --set=kafka.enabled={{ $v.kafka | default false }}
             # These clients compare the name of the service with the certificate.
