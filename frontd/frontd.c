@@ -85,18 +85,15 @@ static const struct web_part *const web_parts[] = {
     &api_tickets, &api_health,  &operate_part, &page_part, &history_part, NULL,
 };
 
-static void *kafka_start(struct frontd *frontd)
+static void *kafka_start(struct frontd *frontd, struct owner *owner)
 {
-    return kafka_new(frontd, kafka_admin_new(frontd));
-}
-
-static void kafka_stop(void *kafka)
-{
-    kafka_admin_free(kafka_free(kafka));
+    const struct kafka_part *admin = kafka_admin_new(frontd);
+    owner_on_end(owner, kafka_admin_free, admin->state);
+    return kafka_new(frontd, owner, admin);
 }
 
 static const struct gateway_module kafka_module = {
-    .name = "kafka", .start = kafka_start, .stop = kafka_stop, .begin = kafka_begin};
+    .name = "kafka", .start = kafka_start, .begin = kafka_begin};
 
 /* The other protocols. */
 static const struct gateway_module *const gateway_modules[] = {
@@ -490,7 +487,6 @@ static void frontd_stop(void *ud)
     leaders_destroy(&self->leaders);
     ends_forget_all(self);
     to_logd_destroy(&self->logd);
-    web_destroy(&self->web); /* after the requests of its parts have ended */
     watchers_destroy(&self->watchers);
     limits_destroy(&self->limits);
     INVARIANT(channels_count(self->channels) == 0); /* all were removed with their sessions */

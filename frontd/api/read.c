@@ -146,14 +146,7 @@ static void put_read(struct buf *out, struct span name, const struct uuid *strea
                      struct position from, uint64_t records, uint64_t bytes)
 {
     pb_append_bytes(out, READ__STREAM, name);
-    size_t begin = pb_begin(out, READ__START);
-    pb_append_varint(out, START__AT, (uint64_t) from.at);
-    if (from.at == RAILGUN__START__AT__AT_TIMESTAMP) {
-        pb_append_fixed64(out, START__TS_US, from.value);
-    } else {
-        pb_append_varint(out, START__OFFSET, from.value);
-    }
-    pb_end(out, begin);
+    gateway_put_start(out, READ__START, from.at, from.value);
     VIEW_WRITE(out, read, WITH(max_records, (uint32_t) records), WITH(max_bytes, bytes));
     if (!uuid_is_nil(stream_id)) {
         pb_append_bytes(out, READ__STREAM_ID, uuid_span(stream_id));
@@ -510,18 +503,10 @@ static void read_records(struct web_call *call)
 
 static void *readers_open(struct frontd *frontd)
 {
-    struct readers *self = MEM_NEW(struct readers);
-    (void) frontd;
-    self->tails = hash_new();
+    struct readers *self = OWNER_NEW(frontd->owner, struct readers);
+    owner_buf(frontd->owner, &self->text);
+    self->tails = owner_hash(frontd->owner, NULL); /* they end with their requests */
     return self;
-}
-
-static void readers_close(void *part)
-{
-    struct readers *self = part;
-    hash_destroy(&self->tails); /* they have ended with their requests */
-    buf_release(&self->text);
-    mem_free(self);
 }
 
 static const struct web_route routes[] = {
@@ -531,5 +516,4 @@ static const struct web_route routes[] = {
     {0},
 };
 
-const struct web_part api_read = {
-    .routes = routes, .openapi = records_json, .open = readers_open, .close = readers_close};
+const struct web_part api_read = {.routes = routes, .openapi = records_json, .open = readers_open};

@@ -116,9 +116,8 @@ static void complete_hello(const struct socket *self, struct span frame, struct 
         pb_append_bytes(&hello, HELLO__NAMESPACE, buf_span(&self->namespace_));
     }
     if (self->token.size != 0 && hello_view(view.body).auth.data == NULL) {
-        VIEW_WRITE(&hello, hello,
-                   WITH_MESSAGE(auth, auth, WITH(mechanism, span_of("token")),
-                                WITH(data, buf_span(&self->token))));
+        struct span token = buf_span(&self->token);
+        gateway_put_hello(&hello, span_of(""), &token);
     }
     buf_append(&hello, view.body);
     frame_append(out, view.channel, view.corr, view.field, buf_span(&hello));

@@ -64,8 +64,9 @@ static uint32_t *unused_of(struct tickets *self, struct span token)
     return count;
 }
 
-static void unused_destroy(struct tickets *self)
+static void unused_destroy(void *ud)
 {
+    struct tickets *self = ud;
     size_t cursor = 0;
     uint32_t *count = NULL;
     while (self->unused != NULL && (count = hash64_next(self->unused, &cursor)) != NULL) {
@@ -292,22 +293,15 @@ static void redeem(void *part, struct web_call *call, struct span ticket)
 
 static void *tickets_open(struct frontd *frontd)
 {
-    struct tickets *self = MEM_NEW(struct tickets);
+    struct tickets *self = OWNER_NEW(frontd->owner, struct tickets);
+    owner_buf(frontd->owner, &self->dir);
     frontd->tickets = self;
     self->loop = frontd->loop;
     buf_printf(&self->dir, "%s/tickets", frontd->settings->daemon.run_dir);
-    wheel_timer_init(&self->timer, sweep, self);
+    owner_on_end(frontd->owner, unused_destroy, self);
+    owner_timer(frontd->owner, &self->timer, sweep, self);
     sweep(&self->timer, self);
     return self;
-}
-
-static void tickets_close(void *part)
-{
-    struct tickets *self = part;
-    wheel_cancel(loop_wheel(self->loop), &self->timer);
-    unused_destroy(self);
-    buf_release(&self->dir);
-    mem_free(self);
 }
 
 static const struct web_route routes[] = {
@@ -315,4 +309,4 @@ static const struct web_route routes[] = {
     {0},
 };
 
-const struct web_part api_tickets = {routes, tickets_openapi, tickets_open, tickets_close, redeem};
+const struct web_part api_tickets = {routes, tickets_openapi, tickets_open, redeem};

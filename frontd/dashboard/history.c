@@ -5,7 +5,6 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
@@ -357,23 +356,22 @@ static void get_of_topics(struct web_call *call)
     respond(call, &railgun__exchange_info__descriptor, put_exchange, buf_span(&name));
 }
 
-static void *history_open(struct frontd *frontd)
-{
-    struct history *self = MEM_NEW(struct history);
-    self->frontd = frontd;
-    wheel_timer_init(&self->timer, on_timer, self);
-    loop_timer_start(frontd->loop, &self->timer, PERIOD_MS);
-    return self;
-}
-
 static void history_close(void *part)
 {
     struct history *self = part;
-    wheel_cancel(loop_wheel(self->frontd->loop), &self->timer);
     for (size_t i = 0; i < SAMPLES; i++) {
         sample_clear(&self->ring[i]);
     }
-    mem_free(self);
+}
+
+static void *history_open(struct frontd *frontd)
+{
+    struct history *self = OWNER_NEW(frontd->owner, struct history);
+    self->frontd = frontd;
+    owner_on_end(frontd->owner, history_close, self);
+    owner_timer(frontd->owner, &self->timer, on_timer, self);
+    loop_timer_start(frontd->loop, &self->timer, PERIOD_MS);
+    return self;
 }
 
 static const struct web_route routes[] = {
@@ -384,5 +382,4 @@ static const struct web_route routes[] = {
     {0},
 };
 
-const struct web_part history_part = {
-    .routes = routes, .open = history_open, .close = history_close};
+const struct web_part history_part = {.routes = routes, .open = history_open};

@@ -234,14 +234,7 @@ static void post_seek(struct web_call *call)
         return;
     }
     pb_append_varint(&body, GROUP_CONTROL__OP, RAILGUN__GROUP_CONTROL__OP__SEEK);
-    size_t start = pb_begin(&body, GROUP_CONTROL__TO);
-    pb_append_varint(&body, START__AT, to.at);
-    if (to.at == RAILGUN__START__AT__AT_TIMESTAMP) {
-        pb_append_fixed64(&body, START__TS_US, to.value);
-    } else {
-        pb_append_varint(&body, START__OFFSET, to.value);
-    }
-    pb_end(&body, start);
+    gateway_put_start(&body, GROUP_CONTROL__TO, to.at, to.value);
     ask_group(call, BODY(GROUP_CONTROL), &body);
 }
 

@@ -189,17 +189,6 @@ void gateway_drop_queue(struct gateway_client *self)
     }
 }
 
-void gateway_put_hello(struct buf *hello, struct span program, const struct span *token)
-{
-    if (pb_is_text(program)) {
-        VIEW_WRITE(hello, hello, .client = program);
-    }
-    if (token != NULL) {
-        VIEW_WRITE(hello, hello,
-                   WITH_MESSAGE(auth, auth, .mechanism = span_of("token"), WITH(data, *token)));
-    }
-}
-
 /* --- calls --- */
 
 void gateway_call_begin(struct gateway_call *call, struct gateway_client *client,

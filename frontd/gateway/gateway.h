@@ -106,6 +106,8 @@ void gateway_drop_queue(struct gateway_client *self);
 void gateway_deliver(struct gateway_client *self, const struct gateway_answer *answer);
 /* Append fields of a Hello. `program` is shown in lists of connections. `token` may be NULL. */
 void gateway_put_hello(struct buf *hello, struct span program, const struct span *token);
+/* Append a Start as this field. `value` is an offset, a count or a time. */
+void gateway_put_start(struct buf *out, uint32_t field, uint32_t at, uint64_t value);
 
 /* --- calls: a request of the peer, with the frames and the memory that it needs --- */
 

@@ -22,6 +22,7 @@ struct port {
 };
 
 struct ports {
+    struct owner *owner;
     struct port all[PORT_COUNT];
 };
 
@@ -57,7 +58,7 @@ static int port_open(struct port *self, const struct gateway_module *const *modu
         return ERR_BAD_CONFIG;
     }
     self->module = *modules;
-    self->state = self->module->start(self->frontd);
+    self->state = self->module->start(self->frontd, self->frontd->ports->owner);
     struct listener_gateway gateway = {name, settings, self->module->refusal, port_accepted, self};
     int result = listener_open_gateway(self->frontd, &gateway, &self->listener);
     if (result == 0) {
@@ -70,6 +71,7 @@ int ports_open(struct frontd *frontd, const struct gateway_module *const *module
 {
     struct ports *self = MEM_NEW(struct ports);
     frontd->ports = self;
+    self->owner = owner_new(frontd->loop);
     self->all[0].frontd = frontd;
     self->all[1].frontd = frontd;
     int result =
@@ -110,10 +112,8 @@ void ports_close(struct ports *self, bool takes_waiting)
 void ports_destroy(struct ports **self)
 {
     ports_close(*self, false);
-    for (size_t i = 0; *self != NULL && i < PORT_COUNT; i++) {
-        if ((*self)->all[i].module != NULL) {
-            (*self)->all[i].module->stop((*self)->all[i].state);
-        }
+    if (*self != NULL) {
+        owner_destroy(&(*self)->owner);
     }
     MEM_FREE(*self);
 }

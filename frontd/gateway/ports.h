@@ -9,9 +9,9 @@ struct gateway_module {
     const char *name; /* "nats": in settings, files, metrics and lists of connections */
     /* Sent to a client beyond the limit of connections; may be NULL. */
     const char *refusal;
-    /* Called if the protocol is enabled, before its port opens. Returns the module's state. */
-    void *(*start)(struct frontd *frontd);
-    void (*stop)(void *state); /* after all connections have closed */
+    /* Called if the protocol is enabled, before its port opens. Returns the module's state. The
+     * owner ends after all connections have closed. */
+    void *(*start)(struct frontd *frontd, struct owner *owner);
     /* A client has connected: allocate its struct, and call gateway_begin. */
     void (*begin)(void *state, struct session *session);
 };

@@ -231,28 +231,26 @@ void jet_index_attach(struct jet *jet, struct span subject)
     }
 }
 
-struct jetstream *jet_index_new(struct frontd *frontd, jet_attach_fn *attach)
+static void index_end(void *ud)
 {
-    struct jetstream *self = MEM_NEW(struct jetstream);
+    struct jetstream *self = ud;
+    catalog_listen(self->frontd->catalog, NULL, NULL);
+    table_destroy(&self->streams);
+    table_destroy(&self->pushes);
+}
+
+struct jetstream *jet_index_new(struct frontd *frontd, struct owner *owner, jet_attach_fn *attach)
+{
+    struct jetstream *self = OWNER_NEW(owner, struct jetstream);
+    owner_buf(owner, &self->key);
     self->frontd = frontd;
     self->attach = attach;
     self->streams = hash_new();
     self->pushes = hash_new();
     catalog_listen(frontd->catalog, on_stream, self); /* it has no streams yet */
     list_init(&self->connections);
-    wheel_timer_init(&self->timer, pushes_update, self);
+    owner_on_end(owner, index_end, self);
+    owner_timer(owner, &self->timer, pushes_update, self);
     loop_timer_start(frontd->loop, &self->timer, CHECK_MS);
     return self;
-}
-
-void jetstream_destroy(struct jetstream **self)
-{
-    if (*self != NULL) {
-        wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
-        catalog_listen((*self)->frontd->catalog, NULL, NULL);
-        table_destroy(&(*self)->streams);
-        table_destroy(&(*self)->pushes);
-        buf_release(&(*self)->key);
-        MEM_FREE(*self);
-    }
 }

@@ -116,9 +116,9 @@ static void push_attach(struct jet *jet, struct span subject, struct span stream
     }
 }
 
-struct jetstream *jetstream_new(struct frontd *frontd)
+struct jetstream *jetstream_new(struct frontd *frontd, struct owner *owner)
 {
-    return jet_index_new(frontd, push_attach);
+    return jet_index_new(frontd, owner, push_attach);
 }
 
 struct jet *jet_new(struct jetstream *shared, struct gateway_client *client,

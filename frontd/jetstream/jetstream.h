@@ -28,10 +28,9 @@ struct jet_host {
     void (*refuse)(struct gateway_client *client, struct span subject, const char *reason);
 };
 
-/* What all connections of a frontd share. Destroy it after them. */
+/* What all connections of a frontd share. The owner must end after them. */
 struct jetstream;
-struct jetstream *jetstream_new(struct frontd *frontd);
-void jetstream_destroy(struct jetstream **self);
+struct jetstream *jetstream_new(struct frontd *frontd, struct owner *owner);
 
 /* JetStream for one connection whose Hello was accepted. */
 struct jet;

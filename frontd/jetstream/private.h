@@ -174,7 +174,7 @@ const struct catalog_group *jet_find_group(const struct jet *self, struct span s
                                            struct span name);
 
 /* --- index.c --- */
-struct jetstream *jet_index_new(struct frontd *frontd, jet_attach_fn *attach);
+struct jetstream *jet_index_new(struct frontd *frontd, struct owner *owner, jet_attach_fn *attach);
 /* The name of the stream that stores this subject, or all of a valid matcher; empty: none. */
 struct span jet_index_stream(struct jet *jet, struct span subject, bool is_matcher);
 /* Attach the push consumers that deliver to this subject. */

@@ -3,7 +3,6 @@
 
 #include <inttypes.h>
 
-#include "common/base/mem.h"
 #include "common/run/metrics.h"
 
 #include "frontd/kafka/room.h"
@@ -116,17 +115,19 @@ static void put_metrics(void *ud, const struct metrics_out *out)
     metrics_put(out, "railgun_kafka_connections", self->connections, "Connected Kafka clients.");
 }
 
-struct kafka *kafka_new(struct frontd *frontd, const struct kafka_part *more)
+struct kafka *kafka_new(struct frontd *frontd, struct owner *owner, const struct kafka_part *more)
 {
-    struct kafka *self = MEM_NEW(struct kafka);
+    struct kafka *self = OWNER_NEW(owner, struct kafka);
+    owner_buf(owner, &self->scratch);
+    owner_buf(owner, &self->plain);
     struct metrics *metrics = daemon_metrics(frontd->context);
     self->frontd = frontd;
     self->parts[0] = (struct kafka_part){apis, sizeof(apis) / sizeof(apis[0]), NULL, NULL};
     self->parts[1] = *more;
     list_init(&self->fetches.queue);
-    self->missed = hash64_new();
-    self->room = kafka_room_new(frontd);
-    wheel_timer_init(&self->timer, tick, self);
+    self->missed = owner_hash64(owner, NULL);
+    kafka_room_start(frontd, owner);
+    owner_timer(owner, &self->timer, tick, self);
     self->requests =
         metrics_counter(metrics, "railgun_kafka_requests_total", "Requests of Kafka clients.");
     self->produced = metrics_counter(metrics, "railgun_kafka_produced_records_total",
@@ -137,16 +138,4 @@ struct kafka *kafka_new(struct frontd *frontd, const struct kafka_part *more)
                                     "Batches of Kafka clients that got an error.");
     metrics_source(metrics, put_metrics, self);
     return self;
-}
-
-void *kafka_free(struct kafka *self)
-{
-    void *state = self->parts[1].state;
-    wheel_cancel(loop_wheel(self->frontd->loop), &self->timer);
-    hash64_destroy(&self->missed);
-    kafka_room_destroy(&self->room);
-    buf_release(&self->scratch);
-    buf_release(&self->plain);
-    mem_free(self);
-    return state;
 }

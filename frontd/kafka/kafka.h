@@ -6,9 +6,7 @@
 #include "frontd/kafka/call.h"
 
 /* `more` has the requests of another room, and must outlive the result. */
-struct kafka *kafka_new(struct frontd *frontd, const struct kafka_part *more);
-/* Call it after the connections have closed. Returns the state of `more`. */
-void *kafka_free(struct kafka *self);
+struct kafka *kafka_new(struct frontd *frontd, struct owner *owner, const struct kafka_part *more);
 
 /* See gateway_module.begin. */
 void kafka_begin(void *kafka, struct session *session);

@@ -121,14 +121,7 @@ void kafka_partition_ask(struct kafka_call *call, struct kafka_partition *partit
                          uint64_t from, uint64_t bytes_max, kafka_answer_fn *answer)
 {
     struct buf *body = &call->kafka->scratch;
-    size_t start = pb_begin(body, READ__START);
-    pb_append_varint(body, START__AT, at);
-    if (at == AT(TIMESTAMP)) {
-        pb_append_fixed64(body, START__TS_US, from);
-    } else {
-        pb_append_varint(body, START__OFFSET, from);
-    }
-    pb_end(body, start);
+    gateway_put_start(body, READ__START, at, from);
     pb_append_varint(body, READ__MAX_RECORDS, PAGE_RECORDS_MAX);
     pb_append_varint(body, READ__MAX_BYTES, max_u64(bytes_max, 1)); /* at least one record comes */
     kafka_ask(call, BODY(READ), buf_span(body), answer, partition);

@@ -22,7 +22,6 @@ enum kafka_key {
 struct kafka {
     struct frontd *frontd;
     struct kafka_part parts[2];
-    struct kafka_room *room;
     struct fetch_budget fetches;
     struct hash64 *missed;    /* by log group: since when, as a number; see kafka_misses_leader */
     struct buf scratch;       /* for the body of a frame */

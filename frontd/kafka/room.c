@@ -3,7 +3,6 @@
 #include "frontd/kafka/room.h"
 
 #include "common/access/users.h"
-#include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/log.pb-c.h"
@@ -138,18 +137,17 @@ static void step(struct wheel_timer *timer, void *ud)
     loop_timer_start(frontd->loop, timer, pause_ms);
 }
 
-struct kafka_room *kafka_room_new(struct frontd *frontd)
+static void room_end(void *ud)
 {
-    struct kafka_room *self = MEM_NEW(struct kafka_room);
-    self->frontd = frontd;
-    wheel_timer_init(&self->timer, step, self);
-    loop_timer_start(frontd->loop, &self->timer, PAUSE_MS);
-    return self;
+    struct kafka_room *self = ud;
+    hash64_destroy(&self->used);
 }
 
-void kafka_room_destroy(struct kafka_room **self)
+void kafka_room_start(struct frontd *frontd, struct owner *owner)
 {
-    wheel_cancel(loop_wheel((*self)->frontd->loop), &(*self)->timer);
-    hash64_destroy(&(*self)->used);
-    MEM_FREE(*self);
+    struct kafka_room *self = OWNER_NEW(owner, struct kafka_room);
+    self->frontd = frontd;
+    owner_timer(owner, &self->timer, step, self);
+    loop_timer_start(frontd->loop, &self->timer, PAUSE_MS);
+    owner_on_end(owner, room_end, self);
 }

@@ -7,9 +7,8 @@
 #define FRONTD_KAFKA_ROOM_H
 
 struct frontd;
-struct kafka_room;
+struct owner;
 
-struct kafka_room *kafka_room_new(struct frontd *frontd);
-void kafka_room_destroy(struct kafka_room **self);
+void kafka_room_start(struct frontd *frontd, struct owner *owner);
 
 #endif

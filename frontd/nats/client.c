@@ -440,18 +440,22 @@ static void put_metrics(void *ud, const struct metrics_out *out)
     metrics_put(out, "railgun_nats_connections", self->connections, "Connections of NATS clients.");
 }
 
-static void *nats_start(struct frontd *frontd)
+static void *nats_start(struct frontd *frontd, struct owner *owner)
 {
-    struct nats *self = MEM_NEW(struct nats);
+    struct nats *self = OWNER_NEW(owner, struct nats);
+    owner_buf(owner, &self->out);
+    owner_buf(owner, &self->block);
+    owner_buf(owner, &self->headers);
     struct metrics *metrics = daemon_metrics(frontd->context);
     struct uuid id = uuid_random();
     uint64_t record_max = frontd->settings->record_bytes_max;
     self->frontd = frontd;
-    self->jetstream = jetstream_new(frontd);
+    self->jetstream = jetstream_new(frontd, owner);
     self->payload_max = record_max - min_u64(RECORD_OVERHEAD, record_max * 3 / 4);
     uuid_format(&id, self->id);
     list_init(&self->clients);
-    wheel_timer_init(&self->isolation_timer, nats_isolation_look, self);
+    owner_on_end(owner, nats_departures_free, self);
+    owner_timer(owner, &self->isolation_timer, nats_isolation_look, self);
     loop_timer_start(frontd->loop, &self->isolation_timer, 0);
     self->received =
         metrics_counter(metrics, "railgun_nats_received_total", "Messages from NATS clients.");
@@ -463,22 +467,9 @@ static void *nats_start(struct frontd *frontd)
     return self;
 }
 
-static void nats_stop(void *state)
-{
-    struct nats *self = state;
-    wheel_cancel(loop_wheel(self->frontd->loop), &self->isolation_timer);
-    nats_departures_free(self);
-    jetstream_destroy(&self->jetstream);
-    buf_release(&self->out);
-    buf_release(&self->block);
-    buf_release(&self->headers);
-    mem_free(self);
-}
-
 const struct gateway_module nats_module = {
     .name = "nats",
     .refusal = "-ERR 'Maximum Connections Exceeded'\r\n",
     .start = nats_start,
-    .stop = nats_stop,
     .begin = nats_begin,
 };

@@ -108,8 +108,9 @@ static void send_away_once(struct nats *self, struct nats_client *client)
     }
 }
 
-void nats_departures_free(struct nats *self)
+void nats_departures_free(void *nats)
 {
+    struct nats *self = nats;
     uint64_t *left_ms = NULL;
     size_t cursor = 0;
     while (self->departures != NULL && (left_ms = hash64_next(self->departures, &cursor)) != NULL) {

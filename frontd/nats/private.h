@@ -76,7 +76,7 @@ bool nats_is_turned_away(const struct nats_client *self);
 void nats_warn_if_isolated(struct nats_client *self, struct span subject);
 /* The function of `isolation_timer`. */
 void nats_isolation_look(struct wheel_timer *timer, void *ud);
-void nats_departures_free(struct nats *self);
+void nats_departures_free(void *nats);
 
 /* --- publish.c --- */
 

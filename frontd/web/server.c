@@ -7,7 +7,6 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/json_reader.h"
-#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/show/schema.h"
 #include "common/wire/client.pb-c.h"
@@ -214,7 +213,9 @@ static void put_metrics(void *ud, const struct metrics_out *out)
 
 struct web *web_new(struct frontd *frontd, const struct web_part *const *parts)
 {
-    struct web *self = MEM_NEW(struct web);
+    struct web *self = OWNER_NEW(frontd->owner, struct web);
+    owner_buf(frontd->owner, &self->openapi);
+    owner_buf(frontd->owner, &self->scratch);
     struct metrics *metrics = daemon_metrics(frontd->context);
     self->frontd = frontd;
     self->parts[self->part_count++] = &own_part;
@@ -233,20 +234,4 @@ struct web *web_new(struct frontd *frontd, const struct web_part *const *parts)
     http_parser_set_max_header_size(WEB_HEAD_BYTES_MAX);
     conn_set_use_http(frontd->conns, web_client_begin, self);
     return self;
-}
-
-void web_destroy(struct web **self)
-{
-    struct web *web = *self;
-    if (web == NULL) {
-        return;
-    }
-    for (size_t i = 0; i < web->part_count; i++) {
-        if (web->parts[i]->close != NULL) {
-            web->parts[i]->close(web->states[i]);
-        }
-    }
-    buf_release(&web->openapi);
-    buf_release(&web->scratch);
-    MEM_FREE(*self);
 }

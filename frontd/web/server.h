@@ -8,6 +8,5 @@
 int web_check(const struct settings *settings, struct buf *problem);
 /* Serve the routes of these parts, the last of which is NULL. */
 struct web *web_new(struct frontd *frontd, const struct web_part *const *parts);
-void web_destroy(struct web **self); /* Call it when all connections are closed. */
 
 #endif

@@ -63,7 +63,7 @@ struct web_events {
     void (*on_room)(struct web_call *call);
     /* Append members to any problem of this call, each with a comma before it. */
     void (*on_problem)(struct web_call *call, struct buf *out);
-    /* The last callback: release `ud`. */
+    /* The last callback: release what `ud` holds. */
     void (*on_end)(struct web_call *call);
 };
 
@@ -101,9 +101,8 @@ struct web_part {
     /* A JSON object with the members "paths" and "schemas" of OpenAPI 3.1, or NULL. The common
      * components are in frontd/web/openapi.json. */
     const char *openapi;
-    /* Optional: state for all calls. `close` comes after the last on_end. */
+    /* Optional: state for all calls. It ends with frontd->owner, after the last on_end. */
     void *(*open)(struct frontd *frontd);
-    void (*close)(void *part);
     /* Optional: use up the ticket of the parameter `ticket`. Call web_redeemed or web_fail, now
      * or later. Until then, it may use `events` and `ud` of the call. */
     void (*redeem)(void *part, struct web_call *call, struct span ticket);
