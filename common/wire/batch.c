@@ -10,6 +10,7 @@
 
 #include "common/base/err.h"
 
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -313,7 +314,7 @@ int batch_next_key(struct span *rest, struct span *ret_key)
         bool is_usual = left >= head && (at[0] & 0x87) == PB_BYTES && at[head - 1] < 0x80;
         size_t size = !is_usual ? left : head == 2 ? at[1] : (at[1] & 0x7fU) | (size_t) at[2] << 7;
         if (head + size > left) {
-            key = pb_find_bytes(raw, RECORD__KEY);
+            key = record_view(raw).key;
             break;
         }
         if (at[0] == PB_TAG(RECORD__KEY, PB_BYTES)) {

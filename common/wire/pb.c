@@ -228,71 +228,12 @@ void pb_end(struct buf *out, size_t begin)
     (void) pb_put_varint(out->data + begin - 1, size);
 }
 
-static void target_set(const struct pb_target *target, const struct pb_field *field)
-{
-    switch (target->kind) {
-    case PB_TO_U64:
-        *(uint64_t *) target->to = field->value;
-        break;
-    case PB_TO_U32:
-        *(uint32_t *) target->to = (uint32_t) field->value;
-        break;
-    case PB_TO_BOOL:
-        *(bool *) target->to = field->value != 0;
-        break;
-    case PB_TO_SPAN:
-        *(struct span *) target->to = field->bytes;
-        break;
-    }
-}
-
-int pb_read(struct span message, const struct pb_target *targets, size_t count)
+void pb_append_without(struct buf *out, struct span message, uint32_t number)
 {
     struct pb_field field;
-    int result = 0;
-    while ((result = pb_next(&message, &field)) == 1) {
-        for (size_t i = 0; i < count; i++) {
-            bool is_span = targets[i].kind == PB_TO_SPAN;
-            if (targets[i].number == field.number && (field.type == PB_BYTES) == is_span) {
-                target_set(&targets[i], &field);
-            }
+    for (struct span at = message; pb_next(&message, &field) == 1; at = message) {
+        if (field.number != number) {
+            buf_append(out, span_make(at.data, at.size - message.size));
         }
     }
-    return result;
-}
-
-bool pb_next_bytes(struct span *rest, uint32_t number, struct span *ret_bytes)
-{
-    struct pb_field field;
-    while (pb_next(rest, &field) == 1) {
-        if (field.number == number && field.type == PB_BYTES) {
-            *ret_bytes = field.bytes;
-            return true;
-        }
-    }
-    return false;
-}
-
-struct span pb_find_bytes(struct span message, uint32_t number)
-{
-    struct span found = {0};
-    struct pb_field field;
-    while (pb_next(&message, &field) == 1) {
-        if (field.number == number && field.type == PB_BYTES) {
-            found = field.bytes;
-        }
-    }
-    return found;
-}
-
-uint64_t pb_find_varint(struct span message, uint32_t number)
-{
-    uint64_t found = 0;
-    struct pb_field field;
-    while (pb_next(&message, &field) == 1) {
-        if (field.number == number && field.type == PB_VARINT) {
-            found = field.value;
-        }
-    }
-    return found;
 }

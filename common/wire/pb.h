@@ -38,37 +38,6 @@ int pb_next(struct span *rest, struct pb_field *ret_field);
 /* Read one number of a packed field, and advance *rest. Returns false if there is none. */
 bool pb_take_varint(struct span *rest, uint64_t *ret_value);
 
-/* Read fields of a message into variables:
- *
- *     int error = PB_READ(bytes, PB_TO(START__OFFSET, &offset), PB_TO(START__TS_US, &ts_us));
- *
- * If a field is repeated, the last one counts. A field of another type than its variable is
- * skipped, like an unknown one. Variables of absent fields do not change. A span points into the
- * message; its data is not NULL if the field was there. Returns 0, or ERR_PROTOCOL if malformed. */
-#define PB_READ(message, ...)                                                                      \
-    pb_read((message), (const struct pb_target[]){__VA_ARGS__},                                    \
-            sizeof((const struct pb_target[]){__VA_ARGS__}) / sizeof(struct pb_target))
-#define PB_TO(field, variable) ((struct pb_target){(field), PB_KIND(variable), (variable)})
-#define PB_KIND(variable)                                                                          \
-    _Generic((variable), uint64_t *: PB_TO_U64, uint32_t *: PB_TO_U32, bool *: PB_TO_BOOL,         \
-             struct span *: PB_TO_SPAN)
-enum pb_kind { PB_TO_U64, PB_TO_U32, PB_TO_BOOL, PB_TO_SPAN };
-struct pb_target {
-    uint32_t number;
-    enum pb_kind kind;
-    void *to;
-};
-int pb_read(struct span message, const struct pb_target *targets, size_t count);
-
-/* Find the last field of this number and type in a message; empty or 0 if there is none. The search
- * ends at a malformed field. */
-struct span pb_find_bytes(struct span message, uint32_t number);
-uint64_t pb_find_varint(struct span message, uint32_t number);
-
-/* Read the next item of a repeated field of bytes or messages, and advance *rest. Returns false at
- * the end, and at a malformed field. */
-bool pb_next_bytes(struct span *rest, uint32_t number, struct span *ret_bytes);
-
 /* Are these bytes UTF-8 without a NUL? Every language can read such a protobuf string. */
 bool pb_is_text(struct span bytes);
 
@@ -86,6 +55,8 @@ uint8_t *pb_put_tag(uint8_t *out, uint32_t number, enum pb_type type);
 void pb_append_varint(struct buf *out, uint32_t number, uint64_t value);
 void pb_append_fixed64(struct buf *out, uint32_t number, uint64_t value);
 void pb_append_bytes(struct buf *out, uint32_t number, struct span bytes);
+/* Append all fields of a message, also unknown ones, except those with this number. */
+void pb_append_without(struct buf *out, struct span message, uint32_t number);
 
 /* Append a field, usually a message, whose bytes are written between pb_begin and pb_end. Such
  * fields may be nested. pb_end gets what pb_begin returned. */

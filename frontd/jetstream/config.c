@@ -142,10 +142,7 @@ void jet_settings_read(struct jet_object *self, struct span labels)
 
 void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct span bytes)
 {
-    struct pb_field field;
-    for (struct span at = spec; pb_next(&spec, &field) == 1; at = spec) {
-        buf_append(out, span_make(at.data, field.number != number ? at.size - spec.size : 0));
-    }
+    pb_append_without(out, spec, number);
     pb_append_bytes(out, number, bytes);
 }
 

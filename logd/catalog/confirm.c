@@ -73,13 +73,7 @@ static void ask_others(struct confirmation *self, const struct bus_link *from,
 {
     LOCAL_BUF(meta);
     struct bus_link *link;
-    struct pb_field field;
-    for (struct span rest = seen->encoded, from_here = rest; pb_next(&rest, &field) == 1;
-         from_here = rest) {
-        if (field.number != LOG_SEEN__NODES) {
-            buf_append(&meta, span_make(from_here.data, from_here.size - rest.size));
-        }
-    }
+    pb_append_without(&meta, seen->encoded, LOG_SEEN__NODES);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_SEEN, .meta = buf_span(&meta)};
     for (size_t cursor = 0; (link = bus_link_next(self->logd->bus, &cursor)) != NULL;) {
         if (link == from || !is_meant(seen, link)) {

@@ -308,16 +308,7 @@ void deaths_proposed(struct group *self, size_t bytes, bool has_seek)
 void deaths_seek(struct group *self)
 {
     struct buf kept = {0};
-    struct span rest = buf_span(&self->deaths.news);
-    struct pb_field field;
-    while (rest.size > 0) {
-        struct span before = rest;
-        int more = pb_next(&rest, &field);
-        INVARIANT(more == 1);
-        if (field.number != ENTRY_ACKS__OF_GROUP__DEAD) {
-            buf_append(&kept, span_make(before.data, before.size - rest.size));
-        }
-    }
+    pb_append_without(&kept, buf_span(&self->deaths.news), ENTRY_ACKS__OF_GROUP__DEAD);
     buf_release(&self->deaths.news);
     self->deaths.news = kept;
     self->deaths.acked_highest = self->floor;

@@ -12,6 +12,7 @@
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "tests/lib/pb_find.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -32,5 +32,5 @@ ban '[ 	]+$' "$none" 'no blanks at the end of a line'
 # The public header may be longer: programs include one file, and it is the library's manual.
 long=$(echo "$files" | xargs wc -l |
     awk '$1 > ($2 == "client/railgun.h" ? 1100 : 900) && $2 != "total" { print $2 ": " $1 " lines" }')
-[ -z "$long" ] || { echo "$long" | sed 's|$|: split it (one file is one idea, 200-600 lines)|'; bad=1; }
+[ -z "$long" ] || { echo "$long" | sed 's|$|: split it (one file has one job)|'; bad=1; }
 exit $bad

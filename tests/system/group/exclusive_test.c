@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "tests/lib/test.h"
+#include "tests/lib/pb_find.h"
 #include "tests/system/lib/node.h"
 #include "tests/system/lib/raw.h"
 

@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "tests/lib/pb_find.h"
 #include "tests/system/group/consumer.h"
 #include "tests/system/lib/cluster.h"
 #include "tests/system/lib/ctl.h"

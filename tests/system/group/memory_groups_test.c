@@ -1,6 +1,7 @@
 /* In-memory groups, consumers that drain, and exclusive groups, with the client library and real
  * daemons. */
 #include "tests/lib/test.h"
+#include "tests/lib/pb_find.h"
 #include "tests/system/lib/node.h"
 #include "tests/system/lib/raw.h"
 #include "tests/system/group/consumer.h"

@@ -1,5 +1,6 @@
 /* Pull is credit that ends; a consumer that keeps its own position sets the floor. */
 #include "tests/lib/test.h"
+#include "tests/lib/pb_find.h"
 #include "tests/system/lib/node.h"
 #include "tests/system/lib/raw.h"
 

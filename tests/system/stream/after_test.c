@@ -1,5 +1,6 @@
 /* A publish with `after` is stored only behind its predecessor, and only once. */
 #include "tests/lib/test.h"
+#include "tests/lib/pb_find.h"
 #include "tests/system/lib/cluster.h"
 #include "tests/system/lib/raw.h"
 

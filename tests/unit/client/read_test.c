@@ -9,6 +9,7 @@
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 #include "tests/unit/client/fake.h"
 

@@ -21,6 +21,7 @@
 #include "common/wire/scan.h"
 #include "frontd/base/frontd.h"
 
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 #include "tests/unit/frontd/clock_skip.h"
 

@@ -12,6 +12,7 @@
 #include "frontd/stream/credit.h"
 #include "frontd/conn/limits.h"
 
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 
 /* --- credit --- */

@@ -17,6 +17,7 @@
 #include "logd/records/cold.h"
 #include "logd/recovery/database.h"
 #include "logd/stream/lead.h"
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 
 enum { READ_RATE_MS = 1 };

@@ -8,6 +8,7 @@
 #include "common/wire/pb.h"
 #include "logd/ids/origins.h"
 #include "logd/recovery/database.h"
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/cluster_lib.h"
 

@@ -4,6 +4,7 @@
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 
 TEST(picked_records_keep_their_offsets_times_and_keys)

@@ -20,6 +20,7 @@
 #include "logd/chunk/chunks.h"
 #include "logd/stream/trim.h"
 #include "logd/stream/wants.h"
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/shipping.h"
 

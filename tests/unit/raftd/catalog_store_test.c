@@ -11,6 +11,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "raftd/catalog/store.h"
+#include "tests/lib/pb_find.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
 static const char *const names[] = {"streams", "groups", "exchanges", "endpoints", "state", NULL};

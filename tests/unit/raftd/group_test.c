@@ -13,6 +13,7 @@
 #include "common/wire/pb.h"
 #include "raftd/cluster/voters.h"
 #include "raftd/catalog/recovery.h"
+#include "tests/lib/pb_find.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
 enum { NODES = 3, MESSAGES = 4096, STEPS = 20000 };

@@ -12,6 +12,7 @@
 #include "raftd/health/health.h"
 #include "raftd/health/spare.h"
 #include "raftd/leader/plan_io.h"
+#include "tests/lib/pb_find.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
 enum { NODES = 4, ALL = 7, GROUP = CATALOG_LOG_GROUP_FIRST };

@@ -10,6 +10,7 @@
 #include "raftd/catalog/new_generation.h"
 #include "raftd/catalog/recovery.h"
 #include "raftd/catalog/replace.h"
+#include "tests/lib/pb_find.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
 static void run(struct catalog *catalog, struct buf *command)

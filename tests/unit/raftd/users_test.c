@@ -6,6 +6,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
+#include "tests/lib/pb_find.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
 static int change_user(struct catalog *catalog, Railgun__Access__Op op)

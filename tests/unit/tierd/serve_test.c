@@ -14,6 +14,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 
 enum { ANSWER_MS_MAX = 20000, LARGE = 8 << 20, LATE_US = 200 * 1000000 };

@@ -10,6 +10,7 @@
 #include "common/store/fs.h"
 #include "common/wire/pb.h"
 #include "tests/lib/files.h"
+#include "tests/lib/pb_find.h"
 
 static const char MESSAGE[] = "\x12\x05"
                               "first"

@@ -1,6 +1,7 @@
 #include "common/wire/pb.h"
 
 #include "common/base/err.h"
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 #include "tests/unit/common/wire/exact.h"
 

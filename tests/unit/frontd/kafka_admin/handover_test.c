@@ -19,6 +19,7 @@
 #include "frontd/session/auth.h"
 #include "frontd/stream/to_logd.h"
 
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 
 enum { GATEWAYS = 3, CLIENTS = 4, EVENTS_MAX = 256, LOG_MAX = 4096, SESSION_MS = 10000 };

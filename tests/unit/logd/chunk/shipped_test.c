@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 
 static const struct uuid STREAM = {{1, 2, 3}};

@@ -11,6 +11,7 @@
 #include "common/wire/pb.h"
 #include "logd/base/range.h"
 #include "logd/group/keys.h"
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 
 enum { RECORDS = 60, WINDOW = 8, MEMBERS = 3, ENTRIES_MAX = 32, INBOX_MAX = 256 };

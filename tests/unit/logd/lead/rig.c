@@ -17,6 +17,7 @@
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/remote.h"
 #include "logd/consumers/groups.h"
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 
 enum { SETTLE_ROUNDS_MAX = 400, AHEAD_MS = 60000 };

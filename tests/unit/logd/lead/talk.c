@@ -11,6 +11,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 
 enum { CREDIT = 1 << 20 };

@@ -12,6 +12,7 @@
 #include "logd/base/range.h"
 #include "logd/txn/outputs.h"
 #include "logd/recovery/snapshot.h"
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/lead/talk.h"
 

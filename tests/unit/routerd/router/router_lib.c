@@ -14,6 +14,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/router.pb-c.h"
 
+#include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 
 /* --- the router's functions --- */
