@@ -1,18 +1,10 @@
 # fields: writes fields.h, the numbers of all fields of the protocols, from the code that protoc-c
-# generated. LOG_ATTACH__CONSUMER is the number of LogAttach.consumer. LOG_ATTACH__FIELDS_TOTAL says
-# how many there are. They are macros, so that a new field changes only the code that uses it.
+# generated. LOG_ATTACH__CONSUMER is the number of LogAttach.consumer. They are macros, so that a
+# new field changes only the code that uses it.
 BEGIN {
     print "#ifndef COMMON_WIRE_FIELDS_H\n#define COMMON_WIRE_FIELDS_H"
 }
-function put_total()
-{
-    if (message != "") {
-        print "#define " toupper(message "fields_total") " " total
-    }
-}
 / ProtobufCFieldDescriptor railgun__/ {
-    put_total()
-    total = 0
     message = $4
     sub(/^railgun__/, "", message)
     sub(/field_descriptors.*/, "", message)
@@ -21,10 +13,8 @@ function put_total()
     name = $1
     gsub(/[",]/, "", name)
     getline
-    total++
     print "#define " toupper(message name) " " ($1 + 0)
 }
 END {
-    put_total()
     print "#endif"
 }

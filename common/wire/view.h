@@ -23,7 +23,8 @@
  * After an error, _read leaves the fields that came before the fault, and _check leaves none.
  *
  * _write appends the fields in the order of their numbers, and returns all bytes of `out`. It
- * leaves out a field that is 0 or empty, unless has_FIELD is true. It drops unknown fields. */
+ * leaves out a field that is 0 or empty, unless has_FIELD is true. It drops unknown fields.
+ * So a field with another default, such as Publish.atomic, must be written with WITH. */
 #ifndef COMMON_WIRE_VIEW_H
 #define COMMON_WIRE_VIEW_H
 
