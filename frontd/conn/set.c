@@ -197,5 +197,7 @@ void conn_set_retry(struct conn_set *self)
 void frontd_retry(void *self)
 {
     struct frontd *frontd = self;
-    conn_set_retry(frontd->conns);
+    if (frontd->conns != NULL) { /* at a stop, open requests end after the connections */
+        conn_set_retry(frontd->conns);
+    }
 }
