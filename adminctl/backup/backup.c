@@ -35,7 +35,7 @@ struct writing {
     uint64_t run_first;
     uint32_t run_count;
     uint64_t run_ts_us;
-    struct pace pace;
+    struct progress progress;
     bool is_file;      /* it can be written again */
     uint64_t next;     /* the offset after the last record that was taken; 0: none was */
     unsigned restarts; /* because records were removed before they were read */
@@ -161,7 +161,7 @@ static int end_run(struct writing *self)
     }
     int error = chunk_writer_add(self->chunk, self->run_first, self->run_count, self->run_ts_us,
                                  buf_span(&self->run));
-    pace_step(&self->pace, self->run_count);
+    progress_step(&self->progress, self->run_count);
     buf_reset(&self->run);
     self->run_count = 0;
     if (error != 0) {
@@ -213,8 +213,9 @@ static int restart(struct writing *self)
             ftruncate(self->archive.fd, 0) == 0 && lseek(self->archive.fd, 0, SEEK_SET) == 0;
         result = is_empty ? 0 : fail_writing(ERR_IO);
     }
-    (void) pace_stop(&self->pace); /* the time is not shown */
-    pace_start(&self->pace, "backed up", self->backup.next_offset - self->backup.first_offset, 0);
+    (void) progress_stop(&self->progress); /* the time is not shown */
+    progress_start(&self->progress, "backed up",
+                   self->backup.next_offset - self->backup.first_offset, 0);
     return result;
 }
 
@@ -327,7 +328,7 @@ static int show(const struct writing *self, const char *path)
     struct output *out = report_object(self->ctl);
     output_text(out, "stream", span_of(self->backup.name));
     output_text(out, "file", span_of(path));
-    output_number(out, "records", self->pace.count);
+    output_number(out, "records", self->progress.count);
     output_number(out, "first_offset", self->backup.first_offset);
     output_number(out, "next_offset", self->backup.next_offset);
     output_number(out, "groups", self->backup.group_count);
@@ -346,9 +347,10 @@ static int write_file(struct writing *self, const char *path)
     self->archive.fd = is_output ? STDOUT_FILENO : file.fd;
     self->is_file = !is_output;
     message_catch_stop();
-    pace_start(&self->pace, "backed up", self->backup.next_offset - self->backup.first_offset, 0);
+    progress_start(&self->progress, "backed up",
+                   self->backup.next_offset - self->backup.first_offset, 0);
     int result = write_archive(self);
-    (void) pace_stop(&self->pace); /* the time is not shown */
+    (void) progress_stop(&self->progress); /* the time is not shown */
     if (is_output) {
         return result;
     }

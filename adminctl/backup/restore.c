@@ -43,7 +43,7 @@ struct restoring {
     uint32_t count;
     uint32_t time_count;
     uint64_t ts_us; /* of its last record */
-    struct pace pace;
+    struct progress progress;
     uint64_t max_age_ms; /* --max-age; UINT64_MAX: not given */
 };
 
@@ -58,7 +58,7 @@ static int send_piece(struct restoring *self)
     pb_append_bytes(&request, RESTORE__BATCH, buf_span(&self->batch));
     int result =
         rebuild_send(self->ctl, self->stream, &self->stream_id, buf_span(&request), &self->next);
-    pace_step(&self->pace, self->next > before ? self->next - before : 0);
+    progress_step(&self->progress, self->next > before ? self->next - before : 0);
     buf_reset(&self->times);
     buf_reset(&self->batch);
     self->count = 0;
@@ -328,7 +328,7 @@ static int show(const struct restoring *self)
 {
     struct output *out = report_object(self->ctl);
     output_text(out, "stream", span_of(self->stream));
-    output_number(out, "records", self->pace.count);
+    output_number(out, "records", self->progress.count);
     output_number(out, "next_offset", self->next);
     output_number(out, "groups", self->backup.group_count);
     return report_end(&out);
@@ -343,9 +343,9 @@ static int restore_run(struct restoring *self)
         return result;
     }
     message_catch_stop();
-    pace_start(&self->pace, "restored", self->backup.next_offset - self->next, 0);
+    progress_start(&self->progress, "restored", self->backup.next_offset - self->next, 0);
     result = send_records(self);
-    (void) pace_stop(&self->pace); /* the time is not shown */
+    (void) progress_stop(&self->progress); /* the time is not shown */
     for (size_t i = 0; result == 0 && i < self->backup.group_count; i++) {
         result = rebuild_group(self->ctl, self->stream, &self->backup.groups[i], NULL);
     }

@@ -52,7 +52,7 @@ static void put_item(const struct command *self, struct output *out, const Proto
         return;
     }
     output_object(out, NULL);
-    report_columns(out, item, self->columns);
+    report_columns(out, item, self->columns != NULL ? self->columns : "");
     output_end(out);
 }
 

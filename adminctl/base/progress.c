@@ -15,17 +15,17 @@ static uint64_t now_us(void)
     return timesource_monotonic_us(timesource_system());
 }
 
-void pace_start(struct pace *self, const char *what, uint64_t total, uint64_t rate)
+void progress_start(struct progress *self, const char *what, uint64_t total, uint64_t rate)
 {
-    *self = (struct pace){.what = what,
-                          .total = total,
-                          .rate = rate,
-                          .started_us = now_us(),
-                          .on_terminal = isatty(STDERR_FILENO) == 1};
+    *self = (struct progress){.what = what,
+                              .total = total,
+                              .rate = rate,
+                              .started_us = now_us(),
+                              .on_terminal = isatty(STDERR_FILENO) == 1};
     self->shown_us = self->started_us;
 }
 
-static void show(struct pace *self, uint64_t now)
+static void show(struct progress *self, uint64_t now)
 {
     double seconds = (double) (now - self->started_us) / 1e6;
     if (self->total > 0) {
@@ -41,7 +41,7 @@ static void show(struct pace *self, uint64_t now)
     self->shown_us = now;
 }
 
-void pace_step(struct pace *self, uint64_t more)
+void progress_step(struct progress *self, uint64_t more)
 {
     self->count += more;
     if (self->rate == 0 && !self->on_terminal) {
@@ -60,7 +60,7 @@ void pace_step(struct pace *self, uint64_t more)
     }
 }
 
-uint64_t pace_stop(struct pace *self)
+uint64_t progress_stop(struct progress *self)
 {
     if (self->on_terminal && self->shown_us != self->started_us) {
         (void) fprintf(stderr, "\r\033[K");

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct pace {
+struct progress {
     const char *what; /* what is counted, for example "published" */
     uint64_t total;   /* 0: unknown */
     uint64_t rate;    /* items per second; 0: unlimited */
@@ -15,11 +15,11 @@ struct pace {
     bool on_terminal;
 };
 
-void pace_start(struct pace *self, const char *what, uint64_t total, uint64_t rate);
+void progress_start(struct progress *self, const char *what, uint64_t total, uint64_t rate);
 /* Call this after processing `more` items. Waits if the rate is too high. If standard error is a
  * terminal, updates the progress line now and then. */
-void pace_step(struct pace *self, uint64_t more);
+void progress_step(struct progress *self, uint64_t more);
 /* Clear the progress line. Returns microseconds since the start. */
-uint64_t pace_stop(struct pace *self);
+uint64_t progress_stop(struct progress *self);
 
 #endif

@@ -212,16 +212,16 @@ static int read_journal(struct fsck *self)
         .on_extent = on_extent, .on_corrupt = on_corrupt, .on_flaw = on_flaw, .ud = self};
     const struct journal_walker walker = {on_frame, on_corrupt, self};
     struct fsck_names names = {0};
-    struct pace pace;
+    struct progress progress;
     int error = open_journal(self, &visitor);
     error = error == 0 ? fsck_names_read(self->dir_fd, "journal", ".jnl", &names) : error;
-    pace_start(&pace, "journal files", names.count, 0);
+    progress_start(&progress, "journal files", names.count, 0);
     for (size_t i = 0; error == 0 && i < names.count; i++) {
         error =
             journal_check_file(self->journal_fd, NULL, strtoull(names.items[i], NULL, 10), &walker);
-        pace_step(&pace, 1);
+        progress_step(&progress, 1);
     }
-    (void) pace_stop(&pace);
+    (void) progress_stop(&progress);
     fsck_names_release(&names);
     return error;
 }
@@ -321,7 +321,7 @@ static void read_chunks(struct fsck *self)
 {
     const struct chunk_check check = {get_bytes, on_block, self};
     struct fsck_names names = {0};
-    struct pace pace;
+    struct progress progress;
     size_t cursor = 0;
     struct fsck_stream *stream;
     while ((stream = hash64_next(self->streams, &cursor)) != NULL) {
@@ -330,7 +330,7 @@ static void read_chunks(struct fsck *self)
         }
     }
     (void) fsck_names_read(self->dir_fd, "chunks", ".rgc", &names); /* else there are none */
-    pace_start(&pace, "files with older records", names.count, 0);
+    progress_start(&progress, "files with older records", names.count, 0);
     for (size_t i = 0; i < names.count; i++) {
         (void) snprintf(self->file, sizeof(self->file), "chunks/%s", names.items[i]);
         self->fd = fs_open_file(NULL, self->dir_fd, self->file, O_RDONLY);
@@ -342,9 +342,9 @@ static void read_chunks(struct fsck *self)
             self->has_lost_file = true;
         }
         fs_close(self->fd);
-        pace_step(&pace, 1);
+        progress_step(&progress, 1);
     }
-    (void) pace_stop(&pace);
+    (void) progress_stop(&progress);
     fsck_names_release(&names);
 }
 

@@ -114,11 +114,11 @@ static int take(struct consuming *self, const struct rg_record *record)
 
 static int consume_all(struct consuming *self, uint64_t count, uint64_t idle_ms, uint64_t rate)
 {
-    struct pace pace;
+    struct progress progress;
     uint64_t last_ms = ctl_now_ms();
     uint64_t flushed_ms = 0;
     int result = 0;
-    pace_start(&pace, "consumed", 0, rate);
+    progress_start(&progress, "consumed", 0, rate);
     while (result == 0 && !message_is_stopped() &&
            self->acked + (self->rejects_all ? self->nacked : 0) < count) {
         struct rg_record record;
@@ -145,11 +145,11 @@ static int consume_all(struct consuming *self, uint64_t count, uint64_t idle_ms,
                 result = flush(self);
                 flushed_ms = last_ms;
             }
-            pace_step(&pace, 1);
+            progress_step(&progress, 1);
         }
     }
     int flushed = flush(self);
-    (void) pace_stop(&pace);
+    (void) progress_stop(&progress);
     return result < 0 ? result : flushed;
 }
 

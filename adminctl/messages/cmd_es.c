@@ -30,7 +30,7 @@ struct pub {
     uint64_t matched;   /* matching subscriptions and groups: the sum over all messages */
     uint64_t unmatched; /* messages without a subscriber */
     uint64_t asked_ms;  /* when the node last said that the topic is allowed */
-    struct pace pace;
+    struct progress progress;
 };
 
 /* A message without a receipt is dropped in silence if it is denied, and rights can change. */
@@ -61,7 +61,7 @@ static int publish(struct pub *self, struct rg_bytes payload)
         self->published++;
         self->matched += matched;
         self->unmatched += matched == 0;
-        pace_step(&self->pace, 1);
+        progress_step(&self->progress, 1);
     }
     return result;
 }
@@ -106,7 +106,7 @@ static int pub_run(struct pub *self, uint64_t count, uint64_t rate)
     struct ctl *ctl = self->ctl;
     const char *topic = self->message.topic;
     message_catch_stop();
-    pace_start(&self->pace, "published", ctl->argument_count == 2 ? count : 0, rate);
+    progress_start(&self->progress, "published", ctl->argument_count == 2 ? count : 0, rate);
     int error = 0;
     if (ctl->argument_count == 2) {
         struct rg_bytes payload = {ctl->arguments[1], strlen(ctl->arguments[1])};
@@ -124,7 +124,7 @@ static int pub_run(struct pub *self, uint64_t count, uint64_t rate)
         error = ERR_DENIED;
         self->detail = "the permission has ended meanwhile";
     }
-    int result = pub_show(self, pace_stop(&self->pace));
+    int result = pub_show(self, progress_stop(&self->progress));
     const char *detail = self->detail != NULL ? self->detail : rg_last_error(ctl->client);
     if (error < 0 && self->line != 0) {
         return ctl_fail(ctl, error, detail,

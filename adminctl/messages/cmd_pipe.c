@@ -170,11 +170,11 @@ static int process(struct stage *self, const struct rg_record *record)
 static int process_all(struct stage *self)
 {
     struct member *member = &self->member;
-    struct pace pace;
+    struct progress progress;
     uint64_t now_ms = ctl_now_ms();
     uint64_t busy_ms = now_ms;
     int result = 0;
-    pace_start(&pace, "processed", 0, member->rate);
+    progress_start(&progress, "processed", 0, member->rate);
     while (result == 0 && self->error == 0 && !message_is_stopped() &&
            self->committed < member->count) {
         struct rg_record record;
@@ -188,7 +188,7 @@ static int process_all(struct stage *self)
         bool has_record = result == 0;
         if (has_record) {
             result = process(self, &record);
-            pace_step(&pace, 1);
+            progress_step(&progress, 1);
         }
         now_ms = ctl_now_ms();
         result = result == RG_ERR_AGAIN ? 0 : result;
@@ -198,7 +198,7 @@ static int process_all(struct stage *self)
             break;
         }
     }
-    (void) pace_stop(&pace);
+    (void) progress_stop(&progress);
     return result;
 }
 

@@ -97,7 +97,7 @@ static void pub_in_background(struct pub *self, struct lines *lines)
         struct rg_message message = pub_message(self, line);
         self->lines++;
         error = rg_publish_async(self->ctl->client, self->stream, &message, done, self);
-        pace_step(&self->pace, 1);
+        progress_step(&self->progress, 1);
     }
     if (error < 0) {
         (void) snprintf(detail, sizeof(detail), "%s", rg_last_error(self->ctl->client));
@@ -187,7 +187,7 @@ static int send_once(struct pub *self, void *ud, const struct rg_message *messag
         expect->next_offset = end.next_offset; /* the first attempt has stored a part of the batch,
                                                   because the rest were duplicates */
     }
-    pace_step(&self->pace, count);
+    progress_step(&self->progress, count);
     return 0;
 }
 
@@ -195,8 +195,8 @@ static void pub_once(struct pub *self, struct lines *lines)
 {
     struct rg_stream_info end = {0};
     /* With a low rate, use small batches. Otherwise lines would be sent in bursts. */
-    size_t lines_max = self->pace.rate > 0 && self->pace.rate / 50 < PUB_BATCH_LINES
-                           ? (size_t) self->pace.rate / 50 + 1
+    size_t lines_max = self->progress.rate > 0 && self->progress.rate / 50 < PUB_BATCH_LINES
+                           ? (size_t) self->progress.rate / 50 + 1
                            : PUB_BATCH_LINES;
     int result = find_end(self, &end);
     if (result < 0) {
@@ -375,7 +375,7 @@ int pub_run(struct pub *self, const struct rg_expect *expect, struct lines *line
     }
     message_catch_stop();
     lines->is_stopped = message_is_stopped;
-    pace_start(&self->pace, "published", 0, self->pace.rate);
+    progress_start(&self->progress, "published", 0, self->progress.rate);
     skip_lines(self, lines);
     if (self->once) {
         pub_once(self, lines);
@@ -384,7 +384,7 @@ int pub_run(struct pub *self, const struct rg_expect *expect, struct lines *line
     } else {
         pub_in_background(self, lines);
     }
-    uint64_t us = pace_stop(&self->pace);
+    uint64_t us = progress_stop(&self->progress);
     uint64_t rest = 0;
     bool is_stopped = message_is_stopped();
     bool has_rest = !is_stopped && (self->error == 0 || lines_count_rest(lines, &rest));
@@ -541,7 +541,7 @@ static int cmd_pub(struct ctl *ctl)
         .source = given_options.text != NULL ? "the text" : given_options.path,
         .is_one = given_options.text != NULL || given_options.whole,
         .once = given_options.once,
-        .pace = {.rate = given_options.rate},
+        .progress = {.rate = given_options.rate},
         .template = {.key = message_bytes(given_options.key),
                      .headers = headers,
                      .header_count = given_options.headers.count},

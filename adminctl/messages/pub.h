@@ -29,7 +29,7 @@ struct pub {
     uint64_t skip; /* number of lines at the beginning to leave out */
     /* the key at the beginning of a line ends with this; empty: lines have no keys */
     struct span key_delimiter;
-    struct pace pace;
+    struct progress progress;
     /* At the end, every line that was read is counted in exactly one of these fields: */
     uint64_t published; /* stored */
     uint64_t unknown;

@@ -282,7 +282,7 @@ static int send_in_order(struct pub *self, void *ud, const struct rg_message *me
         expect->what = RG_EXPECT_NEXT_OFFSET;
         expect->next_offset = published.base_offset + published.count;
     }
-    pace_step(&self->pace, count);
+    progress_step(&self->progress, count);
     return 0;
 }
 

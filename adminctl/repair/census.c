@@ -119,7 +119,7 @@ static struct census_stream *get_or_add(struct census *self, size_t sorted, uint
     struct census_stream key = {.log_group = log_group};
     struct census_stream *stream = find(self, sorted, log_group);
     if (stream == NULL) {
-        key.nodes = MEM_NEW_ARRAY(self->node_count + 1, struct survivor);
+        key.nodes = MEM_NEW_ARRAY(self->node_count + 1, struct node_answer);
         self->streams = mem_resize(self->streams, self->count + 1, sizeof(key));
         stream = &self->streams[self->count++];
         *stream = key;
@@ -146,7 +146,7 @@ static int take_catalogue(struct census *self)
         keep(self, answer);
         if (self->nodes == NULL) {
             self->node_count = answer->n_nodes;
-            self->nodes = MEM_NEW_ARRAY(self->node_count + 1, struct survivor);
+            self->nodes = MEM_NEW_ARRAY(self->node_count + 1, struct node_answer);
             for (size_t i = 0; i < self->node_count; i++) {
                 self->nodes[i].node = answer->nodes[i];
             }

@@ -6,12 +6,12 @@
 #include "common/wire/repair.pb-c.h"
 
 #include "adminctl/base/ctl.h"
-#include "adminctl/repair/survivors.h"
+#include "adminctl/repair/diagnosis.h"
 
 struct census_stream {
     uint64_t log_group;
     const Railgun__CatalogStream *stream; /* NULL: only replicas know of it */
-    struct survivor *nodes;               /* one for each node of the cluster */
+    struct node_answer *nodes;            /* one for each node of the cluster */
 };
 
 /* Zeroed: empty. */
@@ -19,8 +19,8 @@ struct census {
     struct ctl *ctl;
     bool accepts_loss;
     bool is_on_hold;
-    uint64_t revision;      /* logds answer only if they have this revision of the catalogue */
-    struct survivor *nodes; /* without reports */
+    uint64_t revision;         /* logds answer only if they have this revision of the catalogue */
+    struct node_answer *nodes; /* without reports */
     size_t node_count;
     struct census_stream *streams; /* in the order of their log groups */
     size_t count;

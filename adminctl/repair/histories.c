@@ -1,7 +1,7 @@
 /* histories: see the header. Must never take records for equal that it has not compared. */
 #include "adminctl/repair/histories.h"
 
-uint64_t histories_part(const struct survivor *kept, const struct survivor *other,
+uint64_t histories_part(const struct node_answer *kept, const struct node_answer *other,
                         histories_time_fn *time_of, void *ud)
 {
     const Railgun__ReplicaReport *a = kept->report;

@@ -6,14 +6,14 @@
 
 #include <stdint.h>
 
-#include "adminctl/repair/survivors.h"
+#include "adminctl/repair/diagnosis.h"
 
 /* The time of a record in a node's replica; 0: it cannot be read. */
 typedef uint64_t histories_time_fn(void *ud, uint32_t node, uint64_t offset);
 
 /* The lowest offset at which `other` may have a record that `kept` has not; UINT64_MAX: none. What
  * cannot be compared counts as different. Offsets that `kept` has removed do not count. */
-uint64_t histories_part(const struct survivor *kept, const struct survivor *other,
+uint64_t histories_part(const struct node_answer *kept, const struct node_answer *other,
                         histories_time_fn *time_of, void *ud);
 
 #endif

@@ -21,8 +21,8 @@ enum { LOOK_MS = 20, BUSY_MS = 15000, FINISH_MS = 60000 };
 
 /* The answers of all nodes about one stream. */
 struct round {
-    struct survivors survivors;
-    struct survivor *nodes;
+    struct diagnosis diagnosis;
+    struct node_answer *nodes;
     Railgun__RepairOk **answers;
 };
 
@@ -52,7 +52,7 @@ const Railgun__EntryConfig *repair_config(const struct census_stream *stream, si
 
 static void round_release(struct round *self)
 {
-    for (size_t i = 0; i < self->survivors.count; i++) {
+    for (size_t i = 0; i < self->diagnosis.count; i++) {
         SCAN_FREE(&self->answers[i]);
     }
     mem_free((void *) self->answers);
@@ -63,11 +63,11 @@ static struct round round_ask(struct census *census, const struct census_stream 
                               Railgun__Repair__Step step)
 {
     size_t count = census->node_count;
-    struct round self = {.nodes = MEM_NEW_ARRAY(count + 1, struct survivor),
+    struct round self = {.nodes = MEM_NEW_ARRAY(count + 1, struct node_answer),
                          .answers = MEM_NEW_ARRAY(count + 1, Railgun__RepairOk *)};
-    self.survivors = (struct survivors){stream->stream, self.nodes, count, census->is_on_hold};
+    self.diagnosis = (struct diagnosis){stream->stream, self.nodes, count, census->is_on_hold};
     for (size_t i = 0; i < count; i++) {
-        struct survivor *node = &census->nodes[i];
+        struct node_answer *node = &census->nodes[i];
         uint64_t until_ms = ctl_now_ms() + BUSY_MS;
         while (node->answers) {
             self.answers[i] = census_ask_replica(census, step, node->node, stream->log_group);
@@ -83,8 +83,8 @@ static struct round round_ask(struct census *census, const struct census_stream 
             (void) poll(NULL, 0, LOOK_MS); /* a signal only shortens the pause */
         }
         const Railgun__RepairOk *answer = self.answers[i];
-        self.nodes[i] = (struct survivor){node->node, answer != NULL,
-                                          answer != NULL ? answer->replicas[0] : NULL};
+        self.nodes[i] = (struct node_answer){node->node, answer != NULL,
+                                             answer != NULL ? answer->replicas[0] : NULL};
     }
     return self;
 }
@@ -99,7 +99,7 @@ static bool is_same_replica(const Railgun__RepairOk *before, const Railgun__Repa
     return span_equal(span_make(before->disk.data, before->disk.len),
                       span_make(now->disk.data, now->disk.len)) &&
            a->incarnation == b->incarnation && a->last_term == b->last_term &&
-           a->last_index == b->last_index && (b->was_paused || !survivors_is_replica(b));
+           a->last_index == b->last_index && (b->was_paused || !diagnosis_is_replica(b));
 }
 
 /* Have all replicas been paused since they gave these answers? This also renews their pauses. */
@@ -117,7 +117,7 @@ static bool is_unchanged(struct census *census, const struct repair *self,
 
 /* --- what is kept and lost --- */
 
-static void describe_replica(struct buf *out, const struct survivor *node)
+static void describe_replica(struct buf *out, const struct node_answer *node)
 {
     const Railgun__ReplicaReport *report = node->report;
     buf_printf(out, "%snode %" PRIu32 ": ", out->size != 0 ? ", " : "", node->node);
@@ -131,13 +131,13 @@ static void describe_replica(struct buf *out, const struct survivor *node)
     if (report->state == RAILGUN__REPLICA_REPORT__STATE__STOPPED) {
         buf_append_text(out, " (old)");
     }
-    if (survivors_corrupt(report) != 0) {
-        buf_printf(out, " (%" PRIu64 " damaged)", survivors_corrupt(report));
+    if (diagnosis_corrupt(report) != 0) {
+        buf_printf(out, " (%" PRIu64 " damaged)", diagnosis_corrupt(report));
     }
 }
 
-static void describe(struct repair *self, const struct survivors *survivors,
-                     const struct survivors_choice *choice, const Railgun__StoreVerdict *store)
+static void describe(struct repair *self, const struct diagnosis *diagnosis,
+                     const struct diagnosis_choice *choice, const Railgun__StoreVerdict *store)
 {
     Railgun__StoreVerdict__Kind kind = store != NULL ? store->kind : 0;
     bool store_wins = kind == RAILGUN__STORE_VERDICT__KIND__AHEAD ||
@@ -154,9 +154,9 @@ static void describe(struct repair *self, const struct survivors *survivors,
          store->first_offset > self->first_offset)) {
         self->first_offset = store->first_offset;
     }
-    for (size_t i = 0; i < survivors->count; i++) {
-        if (survivors_is_replica(survivors->nodes[i].report)) {
-            describe_replica(&self->replicas, &survivors->nodes[i]);
+    for (size_t i = 0; i < diagnosis->count; i++) {
+        if (diagnosis_is_replica(diagnosis->nodes[i].report)) {
+            describe_replica(&self->replicas, &diagnosis->nodes[i]);
         }
     }
 }
@@ -183,10 +183,10 @@ static uint64_t ask_time(void *ud, uint32_t node, uint64_t offset)
 
 /* The lowest offset at which this node may have a record that the repair does not keep. */
 static uint64_t find_lost(const struct repair *self, struct census *census,
-                          const struct survivor *node, const struct survivor *kept)
+                          const struct node_answer *node, const struct node_answer *kept)
 {
     const Railgun__ReplicaReport *report = node->report;
-    if (!survivors_is_replica(report) || node == kept) {
+    if (!diagnosis_is_replica(report) || node == kept) {
         return UINT64_MAX;
     }
     if (kept != NULL) {
@@ -200,14 +200,14 @@ static uint64_t find_lost(const struct repair *self, struct census *census,
 
 /* Lost records may have the same offsets as those that are kept. */
 static void describe_loss(struct repair *self, struct census *census,
-                          const struct survivors *survivors, const struct survivors_choice *choice,
+                          const struct diagnosis *diagnosis, const struct diagnosis_choice *choice,
                           const Railgun__StoreVerdict *store)
 {
     bool is_given_up = choice->report == NULL ||
                        (store != NULL && store->kind == RAILGUN__STORE_VERDICT__KIND__DIFFERENT);
     self->lost_from = self->next_offset;
-    for (size_t i = 0; i < survivors->count; i++) {
-        const struct survivor *node = &survivors->nodes[i];
+    for (size_t i = 0; i < diagnosis->count; i++) {
+        const struct node_answer *node = &diagnosis->nodes[i];
         uint64_t lost = find_lost(self, census, node, is_given_up ? NULL : choice->survivor);
         if (lost < self->next_offset) {
             ctl_note("stream '%s' in namespace '%s': from offset %" PRIu64 " on, node %" PRIu32
@@ -240,20 +240,20 @@ static void describe_store_loss(const struct repair *self, const Railgun__Repair
     }
 }
 
-static void explain(struct repair *self, const struct survivors_choice *choice)
+static void explain(struct repair *self, const struct diagnosis_choice *choice)
 {
     char detail[160];
     char remedy[240];
     uint32_t node = choice->node;
     int error = ERR_NO_QUORUM;
-    if (choice->verdict == SURVIVORS_SILENT) {
+    if (choice->verdict == DIAGNOSIS_SILENT) {
         (void) snprintf(detail, sizeof(detail),
                         "node %" PRIu32 " may have a replica, but its logd does not answer", node);
         (void) snprintf(remedy, sizeof(remedy),
                         "start it. If it is lost for good: adminctl node remove %" PRIu32
                         " --accept-loss",
                         node);
-    } else if (choice->verdict == SURVIVORS_DAMAGED) {
+    } else if (choice->verdict == DIAGNOSIS_DAMAGED) {
         error = ERR_CORRUPT;
         (void) snprintf(detail, sizeof(detail), "its last replica, on node %" PRIu32 ", is damaged",
                         node);
@@ -261,7 +261,7 @@ static void explain(struct repair *self, const struct survivors_choice *choice)
                         "copy that node's folder, if you want to save its records. Then add --from "
                         "%" PRIu32 ": the stream keeps only what the object store has",
                         node);
-    } else if (choice->verdict == SURVIVORS_CORRUPT) {
+    } else if (choice->verdict == DIAGNOSIS_CORRUPT) {
         error = ERR_CORRUPT;
         (void) snprintf(detail, sizeof(detail),
                         "its best replica, on node %" PRIu32
@@ -271,14 +271,14 @@ static void explain(struct repair *self, const struct survivors_choice *choice)
                         "only one replica is kept. Without --accept-loss, compare --from %" PRIu32
                         " and --from %" PRIu32 ", then choose one",
                         node, choice->other);
-    } else if (choice->verdict == SURVIVORS_DELETED) {
+    } else if (choice->verdict == DIAGNOSIS_DELETED) {
         error = ERR_NOT_FOUND;
         (void) snprintf(detail, sizeof(detail),
                         "node %" PRIu32 " has deleted it for good, and a recovery of the catalogue "
                         "has lost that deletion",
                         node);
         (void) snprintf(remedy, sizeof(remedy), "delete it again with `adminctl stream delete`");
-    } else if (choice->verdict == SURVIVORS_NO_REPLICA) {
+    } else if (choice->verdict == DIAGNOSIS_NO_REPLICA) {
         error = ERR_NOT_FOUND;
         (void) snprintf(detail, sizeof(detail), "the node of --from has no usable replica of it");
         (void) snprintf(remedy, sizeof(remedy), "leave out --from, or give --from %" PRIu32, node);
@@ -392,7 +392,7 @@ static void send_choice(struct repair *self, struct census *census,
 }
 
 static void choose(struct repair *self, struct census *census,
-                   const struct survivors_choice *choice, ProtobufCBinaryData disk,
+                   const struct diagnosis_choice *choice, ProtobufCBinaryData disk,
                    const Railgun__StoreVerdict *store)
 {
     ProtobufCBinaryData known = id_of(self, census);
@@ -422,10 +422,10 @@ static void choose(struct repair *self, struct census *census,
 
 /* --- a stream that has a majority --- */
 
-static struct survivors survivors_of(const struct census_stream *stream,
+static struct diagnosis diagnosis_of(const struct census_stream *stream,
                                      const struct census *census)
 {
-    return (struct survivors){stream->stream, stream->nodes, census->node_count,
+    return (struct diagnosis){stream->stream, stream->nodes, census->node_count,
                               census->is_on_hold};
 }
 
@@ -434,8 +434,8 @@ static struct survivors survivors_of(const struct census_stream *stream,
 static int send_groups(const struct census_stream *stream, struct census *census,
                        Railgun__Repair__Step step, size_t *ret_lost)
 {
-    struct survivors counted = survivors_of(stream, census);
-    const struct survivor *newest = survivors_newest(&counted);
+    struct diagnosis counted = diagnosis_of(stream, census);
+    const struct node_answer *newest = diagnosis_newest(&counted);
     *ret_lost = 0;
     if (newest == NULL) {
         return 0;
@@ -487,12 +487,12 @@ static void repair_groups(struct repair *self, struct census *census)
 static void begin_with(struct repair *self, struct census *census,
                        const struct repair_options *options, const struct round *round)
 {
-    struct survivors_choice choice = survivors_choose(&round->survivors, options->from);
-    if (choice.verdict == SURVIVORS_HAVE_MAJORITY) {
+    struct diagnosis_choice choice = diagnosis_choose(&round->diagnosis, options->from);
+    if (choice.verdict == DIAGNOSIS_HAVE_MAJORITY) {
         repair_groups(self, census);
         return;
     }
-    if (choice.verdict != SURVIVORS_CHOSEN) {
+    if (choice.verdict != DIAGNOSIS_CHOSEN) {
         explain(self, &choice);
         return;
     }
@@ -501,8 +501,8 @@ static void begin_with(struct repair *self, struct census *census,
         return;
     }
     uint64_t next_before = self->next_offset;
-    describe(self, &round->survivors, &choice, store != NULL ? store->store : NULL);
-    describe_loss(self, census, &round->survivors, &choice, store != NULL ? store->store : NULL);
+    describe(self, &round->diagnosis, &choice, store != NULL ? store->store : NULL);
+    describe_loss(self, census, &round->diagnosis, &choice, store != NULL ? store->store : NULL);
     if (store != NULL) {
         describe_store_loss(self, store);
     }
@@ -523,17 +523,17 @@ static void begin_with(struct repair *self, struct census *census,
 void repair_begin(struct repair *self, struct census *census, const struct repair_options *options)
 {
     const struct census_stream *stream = self->stream;
-    struct survivors counted = survivors_of(stream, census);
-    struct survivors_choice choice = survivors_choose(&counted, options->from);
+    struct diagnosis counted = diagnosis_of(stream, census);
+    struct diagnosis_choice choice = diagnosis_choose(&counted, options->from);
     self->state = REPAIR_NOT_NEEDED;
-    if (choice.verdict == SURVIVORS_HAVE_MAJORITY) {
+    if (choice.verdict == DIAGNOSIS_HAVE_MAJORITY) {
         repair_groups(self, census);
         return;
     }
     /* Ask again before anything is paused: the nodes have reported at different times. */
     struct round round = round_ask(census, stream, RAILGUN__REPAIR__STEP__REPORT);
     bool pauses = census->accepts_loss &&
-                  survivors_choose(&round.survivors, options->from).verdict == SURVIVORS_CHOSEN;
+                  diagnosis_choose(&round.diagnosis, options->from).verdict == DIAGNOSIS_CHOSEN;
     if (pauses) {
         round_release(&round);
         round = round_ask(census, stream, RAILGUN__REPAIR__STEP__PAUSE);
@@ -553,12 +553,12 @@ void repair_begin(struct repair *self, struct census *census, const struct repai
 
 bool repair_is_needed(const struct census_stream *stream, struct census *census)
 {
-    struct survivors counted = survivors_of(stream, census);
-    bool is_needed = survivors_choose(&counted, 0).verdict != SURVIVORS_HAVE_MAJORITY;
+    struct diagnosis counted = diagnosis_of(stream, census);
+    bool is_needed = diagnosis_choose(&counted, 0).verdict != DIAGNOSIS_HAVE_MAJORITY;
     size_t lost = 0;
     if (is_needed) { /* ask again: the nodes have reported at different times */
         struct round round = round_ask(census, stream, RAILGUN__REPAIR__STEP__REPORT);
-        is_needed = survivors_choose(&round.survivors, 0).verdict != SURVIVORS_HAVE_MAJORITY;
+        is_needed = diagnosis_choose(&round.diagnosis, 0).verdict != DIAGNOSIS_HAVE_MAJORITY;
         round_release(&round);
     }
     return is_needed || send_groups(stream, census, RAILGUN__REPAIR__STEP__IS_LOST, &lost) != 0 ||
@@ -585,9 +585,9 @@ void repair_finish(struct repair *self, struct census *census)
 {
     char detail[120];
     for (size_t i = 0; i < census->node_count; i++) {
-        const struct survivor *node = &self->stream->nodes[i];
+        const struct node_answer *node = &self->stream->nodes[i];
         uint64_t until_ms = ctl_now_ms() + (census->nodes[i].answers ? FINISH_MS : 0);
-        bool takes_part = node->node == self->node || survivors_is_replica(node->report);
+        bool takes_part = node->node == self->node || diagnosis_is_replica(node->report);
         while (takes_part && !has_finished(self, census, node->node)) {
             if (ctl_now_ms() >= until_ms) {
                 census->nodes[i].answers = false; /* do not wait as long for each stream */

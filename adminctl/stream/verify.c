@@ -37,7 +37,7 @@ struct verifying {
     const char *name;
     ProtobufCBinaryData id;
     uint64_t next;
-    struct pace pace;
+    struct progress progress;
 };
 
 /* Does the error mean that the replica cannot be asked now? */
@@ -164,7 +164,7 @@ static int verify_store(struct verifying *self)
 static void on_progress(void *ud, uint64_t next)
 {
     struct verifying *self = ud;
-    pace_step(&self->pace, next - self->next);
+    progress_step(&self->progress, next - self->next);
     self->next = next;
 }
 
@@ -200,10 +200,10 @@ static int verify_stream(void *ud, struct ctl *ctl, const char *name)
     self->name = name;
     self->id = info->stream_id;
     self->next = info->first_offset;
-    pace_start(&self->pace, name, info->next_offset - info->first_offset, 0);
+    progress_start(&self->progress, name, info->next_offset - info->first_offset, 0);
     result = compare_replicas(&events, nodes, put_nodes(info, nodes), info->first_offset,
                               info->next_offset);
-    (void) pace_stop(&self->pace);
+    (void) progress_stop(&self->progress);
     result = result == 0 && info->shipped > info->first_offset ? verify_store(self) : result;
     return result == 0 ? 0 : self->exit_code;
 }

@@ -25,8 +25,8 @@ static uint64_t part(uint64_t kept_first, uint64_t kept_next, uint64_t other_nex
     reports[0].next_offset = kept_next;
     reports[1].first_offset = 1;
     reports[1].next_offset = other_next;
-    return histories_part(&(struct survivor){1, true, &reports[0]},
-                          &(struct survivor){2, true, &reports[1]}, time_of, &times);
+    return histories_part(&(struct node_answer){1, true, &reports[0]},
+                          &(struct node_answer){2, true, &reports[1]}, time_of, &times);
 }
 
 TEST(the_first_record_of_another_history_is_found)

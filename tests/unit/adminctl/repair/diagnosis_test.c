@@ -1,5 +1,5 @@
 /* Which streams need a repair, and with which replica they continue. */
-#include "adminctl/repair/survivors.h"
+#include "adminctl/repair/diagnosis.h"
 
 #include "tests/lib/test.h"
 
@@ -14,8 +14,8 @@ struct scene {
     Railgun__CatalogReplica founders[VOTERS];
     Railgun__CatalogReplica *pointers[VOTERS];
     Railgun__ReplicaReport reports[NODES];
-    struct survivor nodes[NODES];
-    struct survivors survivors;
+    struct node_answer nodes[NODES];
+    struct diagnosis diagnosis;
 };
 
 static void scene_init(struct scene *self)
@@ -31,9 +31,9 @@ static void scene_init(struct scene *self)
     self->stream.n_founders = VOTERS;
     for (uint32_t i = 0; i < NODES; i++) {
         railgun__replica_report__init(&self->reports[i]);
-        self->nodes[i] = (struct survivor){i + 1, true, &self->reports[i]};
+        self->nodes[i] = (struct node_answer){i + 1, true, &self->reports[i]};
     }
-    self->survivors = (struct survivors){&self->stream, self->nodes, NODES, false};
+    self->diagnosis = (struct diagnosis){&self->stream, self->nodes, NODES, false};
 }
 
 static void put(struct scene *self, uint32_t node, Railgun__ReplicaReport__State state,
@@ -48,10 +48,10 @@ static void put(struct scene *self, uint32_t node, Railgun__ReplicaReport__State
     report->n_voters = VOTERS;
 }
 
-static void expect(const struct scene *self, uint32_t from, enum survivors_verdict verdict,
+static void expect(const struct scene *self, uint32_t from, enum diagnosis_verdict verdict,
                    uint32_t node)
 {
-    struct survivors_choice choice = survivors_choose(&self->survivors, from);
+    struct diagnosis_choice choice = diagnosis_choose(&self->diagnosis, from);
     ck_assert_int_eq(choice.verdict, verdict);
     ck_assert_uint_eq(choice.node, node);
 }
@@ -63,8 +63,8 @@ TEST(a_stream_with_a_majority_is_not_repaired)
     put(&scene, 1, STATE(VOTES), 2, 10);
     put(&scene, 2, STATE(VOTES), 2, 9);
     scene.nodes[2].answers = false;
-    expect(&scene, 0, SURVIVORS_HAVE_MAJORITY, 0);
-    expect(&scene, 2, SURVIVORS_HAVE_MAJORITY, 0);
+    expect(&scene, 0, DIAGNOSIS_HAVE_MAJORITY, 0);
+    expect(&scene, 2, DIAGNOSIS_HAVE_MAJORITY, 0);
 }
 
 TEST(replicas_that_cannot_elect_a_leader_make_no_majority)
@@ -73,10 +73,10 @@ TEST(replicas_that_cannot_elect_a_leader_make_no_majority)
     scene_init(&scene);
     put(&scene, 1, STATE(VOTES), 2, 10);
     put(&scene, 2, STATE(SUSPECT), 2, 9);
-    expect(&scene, 0, SURVIVORS_CHOSEN, 1);
+    expect(&scene, 0, DIAGNOSIS_CHOSEN, 1);
     put(&scene, 2, STATE(VOTES), 0, 0);
     scene.reports[1].incarnation = 2; /* a new replica on a new disk */
-    expect(&scene, 0, SURVIVORS_CHOSEN, 1);
+    expect(&scene, 0, DIAGNOSIS_CHOSEN, 1);
 }
 
 TEST(a_repair_waits_for_each_node_with_a_replica)
@@ -85,10 +85,10 @@ TEST(a_repair_waits_for_each_node_with_a_replica)
     scene_init(&scene);
     put(&scene, 1, STATE(VOTES), 2, 10);
     scene.nodes[3].answers = false;
-    expect(&scene, 0, SURVIVORS_CHOSEN, 1);
+    expect(&scene, 0, DIAGNOSIS_CHOSEN, 1);
     scene.nodes[2].answers = false;
-    expect(&scene, 0, SURVIVORS_SILENT, 3);
-    expect(&scene, 1, SURVIVORS_SILENT, 3);
+    expect(&scene, 0, DIAGNOSIS_SILENT, 3);
+    expect(&scene, 1, DIAGNOSIS_SILENT, 3);
 }
 
 TEST(a_higher_term_wins_against_a_longer_log_also_on_an_old_copy)
@@ -98,10 +98,10 @@ TEST(a_higher_term_wins_against_a_longer_log_also_on_an_old_copy)
     put(&scene, 1, STATE(VOTES), 2, 50);
     put(&scene, 2, STATE(STOPPED), 3, 20);
     put(&scene, 3, STATE(STOPPED), 3, 19);
-    expect(&scene, 0, SURVIVORS_CHOSEN, 2);
-    expect(&scene, 1, SURVIVORS_CHOSEN, 1);
-    expect(&scene, 4, SURVIVORS_NO_REPLICA, 2);
-    expect(&scene, 5, SURVIVORS_NO_NODE, 5);
+    expect(&scene, 0, DIAGNOSIS_CHOSEN, 2);
+    expect(&scene, 1, DIAGNOSIS_CHOSEN, 1);
+    expect(&scene, 4, DIAGNOSIS_NO_REPLICA, 2);
+    expect(&scene, 5, DIAGNOSIS_NO_NODE, 5);
 }
 
 TEST(a_repair_continues_above_every_known_incarnation_and_term)
@@ -111,7 +111,7 @@ TEST(a_repair_continues_above_every_known_incarnation_and_term)
     put(&scene, 1, STATE(VOTES), 2, 10);
     scene.reports[3].highest_incarnation = 6; /* a replica that this disk has removed */
     scene.stream.report = UINT64_C(1000000) << 32;
-    struct survivors_choice choice = survivors_choose(&scene.survivors, 0);
+    struct diagnosis_choice choice = diagnosis_choose(&scene.diagnosis, 0);
     ck_assert_uint_gt(choice.incarnation, 6);
     ck_assert_uint_gt(choice.term, 1000000);
 }
@@ -121,9 +121,9 @@ TEST(a_damaged_replica_is_given_up_only_when_the_operator_says_so)
     struct scene scene;
     scene_init(&scene);
     put(&scene, 2, STATE(DAMAGED), 0, 0);
-    expect(&scene, 0, SURVIVORS_DAMAGED, 2);
-    expect(&scene, 2, SURVIVORS_CHOSEN, 2);
-    ck_assert(survivors_choose(&scene.survivors, 2).report == NULL);
+    expect(&scene, 0, DIAGNOSIS_DAMAGED, 2);
+    expect(&scene, 2, DIAGNOSIS_CHOSEN, 2);
+    ck_assert(diagnosis_choose(&scene.diagnosis, 2).report == NULL);
 }
 
 TEST(replicas_that_a_recovered_catalogue_does_not_know_are_repaired)
@@ -133,11 +133,11 @@ TEST(replicas_that_a_recovered_catalogue_does_not_know_are_repaired)
     put(&scene, 1, STATE(LEADS), 2, 10);
     put(&scene, 2, STATE(VOTES), 2, 9);
     scene.founders[2].incarnation = 2; /* a voter, for the replicas */
-    expect(&scene, 0, SURVIVORS_HAVE_MAJORITY, 0);
-    scene.survivors.is_on_hold = true;
-    expect(&scene, 0, SURVIVORS_CHOSEN, 1);
-    scene.survivors = (struct survivors){NULL, scene.nodes, NODES, false};
-    expect(&scene, 0, SURVIVORS_CHOSEN, 1);
+    expect(&scene, 0, DIAGNOSIS_HAVE_MAJORITY, 0);
+    scene.diagnosis.is_on_hold = true;
+    expect(&scene, 0, DIAGNOSIS_CHOSEN, 1);
+    scene.diagnosis = (struct diagnosis){NULL, scene.nodes, NODES, false};
+    expect(&scene, 0, DIAGNOSIS_CHOSEN, 1);
 }
 
 static void damage(struct scene *self, uint32_t node, uint64_t *range)
@@ -156,20 +156,20 @@ TEST(no_readable_record_is_given_up_for_a_corrupt_one_unless_the_operator_says_s
         scene.reports[node - 1].next_offset = 101;
     }
     damage(&scene, 1, (uint64_t[]){20, 29});
-    ck_assert_uint_eq(survivors_corrupt(&scene.reports[0]), 10);
-    expect(&scene, 0, SURVIVORS_CHOSEN, 2);
+    ck_assert_uint_eq(diagnosis_corrupt(&scene.reports[0]), 10);
+    expect(&scene, 0, DIAGNOSIS_CHOSEN, 2);
     damage(&scene, 2, (uint64_t[]){20, 24}); /* neither has these */
-    expect(&scene, 0, SURVIVORS_CHOSEN, 2);
+    expect(&scene, 0, DIAGNOSIS_CHOSEN, 2);
     damage(&scene, 2, (uint64_t[]){29, 30});
-    expect(&scene, 0, SURVIVORS_CORRUPT, 2);
-    ck_assert_uint_eq(survivors_choose(&scene.survivors, 0).other, 1);
-    expect(&scene, 2, SURVIVORS_CHOSEN, 2);
+    expect(&scene, 0, DIAGNOSIS_CORRUPT, 2);
+    ck_assert_uint_eq(diagnosis_choose(&scene.diagnosis, 0).other, 1);
+    expect(&scene, 2, DIAGNOSIS_CHOSEN, 2);
 
     scene.reports[1].last_index = 5;
     scene.reports[1].next_offset = 21;
-    expect(&scene, 0, SURVIVORS_CORRUPT, 1);
+    expect(&scene, 0, DIAGNOSIS_CORRUPT, 1);
     scene.reports[1].next_offset = 20; /* it ends before the damage */
-    expect(&scene, 0, SURVIVORS_CHOSEN, 1);
+    expect(&scene, 0, DIAGNOSIS_CHOSEN, 1);
 }
 
 TEST(a_stream_that_a_node_has_deleted_for_good_is_not_repaired)
@@ -177,8 +177,8 @@ TEST(a_stream_that_a_node_has_deleted_for_good_is_not_repaired)
     struct scene scene;
     scene_init(&scene);
     scene.reports[1].highest_incarnation = UINT32_MAX;
-    expect(&scene, 0, SURVIVORS_DELETED, 2);
-    expect(&scene, 1, SURVIVORS_DELETED, 2);
+    expect(&scene, 0, DIAGNOSIS_DELETED, 2);
+    expect(&scene, 1, DIAGNOSIS_DELETED, 2);
     scene.stream.deleted_us = 1;
-    expect(&scene, 0, SURVIVORS_HAVE_MAJORITY, 0);
+    expect(&scene, 0, DIAGNOSIS_HAVE_MAJORITY, 0);
 }

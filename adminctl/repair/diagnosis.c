@@ -1,6 +1,6 @@
-/* survivors: see the header. Must never choose while a node that may have a better replica is
+/* diagnosis: see the header. Must never choose while a node that may have a better replica is
  * silent, nor prefer a longer log to one with a higher term. */
-#include "adminctl/repair/survivors.h"
+#include "adminctl/repair/diagnosis.h"
 
 #include "common/base/minmax.h"
 #include "common/wire/cluster.h"
@@ -9,19 +9,19 @@
  * only a leader with a higher one. */
 enum { TERM_MARGIN = 1 << 16 };
 
-bool survivors_is_replica(const Railgun__ReplicaReport *report)
+bool diagnosis_is_replica(const Railgun__ReplicaReport *report)
 {
     return report != NULL && report->state != RAILGUN__REPLICA_REPORT__STATE__NONE;
 }
 
 static bool is_usable(const Railgun__ReplicaReport *report)
 {
-    return report != NULL && survivors_is_replica(report) &&
+    return report != NULL && diagnosis_is_replica(report) &&
            report->state != RAILGUN__REPLICA_REPORT__STATE__DAMAGED;
 }
 
 /* Does the replica take part in its group? */
-static bool runs(const struct survivors *self, const Railgun__ReplicaReport *report)
+static bool runs(const struct diagnosis *self, const Railgun__ReplicaReport *report)
 {
     const Railgun__CatalogRepair *repair = self->stream->repair;
     return is_usable(report) && report->state != RAILGUN__REPLICA_REPORT__STATE__STOPPED &&
@@ -36,7 +36,7 @@ static int compare_logs(const Railgun__ReplicaReport *a, const Railgun__ReplicaR
     return (a->last_index > b->last_index) - (a->last_index < b->last_index);
 }
 
-static const struct survivor *find_node(const struct survivors *self, uint32_t node)
+static const struct node_answer *find_node(const struct diagnosis *self, uint32_t node)
 {
     for (size_t i = 0; i < self->count; i++) {
         if (self->nodes[i].node == node) {
@@ -48,12 +48,12 @@ static const struct survivor *find_node(const struct survivors *self, uint32_t n
 
 /* --- is there a majority? --- */
 
-static bool are_enough(const struct survivors *self, Railgun__CatalogReplica *const *voters,
+static bool are_enough(const struct diagnosis *self, Railgun__CatalogReplica *const *voters,
                        size_t count, bool has_leader)
 {
     size_t present = 0;
     for (size_t i = 0; i < count; i++) {
-        const struct survivor *node = find_node(self, voters[i]->node);
+        const struct node_answer *node = find_node(self, voters[i]->node);
         const Railgun__ReplicaReport *report = node != NULL ? node->report : NULL;
         present += runs(self, report) && report->incarnation == voters[i]->incarnation &&
                    (has_leader || report->state != RAILGUN__REPLICA_REPORT__STATE__SUSPECT);
@@ -64,7 +64,7 @@ static bool are_enough(const struct survivors *self, Railgun__CatalogReplica *co
 /* Has a recovery of the catalogue lost changes of the stream's replicas? The catalogue would later
  * take voters that it does not know for replicas that have left. While it is on hold, it makes no
  * changes that could explain them. */
-static bool is_unknown(const struct survivors *self, const Railgun__ReplicaReport *report)
+static bool is_unknown(const struct diagnosis *self, const Railgun__ReplicaReport *report)
 {
     uint32_t known = self->stream->n_placement != 0 ? self->stream->incarnation : 1;
     bool is_higher = false;
@@ -74,11 +74,11 @@ static bool is_unknown(const struct survivors *self, const Railgun__ReplicaRepor
     return is_higher && self->is_on_hold;
 }
 
-const struct survivor *survivors_newest(const struct survivors *self)
+const struct node_answer *diagnosis_newest(const struct diagnosis *self)
 {
-    const struct survivor *best = NULL;
+    const struct node_answer *best = NULL;
     for (size_t i = 0; self->stream != NULL && i < self->count; i++) {
-        const struct survivor *node = &self->nodes[i];
+        const struct node_answer *node = &self->nodes[i];
         if (runs(self, node->report) &&
             (best == NULL || compare_logs(node->report, best->report) > 0)) {
             best = node;
@@ -88,9 +88,9 @@ const struct survivor *survivors_newest(const struct survivors *self)
 }
 
 /* The replica with the newest log knows the newest voters. */
-static bool has_majority(const struct survivors *self)
+static bool has_majority(const struct diagnosis *self)
 {
-    const struct survivor *newest = survivors_newest(self);
+    const struct node_answer *newest = diagnosis_newest(self);
     const Railgun__ReplicaReport *best = newest != NULL ? newest->report : NULL;
     bool has_leader = false;
     for (size_t i = 0; self->stream != NULL && i < self->count; i++) {
@@ -128,7 +128,7 @@ static bool is_placed(const Railgun__CatalogStream *stream, uint32_t node)
                                    : node == CLUSTER_FOUNDER;
 }
 
-static bool may_have_replica(const struct survivors *self, uint32_t node)
+static bool may_have_replica(const struct diagnosis *self, uint32_t node)
 {
     const Railgun__CatalogStream *stream = self->stream;
     /* Until a repair is done, the replicas that were not chosen are still there. */
@@ -160,7 +160,7 @@ static uint64_t count_corrupt(const Railgun__ReplicaReport *report, uint64_t fir
     return count;
 }
 
-uint64_t survivors_corrupt(const Railgun__ReplicaReport *report)
+uint64_t diagnosis_corrupt(const Railgun__ReplicaReport *report)
 {
     return count_corrupt(report, report->first_offset, report->next_offset);
 }
@@ -184,16 +184,16 @@ static bool can_read_more(const Railgun__ReplicaReport *other, const Railgun__Re
 static bool is_better(const Railgun__ReplicaReport *a, const Railgun__ReplicaReport *b)
 {
     int order = compare_logs(a, b);
-    return order != 0 ? order > 0 : survivors_corrupt(a) < survivors_corrupt(b);
+    return order != 0 ? order > 0 : diagnosis_corrupt(a) < diagnosis_corrupt(b);
 }
 
 /* Among equal replicas, streams take turns, so that no node has to lead them all. */
-static const struct survivor *find_best(const struct survivors *self)
+static const struct node_answer *find_best(const struct diagnosis *self)
 {
-    const struct survivor *best = NULL;
+    const struct node_answer *best = NULL;
     uint64_t start = self->stream != NULL ? self->stream->log_group : 0;
     for (size_t i = 0; i < self->count; i++) {
-        const struct survivor *node = &self->nodes[(start + i) % self->count];
+        const struct node_answer *node = &self->nodes[(start + i) % self->count];
         if (is_usable(node->report) && (best == NULL || is_better(node->report, best->report))) {
             best = node;
         }
@@ -202,11 +202,11 @@ static const struct survivor *find_best(const struct survivors *self)
 }
 
 /* A node for a stream without any replica: one of its own, if possible. */
-static const struct survivor *find_home(const struct survivors *self)
+static const struct node_answer *find_home(const struct diagnosis *self)
 {
-    const struct survivor *home = NULL;
+    const struct node_answer *home = NULL;
     for (size_t i = 0; i < self->count; i++) {
-        const struct survivor *node = &self->nodes[i];
+        const struct node_answer *node = &self->nodes[i];
         if (node->answers &&
             (home == NULL || (self->stream != NULL && is_placed(self->stream, node->node)))) {
             home = node;
@@ -225,8 +225,8 @@ static uint64_t highest_of(Railgun__CatalogReplica *const *replicas, size_t coun
 }
 
 /* A recovered catalogue may know less than the replicas. */
-static struct survivors_choice continue_with(const struct survivors *self,
-                                             const struct survivor *survivor)
+static struct diagnosis_choice continue_with(const struct diagnosis *self,
+                                             const struct node_answer *survivor)
 {
     const Railgun__CatalogStream *stream = self->stream;
     uint64_t incarnation = stream != NULL ? max_u64(stream->incarnation, 1) : 1;
@@ -241,7 +241,7 @@ static struct survivors_choice continue_with(const struct survivors *self,
             count = max_u64(count, report->config != NULL ? report->config->repairs : 0);
         }
     }
-    return (struct survivors_choice){.verdict = SURVIVORS_CHOSEN,
+    return (struct diagnosis_choice){.verdict = DIAGNOSIS_CHOSEN,
                                      .node = survivor->node,
                                      .survivor = survivor,
                                      .report =
@@ -251,13 +251,13 @@ static struct survivors_choice continue_with(const struct survivors *self,
                                      .count = (uint32_t) count + 1};
 }
 
-static struct survivors_choice refuse(enum survivors_verdict verdict, uint32_t node)
+static struct diagnosis_choice refuse(enum diagnosis_verdict verdict, uint32_t node)
 {
-    return (struct survivors_choice){.verdict = verdict, .node = node};
+    return (struct diagnosis_choice){.verdict = verdict, .node = node};
 }
 
 /* The node that has deleted the stream for good, before a recovery of the catalogue; 0: none. */
-static uint32_t find_deleted(const struct survivors *self)
+static uint32_t find_deleted(const struct diagnosis *self)
 {
     for (size_t i = 0; i < self->count; i++) {
         const Railgun__ReplicaReport *report = self->nodes[i].report;
@@ -268,43 +268,43 @@ static uint32_t find_deleted(const struct survivors *self)
     return 0;
 }
 
-struct survivors_choice survivors_choose(const struct survivors *self, uint32_t from)
+struct diagnosis_choice diagnosis_choose(const struct diagnosis *self, uint32_t from)
 {
     if (has_majority(self)) {
-        return refuse(SURVIVORS_HAVE_MAJORITY, 0);
+        return refuse(DIAGNOSIS_HAVE_MAJORITY, 0);
     }
     if (find_deleted(self) != 0) { /* nothing is to be done if the catalogue agrees */
         return self->stream != NULL && self->stream->deleted_us == 0
-                   ? refuse(SURVIVORS_DELETED, find_deleted(self))
-                   : refuse(SURVIVORS_HAVE_MAJORITY, 0);
+                   ? refuse(DIAGNOSIS_DELETED, find_deleted(self))
+                   : refuse(DIAGNOSIS_HAVE_MAJORITY, 0);
     }
-    const struct survivor *best = find_best(self);
+    const struct node_answer *best = find_best(self);
     bool has_entries = best != NULL && best->report->last_index != 0;
     for (size_t i = 0; i < self->count; i++) {
-        const struct survivor *node = &self->nodes[i];
+        const struct node_answer *node = &self->nodes[i];
         if (!node->answers && (node->node == from || may_have_replica(self, node->node))) {
-            return refuse(SURVIVORS_SILENT, node->node);
+            return refuse(DIAGNOSIS_SILENT, node->node);
         }
     }
     for (size_t i = 0; from == 0 && !has_entries && i < self->count; i++) {
-        if (survivors_is_replica(self->nodes[i].report) && !is_usable(self->nodes[i].report)) {
-            return refuse(SURVIVORS_DAMAGED, self->nodes[i].node);
+        if (diagnosis_is_replica(self->nodes[i].report) && !is_usable(self->nodes[i].report)) {
+            return refuse(DIAGNOSIS_DAMAGED, self->nodes[i].node);
         }
     }
     for (size_t i = 0; from == 0 && best != NULL && i < self->count; i++) {
         if (can_read_more(self->nodes[i].report, best->report)) {
-            return (struct survivors_choice){
-                .verdict = SURVIVORS_CORRUPT, .node = best->node, .other = self->nodes[i].node};
+            return (struct diagnosis_choice){
+                .verdict = DIAGNOSIS_CORRUPT, .node = best->node, .other = self->nodes[i].node};
         }
     }
-    const struct survivor *chosen = from != 0      ? find_node(self, from)
-                                    : best != NULL ? best
-                                                   : find_home(self);
+    const struct node_answer *chosen = from != 0      ? find_node(self, from)
+                                       : best != NULL ? best
+                                                      : find_home(self);
     if (chosen == NULL) {
-        return refuse(SURVIVORS_NO_NODE, from);
+        return refuse(DIAGNOSIS_NO_NODE, from);
     }
     if (has_entries && (!is_usable(chosen->report) || chosen->report->last_index == 0)) {
-        return refuse(SURVIVORS_NO_REPLICA, best->node);
+        return refuse(DIAGNOSIS_NO_REPLICA, best->node);
     }
     return continue_with(self, chosen);
 }
