@@ -1,7 +1,7 @@
 /* nats_wire: the text of the NATS protocol: commands, CONNECT's options, header blocks and
  * subjects. No I/O and no state. */
-#ifndef FRONTD_GATEWAY_NATS_WIRE_H
-#define FRONTD_GATEWAY_NATS_WIRE_H
+#ifndef FRONTD_NATS_WIRE_NATS_WIRE_H
+#define FRONTD_NATS_WIRE_NATS_WIRE_H
 
 #include "common/base/buf.h"
 
