@@ -375,12 +375,12 @@ static void send_choice(struct repair *self, struct census *census,
         stream.stream_id = config->stream_id;
         stream.version = config->version;
         stream.spec = config->spec;
-        message->stream = &stream;
     }
+    Railgun__CatalogReplicas choice = *message;
+    choice.stream = known == NULL ? &stream : NULL;
     Railgun__Repair request = {MESSAGE(repair), .step = RAILGUN__REPAIR__STEP__CHOOSE,
-                               .choice = message};
+                               .choice = &choice};
     int error = census_ask(census, &request, &answer, &refusal);
-    message->stream = NULL;
     if (error == 0) {
         self->state = REPAIR_BEGUN;
     } else if (error == ERR_DIFFERS) {

@@ -106,7 +106,8 @@ int store_use(struct ctl *ctl, const char *url, Railgun__Cluster *request,
     if (error != 0 && error != ERR_NOT_FOUND) {
         return ctl_refuse(ERR_BAD_CONFIG, "cannot set the store: %s", buf_text(&problem));
     }
-    Railgun__StoreAddress address = {MESSAGE(store_address), .address = borrowed(url)};
+    Railgun__StoreAddress address = RAILGUN__STORE_ADDRESS__INIT;
+    address.address = borrowed(url);
     if (error == 0) {
         address.access_key = found.access_key;
         address.secret_key = found.secret_key;

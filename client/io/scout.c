@@ -91,7 +91,10 @@ static struct reach search_ask_at(struct search *self, const struct address *add
     }
     struct reach there =
         self->client->whole->ask_reach(&self->login, address, &self->streams, self->ask_ms);
-    return reach_is_foreign(&self->here, &there, self->login.token) ? (struct reach){0} : there;
+    if (reach_is_foreign(&self->here, &there, self->login.token)) {
+        return (struct reach){0};
+    }
+    return there;
 }
 
 static struct reach search_ask(struct search *self, size_t index)

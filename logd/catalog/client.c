@@ -312,6 +312,23 @@ static void config_pack(struct buf *out, const struct catalog_stream_view *strea
     }
 }
 
+static void config_take(struct stream *stream, const struct catalog_stream_view *told,
+                        struct span path)
+{
+    LOCAL_BUF(packed);
+    config_pack(&packed, told, path);
+    const struct buf *current = stream->wanted.size != 0 ? &stream->wanted : &stream->config;
+    if (told->version < stream->version) {
+        log_error("the catalogue's configuration of a stream is older than the stream's own",
+                  "log_group=%" PRIu64 " version=%" PRIu64 " own_version=%" PRIu64
+                  " action=\"ignored: its limits might remove records\" remedy=\"ensure the stream "
+                  "with a higher version\"",
+                  told->log_group, told->version, stream->version);
+    } else if (!span_equal(buf_span(current), buf_span(&packed))) {
+        stream_want_config(stream, buf_span(&packed));
+    }
+}
+
 /* Create or configure a stream of the catalogue. */
 static void catalog_take_stream(struct catalog_client *self, struct span bytes)
 {
@@ -374,18 +391,7 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
     }
     place_begin(stream, bytes, self->node);
     pending_repairs_take(logd->pending_repairs, stream, bytes, self->node);
-    LOCAL_BUF(packed);
-    config_pack(&packed, &told, path);
-    const struct buf *current = stream->wanted.size != 0 ? &stream->wanted : &stream->config;
-    if (told.version < stream->version) {
-        log_error("the catalogue's configuration of a stream is older than the stream's own",
-                  "log_group=%" PRIu64 " version=%" PRIu64 " own_version=%" PRIu64
-                  " action=\"ignored: its limits might remove records\" remedy=\"ensure the stream "
-                  "with a higher version\"",
-                  told.log_group, told.version, stream->version);
-    } else if (!span_equal(buf_span(current), buf_span(&packed))) {
-        stream_want_config(stream, buf_span(&packed));
-    }
+    config_take(stream, &told, path);
     if (stream->closed != (told.deleted_us != 0)) {
         log_info(told.deleted_us != 0 ? "stream deleted, its grace period begins"
                                       : "stream undeleted",

@@ -11,7 +11,7 @@ void handle_delete_reply(struct raftd *self, uint64_t ticket, const struct catal
     const struct uuid *id = &outcome->stream_id;
     LOCAL_BUF(meta);
     VIEW_WRITE(&meta, delete_ok, WITH(revision, catalog_revision(raftd_catalog(self))),
-               .stream_id = uuid_is_nil(id) ? (struct span){0} : uuid_span(id),
+               .stream_id = uuid_is_nil(id) ? span_of("") : uuid_span(id),
                .undelete_until_us = outcome->due_us);
     raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE, buf_span(&meta));
 }

@@ -36,7 +36,7 @@ void handle_ensure_reply(struct raftd *self, uint64_t ticket,
         VIEW_WRITE(&meta, ensure_ok, .result = decision->result);
         put_diffs(decision, ENSURE_OK__DIFF, &meta);
         VIEW_WRITE(&meta, ensure_ok, WITH(version, decision->version),
-                   .stream_id = uuid_is_nil(id) ? (struct span){0} : uuid_span(id),
+                   .stream_id = uuid_is_nil(id) ? span_of("") : uuid_span(id),
                    WITH(revision, catalog_revision(raftd_catalog(self))));
     } else {
         VIEW_WRITE(&meta, error, .code = (uint32_t) -decision->error,
