@@ -91,10 +91,17 @@ void estate_received(struct service *self, const void *payload, size_t size)
         estate_fail("a record has another size");
     }
     memcpy(&head, payload, sizeof(head));
-    if (head.number / self->streams != self->seen[head.number % self->streams]++ ||
-        memcmp((const char *) payload + sizeof(head), body_of(self, head.number),
+    if (memcmp((const char *) payload + sizeof(head), body_of(self, head.number),
                size - sizeof(head)) != 0) {
-        estate_fail("a record is lost, repeated, out of order or changed");
+        estate_fail("a record has changed");
+    }
+    /* All three systems deliver at least once: a new leader repeats what is not acknowledged. */
+    if (head.number / self->streams < self->seen[head.number % self->streams]) {
+        (void) fputs("estate: a record came again, and is not counted\n", stderr);
+        return;
+    }
+    if (head.number / self->streams != self->seen[head.number % self->streams]++) {
+        estate_fail("a record is lost or out of order");
     }
     if (rate > 0 && head.due_us >= began_us && head.due_us < ended_us) {
         sample(head.due_us);
