@@ -193,6 +193,9 @@ static void sample_take(struct sample *self, struct frontd *frontd)
         nodes++;
     }
     put_questions(&questions, frontd->catalog);
+    if (questions.size != 0) {
+        VIEW_WRITE(&questions, log_counts, .unconfirmed = true);
+    }
     struct bus_outgoing status = {.type = RAILGUN__BUS_TYPE__BUS_STATUS};
     struct bus_outgoing counts = {.type = RAILGUN__BUS_TYPE__BUS_LOG_COUNTS,
                                   .meta = buf_span(&questions)};

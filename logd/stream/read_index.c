@@ -122,6 +122,9 @@ bool read_index_counts(const struct request *request)
 {
     const struct log_counts_view *counts = request->fields;
     struct held *held = NULL;
+    if (counts->unconfirmed) {
+        return false;
+    }
     VIEW_EACH (log_count, item, counts->items) {
         struct stream *stream = streams_find(request->logd, item.log_group);
         if (stream != NULL && !request->logd->read_index->is_dispatching) {
