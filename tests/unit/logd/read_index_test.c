@@ -227,3 +227,17 @@ TEST(a_sleeping_leader_wakes_and_confirms_many_answers_together)
     ck_assert_uint_eq(counted(&one), RECORDS);
     answer_clear(&one);
 }
+
+TEST(unconfirmed_counts_let_a_leader_sleep)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    struct answer answer CLOSED_BY(answer_clear);
+    struct node *node = prepare(&trio);
+    uint64_t round = core_at(node)->round;
+    LOCAL_BUF(meta);
+    uint16_t type = put_question(COUNTS, &meta);
+    pb_append_varint(&meta, LOG_COUNTS__UNCONFIRMED, 1);
+    node_ask(node, type, TRIO_STREAM, buf_span(&meta), NULL, &answer);
+    ck_assert_uint_eq(counted(&answer), RECORDS);
+    ck_assert_uint_eq(core_at(node)->round, round);
+}
