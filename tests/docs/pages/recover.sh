@@ -4,7 +4,6 @@
 # replace: restored DIR -> restored node5
 # replace: DIR -> node2
 # replace: --lost 2,3 -> --lost 2,4
-# text: store down
 
 # setup
 cluster
