@@ -1,5 +1,5 @@
 /* transfers: a few threads that transfer objects, each with its own connection to the store. The
- * loop hands them jobs and gets the results. A thread may hang, for example in a network file system
+ * loop hands them jobs and gets the results. A thread may hang, such as in a network file system
  * whose server is gone: its job then fails after a while, and the others go on. @thread the loop's
  * own */
 #ifndef TIERD_TRANSFERS_H

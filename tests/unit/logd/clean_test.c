@@ -264,7 +264,7 @@ static void append_successor(struct buf *changes, const struct stream *stream,
     pb_end(changes, told);
 }
 
-/* Delete a stream from which another one was restored, and see that its objects stay until the other
+/* Delete a stream from which another one was restored, and see its objects stay until the other
  * one does not need them. */
 static void check_heir(struct shipping *shipping, uint64_t deleted_us)
 {

@@ -1,4 +1,4 @@
-/* router: hosts (examples/raft/host.h) of one group in one process, with storages in memory, virtual
+/* router: hosts (examples/raft/host.h) of one group in one process, with memory storages, virtual
  * time and a network that can be cut. Its tests cover the interface of a host: requests and their
  * answers, members, metrics, restarts. (cluster.h tests the core message by message.) */
 #ifndef TESTS_UNIT_COMMON_RAFT_ROUTER_H
