@@ -27,6 +27,7 @@ struct hot_delivery {
     uint64_t end_offset;
     struct span stream_id;
     bool is_filtered;
+    bool is_table;
 };
 int hot_deliver_read(struct span body, struct hot_delivery *ret_delivery);
 int hot_read_ok_read(struct span body, struct hot_delivery *ret_delivery);

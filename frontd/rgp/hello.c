@@ -99,10 +99,11 @@ static void hello_answer(struct session *self, const struct frame_view *view, ui
     for (size_t i = 0; i < frontd->peers->count; i++) {
         pb_append_bytes(&body, HELLO_OK__PEERS, span_of(frontd->peers->address[i]));
     }
-    VIEW_WRITE(
-        &body, hello_ok, .user = span_of_field(self->who.user), .expires_us = self->who.expires_us,
-        WITH(takes_numbers, to_logd_has_replicas(frontd->logd)),
-        .publish_rate = quotas_publish_rate(self), .reached = reached, .takes_filters = true);
+    VIEW_WRITE(&body, hello_ok, .user = span_of_field(self->who.user),
+               .expires_us = self->who.expires_us,
+               WITH(takes_numbers, to_logd_has_replicas(frontd->logd)),
+               .publish_rate = quotas_publish_rate(self), .reached = reached, .takes_filters = true,
+               .takes_tables = true);
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_HELLO_OK, buf_span(&body));
 }
 
