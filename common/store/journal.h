@@ -178,6 +178,9 @@ typedef int journal_visit_fn(void *ud, const struct journal_entry *entry, uint64
 int journal_read(struct journal *self, uint64_t group, uint64_t position, uint64_t bytes,
                  journal_visit_fn *visit, void *ud, uint64_t *ret_corrupt_at);
 
+/* Read a part of a frame, without any check: the caller must know its checksum. Blocks. */
+int journal_read_bytes(struct journal *self, uint64_t position, void *data, size_t size);
+
 /* Let the next journal_read of these bytes read the disk, not a copy that the system keeps in
  * memory. */
 void journal_forget_cached(struct journal *self, uint64_t position, uint64_t bytes);

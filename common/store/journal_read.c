@@ -203,6 +203,13 @@ static int read_step(struct journal *journal, struct reading *self, uint64_t *ne
     return error == ERR_INCOMPLETE ? 0 : error;
 }
 
+int journal_read_bytes(struct journal *self, uint64_t position, void *data, size_t size)
+{
+    struct journal_reader *reader;
+    int error = reader_get(self, position_seq(position), &reader);
+    return error == 0 ? journal_load(self, reader->fd, data, size, position_byte(position)) : error;
+}
+
 int journal_read(struct journal *self, uint64_t group, uint64_t position, uint64_t bytes,
                  journal_visit_fn *visit, void *ud, uint64_t *ret_corrupt_at)
 {

@@ -223,6 +223,7 @@ record_check(struct span raw, const struct batch_limits *limits, struct batch_su
         return ERR_TOO_LARGE;
     }
     summary->with_id += extent.has_id ? 1 : 0;
+    summary->needs_table |= record.replaces || record.has_ttl_ms;
     summary->payload_bytes += record.payload.size;
     return 0;
 }

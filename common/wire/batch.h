@@ -37,6 +37,7 @@ struct batch_summary {
     uint32_t records;
     uint32_t with_id;
     uint64_t payload_bytes;
+    bool needs_table; /* a record has `replaces` or `ttl_ms` */
 };
 
 /* Check form and limits of the whole batch. If it returns 0, *ret_summary is set. Otherwise

@@ -54,6 +54,8 @@ int answer_pack_error(const struct answer_error *error, struct buf *meta)
         .offset = error->offset,
         .has_ts_us = error->offset != 0,
         .ts_us = error->offset != 0 ? error->ts_us : 0,
+        .has_key_offset = error->has_key_offset,
+        .key_offset = error->key_offset,
         .has_record = error->has_record,
         .record = error->has_record ? error->record : 0,
         .has_output = error->output != 0,

@@ -25,6 +25,8 @@ struct answer_error {
     struct span last_id;
     uint64_t offset; /* the offset of a duplicate's original; 0: none */
     uint64_t ts_us;  /* the time of the original */
+    uint64_t key_offset;
+    bool has_key_offset;
     bool has_record;
     uint32_t record; /* the record's number in the batch */
     uint32_t output; /* 1 + the number of a transaction's output; 0: none */

@@ -177,6 +177,8 @@ struct logd {
     struct list end_watchers; /* see stream/ends.h */
     struct read_index *read_index;
     struct last_keys_pool *last_keys;
+    struct tables *tables;
+    struct single_reads *single_reads;
     struct read_rate *read_rate;
     struct parking *parking;
     struct retention *retention;

@@ -140,6 +140,7 @@ struct stream {
     uint64_t state_bytes;    /* size of the last snapshot without its outbox; 0: not known */
     uint64_t state_wanted;   /* another replica needs a snapshot with the entries up to this one */
     struct retained *retained; /* the stream's limits (retention.c); NULL: none */
+    uint64_t trim_index;       /* of the last trim that this leader has proposed */
     struct waits purges;       /* requests in flight, oldest first */
     struct waits restores;     /* the same */
 
@@ -158,9 +159,12 @@ struct stream {
     struct list publishes; /* publishes in flight, oldest first */
     struct list held;      /* publishes that wait for one in flight, oldest first */
     struct list held_link;
-    struct list readers; /* reads that wait for records */
+    struct list readers;  /* reads that wait for records */
+    struct list watchers; /* reads that wait for a record of one key */
     struct list read_rate_link;
     struct last_keys *last_keys; /* NULL: nobody has asked for the last record of a key */
+    struct table *table;         /* NULL: the stream is no table, or this replica does not lead */
+    struct admission *admission; /* see append/admit.c; NULL: not needed so far */
     struct peaks *peaks;         /* NULL: none */
 
     enum stream_unsaved unsaved;

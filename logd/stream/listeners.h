@@ -17,6 +17,7 @@ struct stream;
 
 struct stream_listeners {
     bool (*append_applied)(struct stream *stream, const struct journal_entry *entry);
+    int (*append_now)(struct stream *stream, struct span batch);
     void (*append_follow)(struct stream *stream);
     void (*append_cut)(struct stream *stream, uint64_t from);
     void (*append_forget)(struct stream *stream);
