@@ -205,7 +205,7 @@ static int read_step(struct journal *journal, struct reading *self, uint64_t *ne
 
 int journal_read_bytes(struct journal *self, uint64_t position, void *data, size_t size)
 {
-    struct journal_reader *reader;
+    const struct journal_reader *reader;
     int error = reader_get(self, position_seq(position), &reader);
     return error == 0 ? journal_load(self, reader->fd, data, size, position_byte(position)) : error;
 }
