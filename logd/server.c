@@ -169,6 +169,7 @@ static void logd_turn_stream(struct logd *self, struct stream *stream)
         return;
     }
     groups_wake(stream->groups);
+    removal_turn(stream);
     /* While draining, do not wait to batch acknowledgements. After a clean stop, acknowledged
      * messages must not be delivered again. */
     uint64_t now_ms = self->draining ? UINT64_MAX : loop_now_ms(self->loop);

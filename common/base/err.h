@@ -131,7 +131,8 @@ enum err_class {
     X(608, BAD_FORMAT, LOCAL, "not in the expected format or of an unknown version",               \
       "see docs/internals/disk-format.md; a newer version may be needed")                          \
     X(609, WRONG_CLUSTER, LOCAL, "this belongs to another cluster",                                \
-      "check the data and run directories of the configuration")
+      "check the data and run directories of the configuration")                                   \
+    X(610, REMOVED, LOCAL, "the record was removed", "continue after it")
 
 #define ERR_ENUM(number, symbol, class, meaning, remedy) ERR_##symbol = -(number),
 enum err { ERR_TABLE(ERR_ENUM) };

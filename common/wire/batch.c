@@ -149,6 +149,11 @@ static void record_read_extra(const struct pb_field *field, struct batch_record 
         record->has_event_ms = true;
     } else if (field->type == PB_VARINT && field->number == RECORD__IS_NULL) {
         record->is_null = field->value != 0;
+    } else if (field->type == PB_VARINT && field->number == RECORD__REPLACES) {
+        record->replaces = field->value != 0;
+    } else if (field->type == PB_VARINT && field->number == RECORD__TTL_MS) {
+        record->ttl_ms = field->value;
+        record->has_ttl_ms = true;
     }
 }
 
@@ -446,5 +451,11 @@ void batch_extras_append(struct buf *headers, const struct batch_record *record)
     }
     if (record->is_null) {
         pb_append_varint(headers, RECORD__IS_NULL, 1);
+    }
+    if (record->replaces) {
+        pb_append_varint(headers, RECORD__REPLACES, 1);
+    }
+    if (record->has_ttl_ms) {
+        pb_append_varint(headers, RECORD__TTL_MS, record->ttl_ms);
     }
 }

@@ -27,9 +27,12 @@ struct batch_record {
     struct span key;        /* `data` is NULL if it is absent, but not if it is empty */
     uint64_t not_before_us; /* 0: absent */
     uint64_t event_ms;
+    uint64_t ttl_ms;
     uint32_t headers; /* number of headers; read them with batch_header_next */
     bool has_event_ms;
+    bool has_ttl_ms;
     bool is_null;
+    bool replaces;
     struct span raw; /* the Record's bytes */
 };
 
@@ -73,9 +76,9 @@ int batch_slice(struct span batch, uint32_t skip, uint32_t records_max, uint64_t
 void batch_append(struct buf *batch, struct span payload, struct span id, struct span key,
                   struct span headers);
 void batch_header_append(struct buf *headers, struct span name, struct span value);
-/* Read only event_ms and is_null of a checked Record. */
+/* Read only event_ms, is_null, replaces and ttl_ms of a checked Record. */
 struct batch_record batch_extras(struct span raw);
-/* Append event_ms and is_null of the record, if it has them, to the `headers` for batch_append. */
+/* Append these fields of the record, if it has them, to the `headers` for batch_append. */
 void batch_extras_append(struct buf *headers, const struct batch_record *record);
 /* How many bytes batch_append will add. */
 size_t batch_append_size(struct span payload, struct span id, struct span key, struct span headers);

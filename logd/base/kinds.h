@@ -4,18 +4,19 @@
 #define LOGD_BASE_KINDS_H
 
 enum log_kind {
-    LOG_KIND_BATCH = 1,     /* a RecordBatch as published; offset and count are in the frame */
-    LOG_KIND_CONFIG = 2,    /* EntryConfig of log.proto */
-    LOG_KIND_GROUP = 3,     /* EntryGroup */
-    LOG_KIND_ACKS = 4,      /* EntryAcks */
-    LOG_KIND_TRIM = 5,      /* EntryTrim */
-    LOG_KIND_IDS = 6,       /* EntryIds */
-    LOG_KIND_STATE = 7,     /* EntryState */
-    LOG_KIND_CLOCK = 8,     /* EntryClock */
-    LOG_KIND_PUBLISH = 9,   /* an origin (origin.h), then the same as in LOG_KIND_BATCH */
-    LOG_KIND_SHIPPED = 10,  /* EntryShipped */
-    LOG_KIND_TXN = 11,      /* EntryTxn */
-    LOG_KIND_FORWARDED = 12 /* a sender and its index (origin.h), then a batch that may be empty */
+    LOG_KIND_BATCH = 1,      /* a RecordBatch as published; offset and count are in the frame */
+    LOG_KIND_CONFIG = 2,     /* EntryConfig of log.proto */
+    LOG_KIND_GROUP = 3,      /* EntryGroup */
+    LOG_KIND_ACKS = 4,       /* EntryAcks */
+    LOG_KIND_TRIM = 5,       /* EntryTrim */
+    LOG_KIND_IDS = 6,        /* EntryIds */
+    LOG_KIND_STATE = 7,      /* EntryState */
+    LOG_KIND_CLOCK = 8,      /* EntryClock */
+    LOG_KIND_PUBLISH = 9,    /* an origin (origin.h), then the same as in LOG_KIND_BATCH */
+    LOG_KIND_SHIPPED = 10,   /* EntryShipped */
+    LOG_KIND_TXN = 11,       /* EntryTxn */
+    LOG_KIND_FORWARDED = 12, /* a sender and its index (origin.h), then a batch; it may be empty */
+    LOG_KIND_REMOVE = 13,    /* EntryRemove */
 };
 
 #endif

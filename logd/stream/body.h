@@ -7,6 +7,7 @@
 #include "common/base/heap.h"
 #include "common/base/list.h"
 #include "common/base/ranges.h"
+#include "common/wire/client.view.h"
 #include "common/wire/log.view.h"
 #include "logd/base/core.h"
 #include "logd/base/waits.h"
@@ -17,6 +18,7 @@
 #include "logd/records/outbox.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/listeners.h"
+#include "logd/stream/removal.h"
 #include "logd/stream/ship_state.h"
 #include "logd/stream/stream.h"
 #include "logd/records/tail.h"
@@ -71,8 +73,9 @@ struct stream {
     uint32_t groups_version; /* rises when the catalogue's groups change */
 
     /* values from the last applied EntryConfig: */
-    struct buf config; /* encoded; empty: none applied yet */
-    struct uuid id;    /* nil: not known yet */
+    struct stream_spec_view spec; /* points into `config` */
+    struct buf config;            /* encoded; empty: none applied yet */
+    struct uuid id;               /* nil: not known yet */
     /* after a repair, offsets are used again, and clients know the stream by this ID; else nil */
     struct uuid sender_id;
     uint32_t repairs; /* how often it was repaired */
@@ -144,6 +147,7 @@ struct stream {
     struct waits purges;       /* requests in flight, oldest first */
     struct waits restores;     /* the same */
 
+    struct removal removal;
     struct shipped shipped;   /* what is in the object store */
     struct outbox outbox;     /* as the source of transactions */
     struct received received; /* as their target */

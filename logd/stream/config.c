@@ -61,6 +61,7 @@ static void stream_delete(struct stream *self)
         trim_chunks(self);
     }
     ranges_destroy(&self->corrupt);
+    removal_release(self);
     self->first_offset = self->next_offset;
     logd->look_for_unused_files = true;
 }
@@ -156,6 +157,7 @@ int stream_take_config(struct stream *self, struct span packed)
     }
     buf_reset(&self->config);
     buf_append(&self->config, packed);
+    self->spec = stream_spec_view(entry_config_view(buf_span(&self->config)).spec);
     stream_take_fields(self, &fields);
     if (fields.config.deleted && !self->deleted) {
         stream_delete(self);

@@ -63,6 +63,7 @@ void stream_follow(struct stream *self)
     self->follows = true;
     readers_refuse(self, ERR_NOT_LEADER);
     self->logd->listeners->append_follow(self);
+    removal_follow(self);
     stream_follow_clock(self);
     stream_follow_config(self);
     if (self->groups != NULL) {

@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/batch.h"
+#include "common/wire/offset_set.h"
 #include "common/wire/pb.h"
 
 struct page_walk page_walk_begin(const struct stream_page *page)
@@ -14,6 +15,9 @@ struct page_walk page_walk_begin(const struct stream_page *page)
 bool page_walk_next(struct page_walk *self)
 {
     const struct stream_page *page = self->page;
+    if (page->hidden != NULL && self->done < page->count) {
+        page_walk_skip(self, offset_set_skip(page->hidden, page->base_offset + self->done));
+    }
     struct span before = self->rest;
     if (self->done == page->count) {
         return false;

@@ -366,6 +366,16 @@ static int page_read(struct stream *self, uint64_t offset, uint32_t records_max,
     if (offset < self->first_offset || offset >= self->next_offset) {
         return ERR_OUT_OF_RANGE;
     }
+    struct range removed;
+    bool has_removed = offset_set_find_from(removal_hidden(self), offset, &removed);
+    bool is_scan = whole_bytes == SCAN_WHOLE_BYTES;
+    if (has_removed && removed.first == offset) {
+        *ret_corrupt_last = removed.last;
+        return ERR_REMOVED;
+    }
+    if (has_removed && !is_scan && removed.first - offset < records_max) {
+        records_max = (uint32_t) (removed.first - offset);
+    }
     const struct stored *stored;
     int error = stream_find_stored(self, offset, &stored, ret_corrupt_last);
     if (error != 0) {
@@ -393,6 +403,8 @@ static int page_read(struct stream *self, uint64_t offset, uint32_t records_max,
         ret_page->base_offset = page.base_offset;
         ret_page->count = page.count;
         ret_page->batch = page.batch;
+        has_removed = has_removed && removed.first < offset + page.count;
+        ret_page->hidden = has_removed ? removal_hidden(self) : NULL;
         ret_page->time_count = page.time_count;
         memcpy(ret_page->times, page.times, page.time_count * sizeof(page.times[0]));
     }

@@ -73,6 +73,7 @@ static void stream_release(struct stream *stream)
     tail_drop(stream->logd->tail, &stream->tail);
     extents_release(&stream->extents);
     ranges_destroy(&stream->corrupt);
+    removal_release(stream);
     peaks_destroy(&stream->peaks);
     shipped_release(&stream->shipped);
     ranges_destroy(&stream->ship.missing);
@@ -318,6 +319,9 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         break;
     case LOG_KIND_TRIM:
         error = trim_apply(self, entry);
+        break;
+    case LOG_KIND_REMOVE:
+        error = removal_apply(self, entry);
         break;
     case LOG_KIND_STATE:
         error = stream_apply_snapshot(self, entry);

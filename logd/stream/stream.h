@@ -45,7 +45,8 @@ struct stream_time {
 struct stream_page {
     uint64_t base_offset;
     uint32_t count;
-    struct slice batch; /* an encoded RecordBatch; the page owns one reference */
+    struct slice batch;              /* an encoded RecordBatch; the page owns one reference */
+    const struct offset_set *hidden; /* records to skip; NULL: none. Valid during this turn */
     uint32_t time_count;
     struct stream_time times[STREAM_PAGE_TIMES_MAX];
 };
@@ -57,12 +58,15 @@ void stream_page_append_times(const struct stream_page *page, struct buf *out, u
  * records and bytes_max bytes. New records are in memory, older ones are read from the journal or
  * a chunk. A batch in memory that fills the page is not copied. Returns 0 or:
  * - ERR_OUT_OF_RANGE;
+ * - ERR_REMOVED: the records from `offset` to *ret_corrupt_last are removed (removal.h). Continue
+ *   after them. A page ends before a removed record;
  * - ERR_CORRUPT: the records from `offset` to *ret_corrupt_last are lost. Continue after them;
  * - ERR_AGAIN: the object store or another replica has to send the records. When they are here, the
  *   stream's readers and groups are woken. */
 int stream_read(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
                 struct stream_page *ret_page, uint64_t *ret_corrupt_last);
-/* The same for a page that is not sent as it is: fewer batches are worth joining. */
+/* The same for a page that is not sent as it is: fewer batches are worth joining. Such a page
+ * may contain removed records: read it with page_walk (pick.h), which skips them. */
 int stream_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
                 struct stream_page *ret_page, uint64_t *ret_corrupt_last);
 

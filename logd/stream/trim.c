@@ -141,6 +141,7 @@ static void trim_forget(struct stream *stream)
             ranges_destroy(&stream->corrupt);
         }
     }
+    removal_trim(stream);
     shipped_trim(&stream->shipped, stream->first_offset);
     tail_trim(logd->tail, &stream->tail, stream->first_offset);
     cold_trim(logd->cold, stream->log_group, stream->first_offset);

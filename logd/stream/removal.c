@@ -1,0 +1,162 @@
+/* removal: proposes and applies EntryRemove. Owns the stream's sets of offsets. Entries name
+ * offsets, never keys or times, so applying one must not depend on anything but the log. */
+#include "logd/stream/removal.h"
+
+#include "common/base/err.h"
+#include "common/base/minmax.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "logd/base/kinds.h"
+#include "logd/stream/body.h"
+
+enum { DUE_MS = 100 };
+
+const struct offset_set *removal_hidden(const struct stream *stream)
+{
+    const struct removal *self = &stream->removal;
+    return self->hidden.total != 0 ? &self->hidden : &self->removed;
+}
+
+uint64_t removal_kept(const struct stream *stream, uint64_t first, uint64_t end)
+{
+    const struct offset_set *hidden = removal_hidden(stream);
+    first = max_u64(first, stream->first_offset);
+    end = max_u64(first, min_u64(end, stream->next_offset));
+    bool is_whole = first == stream->first_offset && end == stream->next_offset;
+    return end - first - (is_whole ? hidden->total : offset_set_count(hidden, first, end));
+}
+
+/* --- proposing --- */
+
+void removal_hide(struct stream *stream, uint64_t first, uint64_t last)
+{
+    struct removal *self = &stream->removal;
+    if (self->hidden.total == 0) {
+        offset_set_add_from(&self->hidden, &self->removed, 0, UINT64_MAX);
+    }
+    first = max_u64(first, stream->first_offset);
+    if (offset_set_add(&self->hidden, first, last) == 0) {
+        return;
+    }
+    if (self->due.total == 0) {
+        self->due_at_ms = loop_now_ms(stream->logd->loop) + DUE_MS;
+        logd_flush_at(stream->logd, stream, self->due_at_ms);
+    }
+    offset_set_add(&self->due, first, last);
+}
+
+static int propose(struct stream *stream, struct entry_remove_view entry, uint64_t *ret_index)
+{
+    LOCAL_BUF(bytes);
+    entry_remove_view_write(&bytes, &entry);
+    return stream_propose_control(stream, LOG_KIND_REMOVE, buf_span(&bytes), ret_index);
+}
+
+int removal_log_due(struct stream *stream)
+{
+    struct offset_set *due = &stream->removal.due;
+    while (due->total != 0) {
+        LOCAL_BUF(offsets);
+        uint64_t index;
+        uint64_t rest = offset_set_write(due, 0, UINT64_MAX, REMOVAL_ENTRY_BYTES, &offsets);
+        int error =
+            propose(stream, (struct entry_remove_view){.offsets = buf_span(&offsets)}, &index);
+        if (error != 0) {
+            return error;
+        }
+        offset_set_drop_below(due, rest);
+    }
+    return 0;
+}
+
+int removal_propose(struct stream *stream, struct entry_remove_view entry, uint64_t *ret_index)
+{
+    int error = removal_log_due(stream);
+    error = error == 0 ? propose(stream, entry, ret_index) : error;
+    if (error == 0) {
+        stream->removal.proposed_index = *ret_index;
+    }
+    return error;
+}
+
+bool removal_is_in_flight(const struct stream *stream)
+{
+    return stream->removal.proposed_index > stream->applied_index;
+}
+
+void removal_turn(struct stream *stream)
+{
+    struct removal *self = &stream->removal;
+    if (self->due.total == 0) {
+        return;
+    }
+    uint64_t now_ms = loop_now_ms(stream->logd->loop);
+    if (now_ms >= self->due_at_ms) {
+        if (removal_log_due(stream) == 0) {
+            return;
+        }
+        self->due_at_ms = now_ms + DUE_MS;
+    }
+    logd_flush_at(stream->logd, stream, self->due_at_ms);
+}
+
+/* --- applying --- */
+
+int removal_apply(struct stream *stream, const struct journal_entry *entry)
+{
+    struct removal *self = &stream->removal;
+    struct entry_remove_view fields;
+    LOCAL_OFFSET_SET(offsets);
+    if (entry_remove_view_read(entry->payload.bytes, &fields) != 0 ||
+        offset_set_read(&offsets, fields.offsets) != 0) {
+        return ERR_BAD_FORMAT;
+    }
+    if (stream->deleted) {
+        return 0;
+    }
+    /* During recovery, next_offset may be too low: the journal has released sealed records. */
+    uint64_t end = stream->replica != NULL ? stream->next_offset : UINT64_MAX;
+    offset_set_add_from(&self->removed, &offsets, stream->first_offset, end);
+    if (self->hidden.total != 0) {
+        offset_set_add_from(&self->hidden, &offsets, stream->first_offset, end);
+    }
+    return 0;
+}
+
+void removal_trim(struct stream *stream)
+{
+    struct removal *self = &stream->removal;
+    offset_set_drop_below(&self->removed, stream->first_offset);
+    offset_set_drop_below(&self->hidden, stream->first_offset);
+    offset_set_drop_below(&self->due, stream->first_offset);
+}
+
+void removal_follow(struct stream *stream)
+{
+    offset_set_release(&stream->removal.hidden);
+    offset_set_release(&stream->removal.due);
+    stream->removal.proposed_index = 0;
+}
+
+void removal_release(struct stream *stream)
+{
+    removal_follow(stream);
+    offset_set_release(&stream->removal.removed);
+}
+
+/* --- saving --- */
+
+void removal_save(const struct stream *stream, struct buf *out)
+{
+    if (stream->removal.removed.total != 0) {
+        size_t field = pb_begin(out, STREAM_STATE__REMOVED);
+        offset_set_write(&stream->removal.removed, 0, UINT64_MAX, SIZE_MAX, out);
+        pb_end(out, field);
+    }
+}
+
+int removal_load(struct stream *stream, const struct stream_state_view *state)
+{
+    removal_release(stream);
+    return offset_set_read(&stream->removal.removed, state->removed);
+}

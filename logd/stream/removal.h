@@ -1,0 +1,58 @@
+/* removal: the removed set of a stream: offsets whose records nobody can read any more. The leader
+ * decides, and a log entry adds the offsets to the set, so the set is the same on all replicas.
+ * Removal changes neither first_offset nor any group.
+ *
+ * The leader may also hide a record at once and log that a little later. Until then, the offset is
+ * *due*. That is only allowed if the next leader would decide the same, as for a record that a
+ * newer record of its key has displaced. */
+#ifndef LOGD_STREAM_REMOVAL_H
+#define LOGD_STREAM_REMOVAL_H
+
+#include "common/wire/log.view.h"
+#include "common/wire/offset_set.h"
+
+struct journal_entry;
+struct stream;
+
+struct removal {
+    /* Replicated; has only offsets from first_offset to before next_offset. Only this set may
+     * decide what is stored, uploaded or compared. */
+    struct offset_set removed;
+    /* On the leader: */
+    struct offset_set hidden; /* removed or due offsets; empty until an offset becomes due */
+    struct offset_set due;    /* not proposed yet */
+    uint64_t due_at_ms;
+    uint64_t proposed_index; /* of the last entry of removal_propose */
+};
+
+/* The offsets that readers must skip: the removed and the due ones. */
+const struct offset_set *removal_hidden(const struct stream *stream);
+/* The number of kept records from `first` to before `end`; both may lie outside the stream. */
+uint64_t removal_kept(const struct stream *stream, uint64_t first, uint64_t end);
+
+/* Make committed records due. */
+void removal_hide(struct stream *stream, uint64_t first, uint64_t last);
+/* Propose all due offsets now. Returns 0 or an error of stream_propose_control. */
+int removal_log_due(struct stream *stream);
+/* Propose all due offsets, and then this entry. Its records stay readable until it is applied.
+ * Returns 0 or an error of stream_propose_control. */
+int removal_propose(struct stream *stream, struct entry_remove_view entry, uint64_t *ret_index);
+enum { REMOVAL_ENTRY_BYTES = 128 << 10 }; /* the limit for offset_set_write */
+/* Is an entry of removal_propose not applied yet? */
+bool removal_is_in_flight(const struct stream *stream);
+/* Call it in the leader's turn. Proposes the due offsets when their time has come. */
+void removal_turn(struct stream *stream);
+
+/* Apply a committed entry of kind REMOVE, also during recovery. Returns 0 or ERR_BAD_FORMAT. */
+int removal_apply(struct stream *stream, const struct journal_entry *entry);
+/* first_offset has risen. */
+void removal_trim(struct stream *stream);
+/* The replica leads no longer. */
+void removal_follow(struct stream *stream);
+void removal_release(struct stream *stream);
+
+/* Append the set to a StreamState, and replace the set by that of a StreamState. */
+void removal_save(const struct stream *stream, struct buf *out);
+int removal_load(struct stream *stream, const struct stream_state_view *state);
+
+#endif
