@@ -50,6 +50,18 @@ def fields(message: bytes) -> Iterator[Field]:
             at += size
 
 
+def blanks(block: bytes) -> dict[int, int]:
+    """How many offsets were removed right before each record of a block."""
+    data = b"".join(content for field, _, content in fields(block) if field == 3)
+    found: dict[int, int] = {}
+    at = after = 0
+    while at < len(data):
+        between, at = varint(data, at)
+        after += between
+        found[after], at = varint(data, at)
+    return found
+
+
 def cipher_for(key: bytes, salt: bytes) -> AESGCM:
     return AESGCM(hmac.digest(key, b"railgun chunk 1" + salt, "sha256"))
 
@@ -72,7 +84,7 @@ def find_key(keys_file: str, state_file: str) -> bytes:
 def records(data: bytes, head: int, stream_key: bytes) -> Iterator[tuple[int, int, bytes]]:
     """The records of the chunk whose head begins at this byte."""
     position, tag, version, _, cipher, blocks = struct.unpack_from("<I16sHBBI", data, head + 12)
-    if data[head:head + 8] != b"RAILCHK1" or version != 1:
+    if data[head:head + 8] != b"RAILCHK1" or version not in (1, 2):
         raise SystemExit("not a chunk, or of a newer version")
     position += head
     if cipher:
@@ -96,9 +108,12 @@ def records(data: bytes, head: int, stream_key: bytes) -> Iterator[tuple[int, in
             if field == 1:  # this time counts from record number `after` on
                 mark = {name: value for name, value, _ in fields(content)}
                 times[mark[1]] = mark[2]
+            if field != 2:
                 continue
             time = 0
+            removed = blanks(block)
             for after, (_, _, record) in enumerate(fields(content)):
+                offset += removed.get(after, 0)
                 time = times.get(after, time)
                 payload = {name: value for name, _, value in fields(record)}.get(1, b"")
                 yield offset + after, time, payload

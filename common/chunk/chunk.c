@@ -10,6 +10,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/minmax.h"
 #include "common/chunk/private.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.view.h"
@@ -20,8 +21,9 @@
 int chunk_head_bytes(struct span header, size_t *ret_bytes)
 {
     if (header.size < CHUNK_HEADER_BYTES || memcmp(header.data, CHUNK_MAGIC, AT_CRC) != 0 ||
-        bytes_get_u16(header.data + AT_VERSION) != VERSION || header.data[AT_CODEC] != CODEC_ZSTD ||
-        header.data[AT_CIPHER] > CIPHER_AES_256_GCM) {
+        bytes_get_u16(header.data + AT_VERSION) < VERSION ||
+        bytes_get_u16(header.data + AT_VERSION) > VERSION_BLANKS ||
+        header.data[AT_CODEC] != CODEC_ZSTD || header.data[AT_CIPHER] > CIPHER_AES_256_GCM) {
         return ERR_BAD_FORMAT;
     }
     uint32_t blocks = bytes_get_u32(header.data + AT_BLOCKS);
@@ -110,6 +112,7 @@ int chunk_open(struct chunk *self, struct span heads, const uint8_t *key)
                            .blocks = bytes_get_u32(head.data + AT_BLOCKS),
                            .last_ts_us = bytes_get_u64(head.data + AT_LAST_TS),
                            .key_id = chunk_key_id(head),
+                           .has_blanks = bytes_get_u16(head.data + AT_VERSION) == VERSION_BLANKS,
                            .is_encrypted = key != NULL};
     memcpy(self->stream.bytes, head.data + AT_STREAM, sizeof(self->stream.bytes));
     if (self->data < size || self->data > UINT32_MAX - CHUNK_BYTES_MAX) {
@@ -189,11 +192,14 @@ int chunk_read(const struct chunk *self, const struct chunk_block *block, struct
     if (error != 0) {
         return error;
     }
-    *ret_records = (struct chunk_records){
-        .next = block->first, .count = block->records, .times = buf_span(content)};
+    *ret_records = (struct chunk_records){.next = block->first,
+                                          .count = block->records,
+                                          .times = buf_span(content),
+                                          .ts_us = block->ts_us};
     struct chunk_block_view view;
     error = chunk_block_view_read(buf_span(content), &view);
     ret_records->batch = view.batch;
+    ret_records->blanks = self->has_blanks ? view.blanks : (struct span){0};
     return error != 0 ? ERR_CORRUPT : 0;
 }
 
@@ -212,35 +218,79 @@ static bool time_next(struct span *times, uint32_t *ret_after, uint64_t *ret_ts_
     return error == 0;
 }
 
+/* Take the next records that have the same time, but at most `count`. */
+static int take_records(struct chunk_records *records, uint32_t count, struct chunk_batch *batch)
+{
+    uint32_t after = 0;
+    uint64_t ts_us = 0;
+    struct span later = records->times;
+    bool has_time = time_next(&later, &after, &ts_us);
+    if (has_time && after == records->stored) {
+        records->times = later;
+        records->ts_us = ts_us;
+        has_time = time_next(&later, &after, &ts_us);
+    } else if (records->stored == 0) {
+        return ERR_CORRUPT;
+    }
+    if (has_time && (after <= records->stored || after > records->count)) {
+        return ERR_CORRUPT;
+    }
+    count = has_time ? (uint32_t) min_u64(count, after - records->stored) : count;
+    if (batch_slice(records->batch, 0, count, UINT64_MAX, &batch->batch, &batch->count) != 0 ||
+        batch->count != count) {
+        return ERR_CORRUPT;
+    }
+    size_t size = batch->batch.size;
+    records->batch = span_make(batch->batch.data + size, records->batch.size - size);
+    records->stored += count;
+    return 0;
+}
+
 int chunk_batch_next(struct chunk_records *records, struct chunk_batch *ret_batch)
 {
-    if (records->done == records->count) {
-        return records->batch.size == 0 ? 0 : ERR_CORRUPT;
+    uint32_t left = records->count - records->done;
+    if (left == 0) {
+        return records->batch.size == 0 && records->blanks.size == 0 ? 0 : ERR_CORRUPT;
     }
-    uint32_t after = 0;
-    uint32_t end = 0;
-    uint64_t ts_us = 0;
-    uint64_t later_us = 0;
-    if (!time_next(&records->times, &after, &ts_us) || after != records->done) {
+    struct chunk_batch batch = {.base = records->next};
+    struct span blanks = records->blanks;
+    uint64_t passed = records->stored - records->blank_stored;
+    uint64_t before = passed + left; /* the records between the last blank and the next one */
+    uint64_t count = 0;
+    if (blanks.size != 0 &&
+        (!pb_take_varint(&blanks, &before) || !pb_take_varint(&blanks, &count) || count == 0 ||
+         count > min_u64(left, CHUNK_BLANK_MAX) || before - passed > left - count)) {
         return ERR_CORRUPT;
     }
-    struct span later = records->times;
-    if (!time_next(&later, &end, &later_us)) {
-        end = records->count;
-    }
-    if (end <= after || end > records->count) {
+    if (before == passed) {
+        batch.count = (uint32_t) count;
+        batch.batch = span_make(records->batch.data, 0);
+        records->blanks = blanks;
+        records->blank_stored = records->stored;
+    } else if (take_records(records, (uint32_t) (before - passed), &batch) != 0) {
         return ERR_CORRUPT;
     }
-    uint32_t taken = 0;
-    struct span batch;
-    if (batch_slice(records->batch, 0, end - after, UINT64_MAX, &batch, &taken) != 0 ||
-        taken != end - after) {
-        return ERR_CORRUPT;
-    }
-    *ret_batch =
-        (struct chunk_batch){.base = records->next, .count = taken, .ts_us = ts_us, .batch = batch};
-    records->batch = span_make(batch.data + batch.size, records->batch.size - batch.size);
-    records->next += taken;
-    records->done = end;
+    batch.ts_us = records->ts_us;
+    records->next += batch.count;
+    records->done += batch.count;
+    *ret_batch = batch;
     return 1;
+}
+
+int chunk_batch_cut(struct chunk_batch *self, uint64_t from, uint64_t end)
+{
+    from = max_u64(from, self->base);
+    end = min_u64(end, self->base + self->count);
+    uint32_t count = from < end ? (uint32_t) (end - from) : 0;
+    uint32_t taken = count;
+    int error = 0;
+    if (count == 0) {
+        self->batch.size = 0;
+    } else if (count != self->count && self->batch.size != 0) {
+        error = batch_slice(self->batch, (uint32_t) (from - self->base), count, UINT64_MAX,
+                            &self->batch, &taken);
+    }
+    self->base = from;
+    self->count = count;
+    return error == 0 && taken == count ? 0 : ERR_CORRUPT;
 }

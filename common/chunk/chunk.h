@@ -10,6 +10,9 @@
  *   3. Find a block, get its bytes, and give them to chunk_read.
  *   4. Take its records with chunk_batch_next.
  *
+ * A *blank* stands for removed records: it is a batch with a count, but without bytes. Its time is
+ * never later than the times of these records.
+ *
  * Nothing in a chunk is trusted: every size is checked before memory is allocated for it. */
 #ifndef COMMON_CHUNK_CHUNK_H
 #define COMMON_CHUNK_CHUNK_H
@@ -28,6 +31,7 @@ enum {
     CHUNK_HEADS_BYTES_MAX = 64 << 20, /* of all heads of a file */
     CHUNK_BLOCKS_MAX = 65536,
     CHUNK_BLOCK_BYTES_MAX = 48 << 20, /* before compression */
+    CHUNK_BLANK_MAX = 1 << 30,        /* offsets of a blank, and of a block */
 };
 
 /* Zeroed is closed. */
@@ -35,7 +39,8 @@ struct chunk {
     struct uuid stream;
     struct uuid key_id; /* nil without encryption */
     bool is_encrypted;
-    uint64_t first; /* offset of the first record */
+    bool has_blanks; /* it may have some */
+    uint64_t first;  /* offset of the first record */
     uint64_t last;
     uint64_t first_ts_us;
     uint64_t last_ts_us;
@@ -49,8 +54,8 @@ struct chunk {
 /* Where a block is. Zeroed is before the first one. Offsets between two blocks are missing: their
  * records were damaged when the chunk was written. */
 struct chunk_block {
-    uint32_t number; /* from 1 */
-    uint32_t records;
+    uint32_t number;    /* from 1 */
+    uint32_t records;   /* including those of blanks */
     uint64_t first;     /* offset of the first record */
     uint64_t ts_us;     /* its time */
     uint32_t position;  /* from the beginning of the chunk's head on */
@@ -90,9 +95,13 @@ struct chunk_records {
     uint32_t done;
     struct span times;
     struct span batch; /* a RecordBatch (common/wire/batch.h) */
+    struct span blanks;
+    uint32_t stored;       /* the part of `done` that was not in blanks */
+    uint32_t blank_stored; /* `stored` at the last blank */
+    uint64_t ts_us;
 };
 
-/* Consecutive records with the same time. */
+/* Consecutive records with the same time, or a blank. */
 struct chunk_batch {
     uint64_t base;
     uint32_t count;
@@ -106,5 +115,7 @@ int chunk_read(const struct chunk *self, const struct chunk_block *block, struct
                struct buf *content, struct chunk_records *ret_records);
 /* Returns 1 for a batch, 0 at the end, or ERR_CORRUPT. */
 int chunk_batch_next(struct chunk_records *records, struct chunk_batch *ret_batch);
+/* Keep only the offsets from `from` to before `end`; there may be none. Returns 0 or ERR_CORRUPT. */
+int chunk_batch_cut(struct chunk_batch *self, uint64_t from, uint64_t end);
 
 #endif

@@ -36,6 +36,7 @@ enum {
     ENTRY_SIZE = 32,
 
     VERSION = 1,
+    VERSION_BLANKS = 2,
     CODEC_ZSTD = 1,
     CIPHER_NONE = 0,
     CIPHER_AES_256_GCM = 1,

@@ -12,6 +12,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/chunk/private.h"
 #include "common/wire/batch.h"
@@ -22,7 +23,9 @@
 
 enum {
     FULL_BYTES = 8 << 20,
-    BLOCK_BYTES = 128 << 10, /* of records; a larger batch is a block of its own */
+    BLOCK_BYTES = 128 << 10,    /* of records; a larger batch is a block of its own */
+    GET_BLOCK_BYTES = 16 << 10, /* with is_for_gets; larger batches are divided */
+    GET_BLOCKS = 64,
     BATCH_BYTES_MAX = 32 << 20,
     TIME_BYTES_MAX = 32, /* of one time in a block */
     /* Of all blocks of a joined chunk, so that the last block, which may grow a little when a part
@@ -34,6 +37,7 @@ struct chunk_writer {
     ZSTD_CCtx *zstd;
     int level;
     bool is_encrypted;
+    bool is_for_gets;
     uint8_t key[CHUNK_KEY_BYTES]; /* of this chunk */
     struct buf head;
     struct buf blocks;
@@ -41,10 +45,15 @@ struct chunk_writer {
     uint64_t next; /* the offset after the last record */
     uint64_t last_ts_us;
     /* the block that is being filled */
-    uint32_t records;
+    uint32_t records;      /* including those of blanks */
+    uint32_t stored;       /* without them */
+    uint32_t blank_stored; /* `stored` at the last blank in `blanks` */
+    uint32_t blank;        /* offsets of the blank at its end, which may still grow */
+    uint64_t stored_ts_us; /* the last one in `times` */
     uint64_t first;
     uint64_t first_ts_us;
     struct buf times;
+    struct buf blanks;
     struct buf batch;
     struct buf content;
     struct buf read_back;
@@ -56,6 +65,7 @@ struct chunk_writer *chunk_writer_new(const struct chunk_options *options)
     INVARIANT((options->key == NULL) == uuid_is_nil(&options->key_id));
     self->level = options->level != 0 ? options->level : 1;
     self->is_encrypted = options->key != NULL;
+    self->is_for_gets = options->is_for_gets;
     uint8_t header[CHUNK_HEADER_BYTES] = CHUNK_MAGIC;
     bytes_put_u16(header + AT_VERSION, VERSION);
     header[AT_CODEC] = CODEC_ZSTD;
@@ -80,6 +90,7 @@ void chunk_writer_destroy(struct chunk_writer **self)
     buf_release(&(*self)->head);
     buf_release(&(*self)->blocks);
     buf_release(&(*self)->times);
+    buf_release(&(*self)->blanks);
     buf_release(&(*self)->batch);
     buf_release(&(*self)->content);
     buf_release(&(*self)->read_back);
@@ -129,6 +140,17 @@ static void add_entry(struct chunk_writer *self, struct span stored,
     self->block_count++;
 }
 
+static void end_blank(struct chunk_writer *self)
+{
+    if (self->blank != 0) {
+        uint8_t *room = buf_reserve(&self->blanks, (size_t) 2 * PB_VARINT_SIZE_MAX);
+        uint8_t *count = pb_put_varint(room, self->stored - self->blank_stored);
+        buf_advance(&self->blanks, (size_t) (pb_put_varint(count, self->blank) - room));
+        self->blank_stored = self->stored;
+        self->blank = 0;
+    }
+}
+
 /* End the current block, if it has records. */
 static int end_block(struct chunk_writer *self)
 {
@@ -142,6 +164,11 @@ static int end_block(struct chunk_writer *self)
     }
     buf_append(&self->content, buf_span(&self->times));
     pb_append_bytes(&self->content, CHUNK_BLOCK__BATCH, buf_span(&self->batch));
+    end_blank(self);
+    if (self->blanks.size != 0) {
+        pb_append_bytes(&self->content, CHUNK_BLOCK__BLANKS, buf_span(&self->blanks));
+        bytes_put_u16(self->head.data + AT_VERSION, VERSION_BLANKS);
+    }
     size_t begin = self->blocks.size;
     uint32_t number = self->block_count + 1;
     uint32_t raw_bytes = (uint32_t) self->content.size;
@@ -162,6 +189,9 @@ static int end_block(struct chunk_writer *self)
                                     .records = self->records,
                                     .raw_bytes = raw_bytes});
     self->records = 0;
+    self->stored = 0;
+    self->blank_stored = 0;
+    buf_reset(&self->blanks);
     buf_reset(&self->times);
     buf_reset(&self->batch);
     return 0;
@@ -170,41 +200,65 @@ static int end_block(struct chunk_writer *self)
 static void add_time(struct chunk_writer *self, uint64_t ts_us)
 {
     VIEW_WRITE(&self->times, chunk_block,
-               WITH_MESSAGE(times, time_mark, WITH(after, self->records), WITH(ts_us, ts_us)));
+               WITH_MESSAGE(times, time_mark, WITH(after, self->stored), WITH(ts_us, ts_us)));
+    self->stored_ts_us = ts_us;
+}
+
+static int add_batch(struct chunk_writer *self, struct chunk_batch new)
+{
+    bool is_blank = new.batch.size == 0;
+    size_t block_bytes = self->is_for_gets ? GET_BLOCK_BYTES : BLOCK_BYTES;
+    uint64_t ts_us = is_blank ? max_u64(new.ts_us, self->last_ts_us) : new.ts_us;
+    if (new.count == 0 || new.count > CHUNK_BLANK_MAX || new.base < self->next ||
+        new.base > UINT64_MAX - new.count || ts_us < self->last_ts_us) {
+        return ERR_BAD_REQUEST;
+    }
+    if (new.base != self->next || self->records + new.count > CHUNK_BLANK_MAX ||
+        (!is_blank && self->stored != 0 && self->batch.size + new.batch.size > block_bytes)) {
+        int error = end_block(self);
+        if (error != 0) {
+            return error;
+        }
+    }
+    if (self->records == 0) {
+        self->first = new.base;
+        self->first_ts_us = ts_us;
+    }
+    self->records += new.count;
+    self->next = new.base + new.count;
+    self->last_ts_us = ts_us;
+    if (is_blank) {
+        self->blank += new.count;
+        return 0;
+    }
+    if (buf_try_reserve(&self->batch, new.batch.size) == NULL) {
+        return ERR_NO_MEMORY;
+    }
+    end_blank(self);
+    if (self->stored == 0 || ts_us != self->stored_ts_us) {
+        add_time(self, ts_us);
+    }
+    buf_append(&self->batch, new.batch);
+    self->stored += new.count;
+    return 0;
 }
 
 int chunk_writer_add(struct chunk_writer *self, uint64_t base, uint32_t count, uint64_t ts_us,
                      struct span batch)
 {
     INVARIANT(!chunk_writer_is_full(self));
-    if (count == 0 || batch.size == 0 || base < self->next || base > UINT64_MAX - count ||
-        ts_us < self->last_ts_us) {
-        return ERR_BAD_REQUEST;
+    struct chunk_batch part = {.base = base, .ts_us = ts_us};
+    int error = batch.size > BATCH_BYTES_MAX ? ERR_TOO_LARGE : 0;
+    while (error == 0 && self->is_for_gets && batch.size > GET_BLOCK_BYTES &&
+           batch_slice(batch, 0, count, GET_BLOCK_BYTES, &part.batch, &part.count) == 0 &&
+           part.count < count && part.batch.size < batch.size) {
+        error = add_batch(self, part);
+        batch = span_make(batch.data + part.batch.size, batch.size - part.batch.size);
+        part.base += part.count;
+        count -= part.count;
     }
-    if (batch.size > BATCH_BYTES_MAX) {
-        return ERR_TOO_LARGE;
-    }
-    if (base != self->next || self->batch.size + batch.size > BLOCK_BYTES) {
-        int error = end_block(self);
-        if (error != 0) {
-            return error;
-        }
-    }
-    if (buf_try_reserve(&self->batch, batch.size) == NULL) {
-        return ERR_NO_MEMORY;
-    }
-    if (self->records == 0) {
-        self->first = base;
-        self->first_ts_us = ts_us;
-    }
-    if (self->records == 0 || ts_us != self->last_ts_us) {
-        add_time(self, ts_us);
-    }
-    buf_append(&self->batch, batch);
-    self->records += count;
-    self->next = base + count;
-    self->last_ts_us = ts_us;
-    return 0;
+    return error == 0 ? add_batch(self, (struct chunk_batch){part.base, count, ts_us, batch})
+                      : error;
 }
 
 /* --- records of another chunk --- */
@@ -278,21 +332,8 @@ static int join_part(struct chunk_writer *self, const struct chunk *chunk,
     int error = chunk_read(chunk, block, stored, &content, &records);
     int more = error == 0 ? 1 : 0;
     while (error == 0 && (more = chunk_batch_next(&records, &batch)) == 1) {
-        uint32_t skip = batch.base < from ? (uint32_t) (from - batch.base) : 0;
-        uint32_t upto = batch.base + batch.count <= end ? batch.count
-                        : batch.base < end              ? (uint32_t) (end - batch.base)
-                                                        : 0;
-        if (skip >= upto) {
-            continue;
-        }
-        if (skip != 0 || upto != batch.count) {
-            error =
-                batch_slice(batch.batch, skip, upto - skip, UINT64_MAX, &batch.batch, &batch.count);
-        }
-        if (error == 0) {
-            error =
-                chunk_writer_add(self, batch.base + skip, batch.count, batch.ts_us, batch.batch);
-        }
+        error = chunk_batch_cut(&batch, from, end);
+        error = error == 0 && batch.count != 0 ? add_batch(self, batch) : error;
     }
     error = error != 0 ? error : more;
     return error == 0 ? end_block(self) : error;
@@ -313,6 +354,10 @@ int chunk_writer_join(struct chunk_writer *self, const struct chunk *chunk, stru
     struct chunk_block block = {0};
     while (error == 0 && chunk_block_next(chunk, &block)) {
         struct span stored = span_make(blocks.data + (block.position - chunk->data), block.bytes);
+        if (chunk->has_blanks) { /* the time of a blank may be too low */
+            block.ts_us = max_u64(block.ts_us, self->last_ts_us);
+            bytes_put_u16(self->head.data + AT_VERSION, VERSION_BLANKS);
+        }
         if (block.first >= end) {
             /* no record of a whole block that was added is later */
             self->last_ts_us = block.first == end ? block.ts_us : self->last_ts_us;
@@ -324,14 +369,15 @@ int chunk_writer_join(struct chunk_writer *self, const struct chunk *chunk, stru
             error = join_part(self, chunk, &block, stored, from, end);
         }
     }
-    self->last_ts_us = chunk->last < end ? chunk->last_ts_us : self->last_ts_us;
+    self->last_ts_us = max_u64(self->last_ts_us, chunk->last < end ? chunk->last_ts_us : 0);
     return error;
 }
 
 bool chunk_writer_is_full(const struct chunk_writer *self)
 {
     /* One more batch may end two blocks. */
-    return self->blocks.size >= FULL_BYTES || self->block_count + 2 > CHUNK_BLOCKS_MAX;
+    return self->blocks.size >= FULL_BYTES ||
+           self->block_count + 2 > (self->is_for_gets ? GET_BLOCKS : CHUNK_BLOCKS_MAX);
 }
 
 /* Say where the first block is, and correct the checksum. The tag does not protect the position, so

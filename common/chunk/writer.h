@@ -16,6 +16,7 @@ struct chunk_options {
     int level;          /* of zstd; 0: 1, the fastest one */
     const uint8_t *key; /* the stream's, CHUNK_KEY_BYTES; NULL: do not encrypt */
     struct uuid key_id; /* not nil if there is a key */
+    bool is_for_gets;   /* small blocks and a small head: single records will be read */
 };
 
 struct chunk_writer;
@@ -23,7 +24,8 @@ struct chunk_writer *chunk_writer_new(const struct chunk_options *options); /* c
 void chunk_writer_destroy(struct chunk_writer **self);
 
 /* Add the next batch: `count` records with offsets from `base` on. Offsets may be left out, because
- * their records are damaged. Do not add to a full chunk. After an error the chunk is useless:
+ * their records are damaged. A batch without bytes is a blank (chunk.h); its time may be too low.
+ * Do not add to a full chunk. After an error the chunk is useless:
  * - ERR_BAD_REQUEST: no records, or offset or time lower than before;
  * - ERR_TOO_LARGE: more than 32 MiB;
  * - ERR_CORRUPT: what was written could not be read back;
@@ -36,7 +38,7 @@ int chunk_writer_add(struct chunk_writer *self, uint64_t base, uint32_t count, u
  * chunk_writer_add or chunk_read. */
 int chunk_writer_join(struct chunk_writer *self, const struct chunk *chunk, struct span blocks,
                       uint64_t from, uint64_t end);
-/* Has it reached 8 MiB? */
+/* Has it reached 8 MiB, or has it enough blocks? */
 bool chunk_writer_is_full(const struct chunk_writer *self);
 
 /* Append the chunk to `out`, or nothing if it has no records. Then only destroy the writer. Returns

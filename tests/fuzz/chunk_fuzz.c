@@ -23,6 +23,7 @@ enum {
     FLAG_ENCRYPTED = 2,
     FLAG_REPAIRED = 4, /* after patching, the checksums are corrected: forged, not damaged */
     FLAG_RANDOM = 8,   /* random payloads are stored uncompressed, so patches reach the content */
+    FLAG_BLANKS = 16,  /* every second batch is a blank */
     FIRST = 10,
     BATCHES = 12,
     CONTENT_MAX = 1 << 20, /* larger blocks are not read, for speed */
@@ -31,7 +32,7 @@ enum {
 static const uint8_t KEY[CHUNK_KEY_BYTES] = "the key of a stream";
 
 /* Every third batch is followed by a gap. */
-static void build(const uint8_t *key, bool is_random, struct buf *out)
+static void build(const uint8_t *key, bool is_random, bool has_blanks, struct buf *out)
 {
     struct prng random;
     prng_init(&random, 1);
@@ -48,6 +49,7 @@ static void build(const uint8_t *key, bool is_random, struct buf *out)
             batch_append(&batch, span_make(payload, (size_t) i + record), span_make(NULL, 0),
                          span_make(NULL, 0), span_make(NULL, 0));
         }
+        batch.size = has_blanks && i % 2 == 1 ? 0 : batch.size;
         INVARIANT(chunk_writer_add(writer, base, i + 1U, 100 + i, buf_span(&batch)) == 0);
         base += i + 1U + (i % 3 == 2 ? 5 : 0);
         buf_release(&batch);
@@ -108,8 +110,9 @@ static bool read_block(const struct chunk *chunk, const struct chunk_block *bloc
     INVARIANT(content->size == block->raw_bytes);
     while ((more = chunk_batch_next(&records, &batch)) == 1) {
         INVARIANT(batch.base == next && batch.count > 0);
-        INVARIANT(batch.batch.data >= content->data &&
-                  batch.batch.data + batch.batch.size <= content->data + content->size);
+        INVARIANT(batch.batch.size == 0 ||
+                  (batch.batch.data >= content->data &&
+                   batch.batch.data + batch.batch.size <= content->data + content->size));
         next += batch.count;
     }
     INVARIANT(more == ERR_CORRUPT || next == block->first + block->records);
@@ -160,7 +163,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         key = NULL;
         buf_append(&chunk, span_make(data + 1, size - 1));
     } else {
-        build(key, (data[0] & FLAG_RANDOM) != 0, &original);
+        build(key, (data[0] & FLAG_RANDOM) != 0, (data[0] & FLAG_BLANKS) != 0, &original);
         buf_append(&chunk, buf_span(&original));
         patch(&chunk, data + 1, size - 1);
     }
