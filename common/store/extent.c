@@ -10,7 +10,8 @@ enum { EXTENT_DENSE_ABOVE = 64 << 10 };
 
 static bool is_control(const struct journal_entry *entry)
 {
-    return entry->count == 0 || entry->kind == JOURNAL_KIND_MIXED;
+    return entry->count == 0 || entry->kind == JOURNAL_KIND_MIXED ||
+           entry->kind == JOURNAL_KIND_BLANK;
 }
 
 uint32_t extent_uncounted(const struct journal_entry *entry, uint32_t frame_bytes)

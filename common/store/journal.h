@@ -41,10 +41,11 @@ enum journal_type {
     JOURNAL_MARK = 4,       /* no group: stores durable_upto when the journal is idle or closes */
 };
 
-/* Two kinds mean something to the journal, too. */
+/* These kinds mean something to the journal, too. */
 enum {
     JOURNAL_KIND_DATA = 11,  /* has no records, but is refused like them when the disk is full */
     JOURNAL_KIND_MIXED = 12, /* has records, but is also needed like a control entry */
+    JOURNAL_KIND_BLANK = 14, /* the same, with offsets that have no records */
 };
 static inline bool journal_is_data(uint8_t kind, uint32_t count)
 {

@@ -16,6 +16,7 @@ void origin_put(const struct origin *self, uint8_t at[ORIGIN_BYTES])
 
 static_assert((int) LOG_KIND_TXN == (int) JOURNAL_KIND_DATA, "outputs need room like records");
 static_assert((int) LOG_KIND_FORWARDED == (int) JOURNAL_KIND_MIXED, "recovery must read it");
+static_assert((int) LOG_KIND_BLANK == (int) JOURNAL_KIND_BLANK, "recovery must read it");
 
 void forwarded_put(const struct forwarded *self, uint8_t at[ORIGIN_BYTES])
 {
@@ -46,6 +47,7 @@ static bool has_origin(const struct journal_entry *entry)
 bool entry_has_records(const struct journal_entry *entry)
 {
     return entry->kind == LOG_KIND_BATCH || entry->kind == LOG_KIND_PUBLISH ||
+           entry->kind == LOG_KIND_BLANK ||
            (entry->kind == LOG_KIND_FORWARDED && entry->count != 0);
 }
 

@@ -415,6 +415,7 @@ int groups_apply(struct groups *self, uint8_t kind, uint64_t index, struct span 
     case LOG_KIND_TXN: /* its first field is that of an EntryAcks */
         return groups_apply_acks(self, index, payload);
     case LOG_KIND_BATCH:
+    case LOG_KIND_BLANK:
     case LOG_KIND_PUBLISH:
     case LOG_KIND_CONFIG:
     case LOG_KIND_TRIM:

@@ -27,6 +27,7 @@ struct ship_state {
     char head[CHUNK_OBJECT_NAME_BYTES]; /* the name of that head */
     uint64_t recent_end; /* with its recent changes, the store has the records below it */
     uint64_t after_ms;   /* its records or key could not be read: other streams go first */
+    uint64_t unreadable; /* a removed record that could not be read for its upload; 0: none */
     struct list due_link;
 
     enum ship_check wants_check; /* a check that has not begun yet */

@@ -347,6 +347,7 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         }
         break;
     case LOG_KIND_BATCH:
+    case LOG_KIND_BLANK:
     case LOG_KIND_PUBLISH:
     default:
         error = ERR_BAD_FORMAT;
