@@ -138,6 +138,21 @@ static void put_missing(const struct logd *logd, struct buf *out)
     }
 }
 
+/* Each snapshot of a stream has its whole removed set. */
+static void put_large_sets(const struct logd *logd, struct buf *out)
+{
+    enum { LARGE_SET_BYTES = 16 << 20 };
+    STREAM_EACH (logd, stream) {
+        uint64_t bytes = stream_leads(stream) ? offset_set_bytes(removal_logged(stream)) : 0;
+        if (bytes > LARGE_SET_BYTES && !stream_is_gone(stream)) {
+            VIEW_WRITE(out, daemon_report,
+                       WITH_MESSAGE(problems, daemon_problem,
+                                    WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__LARGE_SET),
+                                    WITH(number, bytes), WITH(log_group, stream->log_group)));
+        }
+    }
+}
+
 static uint64_t read_stuck(void *ud)
 {
     const struct logd *logd = ud;
@@ -200,6 +215,7 @@ void report_write(void *ud, struct span ask, struct buf *out)
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, streams_lost_records(logd));
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND,
                           lag_overdue_s(logd->lag));
+    put_large_sets(logd, out);
     put_stuck(logd, out);
     put_pushes(logd, out);
     uint64_t stopped = 0;

@@ -56,6 +56,9 @@ static const char *dead_problem(const struct catalog *self, const struct ensure_
         return "dlq.stream: groups of that stream have dead letters, so it cannot be a dead-letter "
                "stream";
     }
+    if (target != NULL && spec_removes_by_key(&target->spec)) {
+        return "dlq.stream: that stream has table or per_key, so it would remove dead letters";
+    }
     if (target != NULL && target->spec.numbers[SPEC_STREAM_DEDUP_MODE] == 0) {
         return "dlq.stream: that stream has no deduplication: give another one, or a new name";
     }
@@ -65,6 +68,12 @@ static const char *dead_problem(const struct catalog *self, const struct ensure_
 void catalog_dead_decide(const struct catalog *self, const struct ensure_request *request,
                          struct ensure_decision *decision)
 {
+    if (spec_removes_by_key(&request->wanted) && decision->result != ENSURE_UNCHANGED &&
+        is_dead_letter_stream(self, request->namespace_, request->name)) {
+        ensure_decision_release(decision);
+        ensure_decide_error(ERR_BAD_CONFIG, "table and per_key: not for a dead-letter stream",
+                            decision);
+    }
     /* MODE_CHECK of a missing group fails with NOT_FOUND; if the group could not be created either,
      * the client must get that reason instead. */
     bool would_create = request->mode == ENSURE_MODE_CHECK && decision->error == ERR_NOT_FOUND;

@@ -238,6 +238,9 @@ static void check_named_streams(struct decision *self, uint32_t node,
             catalog_find_log_group(self->input->catalog, problem.log_group);
         if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__STORE_LOST) {
             add_store_lost(self, stream, &problem);
+        } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__LARGE_SET && stream != NULL) {
+            reasons_add_stream(self->reasons, about(REASON_REMOVED_SET_LARGE, 0),
+                               "whose set of removed offsets takes over 16 MiB", stream->key);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__PUSH_LOST) {
             add_push_lost(self, stream, &problem);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT) {

@@ -64,6 +64,8 @@ static const struct {
     [REASON_STORE_BEHIND] = {"store_behind", false,
                              "adminctl store status on node # says whether the store works; if "
                              "so, read the log of its logd, or raise store.max_lag"},
+    [REASON_REMOVED_SET_LARGE] = {"removed_set_large", false,
+                                  "spread the keys over several streams, or purge old records"},
     [REASON_OUTPUTS_WAIT] = {"outputs_wait", false,
                              "adminctl stream info says which targets, and why; see "
                              "docs/use/transactions.md"},

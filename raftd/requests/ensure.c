@@ -197,6 +197,11 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
         if (error == 0 && spec_push_has_headers(&request->wanted)) {
             error = level_need(self, CLUSTER_LEVEL_JOBS, "a push with headers", problem);
         }
+        if (error == 0 && spec_uses_removal(&request->wanted)) {
+            error = level_need(self, CLUSTER_LEVEL_JOBS,
+                               "a stream with table, per_key, refuse_when_full or remove_acked",
+                               problem);
+        }
         if (error == 0 && spec_uses_keys(&request->wanted)) {
             error = level_need(self, CLUSTER_LEVEL_GROUPS, "a keyed or filtered group", problem);
         }

@@ -45,6 +45,8 @@ static int handle_lock_read(struct raftd *self, const Railgun__CatalogLock *requ
     error = lock_read(*ret_kind, what->paths, what->n_paths, &mask, &reason);
     if (error != 0) {
         buf_printf(problem, "paths: unknown field \"%s\"", reason);
+    } else if (*ret_kind == SPEC_STREAM && mask >> SPEC_STREAM_TABLE != 0) {
+        error = level_need(self, CLUSTER_LEVEL_JOBS, "a lock of this field", problem);
     } else if (*ret_kind == SPEC_GROUP ? mask >> SPEC_GROUP_MAX_WAITING != 0
                                        : mask >> SPEC_STREAM_LABELS != 0) {
         error = level_need(self, CLUSTER_LEVEL_GROUPS, "a lock of this field", problem);

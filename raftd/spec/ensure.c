@@ -195,9 +195,26 @@ static bool ensure_has_class(const struct ensure_decision *decision, const char 
     return false;
 }
 
+/* Refuse a stream whose settings would not go together after the change. */
+static bool ensure_refuses_mix(const struct spec *current, const struct spec *wanted,
+                               uint64_t locked, struct ensure_decision *decision)
+{
+    struct spec merged;
+    spec_copy(&merged, current);
+    spec_merge(&merged, wanted, ~locked);
+    decision->detail = spec_uses_removal(&merged) ? spec_removal_problem(&merged) : NULL;
+    decision->error = decision->detail != NULL ? ERR_BAD_CONFIG : 0;
+    spec_release(&merged);
+    return decision->error != 0;
+}
+
 static void ensure_decide_missing(const struct ensure_request *request,
                                   struct ensure_decision *decision)
 {
+    if (request->mode != ENSURE_MODE_UPDATE_ONLY &&
+        ensure_refuses_mix(&request->wanted, &request->wanted, 0, decision)) {
+        return;
+    }
     if (request->mode == ENSURE_MODE_CHECK || request->mode == ENSURE_MODE_UPDATE_ONLY) {
         decision->error = ERR_NOT_FOUND;
         return;
@@ -223,6 +240,9 @@ static void ensure_decide_higher(const struct ensure_request *request, const str
             decision->detail =
                 immutable ? NULL : "stored data would be lost: set allow_data_loss to allow it";
         }
+        return;
+    }
+    if (ensure_refuses_mix(current, &request->wanted, locked, decision)) {
         return;
     }
     if (spec_push_leaks_headers(current, &request->wanted, locked)) {

@@ -186,6 +186,15 @@ bool spec_field_differs(const struct spec *a, const struct spec *b, unsigned fie
     return row->type == SPEC_LIST && size > 0 && memcmp(a->list, b->list, size) != 0;
 }
 
+/* Does this setting keep a limit of the stream from removing the oldest records? */
+static bool spec_holds_back_limit(const struct spec *self, unsigned field)
+{
+    unsigned limit = field == SPEC_STREAM_TABLE ? SPEC_STREAM_MAX_AGE : SPEC_STREAM_MAX_RECORDS;
+    return self->kind == SPEC_STREAM &&
+           (field == SPEC_STREAM_TABLE || field == SPEC_STREAM_REFUSE_WHEN_FULL) &&
+           (self->numbers[limit] != 0 || self->numbers[SPEC_STREAM_MAX_BYTES] != 0);
+}
+
 const char *spec_class_of(const struct spec *from, const struct spec *to, unsigned field)
 {
     static const char dynamic[] = "dynamic";
@@ -193,6 +202,9 @@ const char *spec_class_of(const struct spec *from, const struct spec *to, unsign
     static const char shrinks[] = "shrinks_data";
     uint64_t current = from->numbers[field];
     uint64_t wanted = to->numbers[field];
+    if (wanted < current && spec_holds_back_limit(from, field)) {
+        return shrinks;
+    }
     switch (spec_row(from, field)->class_) {
     case SPEC_IMMUTABLE:
         return immutable;
@@ -261,6 +273,42 @@ bool spec_uses_labels(const struct spec *self)
     return self->kind == SPEC_STREAM
                ? self->numbers[SPEC_STREAM_LABELS] != 0 || self->numbers[SPEC_STREAM_SUBJECTS] != 0
                : self->kind == SPEC_GROUP && self->numbers[SPEC_GROUP_LABELS] != 0;
+}
+
+bool spec_removes_by_key(const struct spec *self)
+{
+    return self->kind == SPEC_STREAM &&
+           (self->numbers[SPEC_STREAM_TABLE] != 0 || self->numbers[SPEC_STREAM_PER_KEY] != 0);
+}
+
+bool spec_uses_removal(const struct spec *self)
+{
+    bool uses = false;
+    for (unsigned i = SPEC_STREAM_TABLE; i <= SPEC_STREAM_REMOVE_ACKED; i++) {
+        uses = uses || self->numbers[i] != 0;
+    }
+    return uses && self->kind == SPEC_STREAM;
+}
+
+const char *spec_removal_problem(const struct spec *self)
+{
+    const uint64_t *values = self->numbers;
+    bool is_acked = values[SPEC_STREAM_RETENTION] != RAILGUN__STREAM_SPEC__RETENTION__LIMITS;
+    if (spec_removes_by_key(self) && is_acked && values[SPEC_STREAM_RETENTION_FORCE] == 0) {
+        return "table and per_key remove records that are not acknowledged: with this retention, "
+               "they need retention_force";
+    }
+    if (values[SPEC_STREAM_REMOVE_ACKED] != 0 && !is_acked) {
+        return "remove_acked: must be false unless the retention is acked or interest";
+    }
+    if (values[SPEC_STREAM_COMPACT_AFTER] != 0 &&
+        (values[SPEC_STREAM_PER_KEY] == 0 || values[SPEC_STREAM_TABLE] != 0)) {
+        return "compact_after_ms: must be 0 in a table, and without per_key";
+    }
+    if (values[SPEC_STREAM_TOMBSTONE] != 0 && !spec_removes_by_key(self)) {
+        return "tombstone_ms: must be 0 without table or per_key";
+    }
+    return NULL;
 }
 
 /* --- limits --- */

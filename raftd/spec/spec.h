@@ -102,6 +102,12 @@ bool spec_is_keyed(const struct spec *self);
 bool spec_uses_keys(const struct spec *self);
 /* Has it labels or subjects, which earlier releases would lose? */
 bool spec_uses_labels(const struct spec *self);
+/* Is it a table, or a compacted stream? */
+bool spec_removes_by_key(const struct spec *self);
+/* Is it a stream with a setting that needs level 4? */
+bool spec_uses_removal(const struct spec *self);
+/* Why these settings of a stream do not go together; NULL: they do. */
+const char *spec_removal_problem(const struct spec *self);
 
 /* --- conversion to messages --- */
 /* Messages may be NULL. The caller releases the result. */
