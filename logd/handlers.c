@@ -26,6 +26,7 @@
 #include "logd/stream/ends.h"
 #include "logd/stream/info.h"
 #include "logd/stream/readers.h"
+#include "logd/stream/remove_request.h"
 #include "logd/stream/restore.h"
 #include "logd/stream/trim.h"
 #include "logd/stream/verify.h"
@@ -63,6 +64,8 @@ static const struct handler HANDLERS[] = {
                         .malformed = "Read"},
     [TYPE(LOG_PURGE)] = {AS_REQUEST | TO_LEADER, purge_handle, &purge_view_type,
                          .malformed = "Purge"},
+    [TYPE(LOG_REMOVE)] = {AS_REQUEST | TO_LEADER, remove_request_handle, &remove_view_type,
+                          .malformed = "Remove"},
     [TYPE(LOG_DEDUP)] = {AS_REQUEST | TO_LEADER, dedup_handle, &dedup_view_type,
                          .malformed = "Dedup"},
     [TYPE(LOG_RESTORE)] = {AS_REQUEST | TO_LEADER | WHILE_RESTORING, restore_handle},

@@ -32,6 +32,7 @@
 #include "logd/records/cold.h"
 #include "logd/consumers/dead_elsewhere.h"
 #include "logd/consumers/forward.h"
+#include "logd/stream/remove_request.h"
 #include "logd/txn/outputs.h"
 #include "logd/base/clocks.h"
 #include "logd/base/events.h"
@@ -169,6 +170,7 @@ static void logd_turn_stream(struct logd *self, struct stream *stream)
         return;
     }
     groups_wake(stream->groups);
+    remove_requests_turn(stream);
     removal_turn(stream);
     /* While draining, do not wait to batch acknowledgements. After a clean stop, acknowledged
      * messages must not be delivered again. */
@@ -456,6 +458,9 @@ static void logd_make_counters(struct logd *self)
                                    "Records removed by the limits of their stream."),
         .purged =
             metrics_counter(metrics, "railgun_purged_records_total", "Records removed by purging."),
+        .removed =
+            metrics_counter(metrics, "railgun_removed_records_total",
+                            "Single records removed: on request, displaced, expired or done."),
         .states = metrics_counter(
             metrics, "railgun_stream_states_total",
             "Snapshots of streams, written so that journal files could be released."),

@@ -94,7 +94,7 @@ struct logd_counters { /* pointers into the metrics */
     uint64_t *publishes, *records, *bytes, *refused, *overloaded, *parked, *waited;
     uint64_t *reads, *tail_hits, *cold_reads, *corrupt_ranges, *configs, *saves, *checkpoints;
     uint64_t *scanned, *unknown_events;
-    uint64_t *trimmed, *purged, *states;
+    uint64_t *trimmed, *purged, *removed, *states;
     uint64_t *clock_jumps;
     struct histogram *publish_latency;
 };

@@ -7,6 +7,7 @@
 #include "common/wire/client.view.h"
 #include "logd/consumers/body.h"
 #include "logd/stream/pick.h"
+#include "logd/stream/removal.h"
 
 enum {
     FEW_GROUPS = 16, /* so many are always due: their positions are exact, which costs little */
@@ -133,7 +134,9 @@ static void wake_for_key(struct groups *groups, struct span key, uint64_t *tries
 static bool wake_sleepers(struct groups *groups, uint64_t end)
 {
     struct agenda *self = &groups->agenda;
-    for (uint64_t tries = 0; self->sleeper_count != 0 && self->seen < end;) {
+    const struct offset_set *hidden = removal_hidden(groups->stream);
+    for (uint64_t tries = 0;
+         self->sleeper_count != 0 && (self->seen = offset_set_skip(hidden, self->seen)) < end;) {
         struct stream_page read = {0};
         uint64_t corrupt_last;
         if (tries >= TRIES_MAX || self->seen < stream_first_offset(groups->stream) ||
@@ -143,6 +146,7 @@ static bool wake_sleepers(struct groups *groups, uint64_t end)
         }
         struct page_walk walk = page_walk_begin(&read);
         for (; tries < TRIES_MAX && page_walk_next(&walk); tries++, self->seen++) {
+            self->seen = walk.offset;
             wake_for_key(groups, walk.key, &tries);
         }
         stream_page_release(&read);

@@ -15,6 +15,7 @@
 #include "logd/base/kinds.h"
 #include "logd/base/logd.h"
 #include "logd/consumers/start.h"
+#include "logd/stream/removal.h"
 #include "logd/stream/stream.h"
 
 /* Let the request wait for the entry `index`. */
@@ -181,6 +182,10 @@ int groups_propose_config(struct groups *self, uint64_t group_id, struct span na
 int groups_start_floor(struct groups *self, const struct start *start, enum start_gap on_gap,
                        uint64_t *ret_floor)
 {
+    if (start->at == START_LAST_N && removal_hidden(self->stream)->total != 0) {
+        *ret_floor = removal_newest(self->stream, UINT64_MAX, start->offset) - 1;
+        return 0;
+    }
     if (start->at != START_TIMESTAMP) {
         return start_resolve(start, on_gap, stream_first_offset(self->stream),
                              stream_next_offset(self->stream), ret_floor);

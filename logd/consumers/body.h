@@ -235,9 +235,9 @@ uint64_t groups_dead_turn(struct groups *self, uint64_t now_ms);
 /* The first offset that still has to be moved to the dead-letter stream; UINT64_MAX: none. */
 uint64_t groups_dying_first(const struct hosted *hosted);
 
-/* In deliver.c: read messages of a group, from `first` to at most `last`. Returns 0, ERR_CORRUPT as
- * stream_read, ERR_NOT_FOUND if `first` was replayed and is gone (it is settled now), or another
- * error if it cannot be read now. */
+/* In deliver.c: read messages of a group, from `first` to at most `last`. Returns 0, ERR_CORRUPT or
+ * ERR_REMOVED as stream_scan, ERR_NOT_FOUND if `first` was replayed and is gone (it is settled now),
+ * or another error if it cannot be read now. */
 int groups_read(struct groups *self, struct hosted *hosted, uint64_t first, uint64_t last,
                 uint64_t bytes_max, struct stream_page *ret_read, uint64_t *ret_corrupt_last);
 /* Make the position of a group exact, which lags while it sleeps (agenda.h). */
@@ -253,7 +253,7 @@ bool groups_deliver_send(struct groups *self, const struct group_page *page,
                          const struct stream_page *read);
 void groups_deliver_end(struct groups *self, struct hosted *hosted, const struct group_page *page,
                         const struct stream_page *read, uint64_t redelivered);
-/* In gaps.c: deliver a page of a keyed or filtered group. Errors as groups_read. */
+/* In gaps.c: deliver a page with `skips`. Errors as groups_read. */
 int groups_deliver_with_gaps(struct groups *self, struct hosted *hosted,
                              const struct group_page *page, uint64_t *ret_corrupt_last);
 

@@ -51,9 +51,11 @@ static void answer_end(struct answer *answer)
 
 static void take_records(struct answer *answer, const struct bus_message *reply)
 {
-    answer->count = read_ok_view(reply->meta).count;
+    struct read_ok_view page = read_ok_view(reply->meta);
+    bool is_removed = page.base_offset > answer->offset;
+    answer->count = is_removed ? 0 : page.count;
     answer->records = answer->count != 0 ? payload_copy(reply->body.bytes) : NULL;
-    answer->is_here = answer->records != NULL;
+    answer->is_here = answer->records != NULL || is_removed;
 }
 
 static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)

@@ -273,8 +273,10 @@ static uint64_t load_some(struct loading *self, const struct dead_letters *lette
     uint64_t last = letters->last;
     uint32_t room = MOVE_RECORDS_MAX - self->move->count;
     int error;
-    if (at < stream->first_offset) {
-        uint64_t gone = last < stream->first_offset ? last : stream->first_offset - 1;
+    uint64_t kept = at < stream->first_offset ? stream->first_offset
+                                              : offset_set_skip(removal_hidden(stream), at);
+    if (at < kept) {
+        uint64_t gone = last < kept ? last : kept - 1;
         corrupt_last = letters->dlq_first != 0 ? at : gone;
         struct forward_target dlq = copy_dlq(self->groups, self->hosted, letters);
         error = letters->dlq_first == 0

@@ -121,6 +121,7 @@ void deadletter_append(const struct deadletter_origin *origin, const struct dead
     put_number(&headers, "rg-dlq-attempts", letters->attempts);
     put_text(&headers, "rg-dlq-last-error", text_span(letters->error));
     put_text(&headers, "rg-dlq-consumer", text_span(letters->consumer));
+    read.replaces = read.has_ttl_ms = false; /* these are about the table that it comes from */
     batch_extras_append(&headers, &read);
     deadletter_id(origin, offset, letters->round, &id);
     batch_append(batch, read.payload, buf_span(&id), read.key, buf_span(&headers));

@@ -15,7 +15,9 @@
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/body.h"
 #include "logd/base/logd.h"
+#include "logd/group/removed.h"
 #include "logd/stream/read_rate.h"
+#include "logd/stream/removal.h"
 #include "logd/stream/stream.h"
 
 /* How often the messages of a page were delivered before. Collected before the page is read. */
@@ -168,8 +170,24 @@ static void copy_missing(struct groups *self, struct hosted *hosted, uint64_t of
             .type = RAILGUN__EVENT__TYPE__GAP, .first = offset, .last = offset, .count = 1});
 }
 
-int groups_read(struct groups *self, struct hosted *hosted, uint64_t first, uint64_t last,
-                uint64_t bytes_max, struct stream_page *ret_read, uint64_t *ret_corrupt_last)
+/* A replayed message whose record is removed is read from its copy. Returns whether that is true of
+ * `first`. Lowers *last, so that a read passes over no such message. */
+static bool is_removed_replay(struct groups *self, const struct group *group, uint64_t first,
+                              uint64_t *last)
+{
+    struct range removed;
+    if (!offset_set_find_from(removal_hidden(self->stream), first, &removed) ||
+        first >= group_cursor(group) || !group_is_reopened(group, first, *last, last)) {
+        return false;
+    }
+    *last = min_u64(*last, max_u64(first, removed.first - 1));
+    return removed.first == first && !group_is_settled(group, first);
+}
+
+/* As groups_read. With `is_whole`, the page is read as by stream_read. */
+static int read_page(struct groups *self, struct hosted *hosted, bool is_whole, uint64_t first,
+                     uint64_t last, uint64_t bytes_max, struct stream_page *ret_read,
+                     uint64_t *ret_corrupt_last)
 {
     uint64_t next = stream_next_offset(self->stream);
     bool is_copy = first < stream_first_offset(self->stream);
@@ -178,18 +196,20 @@ int groups_read(struct groups *self, struct hosted *hosted, uint64_t first, uint
         return ERR_AGAIN; /* it was trimmed after a seek: that counts when the seek is applied */
     }
     *ret_corrupt_last = first;
-    uint32_t count = (uint32_t) min_u64(last - first + 1, UINT32_MAX);
+    until = next - 1;
+    is_copy = is_copy || is_removed_replay(self, hosted->group, first, &until);
+    uint32_t count = (uint32_t) min_u64(min_u64(last, until) - first + 1, UINT32_MAX);
     int error =
         is_copy ? deadletter_read_copy(self, hosted, first, ret_read)
-        : group_replicated(hosted->group)->limits.has_gaps
+        : !is_whole
             ? read_rate_scan(self->stream, first, count, bytes_max, ret_read, ret_corrupt_last)
             : read_rate_read(self->stream, first, count, bytes_max, ret_read, ret_corrupt_last);
     if (is_copy && error == ERR_NOT_FOUND) {
         copy_missing(self, hosted, first);
         return error;
     }
-    if (error == ERR_CORRUPT) {
-        *ret_corrupt_last = min_u64(max_u64(*ret_corrupt_last, first), next - 1);
+    if (error == ERR_CORRUPT || error == ERR_REMOVED) {
+        *ret_corrupt_last = min_u64(max_u64(*ret_corrupt_last, first), until);
         return error;
     }
     uint64_t suppressed;
@@ -205,18 +225,24 @@ int groups_read(struct groups *self, struct hosted *hosted, uint64_t first, uint
     return error != 0 ? ERR_AGAIN : 0;
 }
 
+int groups_read(struct groups *self, struct hosted *hosted, uint64_t first, uint64_t last,
+                uint64_t bytes_max, struct stream_page *ret_read, uint64_t *ret_corrupt_last)
+{
+    return read_page(self, hosted, false, first, last, bytes_max, ret_read, ret_corrupt_last);
+}
+
 /* Deliver consecutive records, or make them dead letters. Errors as groups_read. */
 static int page_deliver_whole(struct groups *self, struct hosted *hosted, struct group_page *page,
                               uint64_t *ret_corrupt_last)
 {
     struct again_list again;
     struct stream_page read = {0};
-    uint64_t last;
-    again.count = group_tries_of(hosted->group, page->first, page->first + page->records_max - 1,
-                                 again.items, GROUP_PAGE_TRIES_MAX, &last);
+    uint64_t last = group_skip_end(hosted->group, page, page->first + page->records_max - 1);
+    again.count =
+        group_tries_of(hosted->group, page->first, last, again.items, GROUP_PAGE_TRIES_MAX, &last);
     page->records_max = (uint32_t) (last - page->first + 1);
     int error =
-        groups_read(self, hosted, page->first, last, page->bytes_max, &read, ret_corrupt_last);
+        read_page(self, hosted, true, page->first, last, page->bytes_max, &read, ret_corrupt_last);
     if (error == 0 && !page_is_too_old(self, hosted, page, &read)) {
         page_send(self, hosted, page, &read, &again);
     }
@@ -224,13 +250,29 @@ static int page_deliver_whole(struct groups *self, struct hosted *hosted, struct
     return error;
 }
 
+/* A removed record right before the page counts, too: `skips` tells the client to expect gaps. */
+static bool page_has_gaps(struct groups *self, struct hosted *hosted, const struct group_page *page)
+{
+    struct range removed;
+    return group_replicated(hosted->group)->limits.has_gaps ||
+           (member_of(page->member)->takes_skips &&
+            offset_set_find_from(removal_hidden(self->stream), page->first - 1, &removed) &&
+            removed.first < page->first + page->records_max);
+}
+
 /* Deliver, skip or discard one page. Returns false if the stream cannot be read now. */
 static bool page_deliver(struct groups *self, struct hosted *hosted, struct group_page *page)
 {
     uint64_t last = 0;
-    int error = group_replicated(hosted->group)->limits.has_gaps
+    int error = page_has_gaps(self, hosted, page)
                     ? groups_deliver_with_gaps(self, hosted, page, &last)
                     : page_deliver_whole(self, hosted, page, &last);
+    if (error == ERR_REMOVED) {
+        last = group_skip_end(hosted->group, page, last);
+        group_filter_out(hosted->group, page->first, last);
+        *self->count.filtered += last - page->first + 1;
+        return true;
+    }
     if (error == ERR_CORRUPT) {
         last = group_skip_end(hosted->group, page, last);
         group_skip(hosted->group, page, last);
@@ -341,6 +383,7 @@ static bool visit(struct groups *self, struct hosted *hosted, unsigned *pages)
     uint64_t end = stream_next_offset(self->stream);
     bool is_readable = may_read(self, hosted);
     group_tick(hosted->group, stream_wait_ms(self->stream), groups_now_ms(self));
+    group_heed_removed(hosted->group, removal_hidden(self->stream));
     expired_tell(self, hosted);
     hosted->item.at_ms = groups_exclusive_turn(self, hosted);
     groups_dead_check(self, hosted);

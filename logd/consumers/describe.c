@@ -11,6 +11,8 @@
 #include "common/wire/pb.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
+#include "logd/group/removed.h"
+#include "logd/stream/removal.h"
 #include "logd/stream/stream.h"
 
 enum { INFO_MEMBERS_MAX = 1000, PENDING_DEFAULT = 1000, PENDING_MAX = 4000 };
@@ -57,28 +59,35 @@ static void info_append_members(struct groups *self, const struct group *group)
     }
 }
 
-static uint64_t group_lag(const struct groups *self, const struct group_numbers *numbers)
+static uint64_t group_lag(const struct groups *self, const struct hosted *hosted,
+                          const struct group_numbers *numbers)
 {
     uint64_t last = stream_next_offset(self->stream) - 1;
-    uint64_t done = numbers->floor + numbers->acked_above;
+    uint64_t done = numbers->floor + numbers->acked_above +
+                    group_count_removed(hosted->group, removal_hidden(self->stream));
     return last > done ? last - done : 0;
 }
 
 /* The lag of a group that has never consumed: all records. */
 static uint64_t unused_lag(const struct groups *self)
 {
-    return stream_next_offset(self->stream) - stream_first_offset(self->stream);
+    return removal_kept(self->stream, 0, UINT64_MAX);
 }
 
 /* The time of the oldest record that a group with a lag has not acknowledged; 0: unknown. */
 static uint64_t oldest_ts_us(struct stream *stream, struct hosted *hosted, uint64_t floor)
 {
-    if (hosted == NULL || floor < stream_first_offset(stream)) {
+    uint64_t first = stream_first_offset(stream);
+    uint64_t oldest = offset_set_skip(removal_hidden(stream), max_u64(floor + 1, first));
+    if (oldest == first) {
         return stream_first_ts_us(stream);
     }
-    if (hosted->oldest_of != floor + 1) {
-        hosted->oldest_of = floor + 1;
-        hosted->oldest_ts_us = stream_ts_us(stream, floor + 1);
+    if (hosted == NULL || oldest >= stream_next_offset(stream)) {
+        return oldest < stream_next_offset(stream) ? stream_ts_us(stream, oldest) : 0;
+    }
+    if (hosted->oldest_of != oldest) {
+        hosted->oldest_of = oldest;
+        hosted->oldest_ts_us = stream_ts_us(stream, oldest);
     }
     return hosted->oldest_ts_us;
 }
@@ -90,7 +99,7 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, struct b
     if (hosted != NULL) {
         group_numbers(hosted->group, &numbers);
     }
-    uint64_t lag = hosted != NULL ? group_lag(self, &numbers) : unused_lag(self);
+    uint64_t lag = hosted != NULL ? group_lag(self, hosted, &numbers) : unused_lag(self);
     uint64_t ts_us = lag != 0 ? oldest_ts_us(self->stream, hosted, numbers.floor) : 0;
     uint64_t gaps = hosted != NULL ? group_replicated(hosted->group)->gap_records : 0;
     uint64_t done = numbers.floor + numbers.acked_above;
@@ -117,7 +126,7 @@ void groups_list(const struct groups *self, groups_list_fn *visit, void *ud)
         if (!hosted->is_in_memory) {
             group_numbers(hosted->group, &numbers);
             visit(ud, state->name,
-                  &(struct groups_item){.lag = group_lag(self, &numbers),
+                  &(struct groups_item){.lag = group_lag(self, hosted, &numbers),
                                         .in_flight = numbers.held,
                                         .dead = state->dead.dead.total});
         }
@@ -144,7 +153,7 @@ static void info_append(struct groups *self, struct hosted *hosted)
                WITH(spec, buf_span(&state->spec)), WITH(floor, numbers.floor),
                WITH(acked_above, numbers.acked_above), WITH(holes, numbers.holes),
                WITH(in_flight, numbers.held), WITH(redelivery, numbers.ready),
-               WITH(next_offset, numbers.cursor), WITH(lag, group_lag(self, &numbers)),
+               WITH(next_offset, numbers.cursor), WITH(lag, group_lag(self, hosted, &numbers)),
                WITH(redelivered_total, numbers.redelivered_total));
     info_append_members(self, hosted->group);
     VIEW_WRITE(meta, group_info, WITH(check_errors, hosted->check_errors),

@@ -1,8 +1,9 @@
-/* groups_gaps: delivers to keyed and filtered groups, whose pages have gaps. The messages of a page
+/* groups_gaps: delivers pages with gaps, from keys, a filter or removal. The messages of a page
  * are copied from as many stored batches as it takes. The filter is applied here, at every
  * delivery: a new leader may find skipped records among the pending ones. */
 #include "logd/consumers/groups.h"
 
+#include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
@@ -53,6 +54,18 @@ static void filter_out_before(struct gathering *self, uint64_t end)
     }
 }
 
+/* The records from `at` to before `end` are removed. */
+static void pass_removed(struct gathering *self, uint64_t end)
+{
+    struct range run;
+    while (self->at < end && self->page->is_again && wanted_next(self, self->at, &run) &&
+           run.first < end) {
+        self->at = min_u64(run.last + 1, end);
+        filter_out(self, run.first, self->at - 1);
+    }
+    self->at = end;
+}
+
 /* By JetStream's rules, a message that has failed comes again, whatever the filter is by now. */
 static bool is_owed(const struct gathering *self, uint64_t offset)
 {
@@ -93,6 +106,7 @@ static void gather_read(struct gathering *self, const struct stream_page *read)
     struct page_walk walk = page_walk_begin(read);
     struct range run = {0};
     while (!self->is_full && page_walk_next(&walk)) {
+        pass_removed(self, walk.offset);
         if (walk.offset > run.last && !wanted_next(self, walk.offset, &run)) {
             self->is_full = true;
         } else if (walk.offset < run.first) {
@@ -134,6 +148,11 @@ static int gather(struct gathering *self, struct hosted *hosted, uint64_t *ret_c
         struct stream_page read = {0};
         int error = groups_read(self->groups, hosted, run.first, read_last(self, run),
                                 GROUP_PAGE_BYTES_MAX, &read, ret_corrupt_last);
+        self->at = run.first;
+        if (error == ERR_REMOVED) {
+            pass_removed(self, *ret_corrupt_last + 1);
+            continue;
+        }
         if (error != 0) {
             return i == 0 ? error : 0; /* a later page begins there */
         }
@@ -142,13 +161,6 @@ static int gather(struct gathering *self, struct hosted *hosted, uint64_t *ret_c
         stream_page_release(&read);
     }
     return 0;
-}
-
-static struct hot_runs pick_runs(const struct pick *pick)
-{
-    return hot_runs_of(&(struct hot_delivery){.base_offset = pick->page.base_offset,
-                                              .count = pick->page.count,
-                                              .skips = buf_span(&pick->skips)});
 }
 
 static void gathered_encode(const struct gathering *self, struct buf *out)

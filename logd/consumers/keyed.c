@@ -25,15 +25,18 @@ static void scan_page(struct groups *self, struct group *group, struct group_sca
     bool wants_more = true;
     while (wants_more && walk.done < read->count) {
         uint64_t keys[SCAN_STEP_KEYS];
+        uint64_t offsets[SCAN_STEP_KEYS];
         size_t count = 0;
         while (count < SCAN_STEP_KEYS && page_walk_next(&walk)) {
+            offsets[count] = walk.offset;
             keys[count++] = !key_filter_matches(filter, walk.key) ? GROUP_KEY_FILTERED
                             : walk.key.size == 0                  ? GROUP_KEY_NONE
                                                                   : group_key_hash(walk.key, seed);
         }
         group_scan_expect(group, keys, count);
         for (size_t i = 0; wants_more && i < count; i++) {
-            wants_more = group_scan_add(group, scan, keys[i]);
+            wants_more = (offsets[i] == scan->at || group_scan_pass(group, scan, offsets[i] - 1)) &&
+                         group_scan_add(group, scan, keys[i]);
         }
     }
 }
@@ -48,6 +51,8 @@ static bool scan_read(struct groups *self, struct hosted *hosted, struct group_s
         groups_read(self, hosted, first, scan->last, GROUP_PAGE_BYTES_MAX, &read, &corrupt_last);
     if (error == ERR_CORRUPT) {
         group_scan_skip(hosted->group, scan, corrupt_last);
+    } else if (error == ERR_REMOVED) {
+        (void) group_scan_pass(hosted->group, scan, corrupt_last); /* the scan ends anyway */
     } else if (error == 0) {
         scan_page(self, hosted->group, scan, &read);
         stream_page_release(&read);

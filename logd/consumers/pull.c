@@ -7,6 +7,7 @@
 #include "common/wire/pb.h"
 #include "logd/consumers/body.h"
 #include "logd/stream/pick.h"
+#include "logd/stream/removal.h"
 
 enum { LOOK_AHEAD_PAGES = 64 };
 
@@ -54,6 +55,7 @@ static uint64_t match_from(struct groups *self, struct hosted *hosted, uint64_t 
 {
     const struct key_filter *filter = group_replicated(hosted->group)->filter;
     bool is_found = filter == NULL || at < stream_first_offset(self->stream);
+    at = offset_set_skip(removal_hidden(self->stream), at);
     for (unsigned i = 0; i < LOOK_AHEAD_PAGES && !is_found && at < end; i++) {
         struct stream_page read = {0};
         uint64_t corrupt_last;
@@ -64,8 +66,9 @@ static uint64_t match_from(struct groups *self, struct hosted *hosted, uint64_t 
         struct page_walk walk = page_walk_begin(&read);
         while (!is_found && page_walk_next(&walk)) {
             is_found = key_filter_matches(filter, walk.key);
-            at += !is_found;
+            at = walk.offset + !is_found;
         }
+        at = offset_set_skip(removal_hidden(self->stream), at);
         stream_page_release(&read);
     }
     return at;
@@ -78,6 +81,6 @@ void groups_append_remaining(struct groups *self, const struct group_page *page,
         uint64_t end = stream_next_offset(self->stream);
         uint64_t at = page->is_again ? group_cursor(member->hosted->group) : next;
         at = match_from(self, member->hosted, at, end);
-        pb_append_varint(&self->meta, DELIVER__REMAINING, at < end ? end - at : 0);
+        pb_append_varint(&self->meta, DELIVER__REMAINING, removal_kept(self->stream, at, end));
     }
 }

@@ -10,7 +10,9 @@
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
 #include "logd/base/logd.h"
+#include "logd/group/removed.h"
 #include "logd/stream/pick.h"
+#include "logd/stream/removal.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/stream.h"
 
@@ -31,7 +33,7 @@ void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_
     if (floor + 1 >= first_offset) {
         return;
     }
-    uint64_t gap = group_trim(hosted->group, first_offset);
+    uint64_t gap = group_trim_kept(hosted->group, first_offset, removal_logged(self->stream));
     hosted_note_unsaved(self, hosted);
     if (gap != 0) {
         const struct told told = {.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_GAP,
@@ -113,6 +115,10 @@ static bool walk_over(const struct groups *self, const struct want *wants, size_
         uint64_t corrupt_last;
         int error = stream_scan(self->stream, *at, (uint32_t) min_u64(last - *at + 1, UINT32_MAX),
                                 GROUP_PAGE_BYTES_MAX, &read, &corrupt_last);
+        if (error == ERR_REMOVED) {
+            *at = corrupt_last + 1;
+            continue;
+        }
         if (error == ERR_CORRUPT) { /* no later group could get them, but today's must be told */
             goes_on = are_wanted;
             *at = goes_on ? corrupt_last + 1 : *at;
@@ -124,6 +130,7 @@ static bool walk_over(const struct groups *self, const struct want *wants, size_
         struct page_walk walk = page_walk_begin(&read);
         while (goes_on && tries < MATCH_TRIES_MAX && page_walk_next(&walk)) {
             bool is_wanted = false;
+            *at = walk.offset;
             for (size_t n = 0; n < count && !is_wanted; n++, tries++) {
                 is_wanted = wants[n].first <= *at && key_filter_matches(wants[n].filter, walk.key);
             }
@@ -167,13 +174,14 @@ bool groups_find_left_out(const struct groups *self, struct hosted *hosted, stru
         uint64_t corrupt_last = *at;
         int error = stream_scan(self->stream, *at, (uint32_t) min_u64(end - *at, UINT32_MAX),
                                 GROUP_PAGE_BYTES_MAX, &read, &corrupt_last);
-        if (error != 0 && error != ERR_CORRUPT) {
+        if (error != 0 && error != ERR_CORRUPT && error != ERR_REMOVED) {
             break;
         }
         *at = error != 0 ? corrupt_last + 1 : *at;
         for (struct page_walk walk = page_walk_begin(&read); error == 0 && page_walk_next(&walk);
              ++*at) {
             struct range highest;
+            *at = walk.offset;
             if (key_filter_matches(wanted, walk.key) && !key_filter_matches(old, walk.key)) {
                 /* beyond the limit, the finished messages in between come again */
                 bool is_full =

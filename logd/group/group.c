@@ -300,7 +300,7 @@ static struct group_member *group_choose(const struct group *self, uint64_t avoi
  * report it for every message. */
 static bool group_may_begin_new(struct group *self)
 {
-    size_t holes = self->state.limits.has_gaps ? 0 : ranges_count(self->acked);
+    size_t holes = group_has_gaps(self) ? 0 : ranges_count(self->acked);
     if (self->is_full) {
         self->is_full = holes > self->state.limits.holes_max / 2;
     } else if (holes >= self->state.limits.holes_max) {
@@ -343,7 +343,7 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
         page.member = group_choose(self, again.value & GROUP_AVOID_MASK);
         page.first = again.first;
         backlog = ranges_total(self->ready);
-        count = self->state.limits.has_gaps ? backlog : range_length(again.first, again.last);
+        count = group_has_gaps(self) ? backlog : range_length(again.first, again.last);
         if (!suspects_plan(self, &page, &count)) {
             return false;
         }

@@ -51,6 +51,8 @@ void group_scan_expect(const struct group *self, const uint64_t *hashes, size_t 
 /* Instead of group_scan_add: the records up to `last` are damaged. Moves scan->at, perhaps only
  * past some of them. */
 void group_scan_skip(struct group *self, struct group_scan *scan, uint64_t last);
+/* The same as group_scan_add for the records up to `last`, which are removed. */
+bool group_scan_pass(struct group *self, struct group_scan *scan, uint64_t last);
 void group_scan_end(struct group *self, struct group_scan *scan);
 
 enum { GROUP_BLOCKED_MAX = 10 };

@@ -244,7 +244,7 @@ static bool add_disjoint(const struct group *self, struct ranges *whole, const s
 
 bool group_invariant(const struct group *self)
 {
-    if (self->is_started && self->state.limits.has_gaps &&
+    if (self->is_started && group_has_gaps(self) &&
         ranges_count(self->acked) + ranges_count(self->state.acked) + ranges_total(self->ready) +
                 self->held >
             FULL_CHECK_MAX) {

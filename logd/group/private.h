@@ -54,6 +54,7 @@ struct group {
     size_t member_count;
     size_t ready_count;
     bool has_refusals; /* the next record did not fit some member's credit: see need_bytes */
+    bool has_removed;  /* offsets above the floor are removed */
     bool is_full;
     bool tell_full;
     bool has_told_delays; /* tell_full was set because of delayed_max */
@@ -124,6 +125,12 @@ static inline uint64_t group_room(const struct group *self)
 {
     uint64_t open = self->held + (self->counts_delayed ? ranges_total(self->delayed) : 0);
     return self->state.limits.in_flight_max - min_u64(open, self->state.limits.in_flight_max);
+}
+
+/* Are records left out between its messages? */
+static inline bool group_has_gaps(const struct group *self)
+{
+    return self->state.limits.has_gaps || self->has_removed;
 }
 
 /* Must new messages wait, because too many are delayed or wait for the dead-letter stream? Nacks

@@ -277,6 +277,21 @@ bool group_scan_add(struct group *self, struct group_scan *scan, uint64_t key)
            (scan->at % LOOK_RECORDS != 0 || !keys_are_backed_up(self));
 }
 
+bool group_scan_pass(struct group *self, struct group_scan *scan, uint64_t last)
+{
+    struct range unread;
+    last = min_u64(last, scan->kind == GROUP_SCAN_NEW ? scan->last : self->cursor - 1);
+    if (scan->kind == GROUP_SCAN_NEW) {
+        add_new(self, scan, GROUP_KEY_FILTERED);
+    }
+    while (scan->kind == GROUP_SCAN_PENDING &&
+           ranges_find_from(self->keys->unread, scan->at, &unread) && unread.first <= last) {
+        group_filter_out(self, unread.first, min_u64(unread.last, last));
+    }
+    scan->at = last + 1;
+    return scan->at <= scan->last && !keys_are_backed_up(self);
+}
+
 void group_scan_skip(struct group *self, struct group_scan *scan, uint64_t last)
 {
     struct range unread;

@@ -146,6 +146,7 @@ struct stream {
     uint64_t trim_index;       /* of the last trim that this leader has proposed */
     struct waits purges;       /* requests in flight, oldest first */
     struct waits restores;     /* the same */
+    struct list removes;       /* see remove_request.h */
 
     struct removal removal;
     struct shipped shipped;   /* what is in the object store */

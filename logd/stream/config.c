@@ -12,6 +12,7 @@
 #include "logd/stream/body.h"
 #include "logd/stream/readers.h"
 #include "logd/stream/peaks.h"
+#include "logd/stream/remove_request.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/trim.h"
 
@@ -43,6 +44,7 @@ static void stream_delete(struct stream *self)
     struct logd *logd = self->logd;
     self->deleted = true;
     readers_refuse(self, ERR_STREAM_DELETED);
+    remove_requests_refuse(self, 0, ERR_STREAM_DELETED);
     waits_refuse(&self->purges, self->logd, 0, ERR_STREAM_DELETED);
     waits_refuse(&self->restores, self->logd, 0, ERR_STREAM_DELETED);
     retention_forget(logd->retention, self);

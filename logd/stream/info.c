@@ -88,7 +88,19 @@ static void info_put_restored_from(struct buf *meta, const struct stream *stream
 uint64_t info_records(const struct stream *stream)
 {
     uint64_t lost = stream->corrupt != NULL ? ranges_total(stream->corrupt) : 0;
-    return stream->next_offset - stream->first_offset - lost;
+    uint64_t kept = removal_kept(stream, 0, UINT64_MAX);
+    return kept > lost ? kept - lost : 0;
+}
+
+static void info_put_first(struct buf *meta, struct stream *stream)
+{
+    const struct offset_set *hidden = removal_hidden(stream);
+    uint64_t first = offset_set_skip(hidden, stream->first_offset);
+    uint64_t ts_us = first == stream->first_offset ? stream_first_ts_us(stream)
+                     : first < stream->next_offset ? stream_ts_us(stream, first)
+                                                   : 0;
+    VIEW_WRITE(meta, stream_info, WITH(first_ts_us, ts_us), .removed = hidden->total,
+               .first_kept = hidden->total != 0 ? first : 0);
 }
 
 void info_answer_stream(struct stream *stream, struct bus_message *message, uint64_t pinned_bytes)
@@ -117,8 +129,8 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
         VIEW_WRITE(meta, stream_info, WITH(dedup_ids, ids_count(stream->ids)),
                    WITH(dedup_bytes, ids_memory(stream->ids)));
     }
-    VIEW_WRITE(meta, stream_info, WITH(first_ts_us, stream_first_ts_us(stream)),
-               WITH(pinned_bytes, pinned_bytes));
+    info_put_first(meta, stream);
+    VIEW_WRITE(meta, stream_info, WITH(pinned_bytes, pinned_bytes));
     answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO, buf_span(meta), NULL);
 }
 

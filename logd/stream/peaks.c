@@ -128,6 +128,9 @@ static struct range choose(struct stream *stream, uint64_t from, uint64_t wanted
 {
     struct range best = {0};
     for (struct range peak; from < stream->next_offset; from = peak.last + 1) {
+        if (offset_set_find_from(removal_hidden(stream), from, &peak) && peak.first == from) {
+            continue;
+        }
         if (stream_is_corrupt(stream, from, &peak.last) && !stream_is_repairing(stream, from)) {
             continue;
         }
@@ -182,7 +185,7 @@ int peaks_search(struct stream *stream, uint64_t wanted_ms, uint64_t *offset, st
             break;
         }
         scan(stream, &page, wanted_ms, pick);
-        at += page.count;
+        at = offset_set_skip(removal_hidden(stream), at + page.count);
         bytes += pick->page.count == 0 ? page.batch.bytes.size : STEP_BYTES;
         stream_page_release(&page);
     }

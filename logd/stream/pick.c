@@ -95,6 +95,13 @@ void pick_append_skips(const struct pick *self, struct buf *out, uint32_t number
     }
 }
 
+struct hot_runs pick_runs(const struct pick *self)
+{
+    return hot_runs_of(&(struct hot_delivery){.base_offset = self->page.base_offset,
+                                              .count = self->page.count,
+                                              .skips = buf_span(&self->skips)});
+}
+
 void pick_reset(struct pick *self)
 {
     slice_release(&self->page.batch);

@@ -4,6 +4,7 @@
 #define LOGD_STREAM_PICK_H
 
 #include "common/base/buf.h"
+#include "common/wire/hot.h"
 #include "logd/stream/stream.h"
 
 /* A walk over a page of stream_read: start with page_walk_begin, then call page_walk_next. */
@@ -39,6 +40,8 @@ bool pick_add(struct pick *self, const struct page_walk *record);
 int pick_finish(struct pick *self);
 /* Append the field `skips` with this number, unless the offsets have no gaps. */
 void pick_append_skips(const struct pick *self, struct buf *out, uint32_t number);
+/* Its offsets, for hot_runs_next. */
+struct hot_runs pick_runs(const struct pick *self);
 /* Make it empty. */
 void pick_reset(struct pick *self);
 void pick_release(struct pick *self);

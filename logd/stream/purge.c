@@ -17,8 +17,9 @@ static uint64_t purge_target(const struct stream *stream, const struct purge_vie
     uint64_t end = stream->next_proposed;
     uint64_t target = meta->before;
     if (target == 0) {
-        uint64_t kept = end - stream->first_offset;
-        target = end - (meta->keep < kept ? meta->keep : kept);
+        uint64_t in_flight = end - stream->next_offset;
+        target = meta->keep <= in_flight ? end - meta->keep
+                                         : removal_newest(stream, end, meta->keep - in_flight);
     }
     return target > stream->first_offset ? target : stream->first_offset;
 }

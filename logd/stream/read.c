@@ -498,7 +498,7 @@ int stream_find_expired(struct stream *self, uint64_t ts_us, uint64_t *ret_offse
 void stream_read_last_id(struct stream *stream, struct buf *ret_id)
 {
     buf_reset(ret_id);
-    if (stream->first_offset == stream->next_offset) {
+    if (removal_kept(stream, stream->next_offset - 1, stream->next_offset) == 0) {
         buf_append(ret_id, buf_span(&stream->last_id));
         return;
     }

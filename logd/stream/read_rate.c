@@ -69,7 +69,8 @@ static int paced(read_fn *read_page, struct stream *stream, uint64_t offset, uin
                  uint64_t bytes_max, struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
     struct read_rate *self = stream->logd->read_rate;
-    bool is_old = offset < stream->next_offset && tail_find(&stream->tail, offset) == NULL;
+    bool is_old = offset < stream->next_offset && tail_find(&stream->tail, offset) == NULL &&
+                  !offset_set_has(removal_hidden(stream), offset);
     bool is_paced = is_old && is_limited(self);
     if (is_paced && (!has_left(self) || (!list_is_empty(&self->waiting) && self->turn != stream))) {
         if (!list_is_linked(&stream->read_rate_link)) {

@@ -25,6 +25,7 @@
 enum {
     READ_RECORDS_DEFAULT = 10000,
     READ_RECORDS_MAX = 65536,
+    SPARSE_RECORDS_MAX = 8192, /* long skips take several bytes each */
     READ_BYTES_DEFAULT = 1 << 20,
     READ_BYTES_MAX = 4 << 20,
     READ_WAIT_MS_MAX = 60000,
@@ -48,6 +49,7 @@ struct reader {
     uint64_t from_ts_us;
     bool is_from_time;
     bool is_from_first;
+    bool takes_skips;
     bool is_relative;     /* the request has named no offset */
     bool is_from_end;     /* its offset was counted from the end of the stream */
     bool may_wait;        /* at the end of the stream */
@@ -106,14 +108,15 @@ static void read_answer_page(const struct reader *reader, const struct stream_pa
                WITH(first_offset, stream->first_offset), WITH(end_offset, stream->next_offset));
     stream_page_append_times(page, meta, READ_OK__TIMES);
     pb_append_bytes(meta, READ_OK__STREAM_ID, uuid_span(stream_id(stream)));
+    pick_append_skips(&logd->readers->pick, meta, READ_OK__SKIPS);
     if (search_is_set(&reader->search)) {
-        pick_append_skips(&logd->readers->pick, meta, READ_OK__SKIPS);
         pb_append_varint(meta, READ_OK__FILTERED, 1);
     }
     /* Records never change. But a page that reaches the end also says that there are no more,
      * unless the reader has waited for it: then a majority has just committed them. The last
-     * record of a key says the same. */
-    bool is_last = reader->offset >= stream->next_offset || reader->search.last_per_key;
+     * record of a key says the same, and so does each record of a table. */
+    bool is_last =
+        reader->offset >= stream->next_offset || reader->search.last_per_key || stream->spec.table;
     struct slice batch = unsent_count(reader->account, &page->batch);
     if (page->count == 0 || (!reader->has_waited && (is_last || reader->is_from_end))) {
         read_index_answer(stream, reader->ticket, RAILGUN__BUS_TYPE__BUS_LOG_READ, buf_span(meta),
@@ -155,6 +158,28 @@ static int search_answer(struct reader *reader, uint64_t *ret_corrupt_last)
     return reader->waits_for_keys ? ERR_AGAIN : error;
 }
 
+/* Move the reader to the next kept record. Returns ERR_AGAIN if it must wait for one. */
+static int pass_removed(struct reader *reader)
+{
+    const struct offset_set *hidden = removal_hidden(reader->stream);
+    if (hidden->total == 0) {
+        return 0;
+    }
+    reader->records_max = (uint32_t) min_u64(reader->records_max, SPARSE_RECORDS_MAX);
+    reader->offset = offset_set_skip(hidden, reader->offset);
+    return reader->offset == reader->stream->next_offset && reader->may_wait ? ERR_AGAIN : 0;
+}
+
+/* Must the records of the page be copied one by one? */
+static bool has_gaps(const struct reader *reader)
+{
+    struct range run;
+    return search_is_set(&reader->search) ||
+           (reader->takes_skips &&
+            offset_set_find_from(removal_hidden(reader->stream), reader->offset, &run) &&
+            run.first - reader->offset < reader->records_max);
+}
+
 /* Answer with records from reader->offset on. There must be some. Returns false if nothing was
  * answered: the object store has to send them first, or none of them is wanted. */
 static bool read_answer(struct reader *reader)
@@ -171,7 +196,8 @@ static bool read_answer(struct reader *reader)
         error = stream_find_time(stream, reader->from_ts_us, &reader->offset);
         reader->is_from_time = error == ERR_AGAIN;
     }
-    if (error == 0 && reader->offset != stream->next_offset && search_is_set(&reader->search)) {
+    error = error == 0 ? pass_removed(reader) : error;
+    if (error == 0 && reader->offset != stream->next_offset && has_gaps(reader)) {
         error = search_answer(reader, &corrupt_last);
         if (error == 0) {
             return true;
@@ -325,11 +351,9 @@ static int read_find_start(struct stream *stream, const struct start_view *start
     case RAILGUN__START__AT__AT_LATEST:
         *ret_offset = stream->next_offset;
         return 0;
-    case RAILGUN__START__AT__AT_LAST_N: {
-        uint64_t kept = stream->next_offset - stream->first_offset;
-        *ret_offset = stream->next_offset - (start->offset < kept ? start->offset : kept);
+    case RAILGUN__START__AT__AT_LAST_N:
+        *ret_offset = removal_newest(stream, UINT64_MAX, start->offset);
         return 0;
-    }
     case RAILGUN__START__AT__AT_OFFSET:
         *ret_offset = start->offset;
         return 0;
@@ -461,6 +485,7 @@ void readers_handle(const struct request *request)
     reader.bytes_max = read_bounded(read->max_bytes, READ_BYTES_DEFAULT, READ_BYTES_MAX);
     reader.wait_ms = (uint32_t) read_bounded(read->wait_ms, 0, READ_WAIT_MS_MAX);
     reader.may_wait = reader.wait_ms != 0 && !logd->draining;
+    reader.takes_skips = read->takes_skips;
     reader.account = (unsigned) (bus_link_id(request->link) % UNSENT_ACCOUNTS);
     if (reader.offset == stream->next_offset || reader_has_room(&reader)) {
         readers_begin(self, &reader);

@@ -6,8 +6,10 @@
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "logd/base/events.h"
 #include "logd/base/kinds.h"
 #include "logd/stream/body.h"
+#include "logd/stream/remove_request.h"
 
 enum { DUE_MS = 100 };
 
@@ -15,6 +17,11 @@ const struct offset_set *removal_hidden(const struct stream *stream)
 {
     const struct removal *self = &stream->removal;
     return self->hidden.total != 0 ? &self->hidden : &self->removed;
+}
+
+const struct offset_set *removal_logged(const struct stream *stream)
+{
+    return &stream->removal.removed;
 }
 
 uint64_t removal_kept(const struct stream *stream, uint64_t first, uint64_t end)
@@ -26,6 +33,13 @@ uint64_t removal_kept(const struct stream *stream, uint64_t first, uint64_t end)
     return end - first - (is_whole ? hidden->total : offset_set_count(hidden, first, end));
 }
 
+uint64_t removal_newest(const struct stream *stream, uint64_t end, uint64_t count)
+{
+    uint64_t first = stream->first_offset;
+    uint64_t kept = removal_kept(stream, first, end);
+    return kept > count ? offset_set_pass(removal_hidden(stream), first, kept - count) : first;
+}
+
 /* --- proposing --- */
 
 void removal_hide(struct stream *stream, uint64_t first, uint64_t last)
@@ -33,6 +47,9 @@ void removal_hide(struct stream *stream, uint64_t first, uint64_t last)
     struct removal *self = &stream->removal;
     if (self->hidden.total == 0) {
         offset_set_add_from(&self->hidden, &self->removed, 0, UINT64_MAX);
+    }
+    if (last + 1 == stream->next_offset && removal_kept(stream, last, last + 1) != 0) {
+        stream_read_last_id(stream, &stream->last_id); /* while it can be read */
     }
     first = max_u64(first, stream->first_offset);
     if (offset_set_add(&self->hidden, first, last) == 0) {
@@ -45,9 +62,24 @@ void removal_hide(struct stream *stream, uint64_t first, uint64_t last)
     offset_set_add(&self->due, first, last);
 }
 
+/* The highest offset of an encoded set is the sum of its numbers. */
+static uint64_t last_of(struct span offsets)
+{
+    uint64_t last = 0;
+    for (uint64_t number; offsets.size != 0 && pb_take_varint(&offsets, &number);) {
+        last += number;
+    }
+    return last;
+}
+
 static int propose(struct stream *stream, struct entry_remove_view entry, uint64_t *ret_index)
 {
     LOCAL_BUF(bytes);
+    LOCAL_BUF(last_id);
+    if (last_of(entry.offsets) + 1 == stream->next_offset) { /* a publisher may expect its ID */
+        stream_read_last_id(stream, &last_id);
+        entry.last_id = buf_span(&last_id);
+    }
     entry_remove_view_write(&bytes, &entry);
     return stream_propose_control(stream, LOG_KIND_REMOVE, buf_span(&bytes), ret_index);
 }
@@ -116,10 +148,18 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
     }
     /* During recovery, next_offset may be too low: the journal has released sealed records. */
     uint64_t end = stream->replica != NULL ? stream->next_offset : UINT64_MAX;
-    offset_set_add_from(&self->removed, &offsets, stream->first_offset, end);
+    uint64_t count = offset_set_add_from(&self->removed, &offsets, stream->first_offset, end);
     if (self->hidden.total != 0) {
         offset_set_add_from(&self->hidden, &offsets, stream->first_offset, end);
     }
+    if (offsets.total != 0 && last_of(fields.offsets) + 1 >= stream->next_offset) {
+        buf_reset(&stream->last_id);
+        buf_append(&stream->last_id, fields.last_id);
+    }
+    if (stream->replica != NULL && events_are_own(stream->logd->events, stream)) {
+        *stream->logd->count.removed += count;
+    }
+    remove_requests_applied(stream, entry->index, count);
     return 0;
 }
 

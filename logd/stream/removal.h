@@ -27,8 +27,12 @@ struct removal {
 
 /* The offsets that readers must skip: the removed and the due ones. */
 const struct offset_set *removal_hidden(const struct stream *stream);
+/* The replicated set. */
+const struct offset_set *removal_logged(const struct stream *stream);
 /* The number of kept records from `first` to before `end`; both may lie outside the stream. */
 uint64_t removal_kept(const struct stream *stream, uint64_t first, uint64_t end);
+/* Where the newest `count` kept records before `end` begin; first_offset if there are no others. */
+uint64_t removal_newest(const struct stream *stream, uint64_t end, uint64_t count);
 
 /* Make committed records due. */
 void removal_hide(struct stream *stream, uint64_t first, uint64_t last);

@@ -80,8 +80,8 @@ uint64_t retention_decide(const struct retention_limits *limits,
     if (limits->acked && !limits->force) {
         return first;
     }
-    if (limits->max_records != 0 && next - first > limits->max_records) {
-        first = next - limits->max_records;
+    if (limits->max_records != 0 && next - first > limits->max_records + facts->removed) {
+        first = next - limits->max_records - facts->removed;
     }
     if (limits->max_bytes != 0 && facts->bytes > limits->max_bytes && next > 1) {
         uint64_t cut = facts->bytes_cut < next ? facts->bytes_cut : next - 1;
@@ -243,6 +243,10 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
         .next_offset = stream->next_offset,
         .bytes = trim_live_bytes(stream),
     };
+    if (limits->max_records != 0) {
+        uint64_t newest = removal_newest(stream, UINT64_MAX, limits->max_records);
+        facts.removed = offset_set_count(removal_hidden(stream), newest, UINT64_MAX);
+    }
     bool is_complete = !limits->acked || acked_facts(stream, &facts);
     if (limits->max_bytes != 0 && facts.bytes > limits->max_bytes) {
         facts.bytes_cut = trim_offset_after(stream, facts.bytes - limits->max_bytes);

@@ -76,6 +76,7 @@ void retention_look(struct stream *stream);
 struct retention_facts {
     uint64_t first_offset;
     uint64_t next_offset;
+    uint64_t removed;      /* removed offsets among the newest max_records kept records */
     bool has_groups;       /* there are durable groups, and each has a position */
     uint64_t settled_upto; /* all groups have settled the records up to this offset */
     uint64_t bytes;        /* bytes in the stream */

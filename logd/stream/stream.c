@@ -17,6 +17,7 @@
 #include "logd/stream/read_rate.h"
 #include "logd/stream/peaks.h"
 #include "logd/stream/readers.h"
+#include "logd/stream/remove_request.h"
 #include "logd/stream/restore.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/snapshot_part.h"
@@ -41,6 +42,7 @@ static void stream_init(struct stream *self, struct logd *logd, uint64_t log_gro
     list_init(&self->read_rate_link);
     list_init(&self->purges.all);
     list_init(&self->restores.all);
+    list_init(&self->removes);
     list_init(&self->unsaved_link);
     list_init(&self->dirty_link);
     outbox_init(&self->outbox, &logd->outbox_bytes);
@@ -62,6 +64,7 @@ static void stream_release(struct stream *stream)
     stream->logd->listeners->append_forget(stream);
     readers_forget(stream);
     list_remove(&stream->read_rate_link);
+    remove_requests_refuse(stream, 0, 0);
     waits_refuse(&stream->purges, stream->logd, 0, 0);
     waits_refuse(&stream->restores, stream->logd, 0, 0);
     retention_forget(stream->logd->retention, stream);

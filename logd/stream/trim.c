@@ -21,6 +21,10 @@
 int trim_propose(struct stream *stream, const struct entry_trim_view *trim, uint64_t *ret_index)
 {
     LOCAL_BUF(entry);
+    int error = removal_log_due(stream); /* or groups would count these records as a gap */
+    if (error != 0) {
+        return error;
+    }
     if (stream->groups != NULL) {
         stream->logd->listeners->groups_before_trim(stream->groups);
     }
@@ -141,11 +145,11 @@ static void trim_forget(struct stream *stream)
             ranges_destroy(&stream->corrupt);
         }
     }
-    removal_trim(stream);
     shipped_trim(&stream->shipped, stream->first_offset);
     tail_trim(logd->tail, &stream->tail, stream->first_offset);
     cold_trim(logd->cold, stream->log_group, stream->first_offset);
     stream->logd->listeners->groups_trim(stream->groups, stream->first_offset);
+    removal_trim(stream);
     if (stream->replica != NULL) { /* NULL during recovery, which needs all extents */
         trim_chunks(stream);
         trim_extents(stream);
@@ -153,10 +157,10 @@ static void trim_forget(struct stream *stream)
 }
 
 /* Count and report the trim. Not called during recovery. */
-static void trim_tell(struct stream *stream, const struct entry_trim_view *trim, uint64_t first)
+static void trim_tell(struct stream *stream, const struct entry_trim_view *trim, uint64_t first,
+                      uint64_t removed)
 {
     struct logd *logd = stream->logd;
-    uint64_t removed = trim->first_offset - first;
     if (!events_are_own(logd->events, stream)) {
         return;
     }
@@ -208,6 +212,7 @@ int trim_apply(struct stream *stream, const struct journal_entry *entry)
         stream->next_offset = trim.first_offset;
         stream->next_proposed = max_u64(stream->next_proposed, trim.first_offset);
     }
+    uint64_t count = removal_kept(stream, first, trim.first_offset);
     if (trim.first_offset > first) {
         trim_keep_last_id(stream, &trim);
         stream->first_offset = trim.first_offset;
@@ -219,10 +224,10 @@ int trim_apply(struct stream *stream, const struct journal_entry *entry)
     }
     if (is_live) {
         if (trim.first_offset > first && !stream->is_restoring) {
-            trim_tell(stream, &trim, first);
+            trim_tell(stream, &trim, first, count);
             stream->logd->look_for_unused_files = true;
         }
-        purge_applied(stream, entry->index, stream->first_offset - first);
+        purge_applied(stream, entry->index, count);
         restore_applied(stream, entry->index);
     }
     return 0;

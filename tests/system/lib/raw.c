@@ -421,6 +421,20 @@ uint64_t raw_publish(struct raw *self, const char *stream, const char *payload, 
     return ok.base_offset;
 }
 
+uint64_t raw_remove(struct raw *self, const char *stream, uint64_t first, uint64_t last)
+{
+    LOCAL_BUF(body);
+    LOCAL_BUF(frame);
+    struct raw_frame answer;
+    VIEW_WRITE(&body, remove, .stream = span_of(stream),
+               WITH_MESSAGE(ranges, offset_range, .first = first, .last = last));
+    frame_append(&frame, 0, ++self->corr, RAILGUN__FRAME__BODY_REMOVE, buf_span(&body));
+    ck_assert(raw_send_bytes(self, buf_span(&frame)));
+    await_answer(self, self->corr, &answer);
+    ck_assert_int_eq(raw_code_of(&answer), 0);
+    return remove_ok_view(answer.body).removed;
+}
+
 void raw_prepare(const struct node *node, const char *stream, const char *group,
                  uint32_t max_in_flight, unsigned records)
 {

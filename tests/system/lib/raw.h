@@ -105,6 +105,8 @@ void raw_prepare(const struct node *node, const char *stream, const char *group,
                  uint32_t max_in_flight, unsigned records);
 /* Publish one record and wait. Returns its offset, or 0 with the error's code. */
 uint64_t raw_publish(struct raw *self, const char *stream, const char *payload, int *ret_code);
+/* Remove the records [first, last]. Returns how many were there. The test fails on an error. */
+uint64_t raw_remove(struct raw *self, const char *stream, uint64_t first, uint64_t last);
 /* Open a consumer on `channel` without waiting. Returns the `corr` of the answer. */
 uint64_t raw_post_consume(struct raw *self, uint32_t channel, const char *stream, const char *group,
                           uint64_t credit_messages);

@@ -118,6 +118,7 @@ static const struct permission {
     {BODY(GROUP_CONTROL), "admin"},
     {BODY(DEAD_LETTERS), "admin"},
     {BODY(PURGE), "admin"},
+    {BODY(REMOVE), "admin"},
     {BODY(RESTORE), "admin"},
     {BODY(DEDUP), "admin"},
     {BODY(CLUSTER), "-"}, /* operators may use only some values of `op`; the test sends none */

@@ -13,6 +13,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "logd/base/range.h"
 #include "tests/lib/test.h"
 
 enum { NODE_DEADLINE_MS = 8000 };
@@ -627,6 +628,18 @@ void node_purge(struct node *node, uint64_t log_group, uint64_t before)
     pb_append_varint(&meta, 2, before);
     node_ask(node, RAILGUN__BUS_TYPE__BUS_LOG_PURGE, log_group, buf_span(&meta), NULL, &answer);
     ck_assert_int_eq(answer.status, 0);
+}
+
+uint64_t node_remove(struct node *node, uint64_t log_group, uint64_t first, uint64_t last)
+{
+    struct buf meta CLOSED_BY(buf_release) = {0};
+    struct answer answer CLOSED_BY(answer_clear);
+    uint32_t version = cluster_journal_version(CLUSTER_LEVEL_JOBS);
+    ck_assert_int_eq(journal_raise_version(node->logd->journal, version), 0);
+    range_append(&meta, REMOVE__RANGES, first, last);
+    node_ask(node, RAILGUN__BUS_TYPE__BUS_LOG_REMOVE, log_group, buf_span(&meta), NULL, &answer);
+    ck_assert_int_eq(answer.status, 0);
+    return remove_ok_view(buf_span(&answer.meta)).removed;
 }
 
 void node_ack_later(struct node *node, uint64_t first, uint64_t last)

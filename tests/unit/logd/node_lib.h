@@ -144,6 +144,9 @@ void node_publish_small(struct node *node);
 /* Remove the records before this offset. The test fails on an error. */
 void node_purge(struct node *node, uint64_t log_group, uint64_t before);
 void node_purge_all(struct node *node, uint64_t log_group);
+/* Remove the records [first, last], after raising the journal to level 4. Returns how many were
+ * there. The test fails on an error. */
+uint64_t node_remove(struct node *node, uint64_t log_group, uint64_t first, uint64_t last);
 
 /* Acknowledge a range as NODE_CONSUMER, without waiting for an answer. */
 void node_ack_later(struct node *node, uint64_t first, uint64_t last);

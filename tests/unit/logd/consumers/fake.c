@@ -11,6 +11,7 @@
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
+#include "logd/stream/removal.h"
 #include "logd/txn/outputs.h"
 #include "logd/handlers.h"
 #include "logd/stream/retention.h"
@@ -197,6 +198,25 @@ uint64_t stream_first_offset(const struct stream *self)
 uint64_t stream_next_offset(const struct stream *self)
 {
     return self->next;
+}
+
+const struct offset_set *removal_hidden(const struct stream *stream)
+{
+    static const struct offset_set none;
+    (void) stream;
+    return &none;
+}
+
+const struct offset_set *removal_logged(const struct stream *stream)
+{
+    return removal_hidden(stream);
+}
+
+uint64_t removal_kept(const struct stream *stream, uint64_t first, uint64_t end)
+{
+    first = first > stream->first ? first : stream->first;
+    end = end < stream->next ? end : stream->next;
+    return first < end ? end - first : 0;
 }
 
 int stream_find_time(struct stream *self, uint64_t ts_us, uint64_t *ret_offset)

@@ -1,0 +1,75 @@
+/* removed: see the header. Must never take a message from the member that holds it. */
+#include "logd/group/removed.h"
+
+#include "logd/group/private.h"
+
+void group_heed_removed(struct group *self, const struct offset_set *removed)
+{
+    struct range run;
+    struct range skipped;
+    self->has_removed = self->is_started && offset_set_find_from(removed, self->floor + 1, &run);
+    for (uint64_t at = 0; self->has_removed && ranges_find_from(self->skipped, at, &skipped) &&
+                          offset_set_find_from(removed, skipped.first, &run);) {
+        at = min_u64(run.last, skipped.last) + 1;
+        if (run.first < at) {
+            group_filter_out(self, run.first, at - 1);
+        }
+    }
+}
+
+/* The removed offsets in `map` that are below `end`. */
+static uint64_t count_in(const struct offset_set *removed, const struct ranges *map, uint64_t end)
+{
+    uint64_t count = 0;
+    for (struct range run = {0}; ranges_find_from(map, run.last + 1, &run) && run.first < end;) {
+        count += offset_set_count(removed, run.first, min_u64(run.last + 1, end));
+    }
+    return count;
+}
+
+static uint64_t count_replayed(const struct offset_set *removed, const struct group *self,
+                               uint64_t end)
+{
+    const struct dead_list *list = &self->state.dead.reopened;
+    uint64_t count = 0;
+    for (size_t i = 0; i < list->count; i++) {
+        const struct dead_letters *letters = &list->items[i];
+        count += offset_set_count(removed, letters->first, min_u64(letters->last + 1, end));
+    }
+    return count;
+}
+
+/* From this offset on, acknowledged messages may only have been passed over (keys.h). */
+static uint64_t logged_behind(const struct group *self)
+{
+    return self->state.behind.lowest != 0 ? self->state.behind.lowest : UINT64_MAX;
+}
+
+uint64_t group_count_removed(const struct group *self, const struct offset_set *removed)
+{
+    uint64_t all = offset_set_count(removed, group_floor(self) + 1, UINT64_MAX);
+    if (all == 0) {
+        return 0;
+    }
+    uint64_t behind = self->keys != NULL ? self->keys->behind_lowest : logged_behind(self);
+    uint64_t others =
+        count_in(removed, self->is_started ? self->acked : self->state.acked, behind) +
+        count_in(removed, self->is_started ? self->delayed : self->state.delayed, UINT64_MAX) +
+        count_replayed(removed, self, UINT64_MAX);
+    for (const struct group_member *member = NULL;
+         (member = group_member_next(self, member)) != NULL;) {
+        others += count_in(removed, member->held, UINT64_MAX);
+    }
+    return all - min_u64(all, others);
+}
+
+uint64_t group_trim_kept(struct group *self, uint64_t first_offset,
+                         const struct offset_set *removed)
+{
+    uint64_t end = min_u64(first_offset, logged_behind(self));
+    uint64_t count = offset_set_count(removed, group_state_floor(&self->state) + 1, first_offset) -
+                     count_in(removed, self->state.acked, end) - count_replayed(removed, self, end);
+    uint64_t gap = group_trim(self, first_offset);
+    self->state.gap_records -= count;
+    return gap - count;
+}

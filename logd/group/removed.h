@@ -1,0 +1,17 @@
+/* removed: a group in a stream with removed records. A removal changes no group. The caller passes
+ * over a removed record when it would be delivered, with group_filter_out. */
+#ifndef LOGD_GROUP_REMOVED_H
+#define LOGD_GROUP_REMOVED_H
+
+#include "common/wire/offset_set.h"
+#include "logd/group/group.h"
+
+/* Call it before delivering. It also settles damaged records that were removed. */
+void group_heed_removed(struct group *self, const struct offset_set *removed);
+/* How many of the unsettled offsets are removed, and are neither held, delayed nor replayed? */
+uint64_t group_count_removed(const struct group *self, const struct offset_set *removed);
+/* As group_trim, but removed records are no gap. `removed` must be the same on all replicas. */
+uint64_t group_trim_kept(struct group *self, uint64_t first_offset,
+                         const struct offset_set *removed);
+
+#endif
