@@ -89,7 +89,8 @@ static const struct frame_kind kinds[] = {
     /* not safe to repeat, as "all" means something else a moment later */
     [BODY(PURGE)] = {ACCESS_MANAGE, ABOUT_STREAM,
                      .logd = {BUS(LOG_PURGE), BODY(PURGE_OK), .problem = purge_problem}},
-    [BODY(REMOVE)] = {ACCESS_MANAGE, ABOUT_STREAM, .logd = {BUS(LOG_REMOVE), BODY(REMOVE_OK)}},
+    [BODY(REMOVE)] = {ACCESS_MANAGE, ABOUT_STREAM,
+                      .logd = {BUS(LOG_REMOVE), BODY(REMOVE_OK), .level = CLUSTER_LEVEL_JOBS}},
     [BODY(RESTORE)] = {ACCESS_MANAGE, ABOUT_STREAM, .in_place = handle_restore,
                        .is_logged = restore_is_logged},
     [BODY(DEDUP)] = {ACCESS_MANAGE, ABOUT_STREAM,

@@ -40,6 +40,7 @@ int pass_to_logd(struct session *self, const struct frame_view *view, const stru
     const struct catalog_stream *stream = NULL;
     int result = session_find_stream(self, view, value_of(message, name), value_of(message, pin),
                                      ERR_NOT_FOUND, &stream);
+    result = result == 0 ? session_need_level_of(self, view, pass->level, "this request") : result;
     if (result != 0) {
         return result;
     }

@@ -16,7 +16,8 @@ struct pass {
     uint16_t type;   /* of the request on the bus */
     uint32_t answer; /* the field of Frame in which the client gets the reply */
     /* The rest is for logd, and optional. */
-    bool is_safe; /* to repeat: see session_pass_reply */
+    uint32_t level; /* that the request needs */
+    bool is_safe;   /* to repeat: see session_pass_reply */
     /* Returns why the request is refused with BAD_REQUEST, or NULL. */
     const char *(*problem)(const Railgun__Frame *frame);
     pass_wrap_fn *wrap; /* NULL: logd gets the client's message */

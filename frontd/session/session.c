@@ -335,18 +335,25 @@ int session_find_group(struct session *self, const struct frame_view *view,
 
 int session_need_level(struct session *self, const struct frame_view *view, const char *feature)
 {
+    return session_need_level_of(self, view, CLUSTER_LEVEL_GROUPS, feature);
+}
+
+int session_need_level_of(struct session *self, const struct frame_view *view, uint32_t level,
+                          const char *feature)
+{
     struct frontd *frontd = self->frontd;
-    if (catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_GROUPS) {
+    if (catalog_mode(frontd->catalog)->level >= level) {
         return 0;
     }
-    int error =
-        frontd->peers->node_count > 1 ? ERR_UNSUPPORTED : to_raftd_raise_level(frontd->raftd);
+    int error = frontd->peers->node_count > 1 ? ERR_UNSUPPORTED
+                                              : to_raftd_raise_level(frontd->raftd, level);
     if (error == ERR_AGAIN) {
         return error;
     }
     LOCAL_BUF(detail);
-    buf_printf(&detail,
-               "%s needs level 3. When all nodes have this version, run `adminctl cluster upgrade`",
-               feature);
+    buf_printf(
+        &detail,
+        "%s needs level %u. When all nodes have this version, run `adminctl cluster upgrade`",
+        feature, level);
     return session_refuse_step(self, view, error, buf_text(&detail));
 }

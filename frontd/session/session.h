@@ -189,6 +189,9 @@ void session_request_end(struct session *self, struct request *request);
 /* `feature` needs level 3, to which a node that is alone goes now. Returns 0; ERR_AGAIN meanwhile;
  * or 1 if the frame was refused. Call it only when the catalogue is known. */
 int session_need_level(struct session *self, const struct frame_view *view, const char *feature);
+/* The same for any level. */
+int session_need_level_of(struct session *self, const struct frame_view *view, uint32_t level,
+                          const char *feature);
 
 /* --- names --- */
 

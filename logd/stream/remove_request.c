@@ -30,6 +30,7 @@ struct remove_request {
     uint64_t ticket;
     uint64_t index;
     uint64_t until_ms;
+    uint64_t after; /* it waits for the records below this offset */
     struct offset_set found;
     struct search search; /* not set: the request has named ranges */
     unsigned steps;
@@ -149,6 +150,9 @@ static int propose(struct remove_request *self, struct stream *stream, struct an
     if (stream_is_gone(stream) || stream->logd->draining) {
         return stream_is_gone(stream) ? ERR_STREAM_DELETED : stream_leave_error(stream);
     }
+    if (stream->next_offset < self->after || !logd_has_level(stream->logd, CLUSTER_LEVEL_JOBS)) {
+        return ERR_AGAIN; /* frontd may have heard of the level first */
+    }
     int error = is_by_key ? find(self, stream, refusal) : 0;
     error = error == 0 && stream->next_offset != stream->next_proposed ? ERR_AGAIN : error;
     if (error != 0) {
@@ -226,15 +230,12 @@ void remove_request_handle(const struct request *request)
     struct range beyond;
     self->ticket = request->message->ticket;
     self->index = REMOVE_NOT_PROPOSED;
+    self->after = stream->next_proposed;
     self->until_ms = loop_now_ms(stream->logd->loop) + WAIT_MS;
     list_push_back(&stream->removes, &self->node);
     struct answer_error refusal = {.detail = request_read(self, ask)};
     if (refusal.detail != NULL) {
         refusal.error = ERR_BAD_REQUEST;
-    } else if (!logd_has_level(stream->logd, CLUSTER_LEVEL_JOBS)) {
-        refusal.error = ERR_UNSUPPORTED;
-        refusal.detail = "removing records needs level 4. When all nodes have this version, run "
-                         "`adminctl cluster upgrade`";
     } else if (stream_is_other(stream, ask->stream_id)) {
         refusal.error = ERR_STREAM_CHANGED;
         refusal.stream_id = stream_id(stream);

@@ -214,9 +214,12 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
                 RAILGUN__STREAM_SPEC__RETENTION__INTEREST) {
             error = level_need(self, CLUSTER_LEVEL_GROUPS, "the retention interest", problem);
         }
-        error = error == 0 && for_transactions
-                    ? level_need(self, CLUSTER_LEVEL_GROUPS, "this request", problem)
-                    : error;
+        if (error == 0 && for_transactions) { /* see to_raftd_raise_level in frontd */
+            bool names_level =
+                request->kind == SPEC_EXCHANGE && request->version == CLUSTER_LEVEL_JOBS;
+            error = level_need(self, names_level ? CLUSTER_LEVEL_JOBS : CLUSTER_LEVEL_GROUPS,
+                               "this request", problem);
+        }
         if (error == 0 && may_create) {
             error = handle_ensure_place(self, ensure->ensure, &founding, problem);
         }
