@@ -24,6 +24,7 @@ static struct groups *groups_with_txns(struct stream *stream)
 
 static const struct stream_listeners LISTENERS = {
     .append_applied = append_applied,
+    .append_now = append_now,
     .append_follow = append_follow,
     .append_cut = append_cut,
     .append_forget = append_forget,

@@ -21,6 +21,8 @@
 #include "logd/stream/ends.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
+#include "logd/stream/readers.h"
+#include "logd/stream/table.h"
 
 static void links_free_one(void *ud)
 {
@@ -99,6 +101,11 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
     }
     if ((flags & CONFIRMED) != 0 && read_index_request(stream, link, message)) {
         return;
+    }
+    if (table_has_displaced(stream, 0)) {
+        readers_wake(stream);
+        groups_wake(stream->groups);
+        table_hide_displaced(stream);
     }
     if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_ATTACH) {
         catalog_client_note_revision(self->catalog, request_revision(message));

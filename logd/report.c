@@ -17,6 +17,7 @@
 #include "logd/ship/lag.h"
 #include "logd/ship/leave.h"
 #include "logd/stream/body.h"
+#include "logd/stream/table.h"
 
 enum { MISSING_STREAMS_MAX = 8, STUCK_STREAMS_MAX = 100 }; /* that a report names */
 
@@ -199,6 +200,18 @@ static void put_pushes(const struct logd *logd, struct buf *out)
     }
 }
 
+static void put_tables(const struct logd *logd, struct buf *out)
+{
+    uint64_t log_group = 0;
+    uint64_t count = tables_count_full(logd->tables, &log_group);
+    if (count != 0) {
+        VIEW_WRITE(out, daemon_report,
+                   WITH_MESSAGE(problems, daemon_problem,
+                                WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__KEYS_FULL),
+                                WITH(number, count), WITH(log_group, log_group)));
+    }
+}
+
 void report_write(void *ud, struct span ask, struct buf *out)
 {
     struct logd *logd = ud;
@@ -218,6 +231,7 @@ void report_write(void *ud, struct span ask, struct buf *out)
     put_large_sets(logd, out);
     put_stuck(logd, out);
     put_pushes(logd, out);
+    put_tables(logd, out);
     uint64_t stopped = 0;
     uint64_t leaving = 0;
     put_missing(logd, out);

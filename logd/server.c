@@ -58,6 +58,8 @@
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/wants.h"
+#include "logd/stream/single_read.h"
+#include "logd/stream/table.h"
 
 /* Free disk space that an outbox needs, as a multiple of its size. A save puts the old and the new
  * value into the database's log, and a purge needs a snapshot in the journal. */
@@ -171,6 +173,7 @@ static void logd_turn_stream(struct logd *self, struct stream *stream)
     }
     groups_wake(stream->groups);
     remove_requests_turn(stream);
+    table_turn(stream);
     removal_turn(stream);
     /* While draining, do not wait to batch acknowledgements. After a clean stop, acknowledged
      * messages must not be delivered again. */
@@ -268,6 +271,10 @@ static void logd_turn_end(void *ud)
         logd_turn_stream(self, LIST_ENTRY(node, struct stream, dirty_link));
     }
     read_rate_end_turn(self->read_rate);
+    if (tables_turn(self->tables)) {
+        streams_propose_configs(self);
+        append_retry(self->append);
+    }
     logd_turn_neighbours(self);
     events_flush(self->events);
     logd_send_now(self); /* followers write while this thread does */
@@ -686,6 +693,8 @@ static struct logd *logd_new(const struct logd_options *options)
     self->read_index = read_index_new(self);
     self->read_rate = read_rate_new(self);
     self->last_keys = last_keys_pool_new(self);
+    self->tables = tables_new(self);
+    self->single_reads = single_reads_new(self);
     self->parking = parking_new(self);
     self->retention = retention_new(self);
     self->release = release_new(self);

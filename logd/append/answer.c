@@ -12,8 +12,7 @@
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
 
-static const struct publish_exception *publish_exceptions(const struct publish *publish,
-                                                          size_t *ret_count)
+const struct publish_exception *publish_exceptions(const struct publish *publish, size_t *ret_count)
 {
     *ret_count = publish->exceptions.size / sizeof(struct publish_exception);
     return (const void *) publish->exceptions.data; /* aligned, because a buf uses malloc */

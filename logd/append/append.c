@@ -36,6 +36,12 @@ static void append_on_end(void *ud)
     mem_free(self->marks);
 }
 
+static void append_on_timer(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    append_retry(ud);
+}
+
 struct append *append_new(struct logd *logd)
 {
     struct append *self = OWNER_NEW(logd->owner, struct append);
@@ -43,6 +49,7 @@ struct append *append_new(struct logd *logd)
     list_init(&self->waiting);
     list_init(&self->holding);
     list_init(&self->pool);
+    owner_timer(logd->owner, &self->retry_timer, append_on_timer, self);
     owner_on_end(logd->owner, append_on_end, self);
     return self;
 }
@@ -70,7 +77,7 @@ void publish_free(struct append *self, struct publish *publish)
     self->open--;
     list_remove(&publish->link);
     slice_release(&publish->batch);
-    buf_release(&publish->last_id);
+    buf_release(&publish->expect_bytes);
     buf_release(&publish->picked);
     buf_release(&publish->exceptions);
     if (self->pooled < APPEND_POOL_MAX) {
@@ -160,6 +167,11 @@ static enum publish_step publish_commit(struct append *self, struct publish *pub
     publish->ts_us = ts_us;
     publish->base = stream->next_proposed;
     stream->next_proposed += publish->count;
+    if (!list_is_empty(&stream->publishes)) {
+        publish->grown = LIST_ENTRY(stream->publishes.previous, struct publish, link)->grown;
+    }
+    publish->grown.records += publish->growth.records;
+    publish->grown.bytes += publish->growth.bytes;
     list_push_back(&stream->publishes, &publish->link);
     return PUBLISH_GONE;
 }
@@ -289,7 +301,39 @@ static enum publish_step publish_propose(struct append *self, struct publish *pu
                                               .detail = "a later publish is stored already"});
         return PUBLISH_GONE;
     }
-    return publish_commit(self, publish, &screening);
+    struct answer_error refusal = {0};
+    refusal.error = publish_admit(self, publish, &screening, &refusal);
+    if (refusal.error == 0) {
+        return publish_commit(self, publish, &screening);
+    }
+    screening_undo(publish, &screening);
+    if (refusal.error == ERR_AGAIN) {
+        return PUBLISH_HELD;
+    }
+    publish_refuse(self, publish, &refusal);
+    return PUBLISH_GONE;
+}
+
+int append_now(struct stream *stream, struct span batch)
+{
+    struct append *self = stream->logd->append;
+    struct payload *copy = payload_copy(batch);
+    if (copy == NULL) {
+        return ERR_NO_MEMORY;
+    }
+    struct screening screening = {.ts_us = stream_stamp_us(stream),
+                                  .batch = {copy, payload_span(copy)}};
+    struct publish *publish = publish_new(self);
+    uint64_t base = stream->next_proposed;
+    publish->stream = stream;
+    publish->arrived_us = loop_now_us(stream->logd->loop);
+    for (struct span key; batch_next_key(&batch, &key) == 1;) {
+        screening.count++;
+    }
+    if (publish_commit(self, publish, &screening) != PUBLISH_GONE) {
+        publish_free(self, publish);
+    }
+    return stream->next_proposed != base ? 0 : ERR_AGAIN;
 }
 
 /* --- waiting --- */
@@ -474,15 +518,6 @@ static void append_describe_fault(char *detail, size_t capacity, int error, uint
                     err_text(error)); /* a long text is truncated */
 }
 
-static void publish_take_expect(struct publish *publish, const struct expect_view *expect)
-{
-    publish->expect = *expect;
-    publish->expect.last_id = (struct span){0}; /* it points into the message: copy it */
-    if (expect->what_case == EXPECT__LAST_ID) {
-        buf_append(&publish->last_id, expect->last_id);
-    }
-}
-
 /* Was the publish sent before? It may be stored, so the conditions for new ones do not apply. */
 static bool publish_is_sent_again(const struct publish_meta *meta, const struct stream *stream)
 {
@@ -542,7 +577,10 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
                          .error = error, .detail = detail, .has_record = true, .record = record});
         return;
     }
-    publish_take_expect(publish, &meta.expect);
+    if (meta.ask.expect.size != 0) {
+        buf_append(&publish->expect_bytes, meta.ask.expect);
+        publish->expect = expect_view(buf_span(&publish->expect_bytes));
+    }
     bus_message_hold(message);
     append_submit(self, publish);
 }
@@ -593,6 +631,9 @@ bool append_applied(struct stream *stream, const struct journal_entry *entry)
         histogram_add(logd->count.publish_latency, logd->durable_us - publish->arrived_us);
     }
     publish_answer(self, publish);
+    if (list_is_empty(&stream->publishes)) {
+        admit_forget(stream);
+    }
     return true;
 }
 
@@ -623,6 +664,7 @@ void append_cut(struct stream *stream, uint64_t from)
     struct list refused;
     struct list *node;
     list_init(&refused);
+    admit_forget(stream);
     while (!list_is_empty(&stream->publishes) &&
            LIST_ENTRY(stream->publishes.previous, struct publish, link)->index >= from) {
         node = stream->publishes.previous;
@@ -641,6 +683,7 @@ void append_cut(struct stream *stream, uint64_t from)
 void append_forget(struct stream *stream)
 {
     struct append *self = stream->logd->append;
+    admit_forget(stream);
     LIST_FOREACH (&stream->publishes, node) {
         publish_free(self, LIST_ENTRY(node, struct publish, link));
     }

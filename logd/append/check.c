@@ -39,6 +39,9 @@ void publish_check_meta(const struct publish_meta *meta, const struct stream *st
     } else if (meta->expect.what_case == EXPECT__NEXT_OFFSET && meta->expect.next_offset == 0) {
         *ret_error = (struct answer_error){.error = ERR_BAD_REQUEST,
                                            .detail = "expect.next_offset: offsets begin with 1"};
+    } else if (meta->expect.has_key && meta->expect.what_case != EXPECT__KEY_OFFSET) {
+        *ret_error = (struct answer_error){.error = ERR_BAD_REQUEST,
+                                           .detail = "expect.key needs expect.key_offset"};
     } else if (stream_is_other(stream, meta->ask.stream_id)) {
         *ret_error =
             (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)};
@@ -89,7 +92,7 @@ static bool publish_last_id_is(const struct publish *publish)
 {
     LOCAL_BUF(last_id);
     publish_read_last_id(publish->stream, &last_id);
-    return span_equal(buf_span(&publish->last_id), buf_span(&last_id));
+    return span_equal(publish->expect.last_id, buf_span(&last_id));
 }
 
 bool publish_check_expect(const struct publish *publish)
@@ -160,6 +163,7 @@ static int picking_next(struct picking *self, struct publish *publish, struct sp
     memcpy(payload_data(self->picked) + self->size, own.data, own.size);
     self->size += own.size;
     self->with_id += summary.with_id;
+    publish->needs_table |= summary.needs_table;
     self->kept++;
     buf_append(&self->numbers, span_make(&number, sizeof(number)));
     return 1;
@@ -218,6 +222,7 @@ int publish_check_batch(struct logd *logd, struct publish *publish, uint32_t *re
         publish->total = summary.records;
         publish->count = summary.records;
         publish->with_id = summary.with_id;
+        publish->needs_table = summary.needs_table;
         /* if all records were duplicates, no entry would tell the next publish of this one */
         return publish->chained.is_set && summary.with_id != 0 ? ERR_UNSUPPORTED : 0;
     }

@@ -8,6 +8,7 @@
 #include "common/base/buf.h"
 #include "common/base/list.h"
 #include "common/base/payload.h"
+#include "common/base/wheel.h"
 #include "common/wire/hot.h"
 #include "common/wire/log.view.h"
 #include "logd/base/answer.h"
@@ -24,6 +25,11 @@ struct publish_exception {
     const char *detail; /* static text; NULL: the error code says enough */
 };
 
+struct growth {
+    uint64_t records;
+    uint64_t bytes;
+};
+
 struct publish {
     /* member of append->waiting, stream->publishes or stream->held */
     struct list link;
@@ -38,7 +44,10 @@ struct publish {
     struct stream *stream;
     struct slice batch; /* once in flight: what was proposed */
     struct expect_view expect;
-    struct buf last_id; /* owns expect.last_id */
+    struct buf expect_bytes; /* `expect` points into them */
+    struct growth growth;    /* the kept records of the stream grow by at most so much */
+    struct growth grown;     /* once in flight: its growth, plus `grown` of the publish before it */
+    bool needs_table;        /* as in batch_summary */
     uint64_t fence_version;
     uint64_t held_for; /* the publish waits until the record at this offset is committed */
     uint32_t with_id;
@@ -68,7 +77,8 @@ struct append {
     unsigned pooled;
     struct ids_mark *marks; /* the marks of the current batch */
     uint32_t marks_room;
-    bool waits_for_ids; /* a publish was held because of ids_pool_is_behind */
+    struct wheel_timer retry_timer; /* runs while publishes wait for a scan */
+    bool waits_for_ids;             /* a publish was held because of ids_pool_is_behind */
 };
 
 /* The result of trying to propose a publish. */
@@ -81,7 +91,10 @@ enum publish_step {
 /* --- append.c --- */
 void publish_free(struct append *self, struct publish *publish);
 
-/* --- answer.c: these functions free the publish --- */
+/* --- answer.c --- */
+const struct publish_exception *publish_exceptions(const struct publish *publish,
+                                                   size_t *ret_count);
+/* These functions free the publish: */
 void publish_answer(struct append *self, struct publish *publish);
 /* The publish was stored before: give the same answer again. */
 void publish_answer_stored(struct append *self, struct publish *publish,
@@ -127,5 +140,13 @@ void screen_find_duplicates(struct append *self, struct publish *publish,
                             const struct origins_stored *stored);
 void screening_keep(struct publish *publish, struct screening *screening);
 void screening_undo(struct publish *publish, struct screening *screening);
+
+/* --- admit.c --- */
+bool expect_is_by_key(const struct expect_view *expect);
+/* Returns 0, ERR_AGAIN if the publish is to be held, or an error whose details are in *refusal. */
+int publish_admit(struct append *self, struct publish *publish, const struct screening *screening,
+                  struct answer_error *refusal);
+/* Call it when no publish is in flight, or some were cut. */
+void admit_forget(struct stream *stream);
 
 #endif

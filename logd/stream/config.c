@@ -15,6 +15,8 @@
 #include "logd/stream/remove_request.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/trim.h"
+#include "logd/stream/last_keys.h"
+#include "logd/stream/table.h"
 
 struct config_fields {
     struct uuid id;
@@ -133,9 +135,9 @@ static void stream_take_fields(struct stream *self, const struct config_fields *
     self->record_bytes_max = fields->spec.record_max_bytes;
     self->is_restoring = fields->spec.restoring;
     struct retention_limits limits = {
-        .max_age_ms = fields->spec.max_age_ms,
-        .max_bytes = fields->spec.max_bytes,
-        .max_records = fields->spec.max_records,
+        .max_age_ms = fields->spec.table ? 0 : fields->spec.max_age_ms,
+        .max_bytes = fields->spec.refuse_when_full ? 0 : fields->spec.max_bytes,
+        .max_records = fields->spec.refuse_when_full ? 0 : fields->spec.max_records,
         .acked = fields->spec.retention != RAILGUN__STREAM_SPEC__RETENTION__LIMITS,
         .interest = fields->spec.retention == RAILGUN__STREAM_SPEC__RETENTION__INTEREST,
         .force = fields->spec.retention_force,
@@ -150,6 +152,21 @@ static void stream_take_fields(struct stream *self, const struct config_fields *
     }
 }
 
+/* Let a table be scanned again if that would give another result. */
+static void stream_take_table(struct stream *self, const struct config_fields *fields)
+{
+    const struct stream_spec_view *spec = &fields->spec;
+    if (spec->table != self->spec.table || spec->per_key != self->spec.per_key ||
+        spec->max_age_ms != self->spec.max_age_ms ||
+        spec->tombstone_ms != self->spec.tombstone_ms || fields->config.repairs != self->repairs) {
+        table_drop(self);
+    }
+    if (spec->table) {
+        last_keys_drop(self);
+        logd_mark_dirty(self->logd, self);
+    }
+}
+
 int stream_take_config(struct stream *self, struct span packed)
 {
     struct config_fields fields;
@@ -157,6 +174,7 @@ int stream_take_config(struct stream *self, struct span packed)
     if (error != 0 || self->deleted) { /* the deletion may be ahead of the log: catalog/deleted.h */
         return error;
     }
+    stream_take_table(self, &fields);
     buf_reset(&self->config);
     buf_append(&self->config, packed);
     self->spec = stream_spec_view(entry_config_view(buf_span(&self->config)).spec);

@@ -18,6 +18,7 @@
 #include "logd/stream/read_index.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/trim.h"
+#include "logd/stream/table.h"
 
 enum { INFO_CORRUPT_MAX = 100, INFO_MISSING_MAX = 16 };
 
@@ -103,6 +104,12 @@ static void info_put_first(struct buf *meta, struct stream *stream)
                .first_kept = hidden->total != 0 ? first : 0);
 }
 
+static uint64_t info_bytes(const struct stream *stream)
+{
+    const struct key_index *index = table_peek(stream);
+    return index != NULL ? index->kept_bytes : trim_live_bytes(stream);
+}
+
 void info_answer_stream(struct stream *stream, struct bus_message *message, uint64_t pinned_bytes)
 {
     struct logd *logd = stream->logd;
@@ -112,11 +119,16 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
                WITH(next_offset, stream->next_offset), WITH(records, info_records(stream)),
                .shipped = stream->shipped.end);
     info_put_shipping(meta, stream);
-    VIEW_WRITE(meta, stream_info, WITH(bytes, trim_live_bytes(stream)),
+    VIEW_WRITE(meta, stream_info, WITH(bytes, info_bytes(stream)),
                WITH(last_ts_us, stream->last_ts_us),
                WITH(groups, (uint32_t) stream->logd->listeners->groups_count(stream->groups)),
                WITH(log_group, stream->log_group));
     info_put_corrupt(meta, stream);
+    const struct key_index *index = table_peek(stream);
+    if (index != NULL) {
+        VIEW_WRITE(meta, stream_info, WITH(keys, index->keys),
+                   WITH(keys_bytes, key_index_bytes(index)));
+    }
     VIEW_WRITE(meta, stream_info, .unmatched_offset = retention_unmatched(stream));
     VIEW_WRITE(
         meta, stream_info, WITH(term, stream->replica != NULL ? replica_term(stream->replica) : 0),
@@ -154,7 +166,7 @@ static void info_put_count(struct buf *item, struct logd *logd,
         stream->logd->listeners->groups_append_counts(stream->groups, group_id, item);
     } else {
         VIEW_WRITE(item, list_item, WITH(records, info_records(stream)),
-                   WITH(bytes, trim_live_bytes(stream)));
+                   WITH(bytes, is_any ? trim_live_bytes(stream) : info_bytes(stream)));
     }
 }
 

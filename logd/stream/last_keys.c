@@ -8,6 +8,7 @@
 #include "logd/stream/body.h"
 #include "logd/stream/read_rate.h"
 #include "logd/stream/pick.h"
+#include "logd/stream/table.h"
 
 enum {
     TURN_BYTES = 1 << 20, /* scanned in one turn of the loop */
@@ -101,12 +102,15 @@ static bool make_room(struct last_keys *self)
     struct last_keys_pool *pool = logd->last_keys;
     pool->bytes += key_table_bytes(self->table) - self->bytes;
     self->bytes = key_table_bytes(self->table);
-    if (self->bytes > logd->options.keys_bytes) {
+    /* Streams with the setting `table` come first, but must leave a quarter. */
+    uint64_t most = logd->options.keys_bytes;
+    most -= min_u64(tables_bytes(logd->tables), most / 4 * 3);
+    if (self->bytes > most) {
         ++*pool->dropped;
         refuse(self);
         return false;
     }
-    while (pool->bytes > logd->options.keys_bytes) {
+    while (pool->bytes > most) {
         struct last_keys *victim = choose_victim(self);
         bool is_self = victim == self;
         ++*pool->dropped;
@@ -148,7 +152,11 @@ void last_keys_turn(struct stream *stream)
             logd_mark_dirty(stream->logd, stream);
             return;
         }
-        int error = read_rate_read(stream, self->next, UINT32_MAX, TURN_BYTES, &page, &last);
+        int error = read_rate_scan(stream, self->next, UINT32_MAX, TURN_BYTES, &page, &last);
+        if (error == ERR_REMOVED) {
+            self->next = last + 1;
+            continue;
+        }
         if (error == ERR_CORRUPT) {
             last = min_u64(last, stream->next_offset - 1);
             ranges_set(self->damaged, self->next, last, 0);
@@ -196,13 +204,23 @@ static bool may_fit_now(const struct last_keys *self, uint64_t now_ms)
            (removed != 0 && now_ms - self->used_ms >= REFUSE_MS);
 }
 
-int last_keys_get(struct stream *stream, const struct key_table **ret_table)
+/* Was the key's newest record removed? An older one may be left. */
+static bool is_outdated(const struct last_keys *self, struct span key)
+{
+    return self->table != NULL && self->was_complete && self->next >= self->stream->next_offset &&
+           offset_set_has(removal_hidden(self->stream), key_table_get(self->table, key));
+}
+
+int last_keys_get(struct stream *stream, struct span key, const struct key_table **ret_table)
 {
     struct last_keys_pool *pool = stream->logd->last_keys;
+    if (stream->last_keys != NULL && stream->last_keys->was_complete) {
+        last_keys_turn(stream);
+    }
     struct last_keys *self = stream->last_keys;
     uint64_t now_ms = loop_now_ms(stream->logd->loop);
     if (self == NULL || !uuid_equal(&self->stream_id, stream_id(stream)) ||
-        (self->table == NULL && may_fit_now(self, now_ms))) {
+        is_outdated(self, key) || (self->table == NULL && may_fit_now(self, now_ms))) {
         last_keys_drop(stream);
         self = stream->last_keys = MEM_NEW(struct last_keys);
         *self = (struct last_keys){.stream = stream,
@@ -226,7 +244,9 @@ int last_keys_get(struct stream *stream, const struct key_table **ret_table)
     if (self != NULL && self->table == NULL) {
         return ERR_QUOTA;
     }
-    return self != NULL && self->next >= stream->next_offset ? 0 : ERR_OVERLOADED;
+    return self != NULL && self->next >= stream->next_offset && !is_outdated(self, key)
+               ? 0
+               : ERR_OVERLOADED;
 }
 
 bool last_keys_find_damage(const struct stream *stream, uint64_t from, struct range *ret_range)

@@ -45,6 +45,10 @@ void stream_lead(struct stream *self, uint64_t term)
     self->must_leave = false;
     self->next_proposed = self->next_offset;
     self->state_proposed = 0;
+    self->trim_index = 0;
+    if (self->spec.table) {
+        logd_mark_dirty(self->logd, self); /* its turn begins the scan */
+    }
     if (self->origins != NULL) {
         origins_lead(self->origins);
     }

@@ -7,6 +7,7 @@
 #include "logd/records/cold.h"
 #include "logd/records/tail.h"
 #include "logd/stream/body.h"
+#include "logd/stream/table.h"
 
 struct read_rate {
     struct logd *logd;
@@ -69,6 +70,9 @@ static int paced(read_fn *read_page, struct stream *stream, uint64_t offset, uin
                  uint64_t bytes_max, struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
     struct read_rate *self = stream->logd->read_rate;
+    if (table_is_scanning(stream)) {
+        return ERR_AGAIN;
+    }
     bool is_old = offset < stream->next_offset && tail_find(&stream->tail, offset) == NULL &&
                   !offset_set_has(removal_hidden(stream), offset);
     bool is_paced = is_old && is_limited(self);

@@ -21,6 +21,7 @@
 #include "logd/stream/read_rate.h"
 #include "logd/stream/search.h"
 #include "logd/stream/unsent.h"
+#include "logd/stream/table.h"
 
 enum {
     READ_RECORDS_DEFAULT = 10000,
@@ -32,12 +33,14 @@ enum {
     STORE_WAIT_MS = 5000, /* for the object store */
     KEYS_WAIT_MS = 1000,  /* for the table of last records */
     TURN_READS = 256,     /* of one queue */
+    WATCH_BUCKETS = 8192,
     PICK_KEPT_BYTES = 2 << 20,
 };
 
 struct reader {
     struct list link;     /* member of the stream's readers */
     struct list of_queue; /* linked while it waits for room */
+    struct list of_key;   /* linked while it is a watcher */
     unsigned account;     /* see unsent.h */
     struct stream *stream;
     uint64_t ticket;
@@ -67,6 +70,7 @@ struct readers {
     struct list queues[UNSENT_ACCOUNTS]; /* readers that wait for room */
     struct wheel_timer timer;            /* causes turns while there are some */
     bool has_queued;
+    struct list *buckets; /* watchers by their keys; NULL: there has been none */
 };
 
 static void readers_on_timer(struct wheel_timer *timer, void *ud)
@@ -79,6 +83,7 @@ static void readers_on_end(void *ud)
 {
     struct readers *self = ud;
     pick_release(&self->pick);
+    mem_free(self->buckets);
 }
 
 struct readers *readers_new(struct logd *logd)
@@ -102,8 +107,11 @@ static void read_answer_page(const struct reader *reader, const struct stream_pa
     struct logd *logd = stream->logd;
     struct buf *meta = &logd->scratch;
     buf_reset(meta);
-    VIEW_WRITE(meta, read_ok,
-               WITH(base_offset, page->count != 0 ? page->base_offset : reader->offset),
+    const struct search *search = &reader->search;
+    uint64_t base = search->matches != 0 ? search->first_match : reader->offset;
+    VIEW_WRITE(meta, read_ok, .table = stream->spec.table, .has_matches = search->only_counts,
+               .matches = search->matches,
+               WITH(base_offset, page->count != 0 ? page->base_offset : base),
                WITH(count, page->count), WITH(next_offset, reader->offset),
                WITH(first_offset, stream->first_offset), WITH(end_offset, stream->next_offset));
     stream_page_append_times(page, meta, READ_OK__TIMES);
@@ -188,6 +196,10 @@ static bool read_answer(struct reader *reader)
     struct stream_page page = {0};
     uint64_t corrupt_last = 0;
     int error = 0;
+    reader->waits_for_keys = table_is_scanning(stream);
+    if (reader->waits_for_keys) {
+        return false;
+    }
     if (reader->is_from_first && reader->offset < stream->first_offset &&
         search_is_set(&reader->search)) {
         reader->offset = stream->first_offset; /* retention went on while it waited */
@@ -242,6 +254,7 @@ static void reader_free(struct reader *reader)
     list_remove(&reader->link);
     logd->readers->waiting -= !list_is_linked(&reader->of_queue);
     list_remove(&reader->of_queue);
+    list_remove(&reader->of_key);
     search_release(&reader->search);
     mem_free(reader);
 }
@@ -253,11 +266,13 @@ static void reader_on_timer(struct wheel_timer *timer, void *ud)
     const struct stream *stream = reader->stream;
     struct stream_page empty = {0};
     uint64_t last;
+    if (list_is_linked(&reader->of_key)) {
+        reader->offset = stream->next_offset;
+    }
     bool is_evicted = chunks_is_evicted(stream->logd->chunks, &stream->id, reader->offset);
     if (reader->waits_for_keys && !reader->has_waited) {
         answer_error(stream->logd, reader->ticket,
-                     &(struct answer_error){.error = ERR_OVERLOADED,
-                                            .detail = "the stream's keys are being collected"});
+                     &(struct answer_error){.error = ERR_OVERLOADED, .detail = TABLE_IS_SCANNING});
     } else if (reader->waits_for_store && !is_evicted &&
                stream_is_corrupt(stream, reader->offset, &last)) {
         answer_corrupt(reader, last);
@@ -294,6 +309,58 @@ static void reader_queue(struct reader *reader)
     }
 }
 
+static struct list *bucket_of(const struct stream *stream, struct span key)
+{
+    struct readers *self = stream->logd->readers;
+    if (self->buckets == NULL) {
+        self->buckets = MEM_NEW_ARRAY(WATCH_BUCKETS, struct list);
+        for (size_t i = 0; i < WATCH_BUCKETS; i++) {
+            list_init(&self->buckets[i]);
+        }
+    }
+    return &self->buckets[(table_hash(stream, key).words[0] + stream->log_group) % WATCH_BUCKETS];
+}
+
+/* Put a reader that goes on waiting into the right list of its stream. */
+static void reader_keep(struct reader *reader)
+{
+    struct stream *stream = reader->stream;
+    bool is_watcher = reader->search.key.size != 0 && reader->offset == stream->next_offset &&
+                      reader->has_waited && !list_is_linked(&reader->of_queue) &&
+                      table_peek(stream) != NULL;
+    list_remove(&reader->link);
+    list_push_back(is_watcher ? &stream->watchers : &stream->readers, &reader->link);
+    if (is_watcher) {
+        list_push_back(bucket_of(stream, buf_span(&reader->search.key)), &reader->of_key);
+    }
+}
+
+static void watcher_wake(struct reader *reader, uint64_t offset)
+{
+    reader->offset = offset;
+    list_remove(&reader->of_key);
+    list_remove(&reader->link);
+    list_push_back(&reader->stream->readers, &reader->link);
+}
+
+void readers_wake_key(struct stream *stream, struct span key, uint64_t offset)
+{
+    struct list *bucket = bucket_of(stream, key);
+    LIST_FOREACH (bucket, node) {
+        struct reader *reader = LIST_ENTRY(node, struct reader, of_key);
+        if (reader->stream == stream && span_equal(buf_span(&reader->search.key), key)) {
+            watcher_wake(reader, offset);
+        }
+    }
+}
+
+void readers_wake_watchers(struct stream *stream, uint64_t offset)
+{
+    LIST_FOREACH (&stream->watchers, node) {
+        watcher_wake(LIST_ENTRY(node, struct reader, link), offset);
+    }
+}
+
 void readers_wake(struct stream *stream)
 {
     struct list waiting;
@@ -308,8 +375,7 @@ void readers_wake(struct stream *stream)
         if (has_records && !list_is_linked(&reader->of_queue) && read_answer(reader)) {
             reader_free(reader);
         } else {
-            list_remove(node);
-            list_push_back(&stream->readers, node);
+            reader_keep(reader);
         }
     }
 }
@@ -318,6 +384,7 @@ void readers_refuse(struct stream *stream, int error)
 {
     ends_note(stream);
     read_index_refuse(stream, error);
+    readers_wake_watchers(stream, stream->next_offset);
     last_keys_drop(stream);
     LIST_FOREACH (&stream->readers, node) {
         struct reader *reader = LIST_ENTRY(node, struct reader, link);
@@ -330,6 +397,7 @@ void readers_forget(struct stream *stream)
 {
     ends_note(stream);
     read_index_refuse(stream, 0);
+    readers_wake_watchers(stream, stream->next_offset);
     last_keys_drop(stream);
     LIST_FOREACH (&stream->readers, node) {
         reader_free(LIST_ENTRY(node, struct reader, link));
@@ -385,6 +453,7 @@ static void readers_wait(struct readers *self, struct reader *wanted, bool lacks
     *reader = *wanted;
     wanted->search = (struct search){0};
     list_init(&reader->of_queue);
+    list_init(&reader->of_key);
     list_push_back(&reader->stream->readers, &reader->link);
     wheel_timer_init(&reader->timer, reader_on_timer, reader);
     loop_timer_start(logd->loop, &reader->timer, reader->wait_ms);
@@ -484,8 +553,8 @@ void readers_handle(const struct request *request)
         (uint32_t) read_bounded(read->max_records, READ_RECORDS_DEFAULT, READ_RECORDS_MAX);
     reader.bytes_max = read_bounded(read->max_bytes, READ_BYTES_DEFAULT, READ_BYTES_MAX);
     reader.wait_ms = (uint32_t) read_bounded(read->wait_ms, 0, READ_WAIT_MS_MAX);
-    reader.may_wait = reader.wait_ms != 0 && !logd->draining;
     reader.takes_skips = read->takes_skips;
+    reader.may_wait = reader.wait_ms != 0 && !logd->draining && !read->count_matches;
     reader.account = (unsigned) (bus_link_id(request->link) % UNSENT_ACCOUNTS);
     if (reader.offset == stream->next_offset || reader_has_room(&reader)) {
         readers_begin(self, &reader);

@@ -19,6 +19,10 @@ void readers_turn(struct readers *self);
 
 /* Records were committed: answer waiting reads. */
 void readers_wake(struct stream *stream);
+/* In a table, a read that waits for one key is a *watcher*, which readers_wake passes over. Let it
+ * see the watchers of a key, or all of them. They have missed nothing below `offset`. */
+void readers_wake_key(struct stream *stream, struct span key, uint64_t offset);
+void readers_wake_watchers(struct stream *stream, uint64_t offset);
 /* Answer all waiting reads of the stream with this error, and all that waits in read_index.h. */
 void readers_refuse(struct stream *stream, int error);
 /* The same without an answer. */

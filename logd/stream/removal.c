@@ -10,6 +10,8 @@
 #include "logd/base/kinds.h"
 #include "logd/stream/body.h"
 #include "logd/stream/remove_request.h"
+#include "logd/stream/last_keys.h"
+#include "logd/stream/table.h"
 
 enum { DUE_MS = 100 };
 
@@ -55,6 +57,7 @@ void removal_hide(struct stream *stream, uint64_t first, uint64_t last)
     if (offset_set_add(&self->hidden, first, last) == 0) {
         return;
     }
+    table_remove(stream, first, last);
     if (self->due.total == 0) {
         self->due_at_ms = loop_now_ms(stream->logd->loop) + DUE_MS;
         logd_flush_at(stream->logd, stream, self->due_at_ms);
@@ -160,6 +163,12 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
         *stream->logd->count.removed += count;
     }
     remove_requests_applied(stream, entry->index, count);
+    if (entry->index <= self->proposed_index) { /* otherwise they were due */
+        last_keys_drop(stream);
+        for (struct range run = {0}; offset_set_find_from(&offsets, run.last + 1, &run);) {
+            table_remove(stream, run.first, run.last);
+        }
+    }
     return 0;
 }
 
@@ -173,6 +182,7 @@ void removal_trim(struct stream *stream)
 
 void removal_follow(struct stream *stream)
 {
+    table_drop(stream);
     offset_set_release(&stream->removal.hidden);
     offset_set_release(&stream->removal.due);
     stream->removal.proposed_index = 0;

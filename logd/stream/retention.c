@@ -11,6 +11,7 @@
 #include "common/wire/log.view.h"
 #include "logd/stream/body.h"
 #include "logd/stream/trim.h"
+#include "logd/stream/table.h"
 
 enum {
     RETENTION_LOOKS_PER_TURN = 64,
@@ -236,12 +237,19 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
         /* a trim is in flight */
         return retained->has_more ? RETENTION_SOON_MS : step_ms;
     }
+    const struct key_index *keys = table_peek(stream);
+    if (stream->spec.table && keys == NULL) {
+        return step_ms; /* displaced records would count */
+    }
+    if (keys != NULL) {
+        table_hide_displaced(stream);
+    }
     retained->has_more = false;
     retained->unmatched = 0;
     struct retention_facts facts = {
         .first_offset = stream->first_offset,
         .next_offset = stream->next_offset,
-        .bytes = trim_live_bytes(stream),
+        .bytes = keys != NULL ? keys->kept_bytes : trim_live_bytes(stream),
     };
     if (limits->max_records != 0) {
         uint64_t newest = removal_newest(stream, UINT64_MAX, limits->max_records);
@@ -249,7 +257,9 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
     }
     bool is_complete = !limits->acked || acked_facts(stream, &facts);
     if (limits->max_bytes != 0 && facts.bytes > limits->max_bytes) {
-        facts.bytes_cut = trim_offset_after(stream, facts.bytes - limits->max_bytes);
+        uint64_t excess = facts.bytes - limits->max_bytes;
+        facts.bytes_cut =
+            keys != NULL ? key_index_offset_after(keys, excess) : trim_offset_after(stream, excess);
     }
     if (limits->max_age_ms != 0 && (!limits->acked || limits->force)) {
         facts.age_cut = age_cut(retained, now_ms, &again_ms);

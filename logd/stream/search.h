@@ -11,9 +11,12 @@ struct search {
     struct key_filter *filter; /* NULL: none */
     struct buf key;            /* empty: any */
     bool last_per_key;
+    bool only_counts;
     bool is_by_time;
     uint64_t wanted_ms; /* as in peaks_search */
-    uint64_t scanned;   /* bytes, in all calls */
+    uint64_t matches;   /* with only_counts; the pick stays empty */
+    uint64_t first_match;
+    uint64_t scanned; /* bytes, in all calls */
 };
 
 /* Read the fields of a Read. Returns NULL, or what is wrong with them. */

@@ -24,6 +24,7 @@
 #include "logd/stream/body.h"
 #include "logd/stream/ends.h"
 #include "logd/stream/trim.h"
+#include "logd/stream/table.h"
 
 enum { RATE_PERIOD_US = 30000000 };
 
@@ -39,6 +40,7 @@ static void stream_init(struct stream *self, struct logd *logd, uint64_t log_gro
     list_init(&self->held);
     list_init(&self->held_link);
     list_init(&self->readers);
+    list_init(&self->watchers);
     list_init(&self->read_rate_link);
     list_init(&self->purges.all);
     list_init(&self->restores.all);
@@ -235,6 +237,9 @@ void stream_set_closed(struct stream *self, bool closed)
         readers_refuse(self, ERR_STREAM_DELETED);
         self->logd->listeners->groups_cancel(self->groups, ERR_STREAM_DELETED);
     }
+    if (self->spec.table && self->closed != closed) {
+        logd_mark_dirty(self->logd, self);
+    }
     self->closed = closed;
     if (!closed && self->groups != NULL) {
         self->logd->listeners->groups_usable_again(self->groups);
@@ -411,6 +416,7 @@ static void stream_apply_batch(struct stream *self, const struct journal_entry *
         };
         tail_push(self->logd->tail, &self->tail, &stored);
         peaks_add(self, &stored);
+        table_add(self, &stored);
     } else {
         self->first_offset = self->next_offset;
     }

@@ -7,6 +7,7 @@
 #include "logd/base/kinds.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
+#include "logd/stream/table.h"
 
 struct stream *streams_find(const struct logd *logd, uint64_t log_group)
 {
@@ -31,6 +32,9 @@ struct stream *streams_get_or_make(struct logd *logd, uint64_t log_group)
  * ERR_OVERLOADED if only this stream has to wait. */
 static int streams_propose_config(struct logd *logd, struct stream *stream)
 {
+    if (!table_prepare_config(stream)) {
+        return ERR_OVERLOADED;
+    }
     struct payload *copy = payload_copy(buf_span(&stream->wanted));
     if (copy == NULL) {
         return ERR_AGAIN;

@@ -17,6 +17,7 @@
 #include "logd/stream/body.h"
 #include "logd/stream/ends.h"
 #include "logd/stream/restore.h"
+#include "logd/stream/table.h"
 
 int trim_propose(struct stream *stream, const struct entry_trim_view *trim, uint64_t *ret_index)
 {
@@ -36,7 +37,9 @@ int trim_propose(struct stream *stream, const struct entry_trim_view *trim, uint
         stream_read_last_id(stream, &last_id);
         pb_append_bytes(&entry, ENTRY_TRIM__LAST_ID, buf_span(&last_id));
     }
-    return stream_propose_control(stream, LOG_KIND_TRIM, buf_span(&entry), ret_index);
+    error = stream_propose_control(stream, LOG_KIND_TRIM, buf_span(&entry), ret_index);
+    stream->trim_index = error == 0 ? *ret_index : stream->trim_index;
+    return error;
 }
 
 static int trim_read(struct span payload, struct entry_trim_view *ret_trim)
@@ -145,6 +148,7 @@ static void trim_forget(struct stream *stream)
             ranges_destroy(&stream->corrupt);
         }
     }
+    table_remove(stream, 0, last);
     shipped_trim(&stream->shipped, stream->first_offset);
     tail_trim(logd->tail, &stream->tail, stream->first_offset);
     cold_trim(logd->cold, stream->log_group, stream->first_offset);

@@ -69,6 +69,8 @@ static const struct {
     [REASON_OUTPUTS_WAIT] = {"outputs_wait", false,
                              "adminctl stream info says which targets, and why; see "
                              "docs/use/transactions.md"},
+    [REASON_KEYS_FULL] = {"keys_full", false,
+                          "raise memory.keys of logd on all nodes, or remove keys"},
     [REASON_PUSH_LOST] = {"push_lost", false,
                           "keep records longer, and give the receiver the lost ones if you can; "
                           "then: adminctl push resume STREAM PUSH --accept-loss"},

@@ -375,6 +375,9 @@ void answer_error(struct logd *logd, uint64_t ticket, const struct answer_error 
     (void) logd;
     struct buf meta CLOSED_BY(buf_release) = {0};
     pb_append_varint(&meta, ERROR__FIRST_OFFSET, error->first_offset);
+    VIEW_WRITE(&meta, error, .has_key_offset = error->has_key_offset,
+               .key_offset = error->key_offset, .record = error->record,
+               .detail = span_of(error->detail != NULL ? error->detail : ""));
     answer_put(ticket, error->error, buf_span(&meta), NULL);
 }
 

@@ -1,0 +1,350 @@
+/* append_admit: decides whether a publish may be stored, by its conditions on keys, the limits of
+ * `refuse_when_full` and the memory of tables. Judges only by committed records: a publish waits as
+ * long as an entry in flight could change the result. */
+#include "logd/append/private.h"
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/wire/fields.h"
+#include "logd/stream/body.h"
+#include "logd/stream/last_keys.h"
+#include "logd/stream/single_read.h"
+#include "logd/stream/table.h"
+#include "logd/stream/trim.h"
+
+enum {
+    SCAN_WAIT_US = 2000000,
+    SCAN_WAIT_SHORT_US = 100000, /* if that holds up a publish that needs no scan */
+    SCAN_POLL_MS = 5,
+};
+
+#define NO_KEY_MEMORY "memory.keys: logd has no memory for more records in tables"
+
+struct admission { /* the keys of the records in flight */
+    struct key_index keys;
+    uint64_t first; /* the offsets that it covers */
+    uint64_t end;
+};
+
+void admit_forget(struct stream *stream)
+{
+    if (stream->admission != NULL) {
+        key_index_release(&stream->admission->keys);
+        MEM_FREE(stream->admission);
+    }
+}
+
+static const struct publish *publish_of(struct list *node)
+{
+    return LIST_ENTRY(node, struct publish, link);
+}
+
+/* Returns false if there is no memory. */
+static bool index_batch(const struct stream *stream, struct key_index *index, struct span batch,
+                        uint64_t offset, uint64_t per_key)
+{
+    struct key_record record;
+    struct batch_record fields;
+    bool is_complete = true;
+    while (is_complete && table_next_record(stream, &batch, &record, &fields)) {
+        record.offset = offset++;
+        is_complete = key_index_put(index, &record, per_key, NULL);
+    }
+    return is_complete;
+}
+
+/* The offset of the key's newest record in flight; 0: it has none. Only this question makes the
+ * stream read the keys of its publishes. */
+static uint64_t find_in_flight(struct stream *stream, struct key_hash hash)
+{
+    if (stream->next_proposed == stream->next_offset) {
+        return 0;
+    }
+    if (stream->admission == NULL) {
+        stream->admission = MEM_NEW(struct admission);
+    }
+    struct admission *self = stream->admission;
+    struct list *node = &stream->publishes;
+    while (node->previous != &stream->publishes && publish_of(node->previous)->base >= self->end) {
+        node = node->previous;
+    }
+    for (; node != &stream->publishes; node = node->next) {
+        const struct publish *publish = publish_of(node);
+        if (!index_batch(stream, &self->keys, publish->batch.bytes, publish->base, 1)) {
+            admit_forget(stream);
+            return stream->next_proposed - 1;
+        }
+    }
+    key_index_remove(&self->keys, self->first, stream->next_offset - 1);
+    self->first = stream->next_offset;
+    self->end = stream->next_proposed;
+    const struct key_record *record = key_index_newest(&self->keys, hash);
+    return record != NULL ? record->offset : 0;
+}
+
+/* In the rest of this file, ERR_AGAIN means that the publish waits for an entry in flight, and
+ * ERR_OVERLOADED that it waits for a scan. */
+
+/* --- conditions --- */
+
+bool expect_is_by_key(const struct expect_view *expect)
+{
+    return expect->what_case == EXPECT__KEY_OFFSET || expect->key_offsets.count != 0;
+}
+
+/* Set the offset and is_tombstone of the key's newest record, if it has one. */
+static int find_in_table(struct stream *stream, struct key_record *newest,
+                         struct range *ret_damaged)
+{
+    const struct key_index *index;
+    int error = table_get(stream, &index);
+    const struct key_record *record = error == 0 ? key_index_newest(index, newest->hash) : NULL;
+    if (record != NULL) {
+        *newest = *record;
+    }
+    return error == 0 && table_find_damage(stream, 0, ret_damaged) ? ERR_CORRUPT : error;
+}
+
+/* The same for another stream, which must read the record to recognise a tombstone. */
+static int find_in_stream(struct stream *stream, struct span key, bool needs_kind,
+                          struct key_record *newest, struct range *ret_damaged)
+{
+    const struct key_table *table;
+    struct stream_page page;
+    struct batch_record record;
+    int error = last_keys_get(stream, key, &table);
+    uint64_t offset = error == 0 ? key_table_get(table, key) : 0;
+    if (error == 0 && last_keys_find_damage(stream, offset, ret_damaged)) {
+        return ERR_CORRUPT;
+    }
+    newest->offset = offset >= stream->first_offset ? offset : 0;
+    if (newest->offset == 0 || !needs_kind) {
+        return error;
+    }
+    error = single_read(stream, offset, &page, &ret_damaged->last);
+    if (error == 0) {
+        struct span rest = page.batch.bytes;
+        newest->is_tombstone = batch_next(&rest, &record) == 1 && record.is_null;
+        stream_page_release(&page);
+    }
+    ret_damaged->first = offset;
+    return error == ERR_AGAIN ? ERR_OVERLOADED : error;
+}
+
+static int check_key(struct publish *publish, struct span key, uint64_t expected,
+                     struct answer_error *refusal)
+{
+    struct stream *stream = publish->stream;
+    struct key_record newest = {.hash = table_hash(stream, key)};
+    struct range damaged = {0};
+    if (key.size == 0) {
+        refusal->detail = "expect.key_offset needs a key";
+        return ERR_BAD_REQUEST;
+    }
+    publish->held_for = find_in_flight(stream, newest.hash);
+    if (publish->held_for != 0) {
+        return ERR_AGAIN;
+    }
+    int error = stream->spec.table ? find_in_table(stream, &newest, &damaged)
+                                   : find_in_stream(stream, key, expected == 0, &newest, &damaged);
+    if (error == ERR_CORRUPT) {
+        refusal->detail = "a damaged record may have this key";
+        refusal->range_first = damaged.first;
+        refusal->range_last = damaged.last;
+    }
+    if (error != 0 || expected == newest.offset || (expected == 0 && newest.is_tombstone)) {
+        return error;
+    }
+    refusal->has_key_offset = true;
+    refusal->key_offset = newest.offset;
+    refusal->next_offset = stream->next_offset;
+    return ERR_WRONG_OFFSET;
+}
+
+static int check_conditions(struct publish *publish, struct answer_error *refusal)
+{
+    const struct stream *stream = publish->stream;
+    struct expect_view expect = publish->expect;
+    struct span rest = publish->batch.bytes;
+    struct span key = expect.key;
+    int error = 0;
+    if (removal_is_in_flight(stream) || stream->trim_index > stream->applied_index) {
+        return ERR_AGAIN;
+    }
+    if (expect.key_offsets.count == 0) {
+        if (!expect.has_key) {
+            (void) batch_next_key(&rest, &key); /* the batch was checked */
+        }
+        return check_key(publish, key, expect.key_offset, refusal);
+    }
+    if (expect.key_offsets.count != publish->total || !publish->atomic || expect.what_case != 0) {
+        refusal->detail = "expect.key_offsets needs an atomic publish, one offset for each record, "
+                          "and no other condition";
+        return ERR_BAD_REQUEST;
+    }
+    size_t left;
+    const struct publish_exception *duplicate = publish_exceptions(publish, &left);
+    uint64_t expected;
+    for (uint32_t i = 0; error == 0 && view_next_number(&expect.key_offsets, &expected); i++) {
+        (void) batch_next_key(&rest, &key); /* the batch was checked */
+        if (left != 0 && duplicate->record == i) {
+            duplicate++;
+            left--;
+        } else {
+            error = check_key(publish, key, expected, refusal);
+            refusal->has_record = error != 0;
+            refusal->record = i;
+        }
+    }
+    return error;
+}
+
+/* --- limits --- */
+
+/* Subtract what the batch displaces in a table. */
+static int measure_growth(struct publish *publish, const struct key_index *index, struct span batch)
+{
+    struct stream *stream = publish->stream;
+    uint64_t per_key = stream->spec.per_key != 0 ? stream->spec.per_key : UINT64_MAX;
+    struct key_index own __attribute__((cleanup(key_index_release))) = {0};
+    struct growth freed = {0};
+    bool only_deletes = true;
+    if (!index_batch(stream, &own, batch, 1, per_key)) {
+        return ERR_NO_MEMORY;
+    }
+    for (const struct key_record *record = key_index_at(&own, 0); record != NULL;
+         record = key_index_next(&own, record)) {
+        only_deletes = only_deletes && record->is_tombstone;
+        if (!record->is_newest) {
+            continue;
+        }
+        publish->held_for = find_in_flight(stream, record->hash);
+        if (publish->held_for != 0) {
+            return ERR_AGAIN;
+        }
+        const struct key_record *old = key_index_from(index, record->hash, 0);
+        uint64_t count = old != NULL ? key_index_newest(index, record->hash)->count : 0;
+        uint64_t stay =
+            key_index_from(&own, record->hash, 0)->replaces ? 0 : per_key - record->count;
+        for (; old != NULL && count > stay; count--, old = key_index_newer(index, old)) {
+            freed.records++;
+            freed.bytes += old->size;
+        }
+    }
+    publish->growth.records = own.kept - min_u64(own.kept, freed.records);
+    publish->growth.bytes = own.kept_bytes - min_u64(own.kept_bytes, freed.bytes);
+    if (only_deletes && publish->growth.records == 0) {
+        publish->growth.bytes = 0;
+    }
+    return 0;
+}
+
+/* The limit that the publish would exceed, together with those in flight; NULL: none. */
+static const char *find_limit(const struct publish *publish, struct growth kept)
+{
+    const struct stream *stream = publish->stream;
+    const struct stream_spec_view *spec = &stream->spec;
+    struct growth more = publish->growth;
+    if (!list_is_empty(&stream->publishes)) {
+        const struct publish *first = publish_of(stream->publishes.next);
+        const struct publish *last = publish_of(stream->publishes.previous);
+        more.records += last->grown.records - first->grown.records + first->growth.records;
+        more.bytes += last->grown.bytes - first->grown.bytes + first->growth.bytes;
+    }
+    if (spec->refuse_when_full && spec->max_records != 0 && publish->growth.records != 0 &&
+        kept.records + more.records > spec->max_records) {
+        return "max_records: the stream is full";
+    }
+    if (spec->refuse_when_full && spec->max_bytes != 0 && publish->growth.bytes != 0 &&
+        kept.bytes + more.bytes > spec->max_bytes) {
+        return "max_bytes: the stream is full";
+    }
+    return publish->growth.records != 0 && !table_has_room(stream, more.records) ? NO_KEY_MEMORY
+                                                                                 : NULL;
+}
+
+static bool has_limits(const struct stream *stream)
+{
+    return stream->spec.refuse_when_full &&
+           (stream->spec.max_records != 0 || stream->spec.max_bytes != 0);
+}
+
+static int check_limits(struct publish *publish, struct span batch, struct answer_error *refusal)
+{
+    struct stream *stream = publish->stream;
+    const struct key_index *index = NULL;
+    int error = stream->spec.table ? table_get(stream, &index) : 0;
+    if (error != 0) {
+        return error == ERR_OVERLOADED && !has_limits(stream) ? 0 : error;
+    }
+    struct growth kept = index != NULL ? (struct growth){index->kept, index->kept_bytes}
+                                       : (struct growth){removal_kept(stream, 0, UINT64_MAX),
+                                                         trim_live_bytes(stream)};
+    if (find_limit(publish, kept) == NULL) {
+        return 0;
+    }
+    if (index != NULL) {
+        error = measure_growth(publish, index, batch);
+    }
+    refusal->detail = error == 0 ? find_limit(publish, kept) : NULL;
+    if (refusal->detail != NULL && stream->next_proposed != stream->next_offset) {
+        publish->held_for = stream->next_proposed - 1; /* their growth may be smaller */
+        return ERR_AGAIN;
+    }
+    return refusal->detail != NULL ? ERR_QUOTA : error;
+}
+
+/* --- the decision --- */
+
+/* Do settings that are not applied yet concern the publish? */
+static bool waits_for_settings(const struct publish *publish)
+{
+    const struct stream *stream = publish->stream;
+    if (stream->wanted.size == 0) {
+        return false;
+    }
+    struct stream_spec_view wanted =
+        stream_spec_view(entry_config_view(buf_span(&stream->wanted)).spec);
+    return stream->spec.table || wanted.table || has_limits(stream) || wanted.refuse_when_full;
+}
+
+static bool may_wait_for_scan(const struct publish *publish)
+{
+    const struct stream *stream = publish->stream;
+    bool holds_others = !has_limits(stream) && !list_is_empty(&stream->held) &&
+                        !expect_is_by_key(&publish_of(stream->held.previous)->expect);
+    return loop_now_us(stream->logd->loop) - publish->arrived_us <
+           (holds_others ? SCAN_WAIT_SHORT_US : SCAN_WAIT_US);
+}
+
+int publish_admit(struct append *self, struct publish *publish, const struct screening *screening,
+                  struct answer_error *refusal)
+{
+    const struct stream *stream = publish->stream;
+    publish->held_for = 0;
+    publish->growth = (struct growth){screening->count, screening->batch.bytes.size};
+    if (waits_for_settings(publish) || table_holds_publishes(stream)) {
+        return ERR_AGAIN;
+    }
+    if (publish->needs_table && !stream->spec.table && publish->own == NULL) {
+        refusal->detail = "replaces and ttl_ms need a stream with the setting `table`";
+        return ERR_BAD_REQUEST;
+    }
+    int error = expect_is_by_key(&publish->expect) ? check_conditions(publish, refusal) : 0;
+    if (error == 0 && (stream->spec.table || has_limits(stream)) && publish->forwarded.index == 0) {
+        error = check_limits(publish, screening->batch.bytes, refusal);
+    }
+    if (error == ERR_OVERLOADED && may_wait_for_scan(publish)) {
+        if (!wheel_timer_is_running(&self->retry_timer)) {
+            loop_timer_start(self->logd->loop, &self->retry_timer, SCAN_POLL_MS);
+        }
+        return ERR_AGAIN;
+    }
+    if (refusal->detail == NULL) {
+        refusal->detail = error == ERR_OVERLOADED ? TABLE_IS_SCANNING
+                          : error == ERR_QUOTA    ? NO_KEY_MEMORY
+                                                  : NULL;
+    }
+    return error;
+}

@@ -1,0 +1,71 @@
+/* key_index: the kept records of a stream, by offset and by key. It stores only a hash of each key.
+ * A zeroed struct is empty. Pointers to records are valid until the next change. */
+#ifndef LOGD_STREAM_KEY_INDEX_H
+#define LOGD_STREAM_KEY_INDEX_H
+
+#include "common/wire/offset_set.h"
+
+enum { KEY_INDEX_RECORD_BYTES = 64 }; /* the usual memory for a record, with its spare room */
+
+struct key_hash {
+    uint32_t words[3];
+};
+/* The seeds must be random, so that nobody can choose keys that collide. */
+struct key_hash key_hash(const uint64_t seeds[2], struct span key);
+
+struct key_record {
+    uint64_t offset;
+    uint64_t expires_ms; /* 0: never */
+    struct key_hash hash;
+    uint32_t size;
+    bool has_key : 1;
+    bool is_tombstone : 1;
+    bool replaces : 1;
+    /* The index sets the rest: */
+    bool is_kept : 1;
+    bool is_newest : 1; /* of its key */
+    uint32_t count;     /* if it is the newest: the number of its key's records */
+    uint32_t older;     /* the records of a key form a ring */
+    uint32_t newer;
+};
+
+struct key_index {
+    uint64_t keys;
+    uint64_t kept;
+    uint64_t kept_bytes;
+    uint64_t expires_ms; /* no record expires earlier; 0: none ever does */
+    struct key_record *records;
+    uint32_t used; /* includes records that are no longer kept */
+    uint32_t capacity;
+    uint32_t *slots;     /* for each key, 1 + the position of its newest record */
+    uint64_t *blocks_ms; /* like expires_ms, for each block of records */
+};
+void key_index_release(struct key_index *self);
+uint64_t key_index_bytes(const struct key_index *self);
+
+/* Add a record with a higher offset than all others. Its key keeps `per_key` records (0: all). The
+ * others move to `displaced`, which may be NULL. Returns false if there is no memory. */
+bool key_index_put(struct key_index *self, const struct key_record *record, uint64_t per_key,
+                   struct offset_set *displaced);
+void key_index_remove(struct key_index *self, uint64_t first, uint64_t last);
+
+/* These return NULL if there is no such record. The first record from this offset on, and the one
+ * after a record: */
+const struct key_record *key_index_at(const struct key_index *self, uint64_t from);
+const struct key_record *key_index_next(const struct key_index *self, const struct key_record *of);
+/* The same among the records of one key: */
+const struct key_record *key_index_from(const struct key_index *self, struct key_hash hash,
+                                        uint64_t from);
+const struct key_record *key_index_newer(const struct key_index *self, const struct key_record *of);
+const struct key_record *key_index_older(const struct key_index *self, const struct key_record *of);
+const struct key_record *key_index_newest(const struct key_index *self, struct key_hash hash);
+
+/* The offset after the oldest records that together have at least this size. */
+uint64_t key_index_offset_after(const struct key_index *self, uint64_t bytes);
+
+/* Visit the expired records, lowest offset first, until `visit` returns false. */
+typedef bool key_index_visit_fn(void *ud, const struct key_record *record);
+void key_index_visit_expired(struct key_index *self, uint64_t now_ms, key_index_visit_fn *visit,
+                             void *ud);
+
+#endif

@@ -1,0 +1,488 @@
+/* Tables: displacing, conditions, expiry, limits and memory, also across changes of the leader. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/err.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/hot.h"
+#include "common/wire/pb.h"
+#include "logd/append/append.h"
+#include "logd/base/origin.h"
+#include "logd/stream/pick.h"
+#include "logd/stream/retention.h"
+#include "logd/stream/single_read.h"
+#include "logd/stream/table.h"
+#include "tests/lib/test.h"
+#include "tests/unit/logd/lead/talk.h"
+
+enum { HOUR_MS = 3600000 };
+
+static unsigned leader(void)
+{
+    return rig_log(RIG_STREAM)->leader;
+}
+
+static struct stream *led(void)
+{
+    return rig_stream(leader(), RIG_STREAM);
+}
+
+static void configure(struct stream_spec_view spec)
+{
+    LOCAL_BUF(bytes);
+    stream_spec_view_write(&bytes, &spec);
+    rig_configure(RIG_STREAM, led()->version + 1, buf_span(&bytes));
+    if (led()->next_proposed == 1) {
+        rig_settle();
+    }
+}
+#define STREAM(...) configure((struct stream_spec_view){__VA_ARGS__})
+#define TABLE(...)  STREAM(.table = true, __VA_ARGS__)
+
+/* Each word is a key. After it, "-" makes a tombstone, "!" sets `replaces`, "~" an expiry of an
+ * hour, and "=" an ID. */
+static struct slice batch_of(const char *text)
+{
+    LOCAL_BUF(batch);
+    while (*text != '\0') {
+        LOCAL_BUF(extras);
+        struct span key = span_make(text, strcspn(text, "-!~= "));
+        struct batch_record record = {.ttl_ms = HOUR_MS};
+        for (text += key.size; *text != '\0' && strchr("-!~= ", *text) != NULL; text++) {
+            record.is_null |= *text == '-';
+            record.replaces |= *text == '!';
+            record.has_ttl_ms |= *text == '~';
+            record.id = *text == '=' ? key : record.id;
+        }
+        batch_extras_append(&extras, &record);
+        batch_append(&batch, span_of(record.is_null ? "" : "abc"), record.id, key,
+                     buf_span(&extras));
+    }
+    struct payload *copy = payload_copy(buf_span(&batch));
+    return (struct slice){copy, payload_span(copy)};
+}
+
+static uint64_t put_to(uint64_t log_group, const char *text, struct span expect)
+{
+    LOCAL_BUF(meta);
+    struct slice batch CLOSED_BY(slice_release) = batch_of(text);
+    pb_append_bytes(&meta, LOG_PUBLISH__EXPECT, expect);
+    return rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, log_group, buf_span(&meta),
+                   &batch);
+}
+
+static uint64_t put(const char *text)
+{
+    return put_to(RIG_STREAM, text, span_of(""));
+}
+
+static uint64_t put_if(const char *text, uint64_t offset)
+{
+    LOCAL_BUF(expect);
+    pb_append_varint(&expect, EXPECT__KEY_OFFSET, offset);
+    return put_to(RIG_STREAM, text, buf_span(&expect));
+}
+
+/* The keys "k.FIRST" and so on. */
+static uint64_t put_many(unsigned first, unsigned count)
+{
+    LOCAL_BUF(text);
+    for (unsigned i = first; i < first + count; i++) {
+        buf_printf(&text, "k.%u ", i);
+    }
+    return put(buf_text(&text));
+}
+
+static uint64_t ends(uint64_t ticket, int error)
+{
+    while (talk_is_open(ticket)) {
+        rig_settle();
+    }
+    talk_expect(ticket, error);
+    return ticket;
+}
+
+static void is_wrong(uint64_t ticket, uint64_t right)
+{
+    struct error_view error =
+        error_view(buf_span(&rig.answers[ends(ticket, ERR_WRONG_OFFSET)].meta));
+    ck_assert(error.has_key_offset);
+    ck_assert_uint_eq(error.key_offset, right);
+}
+
+static void is_full(uint64_t ticket, const char *limit)
+{
+    struct span detail = error_view(buf_span(&rig.answers[ends(ticket, ERR_QUOTA)].meta)).detail;
+    ck_assert_mem_eq(detail.data, limit, strlen(limit));
+}
+
+static uint64_t ask_read(struct read_view read)
+{
+    LOCAL_BUF(meta);
+    read_view_write(&meta, &read);
+    return rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_READ, RIG_STREAM, buf_span(&meta), NULL);
+}
+#define READ(...) ask_read((struct read_view){__VA_ARGS__})
+#define GET(name) READ(.key = span_of(name), .last_per_key = true)
+#define ALL       READ(.filter = span_of("#"))
+
+static const char *offsets_of(uint64_t ticket)
+{
+    static char text[1024];
+    struct hot_delivery page;
+    struct hot_range run;
+    LOCAL_BUF(out);
+    ck_assert_int_eq(hot_read_ok_read(buf_span(&rig.answers[ends(ticket, 0)].meta), &page), 0);
+    for (struct hot_runs runs = hot_runs_of(&page); hot_runs_next(&runs, &run);) {
+        for (; run.first <= run.last; run.first++) {
+            buf_printf(&out, "%s%" PRIu64, out.size != 0 ? " " : "", run.first);
+        }
+    }
+    (void) snprintf(text, sizeof(text), "%s", buf_text(&out));
+    return text;
+}
+#define FINDS(ticket, text) ck_assert_str_eq(offsets_of(ticket), text)
+
+static uint64_t remove_one(uint64_t offset)
+{
+    LOCAL_BUF(meta);
+    size_t range = pb_begin(&meta, REMOVE__RANGES);
+    VIEW_WRITE(&meta, offset_range, .first = offset, .last = offset);
+    pb_end(&meta, range);
+    return rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_REMOVE, RIG_STREAM, buf_span(&meta), NULL);
+}
+
+/* What is in flight is committed, and nothing else is logged. The new leader has not scanned. */
+static void fail_over(void)
+{
+    unsigned next = (leader() + 1) % RIG_NODES;
+    rig_step_down(RIG_STREAM, rig_open_count(RIG_STREAM), true);
+    rig_elect(RIG_STREAM, next);
+}
+
+static void pass_ms(uint64_t ms)
+{
+    rig_wait_ms(ms);
+    rig_flush(RIG_STREAM);
+    logd_mark_dirty(led()->logd, led()); /* its timer follows another clock */
+    rig_flush(RIG_STREAM);
+}
+
+static void await_removal(uint64_t offset)
+{
+    while (!offset_set_has(removal_hidden(led()), offset)) {
+        rig_settle();
+    }
+}
+
+TEST(table_keeps_the_newest_records_of_each_key)
+{
+    TABLE(.per_key = 2);
+    ends(put("a b a a c c c!"), 0);
+    FINDS(ALL, "2 3 4 7");
+    FINDS(READ(.filter = span_of("a")), "3 4");
+    FINDS(READ(.key = span_of("a"), .max_bytes = 1), "3");
+    FINDS(READ(.last_per_key = true), "2 4 7");
+    FINDS(GET("d"), "");
+    ck_assert_uint_eq(talk_number(GET("a"), READ_OK__TABLE), 1);
+    ck_assert_uint_eq(talk_number(READ(.count_matches = true), READ_OK__MATCHES), 4);
+    uint64_t count = READ(.count_matches = true, .filter = span_of("a,c"), .last_per_key = true);
+    ck_assert_uint_eq(talk_number(count, READ_OK__MATCHES), 2);
+    ck_assert_uint_eq(talk_number(count, READ_OK__BASE_OFFSET), 4);
+    ends(talk_purge(leader(), 4), 0);
+    ck_assert_uint_eq(table_peek(led())->keys, 2);
+    TABLE(.per_key = 1);
+    ends(put("a"), 0);
+    FINDS(ALL, "7 8");
+}
+
+TEST(table_answers_only_after_the_scan_of_a_new_leader)
+{
+    TABLE(.per_key = 1);
+    put("a a");
+    fail_over();
+    table_drop(led());
+    put("b");
+    ck_assert_uint_eq(led()->next_proposed, 4);
+    uint64_t plain = READ(.max_records = 1);
+    uint64_t get = GET("a");
+    is_wrong(put_if("a", 0), 2);
+    FINDS(plain, "2");
+    FINDS(get, "2");
+}
+
+static void check_conditions(void)
+{
+    uint64_t first = put_if("a", 0);
+    uint64_t other = put_if("b=", 0);
+    ck_assert_uint_eq(led()->next_proposed, 3); /* different keys do not wait for each other */
+    is_wrong(put_if("a", 0), 1);
+    ends(first, 0);
+    ends(other, 0);
+    ends(put_if("b=", 0), 0); /* a duplicate */
+    is_wrong(put_if("c", 1), 0);
+    ends(put_if("a-", 1), 0);
+    ends(put_if("a-", 3), 0);
+    ends(put_if("a", 0), 0);
+    remove_one(2);
+    rig_flush(RIG_STREAM);
+    is_wrong(put_if("b", 2), 0);
+    LOCAL_BUF(each);
+    pb_append_varint(&each, EXPECT__KEY_OFFSETS, 0);
+    pb_append_varint(&each, EXPECT__KEY_OFFSETS, 5);
+    ends(put_to(RIG_STREAM, "c a", buf_span(&each)), 0);
+    is_wrong(put_to(RIG_STREAM, "d a", buf_span(&each)), 7);
+    ck_assert_uint_eq(talk_number(rig.last_ticket, ERROR__RECORD), 1);
+    ends(put_to(RIG_STREAM, "d", buf_span(&each)), ERR_BAD_REQUEST);
+    talk_purge(leader(), 8);
+    is_wrong(put_if("a", 7), 0);
+}
+
+TEST(table_conditions_wait_for_what_is_in_flight)
+{
+    TABLE(.per_key = 1, WITH_MESSAGE(dedup, dedup_spec, .mode = 1, .window_ms = HOUR_MS));
+    check_conditions();
+}
+
+TEST(table_conditions_also_work_in_other_streams)
+{
+    STREAM(WITH_MESSAGE(dedup, dedup_spec, .mode = 1, .window_ms = HOUR_MS));
+    check_conditions();
+    ends(put("a!"), ERR_BAD_REQUEST);
+    ends(put("a~"), ERR_BAD_REQUEST);
+    ends(put("a a a"), 0);
+    ends(remove_one(10), 0);
+    FINDS(READ(.last_per_key = true), "9");
+    removal_hide(led(), 9, 9);
+    is_wrong(put_if("a", 9), 8);
+}
+
+TEST(table_removal_never_brings_displaced_records_back)
+{
+    TABLE(.per_key = 2);
+    ends(put("a a"), 0);
+    put("a");
+    ends(remove_one(2), 0);
+    fail_over();
+    FINDS(ALL, "3");
+}
+
+TEST(table_settings_never_bring_displaced_records_back)
+{
+    TABLE(.per_key = 1);
+    put("a a");
+    TABLE(.per_key = 5);
+    ends(put("a"), 0);
+    fail_over();
+    FINDS(ALL, "2 3");
+}
+
+TEST(table_gives_each_record_to_consumers_that_wait)
+{
+    TABLE(.per_key = 1);
+    ends(talk_attach(leader(), 1, TALK_GROUP, span_of("")), 0);
+    uint64_t watch = READ(.filter = span_of("a"), .wait_ms = 60000);
+    uint64_t other = READ(.key = span_of("c"), .wait_ms = 60000);
+    ends(put("b"), 0);
+    rig_settle();
+    ck_assert(list_is_empty(&led()->readers)); /* they cost nothing */
+    put("a b a");
+    rig_commit(RIG_STREAM, rig_open_count(RIG_STREAM));
+    rig_apply(leader(), RIG_STREAM, UINT64_MAX);
+    FINDS(ALL, "3 4");
+    FINDS(watch, "2 4");
+    ck_assert(rig.deliveries[1].first == 2 && rig.deliveries[1].last == 4);
+    fail_over();
+    talk_expect(other, ERR_NOT_LEADER);
+}
+
+TEST(table_expiry_of_a_tombstone_takes_the_older_records)
+{
+    TABLE(.per_key = 5);
+    ends(put("a a-~ b~ c"), 0);
+    pass_ms(HOUR_MS - 1000);
+    rig_settle();
+    FINDS(ALL, "1 2 3 4");
+    fail_over();
+    pass_ms(2000);
+    await_removal(2);
+    FINDS(ALL, "4");
+}
+
+TEST(table_expiry_writes_tombstones_but_spares_a_renewed_key)
+{
+    TABLE(.per_key = 1, .max_age_ms = HOUR_MS, .tombstone_ms = 1000);
+    ends(put("a b"), 0);
+    pass_ms(HOUR_MS - 1000);
+    put_if("b", 2);
+    pass_ms(2000);
+    await_removal(1);
+    FINDS(ALL, "3 4");
+    FINDS(GET("a"), "4");
+    pass_ms(2000);
+    await_removal(4);
+    FINDS(ALL, "3");
+    ck_assert_uint_eq(led()->first_offset, 1);
+}
+
+TEST(table_with_damage_refuses_conditions_until_the_repair)
+{
+    TABLE(.per_key = 5);
+    put("a");
+    ends(put("a-~ b"), 0);
+    tail_drop(led()->logd->tail, &led()->tail);
+    led()->corrupt = ranges_new();
+    ranges_set(led()->corrupt, 1, 1, CORRUPT_LOST);
+    table_drop(led());
+    ends(put_if("b", 3), ERR_CORRUPT);
+    ends(GET("c"), ERR_CORRUPT);
+    FINDS(GET("b"), "3");
+    ck_assert_int_eq(table_prepare_removal(led(), true), ERR_CORRUPT);
+    pass_ms(HOUR_MS + 1000);
+    rig_settle();
+    ranges_destroy(&led()->corrupt);
+    ends(put_if("b", 3), 0);
+    await_removal(2);
+    FINDS(ALL, "3 4");
+}
+
+static void output_done(void *ud, int error, const uint64_t *offsets, uint32_t count)
+{
+    (void) offsets;
+    (void) count;
+    *(int *) ud = error;
+}
+
+TEST(table_that_is_full_takes_only_what_does_not_enlarge_it)
+{
+    TABLE(.per_key = 1, .refuse_when_full = true, .max_records = 2);
+    put("a a b");
+    is_full(put("c"), "max_records:");
+    is_full(put("a a c"), "max_records:");
+    is_full(put("c-"), "max_records:");
+    put("a");
+    put("b");
+    ck_assert_uint_eq(led()->next_proposed, 6);
+    TABLE(.per_key = 1, .refuse_when_full = true, .max_bytes = 1);
+    is_full(put("a~"), "max_bytes:");
+    ends(put("a-~!"), 0);
+    int error = 1;
+    struct slice batch CLOSED_BY(slice_release) = batch_of("b c");
+    append_outputs(led()->logd->append, led(), &(struct forwarded){{{1}}, 1}, 1, &batch,
+                   output_done, &error);
+    rig_settle();
+    ck_assert_int_eq(error, 0);
+    FINDS(ALL, "6 7 8");
+    STREAM(.refuse_when_full = true, .max_records = 4);
+    uint64_t last = put("a");
+    is_full(put("a"), "max_records:");
+    ends(last, 0);
+    STREAM(.refuse_when_full = true, .max_bytes = 60);
+    ends(put("a"), 0);
+    is_full(put("a"), "max_bytes:");
+}
+
+TEST(table_limits_count_only_kept_records)
+{
+    TABLE(.per_key = 1, .max_bytes = 30, .max_records = 4);
+    put("a b b b b b b");
+    fail_over();
+    table_drop(led());
+    retention_look(led());
+    ends(put("c"), 0);
+    retention_look(led());
+    rig_settle();
+    FINDS(ALL, "1 7 8");
+    ends(put("d"), 0);
+    retention_look(led());
+    rig_settle();
+    FINDS(ALL, "7 8 9");
+}
+
+TEST(table_memory_is_limited_and_shared_between_namespaces)
+{
+    TABLE(.per_key = 1);
+    uint64_t full;
+    rig.node[0].logd->options.keys_bytes = UINT64_C(100) * KEY_INDEX_RECORD_BYTES;
+    rig.node[1].logd->options.keys_bytes = UINT64_C(40) * KEY_INDEX_RECORD_BYTES;
+    ends(put_many(1, 100), 0);
+    is_full(put("a"), "memory.keys:");
+    ends(put("k.1 k.2-"), 0);
+    LOCAL_BUF(config);
+    VIEW_WRITE(&config, entry_config, .name = span_of("games/scores"), .version = 2,
+               WITH_MESSAGE(spec, stream_spec, .table = true));
+    stream_want_config(rig_stream(0, RIG_DEAD), buf_span(&config));
+    ends(put_to(RIG_DEAD, "a b", span_of("")), 0);
+    ck_assert(tables_count_full(led()->logd->tables, &full) == 1 && full == RIG_STREAM);
+    fail_over();
+    ends(GET("k.1"), ERR_QUOTA);
+    is_full(put("a"), "memory.keys:");
+    FINDS(READ(.key = span_of("k.50")), "50");
+    ends(talk_purge(leader(), 50), 0);
+    FINDS(GET("k.1"), "101");
+}
+
+TEST(table_reads_an_extent_only_once_for_all_its_records)
+{
+    TABLE(.per_key = 1);
+    struct logd *logd = led()->logd;
+    for (unsigned i = 1; i <= 100; i++) {
+        put_many(i, 1);
+    }
+    ends(put_many(101, 2000), 0);
+    tail_drop(logd->tail, &led()->tail);
+    uint64_t reads = *logd->count.cold_reads;
+    for (uint64_t offset = 1, last; offset <= 2100; offset++) {
+        struct stream_page page;
+        LOCAL_BUF(key);
+        buf_printf(&key, "k.%" PRIu64, offset);
+        ck_assert_int_eq(single_read(led(), offset, &page, &last), 0);
+        struct page_walk walk = page_walk_begin(&page);
+        ck_assert(page_walk_next(&walk) && span_equal(walk.key, buf_span(&key)) && walk.ts_us != 0);
+        stream_page_release(&page);
+    }
+    ck_assert_uint_eq(*logd->count.cold_reads, reads + 1);
+}
+
+enum { MODEL_KEYS = 150, MODEL_RECORDS = 4000 };
+
+/* `keys` has the key at each offset; 0: it is not kept. */
+static void compare_key(const struct key_index *index, const uint8_t *keys, uint8_t key,
+                        uint64_t from)
+{
+    const struct key_record *record =
+        key_index_from(index, key_hash((uint64_t[]){1, 2}, span_make(&key, 1)), from);
+    for (uint64_t offset = from; offset < MODEL_RECORDS; offset++) {
+        if (keys[offset] == key) {
+            ck_assert(record != NULL && record->offset == offset);
+            record = key_index_newer(index, record);
+        }
+    }
+    ck_assert_ptr_null(record);
+}
+
+TEST(table_index_agrees_with_a_plain_list)
+{
+    struct key_index index CLOSED_BY(key_index_release) = {0};
+    uint8_t keys[MODEL_RECORDS] = {0};
+    for (uint64_t offset = 1; offset < MODEL_RECORDS; offset++) {
+        uint64_t dice = hash_bytes(span_make(&offset, sizeof(offset)), 7);
+        uint8_t key = keys[offset] = (uint8_t) (1 + dice % MODEL_KEYS);
+        struct key_record record = {.offset = offset,
+                                    .has_key = true,
+                                    .replaces = dice % 7 == 0,
+                                    .hash = key_hash((uint64_t[]){1, 2}, span_make(&key, 1))};
+        ck_assert(key_index_put(&index, &record, 3, NULL));
+        for (uint64_t at = offset, count = 0; at > 0; at--) {
+            keys[at] = keys[at] == key && ++count > (record.replaces ? 1 : 3) ? 0 : keys[at];
+        }
+        uint64_t last = offset - (dice >> 32) % 400 % offset;
+        uint64_t first = offset % 500 == 0 ? 0 : last;
+        key_index_remove(&index, first, last);
+        memset(keys + first, 0, last - first + 1);
+        compare_key(&index, keys, key, 0);
+        compare_key(&index, keys, (uint8_t) (1 + offset % MODEL_KEYS), last);
+    }
+}
