@@ -196,6 +196,9 @@ struct rg_message {
  * not even an empty one. *event_ms is read when the message is published. They need level 3. */
 struct rg_header rg_with_event_ms(const uint64_t *event_ms);
 struct rg_header rg_with_null(void);
+/* For tables: it expires after *ttl_ms (0: never); it displaces all older records of its key. */
+struct rg_header rg_with_ttl_ms(const uint64_t *ttl_ms);
+struct rg_header rg_with_replaces(void);
 
 /* Publish one payload and wait until it is durable. `ret_offset` may be NULL. */
 int rg_publish(struct rg_client *client, const char *stream, const void *payload, size_t size,
@@ -296,9 +299,11 @@ struct rg_record {
 
 /* Iterate over the headers: start with *cursor = 0. Returns false after the last one. */
 bool rg_record_header(const struct rg_record *record, size_t *cursor, struct rg_header *ret_header);
-/* See rg_with_event_ms and rg_with_null. The first returns false if the record has no such time. */
+/* What rg_with_... has set; false if it has not. In a table, a null record is a tombstone. */
 bool rg_record_event_ms(const struct rg_record *record, uint64_t *ret_event_ms);
+bool rg_record_ttl_ms(const struct rg_record *record, uint64_t *ret_ttl_ms);
 bool rg_record_is_null(const struct rg_record *record);
+bool rg_record_replaces(const struct rg_record *record);
 
 enum rg_start_at {
     RG_START_DEFAULT,
@@ -332,22 +337,36 @@ int rg_reader_open_with(struct rg_client *client, const char *stream, struct rg_
  * After any other error the next call tries again, also after RG_ERR_STREAM_DELETED: it may have
  * been undeleted. Returns RG_ERR_USAGE inside a callback. */
 int rg_reader_next(struct rg_reader *reader, uint32_t timeout_ms, struct rg_record *ret_record);
-/* The offset of the next record, and the end of the stream as far as the reader knows. With
- * options, the offset also rises while nothing comes: all is read when it has reached the end. */
+/* The offset of the next record, and the end of the stream as far as the reader knows. The offset
+ * also rises over removed and filtered records: all is read when it has reached the end. */
 uint64_t rg_reader_offset(const struct rg_reader *reader);
 uint64_t rg_reader_end(const struct rg_reader *reader);
+/* Has the reader been at the end once? With last_per_key, it has then returned every key. */
+bool rg_reader_caught_up(const struct rg_reader *reader);
 /* The ID of the stream: 16 bytes, valid as long as the reader. NULL: unknown, because the first
  * read found damaged data. If you save an offset, save the ID, too, and compare it before you
  * continue there: the name may belong to another stream by then. */
 const uint8_t *rg_reader_stream_id(const struct rg_reader *reader);
 void rg_reader_close(struct rg_reader **reader);
 
-/* Get the newest record with this key. If the stream has none, returns RG_OK and sets *ret_record
- * to NULL. RG_ERR_CORRUPT: a newer one may be among damaged records. RG_ERR_OVERLOADED: the server
+/* Get the newest record with this key. None, or a tombstone in a table: RG_OK, and *ret_record
+ * is NULL. RG_ERR_CORRUPT: a newer one may be among damaged records. RG_ERR_OVERLOADED: the server
  * is still collecting the stream's keys. RG_ERR_QUOTA: they do not fit into its memory. */
 int rg_get(struct rg_client *client, const char *stream, struct rg_bytes key,
            struct rg_record **ret_record);
 void rg_record_free(struct rg_record **record);
+
+#define RG_ABSENT UINT64_MAX
+struct rg_put_options { /* zeroed or NULL: no condition, and the table's default expiry */
+    uint64_t if_offset; /* the key's newest record must have this offset; RG_ABSENT: no value */
+    uint64_t ttl_ms;    /* it expires, and displaces the key's history at once; RG_ZERO: never */
+};
+/* Set the value of message->key, or delete a key with a tombstone (docs/use/tables.md). Results as
+ * of a publish. With RG_ERR_WRONG_OFFSET, *ret_offset (may be NULL) is the right if_offset. */
+int rg_put(struct rg_client *client, const char *stream, const struct rg_message *message,
+           const struct rg_put_options *options, uint64_t *ret_offset);
+int rg_delete(struct rg_client *client, const char *stream, struct rg_bytes key,
+              const struct rg_put_options *options, uint64_t *ret_offset);
 
 /* --- consuming in groups --- */
 struct rg_consumer;
@@ -783,6 +802,14 @@ struct rg_stream_texts {
 int rg_stream_ensure_with(struct rg_client *client, const char *stream,
                           const struct rg_stream_spec *spec, const struct rg_stream_texts *texts,
                           enum rg_ensure_result *ret_result);
+/* More fields, of level 4. With table = RG_YES, per_key defaults to 1, tombstone_ms to a day. */
+struct rg_stream_keys {
+    enum rg_choice table, refuse_when_full, remove_acked;
+    uint64_t per_key, tombstone_ms, compact_after_ms;
+};
+int rg_stream_ensure_keys(struct rg_client *client, const char *stream,
+                          const struct rg_stream_spec *spec, const struct rg_stream_texts *texts,
+                          const struct rg_stream_keys *keys, enum rg_ensure_result *ret_result);
 /* Get the texts of a group, or with NULL those of the stream. None of them is NULL. */
 struct rg_texts {
     char *subjects, *labels;
@@ -968,6 +995,12 @@ struct rg_stream_info {
 };
 int rg_stream_describe(struct rg_client *client, const char *stream,
                        struct rg_stream_info *ret_info);
+struct rg_stream_counts {
+    uint64_t records, removed; /* kept and removed records from first_offset on */
+    uint64_t keys, keys_bytes; /* of a table, with tombstones; 0 while its leader scans it */
+};
+int rg_stream_count(struct rg_client *client, const char *stream, struct rg_stream_info *ret_info,
+                    struct rg_stream_counts *ret_counts); /* like rg_stream_describe */
 /* Delete a stream; its name is free at once. Records, groups and positions stay for delete_grace_ms
  * (24 h). During this time the old name answers RG_ERR_STREAM_DELETED, and rg_stream_undelete
  * restores everything, unless another stream has got the name (RG_ERR_STREAM_CHANGED).
@@ -1026,6 +1059,16 @@ struct rg_purged {
 };
 int rg_stream_purge(struct rg_client *client, const char *stream, const struct rg_purge *what,
                     struct rg_purged *ret_purged); /* ret_purged may be NULL */
+/* Remove the offsets first..last, the records of a key, or those whose keys match a filter. Their
+ * bytes are not erased. *ret_removed (may be NULL) is also set after an error. */
+struct rg_remove {
+    uint64_t first, last; /* last 0: only `first` */
+    struct rg_bytes key;
+    const char *filter;
+    uint64_t before, keep; /* with a key or filter: as in rg_purge */
+};
+int rg_stream_remove(struct rg_client *client, const char *stream, const struct rg_remove *what,
+                     uint64_t *ret_removed);
 
 struct rg_exchange_spec { /* a zeroed field keeps the stored value */
     uint64_t version;     /* 0 means 1 */

@@ -201,6 +201,11 @@ int options_refuse(const char *word)
 static int take_value(const struct option_spec *spec, const char *value, int argc, char **argv,
                       int *at)
 {
+    bool flag = false;
+    if (value == NULL && strcmp(spec->value_name, "[BOOL]") == 0 &&
+        (*at + 1 >= argc || str_to_bool(span_of(argv[*at + 1]), &flag) != 0)) {
+        value = "true";
+    }
     if (value == NULL && *at + 1 >= argc) {
         return ctl_usage("--%s needs a value (%s)", spec->name, spec->value_name);
     }

@@ -30,7 +30,7 @@ struct option_spec {
     char letter;      /* the short option, such as 'n', or 0 */
     enum option_type type;
     void *target;           /* holds the default, and keeps it if the option is not given */
-    const char *value_name; /* for --help: "N"; NULL for flags */
+    const char *value_name; /* for --help: "N"; NULL for flags; "[BOOL]": true if left out */
     const char *help;
 };
 

@@ -14,8 +14,8 @@
 /* These commands are listed first. A new one need not be added. */
 static const char first_commands[] =
     "up down status top doctor debug cluster node store restore cert user namespace quota login "
-    "auth stream pub read get consume pipe group push dlq dedup events es req reply bench explain "
-    "fsck inspect help completion";
+    "auth stream pub read get put del keys consume pipe group push dlq dedup events es "
+    "req reply bench explain fsck inspect help completion";
 
 /* Word 1 of a usage is the command, and word 2 may be a verb. */
 static struct span word_of(const struct command *row, int index)

@@ -1,6 +1,8 @@
-/* read, get: print the records of a stream in order, without a group, or the last one of a key. */
+/* read, keys, get: print the records of a stream without a group, its keys, or a key's value. */
 #include "common/base/err.h"
+#include "common/base/hash.h"
 #include "common/base/key_filter.h"
+#include "common/base/mem.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/records/format.h"
@@ -9,7 +11,8 @@
 #define FORMAT_OPTION(target)                                                                      \
     {                                                                                              \
         "format", 'f', OPTION_TEXT, (target), "TEXT",                                              \
-            "%o offset %p payload %t time %k key %i id %h headers %s size; default '%p\\n'"        \
+            "%o offset %p payload %t time %k key %i id %h headers %s size %d put or del; "         \
+            "default '%p\\n'"                                                                      \
     }
 
 static const char *given_from = "first";
@@ -29,6 +32,19 @@ static const struct option_spec read_specs[] = {
      "only the newest record of each key"},
     FORMAT_OPTION(&given_format),
 };
+
+static struct hash *listed; /* the keys that `keys` has printed; NULL in other commands */
+
+/* A key that changes during the read comes again. */
+static bool is_new_key(const struct rg_record *record)
+{
+    if (rg_record_is_null(record) ||
+        hash_get(listed, span_make(record->key.data, record->key.size)) != NULL) {
+        return false;
+    }
+    void *key = mem_copy(record->key.data, record->key.size);
+    return hash_put(listed, span_make(key, record->key.size), key) == NULL;
+}
 
 static int cmd_read(struct ctl *ctl)
 {
@@ -64,11 +80,20 @@ static int cmd_read(struct ctl *ctl)
                                 .json = ctl->format == OUTPUT_JSON,
                                 .count = given_count,
                                 .follow = given_follow,
+                                .wants = listed != NULL ? is_new_key : NULL,
                                 .is_selective = given_key != NULL || given_options.filter != NULL ||
                                                 given_options.last_per_key};
     result = printing_run(&printing, ctl, reader);
     rg_reader_close(&reader);
     return result;
+}
+
+static int cmd_keys(struct ctl *ctl)
+{
+    listed = hash_new(); /* it ends with the process */
+    given_options = (struct rg_read_options){.filter = ctl->arguments[1], .last_per_key = true};
+    given_format = "%k\\n";
+    return cmd_read(ctl);
 }
 
 static const struct option_spec get_specs[] = {FORMAT_OPTION(&given_format)};
@@ -115,8 +140,14 @@ const struct command read_commands[] = {
      .run = cmd_read},
     {.usage = "adminctl get STREAM KEY [--format TEXT]",
      .summary = "print the newest record of a key",
-     .help = "Print the newest record with this key. Exit code 3 if the stream has none.",
+     .help = "Print the newest record with this key. Exit code 3 if the stream has none, or if "
+             "the key was deleted from a table.",
      OPTIONS(get_specs),
      .run = cmd_get},
+    {.usage = "adminctl keys STREAM [FILTER]",
+     .summary = "list the keys that have a value",
+     .help = "Print each key that has a value, in the order of their last changes. FILTER is like "
+             "'eu.*.paid,us.#'.\nWith -o json: their records, one object a line.",
+     .run = cmd_keys},
     {0},
 };

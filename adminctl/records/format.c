@@ -28,7 +28,7 @@ static const char *check(const char *format, const char *directives, const char 
 
 const char *format_check(const char *format)
 {
-    return check(format, "optikahse%", "% must be followed by one of o p t i k a h s e %");
+    return check(format, "optikahsed%", "% must be followed by one of o p t i k a h s e d %");
 }
 
 const char *format_check_delivery(const char *format)
@@ -82,6 +82,9 @@ static void append_of_record(struct buf *out, char directive, const struct rg_re
         break;
     case 'a':
         buf_printf(out, "%" PRIu32, record->attempt);
+        break;
+    case 'd':
+        buf_append_text(out, rg_record_is_null(record) ? "del" : "put");
         break;
     case 'e':
         buf_printf(out, "%" PRIu64, record->epoch);

@@ -64,7 +64,8 @@ int printing_run(struct printing *self, struct ctl *ctl, struct rg_reader *reade
     self->next = rg_reader_offset(reader);
     for (uint64_t seen = 0; seen < self->count && !self->is_over && !message_is_stopped();) {
         struct rg_record record;
-        if (self->to != 0 && rg_reader_offset(reader) >= self->to) {
+        if ((self->to != 0 && rg_reader_offset(reader) >= self->to) ||
+            (self->is_selective && !self->follow && rg_reader_caught_up(reader))) {
             break;
         }
         int result = rg_reader_next(reader, 0, &record);
@@ -81,7 +82,7 @@ int printing_run(struct printing *self, struct ctl *ctl, struct rg_reader *reade
             if (self->follow) {
                 continue;
             }
-            if (!is_at_end(reader)) {
+            if (!is_at_end(reader) && !rg_reader_caught_up(reader)) {
                 exit_code = ctl_refuse(ERR_TIMEOUT,
                                        "nothing came for %u ms: the records from offset %" PRIu64
                                        " on are not printed. Try again later",
@@ -101,8 +102,10 @@ int printing_run(struct printing *self, struct ctl *ctl, struct rg_reader *reade
         if (self->to != 0 && record.offset >= self->to) {
             break;
         }
-        seen++;
-        print_record(self, &record);
+        if (self->wants == NULL || self->wants(&record)) {
+            seen++;
+            print_record(self, &record);
+        }
     }
     print_flush(self, rg_reader_offset(reader));
     buf_release(&self->out);

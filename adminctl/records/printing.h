@@ -15,6 +15,7 @@ struct printing {
     uint64_t to;       /* stop before this offset; 0: at the end of the stream */
     bool follow;       /* never stop at the end */
     bool is_selective; /* the reader leaves records out */
+    bool (*wants)(const struct rg_record *record); /* NULL: all */
 
     /* The first offset that was not written, after errors, too; 0: unknown. */
     uint64_t next;

@@ -30,6 +30,13 @@ const char *record_json_read(uint8_t *line, size_t size, struct record_room *roo
     if (record.extras.is_null) {
         headers[record.header_count++] = rg_with_null();
     }
+    room->ttl_ms = record.extras.ttl_ms;
+    if (record.extras.has_ttl_ms) {
+        headers[record.header_count++] = rg_with_ttl_ms(&room->ttl_ms);
+    }
+    if (record.extras.replaces) {
+        headers[record.header_count++] = rg_with_replaces();
+    }
     *ret_message = (struct rg_message){.payload = to_bytes(record.payload),
                                        .id = to_bytes(record.id),
                                        .key = to_bytes(record.key),

@@ -11,8 +11,9 @@
 
 /* What a message points to, apart from its line. */
 struct record_room {
-    struct rg_header headers[RECORD_JSON_HEADERS_MAX + 2]; /* with event_ms and is_null */
+    struct rg_header headers[RECORD_JSON_HEADERS_MAX + 4]; /* with those of rg_with_... */
     uint64_t event_ms;
+    uint64_t ttl_ms;
 };
 
 /* Like record_json_parse, for a message of the library. */

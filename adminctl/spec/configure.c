@@ -6,6 +6,7 @@
 #include "common/show/fields.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
+#include "common/wire/table_spec.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
@@ -159,6 +160,9 @@ static int ensure_one(struct ctl *ctl)
         .group_spec = is_group ? (Railgun__GroupSpec *) spec : NULL,
     };
     int result = configure_fill(is_group, spec);
+    if (!is_group) {
+        table_spec_complete(request.stream);
+    }
     result = result == 0 && is_group ? configure_start(given_from, request.group_spec) : result;
     if (result == 0) {
         result = given_dry_run ? configure_plan(ctl, &request) : ensure_ask(ctl, &object, &request);
@@ -209,7 +213,9 @@ const struct command configure_commands[] = {
      .help =
          "Create a stream, or check its configuration. Only the given options are compared. It is "
          "safe to repeat.\nExit code 4 if the stream exists with another configuration; the "
-         "differences are shown.\n\nadminctl stream ensure -f FILE [--dry-run] "
+         "differences are shown.\nWith --table, the defaults are --per-key 1 and --tombstone-age "
+         "1d."
+         "\n\nadminctl stream ensure -f FILE [--dry-run] "
          "[--allow-data-loss]\nCreate streams with their groups, and exchanges, from a file (see "
          "etc/streams.conf). If any part is refused, nothing is changed, and the exit code is 4.",
      .arguments = {0, 1},

@@ -13,6 +13,7 @@
 #include "common/run/conf_text.h"
 #include "common/show/fields.h"
 #include "common/wire/scan.h"
+#include "common/wire/table_spec.h"
 
 #include "adminctl/base/node_conf.h"
 
@@ -192,6 +193,9 @@ static int object_take(struct planfile *self, const config_setting_t *from, Rail
     object->version = version;
     object->spec = setting_new(spec_type(kind));
     error = fields_put(object->spec, NULL, from, problem);
+    if (kind == RAILGUN__KIND__KIND_STREAM) {
+        table_spec_complete((Railgun__StreamSpec *) object->spec);
+    }
     if (error == 0 && groups != NULL) {
         error = list_take(self, groups, RAILGUN__KIND__KIND_GROUP, name, problem);
     }

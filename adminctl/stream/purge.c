@@ -1,7 +1,9 @@
-/* stream purge: removes records for good. */
+/* stream purge, stream remove: remove records for good. */
+#include <inttypes.h>
 #include <string.h>
 
 #include "adminctl/base/command.h"
+#include "adminctl/records/message.h"
 
 static uint64_t given_before = UINT64_MAX;
 static uint64_t given_keep = UINT64_MAX;
@@ -48,6 +50,53 @@ static int stream_purge(struct ctl *ctl)
     return report_end(&out);
 }
 
+static const char *given_offsets;
+static const char *given_key;
+static const char *given_filter;
+static const struct option_spec stream_remove_specs[] = {
+    {"offsets", 0, OPTION_TEXT, &given_offsets, "RANGE", "remove these offsets: 7 or 7-9"},
+    {"key", 'k', OPTION_TEXT, &given_key, "KEY", "remove the records with exactly this key"},
+    {"filter", 0, OPTION_TEXT, &given_filter, "MATCHERS",
+     "remove the records whose keys match, as in 'eu.*.paid,us.#'"},
+    {"before", 0, OPTION_NUMBER, &given_before, "OFFSET",
+     "with a key or filter: only records before this offset"},
+    {"keep", 0, OPTION_NUMBER, &given_keep, "N", "with a key or filter: keep the newest N matches"},
+};
+
+static int stream_remove(struct ctl *ctl)
+{
+    struct rg_remove what = {.key = message_bytes(given_key),
+                             .filter = given_filter,
+                             .before = given_before != UINT64_MAX ? given_before : 0,
+                             .keep = given_keep != UINT64_MAX ? given_keep : 0};
+    uint64_t removed = 0;
+    if ((given_offsets != NULL) + (given_key != NULL) + (given_filter != NULL) != 1) {
+        return ctl_usage("stream remove: give one of --offsets, --key and --filter");
+    }
+    if (given_offsets != NULL && ctl_range_parse(given_offsets, &what.first, &what.last) != 0) {
+        return ctl_usage("stream remove: --offsets is like 7 or 7-9, not '%s'", given_offsets);
+    }
+    if (given_before == 0) {
+        return ctl_usage("stream remove: --before is a number from 1");
+    }
+    int result = ctl_connect(ctl);
+    if (result != 0) {
+        return result;
+    }
+    result = rg_stream_remove(ctl->client, ctl->arguments[0], &what, &removed);
+    if (result < 0) {
+        if (removed != 0) {
+            ctl_note("%" PRIu64 " records were removed before the error", removed);
+        }
+        return CTL_FAIL_CALL(ctl, result, "cannot remove records of stream '%s'",
+                             ctl->arguments[0]);
+    }
+    struct output *out = report_object(ctl);
+    output_text(out, "stream", span_of(ctl->arguments[0]));
+    output_number(out, "removed", removed);
+    return report_end(&out);
+}
+
 const struct command purge_commands[] = {
     {.usage = "adminctl stream purge NAME [--before OFFSET | --keep N] [--forget-ids] --yes NAME",
      .summary = "remove records",
@@ -56,5 +105,12 @@ const struct command purge_commands[] = {
              "acknowledged, and their consumers get a GAP event.",
      OPTIONS(stream_purge_specs),
      .run = stream_purge},
+    {.usage = "adminctl stream remove NAME --offsets RANGE|--key KEY|--filter MATCHERS --yes NAME",
+     .summary = "remove single records",
+     .help = "Remove records anywhere in a stream. The other records keep their offsets. Readers "
+             "and consumers are not told.\nThe bytes are not erased: see docs/use/tables.md.",
+     .confirm = "repeat the stream's name to confirm: this cannot be undone",
+     OPTIONS(stream_remove_specs),
+     .run = stream_remove},
     {0},
 };

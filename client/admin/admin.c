@@ -56,6 +56,13 @@ int rg_stream_ensure_with(struct rg_client *client, const char *stream,
                           const struct rg_stream_spec *spec, const struct rg_stream_texts *texts,
                           enum rg_ensure_result *ret_result)
 {
+    return rg_stream_ensure_keys(client, stream, spec, texts, NULL, ret_result);
+}
+
+int rg_stream_ensure_keys(struct rg_client *client, const char *stream,
+                          const struct rg_stream_spec *spec, const struct rg_stream_texts *texts,
+                          const struct rg_stream_keys *keys, enum rg_ensure_result *ret_result)
+{
     int result = admin_check(client, "rg_stream_ensure", stream != NULL);
     if (result < 0) {
         return result;
@@ -71,6 +78,10 @@ int rg_stream_ensure_with(struct rg_client *client, const char *stream,
     if (texts != NULL) {
         stream_spec.subjects = text_of(texts->subjects);
         stream_spec.labels = text_of(texts->labels);
+        request.stream = &stream_spec;
+    }
+    if (keys != NULL) {
+        specs_fill_table(&stream_spec, keys);
         request.stream = &stream_spec;
     }
     return ensure(client, RAILGUN__KIND__KIND_STREAM, stream, &request, ret_result);
@@ -126,7 +137,14 @@ int admin_describe(struct rg_client *client, const char *stream, const char *gro
 int rg_stream_describe(struct rg_client *client, const char *stream,
                        struct rg_stream_info *ret_info)
 {
-    int result = admin_check(client, "rg_stream_describe", stream != NULL && ret_info != NULL);
+    return rg_stream_count(client, stream, ret_info, &(struct rg_stream_counts){0});
+}
+
+int rg_stream_count(struct rg_client *client, const char *stream, struct rg_stream_info *ret_info,
+                    struct rg_stream_counts *ret_counts)
+{
+    int result = admin_check(client, "rg_stream_describe",
+                             stream != NULL && ret_info != NULL && ret_counts != NULL);
     if (result < 0) {
         return result;
     }
@@ -142,6 +160,8 @@ int rg_stream_describe(struct rg_client *client, const char *stream,
             .version = info->version,
             .groups = info->groups,
         };
+        *ret_counts =
+            (struct rg_stream_counts){info->records, info->removed, info->keys, info->keys_bytes};
         if (info->stream_id.len != 0) {
             memcpy(ret_info->stream_id, info->stream_id.data, sizeof(ret_info->stream_id));
         }

@@ -2,6 +2,7 @@
 
 #include "client/admin/admin.h"
 #include "client/base/to_wire.h"
+#include "client/conn/call.h"
 
 int rg_stream_purge(struct rg_client *client, const char *stream, const struct rg_purge *what,
                     struct rg_purged *ret_purged)
@@ -22,5 +23,51 @@ int rg_stream_purge(struct rg_client *client, const char *stream, const struct r
             .next_offset = ok->next_offset,
         };
     }
+    return result;
+}
+
+int rg_stream_remove(struct rg_client *client, const char *stream, const struct rg_remove *what,
+                     uint64_t *ret_removed)
+{
+    uint64_t unused = 0;
+    ret_removed = ret_removed != NULL ? ret_removed : &unused;
+    *ret_removed = 0;
+    int result = admin_check(client, "rg_stream_remove",
+                             stream != NULL && what != NULL &&
+                                 (what->key.data != NULL || what->key.size == 0));
+    if (result < 0) {
+        return result;
+    }
+    bool has_range = what->first != 0 || what->last != 0;
+    bool has_filter = span_of_text(what->filter).size != 0;
+    if (has_range + has_filter + (what->key.size != 0) != 1) {
+        return error_note(ERR_USAGE, "give either offsets, a key or a filter");
+    }
+    Railgun__OffsetRange range = {OF_TYPE(offset_range), WITH(first, what->first),
+                                  WITH(last, what->last != 0 ? what->last : what->first)};
+    Railgun__OffsetRange *ranges = &range;
+    Railgun__Remove request = {OF_TYPE(remove),
+                               .stream = text_of(stream),
+                               .n_ranges = has_range,
+                               .ranges = &ranges,
+                               .has_key = what->key.size != 0,
+                               .key = binary_of(what->key.data, what->key.size),
+                               .filter = has_filter ? text_of(what->filter) : NULL,
+                               UNLESS_0(before, what->before),
+                               UNLESS_0(keep, what->keep)};
+    LOCAL_BUF(resume);
+    uint64_t began_us = client_now_us();
+    do {
+        LOCAL_MESSAGE(Railgun__RemoveOk, ok);
+        result = ADMIN_ASK(client, REMOVE, &request, false, &ok);
+        if (result == 0) {
+            *ret_removed += ok->removed;
+            buf_reset(&resume);
+            buf_append(&resume, span_make(ok->resume.data, ok->resume.len));
+            request.has_resume = ok->has_resume;
+            request.resume = binary_of(resume.data, resume.size);
+            began_us = client_now_us();
+        }
+    } while (result == 0 ? request.has_resume : call_outwaits_scan(client, result, began_us));
     return result;
 }

@@ -5,6 +5,7 @@
 
 #include "client/admin/admin.h"
 #include "client/base/to_wire.h"
+#include "common/wire/table_spec.h"
 
 /* Set a number: 0 leaves the field out, RG_ZERO sets it to 0. */
 static void fill_big(uint64_t *to, protobuf_c_boolean *has, uint64_t value)
@@ -67,6 +68,17 @@ void specs_fill_stream(Railgun__StreamSpec *to, Railgun__DedupSpec *dedup,
     fill_choice(&dedup->refresh, &dedup->has_refresh, spec->dedup_refresh);
     fill_choice(&dedup->forever, &dedup->has_forever, spec->dedup_forever);
     to->dedup = dedup;
+}
+
+void specs_fill_table(Railgun__StreamSpec *to, const struct rg_stream_keys *keys)
+{
+    fill_choice(&to->table, &to->has_table, keys->table);
+    fill_choice(&to->refuse_when_full, &to->has_refuse_when_full, keys->refuse_when_full);
+    fill_choice(&to->remove_acked, &to->has_remove_acked, keys->remove_acked);
+    fill_big(&to->per_key, &to->has_per_key, keys->per_key);
+    fill_big(&to->tombstone_ms, &to->has_tombstone_ms, keys->tombstone_ms);
+    fill_big(&to->compact_after_ms, &to->has_compact_after_ms, keys->compact_after_ms);
+    table_spec_complete(to);
 }
 
 static void fill_dlq(Railgun__DlqSpec *to, const struct rg_group_spec *spec)

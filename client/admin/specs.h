@@ -12,6 +12,7 @@ void specs_fill_stream(Railgun__StreamSpec *to, Railgun__DedupSpec *dedup,
                        const struct rg_stream_spec *spec);
 void specs_fill_group(Railgun__GroupSpec *to, Railgun__DlqSpec *dlq,
                       const struct rg_group_spec *spec);
+void specs_fill_table(Railgun__StreamSpec *to, const struct rg_stream_keys *keys);
 void specs_fill_keys(Railgun__GroupSpec *to, const struct rg_group_keys *keys);
 
 #endif

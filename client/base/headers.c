@@ -11,13 +11,16 @@
 #include "common/wire/pb.h"
 
 #include "client/base/client.h"
+#include "client/base/to_wire.h"
 
 /* rg_message cannot grow, so further fields of a record are given as headers with these names. Only
  * their addresses count. They are not text, so a copy is refused. */
 static const uint8_t EVENT_MS_NAME[] = {0xff, 1};
 static const uint8_t NULL_NAME[] = {0xff, 2};
 static const uint8_t REPLY_TOPIC_NAME[] = {0xff, 3};
-enum { EXTRAS_MAX = 2 };
+static const uint8_t TTL_MS_NAME[] = {0xff, 4};
+static const uint8_t REPLACES_NAME[] = {0xff, 5};
+enum { EXTRAS_MAX = 4 };
 
 struct rg_header rg_with_event_ms(const uint64_t *event_ms)
 {
@@ -28,6 +31,16 @@ struct rg_header rg_with_event_ms(const uint64_t *event_ms)
 struct rg_header rg_with_null(void)
 {
     return (struct rg_header){.name = {NULL_NAME, sizeof(NULL_NAME)}};
+}
+
+struct rg_header rg_with_ttl_ms(const uint64_t *ttl_ms)
+{
+    return (struct rg_header){{TTL_MS_NAME, sizeof(TTL_MS_NAME)}, {ttl_ms, sizeof(*ttl_ms)}};
+}
+
+struct rg_header rg_with_replaces(void)
+{
+    return (struct rg_header){.name = {REPLACES_NAME, sizeof(REPLACES_NAME)}};
 }
 
 struct rg_header rg_with_reply_topic(const char *topic)
@@ -106,7 +119,7 @@ int headers_encode_message(struct buf *out, const struct rg_es_message *message)
     return 0;
 }
 
-int headers_encode_record(struct buf *out, const struct rg_message *message)
+int headers_encode_record(struct buf *out, const struct rg_message *message, bool takes_tables)
 {
     struct rg_header plain[HEADERS_MAX + EXTRAS_MAX];
     struct batch_record extras = {0};
@@ -119,6 +132,11 @@ int headers_encode_record(struct buf *out, const struct rg_message *message)
         if (header->name.data == EVENT_MS_NAME && header->value.size == sizeof(extras.event_ms)) {
             memcpy(&extras.event_ms, header->value.data, sizeof(extras.event_ms));
             extras.has_event_ms = true;
+        } else if (header->name.data == TTL_MS_NAME && header->value.size == sizeof(uint64_t)) {
+            memcpy(&extras.ttl_ms, header->value.data, sizeof(extras.ttl_ms));
+            extras.has_ttl_ms = true;
+        } else if (header->name.data == REPLACES_NAME) {
+            extras.replaces = true;
         } else if (header->name.data == NULL_NAME) {
             extras.is_null = true;
         } else {
@@ -127,6 +145,9 @@ int headers_encode_record(struct buf *out, const struct rg_message *message)
     }
     if (extras.is_null && message->payload.size != 0) {
         return error_note(ERR_BAD_REQUEST, "a null record has no payload");
+    }
+    if ((extras.has_ttl_ms || extras.replaces) && !takes_tables) {
+        return tables_refuse();
     }
     int result = headers_encode(out, plain, count);
     batch_extras_append(out, &extras);

@@ -16,6 +16,6 @@ bool headers_have_null(const struct rg_header *headers, size_t count);
  * for rg_last_error. The message may have rg_with_reply_topic among its headers. */
 int headers_encode_message(struct buf *out, const struct rg_es_message *message);
 /* The same for a record, which may have rg_with_event_ms and rg_with_null among them. */
-int headers_encode_record(struct buf *out, const struct rg_message *message);
+int headers_encode_record(struct buf *out, const struct rg_message *message, bool takes_tables);
 
 #endif

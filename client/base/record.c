@@ -40,3 +40,17 @@ bool rg_record_is_null(const struct rg_record *record)
 {
     return extras_of(record).is_null;
 }
+
+bool rg_record_ttl_ms(const struct rg_record *record, uint64_t *ret_ttl_ms)
+{
+    struct batch_record extras = extras_of(record);
+    if (extras.has_ttl_ms && ret_ttl_ms != NULL) {
+        *ret_ttl_ms = extras.ttl_ms;
+    }
+    return extras.has_ttl_ms;
+}
+
+bool rg_record_replaces(const struct rg_record *record)
+{
+    return extras_of(record).replaces;
+}

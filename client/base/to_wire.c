@@ -48,6 +48,12 @@ int filter_check(struct rg_client *client, struct span filter)
     return is_ignored ? error_note(ERR_UNSUPPORTED, "filter: the server's version is too old") : 0;
 }
 
+int tables_refuse(void)
+{
+    return error_note(ERR_UNSUPPORTED, "the server's version is too old for tables, conditions "
+                                       "on keys and removing records: upgrade it");
+}
+
 char *text_of(const char *text)
 {
     char *result;

@@ -28,5 +28,7 @@ Railgun__Start start_of(struct rg_start start);
 void mode_fill(Railgun__GroupSpec *out, enum rg_group_mode mode);
 /* Check the filter of a group (may be empty), and that the server would not ignore it. */
 int filter_check(struct rg_client *client, struct span filter);
+/* Note that the server would ignore what tables need. Returns ERR_UNSUPPORTED. */
+int tables_refuse(void);
 
 #endif

@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/scan.h"
 
 #include "client/base/client.h"
@@ -15,7 +16,7 @@
 #include "client/conn/conn.h"
 #include "client/conn/deadlines.h"
 
-enum { CALL_RETRY_US_MIN = 20 * 1000, CALL_RETRY_US_MAX = 500 * 1000 };
+enum { CALL_RETRY_US_MIN = 20 * 1000, CALL_RETRY_US_MAX = 500 * 1000, SCAN_RETRY_US = 50 * 1000 };
 
 static struct call *call_of(struct list *node)
 {
@@ -106,6 +107,20 @@ static bool call_pause_for_retry(struct rg_client *client, const struct call *ca
     return !client->is_closing;
 }
 
+bool call_outwaits_scan(struct rg_client *client, int result, uint64_t began_us)
+{
+    if (result != ERR_OVERLOADED) {
+        return false;
+    }
+    const struct call refused = {.may_repeat = true, .result = result};
+    uint64_t pause_us = SCAN_RETRY_US;
+    client_lock(client);
+    bool has_time = call_pause_for_retry(client, &refused,
+                                         client_request_deadline(client, began_us), &pause_us);
+    client_unlock(client);
+    return has_time;
+}
+
 int call_wait(struct rg_client *client, struct call *call, uint64_t deadline_us)
 {
     struct waiter waiter;
@@ -153,6 +168,17 @@ int call_ask_locked(struct rg_client *client, struct call *call, uint32_t ok_fie
     return 0;
 }
 
+/* Would the server of the present connection ignore the request, or one of its settings? */
+static bool call_is_too_new(const struct rg_client *client, const struct call *call)
+{
+    if (client->limits.takes_tables || call->field != RAILGUN__FRAME__BODY_ENSURE) {
+        return !client->limits.takes_tables && call->field == RAILGUN__FRAME__BODY_REMOVE;
+    }
+    struct stream_spec_view spec = stream_spec_view(ensure_view(buf_span(&call->body)).stream);
+    return spec.table || spec.refuse_when_full || spec.remove_acked || spec.per_key != 0 ||
+           spec.tombstone_ms != 0 || spec.compact_after_ms != 0;
+}
+
 int call_ask(struct rg_client *client, struct call *call, uint32_t ok_field)
 {
     /* Refuse text that is not UTF-8. Otherwise the server would close the connection, and all open
@@ -162,7 +188,9 @@ int call_ask(struct rg_client *client, struct call *call, uint32_t ok_field)
         return error_note(ERR_BAD_REQUEST, "a text in it is not UTF-8");
     }
     client_lock(client);
-    int result = call_ask_locked(client, call, ok_field);
+    int result = call_is_too_new(client, call) ? 0 : call_ask_locked(client, call, ok_field);
+    /* The client may have moved to an older node meanwhile. */
+    result = result == 0 && call_is_too_new(client, call) ? tables_refuse() : result;
     client_unlock(client);
     return result;
 }

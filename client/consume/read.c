@@ -60,6 +60,7 @@ struct rg_reader {
     /* the stream to which the offset belongs; its name may be given to another stream */
     struct stream_pin pin;
     _Atomic uint64_t end;
+    _Atomic uint64_t first_end; /* the end that a page has reached first; 0: none has */
     struct walk walk;
     /* guarded by the client's lock: */
     struct rg_start from;       /* start of the next page to use */
@@ -78,6 +79,8 @@ struct rg_reader {
     uint64_t page_bytes;
     bool has_failed; /* the first Read has failed: report it after the waiting pages */
     bool is_at_end;  /* the last Read found no records */
+    bool has_gaps;   /* the last page left out removed records */
+    bool is_table;
 };
 
 static void reader_ask(struct rg_reader *self, struct rg_start from, uint32_t wait_ms);
@@ -103,7 +106,7 @@ static bool reader_foresee(struct rg_reader *self, struct rg_start *ret_from)
     }
     const struct ask *last = reader_ask_at(self, self->ask_count - 1);
     uint64_t next = last->from.value + self->page_records;
-    if (last->from.at != RG_START_OFFSET || self->selection.size != 0 ||
+    if (last->from.at != RG_START_OFFSET || self->selection.size != 0 || self->has_gaps ||
         next >= atomic_load_explicit(&self->end, memory_order_relaxed)) {
         return false;
     }
@@ -125,8 +128,8 @@ static void reader_go_on(struct rg_reader *self)
            self->page_count + self->ask_count < AHEAD_PAGES_MAX && self->ask_count < READS_MAX &&
            !self->has_failed && !self->client->is_closing && reader_foresee(self, &from)) {
         /* A Read that may wait gets a smaller page. */
-        bool may_wait =
-            self->selection.size != 0 ? reader_has_seen_all(self) : self->ask_count == 0;
+        bool may_wait = self->selection.size != 0 || self->has_gaps ? reader_has_seen_all(self)
+                                                                    : self->ask_count == 0;
         reader_ask(self, from, may_wait ? reader_wait_ms(self) : 0);
     }
 }
@@ -190,6 +193,12 @@ static int reader_put_page(struct rg_reader *self, struct call *call)
         return ERR_UNSUPPORTED;
     }
     stream_pin_set(&self->pin, head.stream_id);
+    uint64_t asked = self->from.at == RG_START_OFFSET ? self->from.value : head.base_offset;
+    self->has_gaps = asked != 0 && head.next_offset - asked != head.count;
+    self->is_table = head.is_table;
+    if (self->first_end == 0 && head.next_offset >= head.end_offset) {
+        self->first_end = head.next_offset;
+    }
     self->from = (struct rg_start){RG_START_OFFSET, head.next_offset};
     atomic_store_explicit(&self->end, head.end_offset, memory_order_relaxed);
     self->first = (self->first + 1) % READS_MAX;
@@ -209,7 +218,9 @@ static int reader_put_page(struct rg_reader *self, struct call *call)
     list_push_back(&self->pages, &page->of_pages);
     self->page_count++;
     self->page_bytes += page->body.bytes.size;
-    if (self->selection.size == 0) {
+    if (self->has_gaps && self->ask_count == 0) {
+        self->page_records = (uint32_t) max_u64(self->page_records, READ_RECORDS_FIRST);
+    } else if (self->selection.size == 0) {
         reader_learn(self, &head);
     }
     return 0;
@@ -259,7 +270,8 @@ static void reader_ask(struct rg_reader *self, struct rg_start from, uint32_t wa
                           .start = &start,
                           WITH(max_records, self->page_records),
                           WITH(max_bytes, self->page_bytes_max),
-                          WITH(wait_ms, wait_ms)};
+                          WITH(wait_ms, wait_ms),
+                          WITH(takes_skips, true)};
     read.has_stream_id = stream_pin_get(&self->pin, &read.stream_id);
     ask->reader = self;
     ask->from = from;
@@ -463,14 +475,22 @@ static int reader_fill(struct rg_reader *self, uint64_t until_us)
         if (self->has_failed && !reader_forgives(self, until_us)) {
             int error = reader_refused(self, reader_take_failure(self));
             /* a new leader collects the keys first */
-            return error == ERR_OVERLOADED && self->selection.size != 0 ? ERR_AGAIN : error;
+            return error == ERR_OVERLOADED && (self->selection.size != 0 || self->is_table)
+                       ? ERR_AGAIN
+                       : error;
         }
         if (client->is_closing) {
             return error_note(ERR_CLOSED, "the client is closed");
         }
         if (self->is_at_end) {
+            bool was_behind = !rg_reader_caught_up(self);
             self->is_at_end = false;
             self->offset = self->from.value;
+            /* The caller may only be waiting for the end, before which all was removed. */
+            if (was_behind && rg_reader_caught_up(self) &&
+                (self->is_table || self->selection.size == 0)) {
+                until_us = 0;
+            }
         }
         reader_go_on(self);
         if (!client_wait(client, &self->waiter.cond, until_us, (struct on_cancel){0}) &&
@@ -533,6 +553,11 @@ uint64_t rg_reader_offset(const struct rg_reader *reader)
 uint64_t rg_reader_end(const struct rg_reader *reader)
 {
     return reader != NULL ? atomic_load_explicit(&reader->end, memory_order_relaxed) : 0;
+}
+
+bool rg_reader_caught_up(const struct rg_reader *reader)
+{
+    return reader != NULL && reader->first_end != 0 && reader->offset >= reader->first_end;
 }
 
 const uint8_t *rg_reader_stream_id(const struct rg_reader *reader)
@@ -607,8 +632,10 @@ int rg_get(struct rg_client *client, const char *stream, struct rg_bytes key,
     }
     client_lock(client); /* the one answer is there, and no other Read is open */
     bool has_none = list_is_empty(&reader->pages) && !reader->has_failed;
+    bool is_table = reader->is_table;
     client_unlock(client);
-    if (!has_none && (result = rg_reader_next(reader, 0, &record)) == 0) {
+    if (!has_none && (result = rg_reader_next(reader, 0, &record)) == 0 &&
+        !(is_table && rg_record_is_null(&record))) {
         result = record_copy(&record, ret_record);
     }
     rg_reader_close(&reader);

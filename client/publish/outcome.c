@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
 
 #include "client/conn/conn.h"
@@ -71,7 +72,7 @@ static void pack_take_error(struct pack *pack, const struct error_view *answer)
 {
     struct rg_published *published = &pack->published;
     published->next_offset = answer->next_offset;
-    published->original_offset = answer->offset;
+    published->original_offset = answer->has_key_offset ? answer->key_offset : answer->offset;
     published->original_ts_us = answer->ts_us;
     published->record = answer->record;
     published->retry_after_ms = answer->retry_after_ms;
@@ -87,6 +88,19 @@ static bool error_follows_ids(int code)
 {
     return code == ERR_WRONG_OFFSET || code == ERR_DEDUP_FULL || code == ERR_DUPLICATE_ID ||
            code == ERR_DUPLICATE_MISMATCH;
+}
+
+static struct expect_view condition_of(const struct pack *pack)
+{
+    return expect_view(publish_view(buf_span(&pack->fields)).expect);
+}
+
+/* A key can become absent again. So an earlier copy of the pack that is still on its way may be
+ * stored although this copy was refused. */
+static bool pack_may_win_later(const struct pack *pack)
+{
+    struct expect_view expect = condition_of(pack);
+    return expect.has_key_offset && expect.key_offset == 0;
 }
 
 int publish_answered(struct rg_client *client, struct pack *pack, uint32_t field, struct span body)
@@ -112,7 +126,7 @@ int publish_answered(struct rg_client *client, struct pack *pack, uint32_t field
     if (code == ERR_STREAM_CHANGED && pack->pin != NULL) {
         stream_pin_set(&pack->pin->stream, answer.stream_id);
     }
-    bool is_unknown = pack->is_unsure && !error_follows_ids(code);
+    bool is_unknown = pack->is_unsure && (!error_follows_ids(code) || pack_may_win_later(pack));
     pack_finish(client, pack, is_unknown ? ERR_TIMEOUT : code);
     return 0;
 }
@@ -135,6 +149,17 @@ int publish_check(struct rg_client *client, uint64_t now_us)
     return 0;
 }
 
+static bool pack_needs_tables(const struct pack *pack)
+{
+    struct span rest = buf_span(&pack->records);
+    struct batch_record record;
+    bool needs = condition_of(pack).has_key_offset;
+    while (!needs && batch_next(&rest, &record) == 1) {
+        needs = record.has_ttl_ms || record.replaces;
+    }
+    return needs;
+}
+
 void publish_up(struct rg_client *client)
 {
     uint64_t newest_us = client_request_deadline(client, client_now_us());
@@ -143,6 +168,8 @@ void publish_up(struct rg_client *client)
         bool is_known = client->limits.takes_numbers && pack->deadline_us + NUMBERS_US > newest_us;
         if (pack->is_unsure && !pack->stream.is_set && !is_known) {
             pack_finish(client, pack, ERR_TIMEOUT);
+        } else if (!client->limits.takes_tables && pack_needs_tables(pack)) {
+            pack_finish(client, pack, pack->is_unsure ? ERR_TIMEOUT : ERR_UNSUPPORTED);
         }
     }
 }

@@ -70,7 +70,8 @@ static int record_prepare(struct rg_client *client, const struct rg_message *mes
         return error_note(ERR_TOO_LARGE, "the message id is longer than 128 bytes");
     }
     if (message->header_count != 0) {
-        int result = headers_encode_record(&client->pub.scratch, message);
+        int result =
+            headers_encode_record(&client->pub.scratch, message, client->limits.takes_tables);
         if (result < 0) {
             return result;
         }

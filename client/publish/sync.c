@@ -2,10 +2,12 @@
  * frame and reads the answer itself (conn/direct_read.c), which is the fastest way. */
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/wire/batch.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
 #include "client/base/headers.h"
+#include "client/base/to_wire.h"
 #include "client/conn/call.h"
 #include "client/publish/publish.h"
 #include "common/wire/client.view.h"
@@ -217,6 +219,77 @@ int rg_publish(struct rg_client *client, const char *stream, const void *payload
     }
     return result;
 }
+
+/* --- keys --- */
+
+static int put_send(struct rg_client *client, const char *stream, const struct rg_message *message,
+                    uint64_t if_offset, uint64_t *ret_offset)
+{
+    LOCAL_BUF(extra);
+    struct rg_published published = {0};
+    uint64_t began_us = client_now_us();
+    int result = 0;
+    if (if_offset != 0) {
+        VIEW_WRITE(
+            &extra, publish,
+            WITH_MESSAGE(expect, expect, WITH(key_offset, if_offset != RG_ABSENT ? if_offset : 0)));
+    }
+    do {
+        client_lock(client);
+        result = if_offset != 0 && !client->limits.takes_tables
+                     ? tables_refuse()
+                     : publish_and_wait(client, span_of(stream), message, 1, buf_span(&extra), NULL,
+                                        &published);
+        client_unlock(client);
+    } while (call_outwaits_scan(client, result, began_us));
+    if (ret_offset != NULL && result == 0) {
+        *ret_offset = published.base_offset;
+    } else if (ret_offset != NULL && result == ERR_WRONG_OFFSET) {
+        *ret_offset = published.original_offset != 0 ? published.original_offset : RG_ABSENT;
+    }
+    return result;
+}
+
+int rg_put(struct rg_client *client, const char *stream, const struct rg_message *message,
+           const struct rg_put_options *options, uint64_t *ret_offset)
+{
+    const struct rg_put_options given = options != NULL ? *options : (struct rg_put_options){0};
+    const uint64_t ttl_ms = given.ttl_ms != RG_ZERO ? given.ttl_ms : 0;
+    struct rg_header headers[HEADERS_MAX + 4];
+    int result = client_check_blocking(client, "rg_put");
+    if (result < 0) {
+        return result;
+    }
+    if (stream == NULL || message == NULL || message->key.size == 0 || message_has_null(message)) {
+        return error_note(ERR_USAGE, "the key is empty, or an argument is NULL");
+    }
+    if (given.ttl_ms == 0) {
+        return put_send(client, stream, message, given.if_offset, ret_offset);
+    }
+    if (message->header_count > HEADERS_MAX + 2) {
+        return error_note(ERR_TOO_LARGE, "more than 32 headers");
+    }
+    struct rg_message timed = *message;
+    for (size_t i = 0; i < message->header_count; i++) {
+        headers[i] = message->headers[i];
+    }
+    timed.headers = headers;
+    headers[timed.header_count++] = rg_with_ttl_ms(&ttl_ms);
+    if (ttl_ms != 0) { /* or an older value would come back when this one expires */
+        headers[timed.header_count++] = rg_with_replaces();
+    }
+    return put_send(client, stream, &timed, given.if_offset, ret_offset);
+}
+
+int rg_delete(struct rg_client *client, const char *stream, struct rg_bytes key,
+              const struct rg_put_options *options, uint64_t *ret_offset)
+{
+    const struct rg_header null = rg_with_null();
+    const struct rg_message tombstone = {.key = key, .headers = &null, .header_count = 1};
+    return rg_put(client, stream, &tombstone, options, ret_offset);
+}
+
+/* --- in the background --- */
 
 /* Lock held. */
 static int publish_batch(struct rg_client *client, struct span stream,

@@ -210,6 +210,13 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
     output_number(out, "first_offset", info->first_offset);
     output_number(out, "next_offset", info->next_offset);
     output_number(out, "records", info->records);
+    if (info->removed != 0) {
+        output_number(out, "removed", info->removed);
+    }
+    if (info->has_keys) {
+        output_number(out, "keys", info->keys);
+        put_bytes(out, "keys_bytes", info->keys_bytes);
+    }
     put_bytes(out, "bytes", info->bytes);
     output_number(out, "shipped", info->shipped);
     put_bytes(out, "pinned_bytes", info->pinned_bytes);
@@ -224,8 +231,11 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
     output_number(out, "term", info->term);
     output_number(out, "commit_index", info->commit_index);
     if (info->spec != NULL) {
+        Railgun__StreamSpec spec = *info->spec;
+        spec.has_per_key |= spec.table; /* 0 is not what `ensure` gives a table by default */
+        spec.has_tombstone_ms |= spec.table;
         output_object(out, "spec");
-        setting_show(out, &info->spec->base);
+        setting_show(out, &spec.base);
         output_end(out);
     }
     ensure_put_locked(out, info->locked, info->n_locked);

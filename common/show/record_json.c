@@ -49,6 +49,14 @@ void record_json_end(struct buf *out, struct span key, struct span raw, struct s
     if (extras.is_null) {
         buf_append(out, LITERAL("\"is_null\": true, "));
     }
+    if (extras.replaces) {
+        buf_append(out, LITERAL("\"replaces\": true, "));
+    }
+    if (extras.has_ttl_ms) {
+        buf_append(out, LITERAL("\"ttl_ms\": "));
+        json_unsigned(out, extras.ttl_ms);
+        buf_append(out, LITERAL(", "));
+    }
     if (key.size > 0) {
         record_json_field(out, "key", key);
         buf_append(out, LITERAL(", "));
@@ -209,11 +217,14 @@ static void take_headers(struct reading *reading, struct record_json_header *hea
     *ret_count = count;
 }
 
-/* Take the value if the field is event_ms or is_null. */
+/* Take the value if the field is event_ms, ttl_ms, is_null or replaces. */
 static bool take_extra(struct parser *self, struct text field, struct batch_record *extras)
 {
-    bool is_time = span_is(span_make(field.data, field.size), "event_ms");
-    if (!is_time && !span_is(span_make(field.data, field.size), "is_null")) {
+    struct span name = span_make(field.data, field.size);
+    bool is_time = span_is(name, "event_ms");
+    bool is_ttl = span_is(name, "ttl_ms");
+    bool is_null = span_is(name, "is_null");
+    if (!is_time && !is_ttl && !is_null && !span_is(name, "replaces")) {
         return false;
     }
     if (take_null(self)) {
@@ -225,10 +236,14 @@ static bool take_extra(struct parser *self, struct text field, struct batch_reco
     if (is_time) {
         extras->has_event_ms = str_to_u64(value, &extras->event_ms) == 0 ||
                                parser_fail(self, "event_ms must be a whole number from 0");
+    } else if (is_ttl) {
+        extras->has_ttl_ms = str_to_u64(value, &extras->ttl_ms) == 0 ||
+                             parser_fail(self, "ttl_ms must be a whole number from 0");
     } else if (span_is(value, "true") || span_is(value, "false")) {
-        extras->is_null = span_is(value, "true");
+        *(is_null ? &extras->is_null : &extras->replaces) = span_is(value, "true");
     } else {
-        (void) parser_fail(self, "is_null must be true or false");
+        (void) parser_fail(self, is_null ? "is_null must be true or false"
+                                         : "replaces must be true or false");
     }
     return true;
 }

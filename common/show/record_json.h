@@ -38,7 +38,7 @@ struct record_json {
     struct span key;
     const struct record_json_header *headers;
     size_t header_count;
-    struct batch_record extras; /* only event_ms and is_null */
+    struct batch_record extras; /* only what batch_extras reads */
 };
 
 /* Gets the name of a field that is left out. */

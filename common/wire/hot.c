@@ -88,6 +88,7 @@ int hot_read_ok_read(struct span body, struct hot_delivery *ret_delivery)
         .end_offset = page.end_offset,
         .stream_id = page.stream_id,
         .is_filtered = page.filtered,
+        .is_table = page.table,
     };
     return result == 0 ? delivery_finish(ret_delivery, page.skips) : result;
 }

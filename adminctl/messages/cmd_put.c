@@ -1,0 +1,71 @@
+/* put, del: set or delete the value of a key. */
+#include "common/base/err.h"
+
+#include "adminctl/base/command.h"
+#include "adminctl/records/message.h"
+
+static uint64_t given_offset = UINT64_MAX;
+static uint64_t given_ttl_ms = UINT64_MAX;
+static const struct option_spec put_specs[] = {
+    {"if-offset", 0, OPTION_NUMBER, &given_offset, "OFFSET",
+     "only if the key's newest record has this offset; 0: only if the key has no value"},
+    {"ttl", 0, OPTION_DURATION, &given_ttl_ms, "TIME",
+     "the record expires after this time, and displaces the key's history at once; 0: never"},
+};
+
+/* The library has 0 for "not given", and RG_ZERO or RG_ABSENT for 0. */
+static uint64_t library_value(uint64_t given)
+{
+    return given == UINT64_MAX ? 0 : given == 0 ? RG_ZERO : given;
+}
+
+static int cmd_put(struct ctl *ctl)
+{
+    const struct rg_put_options options = {library_value(given_offset),
+                                           library_value(given_ttl_ms)};
+    const char *stream = ctl->arguments[0];
+    struct rg_message message = {.key = message_bytes(ctl->arguments[1])};
+    bool is_put = strcmp(ctl->noun, "put") == 0;
+    uint64_t offset = 0;
+    LOCAL_BUF(input);
+    if (message.key.size == 0) {
+        return ctl_usage("%s: the key must not be empty", ctl->noun);
+    }
+    int result = is_put ? message_payload(ctl->arguments[2], &input, &message.payload) : 0;
+    if (result < 0) {
+        return ctl_fail(ctl, result, NULL, "cannot read standard input");
+    }
+    result = ctl_connect(ctl);
+    if (result != 0) {
+        return result;
+    }
+    result = is_put ? rg_put(ctl->client, stream, &message, &options, &offset)
+                    : rg_delete(ctl->client, stream, message.key, &options, &offset);
+    if (result < 0) {
+        bool must_look = result == ERR_WRONG_OFFSET || result == ERR_TIMEOUT;
+        return ctl_fail_with(result, rg_last_error(ctl->client),
+                             must_look ? "get the key, then decide again" : NULL, "cannot %s",
+                             ctl->what);
+    }
+    struct output *out = report_object(ctl);
+    output_number(out, "offset", offset);
+    return report_end(&out);
+}
+
+const struct command put_commands[] = {
+    {.usage = "adminctl put STREAM KEY [VALUE] [--if-offset OFFSET] [--ttl TIME]",
+     .summary = "set the value of a key",
+     .help = "Set the value of a key, and print its offset. Without VALUE, or with -, the value is "
+             "all of standard input.\nExit code 4 if the condition does not hold.",
+     OPTIONS(put_specs),
+     .what = "put key '$2' into stream '$1'",
+     .run = cmd_put},
+    {.usage = "adminctl del STREAM KEY [--if-offset OFFSET] [--ttl TIME]",
+     .summary = "delete a key",
+     .help = "Delete a key by publishing a tombstone, which readers and consumers get.\nExit code "
+             "4 if the condition does not hold.",
+     OPTIONS(put_specs),
+     .what = "delete key '$2' of stream '$1'",
+     .run = cmd_put},
+    {0},
+};
