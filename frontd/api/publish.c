@@ -1,4 +1,5 @@
-/* publish: POST /v1/streams/S/records. The body is one record, or JSON Lines. These are stored in
+/* publish: POST /v1/streams/S/records, and PUT and DELETE of a key, which store one record.
+ * The body of a POST is one record, or JSON Lines. These are stored in
  * batches, of which one is open at a time while the next one is filled. So the stored lines are
  * always the first ones of the body. Must never count a line as stored before its PublishOk. */
 #include "frontd/api/records.h"
@@ -35,6 +36,12 @@ struct publish {
     uint64_t expected;  /* the offset of the next record; 0: any */
     struct buf message; /* the Publish that is being filled, without its last fields */
     struct wheel_timer timer;
+
+    /* PUT and DELETE of a key */
+    bool has_condition;
+    uint64_t key_offset;
+    bool reads_first;  /* the condition is no single offset: look at the key, and expect that */
+    struct buf record; /* kept until then */
 
     /* JSON Lines */
     bool has_length;
@@ -125,6 +132,22 @@ static bool read_conditions(struct publish *self)
     return true;
 }
 
+/* Returns false after web_fail. */
+static bool read_ttl(struct publish *self)
+{
+    const char *text = web_header(self->call, "Railgun-TTL");
+    struct batch_record extras = {.has_ttl_ms = text != NULL};
+    if (text != NULL && (str_to_duration_ms(span_of(text), &extras.ttl_ms) != 0 ||
+                         (extras.ttl_ms != 0 && text[strspn(text, "0123456789")] == 0))) {
+        web_fail(self->call, ERR_BAD_REQUEST,
+                 "Railgun-TTL must be a time with its unit, such as 30s; or 0");
+        return false;
+    }
+    extras.replaces = extras.ttl_ms != 0; /* or an older value would come back */
+    batch_extras_append(&self->headers, &extras);
+    return true;
+}
+
 /* Complete the Publish, whose batch is in `message`, and send it. */
 static void send_batch(struct publish *self)
 {
@@ -137,6 +160,8 @@ static void send_batch(struct publish *self)
     pb_append_bytes(out, PUBLISH__STREAM, name);
     if (self->expected != 0) {
         VIEW_WRITE(out, publish, WITH_MESSAGE(expect, expect, WITH(next_offset, self->expected)));
+    } else if (self->has_condition) {
+        VIEW_WRITE(out, publish, WITH_MESSAGE(expect, expect, WITH(key_offset, self->key_offset)));
     }
     if (fence != NULL) {
         pb_append_bytes(out, PUBLISH__FENCE, span_of(fence));
@@ -158,6 +183,7 @@ static void publish_end(struct web_call *call)
     api_lines_release(&self->lines);
     buf_release(&self->headers);
     buf_release(&self->message);
+    buf_release(&self->record);
     buf_release(&self->scratch);
     buf_release(&self->next);
     buf_release(&self->numbers);
@@ -221,7 +247,13 @@ static void one_body(struct web_call *call, struct span body)
         buf_reset(&self->message);
         batch_append(&self->message, body, self->id, self->key, buf_span(&self->headers));
     }
-    send_batch(self);
+    if (self->reads_first) {
+        self->record = self->message;
+        self->message = (struct buf){0};
+        api_ask_key(call);
+    } else {
+        send_batch(self);
+    }
 }
 
 static void one_answer(struct web_call *call, const struct gateway_answer *answer)
@@ -459,6 +491,17 @@ static void lines_problem(struct web_call *call, struct buf *out)
     }
 }
 
+/* Returns NULL after web_fail. */
+static struct publish *publish_new(struct web_call *call, const struct web_events *events)
+{
+    struct publish *self = web_use_state(call, events, sizeof(*self));
+    self->call = call;
+    wheel_timer_init(&self->timer, lines_linger, self);
+    bool is_good = read_conditions(self) && api_key_and_headers(call, &self->key, &self->headers) &&
+                   read_ttl(self);
+    return is_good ? self : NULL;
+}
+
 static void publish(struct web_call *call)
 {
     static const struct web_events one = {
@@ -470,11 +513,8 @@ static void publish(struct web_call *call)
         .on_problem = lines_problem,
         .on_end = publish_end,
     };
-    struct publish *self =
-        web_use_state(call, api_is_json_lines(call) ? &lines : &one, sizeof(*self));
-    self->call = call;
-    wheel_timer_init(&self->timer, lines_linger, self);
-    if (!read_conditions(self) || !api_key_and_headers(call, &self->key, &self->headers)) {
+    struct publish *self = publish_new(call, api_is_json_lines(call) ? &lines : &one);
+    if (self == NULL) {
         return;
     }
     if (call->events == &one) {
@@ -485,7 +525,83 @@ static void publish(struct web_call *call)
     }
 }
 
+/* --- keys --- */
+
+static void key_answer(struct web_call *call, const struct gateway_answer *answer)
+{
+    struct publish *self = call->ud;
+    struct api_tag tag;
+    struct batch_record record;
+    if (answer->type == BODY(PUBLISH_OK)) {
+        struct publish_ok_view ok = publish_ok_view(answer->body);
+        VIEW_EACH (record_result, original, ok.exceptions) {
+            ok.base_offset = original.offset;
+        }
+        pin_stream(self);
+        api_add_etag(call, &(struct api_tag){self->stream_id, ok.base_offset});
+        one_answer(call, answer);
+    } else if (answer->type == BODY(READ_OK) && api_key_of_answer(call, answer, &tag, &record) &&
+               api_conditions_hold(call, &tag, false)) {
+        self->stream_id = tag.stream_id;
+        self->key_offset = tag.offset;
+        buf_append(&self->message, buf_span(&self->record));
+        send_batch(self);
+    }
+}
+
+static void key_error(struct web_call *call, const struct gateway_answer *answer)
+{
+    const struct publish *self = call->ud;
+    if (answer->error == ERR_WRONG_OFFSET && self->reads_first) {
+        api_ask_key(call); /* it has changed since the look */
+    } else if (answer->error == ERR_STREAM_CHANGED && web_header(call, "If-Match") != NULL) {
+        web_fail_as(call, 412, answer->error, "If-Match: the tag belongs to another stream");
+    } else {
+        web_fail_with(call, answer->body);
+    }
+}
+
+static struct publish *key_begin(struct web_call *call)
+{
+    static const struct web_events events = {
+        .on_body = one_body, .on_answer = key_answer, .on_error = key_error, .on_end = publish_end};
+    const char *wanted = web_header(call, "If-Match");
+    const char *unwanted = web_header(call, "If-None-Match");
+    struct publish *self = publish_new(call, &events);
+    struct api_tag tag;
+    if (self == NULL) {
+        return NULL;
+    }
+    self->has_condition = wanted != NULL || unwanted != NULL;
+    if (wanted != NULL && unwanted == NULL && api_tag_parse(span_of(wanted), &tag)) {
+        self->stream_id = tag.stream_id;
+        self->key_offset = tag.offset;
+    } else {
+        self->reads_first = wanted != NULL || (unwanted != NULL && strcmp(unwanted, "*") != 0);
+        pin_stream(self);
+    }
+    return self;
+}
+
+static void put_key(struct web_call *call)
+{
+    if (key_begin(call) != NULL) {
+        web_collect_body(call, call->frontd->settings->record_bytes_max, "limits.record");
+    }
+}
+
+static void delete_key(struct web_call *call)
+{
+    struct publish *self = key_begin(call);
+    if (self != NULL) {
+        batch_extras_append(&self->headers, &(struct batch_record){.is_null = true});
+        one_body(call, span_of(""));
+    }
+}
+
 static const struct web_route routes[] = {
+    {"PUT", "/v1/streams/{stream}/keys/{key}", put_key, NULL, WEB_BODY_IN_PIECES | WEB_TAGS},
+    {"DELETE", "/v1/streams/{stream}/keys/{key}", delete_key, NULL, WEB_TAGS},
     {"POST", "/v1/streams/{stream}/records", publish, "key", WEB_BODY_IN_PIECES},
     {0},
 };

@@ -1,5 +1,5 @@
-/* read: GET /v1/streams/S/records, as JSON Lines or as Server-Sent Events, and the last record of a
- * key. A reader asks for page after page through its session, which checks its rights. At the end
+/* read: GET /v1/streams/S/records, as JSON Lines or as Server-Sent Events.
+ * A reader asks for page after page through its session, which checks its rights. At the end
  * of the stream it joins a *tail*: one waiting Read for all readers at the same offset, whatever
  * their filters, so that idle readers cost logd nothing. A reader keeps its rights meanwhile,
  * because auth ends a connection that loses any. */
@@ -72,7 +72,8 @@ struct reader {
     const char *key; /* NULL: any */
     bool last_per_key;
     bool has_limit;
-    bool is_get;
+    bool has_gaps; /* records are removed, so a limit does not say where the response ends */
+    bool has_caught_up;
     struct buf held;  /* JSON Lines: they wait until Railgun-Next-Offset is known */
     uint64_t told;    /* events: the offset after the last ID */
     uint64_t told_ms; /* when there was last an ID without an event */
@@ -147,7 +148,8 @@ static void put_read(struct buf *out, struct span name, const struct uuid *strea
 {
     pb_append_bytes(out, READ__STREAM, name);
     gateway_put_start(out, READ__START, from.at, from.value);
-    VIEW_WRITE(out, read, WITH(max_records, (uint32_t) records), WITH(max_bytes, bytes));
+    VIEW_WRITE(out, read, WITH(max_records, (uint32_t) records), WITH(max_bytes, bytes),
+               .takes_skips = true);
     if (!uuid_is_nil(stream_id)) {
         pb_append_bytes(out, READ__STREAM_ID, uuid_span(stream_id));
     }
@@ -194,8 +196,15 @@ static void tail_cut(const struct tail *self, struct read_ok_view *page)
         (void) batch_slice(page->batch, 0, (uint32_t) (bytes / EVENT_BYTES + 1), bytes,
                            &page->batch, &count); /* it has a record */
     }
-    page->count = count;
-    page->next_offset = page->base_offset + count;
+    if (count < page->count) {
+        struct view_list skips = page->skips;
+        uint64_t skip = 0;
+        page->count = count;
+        page->next_offset = page->base_offset + count;
+        for (uint32_t i = 0; i < count && view_next_number(&skips, &skip); i++) {
+            page->next_offset += skip;
+        }
+    }
 }
 
 static void tail_done(struct request *request, enum bus_outcome outcome,
@@ -294,7 +303,7 @@ static void reader_begin(struct reader *self, uint64_t stream_end)
     wheel_cancel(loop_wheel(self->call->frontd->loop), &self->timer);
     (void) snprintf(text, sizeof(text), "%" PRIu64, self->end);
     web_add_header(self->call, "Railgun-Next-Offset", span_of(text));
-    web_begin(self->call, self->is_get ? WEB_JSON : WEB_JSON_LINES);
+    web_begin(self->call, WEB_JSON_LINES);
 }
 
 static void reader_room(struct web_call *call)
@@ -310,9 +319,7 @@ static void reader_hold(struct reader *self, struct span lines, uint64_t stream_
     bool has_any = self->held.size != 0;
     bool is_done = self->left == 0 || (self->has_limit && self->held.size >= HELD_BYTES) ||
                    (self->at.offset >= stream_end && (has_any || !self->may_wait));
-    if (self->is_get && !has_any) {
-        web_fail(self->call, ERR_NOT_FOUND, "the stream has no record with this key");
-    } else if (is_done || (has_any && !self->has_limit)) {
+    if (is_done || (has_any && !self->has_limit)) {
         reader_begin(self, is_done ? self->at.offset : stream_end);
         web_write(self->call, buf_span(&self->held));
         buf_release(&self->held);
@@ -324,7 +331,11 @@ static void reader_take(struct reader *self, const struct read_ok_view *page, st
 {
     struct web_call *call = self->call;
     struct readers *readers = call->part;
-    bool holds = is_by_key(self) && !self->is_events && !web_has_begun(call);
+    self->has_gaps = self->has_gaps || page->table ||
+                     (page->count != 0 ? page->next_offset - page->base_offset != page->count
+                                       : page->next_offset < page->end_offset);
+    bool holds = (is_by_key(self) || (self->has_gaps && self->has_limit)) && !self->is_events &&
+                 !web_has_begun(call);
     if (!web_has_begun(call)) {
         (void) uuid_from_bytes(page->stream_id, &self->at.stream_id); /* logd sends 16 bytes */
         self->at.offset = page->count != 0 ? page->base_offset : page->next_offset;
@@ -349,12 +360,16 @@ static void reader_take(struct reader *self, const struct read_ok_view *page, st
     } else {
         web_write(call, events);
     }
+    if (self->is_events && self->last_per_key && page->table && !self->has_caught_up &&
+        self->at.offset >= page->end_offset) {
+        self->has_caught_up = true;
+        web_write(call, span_of("event: caught_up\ndata: {}\n\n"));
+    }
     if (self->is_events && self->told < self->at.offset &&
         loop_now_ms(call->frontd->loop) - self->told_ms >= POSITION_MS) {
         reader_tell_position(self); /* or retention might pass the offset where it resumes */
     }
-    if (self->is_get ||
-        (web_has_begun(call) && (self->left == 0 || self->at.offset == self->end))) {
+    if (web_has_begun(call) && (self->left == 0 || self->at.offset == self->end)) {
         web_end(call);
     } else if (has_room &&
                ((!is_in_step && self->at.offset < page->end_offset) || !tail_join(self))) {
@@ -402,14 +417,11 @@ static void reader_end(struct web_call *call)
 /* Read an event's ID, STREAM_ID:OFFSET, as the position after it. */
 static bool parse_event_id(const char *text, struct cursor *ret_at)
 {
-    struct span offset = span_of(text);
-    struct cursor at;
-    if (uuid_parse(str_take(&offset, ':'), &at.stream_id) != 0 || uuid_is_nil(&at.stream_id) ||
-        str_to_u64(offset, &at.offset) != 0 || at.offset >= INT64_MAX) {
+    struct api_tag id;
+    if (!api_id_parse(span_of(text), &id)) {
         return false;
     }
-    at.offset++;
-    *ret_at = at;
+    *ret_at = (struct cursor){id.stream_id, id.offset + 1};
     return true;
 }
 
@@ -443,19 +455,26 @@ static const char *filter_problem(struct span text)
     return pb_is_text(text) ? key_filter_check(text) : "it is not UTF-8";
 }
 
+bool api_check_keys(struct web_call *call)
+{
+    char detail[100];
+    const char *text = web_param(call, "filter");
+    const char *problem = text != NULL ? filter_problem(span_of(text)) : NULL;
+    const char *key = web_param(call, "key");
+    if (problem != NULL || (key != NULL && key[0] == 0)) {
+        (void) snprintf(detail, sizeof(detail), "%s: %s", problem != NULL ? "filter" : "key",
+                        problem != NULL ? problem : "it is empty");
+        web_fail(call, ERR_BAD_REQUEST, detail);
+        return false;
+    }
+    return true;
+}
+
 /* Returns false after web_fail. */
 static bool read_keys(struct reader *self)
 {
-    char detail[100];
     const char *text = self->filter_text = web_param(self->call, "filter");
-    const char *problem = text != NULL ? filter_problem(span_of(text)) : NULL;
     self->key = web_param(self->call, "key");
-    if (problem != NULL || (self->key != NULL && self->key[0] == 0)) {
-        (void) snprintf(detail, sizeof(detail), "%s: %s", problem != NULL ? "filter" : "key",
-                        problem != NULL ? problem : "it is empty");
-        web_fail(self->call, ERR_BAD_REQUEST, detail);
-        return false;
-    }
     self->filter = key_filter_new(span_of(text != NULL ? text : ""));
     return web_param_flag(self->call, "last_per_key", &self->last_per_key);
 }
@@ -471,21 +490,12 @@ static struct reader *reader_new(struct web_call *call)
     return self;
 }
 
-static void read_last(struct web_call *call)
-{
-    struct reader *self = reader_new(call);
-    if (read_keys(self)) {
-        self->is_get = self->last_per_key = true;
-        reader_ask(self, (struct position){RAILGUN__START__AT__AT_FIRST, 0});
-    }
-}
-
 static void read_records(struct web_call *call)
 {
     struct reader *self = reader_new(call);
     struct position from;
     uint64_t wait_ms = 0;
-    if (!read_from(self, &from) || !read_keys(self) ||
+    if (!read_from(self, &from) || !api_check_keys(call) || !read_keys(self) ||
         !web_param_number(call, "limit", UINT64_MAX, &self->left) ||
         !web_param_duration(call, "wait", WAIT_MS_MAX, &wait_ms)) {
         return;
@@ -512,7 +522,6 @@ static void *readers_open(struct frontd *frontd)
 static const struct web_route routes[] = {
     {"GET", "/v1/streams/{stream}/records", read_records,
      "from limit wait filter key last_per_key lastEventId", 0},
-    {"GET", "/v1/streams/{stream}/keys/{key}", read_last, NULL, 0},
     {0},
 };
 

@@ -1,11 +1,16 @@
-/* records: the HTTP routes that publish (publish.c) and read (read.c) the records of a stream. */
+/* records: the HTTP routes that publish (publish.c), read (read.c) and remove (remove.c) the
+ * records of a stream, and that get a key (keys.c). */
 #ifndef FRONTD_API_RECORDS_H
 #define FRONTD_API_RECORDS_H
+
+#include "common/wire/batch.h"
 
 #include "frontd/web/web.h"
 
 extern const struct web_part api_publish;
 extern const struct web_part api_read;
+extern const struct web_part api_keys;
+extern const struct web_part api_remove;
 
 /* Does the request say that its body is JSON Lines? */
 bool api_is_json_lines(const struct web_call *call);
@@ -15,5 +20,25 @@ uint64_t api_batch_bytes(const struct web_call *call, uint64_t bytes_max);
 /* Find the key (Railgun-Key, or the parameter `key`), and append each Railgun-Header-NAME as the
  * field `headers` of a Record or EsMessage. Returns false after web_fail. */
 bool api_key_and_headers(struct web_call *call, struct span *ret_key, struct buf *headers);
+/* Check the parameters `key` and `filter`. Returns false after web_fail. */
+bool api_check_keys(struct web_call *call);
+/* Append a list such as 7,10-12 as a field of OffsetRanges. Returns false if it is malformed. */
+bool api_put_ranges(struct buf *out, uint32_t field, struct span list);
+
+/* A record. As a text, STREAM_ID:OFFSET, it is the ID of an event; in quotes, an entity tag. */
+struct api_tag {
+    struct uuid stream_id;
+    uint64_t offset; /* 0: the key has no value */
+};
+bool api_id_parse(struct span text, struct api_tag *ret_tag);
+bool api_tag_parse(struct span text, struct api_tag *ret_tag);
+void api_add_etag(struct web_call *call, const struct api_tag *tag);
+/* Send the Read for the key in the path. api_key_of_answer takes its ReadOk, and returns false
+ * after web_fail. */
+void api_ask_key(struct web_call *call);
+bool api_key_of_answer(struct web_call *call, const struct gateway_answer *answer,
+                       struct api_tag *ret_tag, struct batch_record *ret_record);
+/* Do If-Match and If-None-Match hold for a key with this tag? If not, responds with 412 or 304. */
+bool api_conditions_hold(struct web_call *call, const struct api_tag *tag, bool is_get);
 
 #endif

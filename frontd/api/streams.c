@@ -11,6 +11,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/push_secret.h"
 #include "common/wire/scan.h"
+#include "common/wire/table_spec.h"
 
 #include "frontd/api/spec.h"
 #include "frontd/catalog/catalog.h"
@@ -239,6 +240,9 @@ static void ensure(struct web_call *call)
     } else if (read_ensure(call, &message)) {
         if (is_group && ((Railgun__GroupSpec *) spec)->push != NULL) {
             make_secret(call, (Railgun__GroupSpec *) spec, &message);
+        }
+        if (!is_group) {
+            table_spec_complete((Railgun__StreamSpec *) spec);
         }
         size_t begin = pb_begin(&message, is_group ? ENSURE__GROUP_SPEC : ENSURE__STREAM);
         scan_pack(&message, spec);

@@ -15,6 +15,8 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "frontd/api/records.h"
+
 enum { STATUS_OK = 200, LIMIT_MAX = 10000, CHANNEL = 1 };
 
 WEB_FILE(operate_json, "frontd/dashboard/operate.json");
@@ -247,33 +249,13 @@ static void get_dead_letters(struct web_call *call)
     ask_group(call, BODY(DEAD_LETTERS), &body);
 }
 
-/* Append "7" or "7-12" as a range. Returns false if it is neither. */
-static bool put_range(struct buf *body, struct span text)
-{
-    bool has_last = text.size != 0 && memchr(text.data, '-', text.size) != NULL;
-    struct span word = str_take(&text, '-');
-    uint64_t first = 0;
-    uint64_t last = 0;
-    if (str_to_u64(word, &first) != 0 || str_to_u64(has_last ? text : word, &last) != 0 ||
-        first == 0 || first > last) {
-        return false;
-    }
-    VIEW_WRITE(body, dead_letters,
-               WITH_MESSAGE(ranges, offset_range, WITH(first, first), WITH(last, last)));
-    return true;
-}
-
 static void change_dead_letters(struct web_call *call, Railgun__DeadLetters__Op op)
 {
     const char *text = web_param(call, "offsets");
     struct span rest = span_of(text != NULL ? text : "");
     LOCAL_BUF(body);
     bool is_all = span_is(rest, "all");
-    bool is_valid = rest.size != 0;
-    while (!is_all && is_valid && rest.size != 0) {
-        is_valid = put_range(&body, str_take(&rest, ','));
-    }
-    if (!is_valid) {
+    if (!is_all && !api_put_ranges(&body, DEAD_LETTERS__RANGES, rest)) {
         web_fail(call, ERR_BAD_REQUEST, "offsets: must be all, or a list such as 7,10-12");
     }
     VIEW_WRITE(&body, dead_letters, WITH(op, op), WITH(all, is_all));

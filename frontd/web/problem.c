@@ -57,6 +57,7 @@ static void add_facts(struct buf *out, const Railgun__Error *error)
 {
     add_number(out, "first_offset", error->has_first_offset, error->first_offset);
     add_number(out, "next_offset", error->has_next_offset, error->next_offset);
+    add_number(out, "key_offset", error->has_key_offset, error->key_offset);
     add_number(out, "offset", error->has_offset, error->offset);
     add_number(out, "output", error->has_output, error->output);
     add_number(out, "record", error->has_output && error->has_record, error->record);
@@ -119,6 +120,8 @@ static void problem_make(struct web_client *self, unsigned status, struct span m
     if (info->number == -ERR_STALE_DELIVERY) {
         title = "a receipt is stale";
         remedy = "fetch again: the message comes with a new receipt, unless it was acknowledged";
+    } else if (error->has_key_offset) {
+        remedy = "get the key, then decide again";
     } else if (info->number == -ERR_TIMEOUT && status == 0) {
         remedy = "repeat the request; a publish needs message IDs to be stored only once";
     }

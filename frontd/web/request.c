@@ -192,8 +192,8 @@ const char *web_head_problem(const struct web_client *self)
     return web_header(call, "Host") == NULL ? "the header Host is missing" : NULL;
 }
 
-/* Nothing here has an entity tag or a time of modification. So If-Match with a tag never holds,
- * and If-None-Match with a tag always does. */
+/* Only keys have entity tags, and nothing has a time of modification. So elsewhere, If-Match with
+ * a tag never holds, and If-None-Match with a tag always does. */
 const char *web_condition_problem(const struct web_client *self)
 {
     const struct web_route *route = self->now.route;
@@ -204,11 +204,18 @@ const char *web_condition_problem(const struct web_client *self)
     const char *value = NULL;
     for (size_t at = 0; web_next_header(&self->call, &at, &name, &value);) {
         bool is_any = strcmp(value, "*") == 0;
+        if ((route->flags & WEB_TAGS) != 0 &&
+            (strcasecmp(name, "If-Match") == 0 || strcasecmp(name, "If-None-Match") == 0)) {
+            if (is_repeated(&self->call, name)) {
+                return "If-Match and If-None-Match may come only once";
+            }
+            continue;
+        }
         if (strcasecmp(name, "If-Match") == 0 && !(is_any && needs_target)) {
-            return "If-Match: there are no entity tags, and * works only with GET and DELETE";
+            return "If-Match: only keys have entity tags, and * works only with GET and DELETE";
         }
         if (strcasecmp(name, "If-None-Match") == 0 && is_any && (route->flags & WEB_CREATES) == 0) {
-            return "If-None-Match: * works only with the PUT of a stream or group";
+            return "If-None-Match: * works only with keys, and the PUT of a stream or group";
         }
         if (strcasecmp(name, "If-Unmodified-Since") == 0 || strcasecmp(name, "If") == 0 ||
             (strcasecmp(name, "If-Modified-Since") == 0 && !is_get)) {

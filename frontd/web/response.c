@@ -97,7 +97,7 @@ void web_respond(struct web_call *call, unsigned status, const char *type, struc
     if (self->now.writing != WRITING_NOTHING) {
         return;
     }
-    if (status != HTTP_STATUS_NO_CONTENT) {
+    if (status != HTTP_STATUS_NO_CONTENT && status != HTTP_STATUS_NOT_MODIFIED) {
         (void) snprintf(length, sizeof(length), "Content-Length: %zu\r\n", body.size);
     }
     web_response_done(self); /* first, because sending may end the connection */

@@ -24,7 +24,8 @@ static int path_match(const char *pattern, struct span path, struct buf *params)
         if (*pattern == '{') {
             const uint8_t *slash = memchr(path.data, '/', path.size);
             struct span name = span_make(pattern + 1, strcspn(pattern + 1, "}"));
-            size = slash != NULL ? (size_t) (slash - path.data) : path.size;
+            size =
+                slash != NULL && !span_is(name, "key") ? (size_t) (slash - path.data) : path.size;
             if (params != NULL && (!web_decode(params, name, false) ||
                                    !web_decode(params, span_make(path.data, size), false))) {
                 return ERR_BAD_REQUEST;

@@ -85,12 +85,13 @@ enum {
     WEB_NO_LOGIN = 2,       /* the session has had no Hello: for web_upgrade */
     WEB_PUBLIC = 4,         /* fixed content for everybody: no login, and no check of the origin */
     WEB_VIEWER = 8,         /* it always waits for messages (conn/limits.h) */
-    WEB_CREATES = 16,       /* it honours If-None-Match: *. Other conditions never reach a route */
+    WEB_CREATES = 16,       /* it honours If-None-Match: *. Other conditions are refused */
+    WEB_TAGS = 32,          /* it honours all of If-Match and If-None-Match */
 };
 
 struct web_route {
     const char *method; /* GET also serves HEAD */
-    const char *path;   /* {name} is one segment, for web_param */
+    const char *path;   /* {name} is one segment, for web_param; {key} is all the rest */
     void (*start)(struct web_call *call);
     const char *query; /* the allowed parameters, with spaces between; others are refused */
     unsigned flags;

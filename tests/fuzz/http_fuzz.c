@@ -5,6 +5,7 @@
 #include "common/base/invariant.h"
 #include "common/show/position.h"
 
+#include "frontd/api/records.h"
 #include "frontd/web/private.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -38,6 +39,8 @@ static void note_head(struct web_client *client, struct buf *out)
         INVARIANT(at <= client->head.size && strpbrk(value, "\r\n") == NULL);
         buf_printf(out, "%s: %s\n", name, value);
         buf_append_byte(out, position_parse(value, &position) == 0);
+        buf_append_byte(out, api_tag_parse(span_of(value), &(struct api_tag){0}));
+        buf_append_byte(out, api_put_ranges(out, 1, span_of(value)));
     }
     client->now.route = &route;
     buf_append_byte(out, web_head_problem(client) == NULL);

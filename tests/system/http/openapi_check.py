@@ -154,6 +154,8 @@ def succeed(method: str, path: str) -> Response:
         return call(method, url, body=json.dumps({"receipts": receipts}).encode())
     if path.endswith("/keys/{key}"):
         call("POST", "/v1/streams/orders/records?key=k")
+    if (method, path) == ("DELETE", "/v1/streams/{stream}/records"):
+        url += "?key=k"
     queries = {f"{GROUP}/seek": "?to=first", f"{GROUP}/dead-letters/replay": "?offsets=all",
                f"{GROUP}/dead-letters/drop": "?offsets=all",
                "/v1/streams/{stream}/purge": "?before=1"}
