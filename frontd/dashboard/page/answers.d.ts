@@ -53,6 +53,7 @@ interface Stream {
   version: number; replicas: Replica[]; leaving?: Replica[]; copying: boolean; spec: Settings;
   corrupt: { first: number; last: number; detail: string }[];
   outbox?: WaitingOutputs[]; outputs_dropped?: number; unmatched_offset?: number;
+  removed?: number; keys?: number;
 }
 interface WaitingOutputs { target?: string; records: number; bytes: number; reason?: string }
 interface GroupItem {
@@ -95,7 +96,8 @@ interface Exchange {
 /** A record of a stream, or a message of a topic. Bytes that are no text are in NAME_base64. */
 interface Message {
   offset?: number; ts_us?: number; topic?: string; id?: string; id_base64?: string; key?: string;
-  key_base64?: string; payload?: string; payload_base64?: string;
+  key_base64?: string; payload?: string; payload_base64?: string; is_null?: boolean;
+  ttl_ms?: number;
   headers?: { name?: string; name_base64?: string; value?: string; value_base64?: string }[];
 }
 

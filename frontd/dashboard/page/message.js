@@ -79,7 +79,8 @@ export function messageRow(message) {
   const open = () => {
     row.ontoggle = null;
     /** @type {[string, string][]} */
-    const own = [["Key", key], ["Message ID", textOr(message.id, message.id_base64)]];
+    const own = [["Key", key], ["Message ID", textOr(message.id, message.id_base64)],
+      ["Time to live", message.ttl_ms ? format.duration(message.ttl_ms) : ""]];
     /** @type {[string, string][]} */
     const headers = (message.headers ?? []).map((one) =>
       [`Header ${textOr(one.name, one.name_base64)}`, textOr(one.value, one.value_base64)]);
@@ -95,7 +96,9 @@ export function messageRow(message) {
       h("span", { class: "time", "data-title": "Time" }, format.exactTime(ts_us)),
       h("span", { class: "key", "data-title": "Key" }, key),
       h("span", { class: "size", "data-title": "Size" }, format.bytes(size)),
-      payload === undefined ? h("span", { class: "unknown", "data-title": "Payload" }, "binary")
+      payload === undefined || message.is_null
+        ? h("span", { class: "unknown", "data-title": "Payload" },
+          message.is_null ? "tombstone" : "binary")
         : h("code", { "data-title": "Payload" }, payload.slice(0, 200))));
   return row;
 }

@@ -1,6 +1,6 @@
 // Purges streams, and deletes streams, groups and pushes. The user first sees what would be lost.
 import { go } from "./address.js";
-import { get, LISTED_MAX, post, send } from "./api.js";
+import { get, LISTED_MAX, post, request, send } from "./api.js";
 import { ask, askByName, plan, warnings } from "./dialog.js";
 import { field, h, select } from "./dom.js";
 import * as format from "./format.js";
@@ -28,21 +28,32 @@ async function kafkaWarnings(info, effect) {
       `which has ${format.plural(streams.length, "partition")}. ${effect}`, ifCompacted(topic));
 }
 
-/** @param {string[]} names @param {(info: Stream) => number} firstKept */
+/**
+ * The offset at which the newest records begin.
+ * @param {Stream} info @param {number} count
+ */
+async function startOfLast({ name, next_offset, removed }, count) {
+  if (!removed || count === 0) return next_offset - count;
+  const { headers } = await request(["streams", name, "records"], { from: -count, limit: "0" });
+  return Number(headers.get("Railgun-Next-Offset"));
+}
+
+/** @param {string[]} names @param {(info: Stream) => Promise<number>} firstKept */
 async function planPurge(names, firstKept) {
   const [info, groups] = await streamWithGroups(names);
-  const before = Math.min(firstKept(info), info.next_offset);
-  const count = before - info.first_offset;
-  const kept = info.next_offset - before;
+  const before = Math.min(await firstKept(info), info.next_offset);
+  const upTo = info.removed ? "up to " : ""; // some of the offsets have no record
+  const count = Math.min(before - info.first_offset, info.removed ? info.records : Infinity);
+  const kept = Math.min(info.next_offset - before, info.removed ? info.records : Infinity);
   if (count <= 0) throw new Error("No record would be removed");
   const losses = groups.flatMap(({ group, lag }) => {
-    const lost = Math.min(count, (lag ?? Infinity) - kept);
+    const lost = Math.min(count, (lag ?? Infinity) - (info.removed ? 0 : kept));
     return lost > 0 ? [`The group ${group} misses up to ${format.plural(lost, "record")}.`] : [];
   });
   const effects = plan(
-    `This removes ${format.plural(count, "record")} for good: offset ` +
+    `This removes ${upTo}${format.plural(count, "record")} for good: offset ` +
       `${format.offsets({ first: info.first_offset, last: before - 1 })}.`,
-    `It keeps ${format.plural(kept, "record")}, and all that arrive from now on.`,
+    `It keeps ${upTo}${format.plural(kept, "record")}, and all that arrive from now on.`,
     ...firstOf(losses));
   const content = [...await kafkaWarnings(info, "The others keep their records."), effects];
   return askByName(`Purge ${info.name}?`, "Purge", info.name, content, async () => {
@@ -64,8 +75,8 @@ export function purge(names) {
   which.onchange = choose;
   choose();
   ask(`Purge ${names[1]}`, "Show the plan", [field("Remove", which), numberField], () =>
-    planPurge(names, ({ next_offset }) => which.value === "before" ? number.valueAsNumber
-      : next_offset - (which.value === "keep" ? number.valueAsNumber : 0)));
+    planPurge(names, async (info) => which.value === "before" ? number.valueAsNumber
+      : startOfLast(info, which.value === "keep" ? number.valueAsNumber : 0)));
 }
 
 /** @param {string[]} names */

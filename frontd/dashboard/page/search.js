@@ -88,7 +88,7 @@ export async function forwards(search, info, from) {
 
 /** @param {Search} search @param {Stream} info @param {number} high @returns {Promise<Result>} */
 export async function backwards(search, info, high) {
-  const least = Math.max(info.first_offset, high - SEARCHED_MAX);
+  const least = Math.max(info.first_offset, high - SEARCHED_MAX - (info.removed ?? 0));
   const isByKey = Boolean(search.by.key || search.by.filter || search.by.last_per_key);
   /** @type {Message[]} */
   let found = [];
@@ -103,7 +103,7 @@ export async function backwards(search, info, high) {
     }
     found = [...part.found, ...found];
     [low, size] = [from, size + part.size];
-    step = isByKey ? 2 * step : Math.min(2 * step, STEP_RECORDS_MAX);
+    step = isByKey || info.removed ? 2 * step : Math.min(2 * step, STEP_RECORDS_MAX);
   }
   const page = found.slice(-PAGE);
   return { found: page, low: found.length > PAGE ? page[0].offset ?? low : low, high };

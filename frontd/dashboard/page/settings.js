@@ -25,6 +25,7 @@ const OF_GROUPS = [
 const SETTINGS = {
   stream: [
     ["retention", "Retention", ["limits", "acked", "interest"]],
+    ["table", "Table of keys and values", ["false", "true"]],
     ["replicas", "Replicas", "chosen by the cluster"],
     ["max_age_ms", "Remove records older than", "no limit, or 7d"],
     ["max_bytes", "Keep at most this size", "no limit, or 10G"],

@@ -6,6 +6,7 @@ import { badge, button, card, columns, facts, field, h, heading, patch, tile } f
 import * as format from "./format.js";
 import { groupList, newGroupButtons } from "./groups.js";
 import { asLine, compose, opener, searchBox } from "./inputs.js";
+import { keyCard } from "./keys.js";
 import { live } from "./poll.js";
 import { Rates } from "./rates.js";
 import { deleteStream, purge } from "./removal.js";
@@ -127,6 +128,7 @@ export function stream({ names, signal }) {
   ]);
   const outboxCard = card("Outputs that wait", outbox.element);
   outboxCard.hidden = true;
+  const keys = h("div", { hidden: true });
   const [tiles, about, settings] = [h("div", { class: "tiles" }), h("div"), h("div")];
   const warning = h("p", { class: "notice" });
   const load = async () => {
@@ -142,6 +144,7 @@ export function stream({ names, signal }) {
     if (!isFilled) record(history, { rate, bytes: info.bytes });
     charts.forEach((chart) => chart.draw());
     patch(tiles, tile("Published", format.rate(rate), "/s"),
+      Boolean(info.spec.table) && tile("Keys", format.count(info.keys), "", "with tombstones"),
       tile("Records", format.count(info.records)), tile("Size", format.bytes(info.bytes)),
       tile("First offset", format.count(info.first_offset)),
       tile("Next offset", format.count(info.next_offset)));
@@ -151,6 +154,8 @@ export function stream({ names, signal }) {
         `Nothing is removed, because no group's filter matches offset ${info.unmatched_offset}. `,
       Boolean(info.outputs_dropped) && `${format.plural(info.outputs_dropped ?? 0, "output")} ` +
         "could not be stored, because the target was removed. ");
+    keys.hidden = !info.spec.table;
+    if (!keys.hidden && !keys.firstChild) keys.append(keyCard(name, signal));
     outboxCard.hidden = !info.outbox?.length;
     outbox.show(info.outbox ?? []);
     const leaving = (info.leaving ?? []).map((one) => ({ ...one, role: `${one.role}, leaving` }));
@@ -160,7 +165,7 @@ export function stream({ names, signal }) {
   };
   return [
     ...streamHeading(name, "Summary"),
-    live(signal, load, warning, tiles, columns(...charts.map((chart) => chart.element)),
+    live(signal, load, warning, tiles, keys, columns(...charts.map((chart) => chart.element)),
       outboxCard,
       columns(card("Replicas", replicas.element),
         card("Groups", groupList(signal, name), newGroupButtons(name))),

@@ -1,0 +1,68 @@
+// Looks up, sets and deletes one key of a table. A change succeeds only if the key still has the
+// value that the user sees.
+import { login, Refusal, request } from "./api.js";
+import { ask, plan, textInput } from "./dialog.js";
+import { button, card, field, form, h, note, textOf } from "./dom.js";
+import { messageRow, messageTable } from "./message.js";
+
+/**
+ * @param {string[]} names of the key @param {Message | undefined} record
+ * @param {Record<string, string>} condition @param {() => void} changed
+ */
+function actions(names, record, condition, changed) {
+  /** @param {string} method @param {Record<string, string>} more @param {Blob} [body] */
+  const change = (method, more, body) =>
+    request(names, {}, { method, headers: { ...condition, ...more }, body }).catch((error) => {
+      throw error instanceof Refusal && error.status === 412
+        ? new Error("The key has changed meanwhile. Cancel, and look at its new value") : error;
+    }).finally(changed);
+  const put = () => {
+    const value = h("textarea", { rows: 6, spellcheck: "false", autofocus: true }, record?.payload);
+    const ttl = textInput({ name: "ttl", placeholder: "the table's default, or 30s",
+      value: record?.ttl_ms === undefined ? "" : `${record.ttl_ms}ms` });
+    const content = [field("Value", value), field("Expires after", ttl),
+      record?.headers && note("The new value gets none of the old value's headers.")];
+    ask(`Set the key ${names[3]}`, "Set", content, async () => {
+      await change("PUT", ttl.value ? { "Railgun-TTL": ttl.value } : {}, new Blob([value.value]));
+      return "The key is set.";
+    });
+  };
+  const remove = () => ask(`Delete the key ${names[3]}?`, "Delete",
+    [plan("The key loses its value.", "Programs that watch it get a tombstone.")], async () => {
+      await change("DELETE", {});
+      return "The key is deleted.";
+    }, "danger");
+  return h("div", { class: "pager" },
+    button("Set the key…", put), record && button("Delete the key…", remove));
+}
+
+/** @param {string} stream @param {AbortSignal} signal */
+export function keyCard(stream, signal) {
+  const input = textInput({ name: "table-key", required: true });
+  const result = h("div");
+  /** @param {string} key */
+  const lookUp = async (key) => {
+    const names = ["streams", stream, "keys", key];
+    const shown = h("div"); // a late answer for another key goes nowhere
+    result.replaceChildren(shown);
+    try {
+      const response = await request(names, {}, { signal }).catch((error) => {
+        if (!(error instanceof Refusal && error.status === 404)) throw error;
+        return undefined;
+      });
+      /** @type {Message | undefined} */
+      const record = await response?.json();
+      const row = record && Object.assign(messageRow(record), { open: true });
+      shown.append(row ? messageTable("Offset", h("div", {}, row)) : note(`${key} has no value.`));
+      const condition =
+        { [response ? "If-Match" : "If-None-Match"]: response?.headers.get("ETag") ?? "*" };
+      if (login.may("pub")) shown.append(actions(names, record, condition, () => lookUp(key)));
+    } catch (error) {
+      shown.append(h("p", { class: "notice", role: "alert" }, textOf(error)));
+    }
+  };
+  const controls = form(() => lookUp(input.value), field("Key", input),
+    h("button", { class: "primary" }, "Look up"));
+  controls.className = "controls";
+  return card("Keys", controls, result);
+}
