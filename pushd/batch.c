@@ -122,6 +122,9 @@ static void append_key_and_headers(struct buf *out, const struct rg_record *reco
         omitted +=
             !pass_on(out, "Railgun-Header-", span_from(header.name), span_from(header.value));
     }
+    if (rg_record_is_null(record)) {
+        buf_printf(out, "Railgun-Null: true%c", 0);
+    }
     if (omitted != 0) {
         buf_printf(out, "Railgun-Omitted-Headers: %u%c", omitted, 0);
     }

@@ -128,8 +128,12 @@ static int are_dead(struct member *self, uint64_t first, uint64_t next, bool *re
 int member_are_unwanted(struct member *self, uint64_t first, uint64_t next, bool *ret_are_unwanted)
 {
     if (self->filter == NULL || first == 0) {
-        return are_dead(self, first, next, ret_are_unwanted);
+        int result = are_dead(self, first, next, ret_are_unwanted);
+        if (result != 0 || *ret_are_unwanted || first == 0) {
+            return result;
+        }
     }
+    /* A reader gets neither filtered nor removed records. */
     const struct rg_read_options options = {.filter = self->filter};
     struct rg_reader *reader = NULL;
     struct rg_record record;

@@ -46,12 +46,9 @@ static bool leaves_out(const struct push *self)
 }
 
 /* Is it known, without a look at the records, that the group has lost none from `offset` on? Then
- * its filter has left them out, or they are dead letters. They may be removed by now. */
+ * they are filtered, dead letters, or removed singly. Retention may have taken them by now. */
 static bool is_only_filtered(const struct push *self, uint64_t offset, uint64_t restarts)
 {
-    if (self->member.filter == NULL) {
-        return false;
-    }
     struct consumer_losses losses = consumer_losses_of(self->member.consumer);
     return losses.restarts == restarts &&
            offset > max_u64(losses.lost_last, self->member.lost_last);
@@ -102,7 +99,7 @@ static bool has_room(const struct push *self)
            (self->bytes_max == 0 || count == 0 || size + size / count <= self->bytes_max);
 }
 
-/* Take records that follow each other, but for those that the filter has left out. */
+/* Take records that follow each other, but for filtered and removed ones. */
 static void fill(struct push *self)
 {
     struct batch *batch = &self->batch;
