@@ -725,6 +725,7 @@ enum rg_watch_event_type {
     /* outputs for the inputs first..last wait, or `count` of them were dropped; detail: why */
     RG_WATCH_OUTPUT_ERROR = 18,
     RG_WATCH_GRACE_ENDED = 19, /* a deleted stream was removed early, because a disk is full */
+    RG_WATCH_REMOVED = 20,     /* rg_stream_remove removed `count` records */
 };
 
 struct rg_watch_event { /* texts are never NULL */

@@ -49,9 +49,15 @@ export class Client implements AsyncDisposable {
     return new Stream(this.#session, this.#publisher, name);
   }
 
-  /** Creates the stream, or changes it if the version is higher. */
+  /**
+   * Creates the stream, or changes it if the version is higher. With `table`, `perKey` defaults to
+   * 1, and `tombstoneMs` to a day.
+   */
   async ensureStream(name: string, spec: StreamSpec = {}): Promise<Stream> {
     checkName("stream", name);
+    if (spec.table) {
+      spec = { ...spec, perKey: spec.perKey ?? 1, tombstoneMs: spec.tombstoneMs ?? 86_400_000 };
+    }
     const ok = await ensure(this.#session, spec, (stream) => ({ kind: "stream", name, stream }));
     ok.streamId = ok.streamId?.slice();
     return new Stream(this.#session, this.#publisher, name, ok);

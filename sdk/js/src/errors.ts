@@ -55,10 +55,13 @@ export function errorOf(error: wire.Error): RailgunError {
   if (error.code === Code.OUT_OF_RANGE && error.nextOffset && causes.length === 0) {
     causes.push(`the first offset is ${error.firstOffset}, the next one ${error.nextOffset}`);
   }
-  return new RailgunError(error.code || Code.INTERNAL, causes.join("; "), error);
+  return new RailgunError(error.code || Code.INTERNAL, causes.join("; "), error,
+    error.keyOffset === undefined ? undefined : "get the key, then decide again");
 }
 
 export const usage = (cause: string) => new RailgunError(Code.USAGE, cause);
+export const withoutTables = () => new RailgunError(Code.UNSUPPORTED,
+  "the server is too old for tables, conditions on keys and removing records");
 export const malformed = (cause: string) => new RailgunError(Code.PROTOCOL, cause);
 
 export function checkName(what: string, name: string): string {

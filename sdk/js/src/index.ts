@@ -11,7 +11,9 @@ export type { ReadOptions, Reader } from "./reader.js";
 export type { HeadersInput, NewRecord, RecordOptions, Start, StoredRecord } from "./records.js";
 export type { Abortable, ConnectOptions } from "./session.js";
 export type { NextOptions, Opening, RunOptions } from "./source.js";
-export type { EnsureOptions, GroupSpec, PublishOptions, Stream, StreamSpec } from "./stream.js";
+export type {
+  EnsureOptions, GroupSpec, PublishOptions, PutOptions, RemoveOptions, Stream, StreamSpec,
+} from "./stream.js";
 export type {
   PostOptions, Replies, RequestOptions, Responder, SendOptions, SubscribeOptions, Subscription,
   SubscriptionEvent, TopicMessage,

@@ -1,16 +1,17 @@
 // Collects records into batches and sends them, for each stream in order, as far as the server's
 // window allows. Repeats a batch only if the stream stores it once. Gives each record one result.
 import { type Data, Writer, encodeFrame } from "./codec.js";
-import { Code, RailgunError, errorOf, positive, usage } from "./errors.js";
+import { Code, RailgunError, errorOf, positive, usage, withoutTables } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
-import { type NewRecord, type RecordOptions, encodeRecord, idOf } from "./records.js";
+import { type NewRecord, type RecordOptions, encodeRecord, idOf, tableFieldsOf } from "./records.js";
 import type { Part, Session } from "./session.js";
 
 /** Conditions of a publish. If one does not hold, nothing is stored. */
 export interface Conditions {
   /** One of these. Otherwise the error is WRONG_OFFSET, with `details.nextOffset`. */
-  expect?: { nextOffset: bigint | number } | { lastId: Data } | "noRecords" | "someRecords";
+  expect?: { nextOffset: bigint | number } | { lastId: Data } | "noRecords" | "someRecords"
+    | { keyOffset: bigint | number };
   /** Must equal the stream's fence, else FENCED. */
   fence?: Data;
   /** The name must still belong to this stream, else STREAM_CHANGED. */
@@ -47,6 +48,7 @@ class Batch {
   readonly records = new Writer();
   count = 0;
   withId = 0;
+  needsTables = false;
   isFull = false;
   /** For each record, its promise's `resolve` and `reject`; or one pair if the batch is atomic. */
   readonly settlers: ((value: never) => void)[] = [];
@@ -62,7 +64,9 @@ class Batch {
 
   /** What the program is told if the last try has failed with this error. */
   failure(error: RailgunError): RailgunError {
-    return !this.isUnsure || error.outcomeUnknown || AFTER_IDS.includes(error.code) ? error
+    // A key can become absent again, so a copy that is still on its way may be stored later.
+    const isFinal = AFTER_IDS.includes(error.code) && Number(this.head.expect?.keyOffset) !== 0;
+    return !this.isUnsure || error.outcomeUnknown || isFinal ? error
       : new RailgunError(Code.TIMEOUT, `the connection was lost; then: ${error.cause}`);
   }
 }
@@ -93,7 +97,7 @@ function wireExpect(expect: Conditions["expect"]): wire.Expect | undefined {
   if (Object.values(expect ?? {}).filter((value) => value != null).length === 1) {
     return expect as wire.Expect;
   }
-  throw usage('expect must be { nextOffset }, { lastId }, "noRecords" or "someRecords"');
+  throw usage('expect must be { nextOffset }, { lastId }, { keyOffset }, "noRecords" or "someRecords"');
 }
 
 export class Publisher implements Part {
@@ -133,6 +137,7 @@ export class Publisher implements Part {
       throw new RailgunError(Code.TOO_LARGE, `a record may have at most ${limit} bytes`);
     }
     batch.count++;
+    if (tableFieldsOf(options)) batch.needsTables = true;
     if (options && idOf(options) != null) batch.withId++;
   }
 
@@ -181,6 +186,7 @@ export class Publisher implements Part {
       batch.head = {
         expect: wireExpect(expect), fence: fence as Uint8Array, streamId: conditions.streamId,
       };
+      if (batch.head.expect?.keyOffset != null) batch.needsTables = true;
       batch.headBytes += encodeFrame(new Writer(), { publish: batch.head }); // also checks them
       batch.head = structuredClone(batch.head); // the program may change its objects
       batch.isFull = true;
@@ -213,6 +219,8 @@ export class Publisher implements Part {
         return;
       } else if (size > Math.min(link.frameMax, link.hello.publishWindow || Infinity)) {
         error = new RailgunError(Code.TOO_LARGE, "the batch is larger than the server's frames");
+      } else if (batch.needsTables && !link.hello.takesTables) {
+        error = withoutTables();
       } else if (batch.isUnsure && !this.#mayRepeat(batch, link)) {
         error = new RailgunError(Code.TIMEOUT, "this node could store it a second time");
       } else if (!link.fitsWindow(size) || (!batch.isFull && lane.sent.size >= SENT_FREELY)

@@ -26,7 +26,7 @@ const WAIT_MS = 1000;
 const WAITING_MAX = 24;
 const waiting = new WeakMap<Session, { count: number }>();
 
-function isEmpty(data: Data | null): boolean {
+export function isEmpty(data: Data | null): boolean {
   return typeof data === "string" ? data === "" : data === null || data.byteLength === 0;
 }
 
@@ -51,6 +51,7 @@ export class Reader extends Source<StoredRecord> {
   /** The offset before which it ends. */
   #stopAt: bigint | undefined;
   #isAtEnd = false;
+  #wasAtEnd = false;
   #isFetching = false;
   #failure: { error: unknown } | undefined;
 
@@ -59,13 +60,30 @@ export class Reader extends Source<StoredRecord> {
     super(session);
     const { filter, key, lastPerKey, streamId } = options;
     const start = wireStart(options.start);
-    this.#read = { stream, start, filter, key: key as Uint8Array, lastPerKey, streamId };
+    this.#read =
+      { stream, start, filter, key: key as Uint8Array, lastPerKey, streamId, takesSkips: true };
     this.#follows = options.follow === true;
   }
 
   /** The ID of the stream. A name may be given to another stream, an ID never. */
   get streamId(): Uint8Array | undefined {
     return this.#read.streamId;
+  }
+
+  /**
+   * Reads until it has been at the stream's end once. Resolves to the newest record of each key,
+   * without deleted keys. A loop then gets the changes.
+   */
+  async catchUp(): Promise<StoredRecord[]> {
+    const newest = new Map<string | undefined, StoredRecord>();
+    while (!this.#wasAtEnd || this.queued > 0) {
+      const record = this.poll();
+      if (record) newest.set(record.keyBytes?.join(), record);
+      else if (this.end) break;
+      else await this.change(Infinity);
+    }
+    this.#closed.signal.throwIfAborted(); // a part of the keys must not look like all
+    return [...newest.values()].filter((record) => !record.isNull);
   }
 
   /** @internal */
@@ -100,6 +118,7 @@ export class Reader extends Source<StoredRecord> {
     this.#read.start = { at: "offset", offset: nextOffset };
     this.#read.streamId ??= page.streamId?.slice();
     this.#isAtEnd = nextOffset >= endOffset;
+    this.#wasAtEnd ||= this.#isAtEnd;
     // With lastPerKey, a key that changes meanwhile is only found behind the first end.
     if (!this.#follows && (this.#stopAt === undefined || this.#read.lastPerKey)) {
       this.#stopAt = endOffset;

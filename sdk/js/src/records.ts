@@ -17,6 +17,10 @@ export interface RecordOptions {
   eventMs?: number | undefined;
   /** It has no payload, not even an empty one: give "". */
   isNull?: boolean;
+  /** In a table: it expires after this time; 0: never. Not passed on from a received record. */
+  ttlMs?: number | undefined;
+  /** In a table: it displaces all older records of its key. Not passed on either. */
+  replaces?: boolean | undefined;
 }
 
 export interface NewRecord extends RecordOptions {
@@ -47,6 +51,14 @@ export const keyOf = (options: RecordOptions): Data | undefined =>
   givesBytes(options, "key") ? options.keyBytes : options.key;
 export const idOf = (options: RecordOptions): Data | undefined =>
   givesBytes(options, "id") ? options.idBytes : options.id;
+
+/** Only tables take these fields, so a copy of a received record does not get them. */
+export function tableFieldsOf(options: RecordOptions | undefined): wire.Record | undefined {
+  if (!options || (options.ttlMs == null && !options.replaces) || options instanceof StoredRecord) {
+    return undefined;
+  }
+  return { ttlMs: options.ttlMs, replaces: options.replaces };
+}
 
 /** For each result of `Content.headers`: what it was made from. */
 const headerSources = new WeakMap<object, Content["rawHeaders"]>();
@@ -83,6 +95,8 @@ export function encodeRecord(out: Writer, payload: Data, options: RecordOptions 
       if (headers) encode(out, "Record", { headers });
     }
     if (options?.eventMs != null) encode(out, "Record", { eventMs: options.eventMs });
+    const forTable = tableFieldsOf(options);
+    if (forTable) encode(out, "Record", forTable);
     if (options?.isNull) {
       if (payload === "" || (payload as Uint8Array).byteLength === 0) {
         encode(out, "Record", { isNull: true });
@@ -143,13 +157,24 @@ export class StoredRecord extends Content {
   idBytes: Uint8Array | undefined;
   /** The publisher's own time, in milliseconds since 1970. */
   eventMs: number | undefined;
-  /** It has no payload, not even an empty one. */
+  /** It has no payload, not even an empty one. In a table, it is a tombstone. */
   isNull = false;
+  /** @internal */
+  ofTable: wire.Record | undefined;
   /** @internal Its size in the batch. */
   size = 0;
 
   get id(): string | undefined {
     return this.idBytes && textOf(this.idBytes);
+  }
+
+  /** The time to live that it was given. */
+  get ttlMs(): number | undefined {
+    return this.ofTable?.ttlMs;
+  }
+
+  get replaces(): boolean {
+    return this.ofTable?.replaces ?? false;
   }
 
   get time(): Date {
@@ -171,6 +196,8 @@ function decodeRecord(from: Reader, record: StoredRecord): void {
     else if (tag === 0x22) (headers ??= []).push(headerPair(decode(from.inner(), "Header")));
     else if (tag === 0x30) record.eventMs = from.uint();
     else if (tag === 0x38) record.isNull = from.uint() !== 0;
+    else if (tag === 0x40) (record.ofTable ??= {}).replaces = from.uint() !== 0;
+    else if (tag === 0x48) (record.ofTable ??= {}).ttlMs = from.uint();
     else from.skip(tag % 8);
   }
   if (headers) record.rawHeaders = headers;

@@ -2,7 +2,7 @@
 // its parts (publishers, consumers, subscriptions) what happens to the connection.
 import { Clock } from "./clock.js";
 import {
-  Code, RailgunError, abortable, ignore, malformed, notify, onAbort, positive,
+  Code, RailgunError, abortable, ignore, malformed, notify, onAbort, positive, withoutTables,
 } from "./errors.js";
 import type { Frame, Hello } from "./generated/wire.js";
 import { Link, type Platform } from "./link.js";
@@ -345,6 +345,7 @@ export class Session {
       stopListening = onAbort(signal, () => reject(signal?.reason));
       let forget = ignore;
       const withdraw = this.whenReady(deadline, (link) => {
+        if (!link.hello.takesTables && needsTables(frame)) return reject(withoutTables());
         const corr = link.ask(frame, deadline,
           (answer) => answer instanceof RailgunError ? reject(answer) : resolve(answer));
         forget = () => link.forget(corr);
@@ -403,6 +404,13 @@ export class Session {
     for (const waiter of this.#waiters) waiter.fail(closed());
     this.#waiters.clear();
   }
+}
+
+/** An older server would ignore these settings. */
+function needsTables({ remove, ensure }: Frame): boolean {
+  const spec = ensure?.stream ?? {};
+  return [remove, spec.table, spec.perKey, spec.tombstoneMs, spec.compactAfterMs,
+    spec.refuseWhenFull, spec.removeAcked].some(Boolean);
 }
 
 /** Unlike with `ignore`, the link waits for the answer. */

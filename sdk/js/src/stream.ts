@@ -1,10 +1,10 @@
 // All that a program does with one stream.
 import type { Data } from "./codec.js";
 import { type ConsumeOptions, Consumer, type GroupMode, wireMode } from "./consumer.js";
-import { abortable, checkName, checkOptions, usage } from "./errors.js";
+import { Code, RailgunError, abortable, checkName, checkOptions, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Conditions, Published, Publisher } from "./publisher.js";
-import { type ReadOptions, Reader, readPage } from "./reader.js";
+import { type ReadOptions, Reader, isEmpty, readPage } from "./reader.js";
 import {
   type NewRecord, type RecordOptions, type Start, type StoredRecord, newRecord, wireStart,
 } from "./records.js";
@@ -12,6 +12,27 @@ import type { Abortable, Session } from "./session.js";
 import { type Opening, opening } from "./source.js";
 
 export interface PublishOptions extends RecordOptions, Conditions, Abortable {}
+
+export interface PutOptions extends Pick<RecordOptions, "id" | "headers">, Abortable {
+  /**
+   * The key's newest record must have this offset; 0: the key must have no value. Otherwise the
+   * error is WRONG_OFFSET, with `details.keyOffset`.
+   */
+  ifOffset?: bigint | number;
+  /** In a table: the value expires, and displaces the key's history at once. 0: never. */
+  ttlMs?: number;
+}
+
+/** Give one of `offsets`, `key` and `filter`. */
+export interface RemoveOptions extends Abortable {
+  offsets?: (bigint | number | { first: bigint | number; last: bigint | number })[];
+  key?: Data;
+  filter?: string;
+  /** With a key or filter: only records below this offset. */
+  before?: bigint | number;
+  /** With a key or filter: so many of the newest matches stay. */
+  keep?: number;
+}
 
 /** A field that is left out keeps its stored value. */
 export interface EnsureOptions extends Abortable {
@@ -41,7 +62,8 @@ export function ensure<T extends EnsureOptions>(
 
 const BATCH_OPTIONS = { expect: 1, fence: 1, streamId: 1, signal: 1 } as const;
 const PUBLISH_OPTIONS = {
-  key: 1, id: 1, headers: 1, eventMs: 1, isNull: 1, ...BATCH_OPTIONS, payload: 1,
+  key: 1, id: 1, headers: 1, eventMs: 1, isNull: 1, ttlMs: 1, replaces: 1, ...BATCH_OPTIONS,
+  payload: 1,
 } as const;
 
 export class Stream {
@@ -139,16 +161,87 @@ export class Stream {
     });
   }
 
-  /** The newest record with this key. */
+  /** The newest record with this key. In a table, a deleted key has none. */
   async get(key: Data, { signal }: Abortable = {}): Promise<StoredRecord | undefined> {
     if (key === undefined) throw usage("the key must be a string or bytes");
-    const read: wire.Read = { stream: this.name, key: key as Uint8Array, lastPerKey: true };
+    // One record always comes. The server reserves room for `maxBytes`.
+    const read: wire.Read =
+      { stream: this.name, key: key as Uint8Array, lastPerKey: true, maxBytes: 1 };
     for (;;) {
-      const { records, nextOffset = 0n, endOffset = 0n, streamId } =
+      const { records, nextOffset = 0n, endOffset = 0n, streamId, table } =
         await readPage(this.#session, read, signal);
+      if (table && records.at(-1)?.isNull) return undefined;
       if (records.length > 0 || nextOffset >= endOffset) return records.at(-1);
       Object.assign(read, { start: wireStart(nextOffset), streamId });
     }
+  }
+
+  /** Sets the value of a key. Resolves to its offset when it is durable. */
+  async put(key: Data, value: Data, options: PutOptions = {}): Promise<bigint> {
+    checkOptions(options, { ifOffset: 1, ttlMs: 1, id: 1, headers: 1, signal: 1 });
+    return this.#put(key, value, options, false);
+  }
+
+  /** Like `put`, but publishes a tombstone: a record with `isNull`. */
+  async deleteKey(
+    key: Data, options: Pick<PutOptions, "ifOffset" | "signal"> = {},
+  ): Promise<bigint> {
+    checkOptions(options, { ifOffset: 1, signal: 1 });
+    return this.#put(key, "", options, true);
+  }
+
+  async #put(key: Data, value: Data, options: PutOptions, isNull: boolean): Promise<bigint> {
+    if (isEmpty(key ?? null)) throw usage("the key is empty");
+    const { ifOffset, ttlMs, id, headers, signal } = options;
+    const expect = ifOffset === undefined ? undefined : { keyOffset: ifOffset };
+    const record = { key, id, headers, isNull, ttlMs, replaces: Boolean(ttlMs), expect, signal };
+    const until = performance.now() + this.#session.timeoutMs;
+    for (;;) {
+      try {
+        return await this.#publish(value, record);
+      } catch (error) {
+        // A new leader reads the keys first. Without a condition, a repeat could undo a later put.
+        const mayRepeat = expect && error instanceof RailgunError && error.code === Code.OVERLOADED;
+        if (!mayRepeat || performance.now() >= until) throw error;
+        await new Promise((resolve) => setTimeout(resolve, 50));
+      }
+    }
+  }
+
+  /** The keys that have a value. */
+  async keys(options: Pick<ReadOptions, "filter" | "signal"> = {}): Promise<string[]> {
+    checkOptions(options, { filter: 1, signal: 1 });
+    const keys = new Set<string>();
+    for await (const { key = "", isNull } of this.read({ ...options, lastPerKey: true })) {
+      if (isNull) keys.delete(key);
+      else keys.add(key);
+    }
+    return [...keys];
+  }
+
+  /**
+   * Gets the newest record of each key, and then the changes. A deletion has `isNull`. The reader's
+   * `catchUp` gives the initial state.
+   */
+  watch(options: Pick<ReadOptions, "filter" | "key" | "signal"> = {}): Opening<Reader> {
+    return this.read({ ...options, lastPerKey: true, follow: true });
+  }
+
+  /** Removes records, and resolves to their number. Their bytes are not erased. */
+  async remove(options: RemoveOptions): Promise<number> {
+    checkOptions(options, { offsets: 1, key: 1, filter: 1, before: 1, keep: 1, signal: 1 });
+    const { offsets, key, filter, before, keep, signal } = options;
+    if (before !== undefined && before < 1) throw usage("before is an offset, from 1");
+    const ranges = offsets && [...checkList(offsets)]
+      .map((it) => typeof it === "object" ? it : { first: it, last: it });
+    const remove = { stream: this.name, ranges, key, filter, before, keep } as wire.Remove;
+    let removed = 0;
+    do {
+      const ok = await this.#session.call({ remove }, "removeOk", { signal, once: true });
+      removed += ok.removed ?? 0;
+      remove.resume = ok.resume;
+    } while (remove.resume);
+    return removed;
   }
 
   /** Joins a group. Messages that are not acknowledged come again. */
@@ -170,7 +263,11 @@ export class Stream {
   }
 
   /** The stream can be undeleted for a while, unless `now` is set. */
-  async delete({ now, signal }: Abortable & { now?: boolean } = {}): Promise<void> {
+  async delete(options: Abortable & { now?: boolean } = {}): Promise<void> {
+    if (typeof options !== "object" || "byteLength" in options || "key" in options) {
+      throw usage("`delete` deletes the whole stream; for a key, use `deleteKey`");
+    }
+    const { now, signal } = options;
     await this.#session.call({ delete: { kind: "stream", name: this.name, now } }, "deleteOk",
       { signal, once: true });
   }

@@ -1,4 +1,5 @@
-/* admin: the slow calls that ensure, describe and delete streams, groups and exchanges. */
+/* admin: the slow calls that ensure, describe and delete streams, groups and exchanges, that get
+ * and put keys, and that remove records. */
 #include "sdk/python/native/native.h"
 
 /* The arguments of all these functions: link, name, and optionally a group and a dict. */
@@ -22,6 +23,7 @@ static PyObject *leave(int result)
 }
 
 #define STREAM(member) FIELD(rg_stream_spec, member)
+#define KEYS(member)   FIELD(rg_stream_keys, member)
 #define GROUP(member)  FIELD(rg_group_spec, member)
 #define INFO(member)   FIELD(rg_group_info, member)
 
@@ -46,16 +48,26 @@ static PyObject *ensure_stream(PyObject *Py_UNUSED(module), PyObject *arguments)
     };
     static const struct field text_fields[] = {
         FIELD(rg_stream_texts, subjects), FIELD(rg_stream_texts, labels), {0}};
+    static const struct field key_fields[] = {KEYS(table),
+                                              KEYS(refuse_when_full),
+                                              KEYS(remove_acked),
+                                              KEYS(per_key),
+                                              KEYS(tombstone_ms),
+                                              KEYS(compact_after_ms),
+                                              {0}};
+    struct rg_stream_keys keys = {0};
     struct rg_stream_spec spec = {0};
     struct rg_stream_texts texts = {0};
     struct target to;
     if (!target_from(arguments, "O!szO!", &to) || !fields_from(to.given, fields, &spec) ||
-        !fields_from(to.given, text_fields, &texts) || !link_enter(to.link)) {
+        !fields_from(to.given, text_fields, &texts) || !fields_from(to.given, key_fields, &keys) ||
+        !link_enter(to.link)) {
         return NULL;
     }
     const struct rg_stream_spec *wanted = PyDict_Size(to.given) != 0 ? &spec : NULL;
-    return leave(rg_stream_ensure_with(to.link->client, to.name, wanted,
-                                       wanted != NULL ? &texts : NULL, NULL));
+    return leave(rg_stream_ensure_keys(to.link->client, to.name, wanted,
+                                       wanted != NULL ? &texts : NULL,
+                                       wanted != NULL ? &keys : NULL, NULL));
 }
 
 static PyObject *ensure_group(PyObject *Py_UNUSED(module), PyObject *arguments)
@@ -181,19 +193,22 @@ static PyObject *get_texts(PyObject *Py_UNUSED(module), PyObject *arguments)
 static PyObject *stream_info(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
     struct rg_stream_info info;
+    struct rg_stream_counts counts;
     struct target to;
     if (!target_from(arguments, "O!s", &to) || !link_enter(to.link)) {
         return NULL;
     }
-    int result = rg_stream_describe(to.link->client, to.name, &info);
+    int result = rg_stream_count(to.link->client, to.name, &info, &counts);
     link_leave();
     if (result < 0) {
         return fail(result);
     }
-    return Py_BuildValue("KKKKIN", (unsigned long long) info.first_offset,
+    return Py_BuildValue("KKKKINKKK", (unsigned long long) info.first_offset,
                          (unsigned long long) info.next_offset, (unsigned long long) info.bytes,
                          (unsigned long long) info.version, info.groups,
-                         bytes_to((struct rg_bytes){info.stream_id, sizeof(info.stream_id)}));
+                         bytes_to((struct rg_bytes){info.stream_id, sizeof(info.stream_id)}),
+                         (unsigned long long) counts.records, (unsigned long long) counts.removed,
+                         (unsigned long long) counts.keys);
 }
 
 static PyObject *group_info(PyObject *Py_UNUSED(module), PyObject *arguments)
@@ -239,6 +254,53 @@ static PyObject *get(PyObject *Py_UNUSED(module), PyObject *arguments)
     return copy;
 }
 
+static PyObject *put(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {
+        FIELD(rg_put_options, if_offset), FIELD(rg_put_options, ttl_ms), {0}};
+    struct rg_put_options options = {0};
+    struct target to = {0};
+    struct keep keep = {0};
+    PyObject *records = NULL;
+    PyObject *answer = NULL;
+    const struct rg_message *message = NULL;
+    size_t count = 0;
+    uint64_t offset = 0;
+    if (PyArg_ParseTuple(arguments, "O!sOO!", link_type, &to.link, &to.name, &records, &PyDict_Type,
+                         &to.given) &&
+        fields_from(to.given, fields, &options) &&
+        (message = messages_from(&keep, records, &count)) != NULL && link_enter(to.link)) {
+        int result =
+            rg_put(to.link->client, to.name, count == 1 ? message : NULL, &options, &offset);
+        link_leave();
+        answer = result == 0
+                     ? PyLong_FromUnsignedLongLong(offset)
+                     : fail_with(result, rg_last_error(NULL), offset != RG_ABSENT ? offset : 0);
+    }
+    keep_release(&keep);
+    return answer;
+}
+
+static PyObject *remove_records(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    static const struct field fields[] = {FIELD(rg_remove, first),  FIELD(rg_remove, last),
+                                          FIELD(rg_remove, filter), FIELD(rg_remove, before),
+                                          FIELD(rg_remove, keep),   {0}};
+    struct rg_remove what = {0};
+    struct target to = {0};
+    PyObject *key = NULL;
+    uint64_t removed = 0;
+    if (!PyArg_ParseTuple(arguments, "O!sOO!", link_type, &to.link, &to.name, &key, &PyDict_Type,
+                          &to.given) ||
+        !key_from(key, &what.key) || !fields_from(to.given, fields, &what) ||
+        !link_enter(to.link)) {
+        return NULL;
+    }
+    int result = rg_stream_remove(to.link->client, to.name, &what, &removed);
+    link_leave();
+    return result < 0 ? fail(result) : PyLong_FromUnsignedLongLong(removed);
+}
+
 PyMethodDef admin_functions[] = {
     {"ensure_stream", ensure_stream, METH_VARARGS, NULL},
     {"ensure_group", ensure_group, METH_VARARGS, NULL},
@@ -252,5 +314,7 @@ PyMethodDef admin_functions[] = {
     {"stream_info", stream_info, METH_VARARGS, NULL},
     {"group_info", group_info, METH_VARARGS, NULL},
     {"get", get, METH_VARARGS, NULL},
+    {"put", put, METH_VARARGS, NULL},
+    {"remove", remove_records, METH_VARARGS, NULL},
     {0},
 };

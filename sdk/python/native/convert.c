@@ -139,22 +139,34 @@ void header_add(struct keep *keep, const struct rg_header **headers, size_t *cou
     *headers = more;
 }
 
-static bool extras_from(struct keep *keep, PyObject *event_ms, PyObject *is_null,
-                        struct rg_message *message)
+static bool flag_from(struct keep *keep, PyObject *value, const char *name, struct rg_header header,
+                      struct rg_message *message)
 {
-    if (!PyBool_Check(is_null)) {
-        return refuse("is_null", "bool", is_null);
+    if (value == Py_True) {
+        header_add(keep, &message->headers, &message->header_count, header);
     }
-    if (is_null == Py_True) {
-        header_add(keep, &message->headers, &message->header_count, rg_with_null());
-    }
-    if (event_ms == Py_None) {
+    return PyBool_Check(value) || refuse(name, "bool", value);
+}
+
+static bool time_from(struct keep *keep, PyObject *value, const char *name,
+                      struct rg_header (*with)(const uint64_t *ms), struct rg_message *message)
+{
+    if (value == Py_None) {
         return true;
     }
     uint64_t *number = keep_array(keep, 1, sizeof(*number));
-    header_add(keep, &message->headers, &message->header_count, rg_with_event_ms(number));
-    return field_from(event_ms,
-                      &(struct field){.name = "event_ms", .kind = FIELD_NUMBER, .size = 8}, number);
+    header_add(keep, &message->headers, &message->header_count, with(number));
+    return field_from(value, &(struct field){.name = name, .kind = FIELD_NUMBER, .size = 8},
+                      number);
+}
+
+/* `item` is a NewRecord. */
+static bool extras_from(struct keep *keep, PyObject *item, struct rg_message *message)
+{
+    return time_from(keep, PyTuple_GetItem(item, 4), "event_ms", rg_with_event_ms, message) &&
+           flag_from(keep, PyTuple_GetItem(item, 5), "is_null", rg_with_null(), message) &&
+           time_from(keep, PyTuple_GetItem(item, 6), "ttl_ms", rg_with_ttl_ms, message) &&
+           flag_from(keep, PyTuple_GetItem(item, 7), "replaces", rg_with_replaces(), message);
 }
 
 const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, size_t *ret_count)
@@ -169,12 +181,11 @@ const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, si
         PyObject *item = PyTuple_GetItem(items, i);
         PyObject *parts[4] = {item, Py_None, Py_None, Py_None};
         Py_ssize_t size = PyTuple_Check(item) ? PyTuple_Size(item) : 0;
-        for (int j = 0; j < 4 && (size == 4 || size == 6); j++) {
+        for (int j = 0; j < 4 && (size == 4 || size == 8); j++) {
             parts[j] = PyTuple_GetItem(item, j);
         }
         if (!message_from(keep, parts, &messages[i]) ||
-            (size == 6 && !extras_from(keep, PyTuple_GetItem(item, 4), PyTuple_GetItem(item, 5),
-                                       &messages[i]))) {
+            (size == 8 && !extras_from(keep, item, &messages[i]))) {
             return NULL;
         }
     }

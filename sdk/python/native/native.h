@@ -81,9 +81,9 @@ struct source_object {
 struct record {
     PyObject ob_base;
     unsigned long long offset, ts_us, epoch;
-    uint64_t event_ms;
+    uint64_t event_ms, ttl_ms;
     uint64_t stamp; /* of a Message: see consumer_stamp */
-    bool has_event_ms, is_null;
+    bool has_event_ms, has_ttl_ms, is_null, replaces;
     unsigned attempt, failed;
     PyObject *payload, *key, *id;
     PyObject *raw;                /* NULL: it has no headers */
@@ -144,7 +144,7 @@ bool message_from(struct keep *keep, PyObject *const parts[4], struct rg_message
 /* Add one of the library's rg_with_... to these headers. */
 void header_add(struct keep *keep, const struct rg_header **headers, size_t *count,
                 struct rg_header header);
-/* From an iterable of tuples with these parts, and perhaps event_ms and is_null. */
+/* From an iterable of tuples with these parts, and perhaps the other fields of NewRecord. */
 const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, size_t *ret_count);
 PyObject *bytes_to(struct rg_bytes bytes);
 PyObject *text_to(const char *text);

@@ -4,6 +4,7 @@
 #include <structmember.h>
 
 #include "client/consume/wakeup.h"
+#include "common/wire/batch.h"
 
 enum { DELAY_SECONDS_MAX = 7 * 24 * 3600 };
 
@@ -36,8 +37,13 @@ PyObject *record_new(const struct rg_record *record, struct source_object *consu
     self->offset = record->offset;
     self->ts_us = record->ts_us;
     self->epoch = record->epoch;
-    self->has_event_ms = rg_record_event_ms(record, &self->event_ms);
-    self->is_null = record->payload.size == 0 && rg_record_is_null(record);
+    struct batch_record extras = batch_extras(span_make(record->raw.data, record->raw.size));
+    self->has_event_ms = extras.has_event_ms;
+    self->event_ms = extras.event_ms;
+    self->has_ttl_ms = extras.has_ttl_ms;
+    self->ttl_ms = extras.ttl_ms;
+    self->is_null = extras.is_null;
+    self->replaces = extras.replaces;
     self->attempt = record->attempt;
     self->failed = record->failed;
     self->source = (struct source_object *) Py_XNewRef((PyObject *) consumer);
@@ -96,6 +102,12 @@ static PyObject *record_event_ms(PyObject *object, void *Py_UNUSED(closure))
 {
     const struct record *self = (struct record *) object;
     return self->has_event_ms ? PyLong_FromUnsignedLongLong(self->event_ms) : Py_NewRef(Py_None);
+}
+
+static PyObject *record_ttl_ms(PyObject *object, void *Py_UNUSED(closure))
+{
+    const struct record *self = (struct record *) object;
+    return self->has_ttl_ms ? PyLong_FromUnsignedLongLong(self->ttl_ms) : Py_NewRef(Py_None);
 }
 
 bool message_is_stale(const struct record *self)
@@ -199,13 +211,15 @@ static PyMemberDef record_members[] = {
     MEMBER(payload, T_OBJECT_EX, "The data, as bytes."),
     MEMBER(key, T_OBJECT_EX, "Bytes; empty if it has none."),
     MEMBER(id, T_OBJECT_EX, "The message ID, as bytes; empty if it has none."),
-    MEMBER(is_null, T_BOOL, "It has no payload, not even an empty one."),
+    MEMBER(is_null, T_BOOL, "It has no payload, not even an empty one. In a table: a tombstone."),
+    MEMBER(replaces, T_BOOL, "It has displaced all older records of its key."),
     {0},
 };
 static PyGetSetDef record_properties[] = {
     {"text", record_text, NULL, "The payload, decoded as UTF-8.", NULL},
     {"headers", record_headers, NULL, "A list of (name, value). A name may repeat.", NULL},
     {"timestamp", record_timestamp, NULL, "When it was stored, in seconds since 1970.", NULL},
+    {"ttl_ms", record_ttl_ms, NULL, "The time to live that it was given, or None.", NULL},
     {"event_ms", record_event_ms, NULL, "The publisher's time in ms since 1970, or None.", NULL},
     {0},
 };

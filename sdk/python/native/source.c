@@ -447,6 +447,12 @@ static PyObject *source_position(PyObject *object, PyObject *Py_UNUSED(nothing))
                          (unsigned long long) rg_reader_end(self->source->reader));
 }
 
+static PyObject *source_caught_up(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    struct source_object *self = (struct source_object *) object;
+    return source_is_open(self) ? PyBool_FromLong(rg_reader_caught_up(self->source->reader)) : NULL;
+}
+
 static PyObject *source_group(PyObject *object, PyObject *Py_UNUSED(nothing))
 {
     const struct rg_consumer *consumer = source_consumer((struct source_object *) object);
@@ -533,6 +539,7 @@ static PyMethodDef methods[] = {
     {"wait", source_wait, METH_O, NULL},
     {"watch", source_watch, METH_NOARGS, NULL},
     {"position", source_position, METH_NOARGS, NULL},
+    {"caught_up", source_caught_up, METH_NOARGS, NULL},
     {"group", source_group, METH_NOARGS, NULL},
     {"drain", source_drain, METH_NOARGS, NULL},
     {"set_failed", source_set_failed, METH_O, NULL},

@@ -122,6 +122,8 @@ class Reader(Source[Record]):
         """Where a new reader would go on."""
         return self._inner.offset
 
+    catch_up = blocking(aio.Reader.catch_up)
+
 
 class Consumer(Source[Message]):
     """A member of a group. If the program drops it, it leaves the group as with `drain`."""
@@ -194,20 +196,28 @@ class Stream:
 
     def publish_async(self, payload: Data, *, key: Data | None = None, id: Data | None = None,
                       headers: Headers | None = None, event_ms: int | None = None,
-                      is_null: bool = False) -> Receipt:
+                      is_null: bool = False, ttl_ms: int | None = None,
+                      replaces: bool = False) -> Receipt:
         """Queues the record, in order with others, and waits only while the window is full.
 
         The receipt has its offset or its error. `flush` and `close` raise errors not yet seen."""
         session = self._session
-        receipt = None if is_null or event_ms is not None else _native.publish(
+        has_more = is_null or replaces or event_ms is not None or ttl_ms is not None
+        receipt = None if has_more else _native.publish(
             session.link, self.name, payload, key, id, headers)
         if receipt is None:
             receipt = run(self._inner.publish_async(payload, key=key, id=id, headers=headers,
-                                                    event_ms=event_ms, is_null=is_null))._receipt
+                                                    event_ms=event_ms, is_null=is_null,
+                                                    ttl_ms=ttl_ms, replaces=replaces))._receipt
         return Receipt(session, receipt)
 
     publish_batch = blocking(aio.Stream.publish_batch)
     get = blocking(aio.Stream.get)
+    put = blocking(aio.Stream.put)
+    delete_key = blocking(aio.Stream.delete_key)
+    keys = blocking(aio.Stream.keys)
+    watch = wrapping(aio.Stream.watch, Reader)
+    remove = blocking(aio.Stream.remove)
     read = wrapping(aio.Stream.read, Reader)
     consume = wrapping(aio.Stream.consume, Consumer)
     ensure_group = blocking(aio.Stream.ensure_group)

@@ -72,6 +72,7 @@ class UsageError(Error, ValueError):
 class WrongOffsetError(Error):
     """An expectation does not hold, so nothing was stored."""
     next_offset = 0  # of the stream
+    key_offset = 0  # instead, after `put` and `delete_key`: the right `if_offset`
 
 
 CLASSES: dict[int, type[Error]] = {

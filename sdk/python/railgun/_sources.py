@@ -25,6 +25,7 @@ T = TypeVar("T")
 S = TypeVar("S", bound="Source[Any]")
 OnEvent = Callable[[Event], object]
 RETRY_SECONDS = 0.1
+CATCH_UP_SECONDS = 0.02  # how often to look whether a reader has reached the end
 DRAIN_SECONDS = 0.005  # how often to look whether a drain has ended
 VERDICT_SECONDS = 1  # how long an `except` clause has to settle a message itself
 PULL_SECONDS = 1  # closing must wait for an open pull
@@ -244,6 +245,15 @@ class Reader(Source[Record]):
         """Where a new reader would go on."""
         return min(self._source.position()[0], self._end.overrun)
 
+    async def catch_up(self) -> list[Record]:
+        """Reads until it has been at the stream's end once. Returns the newest record of each key,
+        without deleted keys. A loop then gets the changes."""
+        newest: dict[bytes, Record] = {}
+        while not self._source.caught_up() and not self._has_ended:
+            if (record := await self.receive(CATCH_UP_SECONDS)) is not None:
+                newest[record.key] = record
+        return [record for record in newest.values() if not record.is_null]
+
     async def _recover(self, error: Error) -> None:
         if isinstance(error, _Ended):
             self._has_ended = True
@@ -273,7 +283,7 @@ class _End:
 
     def take(self) -> Record | None:
         offset, end = self.source.position()
-        if 0 < (self.end or end) <= offset:
+        if 0 < (self.end or end) <= offset or not self.end and self.source.caught_up():
             raise _Ended(CLOSED)
         record: Record | None = self.source.take()
         if record is not None and 0 < self.end <= record.offset:

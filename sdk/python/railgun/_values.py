@@ -25,6 +25,8 @@ class NewRecord(NamedTuple):
     headers: Headers | None = None
     event_ms: int | None = None  # a time of the publisher's own, in ms since 1970
     is_null: bool = False  # it has no payload, not even an empty one: give b""
+    ttl_ms: int | None = None  # in a table: it expires after this time; 0: never
+    replaces: bool = False  # in a table: it displaces all older records of its key
 
 
 Records = Data | NewRecord | Iterable[Data | NewRecord]
@@ -38,6 +40,9 @@ class StreamInfo:
     version: int
     groups: int
     id: bytes  # unique for ever; the name may be used again
+    records: int = 0
+    removed: int = 0  # records from first_offset on
+    keys: int = 0  # of a table, with those that have a tombstone
 
 
 @dataclass(frozen=True)
@@ -103,6 +108,10 @@ def timeout_of(name: str, time: Seconds) -> int:
 
 def limit_of(number: int | None) -> int | None:
     return ZERO if number == 0 else number
+
+
+def switch_of(value: bool | None) -> int | None:
+    return None if value is None else 1 + bool(value)
 
 
 def choice_of(name: str, word: str | None, words: Sequence[str | None]) -> int | None:

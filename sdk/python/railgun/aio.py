@@ -16,14 +16,14 @@ from collections.abc import Mapping, Sequence
 from typing import Literal
 
 from . import _failures, _native
-from ._errors import USAGE, Error, UsageError
+from ._errors import USAGE, Error, UsageError, WrongOffsetError
 from ._native import Record
 from ._opening import opening, with_first
 from ._session import AsyncSession, Session, take_losses
 from ._sources import Consumer, Delivery, OnEvent, Reader, Receipt, Reply, Subscription
 from ._values import (MODES, Data, GroupInfo, Headers, Mode, NewRecord, Records, Seconds, Start,
                       StreamInfo, Texts, check_not_empty, choice_of, given, labels_of, limit_of,
-                      ms_of, records_of, seconds_of, start_of, timeout_of)
+                      ms_of, records_of, seconds_of, start_of, switch_of, timeout_of)
 
 __all__ = ["Client", "Consumer", "Delivery", "Reader", "Receipt", "Stream", "Subscription",
            "connect"]
@@ -42,16 +42,18 @@ class Stream:
     async def publish(self, payload: Data, *, key: Data | None = None, id: Data | None = None,
                       headers: Headers | None = None, expect_offset: int | None = None,
                       expect_last_id: Data | None = None, fence: Data | None = None,
-                      event_ms: int | None = None, is_null: bool = False) -> int:
+                      event_ms: int | None = None, is_null: bool = False,
+                      ttl_ms: int | None = None, replaces: bool = False) -> int:
         """Returns the record's offset when it is on stable storage.
 
         In a stream with `dedup`, a known `id` is not stored again, and gives the first offset.
         Raises WrongOffsetError unless the record gets the offset `expect_offset`, or follows the
         one with the ID `expect_last_id`. `fence` must be that of the stream, if it has one.
-        `event_ms` and `is_null` are as in `NewRecord`."""
-        if is_null or (expect_offset, expect_last_id, fence, event_ms) != (None,) * 4:
-            return await self.publish_batch(NewRecord(payload, key, id, headers, event_ms, is_null),
-                                            fence=fence, expect_offset=expect_offset,
+        `event_ms`, `is_null`, `ttl_ms` and `replaces` are as in `NewRecord`."""
+        if (is_null or replaces
+                or (expect_offset, expect_last_id, fence, event_ms, ttl_ms) != (None,) * 5):
+            record = NewRecord(payload, key, id, headers, event_ms, is_null, ttl_ms, replaces)
+            return await self.publish_batch(record, fence=fence, expect_offset=expect_offset,
                                             expect_last_id=expect_last_id)
         session = self._session
         offset: int = await session.result(await session.start(
@@ -60,13 +62,14 @@ class Stream:
 
     async def publish_async(self, payload: Data, *, key: Data | None = None, id: Data | None = None,
                             headers: Headers | None = None, event_ms: int | None = None,
-                            is_null: bool = False) -> Receipt:
+                            is_null: bool = False, ttl_ms: int | None = None,
+                            replaces: bool = False) -> Receipt:
         """Queues the record, in order with others, and waits only while the window is full.
 
         The receipt has its offset or its error. `flush` and `close` raise errors not yet seen."""
         session = self._session
-        if is_null or event_ms is not None:
-            batch = records_of(NewRecord(payload, key, id, headers, event_ms, is_null))
+        if is_null or replaces or event_ms is not None or ttl_ms is not None:
+            batch = (NewRecord(payload, key, id, headers, event_ms, is_null, ttl_ms, replaces),)
             receipt: _native.Receipt | None = await session.start(self.name, functools.partial(
                 _native.publish_batch, session.link, self.name, batch))
         else:
@@ -96,8 +99,70 @@ class Stream:
         return offset
 
     async def get(self, key: str | bytes) -> Record | None:
-        """Returns the newest record with this key."""
+        """Returns the newest record with this key. In a table, a deleted key has none."""
         return await self._session.call(_native.get, self._session.link, self.name, key)
+
+    async def put(self, key: str | bytes, value: Data, *, if_offset: int | None = None,
+                  ttl: Seconds | None = None, id: Data | None = None,
+                  headers: Headers | None = None) -> int:
+        """Sets the value of a key, and returns its offset when it is on stable storage.
+
+        `if_offset`: raises WrongOffsetError unless the key's newest record has this offset; with
+        0, unless the key has no value.
+        `ttl`: in a table, the value expires, and displaces the key's history at once. 0: never."""
+        return await self._put(NewRecord(value, key, id, headers), if_offset, ttl)
+
+    async def delete_key(self, key: str | bytes, *, if_offset: int | None = None) -> int:
+        """Like `put`, but publishes a tombstone: a record with `is_null`."""
+        return await self._put(NewRecord(b"", key, is_null=True), if_offset, None)
+
+    async def _put(self, record: NewRecord, if_offset: int | None, ttl: Seconds | None) -> int:
+        session = self._session
+        options = {"if_offset": limit_of(if_offset), "ttl_ms": limit_of(ms_of("ttl", ttl))}
+        if record.key and if_offset is None and ttl is None and not record.is_null:
+            try:  # such puts of many tasks share batches
+                return await self.publish(record.payload, key=record.key, id=record.id,
+                                          headers=record.headers)
+            except Error as error:
+                if error.name != "OVERLOADED":
+                    raise
+        try:
+            return await session.call(_native.put, session.link, self.name, (record,), options)
+        except WrongOffsetError as error:
+            error.key_offset, error.next_offset = error.next_offset, 0
+            error.remedy = "get the key, then decide again"
+            raise
+
+    async def keys(self, filter: str | None = None) -> list[bytes]:
+        """Returns the keys that have a value. `filter` is as in `read`."""
+        async with self.read(filter=filter, last_per_key=True) as reader:
+            is_deleted = {record.key: record.is_null async for record in reader}
+        return [key for key in is_deleted if not is_deleted[key]]
+
+    @opening
+    async def watch(self, filter: str | None = None, *, key: str | bytes | None = None,
+                    timeout: Seconds | None = None) -> Reader:
+        """Gets the newest record of each key, and then the changes. A deletion has `is_null`.
+
+        `Reader.catch_up` returns the initial state. The arguments are as in `read`."""
+        return await self.read(follow=True, filter=filter, key=key, last_per_key=True,
+                               timeout=timeout)
+
+    async def remove(self, *, offsets: int | range | None = None, key: str | bytes | None = None,
+                     filter: str | None = None, before: int | None = None, keep: int = 0) -> int:
+        """Removes records, and returns their number. Their bytes are not erased.
+
+        Give one of `offsets`, `key` and `filter`. With the last two, the records from the offset
+        `before` on stay, and the newest `keep` matches."""
+        what: dict[str, object] = {"filter": filter, "before": before, "keep": keep}
+        if offsets is not None:
+            run = offsets if isinstance(offsets, range) else range(offsets, offsets + 1)
+            if not run or run.step != 1:
+                raise UsageError(USAGE, "offsets must not be empty, nor have a step")
+            what |= {"first": run[0], "last": run[-1]}
+        if before == 0:
+            raise UsageError(USAGE, "before is an offset, from 1")
+        return await self._session.call(_native.remove, self._session.link, self.name, key, what)
 
     @opening
     async def read(self, start: Start = "first", *, follow: bool = False, filter: str | None = None,
@@ -235,11 +300,15 @@ class Client:
             dedup_reject: bool | None = None, fence: str | None = None,
             delete_grace: Seconds | None = None, allow_data_loss: bool = False,
             subjects: str | Sequence[str] | None = None,
-            labels: Mapping[str, str] | None = None) -> Stream:
+            labels: Mapping[str, str] | None = None, table: bool | None = None,
+            per_key: int | None = None, tombstone_age: Seconds | None = None,
+            compact_after: Seconds | None = None, refuse_when_full: bool | None = None,
+            remove_acked: bool | None = None) -> Stream:
         """Creates the stream unless it exists. To change one, give a higher `version`.
 
         None keeps the stored value, and a limit of 0 is no limit: see docs/reference/fields.md.
         Lower limits that would remove records need `allow_data_loss`.
+        `table`: a key-value store. Then `per_key` defaults to 1, and `tombstone_age` to a day.
         `subjects`: matchers; the stream stores what NATS clients publish there."""
         if subjects is not None and not isinstance(subjects, str):
             subjects = " ".join(subjects)
@@ -250,7 +319,11 @@ class Client:
             "retention": choice_of("retention", retention, (None, "limits", "acked", "interest")),
             "dedup": choice_of("dedup", dedup, (None, "off", "optional", "required")),
             "dedup_window_ms": limit_of(ms_of("dedup_window", dedup_window)),
-            "dedup_reject_duplicates": None if dedup_reject is None else 1 + bool(dedup_reject),
+            "dedup_reject_duplicates": switch_of(dedup_reject), "table": switch_of(table),
+            "per_key": limit_of(per_key), "refuse_when_full": switch_of(refuse_when_full),
+            "tombstone_ms": limit_of(ms_of("tombstone_age", tombstone_age)),
+            "compact_after_ms": limit_of(ms_of("compact_after", compact_after)),
+            "remove_acked": switch_of(remove_acked),
             "delete_grace_ms": limit_of(ms_of("delete_grace", delete_grace)), "fence": fence,
             "allow_data_loss": allow_data_loss or None, "subjects": subjects,
             "labels": labels_of(labels)})
