@@ -26,6 +26,7 @@ static struct rg_client *client;
 static struct source sources[MAX_SOURCES];
 static json_t *command, *answer;
 static struct rg_published published;
+static uint64_t key_offset;
 /* Memory that is freed after each command. */
 static void **scratch;
 static size_t scratch_count, scratch_capacity;
@@ -172,9 +173,12 @@ static json_t *record_json(const struct rg_record *record)
     for (size_t cursor = 0; rg_record_header(record, &cursor, &header);) {
         add_header(headers, &header);
     }
-    return json_pack("{sI so so so so sI}", "offset", (json_int_t) record->offset, "payload",
+    uint64_t ttl_ms = 0;
+    (void) rg_record_ttl_ms(record, &ttl_ms);
+    return json_pack("{sI so so so so sI sb sI}", "offset", (json_int_t) record->offset, "payload",
                      hex_of(record->payload), "key", hex_of(record->key), "id", hex_of(record->id),
-                     "headers", headers, "attempt", (json_int_t) record->attempt);
+                     "headers", headers, "attempt", (json_int_t) record->attempt, "is_null",
+                     rg_record_is_null(record), "ttl_ms", (json_int_t) ttl_ms);
 }
 
 static json_t *delivery_json(const struct rg_es_delivery *delivery)
@@ -196,9 +200,10 @@ static void say_number(const char *name, uint64_t value)
 static void say_error(int result)
 {
     json_object_set_new(answer, "error",
-                        json_pack("{si ss ss sI}", "code", -result, "name", rg_error_name(result),
-                                  "cause", rg_last_error(client), "next_offset",
-                                  (json_int_t) published.next_offset));
+                        json_pack("{si ss ss sI sI}", "code", -result, "name",
+                                  rg_error_name(result), "cause", rg_last_error(client),
+                                  "next_offset", (json_int_t) published.next_offset, "key_offset",
+                                  (json_int_t) (key_offset != RG_ABSENT ? key_offset : 0)));
 }
 
 /* Wait for calls in the background. Their failures are in `results`. */
@@ -248,7 +253,9 @@ static int do_ensure_stream(void)
     if (text("dedup") != NULL) {
         spec.dedup = text_is("dedup", "required") ? RG_DEDUP_REQUIRED : RG_DEDUP_OPTIONAL;
     }
-    return rg_stream_ensure(client, text("stream"), &spec, NULL);
+    struct rg_stream_keys keys = {.table = flag("table") ? RG_YES : RG_CHOICE_UNSET,
+                                  .per_key = number("per_key")};
+    return rg_stream_ensure_keys(client, text("stream"), &spec, NULL, &keys, NULL);
 }
 
 static int do_ensure_group(void)
@@ -322,6 +329,48 @@ static int do_get(void)
     json_object_set_new(answer, "record", record != NULL ? record_json(record) : json_null());
     rg_record_free(&record);
     return result;
+}
+
+static int do_put(void)
+{
+    struct rg_message message = message_of(command);
+    struct rg_put_options options = {number("if_offset"), number("ttl_ms")};
+    if (field("if_offset") != NULL && options.if_offset == 0) {
+        options.if_offset = RG_ABSENT;
+    }
+    int result = field("payload") != NULL
+                     ? rg_put(client, text("stream"), &message, &options, &key_offset)
+                     : rg_delete(client, text("stream"), message.key, &options, &key_offset);
+    say_number("offset", key_offset);
+    return result;
+}
+
+static int do_remove(void)
+{
+    struct rg_remove what = {.first = number("offset"),
+                             .key = bytes_of(field("key")),
+                             .filter = text("filter"),
+                             .keep = number("keep")};
+    uint64_t removed = 0;
+    int result = rg_stream_remove(client, text("stream"), &what, &removed);
+    say_number("removed", removed);
+    return result;
+}
+
+static int do_catch_up(void)
+{
+    struct rg_reader *reader = named_source()->reader;
+    struct rg_record record;
+    json_t *records = json_array();
+    int result = RG_OK;
+    while (result == RG_OK && !rg_reader_caught_up(reader)) {
+        result = rg_reader_next(reader, FLUSH_MS, &record);
+        if (result == RG_OK && !rg_record_is_null(&record)) {
+            json_array_append_new(records, record_json(&record));
+        }
+    }
+    json_object_set_new(answer, "records", records);
+    return result == RG_ERR_AGAIN ? RG_OK : result;
 }
 
 static int do_read(void)
@@ -488,6 +537,9 @@ static int run_command(void)
         {"publish_batch", do_publish_batch},
         {"publish_many", do_publish_many},
         {"get", do_get},
+        {"put", do_put},
+        {"remove", do_remove},
+        {"catch_up", do_catch_up},
         {"read", do_read},
         {"consume", do_consume},
         {"subscribe", do_subscribe},

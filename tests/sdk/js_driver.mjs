@@ -30,7 +30,7 @@ function answerOf(item) {
     [hex(new TextEncoder().encode(name)), hex(value)]);
   return "topic" in item ? { topic: item.topic, payload, headers } : {
     offset: Number(item.offset), payload, key: hex(item.keyBytes), id: hex(item.idBytes), headers,
-    attempt: item.attempt ?? 0,
+    attempt: item.attempt ?? 0, is_null: item.isNull, ttl_ms: item.ttlMs ?? 0,
   };
 }
 
@@ -55,7 +55,7 @@ const streamOperations = (client) => ({
   async ensure_stream(it) {
     await client().ensureStream(it.stream, {
       version: it.version, maxRecords: it.max_records, recordMaxBytes: it.record_max_bytes,
-      dedup: it.dedup && { mode: it.dedup },
+      dedup: it.dedup && { mode: it.dedup }, table: it.table, perKey: it.per_key,
     });
   },
   async ensure_group(it) {
@@ -87,6 +87,15 @@ const streamOperations = (client) => ({
   async get(it) {
     const record = await client().stream(it.stream).get(data(it.key));
     return { record: record ? answerOf(record) : null };
+  },
+  async put({ stream, key, payload, if_offset: ifOffset, ttl_ms: ttlMs }) {
+    const table = client().stream(stream);
+    return { offset: Number(payload === undefined ? await table.deleteKey(data(key), { ifOffset })
+      : await table.put(data(key), data(payload), { ifOffset, ttlMs })) };
+  },
+  async remove({ stream, offset, key, filter, keep }) {
+    const what = { offsets: offset && [offset], key: data(key), filter, keep };
+    return { removed: await client().stream(stream).remove(what) };
   },
   send: (it) => client().send(it.topic, data(it.payload), { headers: newRecord(it).headers }),
   async request(it) {
@@ -148,6 +157,7 @@ function sourceOperations(client, failure) {
         )).then(() => 0, negated));
       return { results: await Promise.all(results) };
     },
+    catch_up: async (it) => ({ records: (await open[it.of].source.catchUp()).map(answerOf) }),
     close: (it) => open[it.of].source.close(),
     reply: (it) => open[it.of].last.reply(data(it.payload)),
   };
@@ -163,9 +173,9 @@ export function driver(railgun) {
   /** @param {unknown} error */
   function failure(error) {
     if (!(error instanceof railgun.RailgunError)) throw error;
-    const { code, codeName: name, cause, remedy, details: { nextOffset } } = error;
+    const { code, codeName: name, cause, remedy, details: { nextOffset, keyOffset } } = error;
     const more = nextOffset === undefined ? {} : { next_offset: Number(nextOffset) };
-    return { error: { code, name, cause, remedy, ...more } };
+    return { error: { code, name, cause, remedy, ...more, key_offset: Number(keyOffset ?? 0) } };
   }
   /** @type {Record<string, (command: Json) => Promise<Json | void>>} */
   const operations = {

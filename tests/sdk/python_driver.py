@@ -39,7 +39,8 @@ def shown(item: Any) -> Line:
     if not isinstance(item, railgun.Record):
         return line | {"topic": item.topic}
     return line | {"offset": item.offset, "key": item.key.hex(), "id": item.id.hex(),
-                   "attempt": getattr(item, "attempt", 0)}
+                   "attempt": getattr(item, "attempt", 0), "is_null": item.is_null,
+                   "ttl_ms": item.ttl_ms or 0}
 
 
 def error_line(error: Exception) -> Line:
@@ -47,6 +48,7 @@ def error_line(error: Exception) -> Line:
     line = {name: getattr(known, name) for name in ("code", "name", "cause", "remedy")}
     if isinstance(error, railgun.WrongOffsetError):
         line["next_offset"] = error.next_offset
+        line["key_offset"] = error.key_offset
     return line
 
 
@@ -121,6 +123,21 @@ class Driver:
     async def get(self, line: Line) -> Line:
         record = await done(self.stream(line).get(data_of(line["key"])))
         return {"record": record and shown(record)}
+
+    async def put(self, line: Line) -> Line:
+        stream, key, offset = self.stream(line), data_of(line["key"]), line.get("if_offset")
+        ttl = line["ttl_ms"] / 1000 if "ttl_ms" in line else None
+        return {"offset": await done(
+            stream.put(key, data_of(line["payload"]), if_offset=offset, ttl=ttl)
+            if "payload" in line else stream.delete_key(key, if_offset=offset))}
+
+    async def remove(self, line: Line) -> Line:
+        return {"removed": await done(self.stream(line).remove(
+            offsets=line.get("offset"), key=data_of(line.get("key")), filter=line.get("filter"),
+            keep=line.get("keep", 0)))}
+
+    async def catch_up(self, line: Line) -> Line:
+        return {"records": list(map(shown, await done(self.sources[line["of"]].catch_up())))}
 
     async def read(self, line: Line) -> None:
         self.sources[line["as"]] = await done(self.stream(line).read(

@@ -606,3 +606,53 @@ def after_a_restart_of_the_node_everything_goes_on(scene: Scene) -> None:
     same(client("publish", stream="s", message={"payload": ""})["offset"], 3)
     same([client.offsets("r", 1), client.offsets("c", 2)], [[3], [2, 3]])
     wait_for("the subscription", lambda: client("send", topic="t", payload="") or client.poll("t"))
+
+
+# --- tables ---
+
+
+@scenario
+def a_lock_in_a_table_has_one_holder_until_its_lease_ends(scene: Scene) -> None:
+    client = scene.client()
+    client("ensure_stream", stream="s", table=True, per_key=5)
+    client("put", stream="s", key=BYTES, payload="ann", if_offset=0)
+    for key, wrong, right in (BYTES, 0, 1), (BYTES, 2, 1), (b"other", 1, 0):
+        with scene.refusal("WRONG_OFFSET") as error:
+            client("put", stream="s", key=key, if_offset=wrong)
+        same(error["key_offset"], right)
+    client("put", stream="s", key=BYTES, payload="ann", if_offset=1, ttl_ms=1)
+    wait_for("the lease's end", lambda: client("get", stream="s", key=BYTES)["record"] is None)
+    client("put", stream="s", key=BYTES, payload="bob", if_offset=0, ttl_ms=600_000)
+    same(client("get", stream="s", key=BYTES)["record"]["ttl_ms"], 600_000)
+    with scene.refusal("USAGE"):
+        client("put", stream="s", key="", payload="x")
+
+
+@scenario
+def a_watcher_of_a_table_gets_its_state_and_then_deletions(scene: Scene) -> None:
+    client = scene.client()
+    client("ensure_stream", stream="s", table=True)
+    client("read", "empty", stream="s", last_per_key=True)
+    same(client("catch_up", of="empty")["records"], [])
+    for key, value in ("a", "1"), ("b", "2"), ("b", ""), ("c", "4"):
+        client("put", stream="s", key=key, payload=value)
+    client("put", stream="s", key="c")
+    client("read", "w", stream="s", last_per_key=True)
+    same(payloads(client("catch_up", of="w")["records"]), [b"1", b""])
+    client("put", stream="s", key="a")
+    same([(r["key"], r["is_null"]) for r in client.take("w", 1)], [(b"a", True)])
+    client("consume", "c", stream="s", group="g")
+    same([r["offset"] for r in client.take("c", 3) if r["is_null"]], [5, 6])
+
+
+@scenario
+def removed_records_are_neither_read_nor_delivered(scene: Scene) -> None:
+    client = scene.filled("a", "b", "x.1", "x.2", "x.3", "b", "a")
+    same(client("remove", stream="s", key="a")["removed"], 2)
+    same(client("remove", stream="s", filter="x.*", keep=1)["removed"], 2)
+    same(client("remove", stream="s", offset=6)["removed"], 1)
+    client("read", "r", stream="s")
+    same(payloads(client("catch_up", of="r")["records"]), [b"2", b"5"])
+    client("consume", "c", stream="s", group="g", mode="exclusive", transactional=True)
+    same(client.offsets("c", 2), [2, 5])
+    same(client("commit", of="c", commits=[{"offsets": [2, 5], "outputs": []}])["results"], [0])

@@ -521,6 +521,49 @@ def outage() -> None:
     os.kill(logd, signal.SIGCONT)
 
 
+def key_conditions(key: str) -> None:
+    ask("PUT", key, {"If-Match": "*"}).json(412)
+    old = ask("PUT", key, {"If-None-Match": "*"}, b"1").headers["ETag"]
+    assert ask("PUT", key, {"If-None-Match": "*"}).json(412)["key_offset"] == 1
+    tag = ask("PUT", key, {"If-Match": old, "Railgun-TTL": "1h"}, b"2").headers["ETag"]
+    foreign = f'"{"1" if tag[1] == "0" else "0"}{tag[2:]}'
+    for wrong in (old, foreign, tag.strip('"'), "", f"{old}, {foreign}"):
+        for method in ("GET", "PUT", "DELETE"):
+            ask(method, key, {"If-Match": wrong}).json(412)
+    ask("PUT", key, {"If-None-Match": tag}).json(412)
+    ask("PUT", key, {"If-Match": tag, "if-match": old}).json(412)
+    ask("PUT", key, {"Railgun-TTL": "30"}).json(400)
+    assert Wire().begin("GET", key, {"If-None-Match": f"W/{tag}"}).head().status == 304
+    record = ask("GET", key, {"If-None-Match": old}).json()
+    assert (record["payload"], record["ttl_ms"], record["replaces"]) == ("2", 3_600_000, True)
+    assert ask("DELETE", key, {"If-Match": f"{old}, {tag}"}).json()["offset"] == 3
+    ask("GET", key).problem(404, "NOT_FOUND")
+    ask("DELETE", key, {"If-Match": "*"}).json(412)
+
+
+def tables() -> None:
+    table = "/v1/streams/t"
+    ask("PUT", table, body=b'{"table": true}').json(201)
+    key_conditions(f"{table}/keys/a/b+%20%FF")
+    watcher = Wire().follow(f"{table}/records?last_per_key")
+    assert '"is_null": true, "key_base64": "YS9iKyD/"' in watcher.until("event: caught_up")
+    follower = Wire().follow(f"{table}/records")
+    follower.until("is_null")
+    lines = "".join(f'{{"key": "{key}", "payload": "{key}"}}\n' for key in "abbbc")
+    ask("POST", f"{table}/records", LINES, lines.encode()).json()
+    for wire in (watcher, follower):
+        assert re.search(r'"offset": 8, .*"c"', wire.until('"payload": "c"'))
+    ask("POST", RECORDS, LINES, lines_of(9)).json()
+    for query in ("", "key=", "filter=", "offsets=3-2", "offsets=1&key=a", "key=a&before=0"):
+        ask("DELETE", f"{RECORDS}?{query}").problem(400, "BAD_REQUEST")
+    ask("DELETE", RECORDS + "?offsets=1", bearer("writer", "--role", "write")).json(403)
+    assert ask("DELETE", RECORDS + "?offsets=1,3-5,8-9").json() == {"removed": 6}
+    for query, wanted in (("", "267"), ("limit=2", "26"), ("from=-2", "67"), ("from=8", "")):
+        assert ask("GET", f"{RECORDS}?{query}").payloads() == list(wanted), query
+    assert ask("GET", RECORDS + "?from=-2&limit=0").headers["Railgun-Next-Offset"] == "6"
+    assert ask("DELETE", f"{table}/records?filter=%23&keep=1").json() == {"removed": 3}
+
+
 def failover() -> None:
     folders = os.environ["NODES"].split(":")
 

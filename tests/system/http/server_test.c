@@ -48,6 +48,11 @@ TEST_WITHIN(http_events_resume_without_a_gap_and_notice_a_replaced_stream, LONG)
     run_case(NODE_UP("frontd timeouts.heartbeat=1s"), "events");
 }
 
+TEST_WITHIN(http_keys_honour_conditions_and_reads_pass_removed_records, LONG)
+{
+    run_case(NODE_UP(), "tables");
+}
+
 TEST_WITHIN(http_reads_and_follows_by_filter_and_key, LONG)
 {
     run_case(NODE_UP(), "by_key");

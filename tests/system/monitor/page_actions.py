@@ -60,6 +60,35 @@ def logged(cluster: Cluster, *words: str) -> bool:
                              for log in logs for line in log.read_text().splitlines()))
 
 
+def keys_are_set_and_deleted_and_gaps_are_passed(page: Browser, cluster: Cluster) -> None:
+    cluster.ctl("stream", "ensure", "values", "--table")
+    cluster.ctl("pub", "values", "-K", ":", lines="quiet:1\n" + "busy:2\n" * 9999)
+    page.open(f"{cluster.url}/#/streams/values")
+    page.shows("with tombstones")
+    page.type("[name=table-key]", MARKUP)
+    page.press("Enter")
+    page.shows(f"{MARKUP} has no value")
+    page.click("Set the key…")
+    page.type(f"{TOP} textarea", MARKUP)
+    fill(page, ttl="1h")
+    done(page, "The key is set")
+    page.shows(MARKUP, "Time to live", within=".opened")
+    fits(page)
+    cluster.ctl("put", "values", MARKUP, "newer")
+    page.click("Delete the key…")
+    page.click("Delete")
+    page.shows("has changed meanwhile", within=".problem")
+    page.click("Cancel")
+    page.shows("newer", within=".opened")
+    page.click("Delete the key…")
+    page.click("Delete")
+    done(page, "The key is deleted")
+    page.open(f"{cluster.url}/#/streams/values/records")
+    offsets_shown(page, [10003, 10000, 1])
+    page.shows("tombstone")
+    cluster.ctl("stream", "delete", "values", "--now", "--yes", "values")
+
+
 def a_stream_is_created_and_changed_after_a_plan(page: Browser, cluster: Cluster) -> None:
     page.screen(375, 740)
     page.open(f"{cluster.url}/#/streams")
@@ -355,6 +384,7 @@ CHECKS = [
     a_group_is_created_and_its_dead_letters_are_handled,
     a_push_is_created_retried_and_deleted,
     payloads_are_searched_and_downloaded,
+    keys_are_set_and_deleted_and_gaps_are_passed,
     a_change_reaches_all_partitions_of_a_kafka_topic,
     a_plan_warns_before_it_harms_a_kafka_topic,
     a_connection_to_another_node_is_closed,

@@ -71,3 +71,15 @@ TEST_WITH(site, a_filtered_push_that_cannot_check_removed_records_says_how_to_go
     site_answer(site, "409", "{\"expected\": 4}");
     TAKE(4, 6, 1);
 }
+
+TEST_WITH(site, a_push_leaves_no_gap_at_records_that_were_removed_singly)
+{
+    RUN(PUB("b a b a b") "$A stream remove orders --key b --yes orders; push");
+    TAKE(2, 5, 2);
+    site_answer(site, "409", "{\"expected\": 1}");
+    TAKE(1, 5, 2);
+    site_answer(site, "200", "");
+    WAIT_INFO("\"floor\": 5");
+    RUN(PUB("a"));
+    TAKE(5, 7, 1);
+}

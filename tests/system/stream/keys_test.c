@@ -34,6 +34,28 @@ TEST(adminctl_reads_by_key_in_each_namespace_for_those_who_may_read)
     node_down(&node);
 }
 
+TEST(adminctl_puts_deletes_lists_and_removes_the_keys_of_a_table)
+{
+    struct node *node = NODE_UP();
+    node_expect(
+        node,
+        SCRIPT("$A stream ensure --table t; $A stream ensure t --per-key 1 --tombstone-age 1d; "
+               "echo 'streams = ({name = \"p\"; table = true;});' | $A stream ensure -f -; "
+               "$A stream ensure p --table true; $A put t a 1; printf 2 | $A put t a; "
+               "ends 4 $A put t a 3 --if-offset 1; ends 4 $A del t a --if-offset 0; "
+               "$A put t b 4 --if-offset 0 --ttl 1h; $A put t c 5; $A del t c --if-offset 4; "
+               "ends 3 $A get t c; is 'a b' $A keys t; is b $A keys t b; ends 2 $A put t '' 1; "
+               "is '2put2 3put4 5del' $A read t -f '%o%d%p '; "
+               "$A stream info t -o json | grep '\"keys\": 3'; "
+               "$A stream export t | $A stream import p; is 'a b' $A keys p; "
+               "$A get p b -o json | grep '\"replaces\": true, \"ttl_ms\": 3600000'; "
+               "ends 2 $A stream remove t --yes t; ends 2 $A stream remove t --key '' --yes t; "
+               "$A stream remove t --offsets 3-5 --yes t -o json | grep '\"removed\": 2'; "
+               "is 2 $A read t; $A stream remove t --key a --yes t; is '' $A read t"),
+        OK);
+    node_down(&node);
+}
+
 TEST(a_filtered_read_goes_over_many_empty_pages_and_follows)
 {
     struct node *node = NODE_UP();
