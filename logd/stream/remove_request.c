@@ -13,6 +13,7 @@
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
 #include "logd/stream/search.h"
+#include "logd/stream/table.h"
 #include "logd/stream/trim.h"
 
 enum {
@@ -79,11 +80,11 @@ static int scan(struct remove_request *self, struct stream *stream, uint64_t end
     }
     pick_release(&pick);
     self->steps += error == 0;
-    if (error == ERR_CORRUPT) {
+    if (error == ERR_CORRUPT && self->at < end) {
         refusal->range_first = self->at;
         refusal->range_last = damaged_last;
     }
-    return error;
+    return error == ERR_CORRUPT && self->at >= end ? 0 : error;
 }
 
 /* Choose the records before `end` that take about one step. */
@@ -153,8 +154,11 @@ static int propose(struct remove_request *self, struct stream *stream, struct an
     if (stream->next_offset < self->after || !logd_has_level(stream->logd, CLUSTER_LEVEL_JOBS)) {
         return ERR_AGAIN; /* frontd may have heard of the level first */
     }
+    if (table_has_displaced(stream, 0)) {
+        table_hide_displaced(stream); /* they must not count for `keep` */
+    }
     int error = is_by_key ? find(self, stream, refusal) : 0;
-    error = error == 0 && stream->next_offset != stream->next_proposed ? ERR_AGAIN : error;
+    error = error == 0 ? table_prepare_removal(stream, is_by_key) : error;
     if (error != 0) {
         return error;
     }
