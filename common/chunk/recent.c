@@ -202,18 +202,20 @@ int recent_part_read(struct span stored, struct recent_part *ret_part)
 
 bool recent_next(struct recent_reader *self, struct recent_part *ret_part)
 {
-    struct pb_field field;
-    int more;
-    while ((more = pb_next(&self->rest, &field)) == 1) {
-        if (field.number == RECENT_OBJECT__COUNT && field.type == PB_FIXED64) {
-            self->has_end = field.value == self->count;
-        } else if (field.number == RECENT_OBJECT__PARTS && field.type == PB_BYTES &&
-                   recent_part_read(field.bytes, ret_part) == 0) {
-            self->count++;
+    if (!self->has_begun) {
+        struct recent_object_view object;
+        int error =
+            view_read_strictly(&recent_object_view_type, VIEW_STRICT_ALL, self->rest, &object);
+        self->has_begun = true;
+        self->parts = object.parts;
+        self->is_damaged = error != 0 || !object.has_count || object.count != object.parts.count;
+    }
+    for (struct span stored; view_next_bytes(&self->parts, &stored);) {
+        if (recent_part_read(stored, ret_part) == 0) {
             return true;
         }
+        self->is_damaged = true;
     }
-    self->is_damaged = more != 0 || !self->has_end;
     return false;
 }
 

@@ -76,8 +76,8 @@ void recent_put_end(struct buf *object, uint64_t count);
 /* Set `rest` to the object, and the other fields to zero. */
 struct recent_reader {
     struct span rest;
-    uint64_t count;
-    bool has_end;
+    struct view_list parts;
+    bool has_begun;
     bool is_damaged; /* after the last part: some were left out */
 };
 /* Read the next part that is intact. Returns false if there is none. */

@@ -4,7 +4,6 @@
 #include "common/base/err.h"
 #include "common/wire/client.view.h"
 #include "common/wire/hot.h"
-#include "common/wire/strict.h"
 
 static int refuse(int error, const char *problem, const char **ret_problem)
 {
@@ -57,7 +56,7 @@ int txn_read(struct span body, struct txn *ret_txn, const char **ret_problem)
     struct span item;
     uint64_t last = 0;
     struct txn_view txn;
-    int error = strict_read(&txn_view_type, STRICT_MESSAGES, body, &txn);
+    int error = view_read_strictly(&txn_view_type, VIEW_STRICT_MESSAGES, body, &txn);
     *self = (struct txn){txn.epoch, txn.stream, txn.group, .ranges = txn.ranges,
                          .receipts = txn.receipts};
     for (uint32_t i = 0; error == 0 && view_next_bytes(&txn.ranges, &item); i++) {

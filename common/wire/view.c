@@ -211,6 +211,37 @@ int view_check(const struct view_type *type, struct span bytes, void *view)
     return error;
 }
 
+int view_read_strictly(const struct view_type *type, enum view_strictness which, struct span bytes,
+                       void *view)
+{
+    int error = view_decode(type, bytes, view);
+    for (struct pb_field field; pb_next(&bytes, &field) == 1;) {
+        const struct view_field *known = field_find(type, field.number);
+        if (known != NULL && field.type != wire_type(known->kind) &&
+            (which == VIEW_STRICT_ALL || known->kind == VIEW_MESSAGE)) {
+            return ERR_PROTOCOL;
+        }
+    }
+    return error;
+}
+
+bool view_next_item(const struct view_type *type, const void *view, struct view_item *item)
+{
+    for (struct pb_field field; pb_next(&item->rest, &field) == 1;) {
+        const struct view_field *known = field_find(type, field.number);
+        if (known != NULL && known->is_repeated) {
+            const struct view_list *list = &CONST_MEMBER(struct view_list, view, known->value_at);
+            bool is_right = field.type == wire_type(known->kind);
+            item->list = is_right ? list : NULL;
+            item->mistyped = is_right ? NULL : list;
+            item->bytes = field.bytes;
+            item->number = field.value;
+            return true;
+        }
+    }
+    return false;
+}
+
 bool view_next_bytes(struct view_list *list, struct span *ret_bytes)
 {
     struct pb_field field;

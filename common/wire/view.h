@@ -74,6 +74,37 @@ struct span view_last_bytes(struct view_list list);
     for (struct view_list item##_rest = (list); item##_rest.count != 0; item##_rest.count = 0)     \
         for (struct type##_view item; view_next_message(&item##_rest, &type##_view_type, &item);)
 
+struct view_type;
+
+struct view_item {
+    const struct view_list *list;     /* the member of the view to which the item belongs */
+    const struct view_list *mistyped; /* set instead, if it is packed or has a wrong wire type */
+    struct span bytes;
+    uint64_t number;
+    struct span rest;
+};
+/* Loop over the items of all lists of a view, in the order in which they were written.
+ *
+ *     VIEW_EACH_ITEM (catalog_changes, item, &changes) {
+ *         if (item.list == &changes.streams) {
+ *             use(item.bytes);
+ *         }
+ *     }
+ */
+#define VIEW_EACH_ITEM(type, item, view)                                                           \
+    for (struct view_item item = {.rest = (view)->encoded};                                        \
+         view_next_item(&type##_view_type, (view), &item);)
+
+enum view_strictness {
+    VIEW_STRICT_MESSAGES, /* only the fields that are messages */
+    VIEW_STRICT_ALL,      /* not for types with packed fields */
+};
+/* Like _read, but refuses a field of the wrong wire type. Use it where a skipped field would lose
+ * data. Unlike _check, it does not look into texts and nested messages, so it accepts whatever
+ * earlier releases have stored in them. The view is filled after an error, too. */
+int view_read_strictly(const struct view_type *type, enum view_strictness which, struct span bytes,
+                       void *view);
+
 /* The rest is for the generated code. */
 struct view_field {
     uint16_t number;
@@ -98,6 +129,7 @@ int view_decode(const struct view_type *type, struct span bytes, void *view);
 int view_check(const struct view_type *type, struct span bytes, void *view);
 struct span view_encode(const struct view_type *type, struct buf *out, const void *view);
 bool view_next_message(struct view_list *list, const struct view_type *type, void *ret_view);
+bool view_next_item(const struct view_type *type, const void *view, struct view_item *item);
 
 #define VIEW_FUNCTIONS(name)                                                                       \
     extern const struct view_type name##_type;                                                     \

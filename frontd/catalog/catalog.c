@@ -19,7 +19,6 @@
 #include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/catalog/exchanges.h"
 
@@ -372,51 +371,42 @@ static void catalog_sweep(struct catalog *self)
     rosters_sweep(&self->rosters, self->generation, NULL, NULL);
 }
 
-static int catalog_drop(struct catalog *self, const struct pb_field *field)
+static void catalog_drop(struct catalog *self, bool is_stream, uint64_t id)
 {
-    if (field->type != PB_VARINT) {
-        return ERR_PROTOCOL; /* raftd does not pack these numbers */
-    }
-    bool is_stream = field->number == CATALOG_CHANGES__STREAMS_DELETED;
-    void *entry = hash64_get(is_stream ? self->by_log_group : self->groups, field->value);
+    void *entry = hash64_get(is_stream ? self->by_log_group : self->groups, id);
     if (entry != NULL && is_stream) {
         stream_remove(self, entry);
     } else if (entry != NULL) {
         group_remove(self, entry);
     }
-    return 0;
 }
 
-/* Changes count in the order in which they were written, also across lists, which a view loses. */
-static int catalog_apply_field(struct catalog *self, const struct pb_field *field)
+static int catalog_apply_item(struct catalog *self, const struct catalog_changes_view *changes,
+                              const struct view_item *item)
 {
-    if (field->number == CATALOG_CHANGES__STREAMS_DELETED ||
-        field->number == CATALOG_CHANGES__GROUPS_DELETED) {
-        return catalog_drop(self, field);
-    }
-    switch (field->type == PB_BYTES ? field->number : 0) {
-    case CATALOG_CHANGES__STREAMS:
-        return catalog_put_stream(self, field->bytes);
-    case CATALOG_CHANGES__GROUPS:
-        return catalog_put_group(self, field->bytes);
-    case CATALOG_CHANGES__EXCHANGES:
-        return catalog_exchanges_put(self->exchanges, field->bytes, self->generation);
-    case CATALOG_CHANGES__EXCHANGES_DELETED:
-        return catalog_exchanges_drop(self->exchanges, field->bytes);
-    case CATALOG_CHANGES__ROSTERS:
-        rosters_put(&self->rosters, field->bytes, self->generation);
-        return 0;
-    case CATALOG_CHANGES__USERS: {
-        int result = users_set(self->users, field->bytes);
-        self->users_serial += result == 0;
-        return result;
-    }
-    case CATALOG_CHANGES__USER_CHANGES:
+    int error = 0;
+    if (item->mistyped == &changes->streams_deleted || item->mistyped == &changes->groups_deleted) {
+        error = ERR_PROTOCOL; /* raftd does not pack these numbers */
+    } else if (item->list == &changes->streams_deleted || item->list == &changes->groups_deleted) {
+        catalog_drop(self, item->list == &changes->streams_deleted, item->number);
+    } else if (item->list == &changes->streams) {
+        error = catalog_put_stream(self, item->bytes);
+    } else if (item->list == &changes->groups) {
+        error = catalog_put_group(self, item->bytes);
+    } else if (item->list == &changes->exchanges) {
+        error = catalog_exchanges_put(self->exchanges, item->bytes, self->generation);
+    } else if (item->list == &changes->exchanges_deleted) {
+        error = catalog_exchanges_drop(self->exchanges, item->bytes);
+    } else if (item->list == &changes->rosters) {
+        rosters_put(&self->rosters, item->bytes, self->generation);
+    } else if (item->list == &changes->users) {
+        error = users_set(self->users, item->bytes);
+        self->users_serial += error == 0;
+    } else if (item->list == &changes->user_changes) {
         self->users_serial++;
-        return users_apply(self->users, field->bytes);
-    default:
-        return 0;
+        error = users_apply(self->users, item->bytes);
     }
+    return error;
 }
 
 static void catalog_update_known(struct catalog *self)
@@ -438,9 +428,8 @@ int catalog_apply(struct catalog *self, struct span changes)
         MEM_FREE(self->sorted_streams); /* cheaper than moving each stream */
     }
     (void) cluster_mode_learn(&self->mode, changes); /* most changes leave it as it is */
-    struct pb_field field;
-    while (pb_next(&changes, &field) == 1) {
-        if (catalog_apply_field(self, &field) != 0) {
+    VIEW_EACH_ITEM (catalog_changes, item, &head) {
+        if (catalog_apply_item(self, &head, &item) != 0) {
             return ERR_PROTOCOL;
         }
     }

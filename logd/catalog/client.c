@@ -628,27 +628,24 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
     }
     nodes_learn(logd->bus, changes);
     neighbours_learn(logd->neighbours, changes);
-    /* A view would lose the order in which streams and groups were created and deleted. */
-    struct span rest = changes;
-    struct pb_field field;
-    while (pb_next(&rest, &field) == 1) {
-        if (field.number == CATALOG_CHANGES__STREAMS && field.type == PB_BYTES) {
-            catalog_take_stream(self, field.bytes);
-        } else if (field.number == CATALOG_CHANGES__STREAMS_DELETED && field.type == PB_VARINT) {
-            catalog_delete_stream(self, field.value);
-        } else if (field.number == CATALOG_CHANGES__GROUPS && field.type == PB_BYTES) {
-            catalog_take_group(self, field.bytes, head.revision);
-        } else if (field.number == CATALOG_CHANGES__GROUPS_DELETED && field.type == PB_VARINT) {
-            catalog_delete_group(self, field.value);
-        } else if (field.number == CATALOG_CHANGES__CLUSTER && field.type == PB_BYTES) {
-            catalog_take_own_node(self, field.bytes);
-            handover_take_nodes(logd->handover, field.bytes);
+    VIEW_EACH_ITEM (catalog_changes, item, &head) {
+        if (item.list == &head.streams) {
+            catalog_take_stream(self, item.bytes);
+        } else if (item.list == &head.streams_deleted) {
+            catalog_delete_stream(self, item.number);
+        } else if (item.list == &head.groups) {
+            catalog_take_group(self, item.bytes, head.revision);
+        } else if (item.list == &head.groups_deleted) {
+            catalog_delete_group(self, item.number);
+        } else if (item.list == &head.cluster) {
+            catalog_take_own_node(self, item.bytes);
+            handover_take_nodes(logd->handover, item.bytes);
         }
     }
     place_end(logd);
     if (!head.more) {
         if (self->progress->in_snapshot) {
-            catalog_end_snapshot(self, head.revision, catalog_changes_view(changes).next_group_id);
+            catalog_end_snapshot(self, head.revision, head.next_group_id);
         }
         self->progress->revision = max_u64(self->progress->revision, head.revision);
         if (head.revision > database_revision(logd->database)) {

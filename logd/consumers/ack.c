@@ -4,7 +4,6 @@
 #include "common/base/err.h"
 #include "common/wire/client.view.h"
 #include "common/wire/hot.h"
-#include "common/wire/strict.h"
 #include "logd/consumers/body.h"
 
 static void answer(struct groups *self, const struct bus_message *message, int error,
@@ -242,7 +241,7 @@ void member_handle_extend(struct member *member, struct bus_message *message)
     }
     ack_results_reset(&self->results);
     struct extend_view extend;
-    int error = strict_read(&extend_view_type, STRICT_MESSAGES, message->meta, &extend);
+    int error = view_read_strictly(&extend_view_type, VIEW_STRICT_MESSAGES, message->meta, &extend);
     struct hot_range range;
     uint32_t count = 0;
     for (; count < HOT_ACK_RANGES_MAX && hot_range_next(&extend.ranges, &range); count++) {

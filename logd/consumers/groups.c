@@ -10,7 +10,6 @@
 #include "common/base/mem.h"
 #include "common/run/log.h"
 #include "common/wire/log.view.h"
-#include "common/wire/strict.h"
 #include "logd/consumers/body.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
@@ -374,7 +373,7 @@ static int groups_apply_acks(struct groups *self, uint64_t index, struct span pa
 {
     /* Check the whole entry before applying any of it. */
     struct entry_acks_view entry;
-    int error = strict_read(&entry_acks_view_type, STRICT_MESSAGES, payload, &entry);
+    int error = view_read_strictly(&entry_acks_view_type, VIEW_STRICT_MESSAGES, payload, &entry);
     struct span bytes;
     uint64_t id;
     for (struct view_list rest = entry.groups; error == 0 && view_next_bytes(&rest, &bytes);) {

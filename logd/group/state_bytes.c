@@ -9,7 +9,6 @@
 #include "common/wire/hot.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
-#include "common/wire/strict.h"
 
 /* --- writing --- */
 
@@ -147,7 +146,8 @@ static bool apply_changes(struct group_state *self, const struct entry_acks__of_
 int group_state_check_acks(struct span of_group, uint64_t *ret_group_id)
 {
     struct entry_acks__of_group_view acks;
-    int error = strict_read(&entry_acks__of_group_view_type, STRICT_ALL, of_group, &acks);
+    int error =
+        view_read_strictly(&entry_acks__of_group_view_type, VIEW_STRICT_ALL, of_group, &acks);
     if (error != 0 || acks.group_id == 0 || acks.seek_floor > GROUP_OFFSET_MAX ||
         !apply_changes(NULL, &acks)) {
         return ERR_BAD_FORMAT;
@@ -178,7 +178,7 @@ void group_state_apply_acks(struct group_state *self, struct span of_group)
 int group_state_decode(struct group_state *self, struct span bytes)
 {
     struct group_state_view state;
-    int error = strict_read(&group_state_view_type, STRICT_ALL, bytes, &state);
+    int error = view_read_strictly(&group_state_view_type, VIEW_STRICT_ALL, bytes, &state);
     group_state_init(self, state.group_id);
     self->floor = state.floor;
     self->delivered = state.floor;

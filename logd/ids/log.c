@@ -6,7 +6,6 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/log.view.h"
-#include "common/wire/strict.h"
 #include "logd/chunk/chunks.h"
 #include "logd/records/cold.h"
 #include "logd/ids/private.h"
@@ -103,7 +102,8 @@ static int ids_refresh(struct ids *self, struct span packed, uint64_t ts_us)
 int ids_apply(struct ids *self, const struct journal_entry *entry)
 {
     struct entry_ids_view view;
-    int error = strict_read(&entry_ids_view_type, STRICT_MESSAGES, entry->payload.bytes, &view);
+    int error =
+        view_read_strictly(&entry_ids_view_type, VIEW_STRICT_MESSAGES, entry->payload.bytes, &view);
     uint64_t below = view.has_below ? view.below : UINT64_MAX;
     if (error != 0) {
         return ERR_BAD_FORMAT;

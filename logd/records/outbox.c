@@ -389,18 +389,17 @@ static int read_rewind(struct outbox *self, struct span item)
 
 int outbox_read(struct outbox *self, struct span state)
 {
-    struct pb_field field;
+    struct stream_state_view view = stream_state_view(state);
     int error = 0;
     outbox_clear(self);
-    /* A view would lose the order of the targets, in which they are written again. */
-    while (error == 0 && pb_next(&state, &field) == 1) {
-        if (field.number == STREAM_STATE__OUTBOX && field.type == PB_BYTES) {
-            error = output_add(self, NULL, field.bytes, (struct outbox_output){0}, 0);
-        } else if (field.number == STREAM_STATE__REWINDS && field.type == PB_BYTES) {
-            error = read_rewind(self, field.bytes);
-        } else if (field.number == STREAM_STATE__OUTPUTS_DROPPED && field.type == PB_VARINT) {
-            self->dropped = field.value;
+    /* This keeps the order of the targets, in which they are written again. */
+    VIEW_EACH_ITEM (stream_state, item, &view) {
+        if (error == 0 && item.list == &view.outbox) {
+            error = output_add(self, NULL, item.bytes, (struct outbox_output){0}, 0);
+        } else if (error == 0 && item.list == &view.rewinds) {
+            error = read_rewind(self, item.bytes);
         }
     }
+    self->dropped = view.outputs_dropped;
     return error;
 }

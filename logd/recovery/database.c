@@ -15,7 +15,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
-#include "common/wire/strict.h"
 #include "logd/cluster/removed.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/group_index.h"
@@ -179,7 +178,7 @@ int database_decode_stream(struct stream *stream, struct span value)
     origins_destroy(&stream->origins);
     shipped_release(&stream->shipped);
     struct stream_state_view state;
-    int error = strict_read(&stream_state_view_type, STRICT_MESSAGES, value, &state);
+    int error = view_read_strictly(&stream_state_view_type, VIEW_STRICT_MESSAGES, value, &state);
     stream->applied_saved = state.has_applied_index ? state.applied_index : stream->applied_saved;
     stream->next_offset = state.has_next_offset ? state.next_offset : stream->next_offset;
     stream->last_ts_us = state.has_last_ts_us ? state.last_ts_us : stream->last_ts_us;

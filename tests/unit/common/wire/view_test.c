@@ -1,6 +1,7 @@
 #include "common/wire/view.h"
 
 #include "common/base/err.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
 #include "common/wire/daemon.view.h"
 #include "common/wire/router.view.h"
@@ -73,4 +74,18 @@ TEST(of_a_oneof_only_the_last_field_is_written_again)
     LOCAL_BUF(out);
     struct expect_view expect = expect_view(SPAN(0x10, 1, 0x08, 9));
     ck_assert(span_equal(expect_view_write(&out, &expect), SPAN(0x08, 9)));
+}
+
+TEST(the_items_of_several_lists_come_in_the_order_in_which_they_were_written)
+{
+    /* A deleted group, the revision, a deleted stream, a packed one, and another group. */
+    struct span bytes = SPAN(0x38, 1, 0x08, 9, 0x28, 2, 0x2a, 1, 8, 0x38, 3);
+    struct catalog_changes_view changes = catalog_changes_view(bytes);
+    uint64_t digits = 0;
+    VIEW_EACH_ITEM (catalog_changes, item, &changes) {
+        digits = digits * 10 + (item.list != NULL ? item.number : 0);
+        ck_assert((item.list == &changes.streams_deleted) == (digits == 12));
+        ck_assert((item.mistyped == &changes.streams_deleted) == (digits == 120));
+    }
+    ck_assert_uint_eq(digits, 1203);
 }
