@@ -56,8 +56,8 @@ static const struct conf_key logd_keys[] = {
     KEY("memory.cold", CONF_SIZE, options.cold_bytes, "2M", 0, MIB(4096),
         "Memory for parts of the journal that were read recently."),
     KEY("memory.keys", CONF_SIZE, options.keys_bytes, "128M", MIB(1), MIB(65536),
-        "Memory for finding the last record of a key: about 40 bytes for each key of the streams "
-        "that are read in this way."),
+        "Memory for keys: 64 bytes for each record of a table, and about 40 for each key of other "
+        "streams in which a last record is looked up."),
     KEY("memory.ids", CONF_SIZE, options.ids_bytes, "192M", MIB(1), MIB(16384),
         "Memory for message IDs of streams with deduplication; older ones go into the database "
         "and need 1.5 bytes each."),

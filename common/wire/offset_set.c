@@ -42,8 +42,12 @@ static size_t find_page(const struct offset_set *self, uint64_t offset)
 /* The first run that contains the offset or comes after it. */
 static size_t find_run(const struct offset_page *page, uint64_t offset)
 {
-    size_t at;
-    SEARCH_SORTED(at, page->run_count, page->base + page->runs[at].last < offset);
+    /* Without branches: tables add offsets at random, so the processor cannot predict them. */
+    size_t at = 0;
+    for (size_t left = page->run_count; left != 0; left /= 2) {
+        size_t is_before = page->base + page->runs[at + left / 2].last < offset;
+        at += (left - left / 2) & (0 - is_before);
+    }
     return at;
 }
 

@@ -5,12 +5,14 @@
 #include "common/base/err.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
 #include "common/wire/hot.h"
 
 #include "frontd/stream/stored.h"
 #include "frontd/stream/to_logd.h"
+#include "frontd/catalog/peers.h"
 
-enum { EXPECT_BYTES_MAX = 256, FENCE_BYTES_MAX = 128 };
+enum { EXPECT_BYTES_MAX = 12 << 10, LAST_ID_BYTES_MAX = 256, FENCE_BYTES_MAX = 128 };
 
 static void publish_done(struct request *request, enum bus_outcome outcome,
                          const struct bus_message *reply)
@@ -30,7 +32,9 @@ static const char *publish_problem(const struct session *self, const struct publ
     if (!publish->has_batch || publish->batch.size == 0) {
         return "batch is empty";
     }
-    if (publish->expect.size > EXPECT_BYTES_MAX) {
+    if (publish->expect.size > LAST_ID_BYTES_MAX &&
+        (publish->expect.size > EXPECT_BYTES_MAX ||
+         expect_view(publish->expect).what_case == EXPECT__LAST_ID)) {
         return "expect is too long";
     }
     if (publish->fence.size > FENCE_BYTES_MAX) {
@@ -66,6 +70,25 @@ static int publish_need_level(struct session *self, const struct frame_view *vie
     return is_new ? session_need_level(self, view, "a publish with event_ms, is_null or after") : 0;
 }
 
+/* An earlier release would ignore a condition on a key, and store what only a table may have. */
+static int publish_need_tables(struct session *self, const struct frame_view *view,
+                               const struct publish_view *publish)
+{
+    if (catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS) {
+        return 0;
+    }
+    struct expect_view expect = expect_view(publish->expect);
+    struct span rest = publish->batch;
+    struct batch_record record;
+    bool is_new = expect.what_case == EXPECT__KEY_OFFSET || expect.key_offsets.count != 0;
+    while (!is_new && self->frontd->peers->node_count > 1 && batch_next(&rest, &record) == 1) {
+        is_new = record.replaces || record.has_ttl_ms;
+    }
+    return is_new ? session_need_level_of(self, view, CLUSTER_LEVEL_JOBS,
+                                          "a publish with key_offset, replaces or ttl_ms")
+                  : 0;
+}
+
 int handle_publish(struct session *self, const struct frame_view *view, struct payload *owner)
 {
     struct frontd *frontd = self->frontd;
@@ -87,6 +110,7 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     }
     int result = session_find_stream(self, view, publish.stream, publish.stream_id,
                                      ERR_ENSURE_FIRST, &stream);
+    result = result == 0 ? publish_need_tables(self, view, &publish) : result;
     result = result == 0 ? publish_need_level(self, view, &publish) : result;
     if (result == 0) {
         result = stored_admit(self, view, stream, publish.again);

@@ -3,6 +3,7 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
@@ -61,6 +62,14 @@ static int check_target(struct session *self, const struct frame_view *view,
     }
     if (spec.restoring) {
         return session_refuse_step(self, view, ERR_READ_ONLY, "the stream is being restored");
+    }
+    struct span rest = output->batch;
+    for (struct batch_record record; !spec.table && batch_next(&rest, &record) == 1;) {
+        if (record.replaces || record.has_ttl_ms) {
+            return session_refuse_step(
+                self, view, ERR_BAD_REQUEST,
+                "replaces and ttl_ms need a stream with the setting `table`");
+        }
     }
     /* not stream->id, which changes with a repair */
     struct span id = catalog_stream_view(stream->message).stream_id;

@@ -103,10 +103,10 @@ static uint64_t run_round(struct stream *stream, struct key_index *index, uint64
     }
     offset_set_release(&round.removed);
     buf_release(&round.tombstones);
-    return error == 0 && round.is_full ? 0 : ROUND_MS;
+    return error != 0 ? WAIT_MS : round.is_full ? 0 : ROUND_MS;
 }
 
-static bool note_any(void *ud, const struct key_record *record)
+static bool stop_at_once(void *ud, const struct key_record *record)
 {
     (void) ud;
     (void) record;
@@ -119,7 +119,7 @@ void expiry_turn(struct stream *stream, struct key_index *index, uint64_t *round
     uint64_t now_ms = loop_now_ms(logd->loop);
     uint64_t steady_ms = stream_steady_us(stream) / 1000;
     if (index->expires_ms != 0 && index->expires_ms <= steady_ms && now_ms >= *round_ms) {
-        key_index_visit_expired(index, steady_ms, note_any, NULL); /* corrects expires_ms */
+        key_index_visit_expired(index, steady_ms, stop_at_once, NULL); /* corrects expires_ms */
     }
     if (index->expires_ms == 0 || logd->draining) {
         return;

@@ -10,6 +10,10 @@
 
 enum { BLOCK_RECORDS = 128, SPARE_MIN = 8, PREFETCH_RECORDS = 16 };
 
+/* A slot has 1 + a position. Its other bits come from the hash, so a search seldom reads the record
+ * of another key. */
+#define POSITION_MASK ((UINT32_C(1) << 28) - 1)
+
 struct key_hash key_hash(const uint64_t seeds[2], struct span key)
 {
     uint64_t first = hash_bytes(key, seeds[0]);
@@ -53,12 +57,32 @@ static size_t slot_after(const struct key_index *self, size_t at)
     return at + 1 == slot_count(self->capacity) ? 0 : at + 1;
 }
 
+static uint32_t slot_make(struct key_hash hash, uint32_t position)
+{
+    return (hash.words[1] & ~POSITION_MASK) | (position + 1);
+}
+
+static uint32_t slot_position(uint32_t slot)
+{
+    return (slot & POSITION_MASK) - 1;
+}
+
+/* The first slot from `at` on that is free or may have the key. */
+static size_t slot_guess(const struct key_index *self, struct key_hash hash, size_t at)
+{
+    while (self->slots[at] != 0 && (self->slots[at] ^ hash.words[1]) > POSITION_MASK) {
+        at = slot_after(self, at);
+    }
+    return at;
+}
+
 /* The key's slot, or the free one where it belongs. */
 static size_t slot_find(const struct key_index *self, struct key_hash hash)
 {
-    size_t at = slot_home(self, hash);
-    while (self->slots[at] != 0 && !has_hash(&self->records[self->slots[at] - 1], hash)) {
-        at = slot_after(self, at);
+    size_t at = slot_guess(self, hash, slot_home(self, hash));
+    while (self->slots[at] != 0 &&
+           !has_hash(&self->records[slot_position(self->slots[at])], hash)) {
+        at = slot_guess(self, hash, slot_after(self, at));
     }
     return at;
 }
@@ -70,16 +94,32 @@ static void slot_fill(struct key_index *self, uint32_t position)
     while (self->slots[at] != 0) {
         at = slot_after(self, at);
     }
-    self->slots[at] = position + 1;
+    self->slots[at] = slot_make(self->records[position].hash, position);
 }
 
 static void slot_free(struct key_index *self, size_t at)
 {
     self->slots[at] = 0;
     for (at = slot_after(self, at); self->slots[at] != 0; at = slot_after(self, at)) {
-        uint32_t position = self->slots[at] - 1;
+        uint32_t position = slot_position(self->slots[at]);
         self->slots[at] = 0;
         slot_fill(self, position);
+    }
+}
+
+void key_index_prefetch(const struct key_index *self, const struct key_record *records,
+                        size_t count)
+{
+    for (size_t i = 0; i < count && self->keys != 0; i++) {
+        __builtin_prefetch(&self->slots[slot_home(self, records[i].hash)]);
+    }
+    for (size_t i = 0; i < count && self->keys != 0; i++) {
+        struct key_hash hash = records[i].hash;
+        uint32_t slot = self->slots[slot_guess(self, hash, slot_home(self, hash))];
+        if (slot != 0) {
+            __builtin_prefetch(&self->records[slot_position(slot)].offset);
+            __builtin_prefetch(&self->records[slot_position(slot)].newer);
+        }
     }
 }
 
@@ -119,7 +159,7 @@ static void rebuild(struct key_index *self)
 {
     size_t capacity = self->kept + self->kept / 5 + SPARE_MIN;
     uint32_t *slots =
-        capacity <= INT32_MAX ? mem_try_new_array(slot_count(capacity), sizeof(*slots)) : NULL;
+        capacity < POSITION_MASK ? mem_try_new_array(slot_count(capacity), sizeof(*slots)) : NULL;
     if (slots == NULL) {
         return;
     }
@@ -157,13 +197,13 @@ static void remove_record(struct key_index *self, struct key_record *record)
     struct key_record *older = &self->records[record->older];
     older->newer = record->newer;
     self->records[record->newer].older = record->older;
-    if (--self->records[self->slots[slot] - 1].count == 0) {
+    if (--self->records[slot_position(self->slots[slot])].count == 0) {
         self->keys--;
         slot_free(self, slot);
     } else if (record->is_newest) {
         older->is_newest = true;
         older->count = record->count;
-        self->slots[slot] = record->older + 1;
+        self->slots[slot] = slot_make(record->hash, record->older);
     }
 }
 
@@ -172,16 +212,16 @@ static void link_newest(struct key_index *self, uint32_t position)
     struct key_record *record = &self->records[position];
     uint32_t *slot = &self->slots[slot_find(self, record->hash)];
     if (*slot != 0) {
-        struct key_record *older = &self->records[*slot - 1];
+        struct key_record *older = &self->records[slot_position(*slot)];
         record->count += older->count;
-        record->older = *slot - 1;
+        record->older = slot_position(*slot);
         record->newer = older->newer;
         self->records[record->newer].older = position;
         older->newer = position;
         older->is_newest = false;
     }
     self->keys += *slot == 0;
-    *slot = position + 1;
+    *slot = slot_make(record->hash, position);
 }
 
 bool key_index_put(struct key_index *self, const struct key_record *record, uint64_t per_key,
@@ -260,7 +300,7 @@ const struct key_record *key_index_next(const struct key_index *self, const stru
 const struct key_record *key_index_newest(const struct key_index *self, struct key_hash hash)
 {
     uint32_t found = self->keys != 0 ? self->slots[slot_find(self, hash)] : 0;
-    return found != 0 ? &self->records[found - 1] : NULL;
+    return found != 0 ? &self->records[slot_position(found)] : NULL;
 }
 
 const struct key_record *key_index_newer(const struct key_index *self, const struct key_record *of)

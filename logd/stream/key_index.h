@@ -37,7 +37,7 @@ struct key_index {
     struct key_record *records;
     uint32_t used; /* includes records that are no longer kept */
     uint32_t capacity;
-    uint32_t *slots;     /* for each key, 1 + the position of its newest record */
+    uint32_t *slots;     /* for each key, where its newest record is */
     uint64_t *blocks_ms; /* like expires_ms, for each block of records */
 };
 void key_index_release(struct key_index *self);
@@ -47,6 +47,9 @@ uint64_t key_index_bytes(const struct key_index *self);
  * others move to `displaced`, which may be NULL. Returns false if there is no memory. */
 bool key_index_put(struct key_index *self, const struct key_record *record, uint64_t per_key,
                    struct offset_set *displaced);
+/* Putting a few dozen records is much faster after this. */
+void key_index_prefetch(const struct key_index *self, const struct key_record *records,
+                        size_t count);
 void key_index_remove(struct key_index *self, uint64_t first, uint64_t last);
 
 /* These return NULL if there is no such record. The first record from this offset on, and the one

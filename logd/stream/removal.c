@@ -152,7 +152,7 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
     /* During recovery, next_offset may be too low: the journal has released sealed records. */
     uint64_t end = stream->replica != NULL ? stream->next_offset : UINT64_MAX;
     uint64_t count = offset_set_add_from(&self->removed, &offsets, stream->first_offset, end);
-    if (self->hidden.total != 0) {
+    if (self->hidden.total != 0 && entry->index <= self->proposed_index) {
         offset_set_add_from(&self->hidden, &offsets, stream->first_offset, end);
     }
     if (offsets.total != 0 && last_of(fields.offsets) + 1 >= stream->next_offset) {

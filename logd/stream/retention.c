@@ -238,11 +238,8 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
         return retained->has_more ? RETENTION_SOON_MS : step_ms;
     }
     const struct key_index *keys = table_peek(stream);
-    if (stream->spec.table && keys == NULL) {
+    if (table_delays_retention(stream)) {
         return step_ms; /* displaced records would count */
-    }
-    if (keys != NULL) {
-        table_hide_displaced(stream);
     }
     retained->has_more = false;
     retained->unmatched = 0;

@@ -12,12 +12,14 @@
 #include "logd/stream/expiry.h"
 #include "logd/stream/pick.h"
 #include "logd/stream/readers.h"
+#include "logd/stream/retention.h"
 
 enum {
     TURN_BYTES = 1 << 20,      /* scanned in one turn of the loop, for each queue */
     PAGE_BYTES_MIN = 16 << 10, /* a page counts at least so much */
-    AGAIN_MS = 1000,           /* between two checks of a table that has a problem */
-    REPAIR_WAIT_MS = 5000,     /* then a scan goes on without the damaged records */
+    PENDING_MAX = 32,
+    AGAIN_MS = 1000,       /* between two checks of a table that has a problem */
+    REPAIR_WAIT_MS = 5000, /* then a scan goes on without the damaged records */
 };
 
 struct share { /* the tables of one namespace */
@@ -41,6 +43,7 @@ struct table {
     uint64_t stopped_at;         /* so many records did not fit; 0: it has not stopped */
     bool is_wanted;              /* a request has waited for the scan */
     bool is_hiding;
+    bool delays_retention;
     bool holds_publishes;
 };
 
@@ -51,6 +54,8 @@ struct tables {
     uint64_t records;
     uint64_t seeds[2];
     uint64_t *scans;
+    struct key_record pending[PENDING_MAX]; /* on their way into an index */
+    size_t pending_count;
     bool has_news;
 };
 
@@ -249,21 +254,37 @@ bool table_next_record(const struct stream *stream, struct span *rest,
     return true;
 }
 
+static void put_pending(struct table *self)
+{
+    struct tables *all = self->stream->logd->tables;
+    key_index_prefetch(&self->index, all->pending, all->pending_count);
+    for (size_t i = 0; i < all->pending_count && self->stopped_at == 0; i++) {
+        if (!key_index_put(&self->index, &all->pending[i], self->stream->spec.per_key,
+                           &self->displaced)) {
+            stop(self);
+        }
+    }
+    all->pending_count = 0;
+    count_records(self);
+}
+
+/* Call put_pending after the last batch. */
 static void put_batch(struct table *self, struct span batch, uint64_t offset, uint64_t ts_us)
 {
     struct stream *stream = self->stream;
-    struct key_record record;
+    struct tables *all = stream->logd->tables;
     struct batch_record fields;
-    while (self->stopped_at == 0 && table_next_record(stream, &batch, &record, &fields)) {
-        record.offset = offset++;
-        record.expires_ms = expiry_of(stream, &fields, ts_us);
-        if (!key_index_put(&self->index, &record, stream->spec.per_key, &self->displaced)) {
-            stop(self);
-        } else if (!list_is_empty(&stream->watchers)) {
-            readers_wake_key(stream, fields.key, record.offset);
+    while (table_next_record(stream, &batch, &all->pending[all->pending_count], &fields)) {
+        struct key_record *record = &all->pending[all->pending_count++];
+        record->offset = offset++;
+        record->expires_ms = expiry_of(stream, &fields, ts_us);
+        if (!list_is_empty(&stream->watchers)) {
+            readers_wake_key(stream, fields.key, record->offset);
+        }
+        if (all->pending_count == PENDING_MAX) {
+            put_pending(self);
         }
     }
-    count_records(self);
 }
 
 void table_add(struct stream *stream, const struct stored *stored)
@@ -274,6 +295,7 @@ void table_add(struct stream *stream, const struct stored *stored)
         readers_wake_watchers(stream, self->next);
     } else if (self != NULL) {
         put_batch(self, stored->batch.bytes, stored->base, stored->ts_us);
+        put_pending(self);
         self->next += stored->count;
         if (self->stopped_at == 0 && self->share->records > 3 * records_max(self)) {
             stop(self); /* nothing else limits the outputs of transactions */
@@ -330,6 +352,7 @@ static uint64_t scan_page(struct table *self)
         for (struct page_walk walk = page_walk_begin(&page); page_walk_next(&walk);) {
             put_batch(self, walk.bytes, walk.offset, walk.ts_us);
         }
+        put_pending(self);
         last = self->next + page.count - 1;
         bytes = max_u64(bytes, page.batch.bytes.size);
         stream_page_release(&page);
@@ -457,6 +480,15 @@ bool table_prepare_config(struct stream *stream)
     return table_prepare_removal(stream, false) == 0 && removal_log_due(stream) == 0;
 }
 
+bool table_delays_retention(struct stream *stream)
+{
+    if (table_has_displaced(stream, 0)) {
+        stream->table->delays_retention = true;
+        return true;
+    }
+    return stream->spec.table && table_peek(stream) == NULL;
+}
+
 bool table_holds_publishes(const struct stream *stream)
 {
     return stream->table != NULL && stream->table->holds_publishes;
@@ -472,6 +504,10 @@ void table_turn(struct stream *stream)
     }
     bool was_idle = list_is_empty(&stream->publishes);
     table_hide_displaced(stream);
+    if (self->delays_retention) {
+        self->delays_retention = false;
+        retention_look(stream);
+    }
     queue_scan(self);
     if (self->stopped_at != 0 || table_find_damage(stream, 0, &damaged)) {
         logd_flush_at(logd, stream, loop_now_ms(logd->loop) + AGAIN_MS);

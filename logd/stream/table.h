@@ -49,6 +49,8 @@ bool table_has_room(const struct stream *stream, uint64_t records);
 int table_prepare_removal(struct stream *stream, bool is_by_key);
 /* The same for the stream's wanted configuration. Returns false if it must wait. */
 bool table_prepare_config(struct stream *stream);
+/* Are some displaced records not hidden yet? Then table_turn calls retention_look. */
+bool table_delays_retention(struct stream *stream);
 /* Must new publishes wait for such a removal? */
 bool table_holds_publishes(const struct stream *stream);
 
