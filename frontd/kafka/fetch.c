@@ -6,6 +6,8 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 
+#include "frontd/kafka/records.h"
+
 static void fetch_end(struct kafka_call *call)
 {
     struct fetch *self = call->state;
@@ -30,6 +32,13 @@ static void write_page(struct kafka_call *call, struct kafka_partition *partitio
                 PUT(I64, partition->end_offset), PUT(I64, partition->end_offset, .since = 4),
                 PUT(I64, partition->first_offset, .since = 5), PUT(ARRAY, 0, .since = 4),
                 PUT(I32, -1, .since = 11));
+    /* Kafka Streams reads until its position is the end. This is no reason to reply early: some
+     * clients ask for the same offset again. The old formats have no empty batches. */
+    if (partition->removed_end != 0 && partition->page.size == 0 && partition->error == KAFKA_OK &&
+        call->in.version >= 4) {
+        kafka_records_write_gap(partition->offset, partition->removed_end, partition->epoch,
+                                &partition->page);
+    }
     kafka_write_owned(call, &partition->page);
 }
 

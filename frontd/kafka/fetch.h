@@ -63,6 +63,8 @@ struct fetch {
 };
 
 /* --- fetch_known.c --- */
+/* Has the client all kept records below this end? */
+bool fetch_is_at_end(const struct kafka_partition *partition, int64_t end_offset);
 void fetch_wake(struct end_waiter *waiter, bool has_moved);
 /* Use the offsets of an earlier Read, if the partition is idle, or if its records must wait for the
  * next Fetch anyway. */

@@ -65,10 +65,15 @@ void fetch_wake(struct end_waiter *waiter, bool has_moved)
     }
 }
 
+bool fetch_is_at_end(const struct kafka_partition *partition, int64_t end_offset)
+{
+    return (partition->removed_end != 0 ? partition->removed_end : partition->offset) == end_offset;
+}
+
 static bool waits_at_end(const struct kafka_call *call, struct kafka_partition *partition)
 {
     const struct fetched *known = partition->known;
-    return known->end_offset >= 0 && partition->offset == known->end_offset &&
+    return known->end_offset >= 0 && fetch_is_at_end(partition, known->end_offset) &&
            ends_wait(call->frontd, known->log_group, (uint64_t) known->first_offset + 1,
                      (uint64_t) known->end_offset + 1, &partition->waiter);
 }
@@ -147,12 +152,12 @@ void fetch_note_offsets(struct kafka_call *call, struct kafka_partition *partiti
     }
     const struct catalog_stream *stream =
         catalog_find_stream_id(call->frontd->catalog, page.stream_id);
-    if (stream != NULL &&
-        (uint64_t) partition->offset + page.count == (uint64_t) known->end_offset) {
+    bool is_at_end = fetch_is_at_end(partition, known->end_offset);
+    if (stream != NULL && (page.count != 0 ? page.next_offset == page.end_offset : is_at_end)) {
         ends_watch(call->frontd, stream, (uint64_t) known->first_offset + 1,
                    (uint64_t) known->end_offset + 1);
     }
-    if (partition->offset == known->end_offset && !waits_at_end(call, partition)) {
+    if (is_at_end && !waits_at_end(call, partition)) {
         fetch_wake(&partition->waiter, false);
     }
 }

@@ -47,8 +47,12 @@ static void on_page(struct kafka_call *call, void *ud, const struct gateway_answ
     struct fetch *self = call->state;
     struct kafka_partition *partition = ud;
     size_t size = answer->batch.size;
+    if (size == 0 && answer->error == 0) {
+        int64_t next = kafka_offset_in(answer, read_ok_view(answer->body).next_offset);
+        partition->removed_end = next > partition->offset ? next : 0;
+    }
     fetch_note_offsets(call, partition, answer);
-    self->has_news |= partition->offset != partition->end_offset;
+    self->has_news |= !fetch_is_at_end(partition, partition->end_offset);
     if (size == 0) {
         return;
     }

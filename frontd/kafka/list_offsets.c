@@ -59,7 +59,7 @@ static void on_searched(struct kafka_call *call, void *ud, const struct gateway_
     partition->end_offset = kafka_offset_in(answer, ok.end_offset);
     for (int64_t time_ms = 0; kafka_page_next(&page, &record, &time_ms);) {
         if (is_highest ? time_ms > partition->time_ms : time_ms >= partition->wanted_ms) {
-            partition->offset = page.base + page.count - 1;
+            partition->offset = page.offset;
             partition->time_ms = time_ms;
             if (!is_highest) {
                 return;

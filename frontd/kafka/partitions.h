@@ -31,6 +31,7 @@ struct kafka_partition {
     /* Fetch */
     int64_t first_offset;
     int64_t end_offset;
+    int64_t removed_end;   /* all records from `offset` to before it are removed; 0: none */
     struct fetched *known; /* NULL: the connection has not fetched it yet */
     struct buf page;       /* its records for the reply */
     struct end_waiter waiter;

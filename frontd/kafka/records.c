@@ -207,12 +207,18 @@ static struct time_mark_view next_time(struct view_list *times)
                                          : (struct time_mark_view){.after = UINT32_MAX};
 }
 
+static int64_t next_skip(struct view_list *skips)
+{
+    uint64_t skip = 0;
+    return skips->count != 0 && view_next_number(skips, &skip) ? (int64_t) skip : 0;
+}
+
 struct kafka_page kafka_page_make(struct span meta, struct span batch, bool has_append_time)
 {
     struct read_ok_view ok = read_ok_view(meta);
     struct kafka_page self = {
-        .times = ok.times, .batch = batch, .has_append_time = has_append_time};
-    self.base = (int64_t) ok.base_offset - 1;
+        .times = ok.times, .skips = ok.skips, .batch = batch, .has_append_time = has_append_time};
+    self.next_offset = (int64_t) ok.base_offset - 1 + next_skip(&self.skips);
     self.next = next_time(&self.times);
     self.epoch = -1;
     return self;
@@ -224,6 +230,8 @@ bool kafka_page_next(struct kafka_page *self, struct batch_record *ret_record, i
         self->batch.size = 0;
         return false;
     }
+    self->offset = self->next_offset;
+    self->next_offset += 1 + next_skip(&self->skips);
     if (self->count++ == self->next.after) {
         self->stored_ms = (int64_t) (self->next.ts_us / 1000);
         self->next = next_time(&self->times);
@@ -234,24 +242,25 @@ bool kafka_page_next(struct kafka_page *self, struct batch_record *ret_record, i
     return true;
 }
 
-/* A batch with the time of storing has one time for all its records, so it ends at the next. */
+/* A batch with the time of storing has one time for all its records, so it ends at the next.
+ * The offsets of a batch differ by less than 2^31. */
 static void write_batch(struct kafka_page *page, struct buf *out)
 {
-    int64_t base = page->base + page->count;
+    int64_t base = page->next_offset;
     struct batch_record record;
     size_t begin = out->size;
     int64_t time_ms = 0;
-    int64_t first_ms = 0;
-    int64_t max_ms = 0;
+    int64_t first_ms = -1;
+    int64_t max_ms = -1;
     int64_t count = 0;
     memset(buf_reserve(out, HEADER_SIZE), 0xff, HEADER_SIZE); /* no producer */
     buf_advance(out, HEADER_SIZE);
     for (; !(page->has_append_time && count != 0 && page->count == page->next.after) &&
-           kafka_page_next(page, &record, &time_ms);
+           page->next_offset - base < INT32_MAX && kafka_page_next(page, &record, &time_ms);
          count++) {
         first_ms = count == 0 ? time_ms : first_ms;
         max_ms = time_ms > max_ms ? time_ms : max_ms;
-        write_record(&record, count, time_ms - first_ms, out);
+        write_record(&record, page->offset - base, time_ms - first_ms, out);
     }
     uint8_t *at = out->data + begin;
     size_t size = out->size - begin;
@@ -260,7 +269,7 @@ static void write_batch(struct kafka_page *page, struct buf *out)
     kafka_put_number(at + AT_LENGTH + 4, 4, page->epoch);
     at[AT_CHECKSUM - 1] = FORMAT;
     kafka_put_number(at + AT_ATTRIBUTES, 2, page->has_append_time ? APPEND_TIME_BIT : KAFKA_PLAIN);
-    kafka_put_number(at + AT_LAST_DELTA, 4, count - 1);
+    kafka_put_number(at + AT_LAST_DELTA, 4, page->offset - base);
     kafka_put_number(at + AT_FIRST_MS, 8, first_ms);
     kafka_put_number(at + AT_MAX_MS, 8, max_ms);
     kafka_put_number(at + AT_COUNT, 4, count);
@@ -274,4 +283,12 @@ int64_t kafka_records_write(struct kafka_page page, struct buf *out)
         write_batch(&page, out);
     }
     return page.count;
+}
+
+void kafka_records_write_gap(int64_t first, int64_t end, int64_t epoch, struct buf *out)
+{
+    struct kafka_page page = {.next_offset = end - first > INT32_MAX ? end - INT32_MAX : first,
+                              .offset = end - 1,
+                              .epoch = epoch};
+    write_batch(&page, out);
 }

@@ -24,11 +24,13 @@ enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct b
 /* The records of a ReadOk that have not been taken yet. */
 struct kafka_page {
     struct view_list times;
+    struct view_list skips;
     struct span batch;
     bool has_append_time; /* all records show the time of storing */
-    int64_t base;         /* Kafka's offset of the first record */
-    int64_t epoch;        /* for kafka_records_write */
-    int64_t count;        /* of those taken */
+    int64_t offset;       /* Kafka's offset of the record that was taken last */
+    int64_t next_offset;
+    int64_t epoch; /* for kafka_records_write */
+    int64_t count; /* of those taken */
     int64_t stored_ms;
     struct time_mark_view next;
 };
@@ -39,6 +41,8 @@ struct kafka_page kafka_page_make(struct span meta, struct span batch, bool has_
 bool kafka_page_next(struct kafka_page *self, struct batch_record *ret_record, int64_t *ret_ms);
 /* Append the records as Kafka's batches, without compression. Returns their number. */
 int64_t kafka_records_write(struct kafka_page page, struct buf *out);
+/* Append a batch without records, which moves a consumer from `first` to `end`. */
+void kafka_records_write_gap(int64_t first, int64_t end, int64_t epoch, struct buf *out);
 
 /* Like pb_begin and pb_end, with room for a length near `likely`. So the bytes seldom move. */
 size_t kafka_begin_sized(struct buf *out, uint32_t number, size_t likely);

@@ -187,6 +187,8 @@ static void ensure_stream(struct kafka_call *call, struct change *change, struct
     size_t spec = pb_begin(&body, ENSURE__STREAM);
     if (!is_first || version == 0 || change->count == change->old_count) {
         settings_to_limits(change->settings, &body);
+        settings_to_compaction(call->frontd, change->settings, stream_named(call, change->name),
+                               stream, &body);
     }
     if (is_first) {
         settings_to_labels(change->settings, stream, change->count, &body);

@@ -107,6 +107,11 @@ const char *settings_change(const struct frontd *frontd, struct buf *settings, s
                             int64_t operation, struct span value);
 /* Append the fields of a StreamSpec that all partitions get. */
 void settings_to_limits(struct span settings, struct buf *spec);
+/* The same for compaction. `first` is the topic's first stream, and `stream` the partition's. Both
+ * may be NULL. */
+void settings_to_compaction(const struct frontd *frontd, struct span settings,
+                            const struct catalog_stream *first, const struct catalog_stream *stream,
+                            struct buf *spec);
 /* Append the labels of the first stream. It keeps those of others; it may be NULL. */
 void settings_to_labels(struct span settings, const struct catalog_stream *first, int64_t count,
                         struct buf *spec);

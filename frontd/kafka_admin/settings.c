@@ -1,6 +1,7 @@
 /* settings: the settings of topics, and DescribeConfigs. Three are limits of the streams; the
- * others are labels of the first stream. Must not let limits remove the records of a topic that is
- * only compacted. Must not show a limit or a promise that does not hold. */
+ * others are labels of the first stream, and some of them decide about compaction. Must not let
+ * limits remove the records of a topic that is only compacted. Must not show a limit or a promise
+ * that does not hold. */
 #include "frontd/kafka_admin/private.h"
 
 #include <inttypes.h>
@@ -19,7 +20,7 @@
 
 enum { SET, DELETE, APPEND, SUBTRACT };
 enum { RESOURCE_TOPIC = 2, RESOURCE_BROKER = 4, SOURCE_TOPIC = 1, SOURCE_DEFAULT = 5 };
-enum { SETTINGS_SIZE_MAX = 8192 };
+enum { SETTINGS_SIZE_MAX = 8192, HOUR_MS = 3600 * 1000, DAY_MS = 24 * HOUR_MS };
 
 static const char TOPIC_DEFAULTS[] = "cleanup.policy=delete\n"
                                      "compression.type=producer\n"
@@ -61,8 +62,7 @@ static const struct kept {
     {"leader.replication.throttled.replicas", ",", NO_MOVES},
     {"local.retention.bytes", "-2,", NO_TIERS},
     {"local.retention.ms", "-2,", NO_TIERS},
-    {"max.compaction.lag.ms", "9223372036854775807,",
-     "Railgun never compacts, so old values would stay"},
+    {"max.compaction.lag.ms", NUMBER, NULL},
     {"message.downconversion.enable", "true,", "old clients always get their record format"},
     {"message.format.version", ANY, NULL},
     {"message.timestamp.after.max.ms", NUMBER, NULL},
@@ -181,6 +181,16 @@ static const char *kept_problem(const struct kept *kept, struct span value)
     return kept->why;
 }
 
+static bool can_compact(const struct frontd *frontd)
+{
+    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_JOBS;
+}
+
+static bool promises_compaction(struct span name, struct span value)
+{
+    return span_is(name, "max.compaction.lag.ms") && !span_is(value, "9223372036854775807");
+}
+
 /* A bit for each word of a cleanup.policy: 1 compact, 2 delete, 4 any other. */
 static unsigned policy_bits(struct span list)
 {
@@ -255,6 +265,9 @@ const char *settings_change(const struct frontd *frontd, struct buf *settings, s
         return "the most is 30 MiB, and less than limits.frame of frontd; before `adminctl cluster "
                "upgrade` to level 4, it is limits.record";
     }
+    if (promises_compaction(name, value) && !can_compact(frontd)) {
+        return "nothing is compacted before `adminctl cluster upgrade` to level 4";
+    }
     if (kept != NULL && kept_problem(kept, value) != NULL) {
         return kept_problem(kept, value);
     }
@@ -279,6 +292,38 @@ void settings_to_limits(struct span settings, struct buf *spec)
 {
     for (size_t i = 0; i < LIMIT_COUNT; i++) {
         pb_append_varint(spec, LIMITS[i].field, limit_value(settings, &LIMITS[i]));
+    }
+}
+
+static uint64_t time_named(struct span settings, const char *name, uint64_t default_ms)
+{
+    struct span text;
+    uint64_t ms = 0;
+    bool is_set = line_find(settings, span_of(name), &text) && str_to_u64(text, &ms) == 0;
+    return is_set ? min_u64(ms, LIMITS[0].most) : default_ms;
+}
+
+void settings_to_compaction(const struct frontd *frontd, struct span settings,
+                            const struct catalog_stream *first, const struct catalog_stream *stream,
+                            struct buf *spec)
+{
+    struct stream_spec_view old = stream_spec_view(stream != NULL ? stream->spec : span_of(""));
+    /* More partitions do not begin the compaction of an older topic. */
+    bool stays_off = stream == NULL && first != NULL && stream_spec_view(first->spec).per_key == 0;
+    if (!can_compact(frontd) || old.table || stays_off) {
+        return;
+    }
+    if ((policy_of(settings) & 1) != 0) {
+        uint64_t after_ms = min_u64(min_u64(time_named(settings, "segment.ms", HOUR_MS), HOUR_MS),
+                                    time_named(settings, "max.compaction.lag.ms", HOUR_MS));
+        VIEW_WRITE(
+            spec, stream_spec, WITH(per_key, max_u64(old.per_key, 1)),
+            WITH(compact_after_ms,
+                 max_u64(after_ms, time_named(settings, "min.compaction.lag.ms", 0))),
+            WITH(tombstone_ms, max_u64(time_named(settings, "delete.retention.ms", DAY_MS), 1)));
+    } else if (old.per_key != 0 && (stream != first || kafka_is_compacted(first))) {
+        VIEW_WRITE(spec, stream_spec, WITH(per_key, 0), WITH(compact_after_ms, 0),
+                   WITH(tombstone_ms, 0));
     }
 }
 
@@ -355,6 +400,9 @@ static void topic_write(struct kafka_call *call, const struct catalog_stream *fi
 {
     LOCAL_BUF(shown);
     LOCAL_BUF(defaults);
+    bool lacks_compaction =
+        !can_compact(call->frontd) ||
+        (first != NULL && kafka_is_compacted(first) && stream_spec_view(first->spec).per_key == 0);
     for (struct span rest = listing.settings, name, value; next_line(&rest, &name, &value);) {
         const struct kept *kept = kept_named(name);
         if (first != NULL && span_is(name, "max.message.bytes")) {
@@ -364,7 +412,8 @@ static void topic_write(struct kafka_call *call, const struct catalog_stream *fi
                    stream_spec_view(first->spec).replicas <= 1) {
             line_append(&shown, "", name, span_of("1"));
         } else if (limit_named(name) != NULL || span_is(name, "cleanup.policy") ||
-                   (kept != NULL && kept_problem(kept, value) == NULL)) {
+                   (kept != NULL && kept_problem(kept, value) == NULL &&
+                    !(lacks_compaction && promises_compaction(name, value)))) {
             line_append(&shown, "", name, value);
         }
     }

@@ -120,7 +120,7 @@ def test_a_group_with_a_native_consumer_is_neither_moved_nor_deleted(node: Node)
         assert native.wait(PATIENCE) == 0
 
 
-def test_settings_reach_all_partitions_and_compaction_removes_nothing(node: Node) -> None:
+def test_settings_reach_all_partitions_and_compaction_suspends_retention(node: Node) -> None:
     def resource(**configs: Any) -> list[Any]:
         return [admin.ConfigResource("topic", "set", **configs)]
 

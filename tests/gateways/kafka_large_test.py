@@ -173,7 +173,7 @@ def test_large_batches_and_scram_wait_for_level_4(_: Node) -> None:
 def test_settings_that_cannot_take_effect_are_refused(node: Node) -> None:
     wrong = {
         "max.message.bytes": str(31 * MIB),
-        "max.compaction.lag.ms": "1000",
+        "max.compaction.lag.ms": "soon",
         "min.insync.replicas": "3",
         "unclean.leader.election.enable": "true",
         "confluent.value.schema.validation": "true",

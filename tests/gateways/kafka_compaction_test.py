@@ -1,0 +1,98 @@
+"""Compacted topics: their settings, and how clients read over removed offsets."""
+
+import struct
+from contextlib import closing
+from typing import Any
+
+import kafka  # type: ignore[import]
+from gateway_node import Node, main, wait_for
+from kafka import admin, errors
+from kafka.protocol import fetch  # type: ignore[import]
+from kafka.record import memory_records  # type: ignore[import]
+from kafka_groups_test import administrator, commit, consumer, options, refused, spec
+from kafka_settings_test import create
+from kafka_test import kcat
+from kafka_wire_test import Client
+from operate_test import with_old_data
+
+COMPACT = {"cleanup.policy": "compact"}
+HOUR = 3600 * 1000
+
+
+def fetched(node: Node, version: int, offset: int) -> Any:
+    limits = (1 << 20, 0) if version == 4 else ()
+    request = fetch.FetchRequest[version](-1, 10, 1, *limits, [("state", [(0, offset, 1 << 20)])])
+    return Client(node).send(request).receive().topics[0][1][0][-1]
+
+
+def offsets(records: bytes) -> list[int]:
+    batches = iter(memory_records.MemoryRecords(records).next_batch, None)
+    return [record.offset for each in batches for record in each]
+
+
+def alter(node: Node, topic: str, settings: dict[str, str]) -> None:
+    with administrator(node) as client:
+        reply = client.alter_configs([admin.ConfigResource("topic", topic, configs=settings)])
+        assert reply.resources[0][0] == 0, reply
+
+
+def compaction(node: Node, stream: str) -> list[int]:
+    found = spec(node, stream)
+    return [found.get(name, 0) for name in ("per_key", "compact_after_ms", "tombstone_ms")]
+
+
+def test_an_idle_topic_is_compacted_after_a_restart_and_read_with_true_offsets(node: Node) -> None:
+    create(node, "state", 1, {**COMPACT, "max.compaction.lag.ms": "500", "delete.retention.ms": "0"})
+    with closing(kafka.KafkaProducer(**options(node))) as out:
+        for at, key in enumerate("abaaacc"):
+            out.send("state", b"x" if at < 6 else None, key.encode(), timestamp_ms=10 + at).get()
+    node.kill("logd")
+    wait_for(lambda: offsets(fetched(node, 4, 0)) == [1, 4])
+    assert [offsets(fetched(node, version, 0)) for version in (0, 2)] == [[1, 4], [1, 4]]
+    assert struct.unpack(">q15xi30xi", fetched(node, 4, 5)) == (5, 1, 0)  # no records, two offsets
+    assert fetched(node, 2, 5) == fetched(node, 4, 7) == b""
+    assert kcat(node, "-C", "-t", "state", "-e", "-q", "-f", "%o%k ").split() == ["1b", "4a"]
+
+    part = kafka.TopicPartition("state", 0)
+    commit(node, "gap", "state", 2)
+    with consumer(node, "gap") as client:
+        assert (client.beginning_offsets([part]), client.end_offsets([part])) == ({part: 0}, {part: 7})
+        assert [client.offsets_for_times({part: at})[part] for at in (12, 15)] == [(4, 14), None]
+        client.assign([part])
+        assert (client.committed(part), next(client).offset) == (2, 4)
+    waiting = Client(node).ask_records(60000, state=5)
+    node.javascript("kafka_compaction.mjs")
+    assert waiting.records() == [(0, 8, [b"x"])]
+
+
+def test_the_settings_of_compaction_reach_all_partitions(node: Node) -> None:
+    create(node, "wide", 2, COMPACT)
+    assert compaction(node, "wide._p1") == [1, HOUR, 24 * HOUR]
+    times = {"segment.ms": "5", "min.compaction.lag.ms": "9", "retention.ms": "7000"}
+    alter(node, "wide", {"cleanup.policy": "compact,delete", **times})
+    with administrator(node) as client:
+        client.create_partitions({"wide": admin.NewPartitions(3)})
+    assert compaction(node, "wide") == compaction(node, "wide._p2") == [1, 9, 24 * HOUR]
+    assert spec(node, "wide")["max_age_ms"] == 7000
+    alter(node, "wide", {})
+    assert compaction(node, "wide") == compaction(node, "wide._p1") == [0, 0, 0]
+    node.adminctl("stream", "ensure", "native", "--per-key", "3")
+    alter(node, "native", times)
+    assert compaction(node, "native") == [3, 0, 0]
+
+
+def test_an_upgrade_does_not_begin_compaction(_: Node) -> None:
+    with with_old_data("--kafka-port", "0") as node:
+        create(node, "old", 1, COMPACT)
+        wrong, lag = errors.InvalidConfigurationError, {"max.compaction.lag.ms": "1000"}
+        assert "cluster upgrade" in refused(wrong, lambda: create(node, "new", 1, lag))
+        node.adminctl("cluster", "upgrade")
+        with administrator(node) as client:
+            client.create_partitions({"old": admin.NewPartitions(2)})
+        assert compaction(node, "old") == compaction(node, "old._p1") == [0, 0, 0]
+        alter(node, "old", {**COMPACT, **lag})
+        assert compaction(node, "old") == compaction(node, "old._p1") == [1, 1000, 24 * HOUR]
+
+
+if __name__ == "__main__":
+    main(globals(), "--kafka-port", "0")
