@@ -4,6 +4,7 @@
 #include "logd/append/append.h"
 #include "logd/base/core.h"
 #include "logd/catalog/client.h"
+#include "logd/consumers/finished.h"
 #include "logd/consumers/groups.h"
 #include "logd/txn/outputs.h"
 #include "logd/stream/body.h"
@@ -41,6 +42,7 @@ static const struct stream_listeners LISTENERS = {
     .groups_settled_upto = groups_settled_upto,
     .groups_matched_upto = groups_matched_upto,
     .groups_apply_filters = groups_apply_filters,
+    .finished_remove = finished_remove,
     .groups_count = groups_count,
     .groups_append_counts = groups_append_counts,
     .outputs_append_info = outputs_append_info,

@@ -28,11 +28,13 @@
 #include "logd/cluster/replicas.h"
 #include "logd/cluster/removed.h"
 #include "logd/cluster/stopped.h"
+#include "logd/consumers/finished.h"
 #include "logd/consumers/remote.h"
 #include "logd/records/cold.h"
 #include "logd/consumers/dead_elsewhere.h"
 #include "logd/consumers/forward.h"
 #include "logd/stream/remove_request.h"
+#include "logd/stream/kept_bytes.h"
 #include "logd/txn/outputs.h"
 #include "logd/base/clocks.h"
 #include "logd/base/events.h"
@@ -90,6 +92,7 @@ void logd_options_default(struct logd_options *self)
         .save_ms = 1000,
         .checkpoint_ms = 30000,
         .retention_ms = 1000,
+        .compaction_bytes = 64 << 20,
         .release_ms = 1000,
         .reread_ms = LOGD_REREAD_MS,
         .unread_ms = 60000,
@@ -171,9 +174,12 @@ static void logd_turn_stream(struct logd *self, struct stream *stream)
     if (stream->groups == NULL || !stream_leads(stream)) {
         return;
     }
+    (void) finished_remove(stream->groups); /* it arranges another turn */
     groups_wake(stream->groups);
     remove_requests_turn(stream);
     table_turn(stream);
+    compaction_turn(stream);
+    kept_bytes_turn(stream);
     removal_turn(stream);
     /* While draining, do not wait to batch acknowledgements. After a clean stop, acknowledged
      * messages must not be delivered again. */
@@ -463,6 +469,9 @@ static void logd_make_counters(struct logd *self)
                                           "kind, or for a consumer that has left."),
         .trimmed = metrics_counter(metrics, "railgun_retention_trimmed_records_total",
                                    "Records removed by the limits of their stream."),
+        .passes = metrics_counter(metrics, "railgun_compactions_total", "Finished compactions."),
+        .passes_failed = metrics_counter(metrics, "railgun_compaction_errors_total",
+                                         "Compactions that could not be finished."),
         .purged =
             metrics_counter(metrics, "railgun_purged_records_total", "Records removed by purging."),
         .removed =
@@ -664,6 +673,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->dir_fd = -1;
     self->lock_fd = -1;
     list_init(&self->dirty);
+    list_init(&self->passes);
     list_init(&self->end_watchers);
     list_init(&self->configs);
     list_init(&self->unsaved_control);

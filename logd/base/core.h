@@ -62,6 +62,7 @@ struct logd_options {
     uint64_t save_ms;
     uint64_t checkpoint_ms;
     uint64_t retention_ms;          /* between two checks of a stream's limits */
+    uint64_t compaction_bytes;      /* for the keys of a pass */
     uint64_t release_ms;            /* between two searches for unused journal files */
     uint64_t reread_ms;             /* read all stored records once in this time */
     uint64_t unread_ms;             /* a record is lost if the disk cannot read it for so long */
@@ -95,6 +96,7 @@ struct logd_counters { /* pointers into the metrics */
     uint64_t *reads, *tail_hits, *cold_reads, *corrupt_ranges, *configs, *saves, *checkpoints;
     uint64_t *scanned, *unknown_events;
     uint64_t *trimmed, *purged, *removed, *states;
+    uint64_t *passes, *passes_failed;
     uint64_t *clock_jumps;
     struct histogram *publish_latency;
 };
@@ -182,6 +184,7 @@ struct logd {
     struct read_rate *read_rate;
     struct parking *parking;
     struct retention *retention;
+    struct list passes; /* of compaction; only the first one runs */
     struct release *release;
     struct wants *wants;
     struct shipper *shipper;

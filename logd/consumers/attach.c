@@ -165,6 +165,7 @@ static int group_propose(struct groups *self, const struct wish *wish, uint64_t 
                          uint64_t *ret_index)
 {
     struct buf *meta = &self->meta;
+    finished_before_change(self);
     buf_reset(meta);
     VIEW_WRITE(meta, entry_group, WITH(group_id, wish->ask.group_id), WITH(name, wish->ask.group),
                WITH(floor, floor), WITH(spec, wish->ask.spec));

@@ -9,6 +9,7 @@
 #include "common/wire/log.view.h"
 #include "logd/base/retry.h"
 #include "logd/consumers/agenda.h"
+#include "logd/consumers/finished.h"
 #include "logd/group/ack_result.h"
 #include "logd/consumers/memory_groups.h"
 #include "logd/base/events.h"
@@ -66,6 +67,7 @@ struct hosted {
     uint64_t oldest_ts_us;   /* the time of the record `oldest_of`, kept to save reading it */
     uint64_t oldest_of;
     struct agenda_item item;
+    struct offset_set unjudged; /* newly acknowledged offsets: see finished.h */
     struct dead_progress progress;
     /* since when the group gets no messages although it could; 0: it gets messages */
     uint64_t still_since_ms;
@@ -152,6 +154,7 @@ struct groups {
     struct list configures; /* see configure.c */
     struct memory_groups memory_groups;
     struct agenda agenda;
+    struct finished finished;
     struct txns txns;
     struct hash64 *unused; /* see unused.c; NULL: none */
     struct hash64 *leases; /* members with a lease, by its number; NULL: there was none yet */
@@ -265,6 +268,7 @@ void groups_append_remaining(struct groups *self, const struct group_page *page,
 
 /* In keyed.c: scan a page for a keyed group. Returns false if there is nothing to scan. */
 bool groups_scan(struct groups *self, struct hosted *hosted, bool *ret_is_readable);
+uint64_t groups_key_seed(const struct groups *self); /* for group_key_hash */
 /* Cancel the members that are stale, and those that cannot read the group's deliveries. */
 void groups_end_members(struct groups *self, struct hosted *hosted);
 /* Append a keyed group's fields of GroupInfo to self->meta. */
@@ -273,6 +277,8 @@ void groups_append_keys(struct groups *self, struct hosted *hosted, uint64_t key
 /* In trim.c: the records below `first_offset` are gone. Messages that were not settled count as a
  * gap. */
 void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_offset);
+/* The first offset that an interest stream keeps for its readers; UINT64_MAX: none. */
+uint64_t groups_readers_first(struct groups *self);
 /* Add the records from *at on that the group has left out, but that `filter` matches. Returns false
  * if it must be called again. */
 bool groups_find_left_out(const struct groups *self, struct hosted *hosted, struct span filter,
@@ -364,12 +370,17 @@ bool groups_changes_queue_filter(const struct groups *self, struct hosted *hoste
                                  struct span spec);
 /* Is the group's filter perhaps about to change? Then it must not leave out more records. */
 bool groups_awaits_filter(const struct groups *self, struct hosted *hosted);
+/* Has the group a new configuration that is not applied yet? */
+bool groups_is_changing(const struct groups *self, const struct hosted *hosted);
 /* Forget the waiting configuration of a group; 0: of all groups. */
 void groups_configure_forget(struct groups *self, uint64_t group_id);
 
 /* In unused.c: remember a group without a position. Returns false if it was known like this. */
 bool groups_note_unused(struct groups *self, uint64_t group_id, struct span name, struct span spec);
 void groups_forget_unused(struct groups *self, uint64_t group_id);
+/* Get the filter of the next such group. Begin with *cursor 0. Returns false at the end. */
+bool groups_next_unused(const struct groups *self, size_t *cursor,
+                        const struct key_filter **ret_filter);
 void groups_release_unused(struct groups *self);
 /* A new configuration was applied. `ack_wait_ms` is the deadline before the change. */
 void groups_configured(struct groups *self, struct hosted *hosted, uint64_t ack_wait_ms);

@@ -55,6 +55,17 @@ bool groups_is_opening(const struct groups *self, uint64_t group_id)
     return false;
 }
 
+bool groups_is_changing(const struct groups *self, const struct hosted *hosted)
+{
+    LIST_FOREACH (&self->configures, node) {
+        if (LIST_ENTRY(node, struct wanted, node)->group_id ==
+            group_replicated(hosted->group)->id) {
+            return true;
+        }
+    }
+    return hosted->configs != 0;
+}
+
 bool groups_changes_queue_filter(const struct groups *self, struct hosted *hosted, struct span spec)
 {
     const struct group_state *state = group_replicated(hosted->group);

@@ -159,6 +159,7 @@ static int acks_propose(struct groups *self)
 int groups_propose_drop(struct groups *self, uint64_t group_id)
 {
     uint64_t index;
+    finished_before_change(self);
     buf_reset(&self->meta);
     VIEW_WRITE(&self->meta, entry_group, WITH(group_id, group_id), .deleted = true);
     return stream_propose_control(self->stream, LOG_KIND_GROUP, buf_span(&self->meta), &index);

@@ -105,6 +105,7 @@ static void hosted_destroy(struct hosted *hosted)
     list_remove(&hosted->unsaved);
     list_remove(&hosted->resting);
     list_remove(&hosted->progress.node);
+    offset_set_release(&hosted->unjudged);
     group_destroy(&hosted->group);
     mem_free(hosted);
 }
@@ -291,6 +292,7 @@ struct hosted *groups_host(struct groups *groups, struct group_state *state)
 
 void groups_unhost(struct groups *self, struct hosted *hosted)
 {
+    self->finished.needs_round = true;
     hash64_remove(self->hosted, group_replicated(hosted->group)->id);
     hosted_destroy(hosted);
 }
@@ -325,6 +327,8 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
         entry.floor > GROUP_OFFSET_MAX) {
         return ERR_BAD_FORMAT;
     }
+    (void) finished_remove(self); /* a last try with the old group */
+    self->finished.needs_round = true;
     if (entry.deleted) {
         groups_apply_drop(self, entry.group_id, index);
         return 0;
@@ -391,6 +395,7 @@ static int groups_apply_acks(struct groups *self, uint64_t index, struct span pa
         /* records may have been trimmed since the seek was proposed */
         groups_trim_one(self, hosted, stream_first_offset(self->stream));
         group_changes_applied(hosted->group);
+        finished_note_acks(self, hosted, acks.encoded);
         groups_exclusive_applied(self, hosted);
         groups_dead_applied(self, hosted);
         if (hosted->item.state != AGENDA_SLEEPS) {
@@ -400,6 +405,7 @@ static int groups_apply_acks(struct groups *self, uint64_t index, struct span pa
         hosted_mark_unsaved(hosted);
     }
     self->acks_applied = index;
+    (void) finished_remove(self); /* so a full queue has room when the answers arrive */
     groups_sync_applied(self, index);
     self->txns.listeners->part_settled(self, index, true);
     return 0;

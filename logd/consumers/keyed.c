@@ -15,12 +15,17 @@
 
 enum { BLOCKED_KEY_SIZE_MAX = 256, SCAN_STEP_KEYS = 32 };
 
+/* The log has hashes of keys, so this is the first ID, which no repair changes. */
+uint64_t groups_key_seed(const struct groups *self)
+{
+    return bytes_get_u64(self->stream->id.bytes + 8);
+}
+
 static void scan_page(struct groups *self, struct group *group, struct group_scan *scan,
                       const struct stream_page *read)
 {
     const struct key_filter *filter = group_replicated(group)->filter;
-    /* The log has hashes of keys, so this is the first ID, which no repair changes. */
-    uint64_t seed = bytes_get_u64(self->stream->id.bytes + 8);
+    uint64_t seed = groups_key_seed(self);
     struct page_walk walk = page_walk_begin(read);
     bool wants_more = true;
     while (wants_more && walk.done < read->count) {

@@ -28,6 +28,7 @@ void groups_lead(struct groups *self)
 {
     self->acks_proposed = self->acks_applied;
     self->leads_since_ms = groups_now_ms(self);
+    self->finished = (struct finished){0};
     drop_deleted(self);
     groups_usable_again(self);
     logd_mark_dirty(stream_logd(self->stream), self->stream);

@@ -213,6 +213,7 @@ void memory_group_apply(struct groups *groups, struct hosted *hosted)
         INVARIANT(error == 0);
         group_state_apply_acks(group_replicated(group), buf_span(&groups->part));
         group_changes_applied(group);
+        finished_note_acks(groups, hosted, buf_span(&groups->part));
     }
     floor_tell(groups, hosted);
     groups_exclusive_applied(groups, hosted);

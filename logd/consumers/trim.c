@@ -216,6 +216,12 @@ static bool readers_note(struct groups *self)
     return first[0] != 0 || first[1] != 0;
 }
 
+uint64_t groups_readers_first(struct groups *self)
+{
+    const uint64_t *first = self->readers_first;
+    return readers_note(self) ? min_u64(first[0] - 1, first[1] - 1) + 1 : UINT64_MAX;
+}
+
 bool groups_apply_filters(struct groups *self, bool is_to_end)
 {
     if (self->is_settling || logd_lacks_change(self->stream)) {

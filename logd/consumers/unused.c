@@ -9,6 +9,7 @@
 struct unused {
     uint64_t group_id;
     struct buf state; /* an encoded GroupState without a position */
+    struct key_filter *filter;
 };
 
 bool groups_note_unused(struct groups *self, uint64_t group_id, struct span name, struct span spec)
@@ -25,7 +26,7 @@ bool groups_note_unused(struct groups *self, uint64_t group_id, struct span name
     }
     groups_forget_unused(self, group_id);
     unused = MEM_NEW(struct unused);
-    *unused = (struct unused){group_id, state};
+    *unused = (struct unused){group_id, state, key_filter_new(group_spec_view(spec).filter)};
     (void) hash64_put(self->unused, group_id, unused); /* cannot fail: the id is not in the table */
     return true;
 }
@@ -34,6 +35,7 @@ void groups_forget_unused(struct groups *self, uint64_t group_id)
 {
     struct unused *unused = self->unused != NULL ? hash64_remove(self->unused, group_id) : NULL;
     if (unused != NULL) {
+        key_filter_destroy(&unused->filter);
         buf_release(&unused->state);
         mem_free(unused);
     }
@@ -53,12 +55,26 @@ int groups_visit_unused(struct groups *self, groups_save_fn *visit, void *ud)
     return error;
 }
 
+bool groups_next_unused(const struct groups *self, size_t *cursor,
+                        const struct key_filter **ret_filter)
+{
+    const struct unused *unused;
+    while (self->unused != NULL && (unused = hash64_next(self->unused, cursor)) != NULL) {
+        if (groups_find(self, unused->group_id) == NULL) {
+            *ret_filter = unused->filter;
+            return true;
+        }
+    }
+    return false;
+}
+
 void groups_release_unused(struct groups *self)
 {
     size_t cursor = 0;
     struct unused *unused;
     while (self->unused != NULL && (unused = hash64_next(self->unused, &cursor)) != NULL) {
         buf_release(&unused->state);
+        key_filter_destroy(&unused->filter);
         mem_free(unused);
     }
     hash64_destroy(&self->unused);

@@ -290,6 +290,9 @@ void group_changes_proposed(struct group *self, const struct group_changes *chan
 void group_changes_applied(struct group *self);
 /* The records below `first_offset` are gone. Returns how many of them were not settled. */
 uint64_t group_trim(struct group *self, uint64_t first_offset);
+/* Is the offset acknowledged in the log, not pending again, and not dying? Lowers *end so that the
+ * answer is the same for all offsets before it. */
+bool group_is_done(const struct group *self, uint64_t offset, uint64_t *end);
 /* Release the leader's memory if there are no members and everything is applied. Call it from time
  * to time. */
 void group_rest(struct group *self);

@@ -1,5 +1,5 @@
 /* group_trim: updates a group when records are removed from its stream: both the replicated state
- * and the leader's memory. */
+ * and the leader's memory. Also tells which records the group can spare. */
 #include "logd/group/group.h"
 
 #include "logd/group/private.h"
@@ -45,4 +45,25 @@ uint64_t group_trim(struct group *self, uint64_t first_offset)
         group_trim_memory(self, first_offset - 1);
     }
     return gap;
+}
+
+static bool run_has(uint64_t first, uint64_t last, uint64_t offset, uint64_t *end)
+{
+    *end = min_u64(*end, first <= offset ? last + 1 : first);
+    return first <= offset;
+}
+
+static bool is_acked(uint64_t floor, const struct ranges *acked, uint64_t offset, uint64_t *end)
+{
+    struct range run = {.last = floor};
+    return (offset <= floor || ranges_find_from(acked, offset, &run)) &&
+           run_has(run.first, run.last, offset, end);
+}
+
+bool group_is_done(const struct group *self, uint64_t offset, uint64_t *end)
+{
+    const struct dead_letters *dying = dead_list_from(&self->state.dead.dying, offset);
+    return is_acked(self->state.floor, self->state.acked, offset, end) &&
+           (!self->is_started || is_acked(self->floor, self->acked, offset, end)) &&
+           (dying == NULL || !run_has(dying->first, dying->last, offset, end));
 }

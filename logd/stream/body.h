@@ -16,6 +16,7 @@
 #include "logd/records/cold.h"
 #include "logd/records/extents.h"
 #include "logd/records/outbox.h"
+#include "logd/stream/compaction.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/listeners.h"
 #include "logd/stream/removal.h"
@@ -149,9 +150,11 @@ struct stream {
     struct list removes;       /* see remove_request.h */
 
     struct removal removal;
-    struct shipped shipped;   /* what is in the object store */
-    struct outbox outbox;     /* as the source of transactions */
-    struct received received; /* as their target */
+    struct compaction compaction;
+    struct kept_bytes *kept_bytes; /* NULL: nobody has asked */
+    struct shipped shipped;        /* what is in the object store */
+    struct outbox outbox;          /* as the source of transactions */
+    struct received received;      /* as their target */
     struct ship_state ship;
     struct extents extents;
     struct tail_stream tail;

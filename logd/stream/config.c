@@ -143,6 +143,10 @@ static void stream_take_fields(struct stream *self, const struct config_fields *
         .force = fields->spec.retention_force,
     };
     retention_configure(self->logd->retention, self, &limits);
+    compaction_stop(self);
+    if (fields->spec.per_key != 0) { /* also after a start, and although the stream may be idle */
+        logd_flush_at(self->logd, self, loop_now_ms(self->logd->loop));
+    }
     stream_take_fence(self, fields->spec.fence);
     if (fields->ids.mode != IDS_OFF && self->ids == NULL && !self->deleted) {
         self->ids = stream_make_ids(self);

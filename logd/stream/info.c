@@ -14,6 +14,7 @@
 #include "logd/base/range.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
+#include "logd/stream/kept_bytes.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/read_index.h"
 #include "logd/stream/retention.h"
@@ -104,8 +105,16 @@ static void info_put_first(struct buf *meta, struct stream *stream)
                .first_kept = hidden->total != 0 ? first : 0);
 }
 
-static uint64_t info_bytes(const struct stream *stream)
+static uint64_t info_bytes(struct stream *stream)
 {
+    enum { COUNTED_RECORDS_MAX = 100000 }; /* a longer queue is not read only to show its size */
+    uint64_t bytes;
+    if (stream->spec.remove_acked && stream_leads(stream) && removal_hidden(stream)->total != 0 &&
+        (stream->kept_bytes != NULL ||
+         removal_kept(stream, 0, UINT64_MAX) <= COUNTED_RECORDS_MAX) &&
+        kept_bytes(stream, &bytes)) {
+        return bytes;
+    }
     const struct key_index *index = table_peek(stream);
     return index != NULL ? index->kept_bytes : trim_live_bytes(stream);
 }
@@ -149,7 +158,7 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
 static void info_put_count(struct buf *item, struct logd *logd,
                            const struct log_count_view *question)
 {
-    const struct stream *stream = streams_find(logd, question->log_group);
+    struct stream *stream = streams_find(logd, question->log_group);
     uint64_t group_id = question->group_id;
     bool is_any = question->any_replica;
     if (stream == NULL || (is_any ? stream->deleted : stream_is_gone(stream))) {

@@ -34,6 +34,7 @@ struct stream_listeners {
     size_t (*groups_settled_upto)(const struct groups *self, uint64_t *ret_offset);
     bool (*groups_matched_upto)(const struct groups *self, uint64_t *offset);
     bool (*groups_apply_filters)(struct groups *self, bool is_to_end);
+    bool (*finished_remove)(struct groups *self);
     size_t (*groups_count)(const struct groups *self);
     void (*groups_append_counts)(const struct groups *self, uint64_t group_id, struct buf *item);
     void (*outputs_append_info)(const struct stream *stream, struct buf *info);

@@ -12,6 +12,7 @@
 #include "logd/stream/remove_request.h"
 #include "logd/stream/last_keys.h"
 #include "logd/stream/table.h"
+#include "logd/stream/kept_bytes.h"
 
 enum { DUE_MS = 100 };
 
@@ -58,6 +59,7 @@ void removal_hide(struct stream *stream, uint64_t first, uint64_t last)
         return;
     }
     table_remove(stream, first, last);
+    kept_bytes_forget(stream, first, last);
     if (self->due.total == 0) {
         self->due_at_ms = loop_now_ms(stream->logd->loop) + DUE_MS;
         logd_flush_at(stream->logd, stream, self->due_at_ms);
@@ -149,6 +151,11 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
     if (stream->deleted) {
         return 0;
     }
+    if (fields.has_swept) {
+        buf_reset(&stream->compaction.swept);
+        buf_append(&stream->compaction.swept, fields.swept);
+    }
+    kept_bytes_forget_set(stream, &offsets);
     /* During recovery, next_offset may be too low: the journal has released sealed records. */
     uint64_t end = stream->replica != NULL ? stream->next_offset : UINT64_MAX;
     uint64_t count = offset_set_add_from(&self->removed, &offsets, stream->first_offset, end);
@@ -175,6 +182,7 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
 void removal_trim(struct stream *stream)
 {
     struct removal *self = &stream->removal;
+    kept_bytes_forget(stream, 0, stream->first_offset - 1);
     offset_set_drop_below(&self->removed, stream->first_offset);
     offset_set_drop_below(&self->hidden, stream->first_offset);
     offset_set_drop_below(&self->due, stream->first_offset);
@@ -183,6 +191,8 @@ void removal_trim(struct stream *stream)
 void removal_follow(struct stream *stream)
 {
     table_drop(stream);
+    compaction_stop(stream);
+    kept_bytes_release(stream);
     offset_set_release(&stream->removal.hidden);
     offset_set_release(&stream->removal.due);
     stream->removal.proposed_index = 0;
@@ -192,12 +202,14 @@ void removal_release(struct stream *stream)
 {
     removal_follow(stream);
     offset_set_release(&stream->removal.removed);
+    buf_release(&stream->compaction.swept);
 }
 
 /* --- saving --- */
 
 void removal_save(const struct stream *stream, struct buf *out)
 {
+    VIEW_WRITE(out, stream_state, .swept = buf_span(&stream->compaction.swept));
     if (stream->removal.removed.total != 0) {
         size_t field = pb_begin(out, STREAM_STATE__REMOVED);
         offset_set_write(&stream->removal.removed, 0, UINT64_MAX, SIZE_MAX, out);
@@ -208,5 +220,6 @@ void removal_save(const struct stream *stream, struct buf *out)
 int removal_load(struct stream *stream, const struct stream_state_view *state)
 {
     removal_release(stream);
+    buf_append(&stream->compaction.swept, state->swept);
     return offset_set_read(&stream->removal.removed, state->removed);
 }

@@ -10,6 +10,7 @@
 #include "common/store/steady.h"
 #include "common/wire/log.view.h"
 #include "logd/stream/body.h"
+#include "logd/stream/kept_bytes.h"
 #include "logd/stream/trim.h"
 #include "logd/stream/table.h"
 
@@ -162,6 +163,20 @@ static uint64_t age_cut(struct retained *retained, uint64_t now_ms, uint64_t *re
     return cut;
 }
 
+/* The first offset that max_bytes keeps; 0: all stay for now. `bytes` is above the limit, but may
+ * include removed records. */
+static uint64_t bytes_cut(struct stream *stream, uint64_t bytes, uint64_t max_bytes)
+{
+    if (stream->spec.table) {
+        return key_index_offset_after(table_peek(stream), bytes - max_bytes);
+    }
+    if (!stream->spec.remove_acked && stream->spec.per_key == 0) {
+        return trim_offset_after(stream, bytes - max_bytes);
+    }
+    bool is_over = stream_leads(stream) && kept_bytes(stream, &bytes) && bytes > max_bytes;
+    return is_over ? kept_bytes_cut(stream, bytes - max_bytes) : 0;
+}
+
 /* --- checking --- */
 
 static void look_at(struct retention *self, struct retained *retained, uint64_t at_ms)
@@ -237,6 +252,9 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
         /* a trim is in flight */
         return retained->has_more ? RETENTION_SOON_MS : step_ms;
     }
+    if (!stream->logd->listeners->finished_remove(stream->groups)) {
+        return step_ms; /* finished records would push out others */
+    }
     const struct key_index *keys = table_peek(stream);
     if (table_delays_retention(stream)) {
         return step_ms; /* displaced records would count */
@@ -253,10 +271,9 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
         facts.removed = offset_set_count(removal_hidden(stream), newest, UINT64_MAX);
     }
     bool is_complete = !limits->acked || acked_facts(stream, &facts);
-    if (limits->max_bytes != 0 && facts.bytes > limits->max_bytes) {
-        uint64_t excess = facts.bytes - limits->max_bytes;
-        facts.bytes_cut =
-            keys != NULL ? key_index_offset_after(keys, excess) : trim_offset_after(stream, excess);
+    if (limits->max_bytes != 0 && facts.bytes > limits->max_bytes &&
+        (!limits->acked || limits->force)) {
+        facts.bytes_cut = bytes_cut(stream, facts.bytes, limits->max_bytes);
     }
     if (limits->max_age_ms != 0 && (!limits->acked || limits->force)) {
         facts.age_cut = age_cut(retained, now_ms, &again_ms);

@@ -243,6 +243,7 @@ void stream_set_closed(struct stream *self, bool closed)
     self->closed = closed;
     if (!closed && self->groups != NULL) {
         self->logd->listeners->groups_usable_again(self->groups);
+        logd_mark_dirty(self->logd, self);
     }
     if (!closed && self->retained != NULL) {
         retention_touch(self); /* checks were not done while the stream was closed */

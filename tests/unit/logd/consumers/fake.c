@@ -12,6 +12,7 @@
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
 #include "logd/stream/removal.h"
+#include "logd/consumers/finished.h"
 #include "logd/txn/outputs.h"
 #include "logd/handlers.h"
 #include "logd/stream/retention.h"
@@ -35,6 +36,26 @@ void outputs_hold_group(struct groups *groups, struct hosted *hosted)
 {
     (void) groups;
     (void) hosted;
+}
+
+/* --- this stream has no remove_acked; tests/unit/logd/lead tests that --- */
+
+void finished_note_acks(struct groups *self, struct hosted *hosted, struct span of_group)
+{
+    (void) self;
+    (void) hosted;
+    (void) of_group;
+}
+
+void finished_before_change(struct groups *self)
+{
+    (void) self;
+}
+
+bool finished_remove(struct groups *self)
+{
+    (void) self;
+    return true;
 }
 
 /* --- the daemon --- */

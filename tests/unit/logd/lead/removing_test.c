@@ -1,0 +1,399 @@
+/* The leader removes finished jobs and compacts, also across elections and restarts. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "common/base/rand.h"
+#include "common/base/str.h"
+#include "common/wire/batch.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "logd/consumers/body.h"
+#include "logd/stream/group_index.h"
+#include "logd/stream/kept_bytes.h"
+#include "logd/stream/retention.h"
+#include "tests/lib/test.h"
+#include "tests/unit/logd/lead/talk.h"
+
+enum { ONE = 1, TWO = 2, HOUR_MS = 3600000 }; /* a group and its consumer have the same number */
+
+#define QUEUE        .retention = RAILGUN__STREAM_SPEC__RETENTION__ACKED, .remove_acked = true
+#define INTEREST     .retention = RAILGUN__STREAM_SPEC__RETENTION__INTEREST, .remove_acked = true
+#define STREAM(...)  configure((struct stream_spec_view){__VA_ARGS__})
+#define JOIN(n, ...) join(n, (struct group_spec_view){__VA_ARGS__})
+#define KEEPS(text)  ck_assert_str_eq(kept(), text)
+
+void test_begin(void)
+{
+    rig_begin(span_of(""));
+}
+
+void test_end(void)
+{
+    rig_end();
+}
+
+static unsigned leader(void)
+{
+    return rig_log(RIG_STREAM)->leader;
+}
+
+static struct stream *stream(void)
+{
+    return rig_stream(leader(), RIG_STREAM);
+}
+
+static void configure(struct stream_spec_view spec)
+{
+    LOCAL_BUF(bytes);
+    stream_spec_view_write(&bytes, &spec);
+    rig_configure(RIG_STREAM, stream()->version + 1, buf_span(&bytes));
+    rig_settle();
+}
+
+static void elect(unsigned node)
+{
+    rig_step_down(RIG_STREAM, 0, true);
+    rig_elect(RIG_STREAM, node);
+}
+
+/* Apply what is proposed, without a turn. */
+static void apply(void)
+{
+    rig_commit(RIG_STREAM, rig_open_count(RIG_STREAM));
+    rig_apply(leader(), RIG_STREAM, UINT64_MAX);
+}
+
+/* Publish a record for each word, which is its key. "-" before a key makes a tombstone. */
+static uint64_t send_sized(struct span keys, size_t size)
+{
+    static const uint8_t zeros[100000];
+    LOCAL_BUF(batch);
+    while (keys.size != 0) {
+        LOCAL_BUF(extras);
+        struct span key = str_take(&keys, ' ');
+        bool is_null = span_begins_with(key, span_of("-"));
+        batch_extras_append(&extras, &(struct batch_record){.is_null = is_null});
+        batch_append(&batch, span_make(zeros, is_null ? 0 : size), span_of(""),
+                     span_make(key.data + is_null, key.size - is_null), buf_span(&extras));
+    }
+    struct payload *payload CLOSED_BY(payload_unref) = payload_copy(buf_span(&batch));
+    uint64_t ticket = rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, RIG_STREAM, span_of(""),
+                              &(struct slice){payload, payload_span(payload)});
+    rig_settle();
+    return ticket;
+}
+
+static void put(const char *keys)
+{
+    talk_expect(send_sized(span_of(keys), 93), 0); /* 100 bytes with a key of one letter */
+}
+
+static const char *kept(void)
+{
+    static char text[256];
+    int size = 0;
+    text[1] = 0;
+    for (uint64_t at = 1; at < stream()->next_offset && size < 200; at++) {
+        if (removal_kept(stream(), at, at + 1) != 0) {
+            size += snprintf(text + size, 32, " %" PRIu64, at);
+        }
+    }
+    return text + 1;
+}
+
+/* --- work queues --- */
+
+static void join(uint64_t group, struct group_spec_view spec)
+{
+    LOCAL_BUF(bytes);
+    LOCAL_BUF(meta);
+    group_spec_view_write(&bytes, &spec);
+    VIEW_WRITE(&meta, log_attach, .consumer = group, .group_id = group, .group = span_of("g"),
+               WITH(spec, buf_span(&bytes)), .credit_messages = 1 << 20, .credit_bytes = 1 << 30,
+               .takes_skips = true);
+    uint64_t ticket =
+        rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, RIG_STREAM, buf_span(&meta), NULL);
+    rig_settle();
+    talk_expect(ticket, 0);
+}
+
+static void ack(uint64_t group, uint64_t first, uint64_t last)
+{
+    (void) talk_ack(leader(), group, first, last);
+    rig_settle();
+}
+
+/* These two do what the catalogue's client does. */
+static void announce(uint64_t group, const char *filter)
+{
+    LOCAL_BUF(spec);
+    VIEW_WRITE(&spec, group_spec, .filter = span_of(filter));
+    group_index_put(stream()->logd->groups, group, stream());
+    stream()->groups_version +=
+        groups_configure(stream()->groups, group, span_of("g"), buf_span(&spec), 1);
+}
+
+static void drop(uint64_t group)
+{
+    group_index_remove(stream()->logd->groups, group);
+    groups_drop(stream()->groups, group);
+    stream()->groups_version++;
+    logd_mark_dirty(stream()->logd, stream());
+    rig_settle();
+}
+
+TEST(a_job_goes_when_all_groups_have_logged_its_acknowledgement)
+{
+    STREAM(QUEUE);
+    put("a a a a");
+    JOIN(ONE, .mode = 0);
+    JOIN(TWO, .mode = 0);
+    (void) talk_ack(0, ONE, 2, 4);
+    rig_flush(RIG_STREAM);
+    (void) talk_ack(0, TWO, 2, 2);
+    apply();
+    KEEPS("1 2 3 4");
+    rig_flush(RIG_STREAM);
+    apply();
+    KEEPS("1 3 4");
+    drop(TWO);
+    KEEPS("1");
+}
+
+TEST(a_queue_keeps_the_jobs_that_only_passed_a_filter)
+{
+    STREAM(QUEUE);
+    put("a b a b");
+    JOIN(ONE, .filter = span_of("a"));
+    ack(ONE, 3, 3);
+    KEEPS("1 2 4");
+    announce(ONE, "b");
+    rig_settle();
+    KEEPS("1 2 4");
+    ack(ONE, 4, 4);
+    KEEPS("1 2");
+}
+
+TEST(a_group_without_a_position_keeps_the_jobs_that_it_wants)
+{
+    STREAM(QUEUE);
+    put("a a b a");
+    announce(TWO, "b");
+    JOIN(ONE, .mode = 0);
+    ack(ONE, 2, 3);
+    KEEPS("1 3 4");
+    drop(TWO);
+    KEEPS("1 4");
+    group_index_put(stream()->logd->groups, 3, stream()); /* its settings are not understood */
+    ack(ONE, 4, 4);
+    KEEPS("1 4");
+}
+
+TEST(a_job_stays_for_a_seek_or_a_filter_that_is_not_logged_yet)
+{
+    STREAM(QUEUE);
+    put("a a b");
+    JOIN(ONE, .mode = 0);
+    JOIN(TWO, .filter = span_of("a"));
+    ack(TWO, 2, 2);
+    (void) talk_ack(0, ONE, 2, 3);
+    rig_flush(RIG_STREAM);
+    (void) talk_control(0, TWO, RAILGUN__GROUP_CONTROL__OP__SEEK, 1);
+    announce(TWO, "a,b");
+    rig_settle();
+    KEEPS("1 2 3");
+}
+
+TEST(a_job_stays_until_its_dead_letter_is_stored)
+{
+    LOCAL_BUF(dlq);
+    VIEW_WRITE(&dlq, dlq_spec, .stream = span_of("dead"));
+    STREAM(QUEUE);
+    put("a a");
+    JOIN(ONE, .dlq = buf_span(&dlq));
+    (void) talk_nack(0, ONE, 2, 2, 0, true);
+    rig_flush(RIG_STREAM);
+    stream()->groups->finished.needs_round = true;
+    apply();
+    KEEPS("1 2");
+    rig_settle();
+    KEEPS("1");
+    ck_assert_uint_eq(rig_stream(0, RIG_DEAD)->next_offset, 2);
+}
+
+TEST(the_jobs_that_a_keyed_group_puts_off_stay)
+{
+    STREAM(QUEUE);
+    put("a");
+    JOIN(ONE, .mode = RAILGUN__GROUP_SPEC__MODE__MODE_KEYED, .max_waiting = 4);
+    (void) talk_nack(0, ONE, 1, 1, HOUR_MS, false);
+    put("a a a a a a a b");
+    ck_assert_uint_ne(group_replicated(groups_find(stream()->groups, ONE)->group)->behind.lowest,
+                      0);
+    ack(ONE, 9, 9);
+    KEEPS("1 2 3 4 5 6 7 8");
+}
+
+TEST(a_deleted_group_leaves_no_finished_job)
+{
+    STREAM(QUEUE);
+    put("a a a");
+    JOIN(ONE, .mode = 0);
+    ack(ONE, 2, 2);
+    (void) talk_ack(0, ONE, 3, 3);
+    drop(ONE);
+    KEEPS("1");
+    ck_assert(offset_set_has(&rig_stream(1, RIG_STREAM)->removal.removed, 2));
+}
+
+TEST(an_interest_stream_removes_what_no_group_wants)
+{
+    STREAM(INTEREST);
+    put("a");
+    KEEPS("");
+    announce(ONE, "a");
+    put("a b a");
+    KEEPS("2 4");
+    JOIN(ONE, .filter = span_of("a"));
+    ack(ONE, 4, 4);
+    KEEPS("2");
+    drop(ONE);
+    KEEPS("");
+}
+
+TEST(finished_jobs_never_count_for_a_limit_after_an_election)
+{
+    STREAM(QUEUE, .retention_force = true, .max_bytes = 300);
+    JOIN(ONE, .mode = 0);
+    put("a a a");
+    ack(ONE, 2, 3);
+    put("a a");
+    for (unsigned node = 1; node <= RIG_NODES; node++) {
+        elect(node % RIG_NODES);
+        retention_look(stream());
+        rig_settle();
+        KEEPS("1 4 5");
+    }
+    put("a a");
+    retention_look(stream());
+    rig_settle();
+    KEEPS("5 6 7");
+}
+
+TEST(kept_bytes_are_exact_after_any_removal)
+{
+    uint64_t sizes[401] = {0};
+    struct prng dice;
+    prng_init(&dice, 1);
+    for (uint64_t last = 1; last <= 400; last++) {
+        size_t size = 1 + prng_below(&dice, last % 8 == 0 ? 100000 : 1000);
+        uint64_t chosen = 1 + prng_below(&dice, last);
+        sizes[last] =
+            batch_append_size(span_make("", size), span_of(""), span_of("a"), span_of(""));
+        talk_expect(send_sized(span_of("a"), size), 0);
+        if (last % 97 == 0) {
+            elect((leader() + 1) % RIG_NODES);
+        } else if (last % 50 == 0) {
+            (void) talk_purge(leader(), last / 5);
+        } else if (last % 3 == 0) {
+            removal_hide(stream(), chosen, chosen);
+        }
+        uint64_t bytes;
+        while (!kept_bytes(stream(), &bytes)) {
+        }
+        for (uint64_t at = 1; at <= last; at++) {
+            bytes -= sizes[at] * removal_kept(stream(), at, at + 1);
+        }
+        ck_assert_uint_eq(bytes, 0);
+    }
+}
+
+/* --- compaction --- */
+
+/* Let time pass, and run a pass if one is due then. */
+static void compact_after(uint64_t ms)
+{
+    rig_settle(); /* a logd reads its clock once in a turn */
+    rig_wait_ms(ms);
+    stream()->compaction.not_before_ms = 0;
+    do {
+        compaction_turn(stream());
+        rig_settle();
+    } while (stream()->compaction.pass != NULL);
+    stream()->compaction.not_before_ms = UINT64_MAX; /* only the test begins passes */
+}
+
+TEST(a_pass_keeps_young_records_and_those_without_a_key)
+{
+    STREAM(.per_key = 1, .compact_after_ms = HOUR_MS);
+    put("a - a - b -c");
+    compact_after(HOUR_MS / 2);
+    put("a b");
+    KEEPS("1 2 3 4 5 6 7 8");
+    compact_after(HOUR_MS / 2 + 1);
+    KEEPS("2 3 4 5 6 7 8");
+    compact_after(HOUR_MS / 2 + 1); /* the records have not doubled */
+    KEEPS("2 3 4 5 6 7 8");
+    compact_after(HOUR_MS);
+    KEEPS("2 4 6 7 8");
+    compact_after(100 * HOUR_MS);
+    ck_assert_uint_eq(*stream()->logd->count.passes, 2);
+}
+
+TEST(a_tombstone_expires_after_a_pass_and_takes_older_records_along)
+{
+    put("a a a a -a b b b b");
+    rig_wait_ms(2 * HOUR_MS);
+    STREAM(.per_key = 3, .tombstone_ms = HOUR_MS);
+    compact_after(0);
+    KEEPS("3 4 5 7 8 9");
+    put("-b");
+    compact_after(HOUR_MS / 2);
+    KEEPS("3 4 5 8 9 10");
+    rig_restart(1, false, 0);
+    rig_restart(2, true, 0);
+    rig_settle();
+    elect(1);
+    compact_after(HOUR_MS / 2 + 1000);
+    KEEPS("8 9 10");
+    elect(2);
+    compact_after(0);
+    put("b");
+    compact_after(HOUR_MS / 2 + 1000);
+    KEEPS("11");
+}
+
+TEST(no_tombstone_expires_behind_damaged_records)
+{
+    put("a b -a");
+    STREAM(.per_key = 2, .tombstone_ms = HOUR_MS);
+    compact_after(0);
+    stream_mark_corrupt(stream(), 1, 1);
+    ranges_set(stream()->corrupt, 1, 1, CORRUPT_LOST);
+    tail_drop(stream()->logd->tail, &stream()->tail);
+    compact_after(2 * HOUR_MS);
+    KEEPS("1 2 3");
+    ck_assert_uint_eq(*stream()->logd->count.passes_failed, 1);
+    ranges_destroy(&stream()->corrupt);
+    compact_after(0);
+    KEEPS("2");
+}
+
+TEST(keys_that_do_not_fit_are_compacted_in_parts)
+{
+    enum { KEYS = 2000 };
+    LOCAL_BUF(keys);
+    for (unsigned i = 0; i < 3 * KEYS; i++) {
+        buf_printf(&keys, "%u ", i % KEYS);
+    }
+    talk_expect(send_sized(buf_span(&keys), 1), 0);
+    stream()->logd->options.compaction_bytes = 32 << 10;
+    for (uint64_t per_key = 2; per_key != 0; per_key--) {
+        STREAM(.per_key = per_key);
+        compact_after(0);
+        ck_assert_uint_eq(removal_kept(stream(), 0, UINT64_MAX), per_key * KEYS);
+        ck_assert_uint_eq(offset_set_skip(&rig_stream(1, RIG_STREAM)->removal.removed, 1),
+                          (3 - per_key) * KEYS + 1);
+    }
+}
