@@ -124,11 +124,12 @@ static void account_listed(struct jet_call *call, const struct gateway_answer *a
     }
     buf_printf(&call->data,
                "{\"memory\":0,\"storage\":%" PRIu64 ",\"reserved_memory\":0,\"reserved_storage\":0,"
-               "\"streams\":%zu,\"consumers\":%zu,\"api\":{\"total\":0,\"errors\":0},\"limits\":{"
+               "\"streams\":%zu,\"consumers\":%zu,"
+               "\"api\":{\"level\":%d,\"total\":0,\"errors\":0},\"limits\":{"
                "\"max_memory\":-1,\"max_storage\":-1,\"max_streams\":-1,\"max_consumers\":-1,"
                "\"max_ack_pending\":-1,\"memory_max_stream_bytes\":-1,"
                "\"storage_max_stream_bytes\":-1,\"max_bytes_required\":false}}",
-               bytes, streams, groups);
+               bytes, streams, groups, jet_has_tables(call->jet));
     jet_info_done(call);
 }
 
@@ -149,7 +150,6 @@ static void get(struct jet_call *call, struct span json)
 
 static void get_direct(struct jet_call *call, struct span json)
 {
-    call->is_direct = true;
     jet_get(call, json, buf_span(&call->info));
 }
 
@@ -171,6 +171,7 @@ static const struct route {
     {"API.STREAM.DELETE.", "stream_delete", STREAM, jet_stream_delete},
     {"API.STREAM.PURGE.", "stream_purge", STREAM, jet_stream_purge},
     {"API.STREAM.MSG.GET.", "stream_msg_get", STREAM, get},
+    {"API.STREAM.MSG.DELETE.", "stream_msg_delete", STREAM, jet_message_delete},
     {"API.DIRECT.GET.", "stream_msg_get", STREAM, get_direct},
     {"API.CONSUMER.NAMES.", "consumer_names", STREAM, list_names},
     {"API.CONSUMER.LIST.", "consumer_list", STREAM, list_infos},
@@ -181,6 +182,12 @@ static const struct route {
     {"API.CONSUMER.DELETE.", "consumer_delete", CONSUMER, jet_consumer_delete},
 };
 
+static void route_fail(struct jet_call *call, int error, const char *detail)
+{
+    (void) jet_has_failed(call,
+                          &(struct gateway_answer){.error = error, .detail = span_of(detail)});
+}
+
 static void route_start(struct jet_call *call, const struct route *route, struct span rest,
                         struct span json)
 {
@@ -190,14 +197,15 @@ static void route_start(struct jet_call *call, const struct route *route, struct
         jet_group_name(&call->group, str_take(&rest, '.'));
     }
     buf_append(&call->info, rest);
+    call->is_direct = route->start == get_direct;
     call->type = route->type;
     struct span stream = buf_span(&call->stream);
     if (!catalog_is_known(jet->frontd->catalog)) {
-        jet_send_failure(jet, buf_span(&call->reply), ERR_NO_QUORUM, (struct span){0});
+        route_fail(call, ERR_NO_QUORUM, "");
     } else if (route->names != NO_NAME && !auth_sees(jet->session, stream)) {
-        jet_send_failure(jet, buf_span(&call->reply), ERR_DENIED, span_of("this stream"));
+        route_fail(call, ERR_DENIED, "this stream");
     } else if (route->names >= STREAM && jet_find_stream(jet, stream) == NULL) {
-        jet_refuse(call, JET_NO_STREAM, "stream not found");
+        route_fail(call, ERR_NOT_FOUND, "");
     } else if (route->names == CONSUMER && call->group.size == 0) {
         jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
     } else {
@@ -210,7 +218,7 @@ void jet_api(struct jet *self, struct span subject, const struct nats_message *m
     struct jet_call *call = jet_call_new(self, message->reply);
     const struct route *route = NULL;
     char text[128];
-    for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
+    for (size_t i = 0; route == NULL && i < sizeof(routes) / sizeof(routes[0]); i++) {
         if (routes[i].names == NO_NAME ? span_is(subject, routes[i].words)
                                        : span_begins_with(subject, span_of(routes[i].words))) {
             route = &routes[i];

@@ -54,6 +54,12 @@ void jet_call_leave(struct jet_call *call)
     for (size_t i = 0; i < sizeof(bufs) / sizeof(bufs[0]); i++) {
         buf_release(bufs[i]);
     }
+    void *subject = NULL;
+    for (size_t at = 0;
+         call->scan.subjects != NULL && (subject = hash_next(call->scan.subjects, &at)) != NULL;) {
+        mem_free(subject);
+    }
+    hash_destroy(&call->scan.subjects);
     list_remove(&call->link);
     wheel_cancel(loop_wheel(call->jet->frontd->loop), &call->timer);
     gateway_call_end(&call->inner);
@@ -109,7 +115,9 @@ void jet_send_error(struct jet *self, struct span to, enum jet_code code, const 
         text = "this node is cut off or outdated, and does not know the name";
     }
     bool is_missing = code == JET_NO_STREAM || code == JET_NO_CONSUMER || code == JET_NO_MESSAGE;
-    int status = code == JET_UNAVAILABLE ? 503 : 400;
+    int status = code == JET_UNAVAILABLE || code == JET_NOT_STORED                            ? 503
+                 : code == JET_NOT_DELETED || code == JET_NOT_PURGED || code == JET_NO_ROLLUP ? 500
+                                                                                              : 400;
     buf_printf(&out, "{\"error\":{\"code\":%d,\"err_code\":%d,\"description\":",
                is_missing ? 404 : status, (int) code);
     json_string(&out, span_of(text));
@@ -141,8 +149,11 @@ void jet_refuse(struct jet_call *call, enum jet_code code, const char *text)
 
 bool jet_has_failed(struct jet_call *call, const struct gateway_answer *answer)
 {
-    if (answer->error == ERR_NOT_FOUND && call->group.size != 0 &&
-        jet_find_stream(call->jet, buf_span(&call->stream)) != NULL) {
+    if (answer->error != 0 && call->is_direct) { /* its client would take JSON for the value */
+        jet_send_status(call->jet, buf_span(&call->reply),
+                        answer->error == ERR_DENIED ? "403 no permission" : "503");
+    } else if (answer->error == ERR_NOT_FOUND && call->group.size != 0 &&
+               jet_find_stream(call->jet, buf_span(&call->stream)) != NULL) {
         jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
     } else if (answer->error != 0) {
         jet_send_failure(call->jet, buf_span(&call->reply), answer->error, answer->detail);

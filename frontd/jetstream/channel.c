@@ -133,11 +133,27 @@ static struct jet_member *member_after(struct jet_call *call, const struct gatew
     return answer->error == 0 ? self : NULL;
 }
 
+static bool is_watcher(const struct jet_member *self)
+{
+    return self->policy == ACK_NONE && self->has_flow_control &&
+           self->settings.inactive_ttl_ms != 0 &&
+           stream_spec_view(jet_spec_of(self->jet, buf_span(&self->stream))).table;
+}
+
+static void count_take(struct jet_member *self, const struct jet_scan *scan)
+{
+    self->counted = scan->count;
+    self->counted_end = scan->end;
+}
+
 static void opened(struct jet_call *call, const struct gateway_answer *answer)
 {
     struct jet_member *self = member_after(call, answer);
     if (self == NULL) {
         return;
+    }
+    if (call->scan.only_counts) {
+        count_take(self, &call->scan);
     }
     self->state = MEMBER_OPEN;
     self->retry_ms = self->ack_by_ms != 0 ? jet_now(self) + ACKS_FIRST_MS : 0;
@@ -177,30 +193,44 @@ static void attached(struct jet_call *call, const struct gateway_answer *answer)
     if (!self->is_new && next < self->until && self->lasts.size == 0) {
         call->scan.keeps_offsets = true;
         jet_scan(call, 0, self->settings.filter, true, opened);
+    } else if (!self->is_new && self->counted_end == 0 && next < ok.end_offset &&
+               is_watcher(self)) {
+        call->scan.only_counts = true;
+        jet_scan(call, next, self->settings.filter, false, opened);
     } else {
         opened(call, answer);
     }
 }
 
-/* For a new consumer: the last record of each subject is known. */
-static void lasts_found(struct jet_call *call, const struct gateway_answer *answer)
+/* For a new consumer: its first match, or the last record of each subject, is known. */
+static void start_found(struct jet_call *call, const struct gateway_answer *answer)
 {
     struct jet_member *self = member_after(call, answer);
     LOCAL_BUF(labels);
-    uint64_t first = call->scan.end;
+    uint64_t first = call->scan.count != 0 ? call->scan.first : call->scan.end;
     if (self == NULL) {
         return;
     }
-    if (self->lasts.size != 0) {
-        memcpy(&first, self->lasts.data, sizeof(first));
+    if (call->scan.keeps_offsets && is_watcher(self)) {
+        count_take(self, &call->scan);
     }
     start_at(self, self->starts_at_last && call->scan.last != 0 ? call->scan.last : first);
-    if (self->is_last_per_subject) {
+    if (call->scan.keeps_offsets) {
         buf_append(&labels, self->settings.labels);
         buf_printf(&labels, "\n" JET_LABEL_UNTIL "=%" PRIu64, call->scan.end);
         spec_replace(self, GROUP_SPEC__LABELS, buf_span(&labels));
     }
     consume_ask(call, self, self->channel, attached);
+}
+
+static void matches_counted(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (answer->error == ERR_OUT_OF_RANGE) { /* it starts in the future */
+        call->scan.end = call->scan.from;
+        start_found(call, &(struct gateway_answer){0});
+    } else {
+        start_found(call, answer);
+    }
 }
 
 static uint32_t channel_next(struct jet *jet)
@@ -218,9 +248,18 @@ void jet_channel_open(struct jet_member *self, struct jet_call *call)
     self->channel = call->channel = channel_next(self->jet);
     (void) hash64_put(self->jet->channels, self->channel, self);
     self->is_pushing = self->deliver_subject.size != 0 && (self->is_new || self->pull_count != 0);
-    if (self->is_new && (self->is_last_per_subject || (self->starts_at_last && filter.size != 0))) {
-        call->scan.keeps_offsets = self->is_last_per_subject;
-        jet_scan(call, 0, filter, true, lasts_found);
+    struct stream_spec_view stream =
+        stream_spec_view(jet_spec_of(self->jet, buf_span(&self->stream)));
+    struct start_view start = start_view(self->settings.start);
+    bool needs_lasts = self->is_last_per_subject && !(stream.table && stream.per_key == 1);
+    if (self->is_new && (needs_lasts || (self->starts_at_last && filter.size != 0))) {
+        call->scan.keeps_offsets = needs_lasts;
+        jet_scan(call, 0, filter, true, start_found);
+    } else if (self->is_new && is_watcher(self) &&
+               (start.at == RAILGUN__START__AT__AT_FIRST ||
+                start.at == RAILGUN__START__AT__AT_OFFSET)) {
+        call->scan.only_counts = true;
+        jet_scan(call, start.offset, filter, false, matches_counted);
     } else {
         consume_ask(call, self, self->channel, attached);
     }

@@ -283,7 +283,7 @@ struct setting {
 };
 
 static const struct setting stream_settings[] = {
-    {"max_msgs_per_subject", UNUSED, "-1", NULL}, /* first: it says why buckets are refused */
+    {"max_msgs_per_subject", NUMBER, "-1", NULL},
     {"name", TEXT, NULL, NULL},
     {"description", TEXT, NULL, NULL},
     {"subjects", TEXTS, NULL, NULL},
@@ -303,9 +303,12 @@ static const struct setting stream_settings[] = {
     {"deny_delete", FLAG, "false", NULL},
     {"deny_purge", FLAG, "false", NULL},
     {"metadata", TEXTS, NULL, NULL},
-    {"sealed", UNUSED, "false", NULL},
+    {"sealed", FLAG, "false", NULL},
     {"mirror_direct", UNUSED, "false", NULL},
-    {"allow_rollup_hdrs", UNUSED, "false", NULL},
+    {"allow_rollup_hdrs", FLAG, "false", NULL},
+    {"allow_msg_ttl", FLAG, NULL, NULL},
+    {"subject_delete_marker_ttl", NUMBER, NULL, NULL},
+    {"discard_new_per_subject", FLAG, NULL, NULL},
     {0},
 };
 
@@ -485,6 +488,64 @@ static bool object_end(struct buf *out, const struct setting *table, struct buf 
 
 /* --- streams --- */
 
+static bool has_limit(const struct stream_spec_view *native)
+{
+    return native->max_records != 0 || native->max_bytes != 0;
+}
+
+struct jet_traits jet_traits_of(struct span spec)
+{
+    struct stream_spec_view native = stream_spec_view(spec);
+    LOCAL_OBJECT(config);
+    jet_settings_read(&config, native.labels);
+    bool is_native = config.count == 0;
+    return (struct jet_traits){
+        .is_silent = jet_flag(&config, "no_ack"),
+        .is_sealed = jet_flag(&config, "sealed"),
+        .is_table = native.table,
+        .may_be_full = native.refuse_when_full && has_limit(&native),
+        .allows_rollup = native.table && (is_native || jet_flag(&config, "allow_rollup_hdrs")),
+        .allows_ttl = native.table && (is_native || jet_flag(&config, "allow_msg_ttl")),
+        .refuses_known_subjects = jet_flag(&config, "discard_new_per_subject"),
+        .has_markers = native.tombstone_ms != 0,
+        .max_age_ms = native.max_age_ms,
+    };
+}
+
+/* The fields of level 4. A table stays one, and a compacted stream keeps its settings. */
+static void removal_fields(struct buf *spec, const struct jet_object *config, struct span old)
+{
+    uint64_t per_key = jet_number(config, "max_msgs_per_subject");
+    VIEW_WRITE(spec, stream_spec,
+               WITH(refuse_when_full, span_is(jet_text(config, "discard"), "new")),
+               WITH(remove_acked, !span_is(jet_text(config, "retention"), "limits")));
+    if (stream_spec_view(old).table || per_key != 0 || jet_flag(config, "allow_rollup_hdrs") ||
+        jet_flag(config, "allow_msg_ttl")) {
+        VIEW_WRITE(spec, stream_spec, .table = true, WITH(per_key, per_key),
+                   WITH(tombstone_ms, jet_ms(config, "subject_delete_marker_ttl")));
+    }
+}
+
+bool jet_stream_spec_lower(struct buf *spec, struct buf *problem)
+{
+    struct stream_spec_view native = stream_spec_view(buf_span(spec));
+    LOCAL_BUF(rest);
+    if (native.table) {
+        return refuse(problem, span_of("a bucket, max_msgs_per_subject, a rollup or a TTL"),
+                      JET_NEEDS_LEVEL);
+    }
+    if (jet_traits_of(buf_span(spec)).is_sealed) {
+        return refuse(problem, span_of("sealed"), JET_NEEDS_LEVEL);
+    }
+    if (native.refuse_when_full && has_limit(&native)) {
+        return refuse(problem, span_of("discard new with a limit"), JET_NEEDS_LEVEL);
+    }
+    pb_append_without(&rest, buf_span(spec), STREAM_SPEC__REFUSE_WHEN_FULL);
+    buf_reset(spec);
+    pb_append_without(spec, buf_span(&rest), STREAM_SPEC__REMOVE_ACKED);
+    return true;
+}
+
 static void stream_fields(struct buf *spec, const struct jet_object *config, struct span old)
 {
     struct span retention = jet_text(config, "retention");
@@ -531,6 +592,52 @@ static bool may_have_retention(struct span wanted, struct span old)
            (was == RETENTION(INTEREST) && span_is(wanted, "limits"));
 }
 
+/* Append the settings that others imply, as nats-server does. */
+static void implied_append(struct buf *out, const struct jet_object *config)
+{
+    if (jet_number(config, "subject_delete_marker_ttl") != 0) {
+        buf_append_text(out, ",\"allow_msg_ttl\":true,\"allow_rollup_hdrs\":true");
+    }
+    if (jet_flag(config, "sealed")) {
+        buf_append_text(out, ",\"max_age\":0,\"discard\":\"new\",\"deny_delete\":true,"
+                             "\"deny_purge\":true,\"allow_rollup_hdrs\":false");
+    }
+}
+
+/* Do the settings fit each other, and those of the specification `old`? */
+static bool stream_check(const struct jet_object *config, struct span old, struct buf *problem)
+{
+    static const char *const lasting[] = {"sealed", "deny_delete", "deny_purge", "allow_msg_ttl"};
+    static const char *const limits[] = {"max_msgs", "max_bytes", "max_msgs_per_subject"};
+    LOCAL_OBJECT(stored);
+    jet_settings_read(&stored, stream_spec_view(old).labels);
+    for (size_t i = 0; i < sizeof(lasting) / sizeof(lasting[0]); i++) {
+        if (jet_flag(&stored, lasting[i]) && !jet_flag(config, lasting[i])) {
+            return refuse(problem, span_of(lasting[i]), " cannot be turned off");
+        }
+    }
+    for (size_t i = 0; i < sizeof(limits) / sizeof(limits[0]); i++) {
+        if (jet_flag(&stored, "sealed") &&
+            jet_number(&stored, limits[i]) != jet_number(config, limits[i])) {
+            return refuse(problem, span_of(limits[i]), " of a sealed stream cannot be updated");
+        }
+    }
+    if (old.size == 0 && jet_flag(config, "sealed")) {
+        return refuse(problem, span_of("a new stream"), " cannot be sealed");
+    }
+    if (jet_flag(config, "deny_purge") && jet_flag(config, "allow_rollup_hdrs")) {
+        return refuse(problem, span_of("deny_purge"), " excludes rollups and delete markers");
+    }
+    if (jet_flag(config, "discard_new_per_subject") &&
+        (jet_number(config, "max_msgs_per_subject") != 1 ||
+         !span_is(jet_text(config, "discard"), "new"))) {
+        return refuse(problem, span_of("discard_new_per_subject"),
+                      " without discard new and max_msgs_per_subject 1" JET_UNSUPPORTED);
+    }
+    return old.size == 0 || may_have_retention(jet_text(config, "retention"), old) ||
+           refuse(problem, span_of("this change of retention"), JET_UNSUPPORTED);
+}
+
 bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struct span old,
                      struct buf *problem)
 {
@@ -543,20 +650,16 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
     bool has_subjects = is_absent(list) || matchers_append(&subjects, list, ' ');
     object_begin(&given, json, name);
     buf_append_text(&given, list.size > LABEL_SUBJECTS_SIZE_MAX ? ",\"subjects\":null" : "");
+    implied_append(&given, &config);
     buf_release(&config.bytes);
     bool is_valid = object_end(&label, stream_settings, &given, problem);
     (void) jet_object_read(&config, buf_span(&label));
-    if (is_valid && span_is(jet_text(&config, "discard"), "new") &&
-        (jet_number(&config, "max_msgs") != 0 || jet_number(&config, "max_bytes") != 0)) {
-        is_valid = refuse(problem, span_of("discard new with a limit"), JET_UNSUPPORTED);
-    }
     if (is_valid && (!has_subjects || (subjects.size == 0 && old.size == 0 &&
                                        !jet_matcher_append(&subjects, name)))) {
         is_valid = refuse(problem, span_of("subjects"), " has an invalid subject");
     }
-    if (is_valid && old.size != 0 && !may_have_retention(jet_text(&config, "retention"), old)) {
-        is_valid = refuse(problem, span_of("this change of retention"), JET_UNSUPPORTED);
-    }
+    is_valid = is_valid && stream_check(&config, old, problem);
+    removal_fields(spec, &config, old);
     stream_fields(spec, &config, old);
     if (subjects.size != 0) {
         pb_append_bytes(spec, STREAM_SPEC__SUBJECTS, buf_span(&subjects));
@@ -589,6 +692,15 @@ void jet_stream_config(struct buf *out, struct span name, struct span spec)
     number_append(&all, "max_msg_size", native.record_max_bytes);
     number_append(&all, "max_age", native.max_age_ms * JET_NS_PER_MS);
     number_append(&all, "duplicate_window", dedup.mode != 0 ? dedup.window_ms * JET_NS_PER_MS : 0);
+    number_append(&all, "max_msgs_per_subject", native.table ? native.per_key : 0);
+    number_append(&all, "subject_delete_marker_ttl",
+                  native.table ? native.tombstone_ms * JET_NS_PER_MS : 0);
+    if (native.refuse_when_full || has_limit(&native)) {
+        buf_printf(&all, ",\"discard\":\"%s\"", native.refuse_when_full ? "new" : "old");
+    }
+    if (native.table && stored.count == 0) {
+        buf_append_text(&all, ",\"allow_msg_ttl\":true,\"allow_rollup_hdrs\":true");
+    }
     (void) object_end(out, stream_settings, &all, NULL);
 }
 

@@ -13,6 +13,7 @@
 enum { JET_FIELDS_MAX = 96, JET_JSON_SIZE_MAX = 64 << 10, JET_NS_PER_MS = 1000000 };
 
 #define JET_UNSUPPORTED " is not supported by Railgun"
+#define JET_NEEDS_LEVEL JET_UNSUPPORTED " below cluster level 4"
 
 /* The members of a JSON object. Of two with the same name, the last one counts. */
 struct jet_object {
@@ -70,6 +71,9 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
                      struct buf *problem);
 bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct span old,
                     struct buf *problem);
+/* Below level 4: take the fields of that level out of a StreamSpec of jet_stream_spec. Returns
+ * false, and appends the reason, if its settings need them. */
+bool jet_stream_spec_lower(struct buf *spec, struct buf *problem);
 /* Append the GroupSpec `old` with another `pause_until`; empty: none. */
 void jet_group_pause(struct buf *spec, struct span name, struct span old, struct span until);
 /* Append the settings of a stream or group as JSON. Native fields come before labels. */
@@ -78,6 +82,20 @@ void jet_group_config(struct buf *out, struct span name, struct span spec);
 /* Would clients see the same settings for both specifications? */
 typedef void jet_config_fn(struct buf *out, struct span name, struct span spec);
 bool jet_config_equal(jet_config_fn *show, struct span name, struct span spec, struct span other);
+
+/* What a publish must know about its stream. */
+struct jet_traits {
+    bool is_silent; /* no_ack */
+    bool is_sealed;
+    bool is_table;
+    bool may_be_full; /* discard new with a limit */
+    bool allows_rollup;
+    bool allows_ttl;
+    bool refuses_known_subjects; /* discard_new_per_subject */
+    bool has_markers;            /* by default, tombstones do not live for max_age_ms */
+    uint64_t max_age_ms;
+};
+struct jet_traits jet_traits_of(struct span spec);
 
 #define JET_LABEL_CONFIG "nats.config"
 /* last_per_subject: below this offset, only the last record of each subject is delivered */

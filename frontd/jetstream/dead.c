@@ -189,6 +189,7 @@ static void searched(struct jet_call *call, const struct gateway_answer *answer)
 {
     uint64_t next = read_ok_view(answer->body).next_offset;
     for (struct jet_walk walk = jet_walk_of(answer); jet_walk_next(&walk); call->scan.count++) {
+        call->offset = walk.offset;
         if (copy_answer(call, &walk.record)) {
             return;
         }
@@ -215,7 +216,18 @@ bool jet_dead_find(struct jet_call *call, uint64_t offset, jet_done_fn *done)
     buf_reset(&call->info);
     buf_printf(&call->info, "%s/", id);
     call->scan.done = done;
+    call->scan.count = call->scan.retries = 0;
     call->scan.last = offset;
     search(call, RAILGUN__START__AT__AT_LAST_N, NEWEST_COUNT);
     return true;
+}
+
+void jet_dead_remove_found(struct jet_call *call, jet_done_fn *done)
+{
+    LOCAL_BUF(body);
+    name_append(&body, REMOVE__STREAM, buf_span(&call->stream));
+    VIEW_WRITE(
+        &body, remove,
+        WITH_MESSAGE(ranges, offset_range, WITH(first, call->offset), WITH(last, call->offset)));
+    jet_ask_own(call, BODY(REMOVE), buf_span(&body), done);
 }

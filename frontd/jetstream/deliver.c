@@ -173,12 +173,10 @@ static void message_make(struct jet_member *self, const struct jet_walk *walk, u
     if (self->is_headers_only) {
         (void) snprintf(more, sizeof(more), "Nats-Msg-Size: %zu\r\n", walk->record.payload.size);
     }
-    buf_reset(&jet->headers);
-    jet_headers_append(&jet->headers, &walk->record, more);
     *ret_message = (struct nats_message){
         jet_subject_of(&walk->record, span_make(self->key.data, self->stream.size)),
         buf_span(&jet->text),
-        buf_span(&jet->headers),
+        jet_headers_of(jet, buf_span(&self->stream), &walk->record, more),
         self->is_headers_only ? span_of("") : walk->record.payload,
     };
 }
@@ -272,7 +270,11 @@ void jet_deliver(struct jet_member *self, struct deliver_view *deliver, struct j
             terminate(self, walk.offset, is_spent);
             continue;
         }
-        message_make(self, &walk, attempt, deliver->remaining + walk.count - walk.taken, &message);
+        /* If a counted record was displaced, the count stays above 0: its successor must come. */
+        bool is_counted = walk.offset < self->counted_end && self->counted != 0;
+        uint64_t pending = deliver->remaining + walk.count - walk.taken;
+        pending = is_counted ? min_u64(pending, self->counted - 1) : pending;
+        message_make(self, &walk, attempt, pending, &message);
         if (self->is_giving_back || !message_send(self, &message)) {
             self->is_giving_back = true; /* also the rest, to keep the order */
             nack_append(&self->returns, walk.offset, NACK__NO_COUNT, 1);
@@ -281,6 +283,7 @@ void jet_deliver(struct jet_member *self, struct deliver_view *deliver, struct j
         if (self->copies) {
             jet_copies_add(self, &message);
         }
+        self->counted = is_counted ? pending : 0;
         self->sequence++;
         self->last_offset = max_u64(self->last_offset, walk.offset);
         if (self->policy == ACK_NONE) {

@@ -15,7 +15,7 @@ struct entry {
     struct buf stream;
     struct buf what; /* a matcher, or a group */
     uint64_t group_id;
-    bool is_silent; /* the stream has no_ack */
+    struct jet_traits traits;
 };
 
 static struct span key_of(struct jetstream *self, struct span namespace_, struct span subject)
@@ -84,12 +84,8 @@ static void table_destroy(struct hash **table)
 static void on_stream(void *ud, const struct catalog_stream *stream, bool has_come)
 {
     struct jetstream *self = ud;
-    static const char no_ack[] = "\"no_ack\":true";
-    struct stream_spec_view spec = stream_spec_view(stream->spec);
-    struct span labels = spec.labels;
-    bool is_silent =
-        labels.size != 0 && memmem(labels.data, labels.size, no_ack, sizeof(no_ack) - 1) != NULL;
-    for (struct span all = spec.subjects; all.size != 0;) {
+    struct jet_traits traits = jet_traits_of(stream->spec);
+    for (struct span all = stream_spec_view(stream->spec).subjects; all.size != 0;) {
         struct span matcher = str_take(&all, ' ');
         struct span fixed = span_make(matcher.data, 0);
         unsigned depth = 0;
@@ -106,7 +102,7 @@ static void on_stream(void *ud, const struct catalog_stream *stream, bool has_co
         struct span key = key_of(self, stream->namespace_, fixed);
         if (has_come) {
             self->depths |= UINT32_C(1) << depth;
-            entry_add(self->streams, key, stream->name, matcher)->is_silent = is_silent;
+            entry_add(self->streams, key, stream->name, matcher)->traits = traits;
         } else {
             entries_remove(self->streams, key, stream->name);
         }
@@ -208,7 +204,7 @@ struct span jet_index_stream(struct jet *jet, struct span subject, bool is_match
         for (; entry != NULL; entry = entry->next) {
             if (topic_matches(buf_span(&entry->what), subject) &&
                 (!is_open || has_open_end(buf_span(&entry->what)))) {
-                jet->is_silent = entry->is_silent;
+                jet->traits = entry->traits;
                 return buf_span(&entry->stream);
             }
         }

@@ -125,7 +125,13 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     uint64_t next = group_info_view(buf_span(&call->info)).next_offset;
     uint64_t left = remaining(buf_span(&call->info));
     (void) str_to_u64(label_of(spec.labels, JET_LABEL_UNTIL), &until);
-    if (left != 0 && (next < until || (spec.filter.size != 0 && left <= COUNTED_RECORDS_MAX))) {
+    const struct jet_member *member = jet_member_of(call);
+    bool is_table = stream_spec_view(jet_spec_of(call->jet, buf_span(&call->stream))).table;
+    if (member != NULL && member->is_new && member->counted_end != 0) {
+        info_answer(call, member->counted);
+    } else if (left != 0 && (next < until || (spec.filter.size != 0 &&
+                                              (is_table || left <= COUNTED_RECORDS_MAX)))) {
+        call->scan.only_counts = is_table;
         call->scan.keeps_offsets = false;
         call->scan.bytes_max = next < until ? 0 : COUNTED_BYTES_MAX;
         jet_scan(call, next, spec.filter, next < until, counted);

@@ -3,6 +3,7 @@
 
 #include "common/base/mem.h"
 #include "common/base/rand.h"
+#include "common/base/str.h"
 
 #include "frontd/catalog/to_raftd.h"
 
@@ -37,6 +38,17 @@ static inline bool take_prefix(struct span *text, const char *prefix)
     return is_there;
 }
 
+/* Like a publish, a get from a known table needs only the stream's leader. */
+static bool gets_from_table(struct jet *self, struct span rest)
+{
+    if (!take_prefix(&rest, "API.DIRECT.GET.") && !take_prefix(&rest, "API.STREAM.MSG.GET.")) {
+        return false;
+    }
+    buf_reset(&self->text);
+    jet_stream_name(&self->text, str_take(&rest, '.'));
+    return stream_spec_view(jet_spec_of(self, buf_span(&self->text))).table;
+}
+
 static enum jet_result api_publish(struct jet *self, struct span rest,
                                    const struct nats_message *message)
 {
@@ -48,7 +60,7 @@ static enum jet_result api_publish(struct jet *self, struct span rest,
     } else {
         bool is_pull = take_prefix(&rest, "API.CONSUMER.MSG.NEXT.");
         /* another node may just have created or changed what the request names */
-        if ((!is_pull || hash_get(self->members, rest) == NULL) &&
+        if ((is_pull ? hash_get(self->members, rest) == NULL : !gets_from_table(self, rest)) &&
             !self->host->is_isolated(self->client) &&
             !to_raftd_is_fresh(self->frontd->raftd, &self->catalog_mark)) {
             conn_block(self->client->conn);
@@ -82,8 +94,11 @@ enum jet_result jet_publish(struct jet *self, const struct nats_message *message
     if (is_api) {
         return api_publish(self, rest, message);
     }
+    if (jet_store_is_blocked(self, stream, message)) {
+        return JET_AGAIN;
+    }
     struct nats_message stored = *message;
-    stored.reply.size = self->is_silent ? 0 : stored.reply.size;
+    stored.reply.size = self->traits.is_silent ? 0 : stored.reply.size;
     jet_store(self, stream, &stored);
     return JET_STORED;
 }
@@ -139,6 +154,7 @@ struct jet *jet_new(struct jetstream *shared, struct gateway_client *client,
     self->session->has_marked_corrs = true;
     list_push_back(&shared->connections, &self->link);
     list_init(&self->batches);
+    list_init(&self->trials);
     list_init(&self->acking);
     return self;
 }
@@ -152,7 +168,7 @@ void jet_destroy(struct jet **self)
     if (jet == NULL) {
         return;
     }
-    jet_store_flush(jet);
+    jet_store_end(jet);
     while ((member = hash_next(jet->members, &cursor)) != NULL) {
         jet_member_end(member, NULL);
     }

@@ -24,6 +24,7 @@ enum {
     IDLE_MS = 1000,
     GRACE_MS = 90,
     ATTACHING_MS = 30000,
+    SEARCHING_MS = 30000, /* so long may logd look for the next match that was counted */
     HEARTBEAT_MS_MIN = 50,
     NO_WAIT_MS = 5000, /* so long may a request with no_wait wait for the stream's leader */
 };
@@ -182,7 +183,10 @@ static uint64_t pulls_check(struct jet_member *self)
         struct jet_pull *pull = LIST_ENTRY(node, struct jet_pull, link);
         uint64_t end_ms = max_u64(pull->expires_ms, pull == self->served ? pull->grace_ms : 0);
         struct span to = buf_span(&pull->to);
-        bool beats = is_attached && pull->heartbeat_ms != 0;
+        /* nats.js takes a heartbeat for the end of a list */
+        bool is_listing = self->counted != 0 && self->pull_corr != 0 &&
+                          jet_now(self) < pull->sent_ms + SEARCHING_MS;
+        bool beats = is_attached && pull->heartbeat_ms != 0 && !is_listing;
         if (pull->is_push ? !span_equal(to, buf_span(&self->deliver_subject)) || !is_bound(self)
                           : !jet->host->send(jet->client, to, NULL)) {
             jet_pull_end(self, pull, NULL);
@@ -333,7 +337,7 @@ void jet_member_output(struct jet_member *self, const struct gateway_answer *ans
         delivered(self, answer);
     } else if (answer->type == BODY(GROUP_EVENT)) {
         if (group_event_view(answer->body).type == RAILGUN__GROUP_EVENT__TYPE__EVENT_SEEK) {
-            self->last_offset = 0;
+            self->last_offset = self->counted = 0;
             if (self->until != 0 && self->lasts.size == 0) { /* it may need them now */
                 jet_channel_close(self, true);
             }

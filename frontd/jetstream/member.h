@@ -95,6 +95,10 @@ struct jet_member {
     bool is_last_per_subject;
     uint64_t until;   /* see JET_LABEL_UNTIL */
     struct buf lasts; /* uint64_t: the offsets below it that are delivered */
+    /* A watcher is an ordered push consumer of a table. Its client ends a list or a download at the
+     * pending count 0, but logd's count is only an upper bound. So its matches are counted. */
+    uint64_t counted_end; /* up to this offset; 0: they were not */
+    uint64_t counted;     /* at most so many of them are not delivered yet */
     /* deliveries */
     struct list pulls;
     uint64_t pull_count;

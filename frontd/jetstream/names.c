@@ -1,6 +1,8 @@
 /* names: the names of streams and consumers, native and as shown, and what has such a name. */
 #include "frontd/jetstream/private.h"
 
+#include "frontd/catalog/peers.h"
+
 static void append_replacing(struct buf *out, struct span name, uint8_t from, uint8_t to)
 {
     for (size_t i = 0; i < name.size; i++) {
@@ -41,6 +43,18 @@ const struct catalog_group *jet_find_group(const struct jet *self, struct span s
 {
     const struct catalog_stream *found = jet_find_stream(self, stream);
     return found != NULL ? catalog_find_group(self->frontd->catalog, found, name) : NULL;
+}
+
+struct span jet_spec_of(const struct jet *self, struct span stream)
+{
+    const struct catalog_stream *found = jet_find_stream(self, stream);
+    return found != NULL ? found->spec : span_of("");
+}
+
+bool jet_has_tables(const struct jet *self)
+{
+    return catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS ||
+           self->frontd->peers->node_count <= 1;
 }
 
 void jet_key_append(struct buf *out, struct span stream, struct span group)

@@ -3,7 +3,8 @@
  *
  * A file calls only the files that come before it in this list:
  *
- *   config names call index publish records dead retention get advisory     this header
+ *   config names call index wishes publish records dead retention get       this header
+ *   remove subjects advisory                                                this header
  *   settings info copies deliver channel member acks                        member.h
  *   consumers streams api jetstream                                         the requests */
 #ifndef FRONTD_JETSTREAM_PRIVATE_H
@@ -16,9 +17,10 @@
 #include "frontd/jetstream/config.h"
 #include "frontd/jetstream/jetstream.h"
 
-#define JET_DELETED "409 Consumer Deleted"
-#define JET_PUSHER  "nats push" /* begins the name of a member that serves a subscription */
-#define JET_IN_USE  "consumer name already in use"
+#define JET_DELETED   "409 Consumer Deleted"
+#define JET_PUSHER    "nats push" /* begins the name of a member that serves a subscription */
+#define JET_IN_USE    "consumer name already in use"
+#define JET_IS_SEALED "invalid operation on sealed stream"
 
 enum { JET_NS_PER_US = 1000 };
 
@@ -32,18 +34,25 @@ enum jet_code {
     JET_NO_MESSAGE = 10037,
     JET_REFUSED = 10052,
     JET_TOO_LARGE = 10054,
+    JET_NOT_DELETED = 10057,
     JET_STREAM_EXISTS = 10058,
     JET_NO_STREAM = 10059,
     JET_WRONG_STREAM = 10060,
     JET_OVERLAP = 10065,
     JET_WRONG_LAST_ID = 10070,
     JET_WRONG_SEQUENCE = 10071,
+    JET_NOT_STORED = 10077,
     JET_QUEUE_NEEDS_ACKS = 10098,
     JET_QUEUE_UNFILTERED = 10099,
     JET_QUEUE_OVERLAP = 10100,
     JET_QUEUE_NEEDS_ALL = 10101,
+    JET_SEALED = 10109,
+    JET_NOT_PURGED = 10110,
+    JET_NO_ROLLUP = 10111,
     JET_CONSUMER_EXISTS = 10148,
     JET_NOTHING_TO_UPDATE = 10149,
+    JET_BAD_TTL = 10165,
+    JET_NO_TTL = 10166,
 };
 
 /* A subscription of this connection may want the messages of this push consumer. */
@@ -75,12 +84,14 @@ struct jet {
     uint64_t id; /* random */
     uint32_t last_channel;
     uint64_t catalog_mark;
-    bool is_silent;          /* the stream that jet_index_stream has found has no_ack */
-    bool refuses_ack;        /* the member that it waited for has ended */
-    uint64_t hurry_until_ms; /* a wait for a channel was in vain: until then, others are short */
-    uint64_t collected;      /* bytes in `batches` */
-    uint64_t pull_count;     /* of all members */
-    struct list batches;     /* calls that collect records */
+    struct jet_traits traits; /* of the stream that jet_index_stream has found */
+    bool refuses_ack;         /* the member that it waited for has ended */
+    uint64_t hurry_until_ms;  /* a wait for a channel was in vain: until then, others are short */
+    uint64_t collected;       /* bytes of the batches that are not sent yet */
+    uint64_t pull_count;      /* of all members */
+    struct list batches;      /* calls that collect records */
+    unsigned batch_count;
+    struct list trials;      /* batches that were sent, and that may be split: see publish.c */
     struct hash *members;    /* by "STREAM.CONSUMER", as shown */
     struct hash64 *channels; /* the same by channel */
     struct list acking;      /* members with acknowledgements that are not sent yet */
@@ -111,26 +122,42 @@ struct jet_call {
     struct buf data;  /* records, or the part of the answer that is known */
     struct buf info;  /* a GroupInfo */
     struct buf spec;  /* the GroupSpec that the client wants */
+    uint64_t offset;  /* of the wanted record, or of a page of subjects */
     uint32_t count;
     uint32_t channel; /* of the member that waits for the end of this call */
     void (*describe_item)(struct jet_call *call, struct span json); /* NULL: it is no list */
     bool lists_groups;
     bool is_direct;
     bool has_dead; /* the stream's NAME-dead is to be purged or deleted, too */
+    struct jet_batch {
+        enum jet_kind { JET_PLAIN, JET_TOMBSTONES, JET_LIMITED, JET_CONDITIONAL, JET_ALONE } kind;
+        struct hash64 *keys;   /* JET_CONDITIONAL: their hashes, until it is sent */
+        struct list followers; /* of a trial: the later batches for its stream */
+    } batch;
     struct jet_scan {
         jet_done_fn *done;
-        struct buf read;    /* Read without `start` */
-        uint64_t end;       /* the stream's next offset when the scan began */
-        uint64_t count;     /* of matching records */
-        uint64_t last;      /* offset of the last one */
-        struct buf offsets; /* uint64_t for each of them, if `keeps_offsets` */
-        uint64_t from;      /* of the open Read */
-        uint64_t bytes;     /* of the matching records */
-        uint64_t bytes_max; /* beyond it, the scan fails; 0: no limit */
+        struct buf read;       /* Read without `start` */
+        uint64_t end;          /* the stream's next offset when the scan began */
+        uint64_t count;        /* of matching records */
+        uint64_t first;        /* offset of the first one */
+        uint64_t last;         /* offset of the last one, unless `only_counts` */
+        struct hash *subjects; /* not NULL: it gets a struct jet_subject for each key */
+        struct buf offsets;    /* uint64_t for each of them, if `keeps_offsets` */
+        uint64_t from;         /* of the open Read */
+        uint64_t bytes;        /* of the matching records, or of `subjects` */
+        uint64_t bytes_max;    /* beyond it, the scan fails; 0: no limit */
         uint32_t retries;
+        uint32_t laps;    /* how often `end` has moved */
+        bool only_counts; /* in a table: logd sends no records */
+        bool is_subject;  /* the filter is one matcher, even if it has a comma */
         bool keeps_offsets;
         bool needs_one; /* it ends at the first match */
     } scan;
+};
+
+struct jet_subject {
+    uint64_t count;
+    char name[];
 };
 
 /* --- call.c --- */
@@ -172,6 +199,10 @@ void jet_show_name(struct buf *out, struct span name, bool is_group);
 const struct catalog_stream *jet_find_stream(const struct jet *self, struct span name);
 const struct catalog_group *jet_find_group(const struct jet *self, struct span stream,
                                            struct span name);
+/* Empty if there is no such stream. */
+struct span jet_spec_of(const struct jet *self, struct span stream);
+/* Does the level allow tables and removing single records, or will it be raised for them? */
+bool jet_has_tables(const struct jet *self);
 
 /* --- index.c --- */
 struct jetstream *jet_index_new(struct frontd *frontd, struct owner *owner, jet_attach_fn *attach);
@@ -180,9 +211,29 @@ struct span jet_index_stream(struct jet *jet, struct span subject, bool is_match
 /* Attach the push consumers that deliver to this subject. */
 void jet_index_attach(struct jet *jet, struct span subject);
 
+/* --- wishes.c --- */
+/* What the headers of a publish ask for. */
+struct jet_wishes {
+    struct span id;
+    uint8_t hashes[2][32]; /* of IDs that are too long: its own, and the expected one */
+    struct expect_view expect;
+    unsigned conditions;
+    bool needs_new_subject; /* the condition comes from discard_new_per_subject */
+    struct batch_record extras;
+    enum jet_code code; /* not 0: the message is refused */
+    struct buf problem; /* the caller releases it */
+};
+/* Also fills jet->headers, for batch_append. `self` is zeroed. */
+void jet_wishes_read(struct jet_wishes *self, struct jet *jet, struct span stream,
+                     const struct nats_message *message);
+
 /* --- publish.c --- */
 void jet_store(struct jet *self, struct span stream, const struct nats_message *message);
 void jet_store_flush(struct jet *self);
+/* Must this message wait for an answer to earlier ones? */
+bool jet_store_is_blocked(struct jet *self, struct span stream, const struct nats_message *message);
+/* The connection ends: no batch waits any longer. */
+void jet_store_end(struct jet *self);
 
 /* --- records.c --- */
 struct jet_walk {
@@ -200,18 +251,28 @@ struct jet_walk {
 struct jet_walk jet_walk_of(const struct gateway_answer *answer);
 bool jet_walk_next(struct jet_walk *self);
 struct span jet_subject_of(const struct batch_record *record, struct span shown_stream);
-/* Append the record's headers and the lines `more` as on the wire; nothing if there are none. */
-void jet_headers_append(struct buf *out, const struct batch_record *record, const char *more);
+/* Returns the record's headers and the lines `more` as on the wire; nothing if there are none. The
+ * result is in jet->headers. */
+struct span jet_headers_of(struct jet *jet, struct span stream, const struct batch_record *record,
+                           const char *more);
 /* Read the call's stream from an offset (0: the first) to its end, and fill call->scan. */
 void jet_scan(struct jet_call *call, uint64_t from, struct span filter, bool is_last_per_key,
               jet_done_fn *done);
-/* Go on with the scan at this offset. */
-void jet_scan_from(struct jet_call *call, uint64_t from);
-/* Send one Read for the call's stream. `more` has its other fields. */
-void jet_read(struct jet_call *call, uint64_t from, struct span more, jet_done_fn *done);
+/* Begin the same scan again. */
+void jet_scan_repeat(struct jet_call *call, uint64_t from);
 
 /* --- get.c --- */
 void jet_get(struct jet_call *call, struct span json, struct span subject);
+
+/* --- remove.c --- */
+void jet_stream_purge(struct jet_call *call, struct span json);
+void jet_message_delete(struct jet_call *call, struct span json);
+
+/* --- subjects.c --- */
+/* Count the records of each subject that matches the request's subjects_filter. */
+void jet_subjects_count(struct jet_call *call, const struct jet_object *request, jet_done_fn *done);
+/* Append the wanted page as the last member of a stream's `state`, and close that object. */
+void jet_subjects_append(struct jet_call *call);
 
 /* --- api.c, streams.c and consumers.c --- */
 /* `subject` is what follows "$JS.". */
@@ -220,7 +281,6 @@ void jet_stream_create(struct jet_call *call, struct span json);
 void jet_stream_update(struct jet_call *call, struct span json);
 void jet_stream_info(struct jet_call *call, struct span json);
 void jet_stream_delete(struct jet_call *call, struct span json);
-void jet_stream_purge(struct jet_call *call, struct span json);
 void jet_consumer_create(struct jet_call *call, struct span json);
 void jet_consumer_pause(struct jet_call *call, struct span json);
 void jet_consumer_delete(struct jet_call *call, struct span json);
@@ -252,6 +312,8 @@ void jet_dead_check(struct jet_member *member);
 void jet_dead_remove(struct jet_call *call, uint32_t type, jet_done_fn *done);
 /* Look there for a record of the queue, and answer like a Read. Returns false if it cannot. */
 bool jet_dead_find(struct jet_call *call, uint64_t offset, jet_done_fn *done);
+/* Remove the record that jet_dead_find has found. */
+void jet_dead_remove_found(struct jet_call *call, jet_done_fn *done);
 
 /* --- advisory.c --- */
 struct jet_advisory {

@@ -1,31 +1,33 @@
 /* publish: stores messages in streams. Those of one read share a Publish for each stream, and each
- * gets its own acknowledgement when it is durable. */
+ * gets its own acknowledgement when it is durable.
+ *
+ * logd refuses a whole batch if one condition fails, or if one record does not fit. So such a batch
+ * is only a *trial*: after a refusal, each of its records is sent alone. To keep the order, the
+ * connection's later batches for that stream wait until the trial has its answer. */
 #include "frontd/jetstream/private.h"
 
 #include <inttypes.h>
-#include <openssl/sha.h>
 
 #include "common/base/err.h"
 #include "common/base/json.h"
-#include "common/base/str.h"
 
-#include "frontd/session/auth.h"
-
-enum { BATCH_BYTES = 256 << 10, BATCH_RECORDS = 2048, BATCHES_MAX = 32, ID_SIZE_MAX = 128 };
+enum { BATCH_BYTES = 256 << 10, BATCH_RECORDS = 2048, BATCHES_MAX = 32 };
+enum { TRIAL_RECORDS = 1000, TRIAL_PAYLOAD_MAX = 16 << 10 };
 
 /* call->items has one for each record, followed by the bytes of the subject. */
 struct item {
-    bool is_reply; /* else it is the subject of a message that wants no answer */
+    bool is_reply;          /* else it is the subject of a message that wants no answer */
+    bool needs_new_subject; /* its condition comes from discard_new_per_subject */
+    uint64_t key_offset;    /* in a batch of JET_CONDITIONAL */
     struct span subject;
 };
 
-struct wishes {
-    struct span id;
-    uint8_t hash[SHA256_DIGEST_LENGTH];
-    struct buf expect;
-    enum jet_code code;
-    struct buf problem;
-};
+static void item_append(struct jet_call *call, const struct item *item)
+{
+    buf_append(&call->items, span_make(item, sizeof(*item)));
+    buf_append(&call->items, item->subject);
+    call->count++;
+}
 
 static bool item_next(struct span *items, struct item *ret_item)
 {
@@ -39,37 +41,49 @@ static bool item_next(struct span *items, struct item *ret_item)
     return true;
 }
 
-static void item_fail(struct jet *jet, const struct item *item, int error, struct span detail)
+/* Clients know these failures by nats-server's codes and words. Returns 0 for all others. */
+static enum jet_code failure_of(const struct jet_call *call, const struct item *item,
+                                const struct error_view *error, struct buf *text)
 {
-    if (item->is_reply) {
-        jet_send_failure(jet, item->subject, error, detail);
-    } else {
-        LOCAL_BUF(text);
-        gateway_error_text(&text, error, detail);
-        jet->host->refuse(jet->client, item->subject, buf_text(&text));
+    struct expect_view expect = expect_view(buf_span(&call->info));
+    if (error->code == -ERR_QUOTA) {
+        LOCAL_BUF(detail);
+        gateway_error_text(&detail, ERR_QUOTA, error->detail);
+        const char *said = buf_text(&detail);
+        buf_append_text(text, strstr(said, "max_records") != NULL ? "maximum messages exceeded"
+                              : strstr(said, "max_bytes") != NULL ? "maximum bytes exceeded"
+                                                                  : said);
+        return JET_NOT_STORED;
     }
+    if (error->code != -ERR_WRONG_OFFSET) {
+        return 0;
+    }
+    if (item->needs_new_subject) {
+        buf_append_text(text, "maximum messages per subject exceeded");
+        return JET_NOT_STORED;
+    }
+    if (expect.last_id.data != NULL) {
+        buf_append_text(text, "wrong last msg ID: ");
+        buf_append(text, error->last_id);
+        return JET_WRONG_LAST_ID;
+    }
+    buf_printf(text, "wrong last sequence: %" PRIu64,
+               expect.has_next_offset ? error->next_offset - 1 : error->key_offset);
+    return JET_WRONG_SEQUENCE;
 }
 
-static void store_failed(struct jet_call *call, const struct gateway_answer *answer)
+static void item_fail(struct jet_call *call, const struct item *item, struct error_view error)
 {
-    struct span items = buf_span(&call->items);
-    struct item item;
+    struct jet *jet = call->jet;
     LOCAL_BUF(text);
-    bool is_by_id = expect_view(buf_span(&call->info)).last_id.data != NULL;
-    if (is_by_id) {
-        buf_append_text(&text, "wrong last msg ID: ");
-        buf_append(&text, error_view(answer->body).last_id);
+    enum jet_code code = item->is_reply ? failure_of(call, item, &error, &text) : 0;
+    if (code != 0) {
+        jet_send_error(jet, item->subject, code, buf_text(&text));
+    } else if (item->is_reply) {
+        jet_send_failure(jet, item->subject, -(int) error.code, error.detail);
     } else {
-        buf_printf(&text, "wrong last sequence: %" PRIu64,
-                   error_view(answer->body).next_offset - 1);
-    }
-    while (item_next(&items, &item)) {
-        if (answer->error == ERR_WRONG_OFFSET && item.is_reply) {
-            jet_send_error(call->jet, item.subject,
-                           is_by_id ? JET_WRONG_LAST_ID : JET_WRONG_SEQUENCE, buf_text(&text));
-        } else {
-            item_fail(call->jet, &item, answer->error, answer->detail);
-        }
+        gateway_error_text(&text, -(int) error.code, error.detail);
+        jet->host->refuse(jet->client, item->subject, buf_text(&text));
     }
 }
 
@@ -87,7 +101,9 @@ static void stored(struct jet_call *call, const struct gateway_answer *answer)
     struct item item;
     LOCAL_BUF(out);
     if (answer->error != 0) {
-        store_failed(call, answer);
+        while (item_next(&items, &item)) {
+            item_fail(call, &item, error_view(answer->body));
+        }
         return;
     }
     uint64_t offset = ok.base_offset;
@@ -103,7 +119,10 @@ static void stored(struct jet_call *call, const struct gateway_answer *answer)
         buf_append_text(&out, error == 0 ? "}" : ",\"duplicate\":true}");
         if (error != 0 && error != ERR_DUPLICATE && error != ERR_DUPLICATE_MISMATCH &&
             error != ERR_DUPLICATE_ID) {
-            item_fail(call->jet, &item, error, exception.detail);
+            item_fail(call, &item,
+                      (struct error_view){.code = exception.code,
+                                          .detail = exception.detail,
+                                          .key_offset = exception.offset});
         } else if (item.is_reply) {
             jet_send(call->jet, item.subject, buf_span(&out));
         }
@@ -113,141 +132,191 @@ static void stored(struct jet_call *call, const struct gateway_answer *answer)
     }
 }
 
-static void batch_send(struct jet_call *call)
+/* --- sending --- */
+
+static struct jet_call *batch_new(struct jet *self, struct span stream, enum jet_kind kind)
 {
-    LOCAL_BUF(body);
-    list_remove(&call->link);
-    VIEW_WRITE(&body, publish, WITH(stream, buf_span(&call->stream)), WITH(atomic, false),
-               .expect = buf_span(&call->info), .batch = buf_span(&call->data));
-    call->jet->collected -= call->data.size;
-    buf_release(&call->data);
-    jet_ask(call, 0, BODY(PUBLISH), buf_span(&body), stored);
+    struct jet_call *call = jet_call_new(self, (struct span){0});
+    buf_append(&call->stream, stream);
+    call->batch.kind = kind;
+    list_init(&call->batch.followers);
+    return call;
 }
 
-void jet_store_flush(struct jet *self)
+static struct jet_call *batch_find(struct list *batches, struct span stream)
 {
-    LIST_FOREACH (&self->batches, node) {
-        batch_send(LIST_ENTRY(node, struct jet_call, link));
-    }
-}
-
-static struct jet_call *batch_of(struct jet *self, struct span stream)
-{
-    size_t count = 0;
-    LIST_FOREACH (&self->batches, node) {
+    LIST_FOREACH (batches, node) {
         struct jet_call *call = LIST_ENTRY(node, struct jet_call, link);
         if (span_equal(buf_span(&call->stream), stream)) {
             return call;
         }
-        count++;
     }
-    if (count == BATCHES_MAX) {
-        jet_store_flush(self);
+    return NULL;
+}
+
+static void batch_ask(struct jet_call *call, jet_done_fn *done)
+{
+    LOCAL_BUF(body);
+    struct item item;
+    bool is_conditional = call->batch.kind == JET_CONDITIONAL;
+    for (struct span rest = buf_span(&call->items); is_conditional && item_next(&rest, &item);) {
+        pb_append_varint(&call->info, call->count == 1 ? EXPECT__KEY_OFFSET : EXPECT__KEY_OFFSETS,
+                         item.key_offset);
     }
-    struct jet_call *call = jet_call_new(self, (struct span){0});
-    buf_append(&call->stream, stream);
-    list_push_back(&self->batches, &call->link);
+    VIEW_WRITE(&body, publish, WITH(stream, buf_span(&call->stream)), WITH(atomic, is_conditional),
+               .expect = buf_span(&call->info), .batch = buf_span(&call->data));
+    if (done == stored) {
+        buf_release(&call->data);
+    }
+    jet_ask(call, 0, BODY(PUBLISH), buf_span(&body), done);
+}
+
+static jet_done_fn tried;
+
+static void batch_send(struct jet_call *call)
+{
+    struct jet_call *trial = batch_find(&call->jet->trials, buf_span(&call->stream));
+    bool is_trial = call->count > 1 && call->batch.kind >= JET_LIMITED;
+    list_remove(&call->link);
+    if (trial != NULL) {
+        list_push_back(&trial->batch.followers, &call->link);
+        return;
+    }
+    if (is_trial) {
+        list_push_back(&call->jet->trials, &call->link);
+    }
+    call->jet->collected -= call->data.size;
+    hash64_destroy(&call->batch.keys);
+    batch_ask(call, is_trial ? tried : stored);
+}
+
+static void batches_send(struct list *batches)
+{
+    LIST_FOREACH (batches, node) {
+        batch_send(LIST_ENTRY(node, struct jet_call, link));
+    }
+}
+
+static void trial_end(struct jet_call *call)
+{
+    list_remove(&call->link);
+    batches_send(&call->batch.followers);
+}
+
+static void tried(struct jet_call *call, const struct gateway_answer *answer)
+{
+    struct span items = buf_span(&call->items);
+    struct span records = buf_span(&call->data);
+    struct batch_record record;
+    struct item item;
+    if (answer->error == ERR_WRONG_OFFSET || answer->error == ERR_QUOTA ||
+        answer->error == ERR_TOO_LARGE || answer->error == ERR_BAD_REQUEST) {
+        while (item_next(&items, &item) && batch_next(&records, &record) == 1) {
+            struct jet_call *one = batch_new(call->jet, buf_span(&call->stream), call->batch.kind);
+            pb_append_bytes(&one->data, RECORD_BATCH__RECORDS, record.raw);
+            item_append(one, &item);
+            batch_ask(one, stored);
+        }
+    } else {
+        stored(call, answer);
+    }
+    trial_end(call);
+}
+
+void jet_store_flush(struct jet *self)
+{
+    batches_send(&self->batches);
+    self->batch_count = 0;
+}
+
+void jet_store_end(struct jet *self)
+{
+    jet_store_flush(self);
+    while (!list_is_empty(&self->trials)) {
+        trial_end(LIST_ENTRY(self->trials.next, struct jet_call, link));
+    }
+}
+
+/* --- collecting --- */
+
+bool jet_store_is_blocked(struct jet *self, struct span stream, const struct nats_message *message)
+{
+    /* a client that wants no answer may close the connection at once */
+    return (self->collected > BATCH_BYTES || message->reply.size == 0) &&
+           batch_find(&self->trials, stream) != NULL;
+}
+
+static enum jet_kind kind_of(const struct jet *self, const struct jet_wishes *wishes,
+                             const struct nats_message *message)
+{
+    bool may_be_tried = message->reply.size != 0 && message->payload.size <= TRIAL_PAYLOAD_MAX;
+    if (wishes->conditions != 0) {
+        return may_be_tried && wishes->expect.has_key_offset && wishes->expect.key.size == 0 &&
+                       wishes->id.size == 0
+                   ? JET_CONDITIONAL
+                   : JET_ALONE;
+    }
+    if (self->traits.may_be_full) {
+        return may_be_tried ? JET_LIMITED : JET_ALONE;
+    }
+    /* tombstones are stored even if there is no memory for more keys */
+    return message->payload.size > BATCH_BYTES ? JET_ALONE
+           : wishes->extras.is_null            ? JET_TOMBSTONES
+                                               : JET_PLAIN;
+}
+
+/* The stream's newest batch, or a new one if the record cannot join it. */
+static struct jet_call *batch_of(struct jet *self, struct span stream, enum jet_kind kind,
+                                 struct span key)
+{
+    struct jet_call *call = batch_find(&self->batches, stream);
+    struct jet_call *trial = call == NULL ? batch_find(&self->trials, stream) : NULL;
+    uint64_t hash = kind == JET_CONDITIONAL ? hash_bytes(key, self->id) : 0;
+    if (trial != NULL && !list_is_empty(&trial->batch.followers)) {
+        call = LIST_ENTRY(trial->batch.followers.previous, struct jet_call, link);
+    }
+    if (call == NULL || call->batch.kind != kind || kind == JET_ALONE ||
+        call->count == (kind == JET_PLAIN ? BATCH_RECORDS : TRIAL_RECORDS) ||
+        (kind == JET_CONDITIONAL && hash64_get(call->batch.keys, hash) != NULL)) {
+        if (call != NULL || self->batch_count == BATCHES_MAX) {
+            jet_store_flush(self);
+        }
+        call = batch_new(self, stream, kind);
+        call->batch.keys = kind == JET_CONDITIONAL ? hash64_new() : NULL;
+        list_push_back(&self->batches, &call->link);
+        self->batch_count++;
+    }
+    if (kind == JET_CONDITIONAL) {
+        (void) hash64_put(call->batch.keys, hash, call);
+    }
     return call;
-}
-
-static struct span id_of(struct span value, uint8_t hash[SHA256_DIGEST_LENGTH])
-{
-    return value.size <= ID_SIZE_MAX
-               ? value
-               : span_make(SHA256(value.data, value.size, hash), SHA256_DIGEST_LENGTH);
-}
-
-static void wish_refuse(struct wishes *self, enum jet_code code, struct span name, const char *text)
-{
-    self->code = code;
-    buf_reset(&self->problem);
-    buf_append(&self->problem, name);
-    buf_append_text(&self->problem, text);
-}
-
-static void wish_read(struct wishes *self, struct span stream, struct span name, struct span value)
-{
-    uint8_t hash[SHA256_DIGEST_LENGTH];
-    uint64_t last = 0;
-    bool is_by_id = span_is(name, "Nats-Expected-Last-Msg-Id");
-    if (span_is(name, "Nats-Msg-Id")) {
-        self->id = id_of(value, self->hash);
-    } else if (span_is(name, "Nats-Expected-Stream")) {
-        LOCAL_BUF(expected);
-        jet_stream_name(&expected, value);
-        if (!span_equal(buf_span(&expected), stream)) {
-            wish_refuse(self, JET_WRONG_STREAM, span_of("expected stream"), " does not match");
-        }
-    } else if (is_by_id || span_is(name, "Nats-Expected-Last-Sequence")) {
-        if (self->expect.size != 0) {
-            wish_refuse(self, JET_REFUSED, name, " with another condition" JET_UNSUPPORTED);
-        } else if (is_by_id) {
-            pb_append_bytes(&self->expect, EXPECT__LAST_ID, id_of(value, hash));
-        } else if (str_to_u64(value, &last) == 0) {
-            pb_append_varint(&self->expect, EXPECT__NEXT_OFFSET, last + 1);
-        } else {
-            wish_refuse(self, JET_BAD_REQUEST, name, " is not a number");
-        }
-    } else if (span_begins_with(name, span_of("Nats-Expected-")) ||
-               span_begins_with(name, span_of("Nats-Batch-")) ||
-               span_begins_with(name, span_of("Nats-Schedule")) || span_is(name, "Nats-Rollup") ||
-               span_is(name, "Nats-TTL") || span_is(name, "Nats-Incr")) {
-        wish_refuse(self, JET_REFUSED, name, JET_UNSUPPORTED);
-    }
 }
 
 void jet_store(struct jet *self, struct span stream, const struct nats_message *message)
 {
-    struct wishes wishes = {0};
-    struct span lines = message->headers;
-    buf_reset(&self->headers);
-    for ((void) str_take(&lines, '\n'); lines.size != 0;) {
-        struct span value = str_take(&lines, '\n');
-        value.size -= value.size != 0 && value.data[value.size - 1] == '\r';
-        struct span name = str_take(&value, ':');
-        if (!pb_is_text(name)) {
-            wish_refuse(&wishes, JET_BAD_REQUEST, span_of("a header's name"), " is not UTF-8");
-        } else if (name.size != 0) {
-            wish_read(&wishes, stream, name, str_trim(value));
-            batch_header_append(&self->headers, name, str_trim(value));
-        }
-    }
-    const struct catalog_stream *found = wishes.id.size != 0 ? jet_find_stream(self, stream) : NULL;
-    if (found != NULL && !catalog_stream_has_dedup(found)) {
-        wish_refuse(&wishes, JET_REFUSED, span_of("Nats-Msg-Id"),
-                    " needs a stream that was created with deduplication");
-    }
-    struct rules_wish topic = {ACCESS_PUB, RULES_TOPIC, message->subject, {0}};
-    /* storing needs no right for the topic, but a deny rule counts; the second call logs it */
-    if (self->session->who.rules != NULL &&
-        !rules_allow(self->session->who.rules, ACCESS_PUB, &topic, NULL) &&
-        !auth_allows_topic(self->session, ACCESS_PUB, message->subject)) {
-        wish_refuse(&wishes, JET_BAD_REQUEST, span_of("no permission"),
-                    ": a rule denies this subject");
-    }
-    if (wishes.code != 0 && message->reply.size != 0) {
+    struct jet_wishes wishes = {0};
+    bool has_reply = message->reply.size != 0;
+    jet_wishes_read(&wishes, self, stream, message);
+    if (wishes.code != 0 && has_reply) {
         jet_send_error(self, message->reply, wishes.code, buf_text(&wishes.problem));
     } else if (wishes.code != 0) {
         self->host->refuse(self->client, message->subject, buf_text(&wishes.problem));
     } else {
-        bool is_alone = wishes.expect.size != 0 || message->payload.size > BATCH_BYTES;
-        if (is_alone) {
-            jet_store_flush(self);
-        }
-        struct jet_call *call = batch_of(self, stream);
-        bool has_reply = message->reply.size != 0;
-        buf_append(&call->info, buf_span(&wishes.expect));
+        enum jet_kind kind = kind_of(self, &wishes, message);
+        struct jet_call *call = batch_of(self, stream, kind, message->subject);
         size_t size = call->data.size;
+        if (kind == JET_ALONE) {
+            expect_view_write(&call->info, &wishes.expect);
+        }
         batch_append(&call->data, message->payload, wishes.id, message->subject,
                      buf_span(&self->headers));
-        struct item item = {has_reply, has_reply ? message->reply : message->subject};
-        buf_append(&call->items, span_make(&item, sizeof(item)));
-        buf_append(&call->items, item.subject);
+        item_append(call,
+                    &(struct item){has_reply, wishes.needs_new_subject, wishes.expect.key_offset,
+                                   has_reply ? message->reply : message->subject});
         self->collected += call->data.size - size;
-        if (is_alone || ++call->count == BATCH_RECORDS || self->collected > BATCH_BYTES) {
+        if (kind == JET_ALONE || self->collected > BATCH_BYTES) {
             jet_store_flush(self);
         }
     }
-    buf_release(&wishes.expect);
     buf_release(&wishes.problem);
 }

@@ -2,11 +2,13 @@
 #include "frontd/jetstream/member.h"
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/base/topic.h"
 
 #define AT(name) RAILGUN__START__AT__AT_##name
 
 enum { OFFSETS_BYTES_MAX = 32 << 20, SCAN_RETRIES_MAX = 200, SCAN_RETRY_MS = 25 };
+enum { SCAN_LAPS_MAX = 100, SUBJECT_OVERHEAD = 64 };
 
 struct jet_walk jet_walk_of(const struct gateway_answer *answer)
 {
@@ -58,40 +60,61 @@ static void header_append(struct buf *out, struct span name, struct span value)
     buf_append_text(out, "\r\n");
 }
 
-void jet_headers_append(struct buf *out, const struct batch_record *record, const char *more)
+struct span jet_headers_of(struct jet *jet, struct span stream, const struct batch_record *record,
+                           const char *more)
 {
+    struct buf *out = &jet->headers;
     struct span rest = record->raw;
     struct span name;
     struct span value;
     bool lacks_id = record->id.size != 0 && pb_is_text(record->id);
-    if (record->headers == 0 && !lacks_id && more[0] == '\0') {
-        return;
+    bool is_marker = record->is_null && stream_spec_view(jet_spec_of(jet, stream)).table;
+    if (record->headers == 0 && !lacks_id && !is_marker && more[0] == '\0') {
+        return span_of("");
     }
+    buf_reset(out);
     buf_append_text(out, "NATS/1.0\r\n");
     while (batch_header_next(&rest, &name, &value) == 1) {
         lacks_id = lacks_id && !span_is(name, "Nats-Msg-Id");
+        is_marker = is_marker && !span_is(name, "KV-Operation");
         header_append(out, name, value);
     }
     if (lacks_id) {
         header_append(out, span_of("Nats-Msg-Id"), record->id);
     }
-    buf_printf(out, "%s\r\n", more);
+    if (is_marker) { /* some clients look only for the first of these headers */
+        buf_append_text(out, "KV-Operation: PURGE\r\nNats-Marker-Reason: MaxAge\r\n");
+    }
+    buf_append_text(out, more);
+    buf_append_text(out, "\r\n");
+    return buf_span(out);
 }
 
 /* --- scans --- */
 
-void jet_read(struct jet_call *call, uint64_t from, struct span more, jet_done_fn *done)
+static jet_done_fn scanned;
+
+static void scan_from(struct jet_call *call, uint64_t from)
 {
     LOCAL_BUF(body);
     VIEW_WRITE(&body, read, WITH(stream, buf_span(&call->stream)),
                WITH_MESSAGE(start, start, WITH(at, from != 0 ? AT(OFFSET) : AT(FIRST)),
                             WITH(offset, from)));
-    buf_append(&body, more);
+    buf_append(&body, buf_span(&call->scan.read));
     call->scan.from = from;
-    jet_ask(call, 0, BODY(READ), buf_span(&body), done);
+    if (call->scan.only_counts) { /* for a consumer, whose user may lack the right to read */
+        jet_ask_own(call, BODY(READ), buf_span(&body), scanned);
+    } else {
+        jet_ask(call, 0, BODY(READ), buf_span(&body), scanned);
+    }
 }
 
-/* The memory of the connection's lists of offsets, without that of the current call. */
+static uint64_t scan_memory(const struct jet_scan *scan)
+{
+    return scan->subjects != NULL ? scan->bytes : scan->offsets.size;
+}
+
+/* The memory of the connection's lists of offsets and subjects, without that of the current call. */
 static uint64_t offsets_bytes(const struct jet *jet)
 {
     const struct jet_member *member = NULL;
@@ -101,7 +124,7 @@ static uint64_t offsets_bytes(const struct jet *jet)
         bytes += member->lasts.size;
     }
     for (size_t cursor = 0; (open = hash64_next(jet->client->asked, &cursor)) != NULL;) {
-        bytes += ((const struct jet_call *) open->call)->scan.offsets.size;
+        bytes += scan_memory(&((const struct jet_call *) open->call)->scan);
     }
     return bytes;
 }
@@ -109,7 +132,21 @@ static uint64_t offsets_bytes(const struct jet *jet)
 static void scan_again(struct jet_call *call, const struct gateway_answer *answer)
 {
     (void) answer;
-    jet_scan_from(call, call->scan.from);
+    scan_from(call, call->scan.from);
+}
+
+static void subject_count(struct jet_scan *scan, struct span key)
+{
+    struct jet_subject *subject = hash_get(scan->subjects, key);
+    if (subject == NULL && key.size != 0 && topic_check(key) == NULL) {
+        subject = mem_new(sizeof(*subject) + key.size + 1);
+        memcpy(subject->name, key.data, key.size);
+        (void) hash_put(scan->subjects, span_make(subject->name, key.size), subject);
+        scan->bytes += key.size + SUBJECT_OVERHEAD;
+    }
+    if (subject != NULL) {
+        subject->count++;
+    }
 }
 
 static void scanned(struct jet_call *call, const struct gateway_answer *answer)
@@ -123,45 +160,59 @@ static void scanned(struct jet_call *call, const struct gateway_answer *answer)
         jet_pause(call, SCAN_RETRY_MS, scan_again);
         return;
     }
-    scan->bytes += answer->batch.size;
+    if (answer->error == ERR_OUT_OF_RANGE && scan->from != 0 &&
+        scan->from < error_view(answer->body).first_offset) {
+        scan_from(call, 0);
+        return;
+    }
+    scan->bytes += scan->subjects == NULL ? answer->batch.size : 0;
     if (answer->error != 0 ||
-        (scan->keeps_offsets &&
-         offsets_bytes(call->jet) + scan->offsets.size > OFFSETS_BYTES_MAX) ||
+        ((scan->keeps_offsets || scan->subjects != NULL) &&
+         offsets_bytes(call->jet) + scan_memory(scan) > OFFSETS_BYTES_MAX) ||
         (scan->bytes_max != 0 && scan->bytes > scan->bytes_max)) {
         scan->done(call, answer->error != 0 ? answer : &too_many);
         return;
     }
-    scan->end = scan->end != 0 ? scan->end : page.end_offset;
+    /* In a table, a key that has changed meanwhile is only found beyond the first end. */
+    if (scan->end == 0 || (page.table && next >= scan->end && scan->laps++ < SCAN_LAPS_MAX)) {
+        scan->end = page.end_offset;
+    }
+    scan->first = scan->count == 0 ? page.base_offset : scan->first;
+    scan->count += page.matches;
     for (struct jet_walk walk = jet_walk_of(answer); jet_walk_next(&walk); scan->count++) {
         scan->last = walk.offset;
+        if (scan->subjects != NULL) {
+            subject_count(scan, walk.record.key);
+        }
         buf_append(&scan->offsets,
                    span_make(&walk.offset, scan->keeps_offsets ? sizeof(walk.offset) : 0));
     }
     if (next < scan->end && next > scan->from && !(scan->needs_one && scan->count != 0)) {
-        jet_scan_from(call, next);
+        scan_from(call, next);
     } else {
         scan->done(call, answer);
     }
 }
 
-void jet_scan_from(struct jet_call *call, uint64_t from)
+void jet_scan_repeat(struct jet_call *call, uint64_t from)
 {
-    jet_read(call, from, buf_span(&call->scan.read), scanned);
+    call->scan.end = call->scan.count = call->scan.last = call->scan.bytes = 0;
+    scan_from(call, from);
 }
 
 void jet_scan(struct jet_call *call, uint64_t from, struct span filter, bool is_last_per_key,
               jet_done_fn *done)
 {
     struct jet_scan *scan = &call->scan;
-    bool is_key = is_last_per_key && filter.size != 0 && topic_check(filter) == NULL &&
-                  memchr(filter.data, ',', filter.size) == NULL;
+    bool is_key = filter.size != 0 && topic_check(filter) == NULL &&
+                  (scan->is_subject || memchr(filter.data, ',', filter.size) == NULL);
     scan->done = done;
-    scan->end = scan->count = scan->last = scan->bytes = 0;
     buf_reset(&scan->read);
     if (filter.size != 0) {
         pb_append_bytes(&scan->read, is_key ? READ__KEY : READ__FILTER, filter);
     }
-    pb_append_varint(&scan->read, READ__LAST_PER_KEY, is_last_per_key);
-    pb_append_varint(&scan->read, READ__MAX_RECORDS, scan->needs_one ? 1 : 10000);
-    jet_scan_from(call, from);
+    VIEW_WRITE(&scan->read, read, .max_records = scan->needs_one ? 1 : 10000,
+               .last_per_key = is_last_per_key, .takes_skips = true,
+               .count_matches = scan->only_counts);
+    jet_scan_repeat(call, from);
 }

@@ -48,15 +48,13 @@ static bool has_rival(const struct jet_call *call, struct span filter)
 
 void jet_stream_settings(const struct jet_call *call, struct jet_object *ret_config)
 {
-    const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
-    struct span spec = stream != NULL ? stream->spec : span_of("");
+    struct span spec = jet_spec_of(call->jet, buf_span(&call->stream));
     jet_settings_read(ret_config, stream_spec_view(spec).labels);
 }
 
 bool jet_retention_is_acked(const struct jet_call *call)
 {
-    const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
-    return stream != NULL && stream_spec_view(stream->spec).retention != 0;
+    return stream_spec_view(jet_spec_of(call->jet, buf_span(&call->stream))).retention != 0;
 }
 
 bool jet_retention_needs_dead(const struct jet_call *call, const struct jet_object *config)

@@ -7,7 +7,16 @@
 #include "common/base/minmax.h"
 #include "common/base/name.h"
 
+#include "frontd/session/auth.h"
+
 #define STREAM_EXISTS "stream name already in use with a different configuration"
+
+static void count_append(struct buf *out, const char *name, uint64_t count)
+{
+    if (count != 0) {
+        buf_printf(out, ",\"%s\":%" PRIu64, name, count);
+    }
+}
 
 static void described(struct jet_call *call, const struct gateway_answer *answer)
 {
@@ -23,6 +32,7 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
         return;
     }
     uint64_t last = max_u64(info.next_offset, 1) - 1;
+    uint64_t first = info.records == 0 ? last + 1 : max_u64(info.first_offset, info.first_kept);
     jet_show_name(&name, buf_span(&call->stream), false);
     buf_append_text(out, "{\"config\":");
     jet_stream_config(out, buf_span(&name), info.spec);
@@ -31,22 +41,33 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     buf_printf(out,
                "\",\"state\":{\"messages\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"first_seq\":%" PRIu64
                ",\"last_seq\":%" PRIu64 ",\"consumer_count\":%" PRIu32 ",\"first_ts\":\"",
-               info.records, info.bytes, last != 0 ? info.first_offset : 0, last, info.groups);
+               info.records, info.bytes, last != 0 ? first : 0, last, info.groups);
     jet_time_append(out, info.first_ts_us);
     buf_append_text(out, "\",\"last_ts\":\"");
     jet_time_append(out, info.last_ts_us);
-    buf_append_text(out, "\"}}");
+    buf_append_byte(out, '"');
+    count_append(out, "num_deleted", last + 1 - min_u64(first + info.records, last + 1));
+    count_append(out, "num_subjects", info.keys);
+    jet_subjects_append(call);
+    buf_append_byte(out, '}');
     jet_info_done(call);
+}
+
+static void describe(struct jet_call *call, const struct gateway_answer *answer)
+{
+    LOCAL_BUF(body);
+    if (!jet_has_failed(call, answer)) {
+        VIEW_WRITE(&body, describe, WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                   WITH(name, buf_span(&call->stream)));
+        jet_ask(call, 0, BODY(DESCRIBE), buf_span(&body), described);
+    }
 }
 
 void jet_stream_info(struct jet_call *call, struct span json)
 {
     LOCAL_OBJECT(request);
-    LOCAL_BUF(body);
-    if (jet_request_read(call, &request, json, "offset deleted_details")) {
-        VIEW_WRITE(&body, describe, WITH(kind, RAILGUN__KIND__KIND_STREAM),
-                   WITH(name, buf_span(&call->stream)));
-        jet_ask(call, 0, BODY(DESCRIBE), buf_span(&body), described);
+    if (jet_request_read(call, &request, json, "offset deleted_details subjects_filter")) {
+        jet_subjects_count(call, &request, describe);
     }
 }
 
@@ -74,6 +95,24 @@ static void ensured(struct jet_call *call, const struct gateway_answer *answer)
     }
 }
 
+/* A queue from before level 4 removes each finished job after any update by a user who may. */
+static bool renews_queue(const struct jet_call *call, struct span spec,
+                         const struct catalog_stream *old)
+{
+    struct stream_spec_view was = stream_spec_view(old->spec);
+    return stream_spec_view(spec).remove_acked && !was.remove_acked &&
+           label_of(was.labels, JET_LABEL_CONFIG).size != 0 &&
+           auth_may(call->jet->session,
+                    &(struct rules_wish){ACCESS_MANAGE, RULES_STREAM, old->name, {0}});
+}
+
+/* A node that is alone raises its level only for settings that need that. */
+static bool fit_to_level(const struct jet *jet, struct buf *spec, struct buf *problem)
+{
+    return catalog_mode(jet->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS ||
+           jet_stream_spec_lower(spec, problem) || jet_has_tables(jet);
+}
+
 static void ensure(struct jet_call *call, struct span json, bool is_update)
 {
     const struct catalog_stream *old = jet_find_stream(call->jet, buf_span(&call->stream));
@@ -87,15 +126,12 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
     if (reason != NULL) {
         buf_printf(&problem, "invalid stream name: %s", reason);
     }
-    if (reason != NULL || !jet_stream_spec(&spec, buf_span(&name), json,
-                                           is_update ? old->spec : span_of(""), &problem)) {
-        if (strstr(buf_text(&problem), JET_UNSUPPORTED) != NULL &&
-            (span_begins_with(buf_span(&name), span_of("KV_")) ||
-             span_begins_with(buf_span(&name), span_of("OBJ_")))) {
-            buf_append_text(&problem, ", nor are key-value and object stores");
-        }
+    if (reason != NULL ||
+        !jet_stream_spec(&spec, buf_span(&name), json, is_update ? old->spec : span_of(""),
+                         &problem) ||
+        !fit_to_level(call->jet, &spec, &problem)) {
         jet_refuse(call, JET_REFUSED, buf_text(&problem));
-    } else if (old != NULL &&
+    } else if (old != NULL && !(is_update && renews_queue(call, buf_span(&spec), old)) &&
                jet_config_equal(jet_stream_config, buf_span(&name), buf_span(&spec), old->spec)) {
         jet_stream_info(call, (struct span){0});
     } else {
@@ -136,45 +172,4 @@ void jet_stream_delete(struct jet_call *call, struct span json)
                WITH(name, buf_span(&call->stream)));
     call->has_dead = jet_dead_exists(call->jet, buf_span(&call->stream));
     jet_ask(call, 0, BODY(DELETE), buf_span(&body), deleted);
-}
-
-static void purged(struct jet_call *call, const struct gateway_answer *answer)
-{
-    uint64_t end = error_view(answer->body).next_offset;
-    if (answer->error == ERR_OUT_OF_RANGE && call->count++ == 0) { /* `seq` is beyond the end */
-        LOCAL_BUF(body);
-        VIEW_WRITE(&body, purge, WITH(stream, buf_span(&call->stream)), WITH(before, end));
-        jet_ask(call, 0, BODY(PURGE), buf_span(&body), purged);
-    } else if (answer->error == 0 && call->has_dead) {
-        call->has_dead = false;
-        call->scan.count = purge_ok_view(answer->body).purged;
-        jet_dead_remove(call, BODY(PURGE), purged);
-    } else if (!jet_has_failed(call, answer)) {
-        buf_printf(&call->data, "{\"success\":true,\"purged\":%" PRIu64 "}",
-                   call->scan.count + purge_ok_view(answer->body).purged);
-        jet_info_done(call);
-    }
-}
-
-void jet_stream_purge(struct jet_call *call, struct span json)
-{
-    LOCAL_OBJECT(request);
-    LOCAL_OBJECT(config);
-    LOCAL_BUF(body);
-    jet_stream_settings(call, &config);
-    if (jet_request_read(call, &request, json, "seq keep")) {
-        uint64_t before = jet_number(&request, "seq");
-        uint64_t keep = jet_number(&request, "keep");
-        if (jet_flag(&config, "deny_purge")) {
-            jet_refuse(call, JET_BAD_REQUEST, "stream purge not permitted");
-        } else if (before != 0 && keep != 0) {
-            jet_refuse(call, JET_BAD_REQUEST, "seq and keep exclude each other");
-        } else {
-            pb_append_bytes(&body, PURGE__STREAM, buf_span(&call->stream));
-            call->has_dead =
-                before + keep == 0 && jet_dead_exists(call->jet, buf_span(&call->stream));
-            pb_append_varint(&body, before != 0 ? PURGE__BEFORE : PURGE__KEEP, before + keep);
-            jet_ask(call, 0, BODY(PURGE), buf_span(&body), purged);
-        }
-    }
 }

@@ -1,0 +1,164 @@
+/* remove: the requests that purge a stream or some subjects, and that delete one message. */
+#include "frontd/jetstream/private.h"
+
+#include <inttypes.h>
+
+#include "common/base/err.h"
+#include "common/base/topic.h"
+
+enum { RETRIES_MAX = 200, RETRY_MS = 25 };
+
+/* Returns false after a refusal. */
+static bool may_remove(struct jet_call *call, const char *denial, enum jet_code code,
+                       const char *text)
+{
+    LOCAL_OBJECT(config);
+    jet_stream_settings(call, &config);
+    if (jet_flag(&config, "sealed")) {
+        jet_refuse(call, JET_SEALED, JET_IS_SEALED);
+    } else if (jet_flag(&config, denial)) {
+        jet_refuse(call, code, text);
+    } else {
+        return true;
+    }
+    return false;
+}
+
+/* --- a Remove, in as many steps as it takes --- */
+
+static jet_done_fn removed;
+
+/* call->spec says what to remove, and call->scan.read where to resume. */
+static void remove_ask(struct jet_call *call, const struct gateway_answer *answer)
+{
+    LOCAL_BUF(body);
+    (void) answer;
+    VIEW_WRITE(&body, remove, WITH(stream, buf_span(&call->stream)),
+               .resume = buf_span(&call->scan.read));
+    buf_append(&body, buf_span(&call->spec));
+    jet_ask(call, 0, BODY(REMOVE), buf_span(&body), removed);
+}
+
+static void removed(struct jet_call *call, const struct gateway_answer *answer)
+{
+    struct remove_ok_view ok = remove_ok_view(answer->error == 0 ? answer->body : span_of(""));
+    call->scan.count += ok.removed;
+    if (answer->error == ERR_OVERLOADED && ++call->scan.retries < RETRIES_MAX) {
+        jet_pause(call, RETRY_MS, remove_ask);
+    } else if (ok.resume.size != 0) {
+        buf_reset(&call->scan.read);
+        buf_append(&call->scan.read, ok.resume);
+        remove_ask(call, answer);
+    } else if (answer->error == ERR_OUT_OF_RANGE || !jet_has_failed(call, answer)) {
+        call->scan.done(call, answer);
+    }
+}
+
+static void remove_begin(struct jet_call *call, jet_done_fn *done)
+{
+    call->scan.done = done;
+    if (jet_has_tables(call->jet)) {
+        remove_ask(call, NULL);
+    } else {
+        jet_refuse(call, JET_REFUSED, "removing single messages" JET_NEEDS_LEVEL);
+    }
+}
+
+/* --- purges --- */
+
+static void purge_answer(struct jet_call *call, uint64_t count)
+{
+    buf_printf(&call->data, "{\"success\":true,\"purged\":%" PRIu64 "}", count);
+    jet_info_done(call);
+}
+
+static void purged(struct jet_call *call, const struct gateway_answer *answer)
+{
+    uint64_t end = error_view(answer->body).next_offset;
+    if (answer->error == ERR_OUT_OF_RANGE && call->count++ == 0) { /* `seq` is beyond the end */
+        LOCAL_BUF(body);
+        VIEW_WRITE(&body, purge, WITH(stream, buf_span(&call->stream)), WITH(before, end));
+        jet_ask(call, 0, BODY(PURGE), buf_span(&body), purged);
+    } else if (answer->error == 0 && call->has_dead) {
+        call->has_dead = false;
+        call->scan.count = purge_ok_view(answer->body).purged;
+        jet_dead_remove(call, BODY(PURGE), purged);
+    } else if (!jet_has_failed(call, answer)) {
+        purge_answer(call, call->scan.count + purge_ok_view(answer->body).purged);
+    }
+}
+
+static void subjects_purged(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (!jet_has_failed(call, answer)) {
+        purge_answer(call, call->scan.count);
+    }
+}
+
+void jet_stream_purge(struct jet_call *call, struct span json)
+{
+    LOCAL_OBJECT(request);
+    LOCAL_BUF(filter);
+    if (!jet_request_read(call, &request, json, "seq keep filter") ||
+        !may_remove(call, "deny_purge", JET_NOT_PURGED, "stream purge not permitted")) {
+        return;
+    }
+    uint64_t before = jet_number(&request, "seq");
+    uint64_t keep = jet_number(&request, "keep");
+    struct span subject = jet_text(&request, "filter");
+    bool is_key = topic_check(subject) == NULL;
+    if (before != 0 && keep != 0) {
+        jet_refuse(call, JET_BAD_REQUEST, "seq and keep exclude each other");
+    } else if (subject.size == 0 && jet_object_has_only(&request, "seq keep", &filter)) {
+        call->has_dead = before + keep == 0 && jet_dead_exists(call->jet, buf_span(&call->stream));
+        pb_append_bytes(&call->spec, PURGE__STREAM, buf_span(&call->stream));
+        pb_append_varint(&call->spec, before != 0 ? PURGE__BEFORE : PURGE__KEEP, before + keep);
+        jet_ask(call, 0, BODY(PURGE), buf_span(&call->spec), purged);
+    } else if (!jet_matcher_append(&filter, subject) ||
+               (!is_key && memchr(subject.data, ',', subject.size) != NULL)) {
+        jet_refuse(call, JET_BAD_REQUEST, "invalid subject"); /* a comma separates matchers */
+    } else {
+        pb_append_bytes(&call->spec, is_key ? REMOVE__KEY : REMOVE__FILTER, buf_span(&filter));
+        VIEW_WRITE(&call->spec, remove, .before = before, .keep = keep);
+        remove_begin(call, subjects_purged);
+    }
+}
+
+/* --- one message --- */
+
+static void dead_found(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (answer->error == ERR_OUT_OF_RANGE) {
+        jet_refuse(call, JET_NOT_DELETED, "no message found");
+    } else if (!jet_has_failed(call, answer)) {
+        jet_dead_remove_found(call, jet_deleted);
+    }
+}
+
+static void message_removed(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (call->scan.count != 0) {
+        jet_deleted(call, answer);
+    } else if (!jet_dead_exists(call->jet, buf_span(&call->stream)) ||
+               !jet_dead_find(call, call->offset, dead_found)) {
+        jet_refuse(call, JET_NOT_DELETED, "no message found");
+    }
+}
+
+void jet_message_delete(struct jet_call *call, struct span json)
+{
+    LOCAL_OBJECT(request);
+    if (!jet_request_read(call, &request, json, "seq no_erase") ||
+        !may_remove(call, "deny_delete", JET_NOT_DELETED, "message delete not permitted")) {
+        return;
+    }
+    call->offset = jet_number(&request, "seq");
+    if (call->offset == 0) {
+        jet_refuse(call, JET_BAD_REQUEST, "a sequence is needed");
+        return;
+    }
+    VIEW_WRITE(
+        &call->spec, remove,
+        WITH_MESSAGE(ranges, offset_range, WITH(first, call->offset), WITH(last, call->offset)));
+    remove_begin(call, message_removed);
+}
