@@ -1,5 +1,5 @@
 /* JetStream with libnats against the address in the first argument: asynchronous publishes, and
- * pull, push and ordered subscriptions. */
+ * pull, push and ordered subscriptions, and a key-value store. */
 #include <nats/nats.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,6 +26,33 @@ static void expect(natsMsg *message, uint64_t sequence)
     jsMsgMetaData_Destroy(about);
 }
 
+#define CHECK(condition) MUST((condition) ? NATS_OK : NATS_ERR)
+
+static void use_bucket(jsCtx *js)
+{
+    kvStore *kv = NULL;
+    kvEntry *entry = NULL;
+    kvStatus *status = NULL;
+    kvKeysList keys;
+    kvEntryList history;
+    uint64_t revision = 0;
+    MUST(js_CreateKeyValue(&kv, js, &(kvConfig){.Bucket = "c", .History = 2}));
+    MUST(kvStore_CreateString(&revision, kv, "a", "1"));
+    CHECK(kvStore_CreateString(NULL, kv, "a", "2") != NATS_OK);
+    MUST(kvStore_UpdateString(NULL, kv, "a", "2", revision));
+    MUST(kvStore_PutString(NULL, kv, "b", "3"));
+    MUST(kvStore_Get(&entry, kv, "a"));
+    CHECK(kvEntry_Revision(entry) == 2 && kvEntry_Created(entry) > 0);
+    MUST(kvStore_Delete(kv, "a"));
+    CHECK(kvStore_Get(&entry, kv, "a") == NATS_NOT_FOUND);
+    CHECK(kvStore_GetRevision(&entry, kv, "a", 1) == NATS_NOT_FOUND);
+    MUST(kvStore_History(&history, kv, "a", NULL));
+    MUST(kvStore_Keys(&keys, kv, NULL));
+    MUST(kvStore_PurgeDeletes(kv, &(kvPurgeOptions){.DeleteMarkersOlderThan = -1}));
+    MUST(kvStore_Status(&status, kv));
+    CHECK(history.Count == 2 && keys.Count == 1 && kvStatus_Values(status) == 1);
+}
+
 int main(int argc, char **argv)
 {
     const char *subjects[] = {"libnats.>"};
@@ -38,6 +65,7 @@ int main(int argc, char **argv)
     options.Wait = PATIENCE_MS;
     MUST(natsConnection_ConnectTo(&client, argv[argc - 1]));
     MUST(natsConnection_JetStream(&js, client, &options));
+    use_bucket(js);
     MUST(js_AddStream(NULL, js, &config, NULL, NULL));
     for (int i = 0; i < COUNT; i++) {
         MUST(js_PublishAsync(js, "libnats.a", "x", 1, NULL));

@@ -44,6 +44,23 @@ func expect(sub *nats.Subscription, sequence uint64) *nats.Msg {
 	return message
 }
 
+func useBuckets(js nats.JetStreamContext) {
+	kv := must(js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "go", History: 2}))
+	must(kv.Update("a", []byte("2"), must(kv.Create("a", []byte("1")))))
+	must(kv.PutString("b", "3"))
+	must(0, kv.Delete("a"))
+	seen := fmt.Sprint(must(kv.Keys()), len(must(kv.History("a"))), must(kv.Get("b")).Revision())
+	must(0, kv.PurgeDeletes(nats.DeleteMarkersOlderThan(-1)))
+	store := must(js.CreateObjectStore(&nats.ObjectStoreConfig{Bucket: "go"}))
+	must(store.PutString("a", "old"))
+	must(store.AddLink("link", must(store.PutBytes("a", make([]byte, 300000)))))
+	must(0, store.Seal())
+	seen += fmt.Sprint(" ", must(kv.Status()).Values(), len(must(store.List())))
+	if seen != "[b] 2 3 1 2" || len(must(store.GetBytes("link"))) != 300000 {
+		log.Panic(seen)
+	}
+}
+
 func main() {
 	conns := make(dialer, 16)
 	back := make(chan bool, 16)
@@ -51,6 +68,7 @@ func main() {
 		nats.ReconnectWait(10*time.Millisecond),
 		nats.ReconnectHandler(func(*nats.Conn) { back <- true })))
 	js := must(nc.JetStream(nats.MaxWait(patience)))
+	useBuckets(js)
 	must(js.AddStream(&nats.StreamConfig{Name: "GO", Subjects: []string{"go.*"}}))
 	for i := 0; i < 3; i++ {
 		must(js.PublishAsync("go.job", []byte(fmt.Sprint(i))))

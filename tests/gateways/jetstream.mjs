@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
-import { Kvm } from "@nats-io/kv";
 import { connect, headers } from "@nats-io/transport-node";
 
 /** @typedef {import("@nats-io/jetstream").JsMsg} Message */
@@ -136,7 +135,7 @@ const tests = {
     await assert.rejects(expecting({ lastSequence: 1 }), { code: 10071, message: /: 2$/ });
     await assert.rejects(expecting({ lastMsgID: "m" }), { code: 10070 });
     await assert.rejects(expecting({ streamName: "else" }), { code: 10060 });
-    await assert.rejects(expecting({ lastSubjectSequence: 1 }), /not supported by Railgun/);
+    await assert.rejects(expecting({ lastSubjectSequence: 9 }), { code: 10071 });
     assert.equal((await expecting({ lastMsgID: long.msgID, streamName: "pub" })).seq, 3);
     nc.publish("pub.c", "four");
     assert.equal((await expecting({ lastSequence: 4 })).seq, 5);
@@ -158,15 +157,12 @@ const tests = {
       { sources: [{ name: "no" }] },
       { republish: { src: "x", dest: "y" } },
       { subject_transform: { src: "x", dest: "y" } },
-      { discard: /** @type {const} */ ("new"), max_msgs: 1 },
+      { discard_new_per_subject: true, max_msgs_per_subject: 2 },
     ]) {
       await assert.rejects(jsm.streams.add({ name: "refused", ...more }), refused);
     }
     await assert.rejects(jsm.streams.add({ name: "a:b" }), /invalid stream name/);
-    await assert.rejects(jsm.streams.deleteMessage("no", 1), refused);
-    await assert.rejects(jsm.streams.purge("no", { filter: "no.a" }), refused);
     await assert.rejects(durable("no", "c", { replay_policy: "original" }), refused);
-    await assert.rejects(new Kvm(nc).create("bucket"), /by Railgun, nor are key-value/);
     const copies = jsm.streams.add({ name: "copies", num_replicas: 3 });
     await assert.rejects(copies, /the specification is invalid: replicas/);
     for (const subject of ["NOTHING", "STREAM.CREATE.x", "CONSUMER.CREATE.no"]) {

@@ -1,6 +1,6 @@
 """The same random operations on Debian's nats-server and on Railgun: clients must see the same.
 
-A seed decides one stream and all that happens to it. JETSTREAM_SEEDS=N and JETSTREAM_SEED=FIRST
+A seed decides two streams and what happens to them. JETSTREAM_SEEDS=N and JETSTREAM_SEED=FIRST
 choose other seeds than the first few (`make jetstream-compare`).
 
 Nothing depends on timing. What a server does in the background is waited for.
@@ -9,6 +9,7 @@ answer `no_wait` before it has noticed a publish. Operations that nats-server 2.
 left out, with a comment.
 """
 
+import itertools
 import json
 import os
 import random
@@ -40,7 +41,7 @@ class Differs(Enum):
     """The differences that stay, with their words in the manual."""
 
     ORDER = "Redeliveries may follow"
-    STAYED = "even those already acknowledged"
+    STAYED = "shortly after its acknowledgement"
     LEFT_OUT = "records that the old filter excluded"
     TWO_HOLDERS = "both consumers must acknowledge"
     NEW_FILTER = "Widening the filter does not bring them back"
@@ -54,6 +55,7 @@ class Differs(Enum):
     FLOOR = "`ack_floor` and `delivered`"
     FAR_PURGE = "Purging beyond the last sequence"
     ADVISORIES = "when a stream limit removes a message"
+    TOMBSTONE = "also matches a deleted key"
 
 
 def is_wild(subject: str) -> bool:
@@ -511,9 +513,98 @@ class Run:
         if self.retention != "limits" and self.consumers and not self.has_reader:
             info = f"STREAM.INFO.{self.stream}"
             wait_for(lambda: self.ours.api(info)["state"]["messages"] == 0)
+        self.finish()
+
+    def finish(self) -> None:
         assert self.api(f"STREAM.DELETE.{self.stream}")
         for peer in *self.peers, *self.watchers:
             peer.close()
+
+
+class KeyRun(Run):
+    """One seed for what buckets need: limits and conditions for each subject, and removals."""
+
+    def subject(self) -> str:
+        return f"{self.stream}.{self.dice.choice([*FILTERS]) or '>'}"
+
+    def put(self) -> None:
+        subject = f"{self.stream}.{self.dice.choice(WORDS)}"
+        found = self.ours.api(f"STREAM.MSG.GET.{self.stream}", {"last_by_subj": subject})
+        last = found.get("message", {"seq": 0})
+        wrong = 0 if last.get("data") else last["seq"] + 1  # Differs.TOMBSTONE
+        expect, rollup = "Nats-Expected-Last-Subject-Sequence: {}\r\n", "Nats-Rollup: sub\r\n"
+        choices = ["", "", "", expect.format(last["seq"]), expect.format(wrong)]
+        if self.max_msgs < 0:  # a full nats-server also refuses what makes room
+            choices += [rollup, "KV-Operation: DEL\r\n", f"KV-Operation: PURGE\r\n{rollup}"]
+        headers = self.dice.choice(choices)
+        payload = "" if "KV-" in headers else f"value {len(self.history)}"
+
+        def look(peer: Peer) -> Any:
+            answer = json.loads(peer.request(subject, payload, headers).payload)
+            return answer.get("error") or answer["seq"]
+
+        self.history.append(f"put {subject} {headers!r}")
+        if isinstance(seq := self.same(look), int):
+            self.words[seq] = subject
+
+    def any_seq(self) -> int:
+        return self.dice.randint(max(len(self.words) - 8, 1), len(self.words) + 1)
+
+    def get(self) -> None:
+        seq, subject = self.any_seq(), self.subject()
+        bodies = {"seq": seq}, {"last_by_subj": subject}, {"seq": seq, "next_by_subj": subject}
+        body = json.dumps(self.dice.choice(bodies))
+
+        def look(peer: Peer) -> list[str]:
+            answer = peer.request(f"$JS.API.DIRECT.GET.{self.stream}", body)
+            return [answer.payload, *sorted(x for x in answer.headers.split("\n") if "Time" not in x)]
+
+        self.history.append(f"get {body}")
+        self.same(look)
+
+    def remove(self) -> None:
+        if self.dice.randrange(2):
+            body = {"seq": self.any_seq(), "no_erase": True}
+            self.history.append(f"delete {body}")  # the codes differ between versions
+            self.same(lambda peer: "error" in peer.api(f"STREAM.MSG.DELETE.{self.stream}", body))
+        else:
+            more = self.dice.choice([{}, {"keep": 1}, {"seq": max(self.any_seq(), 2)}])
+            self.api(f"STREAM.PURGE.{self.stream}", {"filter": self.subject(), **more}, "purged")
+
+    def check_state(self) -> None:
+        body = {"subjects_filter": self.subject()}
+
+        def look(peer: Peer) -> list[object]:
+            info = peer.api(f"STREAM.INFO.{self.stream}", body)
+            names = ["messages", "first_seq", "last_seq", "num_deleted", "subjects"]
+            names += ["num_subjects"] * info["config"]["allow_rollup_hdrs"]
+            return [info["state"].get(name) for name in names]
+
+        self.history.append(f"info {body}")
+        self.same(look)
+
+    def check_list(self) -> None:
+        subject, policy = self.subject(), self.dice.choice(["all", "last_per_subject"])
+
+        def look(peer: Peer) -> list[object]:
+            inbox, count = peer.watch(self.stream, subject, policy)
+            return [count, *((it, it.pending) for it in (peer.listing(inbox) if count else []))]
+
+        self.history.append(f"list {policy} {subject}")
+        self.same(look)
+
+    def play(self) -> None:
+        self.stream += "keys"
+        self.max_msgs = self.dice.choice([-1, -1, 3])
+        is_table = self.dice.randrange(4) != 0
+        config = {"name": self.stream, "subjects": [f"{self.stream}.>"], "max_msgs": self.max_msgs}
+        config |= {"discard": "new", "allow_direct": True, "allow_rollup_hdrs": is_table}
+        config["max_msgs_per_subject"] = self.dice.choice([-1, 1, 3]) if is_table else -1
+        assert self.api(f"STREAM.CREATE.{self.stream}", config)
+        steps = [self.put] * 8 + [self.get] * 3 + [self.remove] * 2 + [self.check_state]
+        for _ in range(STEPS):
+            self.dice.choice(steps + [self.check_list] * is_table)()
+        self.finish()
 
 
 def main() -> None:
@@ -526,8 +617,8 @@ def main() -> None:
     assert not [each for each in Differs if each.value not in manual]
     env = {"RAILGUN_LOGD_RETENTION_INTERVAL": "10ms"}
     with Node("--nats-port", "0", env=env) as node, nats_server() as theirs:
-        for seed in seeds:
-            run = Run(seed, node, theirs)
+        for kind, seed in itertools.product((KeyRun, Run), seeds):
+            run = kind(seed, node, theirs)
             try:
                 run.play()
             except Exception:

@@ -4,6 +4,7 @@ Its messages can be compared between servers.
 """
 
 import json
+import os
 import socket
 import subprocess
 import tempfile
@@ -17,7 +18,7 @@ from uuid import uuid4
 from gateway_node import PATIENCE, wait_for
 
 SECOND = 10**9
-NATS_SERVER = "/usr/sbin/nats-server"
+NATS_SERVER = os.environ.get("NATS_SERVER", "/usr/sbin/nats-server")
 
 
 @contextmanager
@@ -50,6 +51,10 @@ class Message:
     def delivery(self) -> int:
         """Return the consumer sequence."""
         return int(self.reply.split(".")[6])
+
+    @property
+    def pending(self) -> int:
+        return int(self.reply.split(".")[8])
 
     @property
     def status(self) -> str:
@@ -133,6 +138,24 @@ class Peer:
         if "no_wait" in options and messages[0].status == "408":  # the machine is too busy
             return self.pull(consumer, batch, **options)
         return [message for message in messages if not message.status]
+
+    def watch(self, stream: str, subject: str, policy: str) -> tuple[str, int]:
+        """Create an ordered push consumer. Return its inbox and its pending count."""
+        inbox = f"_INBOX.{uuid4().hex}"
+        config: dict[str, object] = {"deliver_subject": inbox, "filter_subject": subject}
+        config |= {"deliver_policy": policy, "ack_policy": "none", "flow_control": True}
+        config |= {"idle_heartbeat": 3600 * SECOND, "inactive_threshold": 3600 * SECOND}
+        info = self.api(f"CONSUMER.CREATE.{stream}", {"stream_name": stream, "config": config})
+        return inbox, info["num_pending"]
+
+    def listing(self, inbox: str) -> list[Message]:
+        """Return the messages of such a consumer, up to the pending count 0."""
+        self.send(f"SUB {inbox} {inbox[-16:]}")
+        messages = [self.receive(inbox[-16:])]
+        while messages[-1].pending != 0:
+            messages.append(self.receive(inbox[-16:]))
+        self.send(f"UNSUB {inbox[-16:]}")
+        return messages
 
     def answer(self, message: Message, word: str) -> str:
         """Acknowledge a message in any way. Return the status of the confirmation."""

@@ -1,0 +1,69 @@
+"""buckets_test: key-value and object stores. jetstream_test has those of nats.go and libnats."""
+
+import json
+
+from gateway_node import Node, main, wait_for
+from jetstream_peer import Peer
+from operate_test import level, with_old_data
+
+
+def test_values_and_objects_are_stored_listed_watched_and_deleted(node: Node) -> None:
+    node.javascript("buckets.mjs", "values", "objects")
+
+
+def test_a_refused_put_neither_fails_nor_reorders_its_neighbours(node: Node) -> None:
+    node.javascript("buckets.mjs", "pipelined")
+
+
+def test_a_key_expires_with_a_marker_and_a_deleted_key_keeps_its_history(node: Node) -> None:
+    node.javascript("buckets.mjs", "expiry")
+
+
+def test_rules_and_namespaces_apply_and_native_clients_share_buckets(node: Node) -> None:
+    node.javascript("buckets.mjs", "native", "rights")
+
+
+def test_a_list_counts_down_exactly_and_has_a_key_that_changes_meanwhile(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    peer.api("STREAM.CREATE.list", {"subjects": ["list.>"], "max_msgs_per_subject": 1})
+    for key in "in.a", "out.a", "in.b", "out.b":
+        peer.request(f"list.{key}", "")
+    inbox, _ = peer.watch("list", "list.in.*", "last_per_subject")
+    assert [(each.seq, each.pending) for each in peer.listing(inbox)] == [(1, 1), (3, 0)]
+    inbox, _ = peer.watch("list", "list.in.*", "last_per_subject")
+    peer.request("list.in.b", "")
+    assert [each.seq for each in peer.listing(inbox)] == [1, 5]
+
+
+def test_denials_last_and_a_subject_may_take_only_one_message(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    config = {"max_msgs_per_subject": 1, "discard": "new", "discard_new_per_subject": True}
+    peer.api("STREAM.CREATE.once", config | {"deny_delete": True, "deny_purge": True})
+    assert json.loads(peer.request("once", "").payload)["seq"] == 1
+    answers = [
+        json.loads(peer.request("once", "").payload),
+        json.loads(peer.request("once", "", "Nats-Rollup: sub\r\n").payload),
+        peer.api("STREAM.MSG.DELETE.once", {"seq": 1}),
+        peer.api("STREAM.PURGE.once", {"filter": "once"}),
+        peer.api("STREAM.UPDATE.once", config),
+    ]
+    assert [each["error"]["err_code"] for each in answers] == [10077, 10111, 10057, 10110, 10052]
+
+
+def test_a_bucket_raises_a_lone_level_and_an_old_queue_changes_with_its_update(_: Node) -> None:
+    with with_old_data("--nats-port", "0") as node:
+        peer = Peer(node.address("nats"))
+        queue = {"retention": "workqueue", "discard": "new"}
+        assert "error" not in peer.api("STREAM.CREATE.queue", queue) and level(node) == 3
+        peer.api("CONSUMER.CREATE.queue.c", {"config": {"ack_policy": "explicit"}})
+        for job in "ab":
+            peer.request("queue", job)
+        peer.answer(peer.pull("queue.c", 2)[1], "+ACK")
+        assert "error" not in peer.api("STREAM.CREATE.bucket", {"max_msgs_per_subject": 1})
+        assert level(node) == 4 and peer.api("STREAM.CREATE.queue", queue)["state"]["messages"] == 2
+        assert "error" not in peer.api("STREAM.UPDATE.queue", queue)
+        wait_for(lambda: peer.api("STREAM.INFO.queue")["state"]["messages"] == 1)
+
+
+if __name__ == "__main__":
+    main(globals(), "--nats-port", "0")
