@@ -117,7 +117,13 @@ static void put_stream(const struct stream *stream, struct span ask, struct buf 
 static uint64_t count_missing(const struct stream *stream)
 {
     const struct ranges *missing = stream->ship.missing;
-    return missing != NULL && !stream_is_gone(stream) ? ranges_total(missing) : 0;
+    struct range range = {0};
+    uint64_t count = 0;
+    while (missing != NULL && !stream_is_gone(stream) &&
+           ranges_find_from(missing, range.last + 1, &range)) {
+        count += removal_kept(stream, range.first, range.last + 1);
+    }
+    return count;
 }
 
 static void put_missing(const struct logd *logd, struct buf *out)

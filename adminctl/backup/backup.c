@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/chunk/writer.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -22,7 +23,7 @@
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
 
-enum { RUN_BYTES = 128 << 10, RESTARTS_MAX = 3 };
+enum { RUN_BYTES = 128 << 10, RESTARTS_MAX = 3, LOOK_MS = 20 };
 
 struct writing {
     struct ctl *ctl;
@@ -36,6 +37,7 @@ struct writing {
     uint32_t run_count;
     uint64_t run_ts_us;
     struct progress progress;
+    uint64_t records;  /* that the stream had at the beginning */
     bool is_file;      /* it can be written again */
     uint64_t next;     /* the offset after the last record that was taken; 0: none was */
     unsigned restarts; /* because records were removed before they were read */
@@ -120,6 +122,7 @@ static int describe(struct writing *self)
     (void) uuid_from_bytes(bytes_of(stream->stream_id),
                            &backup->stream_id); /* the server sends it */
     backup->version = stream->version;
+    self->records = stream->records;
     backup->first_offset = stream->first_offset;
     backup->next_offset = stream->next_offset;
     backup->spec = stream->spec;
@@ -149,7 +152,7 @@ static int write_chunk(struct writing *self)
     return error == 0 ? 0 : fail_writing(error);
 }
 
-/* Add the collected records to the chunk. */
+/* Add the collected records, or a blank, to the chunk. */
 static int end_run(struct writing *self)
 {
     if (self->run_count == 0) {
@@ -161,7 +164,7 @@ static int end_run(struct writing *self)
     }
     int error = chunk_writer_add(self->chunk, self->run_first, self->run_count, self->run_ts_us,
                                  buf_span(&self->run));
-    progress_step(&self->progress, self->run_count);
+    progress_step(&self->progress, self->run.size != 0 ? self->run_count : 0);
     buf_reset(&self->run);
     self->run_count = 0;
     if (error != 0) {
@@ -170,12 +173,23 @@ static int end_run(struct writing *self)
     return chunk_writer_is_full(self->chunk) ? write_chunk(self) : 0;
 }
 
+/* The records before `end` that were not taken are removed. */
+static int take_blanks(struct writing *self, uint64_t end)
+{
+    int result = self->next < end ? end_run(self) : 0;
+    while (result == 0 && self->next < end) {
+        self->run_first = self->next;
+        self->run_count = (uint32_t) min_u64(end - self->next, CHUNK_BLANK_MAX);
+        self->backup.removed += self->run_count;
+        self->next += self->run_count;
+        result = end_run(self);
+    }
+    return result;
+}
+
 static int take_record(struct writing *self, const struct rg_record *record)
 {
     int result = 0;
-    if (self->next == 0) {
-        self->backup.first_offset = record->offset;
-    }
     self->next = record->offset + 1;
     if (record->ts_us != self->run_ts_us || self->run.size >= RUN_BYTES) {
         result = end_run(self);
@@ -190,7 +204,7 @@ static int take_record(struct writing *self, const struct rg_record *record)
     return result;
 }
 
-/* Retention has overtaken the backup, and a stream cannot have a gap. So back up the stream as it
+/* Retention has overtaken the backup, and removed all that it has. So back up the stream as it
  * is now. What was written to a pipe stays there, but does not count. */
 static int restart(struct writing *self)
 {
@@ -214,8 +228,7 @@ static int restart(struct writing *self)
         result = is_empty ? 0 : fail_writing(ERR_IO);
     }
     (void) progress_stop(&self->progress); /* the time is not shown */
-    progress_start(&self->progress, "backed up",
-                   self->backup.next_offset - self->backup.first_offset, 0);
+    progress_start(&self->progress, "backed up", self->records, 0);
     return result;
 }
 
@@ -226,11 +239,51 @@ static bool is_emptied(const struct writing *self)
            info.first_offset == info.next_offset;
 }
 
+/* Get the next record. If only removed records follow before `end`, it is empty, and has the offset
+ * `end`. Returns 0 or an rg_err. */
+static int read_next(const struct ctl *ctl, struct rg_reader *reader, uint64_t end,
+                     struct rg_record *ret_record, bool *ret_is_record)
+{
+    int error = RG_ERR_AGAIN;
+    for (uint64_t waited_ms = 0; error == RG_ERR_AGAIN && waited_ms <= ctl->timeout_ms;
+         waited_ms += LOOK_MS) {
+        if (rg_reader_offset(reader) >= end) {
+            *ret_record = (struct rg_record){.offset = end};
+            return 0;
+        }
+        error = rg_reader_next(reader, LOOK_MS, ret_record);
+        if (error != 0 && error != RG_ERR_AGAIN && error != RG_ERR_CORRUPT) {
+            /* with more time, the reader waits for a server that starts again */
+            error = rg_reader_next(reader, (uint32_t) ctl->timeout_ms, ret_record);
+        }
+    }
+    *ret_is_record = true;
+    return error;
+}
+
+/* The reader begins at `offset`. The records before it are removed, or retention has moved the
+ * stream's beginning meanwhile. Returns 0 or an rg_err. */
+static int find_beginning(struct writing *self, uint64_t offset)
+{
+    struct rg_stream_info info = {.first_offset = offset};
+    int error = offset > self->backup.first_offset
+                    ? rg_stream_describe(self->ctl->client, self->backup.name, &info)
+                    : 0;
+    uint64_t first = min_u64(info.first_offset, offset);
+    if (error != 0 || first >= self->backup.next_offset) {
+        return error != 0 ? error : RG_ERR_OUT_OF_RANGE;
+    }
+    self->next = self->backup.first_offset = first;
+    return 0;
+}
+
 /* Take the records up to the end of the backup. Sets *ret_is_overtaken if the next one is gone. */
 static int take_records(struct writing *self, bool *ret_is_overtaken)
 {
     struct ctl *ctl = self->ctl;
-    const struct backup *backup = &self->backup;
+    struct backup *backup = &self->backup;
+    /* A key that changes meanwhile loses its old record, so the backup needs the new one. */
+    bool follows = backup->spec->table || backup->spec->per_key != 0;
     struct rg_reader *reader = NULL;
     struct rg_record record;
     int result = 0;
@@ -242,12 +295,14 @@ static int take_records(struct writing *self, bool *ret_is_overtaken)
             result = ctl_refuse(ERR_IO, "stopped: the backup is not complete");
             break;
         }
-        error = rg_reader_next(reader, (uint32_t) ctl->timeout_ms, &record);
-        if (error == 0 && (self->next != 0 ? record.offset != self->next
-                                           : record.offset >= backup->next_offset)) {
-            error = RG_ERR_OUT_OF_RANGE;
+        bool is_record = false;
+        error = read_next(ctl, reader, backup->next_offset, &record, &is_record);
+        backup->next_offset = max_u64(backup->next_offset, follows ? rg_reader_end(reader) : 0);
+        error = error == 0 && self->next == 0 ? find_beginning(self, record.offset) : error;
+        result = error == 0 ? take_blanks(self, min_u64(record.offset, backup->next_offset)) : 0;
+        if (error == 0 && result == 0 && is_record && record.offset < backup->next_offset) {
+            result = take_record(self, &record);
         }
-        result = error == 0 ? take_record(self, &record) : 0;
     }
     *ret_is_overtaken =
         error == RG_ERR_OUT_OF_RANGE || (error == RG_ERR_TIMEOUT && is_emptied(self));
@@ -347,8 +402,7 @@ static int write_file(struct writing *self, const char *path)
     self->archive.fd = is_output ? STDOUT_FILENO : file.fd;
     self->is_file = !is_output;
     message_catch_stop();
-    progress_start(&self->progress, "backed up",
-                   self->backup.next_offset - self->backup.first_offset, 0);
+    progress_start(&self->progress, "backed up", self->records, 0);
     int result = write_archive(self);
     (void) progress_stop(&self->progress); /* the time is not shown */
     if (is_output) {
@@ -380,7 +434,8 @@ const struct command backup_commands[] = {
      .help =
          "Write a stream to a new file, or with - to standard output: records with offsets, times "
          "and IDs, the configuration, and the groups with their positions. `stream restore` makes "
-         "a stream of it.\nThe backup ends where the stream ended when it began. If retention "
+         "a stream of it.\nThe backup ends where the stream ended when it began; that of a table "
+         "or compacted stream, when it has caught up. It has no removed records. If retention "
          "removes records before they are read, it begins again, and says which offsets it has.",
      .run = stream_backup},
     {0},

@@ -66,7 +66,12 @@ void backup_write(const struct backup *self, struct buf *json)
     output_text(out, "stream_id", span_of(id));
     output_number(out, "version", self->version);
     output_number(out, "first_offset", self->first_offset);
-    output_number(out, "next_offset", self->next_offset);
+    if (self->removed != 0) { /* without next_offset, so that version 0.2.0 refuses the backup */
+        output_number(out, "end_offset", self->next_offset);
+        output_number(out, "removed", self->removed);
+    } else {
+        output_number(out, "next_offset", self->next_offset);
+    }
     put_spec(out, &self->spec->base);
     output_list(out, "groups");
     for (size_t i = 0; i < self->group_count; i++) {
@@ -220,7 +225,9 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
             self.version = take_number(parser);
         } else if (is(field, "first_offset")) {
             self.first_offset = take_number(parser);
-        } else if (is(field, "next_offset")) {
+        } else if (is(field, "removed")) {
+            self.removed = take_number(parser);
+        } else if (is(field, "next_offset") || is(field, "end_offset")) {
             self.next_offset = take_number(parser);
         } else if (is(field, "spec") && self.spec == NULL) {
             self.spec =

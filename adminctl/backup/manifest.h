@@ -41,6 +41,7 @@ struct backup {
     uint64_t version;
     uint64_t first_offset; /* chunks below it do not count */
     uint64_t next_offset;  /* the backup has the records below it */
+    uint64_t removed;      /* how many of these offsets are blanks */
     Railgun__StreamSpec *spec;
     struct backup_group *groups;
     size_t group_count;

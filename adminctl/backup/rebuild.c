@@ -192,7 +192,8 @@ int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group
 /* --- its records --- */
 
 /* Returns 0 or an rg_err. */
-static int ask_restore(struct ctl *ctl, const struct buf *request, uint64_t *ret_next)
+static int ask_restore(struct ctl *ctl, const struct buf *request,
+                       struct restore_ok_view *ret_answer)
 {
     uint32_t field = 0;
     void *answer = NULL;
@@ -200,14 +201,14 @@ static int ask_restore(struct ctl *ctl, const struct buf *request, uint64_t *ret
     int error = rg_raw_request(ctl->client, FRAME__RESTORE, request->data, request->size, &field,
                                &answer, &size);
     if (error == 0) {
-        *ret_next = restore_ok_view(span_make(answer, size)).next_offset;
+        *ret_answer = restore_ok_view(span_make(answer, size));
     }
     rg_free(answer);
     return error;
 }
 
-int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, struct span fields,
-                 uint64_t *next)
+static int send_fields(struct ctl *ctl, const char *stream, const struct uuid *id,
+                       struct span fields, uint64_t base, struct restore_ok_view *ret_answer)
 {
     LOCAL_BUF(request);
     uint64_t until_ms = ctl_now_ms() + RETRY_MS;
@@ -215,13 +216,13 @@ int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, str
         return ctl_refuse(ERR_IO, "stopped. To continue, repeat the command");
     }
     VIEW_WRITE(&request, restore, WITH(stream, span_of(stream)), WITH(stream_id, uuid_span(id)),
-               WITH(base_offset, *next));
+               WITH(base_offset, base));
     buf_append(&request, fields);
-    int error = ask_restore(ctl, &request, next);
+    int error = ask_restore(ctl, &request, ret_answer);
     while (error < 0 && (error == RG_ERR_TIMEOUT || rg_error_is_retryable(error)) &&
            !message_is_stopped() && ctl_now_ms() < until_ms) {
         (void) poll(NULL, 0, PAUSE_MS);
-        error = ask_restore(ctl, &request, next);
+        error = ask_restore(ctl, &request, ret_answer);
     }
     return error == 0 ? 0
                       : CTL_FAIL_CALL(ctl, error,
@@ -229,13 +230,35 @@ int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, str
                                       stream);
 }
 
+int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, struct span fields,
+                 uint64_t *next)
+{
+    struct restore_ok_view answer = {.next_offset = *next, .takes_skips = true};
+    struct restore_view request = restore_view(fields);
+    /* An older server would ignore these fields, so first ask it to skip nothing. */
+    LOCAL_BUF(probe);
+    pb_append_varint(&probe, RESTORE__SKIPS, 0);
+    int result = request.skips.count != 0 || request.has_removed
+                     ? send_fields(ctl, stream, id, buf_span(&probe), *next, &answer)
+                     : 0;
+    if (result == 0 && !answer.takes_skips) {
+        return ctl_refuse(ERR_UNSUPPORTED,
+                          "stream '%s' has removed records, which need level 4: upgrade the "
+                          "cluster, and repeat the command",
+                          stream);
+    }
+    result = result == 0 ? send_fields(ctl, stream, id, fields, *next, &answer) : result;
+    *next = answer.next_offset;
+    return result;
+}
+
 /* Anything but UNKNOWN_FRAME is an answer to the request. */
 int rebuild_check(struct ctl *ctl, const char *stream)
 {
     LOCAL_BUF(request);
-    uint64_t next = 0;
+    struct restore_ok_view answer;
     pb_append_bytes(&request, RESTORE__STREAM, span_of(stream));
-    int error = ask_restore(ctl, &request, &next);
+    int error = ask_restore(ctl, &request, &answer);
     if (error == ERR_UNKNOWN_FRAME) {
         return ctl_refuse(error, "this server cannot restore streams: upgrade it");
     }

@@ -8,24 +8,19 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/chunk/chunk.h"
-#include "common/wire/batch.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/backup/archive.h"
 #include "adminctl/backup/manifest.h"
 #include "adminctl/backup/rebuild.h"
+#include "adminctl/backup/refill.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/progress.h"
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
-
-/* When a piece has this much, it is sent. The server's limits are 4 MiB and 65,536 records. */
-enum { PIECE_BYTES = 1 << 20, PIECE_RECORDS = 32768, PIECE_TIMES = 8192 };
 
 struct restoring {
     struct ctl *ctl;
@@ -37,67 +32,9 @@ struct restoring {
     uint64_t next;         /* the server has everything below this offset */
     struct buf file;       /* a chunk file */
     struct buf content;    /* a block of it */
-    /* the next piece to send */
-    struct buf times; /* encoded TimeMarks */
-    struct buf batch;
-    uint32_t count;
-    uint32_t time_count;
-    uint64_t ts_us; /* of its last record */
     struct progress progress;
     uint64_t max_age_ms; /* --max-age; UINT64_MAX: not given */
 };
-
-/* --- sending --- */
-
-/* Send the piece, and set `next` to what the server has then. */
-static int send_piece(struct restoring *self)
-{
-    LOCAL_BUF(request);
-    uint64_t before = self->next;
-    buf_append(&request, buf_span(&self->times));
-    pb_append_bytes(&request, RESTORE__BATCH, buf_span(&self->batch));
-    int result =
-        rebuild_send(self->ctl, self->stream, &self->stream_id, buf_span(&request), &self->next);
-    progress_step(&self->progress, self->next > before ? self->next - before : 0);
-    buf_reset(&self->times);
-    buf_reset(&self->batch);
-    self->count = 0;
-    self->time_count = 0;
-    return result;
-}
-
-/* Add the records that follow to the piece, and send it when it is large enough. If the server then
- * continues elsewhere, the records in between are left out here, and send_chunk is called again. */
-static int add_records(struct restoring *self, const struct chunk_batch *batch)
-{
-    uint64_t sent = self->next + self->count; /* everything below is sent or in the piece */
-    int result = 0;
-    while (result == 0 && sent >= batch->base && sent < batch->base + batch->count) {
-        struct span records;
-        uint32_t count = 0;
-        if (batch_slice(batch->batch, (uint32_t) (sent - batch->base), PIECE_RECORDS, PIECE_BYTES,
-                        &records, &count) != 0) {
-            return ctl_refuse(ERR_BAD_FORMAT, "'%s' has damaged records at offset %" PRIu64,
-                              self->path, sent);
-        }
-        if (self->count == 0 || self->ts_us != batch->ts_us) {
-            VIEW_WRITE(&self->times, restore,
-                       WITH_MESSAGE(times, time_mark, WITH(after, self->count),
-                                    WITH(ts_us, batch->ts_us)));
-            self->time_count++;
-        }
-        self->ts_us = batch->ts_us;
-        buf_append(&self->batch, records);
-        self->count += count;
-        sent += count;
-        if (self->batch.size >= PIECE_BYTES || self->count >= PIECE_RECORDS ||
-            self->time_count >= PIECE_TIMES) {
-            result = send_piece(self);
-            sent = self->next;
-        }
-    }
-    return result;
-}
 
 /* --- reading --- */
 
@@ -110,6 +47,12 @@ static int open_chunk(struct restoring *self, const struct archive_file *file, s
                                    self->path, err_text(error));
 }
 
+static int refuse_block(const struct restoring *self, const struct chunk_block *block)
+{
+    return ctl_refuse(ERR_BAD_FORMAT, "'%s' has damaged records at offset %" PRIu64, self->path,
+                      block->first);
+}
+
 static int read_block(struct restoring *self, const struct chunk *chunk,
                       const struct chunk_block *block, struct chunk_records *ret_records)
 {
@@ -118,9 +61,7 @@ static int read_block(struct restoring *self, const struct chunk *chunk,
         error = chunk_read(chunk, block, span_make(self->file.data + block->position, block->bytes),
                            &self->content, ret_records);
     }
-    return error == 0 ? 0
-                      : ctl_refuse(ERR_BAD_FORMAT, "'%s' has damaged records at offset %" PRIu64,
-                                   self->path, block->first);
+    return error == 0 ? 0 : refuse_block(self, block);
 }
 
 /* The first offset of a chunk file, from its name; 0: it is no chunk. */
@@ -164,24 +105,35 @@ static int send_chunk(struct restoring *self)
 {
     struct chunk chunk = {0};
     struct chunk_block block = {0};
+    struct refill refill = {
+        .ctl = self->ctl, .name = self->stream, .id = &self->stream_id, .next = self->next};
     int result = find_block(self, self->next, &chunk, &block);
     for (bool more = true; result == 0 && more; more = chunk_block_next(&chunk, &block)) {
         struct chunk_records records;
         struct chunk_batch batch;
+        int found = 0;
         result = read_block(self, &chunk, &block, &records);
-        while (result == 0 && chunk_batch_next(&records, &batch) == 1) {
-            result = add_records(self, &batch);
+        refill.added = 0;
+        while (result == 0 && (found = chunk_batch_next(&records, &batch)) == 1) {
+            result = refill_add(&refill, &batch) ? 0 : refill.result;
         }
+        progress_step(&self->progress, refill.added);
+        result = found < 0 ? refuse_block(self, &block) : result;
     }
     chunk_close(&chunk);
-    return result == 0 && self->count > 0 ? send_piece(self) : result;
+    refill.result = result;
+    result = refill_end(&refill);
+    self->next = refill.next;
+    return result;
 }
 
 static int send_records(struct restoring *self)
 {
     int result = 0;
     if (self->next == self->backup.next_offset) {
-        return send_piece(self); /* empty: it only says where the stream continues */
+        /* only say where the stream continues */
+        return rebuild_send(self->ctl, self->stream, &self->stream_id, (struct span){0},
+                            &self->next);
     }
     while (result == 0 && self->next < self->backup.next_offset) {
         result = send_chunk(self);
@@ -191,20 +143,27 @@ static int send_records(struct restoring *self)
 
 /* --- the stream --- */
 
-/* Find the time of a record in the backup. */
-static int find_time(struct restoring *self, uint64_t offset, uint64_t *ret_ts_us)
+/* Find the time of a record in the backup. If it is removed, take the next kept record, or with
+ * `goes_back` the one before it. The time is 0 if there is none. */
+static int find_time(struct restoring *self, uint64_t offset, bool goes_back, uint64_t *ret_ts_us)
 {
-    struct chunk chunk = {0};
-    struct chunk_block block = {0};
-    struct chunk_records records;
-    struct chunk_batch batch;
+    int result = 0;
     *ret_ts_us = 0;
-    int result = find_block(self, offset, &chunk, &block);
-    result = result == 0 ? read_block(self, &chunk, &block, &records) : result;
-    while (result == 0 && chunk_batch_next(&records, &batch) == 1 && batch.base <= offset) {
-        *ret_ts_us = batch.ts_us;
+    while (result == 0 && *ret_ts_us == 0 && offset >= self->next &&
+           offset < self->backup.next_offset) {
+        struct chunk chunk = {0};
+        struct chunk_block block = {0};
+        struct chunk_records records;
+        struct chunk_batch batch;
+        result = find_block(self, offset, &chunk, &block);
+        result = result == 0 ? read_block(self, &chunk, &block, &records) : result;
+        while (result == 0 && chunk_batch_next(&records, &batch) == 1 &&
+               (batch.base <= offset || (!goes_back && *ret_ts_us == 0))) {
+            *ret_ts_us = batch.batch.size != 0 ? batch.ts_us : goes_back ? *ret_ts_us : 0;
+        }
+        offset = goes_back ? block.first - 1 : block.first + block.records;
+        chunk_close(&chunk);
     }
-    chunk_close(&chunk);
     return result;
 }
 
@@ -220,11 +179,12 @@ static int choose_max_age(struct restoring *self)
         spec->has_max_age_ms = true;
         spec->max_age_ms = self->max_age_ms;
     }
-    if (spec->max_age_ms == 0 || self->next >= self->backup.next_offset) {
+    if (spec->max_age_ms == 0 || self->next + self->backup.removed >= self->backup.next_offset) {
         return 0;
     }
-    int result = find_time(self, self->next, &times_us[0]);
-    result = result == 0 ? find_time(self, self->backup.next_offset - 1, &times_us[1]) : result;
+    int result = find_time(self, self->next, false, &times_us[0]);
+    result =
+        result == 0 ? find_time(self, self->backup.next_offset - 1, true, &times_us[1]) : result;
     uint64_t now_ms = timesource_real_us(timesource_system()) / 1000;
     uint64_t kept_ms = now_ms > spec->max_age_ms ? now_ms - spec->max_age_ms : 0;
     (void) output_duration(spec->max_age_ms, limit); /* returns `limit` */
@@ -262,7 +222,7 @@ static int continue_stream(struct restoring *self)
     } else if (info->next_offset > 1) {
         is_same = info->first_offset == self->next && info->next_offset <= self->backup.next_offset;
         if (is_same && info->records > 0) {
-            result = find_time(self, info->next_offset - 1, &ts_us);
+            result = find_time(self, info->next_offset - 1, true, &ts_us);
             is_same = ts_us == info->last_ts_us;
         }
         self->next = info->next_offset;
@@ -343,7 +303,10 @@ static int restore_run(struct restoring *self)
         return result;
     }
     message_catch_stop();
-    progress_start(&self->progress, "restored", self->backup.next_offset - self->next, 0);
+    const struct backup *backup = &self->backup;
+    progress_start(
+        &self->progress, "restored",
+        backup->next_offset - max_u64(self->next, backup->first_offset + backup->removed), 0);
     result = send_records(self);
     (void) progress_stop(&self->progress); /* the time is not shown */
     for (size_t i = 0; result == 0 && i < self->backup.group_count; i++) {
@@ -377,8 +340,6 @@ static int stream_restore(struct ctl *ctl)
     backup_release(&self.backup);
     buf_release(&self.file);
     buf_release(&self.content);
-    buf_release(&self.times);
-    buf_release(&self.batch);
     return result;
 }
 

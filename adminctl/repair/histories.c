@@ -8,14 +8,23 @@ uint64_t histories_part(const struct node_answer *kept, const struct node_answer
     const Railgun__ReplicaReport *b = other->report;
     uint64_t low = a->first_offset > b->first_offset ? a->first_offset : b->first_offset;
     uint64_t end = a->next_offset < b->next_offset ? a->next_offset : b->next_offset;
+    bool differs = false;
     /* The records below `low` are equal. Try the last one first: usually all are. */
     for (uint64_t high = end, offset = end - 1; low < high; offset = low + (high - low) / 2) {
-        uint64_t ts_us = time_of(ud, kept->node, offset);
-        if (ts_us != 0 && ts_us == time_of(ud, other->node, offset)) {
-            low = offset + 1;
+        uint64_t both = offset; /* becomes the first record from there on that both keep */
+        bool is_equal = false;
+        for (uint64_t asked = UINT64_MAX; asked != both && both < high;) {
+            asked = both;
+            uint64_t ts_us = time_of(ud, kept->node, &both);
+            is_equal = ts_us != 0 && ts_us == time_of(ud, other->node, &both);
+        }
+        if (is_equal) {
+            low = both + 1;
         } else {
+            differs = differs || both < high;
             high = offset;
         }
     }
+    low = differs || low > end ? low : end;
     return low < b->next_offset ? low : UINT64_MAX;
 }

@@ -166,18 +166,21 @@ struct probe {
     uint64_t log_group;
 };
 
-static uint64_t ask_time(void *ud, uint32_t node, uint64_t offset)
+static uint64_t ask_time(void *ud, uint32_t node, uint64_t *offset)
 {
     const struct probe *probe = ud;
     LOCAL_MESSAGE(Railgun__RepairOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
     Railgun__Repair request = {
-        MESSAGE(repair),      .step = RAILGUN__REPAIR__STEP__REPORT,
-        .node = node,         .log_group = probe->log_group,
-        WITH(offset, offset),
+        MESSAGE(repair),       .step = RAILGUN__REPAIR__STEP__REPORT,
+        .node = node,          .log_group = probe->log_group,
+        WITH(offset, *offset),
     };
     bool has_report =
         census_ask(probe->census, &request, &answer, &refusal) == 0 && answer->n_replicas == 1;
+    if (has_report && answer->replicas[0]->next_kept > *offset) {
+        *offset = answer->replicas[0]->next_kept;
+    }
     return has_report ? answer->replicas[0]->ts_us : 0;
 }
 
@@ -226,6 +229,11 @@ static void describe_store_loss(const struct repair *self, const Railgun__Repair
         ctl_note("stream '%s' in namespace '%s': the store has lost the records %" PRIu64
                  " to %" PRIu64 ". They cannot be read until you put their objects back",
                  self->name, self->namespace_, lost->corrupt[i], lost->corrupt[i + 1]);
+    }
+    if (store->store->may_lack_keys) {
+        ctl_note("stream '%s' in namespace '%s': keys may be missing after a repair. Their old "
+                 "values were removed, and the store lacks the new ones",
+                 self->name, self->namespace_);
     }
     if (store->store->recent_end > self->next_offset) {
         ctl_note("stream '%s' in namespace '%s': the records %" PRIu64 " to %" PRIu64

@@ -531,7 +531,8 @@ static int add_access(struct restore_all *self)
 
 static uint64_t records_of(const struct lost_stream *stream)
 {
-    return stream->backup.next_offset - stream->backup.first_offset - stream->holes;
+    return stream->backup.next_offset - stream->backup.first_offset - stream->holes -
+           stream->removed.chosen.total;
 }
 
 static void put_streams(const struct restore_all *self, struct output *out)
@@ -622,7 +623,7 @@ static int show(const struct restore_all *self)
                  "their lost records");
     }
     bool is_complete = live->unreadable == 0 && live->guessed == 0 && self->doubts == 0 &&
-                       self->counts.lost == 0 && self->counts.refused == 0 &&
+                       self->counts.incomplete == 0 && self->counts.refused == 0 &&
                        recents_problems(live->recents)[0] == '\0';
     return output_finish(&out) < 0 || !is_complete ? CTL_FAILED : CTL_OK;
 }

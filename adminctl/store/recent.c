@@ -5,25 +5,11 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/wire/batch.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "adminctl/base/ctl.h"
-#include "adminctl/backup/rebuild.h"
 #include "adminctl/store/reader.h"
 
-enum {
-    OBJECT_BYTES_MAX = 64 << 20,
-    /* When a request has this much, it is sent. The server's limits are 4 MiB and 65,536
-     * records. */
-    PIECE_BYTES = 1 << 20,
-    PIECE_RECORDS = 32768,
-    PIECE_TIMES = 8192,
-};
-
-/* --- reading all objects --- */
+enum { OBJECT_BYTES_MAX = 64 << 20 };
 
 struct reading {
     struct ctl *ctl;
@@ -68,71 +54,4 @@ int recents_read(struct ctl *ctl, struct recents **ret_recents)
     }
     *ret_recents = self.recents;
     return self.result;
-}
-
-/* --- sending records --- */
-
-/* The server may take only the first records of a request. The others are sent again. */
-static void send_piece(struct refill *self)
-{
-    const struct time_mark_view *times = (const void *) self->times.data;
-    LOCAL_BUF(request);
-    uint64_t base = self->next;
-    while (self->result == 0 && self->next < base + self->count) {
-        uint32_t taken = (uint32_t) (self->next - base);
-        uint32_t count = 0;
-        struct span rest = {0};
-        buf_reset(&request);
-        for (size_t i = 0; i < self->times.size / sizeof(*times); i++) {
-            VIEW_WRITE(
-                &request, restore,
-                WITH_MESSAGE(times, time_mark,
-                             WITH(after, times[i].after > taken ? times[i].after - taken : 0),
-                             WITH(ts_us, times[i].ts_us)));
-        }
-        (void) batch_slice(buf_span(&self->batch), taken, UINT32_MAX, UINT64_MAX, &rest,
-                           &count); /* refill_add has checked it */
-        pb_append_bytes(&request, RESTORE__BATCH, rest);
-        self->result =
-            rebuild_send(self->ctl, self->name, self->id, buf_span(&request), &self->next);
-        if (self->result == 0 && self->next <= base + taken) {
-            self->result =
-                ctl_refuse(ERR_IO, "stream '%s' takes no records: repeat the command", self->name);
-        }
-    }
-    buf_reset(&self->times);
-    buf_reset(&self->batch);
-    self->count = 0;
-}
-
-bool refill_add(void *ud, const struct chunk_batch *batch)
-{
-    struct refill *self = ud;
-    while (self->result == 0 && self->next + self->count < batch->base + batch->count) {
-        struct time_mark_view time = {.after = self->count, .ts_us = batch->ts_us};
-        struct span records;
-        uint32_t count = 0;
-        if (batch_slice(batch->batch, (uint32_t) (self->next + self->count - batch->base),
-                        PIECE_RECORDS, PIECE_BYTES, &records, &count) != 0 ||
-            count == 0) {
-            self->result = ctl_refuse(ERR_CORRUPT, "stream '%s' has damaged records", self->name);
-            break;
-        }
-        buf_append(&self->times, span_make(&time, sizeof(time)));
-        buf_append(&self->batch, records);
-        self->count += count;
-        if (self->batch.size >= PIECE_BYTES || self->count >= PIECE_RECORDS ||
-            self->times.size >= PIECE_TIMES * sizeof(time)) {
-            send_piece(self);
-        }
-    }
-    return self->result == 0;
-}
-
-int refill_end(struct refill *self)
-{
-    send_piece(self);
-    buf_release(&self->times);
-    buf_release(&self->batch);
-    return self->result;
 }

@@ -7,8 +7,8 @@
 #include "common/wire/log.view.h"
 #include "common/wire/rewind.h"
 
+#include "adminctl/backup/refill.h"
 #include "adminctl/base/ctl.h"
-#include "adminctl/store/recent.h"
 #include "adminctl/store/saved_streams.h"
 
 struct targets {
@@ -97,7 +97,8 @@ static bool is_made_again(const struct lost_stream *source, const struct txn_out
     for (size_t i = 0; i < backup->group_count; i++) {
         if (backup->groups[i].id == output->group_id) {
             return first > backup->groups[i].position && first >= backup->first_offset &&
-                   output->last < backup->next_offset && source->holes == 0;
+                   output->last < backup->next_offset && source->holes == 0 &&
+                   offset_set_count(&source->removed.chosen, first, output->last + 1) == 0;
         }
     }
     return false;

@@ -9,6 +9,7 @@
 
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/search.h"
 #include "common/chunk/key.h"
 
@@ -268,6 +269,15 @@ int lost_find(const struct lost_objects *self, uint64_t *offset, struct lost_pie
         }
     }
     return 0;
+}
+
+struct lost_piece lost_deleted(const struct lost_stream *stream, uint64_t first, uint64_t end)
+{
+    size_t at = mark_of(stream, first);
+    const struct lost_mark *mark = &stream->marks[at];
+    end = at + 1 < stream->mark_count ? min_u64(end, mark[1].from) : end;
+    return (struct lost_piece){
+        .mark = mark, .object = {.first = first, .last = end - 1, .mark = max_u64(mark->mark, 1)}};
 }
 
 bool lost_read_block(struct ctl *ctl, const struct lost_piece *piece,

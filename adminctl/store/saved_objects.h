@@ -25,6 +25,9 @@ void lost_close(struct lost_piece *self);
 /* Find a whole object with this record, and open its head. If there is none, find the next record
  * that the store has, and change *offset to it. `mark` is NULL if there is no such record. */
 int lost_find(const struct lost_objects *self, uint64_t *offset, struct lost_piece *ret_piece);
+/* A piece that stands for the deleted objects with the removed records from `first` on and before
+ * `end`. It may end earlier. */
+struct lost_piece lost_deleted(const struct lost_stream *stream, uint64_t first, uint64_t end);
 /* Read a block of the object. The records point into `content`. Returns false if the store does not
  * give it, or if it is damaged. */
 bool lost_read_block(struct ctl *ctl, const struct lost_piece *piece,

@@ -4,14 +4,15 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/chunk/writer.h"
-#include "common/wire/batch.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/view.h"
 
 #include "adminctl/backup/rebuild.h"
+#include "adminctl/backup/refill.h"
 #include "adminctl/base/ctl.h"
 #include "adminctl/store/recent.h"
 #include "adminctl/store/saved_objects.h"
@@ -19,22 +20,30 @@
 enum {
     COPIED_BYTES = 4 << 20,       /* of the newest records, see copy_newest */
     COPIED_BLOCK_BYTES = 1 << 20, /* a larger request might be refused */
+    REMOVED_BYTES = 64 << 10,     /* of the offsets in one request */
 };
 
 struct sending {
     struct ctl *ctl;
     struct lost_objects *objects;
     struct lost_counts *counts;
-    uint64_t has;   /* the stream has got the records below this offset in an earlier run */
-    uint64_t ts_us; /* of the last record so far; 0: it is not known */
-    uint64_t left;  /* bytes of the objects that follow, before compression */
+    uint64_t has;           /* the stream has got the records below this offset in an earlier run */
+    uint64_t ts_us;         /* of the last record so far; 0: it is not known */
+    uint64_t left;          /* bytes of the objects that follow, before compression */
+    struct offset_set gone; /* offsets that have no object */
 };
+
+static uint64_t count_kept(const struct lost_stream *stream, uint64_t first, uint64_t end)
+{
+    return end - first - offset_set_count(&stream->removed.newest, first, end);
+}
 
 /* The store has lost records of the stream. */
 static void note_lost(struct sending *self, const struct lost_stream *stream, uint64_t first,
                       uint64_t end)
 {
-    self->counts->lost += end - first;
+    self->counts->lost += count_kept(stream, first, end);
+    self->counts->incomplete++;
     ctl_note("stream '%s': the store has lost the records %" PRIu64 " to %" PRIu64, stream->path,
              first, end - 1);
 }
@@ -45,7 +54,7 @@ static void note_end_lost(struct sending *self, const struct lost_stream *stream
 {
     note_lost(self, stream, first, again < end ? again : end);
     if (again < end) {
-        self->counts->lost += end - again;
+        self->counts->lost += count_kept(stream, again, end);
         ctl_note("stream '%s': the records %" PRIu64 " to %" PRIu64
                  " are not restored either, because recent changes cannot follow a gap. If you get "
                  "the missing objects back, delete the stream, and repeat the command",
@@ -86,11 +95,11 @@ static int add_stored(struct sending *self, const struct lost_stream *stream,
     LOCAL_BUF(request);
     LOCAL_BUF(head);
     uint64_t before = *next;
-    int error = piece->problem != NULL ? chunk_guess_head(&piece->object, id, end, &head)
-                                       : chunk_copy_head(&piece->chunk, id, end, &head);
+    int error = piece->chunk.blocks == 0 ? chunk_guess_head(&piece->object, id, end, &head)
+                                         : chunk_copy_head(&piece->chunk, id, end, &head);
     size_t begin = pb_begin(&request, RESTORE__STORED);
     VIEW_WRITE(&request, stored_records, WITH(stream_id, uuid_span(&piece->mark->stream)),
-               WITH(mark, piece->mark->mark));
+               WITH(mark, piece->object.mark));
     put_key(stream, &request);
     pb_append_bytes(&request, STORED_RECORDS__HEAD, buf_span(&head));
     pb_end(&request, begin);
@@ -128,35 +137,19 @@ static bool find_copied(const struct lost_stream *stream, uint64_t left, const s
     return false;
 }
 
-/* Append the records from offset `next` on and before `end` to a request, with their times. Returns
- * false if there are none, or if they are damaged. */
-static bool append_records(struct chunk_records *records, uint64_t next, uint64_t end,
-                           struct buf *request)
+/* Send the records of a block from *next on and before `end`, up to a damaged one. */
+static int copy_block(const struct sending *self, const struct lost_stream *stream,
+                      const struct uuid *id, struct chunk_records *records, uint64_t end,
+                      uint64_t *next)
 {
-    struct chunk_batch part;
-    struct span rest = {0};
-    uint32_t count = 0; /* of the records that are appended */
-    int more;
-    while ((more = chunk_batch_next(records, &part)) == 1) {
-        uint64_t skipped = part.base < next ? next - part.base : 0;
-        uint64_t left = part.base < end ? end - part.base : 0; /* with the skipped ones */
-        uint32_t taken = 0;
-        left = left < part.count ? left : part.count;
-        if (skipped >= left) {
-            continue;
-        }
-        if (batch_slice(part.batch, (uint32_t) skipped, (uint32_t) (left - skipped), UINT64_MAX,
-                        &part.batch, &taken) != 0) {
-            return false;
-        }
-        VIEW_WRITE(request, restore,
-                   WITH_MESSAGE(times, time_mark, WITH(after, count), WITH(ts_us, part.ts_us)));
-        rest = rest.data == NULL ? part.batch : rest;
-        rest.size = (size_t) (part.batch.data + part.batch.size - rest.data);
-        count += taken;
+    struct refill refill = {.ctl = self->ctl, .name = stream->backup.name, .id = id, .next = *next};
+    struct chunk_batch batch;
+    while (chunk_batch_next(records, &batch) == 1 && batch.base < end &&
+           chunk_batch_cut(&batch, 0, end) == 0 && refill_add(&refill, &batch)) {
     }
-    pb_append_bytes(request, RESTORE__BATCH, rest);
-    return more == 0 && count != 0;
+    int result = refill_end(&refill);
+    *next = refill.next;
+    return result;
 }
 
 /* Copy the newest records before `end` to the new cluster. So it knows their message IDs, and also
@@ -172,15 +165,13 @@ static int copy_newest(struct sending *self, const struct lost_stream *stream,
     int result = block.first > *next ? add_stored(self, stream, piece, id, block.first, next) : 0;
     for (bool more = true; result == 0 && more; more = chunk_block_next(&piece->chunk, &block)) {
         LOCAL_BUF(content);
-        LOCAL_BUF(request);
         struct chunk_records records;
         /* the first records of the block may be removed, or copied before */
         more = block.first <= *next && block.first + block.records > *next &&
                block.raw_bytes <= COPIED_BLOCK_BYTES &&
-               lost_read_block(self->ctl, piece, &block, &content, &records) &&
-               append_records(&records, *next, end, &request);
+               lost_read_block(self->ctl, piece, &block, &content, &records);
         if (more) {
-            result = rebuild_send(self->ctl, stream->backup.name, id, buf_span(&request), next);
+            result = copy_block(self, stream, id, &records, end, next);
         }
     }
     return result;
@@ -196,26 +187,35 @@ static int add_object(struct sending *self, struct lost_stream *stream, const st
     if (result != 0) {
         return result;
     }
+    uint64_t gap_end = piece.mark != NULL ? first : stream->backup.next_offset;
+    uint64_t removed_end = min_u64(offset_set_skip(&stream->removed.newest, *next), gap_end);
+    offset_set_add(&self->gone, *next, gap_end - 1);
+    if (removed_end > *next && stream->mark_count != 0) {
+        lost_close(&piece);
+        first = *next;
+        piece = lost_deleted(stream, first, removed_end);
+        piece.object.last_ts_us = self->ts_us;
+    }
     if (piece.mark == NULL) {
         stream->backup.next_offset = *next; /* no object follows */
         return 0;
     }
     if (first != *next) {
         note_lost(self, stream, *next, first);
-        stream->holes += first - *next;
+        stream->holes += count_kept(stream, *next, first);
         *next = *next == stream->backup.first_offset ? first : *next;
     }
     bool is_last = piece.mark == &stream->marks[stream->mark_count - 1];
     uint64_t end = is_last ? stream->backup.next_offset : piece.mark[1].from;
     end = piece.object.last < end ? piece.object.last + 1 : end;
     self->ts_us = end == piece.object.last + 1 ? piece.object.last_ts_us : 0;
-    stream->end_us = piece.object.last_ts_us;
+    stream->end_us = max_u64(stream->end_us, piece.object.last_ts_us);
     uint64_t from = first;
     if (self->has > first) {
         first = *next = self->has < end ? self->has : end;
     }
     uint64_t begin = *next;
-    if (piece.problem == NULL && first == begin && first < end) {
+    if (piece.chunk.blocks != 0 && first == begin && first < end) {
         result = copy_newest(self, stream, &piece, id, end, next);
     }
     self->left -= self->left < piece.object.raw_bytes ? self->left : piece.object.raw_bytes;
@@ -260,6 +260,32 @@ static int begin_stream(struct sending *self, const struct lost_stream *stream,
     return rebuild_send(self->ctl, stream->backup.name, id, buf_span(&request), &next);
 }
 
+static int send_removed(struct sending *self, struct lost_stream *stream, const struct uuid *id)
+{
+    struct saved_set *set = &stream->removed;
+    struct range run = {0};
+    int result = 0;
+    while (offset_set_find_from(&self->gone, run.last + 1, &run)) {
+        saved_set_force(set, run.first, run.last + 1);
+    }
+    if (set->may_lack_keys) {
+        self->counts->incomplete++;
+        ctl_note("stream '%s': keys may be missing. Their old values were removed, and the store "
+                 "lacks the new ones",
+                 stream->path);
+    }
+    for (uint64_t from = 0;
+         result == 0 && id != NULL && offset_set_find_from(&set->chosen, from, &run);) {
+        LOCAL_BUF(request);
+        uint64_t next = set->end;
+        size_t begin = pb_begin(&request, RESTORE__REMOVED);
+        from = offset_set_write(&set->chosen, from, set->end, REMOVED_BYTES, &request);
+        pb_end(&request, begin);
+        result = rebuild_send(self->ctl, stream->backup.name, id, buf_span(&request), &next);
+    }
+    return result;
+}
+
 int lost_records_send(struct ctl *ctl, struct span masters, struct recents *recents,
                       struct lost_stream *stream, const struct uuid *id, uint64_t has,
                       struct lost_counts *counts)
@@ -299,6 +325,9 @@ int lost_records_send(struct ctl *ctl, struct span masters, struct recents *rece
     stream->is_whole = next >= end;
     stream->missing = end > uploaded ? end - uploaded : 0;
     limit_positions(backup);
+    result = result == 0 ? lost_choose_removed(ctl, masters, recents, stream) : result;
+    result = result == 0 ? send_removed(&self, stream, id) : result;
+    offset_set_release(&self.gone);
     lost_objects_close(&self.objects);
     return result;
 }

@@ -6,8 +6,9 @@
 #include "adminctl/store/saved_streams.h"
 
 struct lost_counts {
-    uint64_t lost;    /* records that were uploaded, but are not in the store */
-    uint64_t refused; /* records that the store does not give now */
+    uint64_t lost;       /* records that were uploaded, but are not in the store */
+    uint64_t refused;    /* records that the store does not give now */
+    uint64_t incomplete; /* how often a stream was said to lack records or keys */
 };
 
 /* The stream `id` is being restored, and has the records below `has`; UINT64_MAX: it is complete,

@@ -85,6 +85,7 @@ void lost_stream_release(struct lost_stream *self)
     mem_free(self->group_ids);
     buf_release(&self->outbox);
     mem_free(self->marks);
+    saved_set_release(&self->removed);
     mem_free(self->path);
     *self = (struct lost_stream){0};
 }
@@ -179,6 +180,7 @@ static int read_state(struct span bytes, struct lost_stream *stream)
     struct state_content_view state = state_content_view(bytes);
     struct span item;
     int error = read_stream(state.stream, stream);
+    error = error == 0 ? saved_set_read(&stream->removed, bytes) : error;
     stream->time_us = state.has_saved_us ? state.saved_us : stream->time_us;
     stream->log_group = state.has_log_group ? state.log_group : stream->log_group;
     (void) uuid_from_bytes(state.cluster, &stream->cluster); /* else it stays nil */
@@ -251,5 +253,49 @@ int lost_read_state(struct ctl *ctl, struct span masters, struct recents *recent
     }
     mem_free(refusal);
     *ret_error = error;
+    return result;
+}
+
+/* --- its removed offsets --- */
+
+static bool add_name(void *ud, const char *name)
+{
+    if (strlen(name) == HEAD_NAME_BYTES) {
+        buf_append(ud, span_make(name, HEAD_NAME_BYTES + 1));
+    }
+    return true;
+}
+
+int lost_choose_removed(struct ctl *ctl, struct span masters, struct recents *recents,
+                        struct lost_stream *stream)
+{
+    struct saved_set *set = &stream->removed;
+    char folder[CHUNK_OBJECT_NAME_BYTES];
+    LOCAL_BUF(names);
+    bool is_found = saved_set_end_at(set, stream->backup.next_offset);
+    if (is_found) {
+        return 0;
+    }
+    recents_offer(recents, &stream->backup.stream_id, set);
+    chunk_object_folder(&stream->backup.stream_id, folder);
+    folder[0] = 'h';
+    int result = lost_walk(ctl, folder, "", add_name, &names);
+    for (size_t at = names.size; result == 0 && !is_found && at != 0;) {
+        LOCAL_BUF(object);
+        LOCAL_BUF(state);
+        char *refusal = NULL;
+        at -= HEAD_NAME_BYTES + 1;
+        const char *name = (const char *) names.data + at;
+        result = lost_read(ctl, name, 0, STATE_MAX, &object, &refusal);
+        if (stream_head_read(masters, buf_span(&object), &state) == 0) {
+            is_found = saved_set_offer(set, buf_span(&state));
+        } else {
+            recents_add_problem(recents, name, "records that it has removed may be back");
+        }
+        mem_free(refusal);
+    }
+    if (!set->counts) {
+        saved_set_force(set, 0, UINT64_MAX);
+    }
     return result;
 }

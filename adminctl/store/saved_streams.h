@@ -5,6 +5,7 @@
 
 #include "common/chunk/chunk.h"
 #include "common/chunk/object.h"
+#include "common/chunk/saved_set.h"
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/backup/manifest.h"
@@ -55,6 +56,7 @@ struct lost_stream {
     struct uuid id;       /* in this cluster */
     uint64_t missing;     /* newer records that were not uploaded */
     uint64_t holes;       /* records before next_offset that the store has lost */
+    struct saved_set removed;
     struct lost_mark *marks;
     size_t mark_count;
     struct uuid key_id;
@@ -69,5 +71,9 @@ void lost_stream_release(struct lost_stream *self);
 int lost_read_state(struct ctl *ctl, struct span masters, struct recents *recents,
                     const struct lost_folder *folder, struct lost_stream *ret_stream,
                     int *ret_error, struct buf *problem);
+
+/* Choose the stream's removed offsets, when it is known where its records end. */
+int lost_choose_removed(struct ctl *ctl, struct span masters, struct recents *recents,
+                        struct lost_stream *stream);
 
 #endif

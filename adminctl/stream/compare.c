@@ -2,6 +2,7 @@
 #include "adminctl/stream/compare.h"
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 
 enum { WAITS_MAX = 50 }; /* how often to wait for one replica that lags */
 
@@ -24,6 +25,10 @@ struct comparison {
     /* the part that is being compared */
     uint64_t first;
     uint64_t before;
+    /* while the replicas have different removed offsets in it: */
+    unsigned repeats;       /* since the answers last changed */
+    uint64_t sets;          /* sum of their checksums */
+    uint64_t applied_index; /* the highest one at that time */
 };
 
 static void report(const struct comparison *self, struct copy *copy, enum compare_state state,
@@ -55,6 +60,9 @@ static int ask(const struct comparison *self, struct copy *copy, uint64_t first,
 {
     copy->part = (struct compare_part){0};
     int result = self->events->ask(self->events->ud, copy->node, first, before, &copy->part);
+    if (self->repeats > WAITS_MAX) { /* compare the sets instead of the records */
+        copy->part.checksum = copy->part.removed != 0 ? copy->part.removed : 1;
+    }
     if (result == 0 && (copy->part.first < first || copy->part.next < copy->part.first ||
                         (copy->part.next > before && copy->part.next != copy->part.first))) {
         return ERR_PROTOCOL;
@@ -166,6 +174,12 @@ static bool is_comparable(const struct comparison *self, const struct copy *copy
     return takes_part(self, copy) && copy->part.checksum != 0;
 }
 
+/* Does the replica lack entries that may have changed the sets of the others? */
+static bool lags(const struct comparison *self, const struct copy *copy)
+{
+    return self->repeats > WAITS_MAX && copy->part.applied_index < self->applied_index;
+}
+
 /* The replica that agrees with the most others; in doubt the first one. NULL: none takes part. */
 static struct copy *find_usual(struct comparison *self)
 {
@@ -177,7 +191,7 @@ static struct copy *find_usual(struct comparison *self)
             same += is_comparable(self, &self->copies[k]) &&
                     self->copies[k].part.checksum == self->copies[i].part.checksum;
         }
-        if (same > most) {
+        if (same > most && !lags(self, &self->copies[i])) {
             most = same;
             usual = &self->copies[i];
         }
@@ -224,10 +238,55 @@ static int compare_part(struct comparison *self)
             if (result < 0) {
                 return result;
             }
-            give_up(self, copy, COMPARE_DIFFERENT, offset);
+            give_up(self, copy, lags(self, copy) ? COMPARE_BEHIND : COMPARE_DIFFERENT, offset);
         }
     }
     return 0;
+}
+
+/* Replicas remove a record at slightly different times. If their sets differ in this part, prepare
+ * to ask again, and return true. A part that keeps changing is halved. */
+static bool must_repeat(struct comparison *self)
+{
+    const struct copy *other = NULL;
+    bool differs = false;
+    uint64_t sets = 0;
+    uint64_t applied_index = 0;
+    for (const struct copy *copy = self->copies; copy < self->copies + self->count; copy++) {
+        if (takes_part(self, copy)) {
+            differs = differs || (other != NULL && other->part.removed != copy->part.removed);
+            sets += copy->part.removed;
+            applied_index = max_u64(applied_index, copy->part.applied_index);
+            other = copy;
+        }
+    }
+    bool has_changed = self->repeats != 0 && sets != self->sets;
+    if (self->repeats > WAITS_MAX ? !has_changed : !differs) {
+        return false;
+    }
+    self->before -= has_changed ? (self->before - self->first) / 2 : 0;
+    self->applied_index = self->repeats == 0 ? applied_index : self->applied_index;
+    self->repeats = has_changed ? 0 : self->repeats + 1;
+    self->sets = sets;
+    self->events->wait(self->events->ud);
+    return true;
+}
+
+/* Get an answer about the same part from all replicas. */
+static int ask_all(struct comparison *self)
+{
+    int result = 0;
+    self->repeats = 0;
+    do {
+        struct copy *open = NULL;
+        for (size_t i = 0; i < self->count; i++) {
+            self->copies[i].part = (struct compare_part){0};
+        }
+        while (result >= 0 && (open = find_open(self)) != NULL) {
+            result = ask_part(self, open);
+        }
+    } while (result >= 0 && self->first < self->end && must_repeat(self));
+    return result;
 }
 
 static bool has_more(const struct comparison *self)
@@ -247,19 +306,14 @@ int compare_replicas(const struct compare_events *events, const uint32_t *nodes,
         self.copies[i].node = nodes[i];
     }
     while (has_more(&self)) {
-        struct copy *open = NULL;
         self.before = next_limit(&self);
-        while ((open = find_open(&self)) != NULL) {
-            int result = ask_part(&self, open);
-            if (result < 0) {
-                return result;
-            }
-        }
-        int result = self.first < end ? compare_part(&self) : 0;
+        int result = ask_all(&self);
+        result = result >= 0 && self.first < end ? compare_part(&self) : result;
         if (result < 0) {
             return result;
         }
-        self.first = self.before;
+        /* if only the sets were compared, the records of the other replicas are next */
+        self.first = self.repeats > WAITS_MAX ? self.first : self.before;
         events->progress(events->ud, self.first);
     }
     for (size_t i = 0; i < count; i++) {

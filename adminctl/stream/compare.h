@@ -25,6 +25,8 @@ struct compare_part {
     uint32_t checksum; /* 0: the replica has left these records to the object store */
     bool is_damaged;
     bool is_unusable; /* the replica is not in use, because its log is damaged */
+    uint32_t removed; /* checksum of the removed offsets, which `checksum` leaves out */
+    uint64_t applied_index;
 };
 
 struct compare_events {

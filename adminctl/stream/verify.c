@@ -82,8 +82,9 @@ static int on_ask(void *ud, uint32_t node, uint64_t first, uint64_t before,
     };
     int error = ask_replica(self, &request, &answer, &refusal);
     if (error == 0) {
-        *ret_part = (struct compare_part){answer->first, answer->next, answer->checksum,
-                                          answer->damaged, answer->unusable};
+        *ret_part = (struct compare_part){answer->first,        answer->next,     answer->checksum,
+                                          answer->damaged,      answer->unusable, answer->removed,
+                                          answer->applied_index};
         return 0;
     }
     if (is_down(error, refusal)) {

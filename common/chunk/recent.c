@@ -15,6 +15,7 @@
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/chunk/private.h"
+#include "common/chunk/stream_head.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
@@ -139,7 +140,10 @@ int recent_put_part(struct buf *object, const struct recent_part *part, const ui
     LOCAL_BUF(again);
     struct recent_part written;
     put_fields(part, &stored);
-    VIEW_WRITE(&content, recent_content, WITH(part, buf_span(&stored)), WITH(state, state));
+    VIEW_WRITE(&content, recent_content, WITH(part, buf_span(&stored)));
+    pb_append_bytes(
+        &content,
+        stream_head_is_new_state(state) ? RECENT_CONTENT__NEW_STATE : RECENT_CONTENT__STATE, state);
     buf_append(&content, records);
     int error = content.size > RECENT_CONTENT_BYTES_MAX
                     ? ERR_TOO_LARGE
@@ -260,5 +264,5 @@ bool recent_batch_next(struct view_list *rest, struct chunk_batch *batch)
                                   .count = next.count,
                                   .ts_us = next.ts_us,
                                   .batch = next.batch};
-    return error == 0 && batch->count != 0;
+    return error == 0 && batch->count != 0 && batch->count <= CHUNK_BLANK_MAX;
 }

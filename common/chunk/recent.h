@@ -60,7 +60,7 @@ struct recent_part {
 
 /* --- writing --- */
 
-/* Append `count` records that have the same time to the records of a part. */
+/* Append `count` records that have the same time, or a blank, to the records of a part. */
 void recent_put_batch(struct buf *records, uint64_t ts_us, uint32_t count, struct span batch);
 /* Append a part to an object. `state` is a StateContent. Returns 0, ERR_TOO_LARGE, ERR_NO_MEMORY,
  * or ERR_CORRUPT: what was written could not be read back. */

@@ -178,6 +178,12 @@ static bool open_part(struct recents *self, const struct parts *parts, const str
     return error == 0;
 }
 
+static struct span open_state(const struct recents *self)
+{
+    struct recent_content_view content = recent_content_view(buf_span(&self->content));
+    return content.has_new_state ? content.new_state : content.state;
+}
+
 /* By series, then by offset. */
 static int compare_places(const void *a, const void *b)
 {
@@ -215,9 +221,26 @@ bool recents_take_state(struct recents *self, const struct uuid *id, struct span
     parts->is_older = !recent_is_newer(&parts->newest.state, &of_head);
     if (!parts->is_older && open_part(self, parts, &parts->newest)) {
         buf_reset(state);
-        buf_append(state, recent_content_view(buf_span(&self->content)).state);
+        buf_append(state, open_state(self));
     }
     return !parts->is_older && parts->newest.state.saved_us < of_head.saved_us;
+}
+
+void recents_offer(struct recents *self, const struct uuid *id, struct saved_set *set)
+{
+    const struct parts *parts = hash_get(self->streams, uuid_span(id));
+    const struct place *best = NULL;
+    for (size_t at = 0; parts != NULL && at <= parts->places.size; at += sizeof(*best)) {
+        const struct place *place =
+            at < parts->places.size ? (const void *) (parts->places.data + at) : &parts->newest;
+        if (place->state.repairs == set->repairs && place->state.end <= set->end &&
+            (best == NULL || recent_is_newer(&place->state, &best->state))) {
+            best = place;
+        }
+    }
+    if (best != NULL && open_part(self, parts, best)) {
+        (void) saved_set_offer(set, open_state(self)); /* a head may still be newer */
+    }
 }
 
 /* --- its records --- */
@@ -289,15 +312,17 @@ static bool walk_part(const struct recents *self, const struct place *place,
     struct chunk_batch batch = {.base = place->state.first};
     struct view_list rest = recent_content_view(buf_span(&self->content)).batches;
     while (recent_batch_next(&rest, &batch)) {
-        struct chunk_batch new = {.base = walk->next, .ts_us = batch.ts_us};
+        struct chunk_batch new = batch;
         if (walk->next >= batch.base + batch.count) {
             continue;
         }
         /* After a data directory was set back, the stream's objects have later records than the
          * parts from before. These do not continue them. */
-        if (batch.ts_us < walk->ts_us ||
-            batch_slice(batch.batch, (uint32_t) (walk->next - batch.base), UINT32_MAX, UINT64_MAX,
-                        &new.batch, &new.count) != 0 ||
+        new.ts_us = batch.batch.size != 0 ? batch.ts_us : walk->ts_us;
+        if (new.ts_us < walk->ts_us || batch.base > walk->next ||
+            chunk_batch_cut(&new, walk->next, UINT64_MAX) != 0 ||
+            (new.batch.size != 0 &&
+             batch_slice(new.batch, 0, UINT32_MAX, UINT64_MAX, &new.batch, &new.count) != 0) ||
             !walk->visit(walk->ud, &new)) {
             return false;
         }

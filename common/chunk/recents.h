@@ -8,6 +8,7 @@
 #define COMMON_CHUNK_RECENTS_H
 
 #include "common/chunk/recent.h"
+#include "common/chunk/saved_set.h"
 
 /* If an object was deleted after it was listed, its parts may be in a new one: list them again. */
 enum { RECENTS_LISTS_MAX = 5 };
@@ -37,13 +38,16 @@ bool recents_take_state(struct recents *self, const struct uuid *id, struct span
 
 /* The rest is for a stream after recents_take_state. */
 
+/* Offer the state of the newest part whose set counts, if there is one. */
+void recents_offer(struct recents *self, const struct uuid *id, struct saved_set *set);
+
 struct recents_walk {
     uint64_t next;  /* the first offset to visit; afterwards, the first one that was not visited */
     uint64_t ts_us; /* the time of the record before it; 0: it is not known */
     bool (*visit)(void *ud, const struct chunk_batch *batch); /* false: stop */
     void *ud;
 };
-/* Visit consecutive records, as far as there are any. */
+/* Visit consecutive records and blanks, as far as there are any. */
 void recents_walk(struct recents *self, const struct uuid *id, struct recents_walk *walk);
 /* The first offset after this one at which a part has records; UINT64_MAX: there is none. */
 uint64_t recents_next(const struct recents *self, const struct uuid *lost, uint64_t offset);

@@ -464,7 +464,7 @@ int chunk_guess_head(const struct chunk_object *object, const struct uuid *strea
     uint8_t header[CHUNK_HEADER_BYTES] = CHUNK_MAGIC;
     uint64_t last = object->last < end ? object->last : end - 1;
     uint64_t records = last - object->first + 1;
-    uint64_t blocks = 1 + object->raw_bytes / BLOCK_BYTES;
+    uint64_t blocks = 1 + object->raw_bytes / BLOCK_BYTES + records / CHUNK_BLANK_MAX;
     if (object->first == 0 || object->first > last) {
         return ERR_OUT_OF_RANGE;
     }

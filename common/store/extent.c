@@ -10,8 +10,8 @@ enum { EXTENT_DENSE_ABOVE = 64 << 10 };
 
 static bool is_control(const struct journal_entry *entry)
 {
-    return entry->count == 0 || entry->kind == JOURNAL_KIND_MIXED ||
-           entry->kind == JOURNAL_KIND_BLANK;
+    return entry->count == 0 || entry->kind == JOURNAL_KIND_BLANK ||
+           entry->kind == JOURNAL_KIND_MIXED;
 }
 
 uint32_t extent_uncounted(const struct journal_entry *entry, uint32_t frame_bytes)

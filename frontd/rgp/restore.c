@@ -33,6 +33,9 @@ int handle_restore(struct session *self, const struct frame_view *view, struct p
     if (result == 0 && !is_root) {
         result = stored_admit(self, view, stream, false);
     }
+    if (result == 0 && (restore.skips.count != 0 || restore.has_removed)) {
+        result = session_need_level_of(self, view, CLUSTER_LEVEL_JOBS, "restoring removed records");
+    }
     if (result != 0) {
         return result;
     }

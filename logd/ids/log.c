@@ -29,6 +29,9 @@ static void ids_replay_mark(struct ids *self, const struct ids_mark *mark, uint6
 
 void ids_replay(struct ids *self, const struct journal_entry *entry, uint64_t from)
 {
+    if (entry->payload.bytes.size == 0) {
+        return; /* a blank */
+    }
     struct ids_mark *marks = mem_new_array(entry->count, sizeof(*marks));
     uint32_t count =
         ids_marks_read(self->of.id, entry_batch(entry).bytes, marks, entry->count, NULL);

@@ -297,6 +297,7 @@ static int replay_visit(void *ud, const struct journal_entry *entry, uint64_t po
     replay_reach(self, entry->index, entry->index);
     if (entry->count != 0) {
         stream_apply_origin(stream, entry);
+        removal_apply_blank(stream, entry);
         return 0;
     }
     stream->applied_index = entry->index;

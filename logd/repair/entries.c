@@ -6,7 +6,6 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/chunk/writer.h"
-#include "common/wire/batch.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
@@ -82,21 +81,32 @@ static int add_piece(struct repair_entries *self, const struct stream *stream,
 static int add_batch(struct repair_entries *self, const struct stream *stream,
                      const struct stored_batch *batch, uint64_t *ts_us)
 {
-    uint64_t base = max_u64(batch->base, stream->next_offset);
-    struct span records;
-    uint32_t count = 0;
-    if (base >= batch->base + batch->count) {
-        return 0;
-    }
-    if (batch_slice(buf_span(&batch->records), (uint32_t) (base - batch->base), UINT32_MAX,
-                    UINT64_MAX, &records, &count) != 0) {
+    struct chunk_batch rest = {batch->base, batch->count, batch->ts_us, buf_span(&batch->records)};
+    if (chunk_batch_cut(&rest, stream->next_offset, UINT64_MAX) != 0) {
         return ERR_OUT_OF_RANGE;
     }
+    if (rest.count == 0) {
+        return 0;
+    }
+    bool is_blank = rest.batch.size == 0;
     *ts_us = max_u64(*ts_us, batch->ts_us);
-    buf_append(add(self, LOG_KIND_BATCH, batch->ts_us), records);
-    self->items[self->count - 1].base = base;
-    self->items[self->count - 1].count = count;
+    buf_append(add(self, is_blank ? LOG_KIND_BLANK : LOG_KIND_BATCH, batch->ts_us), rest.batch);
+    self->items[self->count - 1].base = rest.base;
+    self->items[self->count - 1].count = rest.count;
     return 0;
+}
+
+/* A set from before an earlier repair says nothing about the replica's own records. */
+static void add_removed(struct repair_entries *self, const struct stream *stream,
+                        const struct saved_set *set, const struct placed_repair *repair)
+{
+    uint64_t from = set->repairs + 1 < repair->count ? stream->next_offset : 0;
+    for (struct range run; offset_set_find_from(&set->chosen, from, &run);) {
+        LOCAL_BUF(offsets);
+        from = offset_set_write(&set->chosen, from, set->end, REMOVAL_ENTRY_BYTES, &offsets);
+        struct buf *out = add(self, LOG_KIND_REMOVE, 0);
+        VIEW_WRITE(out, entry_remove, WITH(offsets, buf_span(&offsets)));
+    }
 }
 
 static int add_records(struct repair_entries *self, const struct stream *stream,
@@ -280,6 +290,7 @@ int repair_entries_make(struct repair_entries *self, struct stream *stream,
     add_config(self, stream, &placed->repair);
     if (stored != NULL) {
         error = add_records(self, stream, stored, &ts_us);
+        add_removed(self, stream, &stored->removed, &placed->repair);
         grouping.head = buf_span(&stored->state);
         grouping.last =
             stored->next_offset > stream->next_offset ? stored->next_offset - 1 : grouping.last;

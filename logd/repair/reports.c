@@ -323,13 +323,16 @@ static void answer_store(struct logd *logd, const struct question *question)
                             WITH(kind, stored_compare(stored, find(logd, question->log_group))),
                             WITH(first_offset, stored->first_offset),
                             WITH(next_offset, stored->next_offset),
-                            WITH(recent_end, stored->recent_end)));
+                            WITH(recent_end, stored->recent_end),
+                            .may_lack_keys = stored->removed.may_lack_keys));
     pb_append_varint(&ok, REPAIR_OK__IS_LOST, stored->has_damage);
     size_t report = pb_begin(&ok, REPAIR_OK__REPLICAS);
     for (size_t i = 0; i < stored->count; i++) {
         const struct stored_piece *piece = &stored->pieces[i];
-        if (piece->is_missing && piece->end > stored->own_end) {
-            pb_append_varint(&ok, REPLICA_REPORT__CORRUPT, max_u64(piece->from, stored->own_end));
+        uint64_t first =
+            offset_set_skip(&stored->removed.chosen, max_u64(piece->from, stored->own_end));
+        if (piece->is_missing && first < piece->end) {
+            pb_append_varint(&ok, REPLICA_REPORT__CORRUPT, first);
             pb_append_varint(&ok, REPLICA_REPORT__CORRUPT, piece->end - 1);
         }
     }
@@ -375,7 +378,10 @@ static void put_one(struct reports *self, const Railgun__Repair *request, struct
         pb_append_varint(out, REPLICA_REPORT__WAS_PAUSED, resume(self, request->log_group));
     }
     put_report(out, self->logd, request->log_group);
-    if (stream != NULL && stream->replica != NULL && request->offset != 0) {
+    if (stream != NULL && offset_set_has(&stream->removal.removed, request->offset)) {
+        pb_append_varint(out, REPLICA_REPORT__NEXT_KEPT,
+                         offset_set_skip(&stream->removal.removed, request->offset));
+    } else if (stream != NULL && stream->replica != NULL && request->offset != 0) {
         uint64_t ts_us = stored_own_time_us(stream, request->offset);
         /* the last record may be only in the object store */
         bool is_last = request->offset + 1 == stream->next_offset;

@@ -11,6 +11,7 @@
 #include "common/replica/stop.h"
 #include "common/wire/log.view.h"
 #include "common/wire/tier.view.h"
+#include "logd/base/kinds.h"
 #include "logd/ship/ship.h"
 #include "logd/ship/store.h"
 #include "logd/stream/body.h"
@@ -26,6 +27,8 @@ static void stored_free(struct stored_stream *self)
     }
     mem_free(self->batches);
     buf_release(&self->state);
+    buf_release(&self->heads);
+    saved_set_release(&self->removed);
     shipped_release(&self->shipped);
     mem_free(self->pieces);
     mem_free(self);
@@ -67,6 +70,44 @@ static bool next_name(struct stored_stream *self, struct view_list *rest)
     return false;
 }
 
+/* --- removed records --- */
+
+static void find_set(struct stored_stream *self, bool is_found);
+
+static void on_older_head(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct stored_stream *self = ud;
+    LOCAL_BUF(state);
+    if (goes_on(self, outcome, reply)) {
+        struct span masters = store_master_keys(shipper_store(self->logd->shipper));
+        find_set(self, stream_head_read(masters, reply->body.bytes, &state) == 0 &&
+                           saved_set_offer(&self->removed, buf_span(&state)));
+    }
+}
+
+/* The last step: read older heads until a set counts. Without one, the replica's own set is the
+ * best one for its records. */
+static void find_set(struct stored_stream *self, bool is_found)
+{
+    if (!is_found && self->heads.size != 0) {
+        self->heads.size -= sizeof(self->after);
+        const char *name = (const char *) self->heads.data + self->heads.size;
+        int error = store_get(shipper_store(self->logd->shipper), name, 0, 0, on_older_head, self);
+        self->error = error == 0 ? ERR_AGAIN : ERR_TIER_UNAVAILABLE;
+        return;
+    }
+    if (!self->removed.counts) {
+        saved_set_force(&self->removed, self->own_end, UINT64_MAX);
+    }
+    for (size_t i = 0; i < self->count; i++) {
+        const struct stored_piece *piece = &self->pieces[i];
+        if (piece->is_missing) {
+            saved_set_force(&self->removed, max_u64(piece->from, self->own_end), piece->end);
+        }
+    }
+    self->error = 0;
+}
+
 /* --- recent records --- */
 
 static bool add_batch(void *ud, const struct chunk_batch *batch)
@@ -80,7 +121,7 @@ static bool add_batch(void *ud, const struct chunk_batch *batch)
     return true;
 }
 
-/* The last step. The replica's records may bridge an object that the store has lost. */
+/* The replica's records may bridge an object that the store has lost. */
 static void read_recent(struct stored_stream *self)
 {
     struct recents *recents = gatherer_recents(self->logd->gatherer);
@@ -99,6 +140,11 @@ static void read_recent(struct stored_stream *self)
     recents_walk(recents, &self->id, &walk);
     self->recent_end = recents_end(recents, &self->id);
     self->has_damage = recents_problems(recents)[0] != '\0';
+    bool is_found = saved_set_end_at(&self->removed, max_u64(self->next_offset, self->own_end));
+    if (!is_found) {
+        recents_offer(recents, &self->id, &self->removed);
+    }
+    find_set(self, is_found);
 }
 
 /* --- objects --- */
@@ -206,6 +252,7 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
         /* of two histories, a restore takes the same one */
         (void) recents_take_state(recents, &self->id, masters, reply->body.bytes, &self->state);
         error = shipped_read(&self->shipped, stream_state_view(head_state(self)).shipped);
+        error = error == 0 ? saved_set_read(&self->removed, buf_span(&self->state)) : error;
     }
     if (error != 0) {
         self->error = error;
@@ -229,6 +276,7 @@ static void on_heads(void *ud, enum bus_outcome outcome, const struct bus_messag
     }
     struct tier_list_ok_view listed = tier_list_ok_view(reply->meta);
     while (next_name(self, &listed.objects)) { /* the last one is the newest */
+        buf_append(&self->heads, span_make(self->after, sizeof(self->after)));
     }
     if (listed.more) {
         list(self, &self->id, on_heads);
@@ -317,10 +365,10 @@ uint64_t stored_own_time_us(struct stream *stream, uint64_t offset)
     struct cold_run run;
     uint64_t last;
     if (offset >= stream->next_offset) {
-        return find_batch(stream, offset, &entry) ? entry.ts_us : 0;
+        return find_batch(stream, offset, &entry) && entry.kind != LOG_KIND_BLANK ? entry.ts_us : 0;
     }
-    if (offset < stream->first_offset || stream_is_corrupt(stream, offset, &last) ||
-        stream_read_run(stream, offset, &run) != 0) {
+    if (offset < stream->first_offset || offset_set_has(&stream->removal.removed, offset) ||
+        stream_is_corrupt(stream, offset, &last) || stream_read_run(stream, offset, &run) != 0) {
         return 0;
     }
     for (size_t i = 0; i < run.count; i++) {
@@ -333,20 +381,23 @@ uint64_t stored_own_time_us(struct stream *stream, uint64_t offset)
 
 /* A name tells the time of the object's last record, in microseconds. Another record at that offset
  * has another time. Compares the last recent record below `end`, or the last object that ends
- * there. */
+ * there. Removed records are not compared: their times may be gone. */
 static bool has_other_record(const struct stored_stream *self, struct stream *stream, uint64_t end)
 {
     for (size_t i = self->batch_count; i-- > 0;) {
         const struct stored_batch *batch = &self->batches[i];
         uint64_t last = min_u64(batch->base + batch->count, end) - 1;
-        uint64_t ts_us = batch->base < end ? stored_own_time_us(stream, last) : 0;
+        uint64_t ts_us =
+            batch->base < end && batch->records.size != 0 ? stored_own_time_us(stream, last) : 0;
         if (ts_us != 0) {
             return ts_us != batch->ts_us;
         }
     }
     for (size_t i = self->count; i-- > 0;) {
         const struct stored_piece *piece = &self->pieces[i];
-        if (!piece->is_missing && piece->end == piece->object.last + 1 && piece->end <= end) {
+        if (!piece->is_missing && piece->end == piece->object.last + 1 && piece->end <= end &&
+            !offset_set_has(&self->removed.newest, piece->object.last) &&
+            !offset_set_has(&stream->removal.removed, piece->object.last)) {
             uint64_t ts_us = stored_own_time_us(stream, piece->object.last);
             return ts_us != 0 && ts_us != piece->object.last_ts_us;
         }

@@ -35,6 +35,7 @@ struct stored_stream {
     int error;
     struct buf state; /* the newest StateContent; empty: there is no head */
     struct shipped shipped;
+    struct saved_set removed;
     uint64_t first_offset;
     uint64_t next_offset;
     struct stored_piece *pieces; /* without gaps */
@@ -54,7 +55,8 @@ struct stored_stream {
     struct gather_wait wait;
     bool is_dropped;
     struct uuid id;
-    uint64_t offset; /* of the next piece */
+    uint64_t offset;  /* of the next piece */
+    struct buf heads; /* names of those that were not read, each as long as `after` */
 };
 
 /* Begin to read the stream's newest state, and to find the records that this replica, which may be
@@ -70,7 +72,7 @@ Railgun__StoreVerdict__Kind stored_compare(const struct stored_stream *self, str
 
 /* The offset after a replica's last record, if all its entries count. */
 uint64_t stored_own_end(const struct stream *stream);
-/* The time of a record in a replica; 0: it cannot be read here. */
+/* The time of a record in a replica; 0: it is removed, or cannot be read here. */
 uint64_t stored_own_time_us(struct stream *stream, uint64_t offset);
 
 #endif

@@ -63,6 +63,7 @@ static void clear_missing(struct stream *stream, uint64_t first, uint64_t last)
 {
     if (stream->ship.missing != NULL) {
         (void) ranges_clear_range(stream->ship.missing, first, last); /* any number */
+        proof_drop_removed(stream, stream->ship.missing);
         if (ranges_count(stream->ship.missing) == 0) {
             ranges_destroy(&stream->ship.missing);
         }
@@ -152,7 +153,7 @@ static bool fetch_range(struct stream *stream, const struct range *range, bool a
         }
         is_coming = is_coming || stream_is_repairing(stream, offset) ||
                     (!is_evicted && !stream_is_corrupt(stream, offset, &last));
-        offset = place->last + 1;
+        offset = offset_set_skip(&stream->removal.removed, place->last + 1);
     }
     return is_coming;
 }
@@ -270,6 +271,7 @@ static void take_gaps(struct stream *stream, const struct ranges *gaps)
         }
         from = end > from ? end : cold_next(chunks, &places, from, gap.last + 1);
     }
+    clear_missing(stream, 0, 0); /* some pieces may have only removed records */
 }
 
 /* Readers of earlier releases try only the first object that has a record. */
@@ -278,7 +280,7 @@ static void delete_replaced(const struct auditor *self, const struct proof_resul
     const struct chunk_object *damaged = (const void *) result->damaged.data;
     for (size_t i = 0; i < result->damaged.size / sizeof(*damaged); i++) {
         char name[CHUNK_OBJECT_NAME_BYTES];
-        if (proof_has_all(result->read, damaged[i].first, damaged[i].last) &&
+        if (proof_has_kept(self->stream, result->read, damaged[i].first, damaged[i].last) &&
             store_is_usable(self->store)) {
             chunk_object_name(&damaged[i], name);
             store_delete(self->store, name);

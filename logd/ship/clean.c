@@ -7,6 +7,7 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/chunk/object.h"
 #include "common/chunk/relatives.h"
@@ -15,6 +16,7 @@
 #include "common/wire/tier.view.h"
 #include "logd/consumers/remote.h"
 #include "logd/base/clocks.h"
+#include "logd/ship/due.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
 
@@ -52,15 +54,17 @@ struct cleaner {
     uint64_t successor;
     /* its objects are looked at: this stream, or one that shares objects with it */
     struct uuid id;
-    uint64_t first;  /* records below this offset may be deleted */
-    size_t source;   /* the next of its marks to look at, which may name another stream */
-    bool is_deleted; /* the whole stream */
-    bool has_found;  /* there was something to delete */
-    bool has_failed; /* not everything could be deleted */
+    uint64_t first;            /* records below this offset may be deleted */
+    struct offset_set removed; /* and these ones */
+    size_t source;             /* the next of its marks to look at, which may name another stream */
+    bool is_deleted;           /* the whole stream */
+    bool has_found;            /* there was something to delete */
+    bool has_failed;           /* not everything could be deleted */
     char heads[CHUNK_OBJECT_NAME_BYTES];     /* heads with names before this one may be deleted */
     char records[CHUNK_OBJECT_NAME_BYTES];   /* the same for records */
     char after[CHUNK_OBJECT_NAME_BYTES];     /* the last name that was seen */
     char relatives[CHUNK_OBJECT_NAME_BYTES]; /* look for relatives of the stream after this name */
+    char young[CHUNK_OBJECT_NAME_BYTES];     /* look for a head with a name before this one */
     bool has_more;
     struct buf page; /* a list of names: these objects are being deleted */
     bool is_in_page;
@@ -227,6 +231,7 @@ static bool begin_source(struct cleaner *self, const struct stream *stream)
 
 static void finish(struct cleaner *self, struct stream *stream)
 {
+    offset_set_release(&self->removed);
     self->step = IDLE;
     if (stream != NULL && self->is_deleted && !self->has_failed) {
         memset(stream->shipped.key, 0, sizeof(stream->shipped.key));
@@ -306,17 +311,34 @@ static void on_deleted(void *ud, enum bus_outcome outcome, const struct bus_mess
     delete_some(self);
 }
 
+/* Does the object that was listed last have only records that may be deleted? The stream must have
+ * removed them, too: its data directory may have been set back. */
+static bool is_all_removed(const struct cleaner *self)
+{
+    struct chunk_object object;
+    if (chunk_object_parse(span_of(self->after), &object) != 0) {
+        return false;
+    }
+    const struct stream *stream = current(self);
+    return offset_set_skip(&self->removed, max_u64(object.first, self->first)) > object.last &&
+           offset_set_skip(&stream->removal.removed, max_u64(object.first, stream->first_offset)) >
+               object.last;
+}
+
 static void delete_some(struct cleaner *self)
 {
     const char *limit = self->step == DELETING_HEADS ? self->heads : self->records;
     while (self->waiting < DELETES_MAX && self->is_in_page && current(self) != NULL) {
-        if (next_name(self, &self->rest) && strcmp(self->after, limit) < 0) {
+        bool has_name = next_name(self, &self->rest);
+        bool is_below = strcmp(self->after, limit) < 0;
+        bool goes_on = is_below || (self->step == DELETING_RECORDS && self->removed.total != 0);
+        if (has_name && (is_below || is_all_removed(self))) {
             bool is_asked = store_remove(self->store, self->after, on_deleted, self) == 0;
             self->has_found = true;
             self->has_failed = self->has_failed || !is_asked;
             self->waiting += is_asked;
-        } else {
-            self->has_more = self->has_more && strcmp(self->after, limit) < 0;
+        } else if (!has_name || !goes_on) {
+            self->has_more = self->has_more && goes_on;
             self->is_in_page = false;
         }
     }
@@ -342,6 +364,7 @@ static void on_names(void *ud, enum bus_outcome outcome, const struct bus_messag
 /* --- heads --- */
 
 static void look_for_successor(struct cleaner *self, const struct stream *stream);
+static void list_heads(struct cleaner *self);
 
 /* Read the newest head of a stream that has the name of the deleted one. If it was restored from
  * the deleted one, it may use the same objects: keep them. */
@@ -368,7 +391,7 @@ static void on_successor(void *ud, enum bus_outcome outcome, const struct bus_me
 }
 
 /* The newest head that is old enough. Records that had been removed when it was written may be
- * deleted. */
+ * deleted, if its set counts (common/chunk/saved_set.h). */
 static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct cleaner *self = ud;
@@ -382,8 +405,18 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
         self->step = IDLE;
         return;
     }
-    struct span saved = state_content_view(buf_span(&state)).stream;
-    uint64_t first = stream_state_view(saved).first_offset;
+    struct stream_state_view saved = stream_state_view(state_content_view(buf_span(&state)).stream);
+    bool has_set =
+        saved.removed.size != 0 && entry_config_view(saved.config).repairs == stream->repairs;
+    if (has_set && saved.next_offset > due_begin(stream)) { /* a restore needs an earlier head */
+        memcpy(self->young, self->heads, sizeof(self->young));
+        list_heads(self);
+        return;
+    }
+    if (has_set && stream->ship.missing == NULL) {
+        (void) offset_set_read(&self->removed, saved.removed); /* or fewer objects are deleted */
+    }
+    uint64_t first = saved.first_offset;
     /* If the data directory was replaced by an older copy, the head may be newer than the
      * stream. */
     first = first < stream->first_offset ? first : stream->first_offset;
@@ -395,21 +428,15 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
 static void on_heads(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct cleaner *self = ud;
-    char young[CHUNK_OBJECT_NAME_BYTES];
-    uint64_t now_us = clocks_real_us(self->logd);
-    uint64_t age_us = self->logd->options.clean_after_ms * 1000;
     if (outcome != BUS_OK || reply->status != 0) {
         self->step = IDLE;
         return;
     }
-    uint64_t until_us = self->is_deleted ? UINT64_MAX : now_us > age_us ? now_us - age_us : 0;
-    chunk_object_before(&self->id, until_us, young);
-    young[0] = 'h';
     struct tier_list_ok_view rest = tier_list_ok_view(reply->meta);
-    while (next_name(self, &rest) && strcmp(self->after, young) < 0) {
+    while (next_name(self, &rest) && strcmp(self->after, self->young) < 0) {
         memcpy(self->heads, self->after, sizeof(self->heads));
     }
-    if (self->has_more && strcmp(self->after, young) < 0) {
+    if (self->has_more && strcmp(self->after, self->young) < 0) {
         list(self, on_heads);
         return;
     }
@@ -420,14 +447,24 @@ static void on_heads(void *ud, enum bus_outcome outcome, const struct bus_messag
     }
 }
 
-static void find_head(struct cleaner *self, const struct uuid *id)
+static void list_heads(struct cleaner *self)
 {
-    self->id = *id;
     self->heads[0] = '\0';
     self->step = FINDING_HEAD;
-    chunk_object_before(id, 0, self->after);
+    chunk_object_before(&self->id, 0, self->after);
     self->after[0] = 'h';
     list(self, on_heads);
+}
+
+static void find_head(struct cleaner *self, const struct uuid *id)
+{
+    uint64_t now_us = clocks_real_us(self->logd);
+    uint64_t age_us = self->logd->options.clean_after_ms * 1000;
+    uint64_t until_us = self->is_deleted ? UINT64_MAX : now_us > age_us ? now_us - age_us : 0;
+    self->id = *id;
+    chunk_object_before(id, until_us, self->young);
+    self->young[0] = 'h';
+    list_heads(self);
 }
 
 /* Would has_successor have found out if this stream uses the objects? Not from a replica that has
@@ -481,6 +518,7 @@ static void begin(struct cleaner *self, const struct stream *stream)
     self->log_group = stream->log_group;
     self->id = stream->id;
     self->source = 0;
+    offset_set_release(&self->removed);
     self->successor = 0;
     self->is_deleted = stream->deleted;
     self->has_found = false;
@@ -532,6 +570,7 @@ static void cleaner_on_end(void *ud)
 {
     struct cleaner *self = ud;
     buf_release(&self->page);
+    offset_set_release(&self->removed);
     buf_release(&self->unsettled);
     hash64_destroy(&self->users);
 }

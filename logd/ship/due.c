@@ -32,11 +32,23 @@ uint64_t due_begin(const struct stream *stream)
     return end > stream->first_offset ? end : stream->first_offset;
 }
 
+/* A removed record does not count as damaged, but this disk may not be able to upload it. */
+static bool is_given_up(const struct stream *stream, uint64_t offset)
+{
+    struct cold_stream places = stream_places(stream);
+    return offset_set_has(&stream->removal.removed, offset) &&
+           (offset == stream->ship.unreadable ||
+            cold_covered(stream->logd->chunks, &places, offset, offset + 1) == offset);
+}
+
 uint64_t due_skip_lost(const struct stream *stream, uint64_t offset)
 {
     uint64_t last;
+    if (is_given_up(stream, offset)) {
+        offset = offset_set_skip(&stream->removal.removed, offset);
+    }
     while (stream_is_corrupt(stream, offset, &last) && !stream_is_repairing(stream, offset)) {
-        offset = last + 1;
+        offset = offset_set_skip(&stream->removal.removed, last + 1);
     }
     return offset < stream->next_offset ? offset : stream->next_offset;
 }

@@ -144,7 +144,7 @@ static void step(struct evictor *self, const struct proof_result *result)
     }
     uint64_t first = part->first > stream->first_offset ? part->first : stream->first_offset;
     const struct ranges *read = hash64_get(self->read, stream->log_group);
-    if (first > part->last || proof_has_all(read, first, part->last)) {
+    if (proof_has_kept(stream, read, first, part->last)) {
         if (!is_in_file(self, ++self->next)) {
             chunks_evict(logd->chunks, &self->parts[self->file], self->next - self->file);
             next_file(self);

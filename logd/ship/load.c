@@ -170,6 +170,11 @@ static void note_missing(const struct load *self, uint64_t end)
 
 static void fail_missing(struct load *self)
 {
+    const struct stream *stream = streams_find(self->loader->logd, self->log_group);
+    if (stream != NULL && offset_set_has(&stream->removal.removed, self->offset)) {
+        end(self, self->offset, self->offset + 1); /* removed meanwhile */
+        return;
+    }
     note_missing(self, self->end);
     (void) fail(self, MISSING_PAUSE_MS,
                 "no object has them: restore the object from a copy of the store, or let groups "

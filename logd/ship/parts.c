@@ -81,22 +81,19 @@ void parts_destroy(struct parts **self)
 /* Copy the records of a batch from item->offset on, if it has this one. */
 static int copy_batch(struct parts *self, struct item *item, const struct stored *stored)
 {
-    struct span batch = stored->batch.bytes;
-    uint32_t count = stored->count;
-    if (item->offset < stored->base || item->offset >= stored->base + count) {
+    struct chunk_batch rest = {stored->base, stored->count, stored->ts_us, stored->batch.bytes};
+    if (item->offset < stored->base || item->offset >= stored->base + stored->count) {
         return 0;
     }
-    if (item->offset != stored->base &&
-        batch_slice(stored->batch.bytes, (uint32_t) (item->offset - stored->base), UINT32_MAX,
-                    UINT64_MAX, &batch, &count) != 0) {
+    if (chunk_batch_cut(&rest, item->offset, UINT64_MAX) != 0) {
         return ERR_CORRUPT;
     }
-    if (item->bytes.size + batch.size > PARTS_RECORDS_BYTES) {
+    if (item->bytes.size + rest.batch.size > PARTS_RECORDS_BYTES) {
         return ERR_TOO_LARGE;
     }
-    recent_put_batch(&item->bytes, stored->ts_us, count, batch);
-    item->offset += count;
-    self->work += batch.size;
+    recent_put_batch(&item->bytes, rest.ts_us, rest.count, rest.batch);
+    item->offset += rest.count;
+    self->work += rest.batch.size;
     return 0;
 }
 

@@ -51,16 +51,36 @@ bool proof_has_any(const struct ranges *set, uint64_t first, uint64_t last)
     return set != NULL && ranges_find_from(set, first, &range) && range.first <= last;
 }
 
-bool proof_has_all(const struct ranges *set, uint64_t first, uint64_t last)
+bool proof_has_kept(const struct stream *stream, const struct ranges *set, uint64_t first,
+                    uint64_t last)
 {
     struct range range;
-    return set != NULL && ranges_find(set, first, &range) && range.last >= last;
+    while ((first = offset_set_skip(&stream->removal.removed, first)) <= last && set != NULL &&
+           ranges_find(set, first, &range)) {
+        first = range.last + 1;
+    }
+    return first > last;
+}
+
+void proof_drop_removed(const struct stream *stream, struct ranges *set)
+{
+    const struct offset_set *removed = &stream->removal.removed;
+    struct range range = {0};
+    while (removed->total != 0 && ranges_find_from(set, range.last + 1, &range)) {
+        uint64_t end = range.last + 1;
+        uint64_t kept = end - range.first - offset_set_count(removed, range.first, end);
+        (void) ranges_clear_range(set, range.first, range.last); /* any number */
+        if (kept != 0) {
+            ranges_set(set, offset_set_skip(removed, range.first),
+                       offset_set_pass(removed, range.first, kept - 1), 0);
+        }
+    }
 }
 
 void proof_note_missing(struct stream *stream, uint64_t first, uint64_t last)
 {
     struct ship_state *ship = &stream->ship;
-    if (!proof_has_all(ship->missing, first, last)) {
+    if (!proof_has_kept(stream, ship->missing, first, last)) {
         ship->missing = ship->missing != NULL ? ship->missing : ranges_new();
         ranges_set(ship->missing, first, last, 0);
         ship->is_checking = true;
@@ -189,6 +209,7 @@ static void end(struct proof *self, int error)
     self->result.has_failed = self->result.has_failed || error != 0;
     /* the stream may have removed records meanwhile */
     (void) ranges_clear_range(self->result.gaps, 0, self->stream->first_offset - 1);
+    proof_drop_removed(self->stream, self->result.gaps);
 }
 
 static bool is_doubted(const struct proof *self, const struct listed *listed,

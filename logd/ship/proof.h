@@ -41,9 +41,14 @@ void proof_outdate(struct proof *self);
 /* The store seems to have lost these records. They are checked and mended soon (audit.h). */
 void proof_note_missing(struct stream *stream, uint64_t first, uint64_t last);
 
-/* Does the set have any, or all, of these offsets? NULL is an empty set. */
+/* Does the set have any of these offsets? NULL is an empty set. */
 bool proof_has_any(const struct ranges *set, uint64_t first, uint64_t last);
-bool proof_has_all(const struct ranges *set, uint64_t first, uint64_t last);
+
+/* Nobody needs removed records, and their objects may be deleted. So these two leave them out. */
+bool proof_has_kept(const struct stream *stream, const struct ranges *set, uint64_t first,
+                    uint64_t last);
+/* Let each range begin and end with a kept record. */
+void proof_drop_removed(const struct stream *stream, struct ranges *set);
 
 /* The random number for the name of a new object. It also says whether a size is the right one, so
  * a list of the store shows objects that were cut short. */

@@ -142,6 +142,7 @@ static void step(struct resender *self)
     const struct chunk_place *place = NULL;
     struct range missing = {0};
     self->offset = self->offset > stream->first_offset ? self->offset : stream->first_offset;
+    self->offset = offset_set_skip(&stream->removal.removed, self->offset);
     if (stream->ship.missing != NULL && !stream->deleted && store_is_usable(self->store) &&
         ranges_find_from(stream->ship.missing, self->offset, &missing)) {
         self->offset = missing.first > self->offset ? missing.first : self->offset;
@@ -155,7 +156,10 @@ static void step(struct resender *self)
     } else if (mark == NULL || chunks_is_evicted(chunks, &stream->id, self->offset)) {
         self->offset = place->last + 1;
     } else {
-        pack(self, mark, missing.last + 1);
+        /* An object's name has the time of a chunk's last record, so do not cut off its end. */
+        uint64_t end = offset_set_skip(&stream->removal.removed, missing.last + 1);
+        place = chunks_find(chunks, &stream->id, missing.last);
+        pack(self, mark, place != NULL && place->last < end ? place->last + 1 : end);
     }
 }
 

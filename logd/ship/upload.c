@@ -316,6 +316,9 @@ static void pack(struct uploader *self, struct stream *stream)
     if (stream->corrupt != NULL) {
         (void) ranges_find_from(stream->corrupt, offset, &damaged);
     }
+    if (stream->ship.unreadable > offset && stream->ship.unreadable < damaged.first) {
+        damaged.first = stream->ship.unreadable;
+    }
     if (error == 0) {
         self->pack = pack_new(logd->chunks, &stream->id, &options, offset);
         pack_fill(self->pack, damaged.first, 2 * logd->options.ship_above);
@@ -338,6 +341,10 @@ static bool find_damage(struct uploader *self)
     uint64_t last;
     if (offset < stream->first_offset || offset >= stream->next_offset) {
         return false;
+    }
+    if (offset_set_has(&stream->removal.removed, offset)) {
+        stream->ship.unreadable = offset;
+        return true;
     }
     cold_drop(self->logd->cold, stream->log_group); /* it may have a good copy from before */
     int error = stream_read_run(stream, offset, &run);

@@ -179,6 +179,18 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
     return 0;
 }
 
+void removal_apply_blank(struct stream *stream, const struct journal_entry *entry)
+{
+    struct removal *self = &stream->removal;
+    if (entry->kind == LOG_KIND_BLANK && !stream->deleted) {
+        uint64_t first = max_u64(entry->base, stream->first_offset);
+        offset_set_add(&self->removed, first, entry->base + entry->count - 1);
+        if (self->hidden.total != 0) {
+            offset_set_add(&self->hidden, first, entry->base + entry->count - 1);
+        }
+    }
+}
+
 void removal_trim(struct stream *stream)
 {
     struct removal *self = &stream->removal;

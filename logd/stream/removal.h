@@ -49,6 +49,8 @@ void removal_turn(struct stream *stream);
 
 /* Apply a committed entry of kind REMOVE, also during recovery. Returns 0 or ERR_BAD_FORMAT. */
 int removal_apply(struct stream *stream, const struct journal_entry *entry);
+/* The same for an entry of kind BLANK; it ignores other kinds. */
+void removal_apply_blank(struct stream *stream, const struct journal_entry *entry);
 /* first_offset has risen. */
 void removal_trim(struct stream *stream);
 /* The replica leads no longer. */

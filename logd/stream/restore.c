@@ -1,4 +1,5 @@
-/* restore: see the header. Each run of records with the same time becomes one entry. Owns the
+/* restore: see the header. Each run of records with the same time becomes one entry, and so
+ * does each run of skipped offsets: such a blank adds them and removes them at once. Owns the
  * requests until their last entry is applied. The answer says up to where a request was stored. So
  * a request may be repeated, and an interrupted restore can continue. */
 #include "logd/stream/restore.h"
@@ -8,10 +9,8 @@
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/large.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
 #include "logd/chunk/chunks.h"
@@ -29,6 +28,7 @@ struct restoring {
     bool has_mark;
     struct time_mark_view mark; /* the next time */
     uint64_t ts_us;
+    uint64_t skip;  /* offsets before the next record */
     uint64_t index; /* of the last entry that was proposed; 0: none */
 };
 
@@ -38,6 +38,13 @@ static int next_mark(struct restoring *self)
     struct span mark;
     self->has_mark = view_next_bytes(&self->ask.times, &mark);
     return self->has_mark ? time_mark_view_check(mark, &self->mark) : 0;
+}
+
+static void next_skip(struct restoring *self)
+{
+    if (self->ask.skips.count == 0 || !view_next_number(&self->ask.skips, &self->skip)) {
+        self->skip = 0;
+    }
 }
 
 static int restore_read(struct span request, struct restoring *ret_restoring,
@@ -68,6 +75,12 @@ static int restore_read(struct span request, struct restoring *ret_restoring,
         ret_refusal->detail = "base_offset: offsets begin with 1";
         error = ERR_BAD_REQUEST;
     }
+    if (error == 0 && (self->ask.skips.count != 0 || self->ask.has_removed) &&
+        !logd_has_level(logd, CLUSTER_LEVEL_JOBS)) {
+        ret_refusal->detail = "removed records need level 4";
+        error = ERR_UNSUPPORTED;
+    }
+    next_skip(self);
     return error == ERR_PROTOCOL ? ERR_BAD_REQUEST : error;
 }
 
@@ -87,7 +100,7 @@ static int next_run(struct restoring *self, struct span *ret_run, uint32_t *ret_
         }
     }
     while ((!self->has_mark || self->records + count < self->mark.after) &&
-           count < limits->records_max) {
+           count < limits->records_max && self->skip == 0) {
         struct span before = rest;
         struct batch_record record;
         if (batch_next(&rest, &record) != 1) {
@@ -98,11 +111,30 @@ static int next_run(struct restoring *self, struct span *ret_run, uint32_t *ret_
             break;
         }
         count++;
+        next_skip(self);
     }
     *ret_run = span_make(self->ask.batch.data, self->ask.batch.size - rest.size);
     *ret_count = count;
     self->ask.batch = rest;
     return count != 0 && self->ts_us < self->stream->ts_us ? ERR_BAD_REQUEST : count != 0;
+}
+
+/* Propose a blank for the skipped offsets, if there are any. Returns ERR_AGAIN if it cannot have
+ * all of them: the sender continues after it. */
+static int propose_blank(struct restoring *self)
+{
+    struct stream *stream = self->stream;
+    uint32_t count = (uint32_t) min_u64(self->skip, CHUNK_BLANK_MAX);
+    if (count == 0 || stream->next_proposed + count > INT64_MAX) {
+        return count == 0 ? 0 : ERR_BAD_REQUEST;
+    }
+    int error = replica_propose(stream->replica, LOG_KIND_BLANK, stream->next_proposed, count,
+                                stream->ts_us, NULL, &self->index);
+    if (error == 0) {
+        stream->next_proposed += count;
+        self->skip -= count;
+    }
+    return error == 0 && self->skip != 0 ? ERR_AGAIN : error;
 }
 
 /* Propose an entry for each time. Returns 0, or the error that ended it. */
@@ -112,7 +144,7 @@ static int propose_records(struct restoring *self)
     struct span run;
     uint32_t count;
     int result;
-    while ((result = next_run(self, &run, &count)) == 1) {
+    while ((result = propose_blank(self)) == 0 && (result = next_run(self, &run, &count)) == 1) {
         struct payload *copy = payload_copy(run);
         if (copy == NULL) {
             return ERR_NO_MEMORY;
@@ -200,6 +232,20 @@ static int propose_stored(struct restoring *self)
     return error;
 }
 
+static int propose_removed(struct restoring *self)
+{
+    struct stream *stream = self->stream;
+    struct range beyond;
+    LOCAL_OFFSET_SET(offsets);
+    if (self->ask.removed.size > REMOVAL_ENTRY_BYTES ||
+        offset_set_read(&offsets, self->ask.removed) != 0 ||
+        offset_set_find_from(&offsets, stream->next_proposed, &beyond)) {
+        return ERR_BAD_REQUEST;
+    }
+    return removal_propose(stream, (struct entry_remove_view){.offsets = self->ask.removed},
+                           &self->index);
+}
+
 /* Propose what follows the stream's end. */
 static int restore_propose(struct restoring *self)
 {
@@ -208,6 +254,9 @@ static int restore_propose(struct restoring *self)
     if (!stream_is_open(stream) || stream->wanted.size != 0 ||
         (stream->ids != NULL && ids_pool_is_behind(stream->logd->ids))) {
         return ERR_AGAIN;
+    }
+    if (self->ask.has_removed) {
+        return propose_removed(self);
     }
     if (stream->next_proposed == 1 && self->ask.base_offset > 1) {
         int error = trim_propose(
@@ -230,7 +279,8 @@ static void answer(const struct stream *stream, uint64_t ticket)
 {
     struct buf *meta = &stream->logd->scratch;
     buf_reset(meta);
-    pb_append_varint(meta, RESTORE_OK__NEXT_OFFSET, stream->next_offset);
+    VIEW_WRITE(meta, restore_ok, WITH(next_offset, stream->next_offset),
+               .takes_skips = logd_has_level(stream->logd, CLUSTER_LEVEL_JOBS));
     answer_ok(stream->logd, ticket, RAILGUN__BUS_TYPE__BUS_LOG_RESTORE, buf_span(meta), NULL);
 }
 

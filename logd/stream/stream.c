@@ -331,6 +331,7 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         break;
     case LOG_KIND_REMOVE:
         error = removal_apply(self, entry);
+        restore_applied(self, entry->index);
         break;
     case LOG_KIND_STATE:
         error = stream_apply_snapshot(self, entry);
@@ -415,7 +416,11 @@ static void stream_apply_batch(struct stream *self, const struct journal_entry *
             .ts_us = entry->ts_us,
             .batch = entry_batch(entry),
         };
-        tail_push(self->logd->tail, &self->tail, &stored);
+        if (entry->kind != LOG_KIND_BLANK) {
+            tail_push(self->logd->tail, &self->tail, &stored);
+        } else {
+            removal_apply_blank(self, entry);
+        }
         peaks_add(self, &stored);
         table_add(self, &stored);
     } else {

@@ -5,6 +5,7 @@
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
@@ -22,12 +23,21 @@ enum {
 };
 
 struct reading {
+    const struct offset_set *removed;
     uint64_t first;
     uint64_t next; /* offset of the next record */
     uint64_t before;
     uint64_t hole_end; /* the records from `next` to this offset cannot be read; 0: none found */
     uint32_t checksum;
 };
+
+/* Each replica drops the bytes of removed records at another time, so they are not read. */
+static void pass_removed(struct reading *self)
+{
+    if (self->removed->total != 0 && self->next < self->before) {
+        self->next = min_u64(offset_set_skip(self->removed, self->next), self->before);
+    }
+}
 
 static void add_record(struct reading *self, struct span record, uint64_t ts_us)
 {
@@ -37,6 +47,7 @@ static void add_record(struct reading *self, struct span record, uint64_t ts_us)
     self->checksum = crc32c_extend(self->checksum, span_make(head, sizeof(head)));
     self->checksum = crc32c_extend(self->checksum, record);
     self->next++;
+    pass_removed(self);
 }
 
 /* Add the records of a batch. Returns 1 if nothing more is needed, or if it cannot go on. */
@@ -52,7 +63,7 @@ static int add_batch(struct reading *self, uint64_t base, uint32_t count, uint64
         return 1;
     }
     struct batch_record record;
-    for (uint64_t offset = base; offset < end && self->next < self->before; offset++) {
+    for (uint64_t offset = base; self->next < end && self->next < self->before; offset++) {
         if (batch_next(&rest, &record) != 1) {
             self->hole_end = end;
             return 1;
@@ -120,6 +131,7 @@ int verify_read(const struct stream *stream, uint64_t first, uint64_t before,
                 struct verify_part *ret_part)
 {
     struct reading reading = {
+        .removed = &stream->removal.removed,
         .next = first > stream->first_offset ? first : stream->first_offset,
         .before = before < stream->next_offset ? before : stream->next_offset,
     };
@@ -129,6 +141,7 @@ int verify_read(const struct stream *stream, uint64_t first, uint64_t before,
     int error = 0;
     reading.first = reading.next;
     *ret_part = (struct verify_part){.first = reading.next};
+    pass_removed(&reading);
     while (error == 0 && reading.hole_end == 0 && reading.next < reading.before &&
            cost < STEP_BYTES) {
         const struct extent *extent = cold_extent(&stream->extents, reading.next);
@@ -156,6 +169,9 @@ int verify_read(const struct stream *stream, uint64_t first, uint64_t before,
         ret_part->next = reading.hole_end < reading.before ? reading.hole_end : reading.before;
     }
     ret_part->checksum = reading.checksum;
+    LOCAL_BUF(removed);
+    offset_set_write(reading.removed, ret_part->first, ret_part->next, SIZE_MAX, &removed);
+    ret_part->removed = crc32c_extend(0, buf_span(&removed));
     return error;
 }
 
@@ -192,7 +208,8 @@ void verify_answer(const struct request *request)
     buf_reset(meta);
     VIEW_WRITE(meta, verify_ok, WITH(first, part.first), WITH(next, part.next),
                WITH(checksum, part.checksum), WITH(damaged, part.is_damaged),
-               WITH(unusable, is_here && stream->is_damaged));
+               WITH(unusable, is_here && stream->is_damaged), .removed = part.removed,
+               .applied_index = is_here ? stream->applied_index : 0);
     answer_ok(logd, request->message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_VERIFY, buf_span(meta),
               NULL);
 }

@@ -16,7 +16,8 @@ struct verify_part {
     uint64_t next;  /* the records [first, next) were read; none: the replica ends here */
     /* equal for equal records, however they were published; 0: only the object store has them */
     uint32_t checksum;
-    bool is_damaged; /* the records [first, next) cannot be read */
+    uint32_t removed; /* checksum of the removed offsets, which `checksum` leaves out */
+    bool is_damaged;  /* the records [first, next) cannot be read */
 };
 
 /* Read the first part of the records [first, before). Returns 0, or an error of cold_walk. */

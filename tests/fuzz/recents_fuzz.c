@@ -77,6 +77,12 @@ static void read_stream(struct recents *recents)
                               &state); /* either history may be walked */
     recents_walk(recents, &ID, &walk);
     INVARIANT(walk.next == next && recents_next(recents, &ID, 1) > 1);
+    struct saved_set set = {0};
+    if (saved_set_read(&set, buf_span(&state)) == 0 && !saved_set_end_at(&set, next)) {
+        recents_offer(recents, &ID, &set);
+    }
+    INVARIANT(set.chosen.total <= set.newest.total);
+    saved_set_release(&set);
     buf_release(&head);
     buf_release(&state);
 }

@@ -176,6 +176,49 @@ TEST_WITHIN(a_repair_names_what_the_store_has_lost_and_takes_what_is_put_back, 3
                  "is '1 2 3' $A read s");
 }
 
+/* The objects of 1, 3 and 5 are deleted, as after a day. Record 8 replaces 2, but is lost. */
+TEST_WITHIN(a_restore_and_a_repair_take_the_newest_removed_set_that_counts, 300)
+{
+    play(SHORT_LAG,
+         REPAIRS "drop() { $A stream remove s --offsets $1 --yes s; }; $A stream ensure s; "
+                 "for i in 1 2 3 4 5; do $A pub s $i; ship; done; drop 1; drop 3; drop 5; ship; "
+                 "ls $S/s/*/* | sed -n '1p;3p;5p' | xargs rm; $A store check; "
+                 "$A pub s 6; drop 6; $A pub s 7; uploaded $a; ls $S/r/*/* > $a/early; "
+                 "$A pub s 8; uploaded $a; lost=$(ls $S/r/*/* | grep -vxFf $a/early); "
+                 "drop 2; uploaded $a; wipe; "
+                 "up $B; C=$B restore; is '4 7 8' $B read s; $B stream verify s; "
+                 "$B stream delete s --now --yes s; rm $lost; "
+                 "C=$B ends 1 restore; is '2 4 7' $B read s; "
+                 "repair s; is '' grep 'lost the records' $a/out; is '2 4 7' $A read s; "
+                 "$A stream verify s");
+}
+
+TEST_WITHIN(a_restore_without_a_set_that_counts_says_that_keys_may_be_missing, 300)
+{
+    play("", "$A stream ensure s; seq 2 | $A pub s; ship; $A pub s 3; "
+             "$A stream remove s --offsets 1 --yes s; ship; lose; rm -rf $S/r; "
+             "rm $(ls $S/s/*/* | tail -1) $(ls $S/h/*/* | head -n -1); "
+             "ends 1 restore; said 'keys may be missing'; is 2 $A read s");
+}
+
+/* The restored stream has blanks, which are uploaded and restored in turn. */
+TEST_WITHIN(backup_shred_and_restore_destroy_removed_records_and_keep_all_else, 300)
+{
+    play(SHORT_LAG,
+         "$A stream ensure s --table --dedup optional; $A put s a secret-1; "
+         "$A put s a kept --ttl 1h; $A put s b secret-2; $A del s b; "
+         "$A put s c secret-3; $A stream remove s --key c --yes s; "
+         "is kept $A consume s -g g -n 1; ship; old=$(id s | tr -d -); "
+         "$A stream export s > $a/before; $A stream backup s $a/s.tar; "
+         "grep -q kept $a/s.tar; ends 1 grep -e secret -e next_offset $a/s.tar; "
+         "$A stream delete s --yes s --shred; $A stream restore $a/s.tar; "
+         "is '' find $S -type f -path \"*/$old*\"; "
+         "same() { $1 stream export s | cmp - $a/before; $1 stream verify s; "
+         "$1 stream info s | is 6 field next_offset; $1 group info s g | is 1 field lag; }; "
+         "same \"$A\"; uploaded $a; up $B; C=$B restore; same \"$B\"; "
+         "ship; lose; restore; same \"$A\"");
+}
+
 TEST_WITHIN(deleted_streams_and_groups_stay_deleted_unless_the_user_asks_for_them, 300)
 {
     play("", "for s in again gone; do $A stream ensure $s; $A pub $s old; done; "

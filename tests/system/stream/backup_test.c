@@ -47,6 +47,20 @@ TEST_WITHIN(a_restored_stream_equals_its_backup, 60)
                      OK);
 }
 
+/* The backup waits for the pipe with its first chunk, long before it reads the key. */
+TEST_WITHIN(the_backup_of_a_table_has_a_key_that_changes_meanwhile, 120)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct process said CLOSED_BY(process_release) = {0};
+    ck_assert_int_eq(SHELL("set -e; $A stream ensure s --table --per-key 1000; "
+                           "head -c 18M /dev/urandom | base64 -w 100000 | $A pub s -k large; "
+                           "$A put s key first-value; $A stream backup s - | { head -c 1; "
+                           "$A put s key second-value --ttl 1h >&2; cat; } > $D/s.tar; "
+                           "$A stream restore $D/s.tar --as t; $A get t key"),
+                     OK);
+    ck_assert(process_said(&said, "second-value"));
+}
+
 TEST_WITHIN(a_backup_that_is_damaged_or_in_the_way_changes_nothing, 60)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();

@@ -17,6 +17,8 @@ struct replica {
     uint64_t damaged_first; /* [damaged_first, damaged_end) cannot be read */
     uint64_t damaged_end;
     uint64_t stored_end; /* records below it are only in the object store */
+    uint64_t gone;       /* this record is removed once `end` has reached `gone_at` */
+    uint64_t gone_at;
     bool is_down;
     bool is_unusable;
 };
@@ -38,7 +40,8 @@ static int on_ask(void *ud, uint32_t node, uint64_t first, uint64_t before,
     }
     uint64_t at = first > self->first ? first : self->first;
     before = before < self->end ? before : self->end;
-    *ret_part = (struct compare_part){.first = at, .is_unusable = self->is_unusable};
+    *ret_part = (struct compare_part){
+        .first = at, .is_unusable = self->is_unusable, .applied_index = self->end};
     if (at < self->stored_end) {
         ret_part->next = self->stored_end < before ? self->stored_end : before;
         return 0;
@@ -48,6 +51,10 @@ static int on_ask(void *ud, uint32_t node, uint64_t first, uint64_t before,
     for (uint64_t size = 0; size < 5 + 3 * node && at < before; size++, at++) {
         if ((at >= self->damaged_first && at < self->damaged_end) != ret_part->is_damaged) {
             break;
+        }
+        if (at == self->gone && self->end >= self->gone_at) {
+            ret_part->removed = (uint32_t) at + 1;
+            continue;
         }
         uint64_t value = self->odd != 0 && at >= self->odd ? at + 1 : at;
         ret_part->checksum = ret_part->checksum * 31 + (uint32_t) value;
@@ -106,6 +113,21 @@ TEST_WITH(world, equal_replicas_are_ok)
 {
     expect(world, 3, "1 ok 1-100\n2 ok 1-100\n3 ok 1-100\n");
     expect(world, 1, "1 ok 1-100\n");
+}
+
+TEST_WITH(world, sets_of_removed_offsets_differ_only_if_they_stay_so)
+{
+    for (size_t i = 0; i < REPLICAS; i++) {
+        world->replicas[i].gone = 40;
+        world->replicas[i].gone_at = END + 5;
+    }
+    world->replicas[0].end = END + 5;
+    expect(world, 3, "2 behind 40-100\n3 behind 40-100\n1 ok 1-100\n");
+    world->replicas[1].grows = world->replicas[2].grows = 1;
+    expect(world, 3, "1 ok 1-100\n2 ok 1-100\n3 ok 1-100\n");
+    world->replicas[2].gone = 0;
+    world->replicas[1].odd = 39;
+    expect(world, 3, "3 different 40-100\n2 different 39-100\n1 ok 1-100\n");
 }
 
 TEST_WITH(world, the_first_record_that_differs_is_named)

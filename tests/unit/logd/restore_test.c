@@ -3,6 +3,7 @@
 #include "common/base/err.h"
 #include "common/chunk/writer.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -139,6 +140,49 @@ TEST(an_empty_stream_is_restored_with_its_next_offset)
     node_start(&node);
     ck_assert_int_eq(restore(&node, FIRST, 1, &next), ERR_BAD_REQUEST);
     ck_assert_uint_eq(node_publish(&node, NODE_STREAM, 1, 1, 0), FIRST);
+}
+
+/* Restore two records, with `skip` offsets before and after each one. Returns the status. */
+static int restore_skips(struct node *node, uint64_t base, uint64_t skip)
+{
+    LOCAL_BUF(meta);
+    struct answer answer CLOSED_BY(answer_clear);
+    struct slice batch = batch_make("r", base + skip, 2, 0);
+    VIEW_WRITE(&meta, restore, .base_offset = base, .batch = batch.bytes,
+               WITH_MESSAGE(times, time_mark, .ts_us = OLD_US));
+    for (unsigned i = 0; i < 3; i++) {
+        pb_append_varint(&meta, RESTORE__SKIPS, skip);
+    }
+    slice_release(&batch);
+    node_ask(node, RAILGUN__BUS_TYPE__BUS_LOG_RESTORE, NODE_STREAM, buf_span(&meta), NULL, &answer);
+    return answer.status;
+}
+
+TEST(skipped_offsets_are_removed_ones_also_after_the_database_is_lost)
+{
+    const uint64_t skip = 100000000;
+    struct node node CLOSED_BY(node_end);
+    node_init(&node);
+    configure(&node, 1, true);
+    node_start(&node);
+    expect_next(&node, 1, 0, 1);
+    ck_assert_int_eq(restore_skips(&node, 1, skip), ERR_UNSUPPORTED);
+    ck_assert_int_eq(
+        journal_raise_version(node.logd->journal, cluster_journal_version(CLUSTER_LEVEL_JOBS)), 0);
+    ck_assert_int_eq(restore_skips(&node, 1, skip), 0);
+    ck_assert_int_eq(restore_skips(&node, 1, skip), 0);                  /* repeated */
+    ck_assert_int_eq(restore_skips(&node, 3 * skip + 3, UINT64_MAX), 0); /* only a part is taken */
+    for (unsigned life = 0; life < 3; life++) {
+        const struct stream *stream = node_stream(&node, NODE_STREAM);
+        ck_assert_uint_eq(stream->next_offset, 3 * skip + 3 + CHUNK_BLANK_MAX);
+        ck_assert_uint_eq(removal_kept(stream, 0, UINT64_MAX), 2);
+        ck_assert_uint_eq(offset_set_pass(&stream->removal.removed, 1, 1), 2 * skip + 2);
+        node_close(&node);
+        if (life == 1) {
+            node_remove_db(&node);
+        }
+        node_start(&node);
+    }
 }
 
 /* Give the stream the records of an object in the store, whose last time may be that of a later

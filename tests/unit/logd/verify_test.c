@@ -82,6 +82,19 @@ TEST_WITH(node, damaged_records_are_found_although_they_are_in_memory)
     check_part(node, 201, 201, false);
 }
 
+TEST_WITH(node, verify_does_not_read_removed_records)
+{
+    node_publish_small(node);
+    struct verify_part whole = part_of(node, 1, 201);
+    uint32_t beginning = part_of(node, 1, 35).checksum;
+    (void) node_remove(node, NODE_STREAM, 35, 55);
+    flip(node, NODE_STREAM, 41, FRAME_HEADER + 20);
+    check_part(node, 1, 201, false);
+    check_part(node, 45, 201, false);
+    ck_assert_uint_eq(part_of(node, 1, 56).checksum, beginning);
+    ck_assert_uint_ne(part_of(node, 1, 201).removed, whole.removed);
+}
+
 /* --- parts --- */
 
 TEST_WITH(node, a_long_stream_is_read_in_small_parts)
