@@ -274,8 +274,14 @@ TEST(table_settings_never_bring_displaced_records_back)
     TABLE(.per_key = 1);
     put("a a");
     TABLE(.per_key = 5);
+    while (led()->spec.per_key != 5) {
+        rig_flush(RIG_STREAM);
+        rig_commit(RIG_STREAM, 1);
+        rig_apply(0, RIG_STREAM, UINT64_MAX);
+    }
+    rig_step_down(RIG_STREAM, 0, true);
+    rig_elect(RIG_STREAM, 1);
     ends(put("a"), 0);
-    fail_over();
     FINDS(ALL, "2 3");
 }
 
