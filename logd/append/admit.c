@@ -8,6 +8,7 @@
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "logd/stream/body.h"
+#include "logd/stream/kept_bytes.h"
 #include "logd/stream/last_keys.h"
 #include "logd/stream/single_read.h"
 #include "logd/stream/table.h"
@@ -17,6 +18,7 @@ enum {
     SCAN_WAIT_US = 2000000,
     SCAN_WAIT_SHORT_US = 100000, /* if that holds up a publish that needs no scan */
     SCAN_POLL_MS = 5,
+    COUNTED_BYTES_MAX = 64 << 20, /* a larger stream is not read only to learn its size */
 };
 
 #define NO_KEY_MEMORY "memory.keys: logd has no memory for more records in tables"
@@ -270,6 +272,13 @@ static bool has_limits(const struct stream *stream)
            (stream->spec.max_records != 0 || stream->spec.max_bytes != 0);
 }
 
+/* The stored size includes removed records, and what the log adds to each batch. */
+static bool needs_exact_bytes(const struct stream *stream)
+{
+    uint64_t most = stream->spec.max_bytes;
+    return most != 0 && (most <= COUNTED_BYTES_MAX || removal_hidden(stream)->total != 0);
+}
+
 static int check_limits(struct publish *publish, struct span batch, struct answer_error *refusal)
 {
     struct stream *stream = publish->stream;
@@ -286,6 +295,9 @@ static int check_limits(struct publish *publish, struct span batch, struct answe
     }
     if (index != NULL) {
         error = measure_growth(publish, index, batch);
+    } else if (needs_exact_bytes(stream) && !kept_bytes(stream, &kept.bytes)) {
+        refusal->detail = "the stream's bytes are being counted";
+        return ERR_OVERLOADED;
     }
     refusal->detail = error == 0 ? find_limit(publish, kept) : NULL;
     if (refusal->detail != NULL && stream->next_proposed != stream->next_offset) {
