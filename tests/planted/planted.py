@@ -167,6 +167,7 @@ FIND = {
     "history": find_in_history,
     "cluster": find_in_history,
     "keyed": find_in_history,
+    **{path.stem: find_in_history for path in HERE.glob("state_*.txt")},
 }
 
 
