@@ -51,9 +51,9 @@ static const char *type_text(enum journal_type type)
 /* Log group 1 belongs to raftd; streams have the groups from 1024 on. */
 static const char *kind_text(const struct journal_entry *entry)
 {
-    static const char *const stream_kinds[] = {"",        "batch", "config",   "group", "acks",
-                                               "trim",    "ids",   "state",    "clock", "publish",
-                                               "shipped", "txn",   "forwarded"};
+    static const char *const stream_kinds[] = {
+        "",      "batch",   "config",  "group", "acks",      "trim",   "ids",    "state",
+        "clock", "publish", "shipped", "txn",   "forwarded", "remove", "removed"};
     if (entry->type != JOURNAL_ENTRY) {
         return "";
     }

@@ -21,6 +21,7 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/search.h"
 #include "common/chunk/check.h"
 #include "common/run/small_file.h"
@@ -130,11 +131,13 @@ static void report_records(struct fsck *self, struct fsck_stream *stream, const 
                            uint64_t first, uint64_t last)
 {
     if (!report_lacking(self, stream, file, first, last)) {
-        report_as(
-            self, file, stream, (struct range){.first = first, .last = last}, "damaged records",
-            last < stream->first || stream->is_gone ? "none: they were removed"
-                                                    : "none: there is another copy in the folder",
-            true);
+        report_as(self, file, stream, (struct range){.first = first, .last = last},
+                  "damaged records",
+                  last < offset_set_skip(&stream->removed, max_u64(first, stream->first)) ||
+                          stream->is_gone
+                      ? "none: they were removed"
+                      : "none: there is another copy in the folder",
+                  true);
     }
 }
 

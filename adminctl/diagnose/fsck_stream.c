@@ -11,7 +11,7 @@
 #include "common/wire/log.view.h"
 
 /* Kinds of entries, see docs/internals/disk-format.md. */
-enum { KIND_CONFIG = 2, KIND_TRIM = 5, KIND_STATE = 7, KIND_SHIPPED = 10 };
+enum { KIND_CONFIG = 2, KIND_TRIM = 5, KIND_STATE = 7, KIND_SHIPPED = 10, KIND_REMOVE = 13 };
 
 struct fsck_stream *fsck_stream_new(uint64_t log_group)
 {
@@ -28,6 +28,8 @@ void fsck_stream_free(struct fsck_stream *self)
 {
     ranges_destroy(&self->intact);
     ranges_destroy(&self->lost);
+    offset_set_release(&self->removed);
+    buf_release(&self->snapshot);
     mem_free(self);
 }
 
@@ -70,16 +72,22 @@ static void take_marks(struct fsck_stream *self, struct view_list marks, uint64_
     take_mark(self, last.from, end, last.mark);
 }
 
-/* Only the first part of a snapshot has the stream; the others have groups. */
+/* A snapshot begins with the stream, which may take several parts. Groups follow. */
 static void take_state(struct fsck_stream *self, struct span entry)
 {
     struct entry_state_view snapshot;
     struct stream_state_view state;
     struct shipped_view shipped;
-    if (entry_state_view_read(entry, &snapshot) != 0 || snapshot.part != 0) {
+    if (entry_state_view_read(entry, &snapshot) != 0 ||
+        (snapshot.part != 0 && snapshot.part != self->parts)) {
         return;
     }
-    struct state_content_view content = state_content_view(snapshot.content);
+    if (snapshot.part == 0) {
+        buf_reset(&self->snapshot);
+    }
+    buf_append(&self->snapshot, snapshot.content);
+    self->parts = snapshot.part + 1;
+    struct state_content_view content = state_content_view(buf_span(&self->snapshot));
     if (content.has_stream && stream_state_view_read(content.stream, &state) == 0 &&
         shipped_view_read(state.shipped, &shipped) == 0) {
         take_config(self, state.config);
@@ -87,6 +95,9 @@ static void take_state(struct fsck_stream *self, struct span entry)
         self->end = max_u64(self->end, state.next_offset);
         self->stored = max_u64(self->stored, shipped.end);
         take_marks(self, shipped.marks, shipped.end);
+        (void) offset_set_read(&self->removed, state.removed);
+        buf_release(&self->snapshot);
+        self->parts = 0;
     }
 }
 
@@ -141,6 +152,8 @@ void fsck_stream_take(struct fsck_stream *self, const struct journal_entry *entr
         take_state(self, payload);
     } else if (entry->kind == KIND_SHIPPED) {
         take_shipped(self, payload);
+    } else if (entry->kind == KIND_REMOVE) {
+        (void) offset_set_read(&self->removed, entry_remove_view(payload).offsets);
     } else if (entry->kind == KIND_TRIM) {
         uint64_t first = entry_trim_view(payload).first_offset;
         self->first = max_u64(self->first, first);
@@ -181,9 +194,9 @@ bool fsck_stream_lacks(struct fsck_stream *self, uint64_t from, uint64_t last,
 {
     struct range range;
     end_run(self);
-    from = from > self->first ? from : self->first;
-    if (ranges_find(self->intact, from, &range)) {
-        from = range.last + 1;
+    from = offset_set_skip(&self->removed, max_u64(from, self->first));
+    while (ranges_find(self->intact, from, &range)) {
+        from = offset_set_skip(&self->removed, range.last + 1);
     }
     if (from > last || self->is_gone) {
         return false;

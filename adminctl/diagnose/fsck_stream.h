@@ -10,6 +10,7 @@
 #include "common/base/ranges.h"
 #include "common/base/uuid.h"
 #include "common/store/journal.h"
+#include "common/wire/offset_set.h"
 
 struct fsck_stream {
     uint64_t log_group;
@@ -27,6 +28,9 @@ struct fsck_stream {
     struct ranges *lost;   /* offsets of records that were lost before they could be uploaded */
     struct ranges *intact; /* offsets */
     struct range run;      /* not in `intact` yet; value 0: empty */
+    struct offset_set removed;
+    struct buf snapshot; /* its first parts, until they contain the stream's state */
+    uint32_t parts;      /* their number */
     /* used by fsck.c to find out where missing records were: the end of the last extent */
     uint64_t position;
     uint64_t offset;

@@ -282,15 +282,25 @@ int chunk_batch_cut(struct chunk_batch *self, uint64_t from, uint64_t end)
     from = max_u64(from, self->base);
     end = min_u64(end, self->base + self->count);
     uint32_t count = from < end ? (uint32_t) (end - from) : 0;
-    uint32_t taken = count;
-    int error = 0;
+    uint32_t taken = 0;
+    struct span skipped;
     if (count == 0) {
         self->batch.size = 0;
-    } else if (count != self->count && self->batch.size != 0) {
-        error = batch_slice(self->batch, (uint32_t) (from - self->base), count, UINT64_MAX,
-                            &self->batch, &taken);
+    }
+    if (self->batch.size != 0 && from > self->base) {
+        if (batch_slice(self->batch, 0, (uint32_t) (from - self->base), UINT64_MAX, &skipped,
+                        &taken) != 0 ||
+            skipped.size == self->batch.size) {
+            return ERR_CORRUPT;
+        }
+        self->batch = span_make(skipped.data + skipped.size, self->batch.size - skipped.size);
+    }
+    if (self->batch.size != 0 && end < self->base + self->count &&
+        (batch_slice(self->batch, 0, count, UINT64_MAX, &self->batch, &taken) != 0 ||
+         taken != count)) {
+        return ERR_CORRUPT;
     }
     self->base = from;
     self->count = count;
-    return error == 0 && taken == count ? 0 : ERR_CORRUPT;
+    return 0;
 }

@@ -189,7 +189,8 @@ struct logd {
     struct wants *wants;
     struct shipper *shipper;
     struct lag *lag;
-    bool needs_room; /* the disk is nearly full, and the object store takes old records */
+    bool lacks_store; /* raftd has said that no object store is set */
+    bool needs_room;  /* the disk is nearly full, and the object store takes old records */
     struct sealer *sealer;
     struct rereader *rereader;
     struct catalog_client *catalog;

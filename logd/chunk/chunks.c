@@ -49,6 +49,7 @@ static void load_chunk(struct chunks *self, const struct chunk *chunk, struct ch
     struct place_list *list = places_of(self, &chunk->stream);
     struct chunk_block block = {0};
     place.head_bytes = (uint32_t) chunk->head.size;
+    place.has_blanks = chunk->has_blanks;
     while (chunk_block_next(chunk, &block)) {
         if (block.number != 1 && block.first != place.last + 1) {
             place.last_ts_us = block.ts_us; /* not later than this */
@@ -306,6 +307,7 @@ uint64_t chunks_ts_us(const struct chunks *self, const struct uuid *stream, uint
     struct chunk_block block = {0};
     if (place != NULL && place->first <= offset && open_chunk(self, place, &chunk) == 0) {
         (void) chunk_find_offset(&chunk, offset, &block);
+        block.ts_us = block.ts_us != 0 ? block.ts_us : place->last_ts_us; /* 0: a blank */
     }
     chunk_close(&chunk);
     return block.ts_us;

@@ -3,8 +3,8 @@
  *
  * There is no other list of the files: at the start, the heads of all chunks are read. So a
  * complete file is always found, whatever else was lost. If two chunks have the same records, those
- * of the newer file are used: it was written because the older one is damaged, or because storing
- * the older one seemed to have failed. */
+ * of the newer file are used: it was written because the older one is damaged or has removed
+ * records, or because storing the older one seemed to have failed. */
 #ifndef LOGD_CHUNK_CHUNKS_H
 #define LOGD_CHUNK_CHUNKS_H
 
@@ -36,6 +36,17 @@ int chunks_take(struct chunks *self, const char *name);
 /* How many bytes chunks_add leaves free on the disk, for publishers. */
 uint64_t chunks_reserve(const struct chunks *self);
 
+/* What waste.h knows about a place. */
+struct chunk_waste {
+    uint64_t bytes;   /* the part of raw_bytes that belongs to removed records */
+    uint64_t removed; /* how many offsets were removed when it was read */
+    uint64_t next;    /* the offset to read next; 0: none */
+    uint64_t read;    /* bytes of records */
+    uint64_t found;   /* bytes of removed records */
+    uint64_t largest; /* of the other records */
+    bool is_small;    /* it may be joined with its neighbours */
+};
+
 /* Where consecutive records of a stream are. */
 struct chunk_place {
     uint64_t first; /* offset of the first record */
@@ -45,6 +56,8 @@ struct chunk_place {
     uint32_t position;   /* of the chunk's head in the file */
     uint32_t head_bytes;
     struct chunk_file *file; /* for chunks_read */
+    bool has_blanks;         /* then last_ts_us may be lower than the times of earlier places */
+    struct chunk_waste waste;
 };
 
 /* The place of the stream's first record at or after `offset`, or NULL. Valid until the next

@@ -26,9 +26,10 @@ struct job {
     struct chunks *chunks;
     uint64_t reserve;
     char name[CHUNKS_NAME_BYTES];
-    struct buf streams; /* of struct uuid */
+    struct buf streams; /* of struct chunk_options */
     struct buf batches; /* of struct job_batch */
     struct buf records; /* the thread discards them, but keeps the size */
+    uint64_t blanks;
     struct task task;
 };
 
@@ -38,6 +39,11 @@ struct job *job_new(struct chunks *chunks, uint64_t reserve)
     self->chunks = chunks;
     self->reserve = reserve;
     return self;
+}
+
+void job_set_reserve(struct job *self, uint64_t reserve)
+{
+    self->reserve = reserve;
 }
 
 void job_destroy(struct job **self)
@@ -56,7 +62,7 @@ void job_destroy(struct job **self)
 
 static uint32_t stream_count(const struct job *self)
 {
-    return (uint32_t) (self->streams.size / sizeof(struct uuid));
+    return (uint32_t) (self->streams.size / sizeof(struct chunk_options));
 }
 
 static const struct job_batch *batch_at(const struct job *self, size_t number)
@@ -64,9 +70,10 @@ static const struct job_batch *batch_at(const struct job *self, size_t number)
     return (const struct job_batch *) (const void *) self->batches.data + number;
 }
 
-void job_begin_stream(struct job *self, const struct uuid *stream)
+void job_begin_stream(struct job *self, const struct uuid *stream, bool is_for_gets)
 {
-    buf_append(&self->streams, span_make(stream, sizeof(*stream)));
+    struct chunk_options options = {.stream = *stream, .is_for_gets = is_for_gets};
+    buf_append(&self->streams, span_make(&options, sizeof(options)));
 }
 
 void job_drop_stream(struct job *self)
@@ -74,22 +81,25 @@ void job_drop_stream(struct job *self)
     size_t count = self->batches.size / sizeof(struct job_batch);
     while (count > 0 && batch_at(self, count - 1)->stream == stream_count(self) - 1) {
         count--;
+        self->blanks -=
+            batch_at(self, count)->end == (count > 0 ? batch_at(self, count - 1)->end : 0);
     }
     self->batches.size = count * sizeof(struct job_batch);
     self->records.size = count > 0 ? batch_at(self, count - 1)->end : 0;
-    self->streams.size -= sizeof(struct uuid);
+    self->streams.size -= sizeof(struct chunk_options);
 }
 
 void job_add(struct job *self, uint64_t base, uint32_t count, uint64_t ts_us, struct span batch)
 {
     buf_append(&self->records, batch);
+    self->blanks += batch.size == 0;
     struct job_batch item = {stream_count(self) - 1, count, base, ts_us, self->records.size};
     buf_append(&self->batches, span_make(&item, sizeof(item)));
 }
 
 uint64_t job_bytes(const struct job *self)
 {
-    return self->records.size;
+    return self->records.size + self->blanks * sizeof(struct job_batch);
 }
 
 /* --- in the thread --- */
@@ -134,11 +144,12 @@ static int press_all(const struct job *job, struct press *self)
         bool is_new = i == 0 || batch_at(job, i - 1)->stream != batch->stream;
         if (is_new || chunk_writer_is_full(self->writer)) {
             error = finish_chunk(self);
-            const struct uuid *streams = (const struct uuid *) (const void *) job->streams.data;
-            struct chunk_options options = {.stream = streams[batch->stream]};
-            self->writer = chunk_writer_new(&options);
+            const struct chunk_options *streams = (const void *) job->streams.data;
+            self->writer = chunk_writer_new(&streams[batch->stream]);
         }
-        struct span bytes = span_make(job->records.data + begin, batch->end - begin);
+        struct span bytes = batch->end != begin
+                                ? span_make(job->records.data + begin, batch->end - begin)
+                                : (struct span){0};
         error = error == 0
                     ? chunk_writer_add(self->writer, batch->base, batch->count, batch->ts_us, bytes)
                     : error;

@@ -15,16 +15,17 @@ struct job;
 
 /* `reserve`: leave so many bytes free on the disk. */
 struct job *job_new(struct chunks *chunks, uint64_t reserve);
+void job_set_reserve(struct job *self, uint64_t reserve);
 /* Waits for the thread. A file that was not taken is found at the next start. Accepts NULL. */
 void job_destroy(struct job **self);
 
-/* The next batches are from this stream. */
-void job_begin_stream(struct job *self, const struct uuid *stream);
+/* The next batches are from this stream. `is_for_gets`: as in struct chunk_options. */
+void job_begin_stream(struct job *self, const struct uuid *stream, bool is_for_gets);
 /* Forget the batches of the last stream. */
 void job_drop_stream(struct job *self);
 /* Add the next batch, as in chunk_writer_add. */
 void job_add(struct job *self, uint64_t base, uint32_t count, uint64_t ts_us, struct span batch);
-/* The size of all batches. */
+/* The size of all batches; a blank counts a few bytes. */
 uint64_t job_bytes(const struct job *self);
 
 /* Store the records in a file. `done` is called in the thread at its end. Returns 0; or

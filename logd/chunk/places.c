@@ -9,6 +9,11 @@
 #include "common/run/log.h"
 #include "logd/chunk/private.h"
 
+uint64_t places_share(uint64_t bytes, uint64_t part, uint64_t whole)
+{
+    return whole != 0 ? (uint64_t) ((double) bytes * (double) part / (double) whole) : 0;
+}
+
 void places_forget_file(struct chunks *self, struct chunk_file *file)
 {
     self->files--;
@@ -63,11 +68,13 @@ static void places_insert(struct place_list *self, size_t at, struct chunk_place
 static void places_narrow(struct place_list *self, size_t at, uint64_t first, uint64_t last)
 {
     struct chunk_place *place = &self->places[at];
-    uint64_t raw_bytes = place->raw_bytes / (place->last - place->first + 1) * (last - first + 1);
+    uint64_t raw_bytes = max_u64(
+        1, places_share(place->raw_bytes, last - first + 1, place->last - place->first + 1));
     self->bytes -= place->raw_bytes - raw_bytes;
     place->raw_bytes = raw_bytes;
     place->first = first;
     place->last = last;
+    place->waste = (struct chunk_waste){0};
 }
 
 void places_add(struct chunks *chunks, struct place_list *self, const struct chunk_place *place)
@@ -81,7 +88,9 @@ void places_add(struct chunks *chunks, struct place_list *self, const struct chu
             older = &self->places[from];
         }
         places_narrow(self, from, older->first, place->first - 1);
-        older->last_ts_us = min_u64(older->last_ts_us, place->last_ts_us);
+        if (!place->has_blanks) {
+            older->last_ts_us = min_u64(older->last_ts_us, place->last_ts_us);
+        }
         from++;
     }
     size_t to = from;
@@ -95,6 +104,12 @@ void places_add(struct chunks *chunks, struct place_list *self, const struct chu
         places_narrow(self, from, place->last + 1, self->places[from].last);
     }
     places_insert(self, from, *place);
+    self->measured = 0;
+    for (size_t at = from != 0 ? from : 1; at < self->count;
+         at++) { /* times must rise for the search */
+        self->places[at].last_ts_us =
+            max_u64(self->places[at].last_ts_us, self->places[at - 1].last_ts_us);
+    }
 }
 
 struct place_list *places_of(struct chunks *self, const struct uuid *stream)

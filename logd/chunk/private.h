@@ -27,8 +27,9 @@ struct place_list { /* the places with records of one stream, in the order of th
     struct chunk_place *places;
     size_t count;
     size_t capacity;
-    uint64_t bytes;   /* of all places, before compression */
-    uint64_t removed; /* how many of them belong to removed records of the first place */
+    uint64_t bytes;    /* of all places, before compression */
+    uint64_t removed;  /* how many of them belong to removed records of the first place */
+    uint64_t measured; /* used by waste_measure to skip a stream; 0: it has changed */
 };
 
 struct chunks {
@@ -40,10 +41,13 @@ struct chunks {
     uint64_t bytes;
     uint64_t removed; /* bytes of removed records since chunks_find_rests */
     bool is_above;    /* see chunks_set_crowded */
+    bool has_waste;   /* waste_find may find something */
 };
 
 /* --- places.c --- */
 
+/* `bytes` times `part`, divided by `whole`; 0 if that is 0. */
+uint64_t places_share(uint64_t bytes, uint64_t part, uint64_t whole);
 void places_forget_file(struct chunks *self, struct chunk_file *file);
 /* One place of this file is no longer needed. If none is left, delete the file. */
 void places_leave_file(struct chunks *self, struct chunk_file *file);

@@ -145,7 +145,7 @@ static uint64_t bytes_from(const struct chunk_place *place, uint64_t from)
 {
     uint64_t records = place->last - place->first + 1;
     uint64_t left = place->last + 1 > from ? place->last + 1 - from : 0;
-    return left < records ? place->raw_bytes / records * left : place->raw_bytes;
+    return left < records ? places_share(place->raw_bytes, left, records) : place->raw_bytes;
 }
 
 static void choose_file(struct chunk_file *file, uint64_t *bytes)

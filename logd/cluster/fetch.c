@@ -599,7 +599,7 @@ static int read_piece(struct stream *stream, const struct log_fetch_view *ask, s
     stream->sent_bytes += out->size;
     VIEW_WRITE(meta, log_fetch_ok, WITH(may_wait, may_wait), WITH(last, is_last),
                WITH(stream_id, uuid_span(&stream->id)), WITH(first_offset, stream->first_offset),
-               WITH(next_offset, stream->next_offset));
+               WITH(next_offset, stream->next_offset), .table = stream->spec.table);
     return error;
 }
 

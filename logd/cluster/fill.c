@@ -51,6 +51,7 @@ void fill_take_stream(struct fill *self, struct span reply)
     }
     self->first = ok.first_offset;
     self->end = ok.next_offset;
+    self->is_table = ok.table;
 }
 
 uint64_t fill_next(const struct fill *self, const struct stream *stream)
@@ -145,7 +146,7 @@ bool filler_begin(struct filler *self, const struct fill *fill)
         self->writer = NULL;
     }
     if (self->writer == NULL) {
-        job_begin_stream(self->job, &fill->stream);
+        job_begin_stream(self->job, &fill->stream, fill->is_table);
         self->writer = fill;
     }
     return true;
@@ -161,13 +162,18 @@ int filler_add(struct filler *self, struct fill *fill, uint64_t log_group,
 {
     struct slice rest = *records;
     struct journal_entry entry;
+    struct stream *stream = streams_find(self->logd, log_group);
     int more;
     while ((more = piece_next(&rest, log_group, &entry)) == 1) {
         if (entry.count == 0 || entry.base == 0) {
             return ERR_BAD_FORMAT;
         }
+        if (fill->is_repair && entry.payload.bytes.size == 0 &&
+            !stream_has_removed(stream, entry.base, entry.base + entry.count)) {
+            return 0;
+        }
         if (fill->file != self->number) {
-            streams_find(self->logd, log_group)->holds++;
+            stream->holds++;
             buf_append(&self->held, span_make(&log_group, sizeof(log_group)));
         }
         job_add(self->job, entry.base, entry.count, entry.ts_us, entry.payload.bytes);

@@ -22,6 +22,8 @@ struct fill {
     uint64_t first;     /* the records that the other node has */
     uint64_t end;
     uint64_t file; /* number of the file with the last records; 0: none */
+    bool is_table;
+    bool is_repair; /* no entries follow: stop at a blank whose removal is not known here */
 };
 void fill_release(struct fill *self);
 

@@ -94,25 +94,19 @@ static int append_run(const struct cold_run *run, uint64_t *from, struct buf *ou
     int error = 0;
     for (size_t i = 0; i < run->count && error == 0; i++) {
         const struct stored *item = &run->items[i];
-        uint64_t end = item->base + item->count;
-        struct journal_entry entry = {.kind = LOG_KIND_BATCH,
-                                      .base = item->base,
-                                      .count = item->count,
-                                      .ts_us = item->ts_us,
-                                      .payload = item->batch};
-        if (end <= *from) {
-            continue;
-        }
+        struct chunk_batch part = {item->base, item->count, item->ts_us, item->batch.bytes};
         if (item->base > *from) { /* the records between are damaged */
             return 0;
         }
-        if (item->base < *from) {
-            error = batch_slice(item->batch.bytes, (uint32_t) (*from - item->base), UINT32_MAX,
-                                UINT64_MAX, &entry.payload.bytes, &entry.count);
-            entry.base = *from;
+        error = chunk_batch_cut(&part, *from, UINT64_MAX);
+        if (error == 0 && part.count != 0) {
+            append(out, &(struct journal_entry){.kind = LOG_KIND_BATCH,
+                                                .base = part.base,
+                                                .count = part.count,
+                                                .ts_us = part.ts_us,
+                                                .payload = {NULL, part.batch}});
+            *from += part.count;
         }
-        append(out, &entry);
-        *from = end;
     }
     return error;
 }

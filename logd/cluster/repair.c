@@ -91,8 +91,7 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
     bool has_records = error == 0 && reply->body.bytes.size != 0 && !ok.heads;
     if (has_records && filler_add(self->filler, &self->fill, self->log_group, &reply->body) == 0) {
         struct range has = {0};
-        (void) ranges_find(self->fill.has, self->next, &has); /* else has.last is 0 */
-        if (has.last >= self->next) {
+        if (self->fill.has != NULL && ranges_find(self->fill.has, self->next, &has)) {
             ask_first(self, has.last + 1);
             return;
         }
@@ -165,6 +164,7 @@ static void ask(struct repairer *self, struct stream *stream)
     }
     if (self->member >= members.count) {
         give_up(self, stream);
+        stream_narrow_corrupt(stream);
         return;
     }
     VIEW_WRITE(&meta, log_fetch, WITH(records, self->next), .no_heads = true);
@@ -192,9 +192,7 @@ static void finish(struct repairer *self, struct stream *stream)
     for (uint64_t from = 0; ranges_find_from(self->fill.has, from, &has); from = has.last + 1) {
         (void) ranges_clear_range(stream->corrupt, has.first, has.last);
     }
-    if (ranges_count(stream->corrupt) == 0) {
-        ranges_destroy(&stream->corrupt);
-    }
+    stream_narrow_corrupt(stream);
     log_info("damaged records were copied from another replica",
              "log_group=%" PRIu64 " first=%" PRIu64 " count=%" PRIu64, self->log_group,
              self->range.first, count);
@@ -240,6 +238,8 @@ static bool begin_stream(struct repairer *self, const struct stream *stream, uin
             self->log_group = stream->log_group;
             self->range = range;
             self->fill.stream = stream->id;
+            self->fill.is_table = stream->spec.table;
+            self->fill.is_repair = true;
             self->has_found = true;
             self->looked_at = stream->log_group;
             self->after = range.last + 1;

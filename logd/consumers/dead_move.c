@@ -149,7 +149,7 @@ static int copy_read(struct groups *groups, struct hosted *hosted, const struct 
     }
     page.base_offset = offset;
     page.time_count = 1;
-    page.times[0] = (struct stream_time){0, ts_us};
+    page.times[0] = (struct stream_time){.after = 0, .ts_us = ts_us};
     *ret_page = page;
     return 0;
 }

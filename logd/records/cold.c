@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "logd/base/origin.h"
 #include "logd/chunk/chunks.h"
 
@@ -27,6 +28,7 @@ struct run {
     size_t capacity;
     bool damaged;
     bool in_chunk;
+    bool has_new_blanks;
     bool is_begun; /* see cold_expect */
     bool used;     /* the run was used since the last cold_age */
 };
@@ -38,6 +40,7 @@ struct cold {
     uint64_t bytes;
     uint64_t begun_bytes; /* a part of `bytes` */
     struct list runs;
+    struct stored blank; /* of cold_blank */
 };
 
 struct cold *cold_new(struct journal *journal, const struct chunks *chunks, uint64_t bytes_max)
@@ -203,6 +206,7 @@ static int take_records(struct run *run, struct chunk_records *records, struct b
     while ((more = chunk_batch_next(records, &batch)) == 1) {
         struct slice slice = {payload, batch.batch};
         run_add(run, batch.base, batch.count, batch.ts_us, &slice);
+        run->has_new_blanks = run->has_new_blanks || batch.batch.size == 0;
     }
     payload_unref(&payload);
     *content = (struct buf){0};
@@ -277,6 +281,19 @@ static void keep(struct cold *self, struct run *run)
             run_free(self, old);
         }
     }
+}
+
+void cold_trust_blanks(struct cold *self)
+{
+    LIST_ENTRY(self->runs.next, struct run, link)->has_new_blanks = false;
+}
+
+struct cold_run cold_blank(struct cold *self, uint64_t first, uint64_t end)
+{
+    uint32_t count = (uint32_t) min_u64(end - first, CHUNK_BLANK_MAX);
+    self->blank = (struct stored){.base = first, .count = count};
+    return (struct cold_run){
+        .first = first, .end = first + count, .items = &self->blank, .count = 1};
 }
 
 void cold_expect(struct cold *self, uint64_t log_group, uint64_t offset)
@@ -372,8 +389,8 @@ int cold_get(struct cold *self, const struct cold_stream *of, uint64_t offset,
     run_set_begun(self, run, false);
     list_remove(&run->link);
     list_push_front(&self->runs, &run->link);
-    *ret_run = (struct cold_run){run->first,    run->end, run->items,  run->count,
-                                 run->in_chunk, fresh,    run->damaged};
+    *ret_run = (struct cold_run){run->first,    run->end, run->items,   run->count,
+                                 run->in_chunk, fresh,    run->damaged, run->has_new_blanks};
     return 0;
 }
 

@@ -28,15 +28,16 @@ struct cold_stream { /* whose records */
 };
 
 /* Consecutive batches, from an extent of the journal or a block of a chunk. Damaged batches are
- * missing. */
+ * missing. A batch without bytes is a blank (common/chunk/chunk.h). */
 struct cold_run {
     uint64_t first; /* the offsets that it should have */
     uint64_t end;
     const struct stored *items;
     size_t count;
     bool in_chunk;
-    bool fresh;   /* the batches were just read from the disk */
-    bool damaged; /* a part of the run could not be read */
+    bool fresh;          /* the batches were just read from the disk */
+    bool damaged;        /* a part of the run could not be read */
+    bool has_new_blanks; /* see cold_trust_blanks */
 };
 
 /* Get the run with this offset. May return ERR_NOT_FOUND: neither the journal nor a chunk has it;
@@ -44,6 +45,10 @@ struct cold_run {
  * next call. */
 int cold_get(struct cold *self, const struct cold_stream *of, uint64_t offset,
              struct cold_run *ret_run);
+/* The blanks of the run that was used last stand for removed records. */
+void cold_trust_blanks(struct cold *self);
+/* A run with one blank, from `first` to before `end`, or shorter. Valid until the next call. */
+struct cold_run cold_blank(struct cold *self, uint64_t first, uint64_t end);
 /* A reader will go on at this offset. If the run that was used last has it, that run stays beyond
  * the cache's size. Otherwise readers that take turns would read a large batch once for each page. */
 void cold_expect(struct cold *self, uint64_t log_group, uint64_t offset);

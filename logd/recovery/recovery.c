@@ -391,6 +391,15 @@ static void recovery_add_chunks(struct stream *stream)
     }
 }
 
+/* It may also have lost records that were removed. New records must not get their offsets. */
+static void recovery_add_removed(struct stream *stream)
+{
+    struct range run;
+    while (offset_set_find_from(&stream->removal.removed, stream->next_offset, &run)) {
+        stream->next_offset = run.last + 1;
+    }
+}
+
 /* What recovery_apply has met. */
 struct applied {
     uint64_t known; /* the entries up to this one were in the database or in a snapshot */
@@ -422,6 +431,7 @@ static int recovery_apply(struct stream *stream, bool is_member, uint64_t snapsh
     ret_applied->is_damaged = is_damaged || lacks_beginning;
     if (!is_member) {
         recovery_add_chunks(stream);
+        recovery_add_removed(stream);
     }
     return error == 0 && stream->ids != NULL ? ids_recover(stream->ids) : error;
 }

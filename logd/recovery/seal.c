@@ -9,11 +9,14 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/store/bdb.h"
 #include "common/store/fs.h"
-#include "common/wire/batch.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/job.h"
+#include "logd/chunk/waste.h"
+#include "logd/recovery/database.h"
 #include "logd/recovery/plan.h"
+#include "logd/recovery/survey.h"
 #include "logd/stream/body.h"
 #include "logd/stream/trim.h"
 
@@ -25,6 +28,7 @@ enum {
     DISK_PARTS = 10,       /* the journal may take 1/10 of the disk */
     EXTENT_PARTS = 16,     /* extents may take 1/16 of options.seal_above in memory */
     LEAST_BYTES = 1 << 20, /* with less room, copy nothing */
+    THIN_BYTES = 64 << 20, /* of kept records in a round of find_waste */
 };
 
 struct due {
@@ -33,6 +37,7 @@ struct due {
     /* store these records of a chunk again; `end` 0: copy records from the journal */
     uint64_t first;
     uint64_t end;
+    bool is_blank; /* they are from stream->to_blank */
 };
 
 struct sealer {
@@ -53,7 +58,16 @@ struct sealer {
     bool has_told;           /* about the error */
     bool was_full;           /* the disk, at the end of the last round */
     bool unpins;             /* this round is that of find_pins */
+    bool thins;              /* this round is that of find_waste */
+    struct survey *survey;
+    bool is_surveyed;       /* since the last find_waste */
+    uint64_t thin_after_ms; /* after an error; 0: none */
+    bool has_blanks;        /* the job has new ones */
+    bool destroys;          /* some replace the last copy of their records on this disk */
+    uint64_t save;          /* of database_hurry, for which the job waits; 0: none */
 };
+
+static void on_surveyed(void *ud);
 
 static void sealer_on_end(void *ud)
 {
@@ -66,6 +80,7 @@ struct sealer *sealer_new(struct logd *logd)
 {
     struct sealer *self = OWNER_NEW(logd->owner, struct sealer);
     self->logd = logd;
+    self->survey = survey_new(logd, on_surveyed, self);
     owner_on_end(logd->workers, sealer_on_end, self);
     return self;
 }
@@ -132,8 +147,15 @@ static void on_rest(void *ud, const struct uuid *id, const struct chunk_rest *re
     const struct logd *logd = ud;
     struct stream *stream = hash_get(logd->stream_ids, uuid_span(id));
     if (stream != NULL && can_seal(stream)) {
-        add_due(logd->sealer, (struct due){stream, rest->bytes, rest->first, rest->end});
+        add_due(logd->sealer, (struct due){stream, rest->bytes, rest->first, rest->end, false});
     }
+}
+
+/* What stays free on the disk when a copy makes more room than it takes. */
+static uint64_t least_reserve(const struct logd *logd)
+{
+    uint64_t least = logd->options.journal.disk_free_min;
+    return journal_is_full(logd->journal) ? least / 2 : least + LEAST_BYTES;
 }
 
 /* Is there room for the next file? If the disk needs room, copies may use what is left for
@@ -145,9 +167,9 @@ static bool has_room(struct sealer *self)
     uint64_t free_bytes = 0;
     self->reserve = chunks_reserve(logd->chunks);
     self->most = PLAN_BYTES;
-    if ((logd->needs_room || self->unpins) && fs_free_bytes(logd->dir_fd, &free_bytes) == 0) {
-        uint64_t least = logd->options.journal.disk_free_min;
-        self->reserve = journal_is_full(logd->journal) ? least / 2 : least + LEAST_BYTES;
+    if ((logd->needs_room || self->unpins || self->thins) &&
+        fs_free_bytes(logd->dir_fd, &free_bytes) == 0) {
+        self->reserve = least_reserve(logd);
         uint64_t room = free_bytes > self->reserve ? free_bytes - self->reserve : 0;
         self->most = room < PLAN_BYTES ? room : PLAN_BYTES;
     }
@@ -169,7 +191,7 @@ static void find_pins(struct sealer *self)
             extents_find_offset(&stream->extents, stream->extents.first_offset);
         if (item != NULL && can_seal(stream)) {
             oldest = min_u64(oldest, item->position >> 32);
-            live += extents_live_bytes(&stream->extents);
+            live += trim_journal_bytes(stream, survey_blanks_below(stream));
         }
     }
     if (oldest == last || live > journal_file_bytes(logd->journal, stats.first_seq, last - 1) / 2) {
@@ -178,7 +200,7 @@ static void find_pins(struct sealer *self)
     STREAM_EACH (logd, stream) {
         uint64_t bytes = plan_bytes_below(&stream->extents, (oldest + 1) << 32);
         if (bytes != 0 && can_seal(stream)) {
-            add_due(self, (struct due){stream, bytes, 0, 0});
+            add_due(self, (struct due){.stream = stream, .bytes = bytes});
         }
     }
 }
@@ -191,19 +213,26 @@ static void find_due(struct sealer *self)
     STREAM_EACH (logd, stream) {
         uint64_t due = stream->ship.upto > stream->extents.first_offset ? UINT64_MAX : position;
         if (due != 0 && can_seal(stream) && plan_chunk(&stream->extents, due, PLAN_BYTES, &plan)) {
-            add_due(self, (struct due){stream, plan.bytes, 0, 0});
+            add_due(self, (struct due){.stream = stream, .bytes = plan.bytes});
         }
     }
     chunks_find_rests(logd->chunks, trim_stored_below, on_rest, logd);
 }
 
-void sealer_look(struct sealer *self)
+static void find_unreadable(struct sealer *self)
+{
+    STREAM_EACH (self->logd, stream) {
+        struct range range = {0};
+        while (stream->to_blank != NULL && can_seal(stream) &&
+               ranges_find_from(stream->to_blank, range.last + 1, &range)) {
+            add_due(self, (struct due){stream, 0, range.first, range.last + 1, true});
+        }
+    }
+}
+
+static void find_in_journal(struct sealer *self)
 {
     struct logd *logd = self->logd;
-    if (!logd->options.seals || self->job != NULL || logd->failed || logd->draining ||
-        loop_now_ms(logd->loop) < self->pause_until_ms) {
-        return;
-    }
     self->unpins = !logd->needs_room && journal_is_full(logd->journal);
     if (self->unpins && has_room(self)) {
         find_pins(self);
@@ -216,12 +245,56 @@ void sealer_look(struct sealer *self)
     if (!self->unpins) {
         find_due(self);
     }
+    find_unreadable(self);
+}
+
+/* Files with many removed records. */
+static void find_waste(struct sealer *self)
+{
+    struct logd *logd = self->logd;
+    self->is_surveyed = false;
+    self->thins = true;
+    if (loop_now_ms(logd->loop) < self->thin_after_ms || !has_room(self) ||
+        waste_find(logd->chunks, self->most < PLAN_BYTES ? self->most : THIN_BYTES, on_rest,
+                   logd)) {
+        survey_note(self->survey);
+    }
+}
+
+static void begin_round(struct sealer *self)
+{
+    struct logd *logd = self->logd;
+    if (self->job != NULL || logd->failed || logd->draining) {
+        return;
+    }
+    if (self->is_surveyed) {
+        find_waste(self);
+    }
+    self->thins = self->count != 0;
+    if (!self->thins && loop_now_ms(logd->loop) >= self->pause_until_ms) {
+        find_in_journal(self);
+    }
     if (self->count != 0) {
         qsort(self->due, self->count, sizeof(*self->due), compare);
         self->begin = 0;
         self->next = 0;
         self->job = job_new(logd->chunks, self->reserve);
         loop_wake(logd->loop);
+    }
+}
+
+static void on_surveyed(void *ud)
+{
+    struct sealer *self = ud;
+    self->is_surveyed = true;
+    begin_round(self);
+}
+
+void sealer_look(struct sealer *self)
+{
+    if (self->logd->options.seals) {
+        survey_note(self->survey);
+        begin_round(self);
     }
 }
 
@@ -252,17 +325,63 @@ static bool begin_stream(struct sealer *self)
     self->offset = plan.first;
     self->end = plan.end;
     self->is_reading = true;
-    job_begin_stream(self->job, &stream->id);
+    job_begin_stream(self->job, &stream->id, stream->spec.table);
     return true;
+}
+
+/* Add a blank if the next records are removed, and below `below`. Returns the offset at which the
+ * next blank begins. */
+static uint64_t add_blank(struct sealer *self, const struct stream *stream, uint64_t below)
+{
+    struct range run;
+    while (self->offset < below &&
+           offset_set_find_from(&stream->removal.removed, self->offset, &run)) {
+        if (run.first > self->offset) {
+            return run.first;
+        }
+        uint64_t count = min_u64(min_u64(run.last + 1, below) - self->offset, CHUNK_BLANK_MAX);
+        job_add(self->job, self->offset, (uint32_t) count, 0, (struct span){0});
+        self->offset += count;
+        self->has_blanks = true;
+        self->destroys = self->destroys || self->due[self->next].end != 0;
+    }
+    return UINT64_MAX;
+}
+
+/* Copy a batch from self->offset on, if it has this record. */
+static int add_batch(struct sealer *self, const struct stream *stream, const struct stored *item,
+                     uint64_t below)
+{
+    struct chunk_batch rest = {item->base, item->count, item->ts_us, item->batch.bytes};
+    uint64_t end = min_u64(item->base + item->count, self->end);
+    int error = 0;
+    while (error == 0 && item->base <= self->offset && self->offset < end) {
+        uint64_t upto = min_u64(add_blank(self, stream, below), end);
+        error = chunk_batch_cut(&rest, self->offset, end);
+        struct chunk_batch part = rest;
+        error = error == 0 ? chunk_batch_cut(&part, self->offset, upto) : error;
+        if (error == 0 && part.count != 0) {
+            job_add(self->job, part.base, part.count, part.ts_us, part.batch);
+            self->offset += part.count;
+        }
+    }
+    return error;
 }
 
 /* Copy the next run of the stream, up to its first damaged record. The next call finds another copy
  * of this record, or leaves it out. */
 static int read_run(struct sealer *self, struct stream *stream)
 {
+    const struct due *due = &self->due[self->next];
     struct cold_run run;
     uint64_t begin = self->offset;
     uint64_t last;
+    uint64_t below = min_u64(self->end, due->end != 0 ? survey_waste_below(stream)
+                                                      : survey_blanks_below(stream));
+    (void) add_blank(self, stream, due->is_blank ? self->end : below);
+    if (self->offset != begin) {
+        return 0;
+    }
     if (stream_is_corrupt(stream, begin, &last)) {
         self->offset = last + 1;
         return 0;
@@ -273,21 +392,7 @@ static int read_run(struct sealer *self, struct stream *stream)
     }
     int error = stream_read_run(stream, self->offset, &run);
     for (size_t i = 0; error == 0 && i < run.count && self->offset < self->end; i++) {
-        const struct stored *item = &run.items[i];
-        struct span batch = item->batch.bytes;
-        uint32_t count = item->count;
-        uint64_t end = item->base + count;
-        if (end <= self->offset) {
-            continue;
-        }
-        if (item->base < self->offset) { /* its first records were removed, or are in a chunk */
-            error = batch_slice(batch, (uint32_t) (self->offset - item->base), UINT32_MAX,
-                                UINT64_MAX, &batch, &count);
-        }
-        if (error == 0 && end - count == self->offset) {
-            job_add(self->job, self->offset, count, item->ts_us, batch);
-            self->offset = end;
-        }
+        error = add_batch(self, stream, &run.items[i], below);
     }
     bool is_stuck = self->offset == begin && !stream_is_corrupt(stream, begin, &last);
     return error == 0 && is_stuck ? ERR_CORRUPT : error;
@@ -304,7 +409,7 @@ static bool read_some(struct sealer *self)
         struct stream *stream = self->due[self->next].stream;
         if (self->offset < stream->first_offset) { /* the records were removed meanwhile */
             job_drop_stream(self->job);
-            job_begin_stream(self->job, &stream->id);
+            job_begin_stream(self->job, &stream->id, stream->spec.table);
             self->offset = stream->first_offset;
         }
         bool is_unread = can_seal(stream) && self->offset < self->end;
@@ -317,7 +422,8 @@ static bool read_some(struct sealer *self)
             job_drop_stream(self->job);
             self->offset = self->end;
         }
-        if (self->offset >= self->end) {
+        /* It is far more than was measured if an object store was set meanwhile. */
+        if (self->offset >= self->end || (self->thins && job_bytes(self->job) > THIN_BYTES)) {
             self->is_reading = false;
             self->next++;
         }
@@ -332,12 +438,31 @@ static void on_done(void *ud)
     loop_wake(ud);
 }
 
+/* An error here does not hold up the journal. */
+static void end_thinning(struct sealer *self)
+{
+    const struct logd *logd = self->logd;
+    if (self->error != 0 && self->thin_after_ms == 0) {
+        log_warn("the space of removed records cannot be given back",
+                 "dir=%s/chunks error=%s reason=\"%s\" action=\"tried again\"",
+                 logd->options.data_dir, err_name(self->error), err_reason(self->error));
+    }
+    self->thin_after_ms = self->error != 0 ? loop_now_ms(logd->loop) + PAUSE_MS : 0;
+    self->is_surveyed = false;
+    self->error = 0;
+    sealer_look(self);
+}
+
 /* All streams that were due have had their turn. */
 static void end_round(struct sealer *self)
 {
     struct logd *logd = self->logd;
     while (self->count != 0) {
         self->due[--self->count].stream->holds--;
+    }
+    if (self->thins) {
+        end_thinning(self);
+        return;
     }
     self->was_full = self->error == ERR_STORAGE_FULL && logd->needs_room && !self->was_full;
     if (self->was_full) {
@@ -368,6 +493,10 @@ static void end_job(struct sealer *self, int error)
     }
     for (size_t i = self->begin; error == 0 && i < self->next; i++) {
         struct stream *stream = self->due[i].stream;
+        if (self->due[i].is_blank && stream->to_blank != NULL) {
+            (void) ranges_clear_range(stream->to_blank, self->due[i].first, self->due[i].end - 1);
+            cold_drop(logd->cold, stream->log_group);
+        }
         trim_chunks(stream); /* the stream may have removed the records meanwhile */
         if (!stream->deleted && !stream->is_removed) {
             trim_extents(stream);
@@ -376,6 +505,9 @@ static void end_job(struct sealer *self, int error)
     logd->look_for_unused_files = true;
     job_destroy(&self->job);
     self->is_running = false;
+    self->has_blanks = false;
+    self->destroys = false;
+    self->save = 0;
     self->begin = self->next;
     if (self->next < self->count && has_room(self)) {
         self->job = job_new(logd->chunks, self->reserve);
@@ -384,7 +516,37 @@ static void end_job(struct sealer *self, int error)
     }
 }
 
-bool sealer_turn(struct sealer *self)
+/* Before bytes are destroyed, the database must have their removal and their message IDs. The entry
+ * in the journal is not enough: if it were damaged, the blanks would be, too. Returns 0, ERR_AGAIN
+ * or another error. */
+static int save_removals(struct sealer *self)
+{
+    struct logd *logd = self->logd;
+    if (!bdb_has_room(database_bdb(logd->database), true)) {
+        return ERR_STORAGE_FULL;
+    }
+    self->save = self->save != 0 ? self->save : database_hurry(logd->database);
+    int error = database_save(logd->database, loop_now_ms(logd->loop));
+    if (error != 0) {
+        logd_fail(logd, "database failed", err_name(error));
+    }
+    return error != 0 || database_has_saved(logd->database, self->save) ? error : ERR_AGAIN;
+}
+
+static int start_job(struct sealer *self)
+{
+    uint64_t planned = 0;
+    for (size_t i = self->begin; i < self->next; i++) {
+        planned += self->due[i].bytes;
+    }
+    if (self->has_blanks && job_bytes(self->job) < planned / 2) {
+        job_set_reserve(self->job, min_u64(self->reserve, least_reserve(self->logd)));
+    }
+    int error = self->destroys ? save_removals(self) : 0;
+    return error == 0 ? job_start(self->job, on_done, self->logd->loop) : error;
+}
+
+static bool job_turn(struct sealer *self)
 {
     if (self->job == NULL || (self->is_running && !job_is_done(self->job))) {
         return false;
@@ -400,10 +562,19 @@ bool sealer_turn(struct sealer *self)
         end_job(self, 0);
         return self->job != NULL;
     }
-    int error = job_start(self->job, on_done, self->logd->loop);
+    int error = start_job(self);
+    if (error == ERR_AGAIN) {
+        return true;
+    }
     self->is_running = error == 0;
     if (error != 0) {
         end_job(self, error);
     }
     return false;
+}
+
+bool sealer_turn(struct sealer *self)
+{
+    bool is_busy = survey_turn(self->survey);
+    return job_turn(self) || is_busy;
 }

@@ -187,6 +187,12 @@ static void on_settings(void *ud, enum bus_outcome outcome, const struct bus_mes
     self->may_change = logd->options.store_keys.size != 0 || settings.may_change;
     self->max_lag_ms = settings.max_lag_ms;
     self->address_hash = hash_bytes(settings.store, 0);
+    bool lacked = logd->lacks_store;
+    logd->lacks_store = settings.store.size == 0 && logd->options.store_keys.size == 0;
+    if (logd->lacks_store && !lacked) {
+        logd_start_saving(
+            logd); /* removed records wait for no upload: its timer tells the sealer */
+    }
     /* Only chunks can be uploaded. */
     logd->options.seals = logd->options.seals || settings.store.data != NULL;
 }

@@ -158,9 +158,10 @@ struct stream {
     struct ship_state ship;
     struct extents extents;
     struct tail_stream tail;
-    struct ranges *corrupt; /* offsets that cannot be read; NULL: none */
-    struct stream_unread {  /* the disk has failed to read this record: */
-        uint64_t offset;    /* 0: none */
+    struct ranges *corrupt;  /* offsets that cannot be read; NULL: none */
+    struct ranges *to_blank; /* removed ones that cannot be read: the sealer stores blanks */
+    struct stream_unread {   /* the disk has failed to read this record: */
+        uint64_t offset;     /* 0: none */
         uint64_t since_ms;
         uint64_t last_ms;
     } unread;
@@ -233,6 +234,10 @@ void stream_doubt_corrupt(struct stream *self);
 void stream_mark_corrupt(struct stream *self, uint64_t first, uint64_t last);
 /* The same. Each range is logged and counted once. */
 void stream_note_corrupt(struct stream *self, uint64_t first, uint64_t last, const char *why);
+/* Removed records are no damage: let each range of `corrupt` begin and end with a kept record. */
+void stream_narrow_corrupt(struct stream *self);
+/* Are all records from `first` to before `end` trimmed, or in the removed set? */
+bool stream_has_removed(const struct stream *self, uint64_t first, uint64_t end);
 /* The object store has lost the records from `first` to before `end`. Look for them elsewhere. */
 void stream_note_missing(struct stream *self, uint64_t first, uint64_t end);
 bool stream_is_corrupt(const struct stream *self, uint64_t offset, uint64_t *ret_last);
@@ -240,7 +245,8 @@ bool stream_is_corrupt(const struct stream *self, uint64_t offset, uint64_t *ret
 /* Where the stream's older records are, for cold.h. */
 struct cold_stream stream_places(const struct stream *self);
 /* Get the run of stored batches with this offset from the disk, and remember which of them are
- * damaged. The offset is kept, and is not known as corrupt. Returns 0, ERR_IO or ERR_NO_MEMORY. */
+ * damaged. The offset is in the stream, and is not known as corrupt. The run may have blanks, but
+ * only for removed records. Returns 0, ERR_AGAIN, ERR_IO or ERR_NO_MEMORY. */
 int stream_read_run(struct stream *self, uint64_t offset, struct cold_run *ret_run);
 
 /* The time for a new entry, never before the last one. If the wall clock was set, an entry that

@@ -89,9 +89,12 @@ static void info_put_restored_from(struct buf *meta, const struct stream *stream
 
 uint64_t info_records(const struct stream *stream)
 {
-    uint64_t lost = stream->corrupt != NULL ? ranges_total(stream->corrupt) : 0;
     uint64_t kept = removal_kept(stream, 0, UINT64_MAX);
-    return kept > lost ? kept - lost : 0;
+    struct range lost = {0};
+    while (stream->corrupt != NULL && ranges_find_from(stream->corrupt, lost.last + 1, &lost)) {
+        kept -= removal_kept(stream, lost.first, lost.last + 1);
+    }
+    return kept;
 }
 
 static void info_put_first(struct buf *meta, struct stream *stream)
@@ -116,7 +119,7 @@ static uint64_t info_bytes(struct stream *stream)
         return bytes;
     }
     const struct key_index *index = table_peek(stream);
-    return index != NULL ? index->kept_bytes : trim_live_bytes(stream);
+    return index != NULL ? index->kept_bytes : trim_kept_bytes(stream);
 }
 
 void info_answer_stream(struct stream *stream, struct bus_message *message, uint64_t pinned_bytes)
@@ -195,7 +198,7 @@ static void info_put_used(struct buf *meta, const struct logd *logd, struct view
             used->streams++;
             used->groups +=
                 stream->groups != NULL ? stream->logd->listeners->groups_count(stream->groups) : 0;
-            used->bytes += trim_live_bytes(stream);
+            used->bytes += info_bytes(stream);
         }
     }
     for (size_t i = 0; i < namespaces.count; i++) {

@@ -36,18 +36,38 @@ bool page_walk_next(struct page_walk *self)
     return true;
 }
 
-void page_walk_skip(struct page_walk *self, uint64_t offset)
+/* Pass records that have bytes, until so many offsets of the page are done. */
+static void pass_records(struct page_walk *self, uint32_t done)
 {
-    uint64_t before = offset - self->page->base_offset;
     struct span passed;
     uint32_t count;
-    if (before >= self->page->count) {
-        self->done = self->page->count;
-    } else if (before > self->done && batch_slice(self->rest, 0, (uint32_t) before - self->done,
-                                                  UINT64_MAX, &passed, &count) == 0) {
+    if (done > self->done &&
+        batch_slice(self->rest, 0, done - self->done, UINT64_MAX, &passed, &count) == 0) {
         self->rest = span_make(passed.data + passed.size, self->rest.size - passed.size);
         self->done += count;
     }
+}
+
+void page_walk_skip(struct page_walk *self, uint64_t offset)
+{
+    const struct stream_page *page = self->page;
+    uint64_t before = offset - page->base_offset;
+    if (before >= page->count) {
+        self->done = page->count;
+        return;
+    }
+    for (; self->done < page->count && self->time_at < page->time_count; self->time_at++) {
+        const struct stream_time *time = &page->times[self->time_at];
+        if (time->after - time->blanks > before) {
+            break;
+        }
+        self->ts_us = time->ts_us;
+        if (time->blanks != 0) {
+            pass_records(self, time->after - time->blanks);
+            self->done = time->after;
+        }
+    }
+    pass_records(self, (uint32_t) before);
 }
 
 bool pick_add(struct pick *self, const struct page_walk *record)
@@ -59,7 +79,8 @@ bool pick_add(struct pick *self, const struct page_walk *record)
         if (page->time_count == STREAM_PAGE_TIMES_MAX) {
             return false;
         }
-        page->times[page->time_count++] = (struct stream_time){page->count, record->ts_us};
+        page->times[page->time_count++] =
+            (struct stream_time){.after = page->count, .ts_us = record->ts_us};
     }
     if (page->count == 0) {
         page->base_offset = record->offset;

@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/minmax.h"
 #include "common/base/search.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.view.h"
@@ -19,6 +20,7 @@ enum {
     READ_WHOLE_BYTES = 64 << 10,
     SCAN_WHOLE_BYTES = 16 << 10,
     READ_PARTS_MAX = 512, /* stored batches joined into one page */
+    SPARSE_READS_MAX = 8, /* after so many reads from the disk, a page ends at a removed record */
 };
 
 void stream_page_release(struct stream_page *page)
@@ -156,11 +158,58 @@ static uint64_t damage_end(const struct cold_run *run, uint64_t first, uint64_t 
     return end;
 }
 
+/* May records have been removed without this replica knowing it yet? */
+static bool may_lack_removals(const struct stream *self)
+{
+    return self->replica == NULL ||
+           (self->follows && (replica_leader(self->replica).node == 0 ||
+                              self->applied_index < replica_last_index(self->replica)));
+}
+
+/* A blank for records that are not removed is damage. Keep only the part of the run that has the
+ * offset, and no such blank. Returns 0 or ERR_AGAIN. */
+static int check_blanks(struct stream *self, uint64_t offset, struct cold_run *run)
+{
+    const struct cold_run whole = *run;
+    for (const struct stored *item = whole.items; item < whole.items + whole.count; item++) {
+        uint64_t end = item->base + item->count;
+        if (item->batch.bytes.size != 0 || stream_has_removed(self, item->base, end)) {
+            continue;
+        }
+        if (end <= offset) {
+            run->first = end;
+            run->count -= (size_t) (item + 1 - run->items);
+            run->items = item + 1;
+            continue;
+        }
+        run->count = (size_t) (item - run->items);
+        run->end = item->base > offset ? item->base : end;
+        if (item->base <= offset && !stream_has_removed(self, offset, offset + 1)) {
+            if (may_lack_removals(self)) {
+                return ERR_AGAIN;
+            }
+            stream_note_corrupt(self, offset, min_u64(end, self->next_offset) - 1,
+                                "a chunk has a blank in their place");
+        }
+        return 0;
+    }
+    if (run->count == whole.count) {
+        cold_trust_blanks(self->logd->cold);
+    }
+    return 0;
+}
+
 int stream_read_run(struct stream *self, uint64_t offset, struct cold_run *ret_run)
 {
     struct logd *logd = self->logd;
     bool is_stored = shipped_lacks(&self->shipped, offset).first != offset;
     int error = read_run(self, offset, is_stored ? self->shipped.end : 0, ret_run);
+    uint64_t kept = offset_set_skip(&self->removal.removed, offset);
+    if (error == ERR_AGAIN && kept > offset) { /* their object may be deleted */
+        *ret_run =
+            cold_blank(logd->cold, offset, is_stored ? min_u64(kept, self->shipped.end) : kept);
+        return 0;
+    }
     if (error == ERR_AGAIN && wants_add(logd, self, offset) &&
         !chunks_is_evicted(logd->chunks, &self->id, offset)) {
         log_error("stored records are damaged",
@@ -183,7 +232,11 @@ int stream_read_run(struct stream *self, uint64_t offset, struct cold_run *ret_r
     if (ret_run->damaged) {
         stream_note_damage(self, ret_run, offset);
     }
-    return 0;
+    error = ret_run->has_new_blanks ? check_blanks(self, offset, ret_run) : 0;
+    if (kept > offset && run_find(ret_run, offset) == NULL) {
+        *ret_run = cold_blank(logd->cold, offset, damage_end(ret_run, offset, kept));
+    }
+    return error;
 }
 
 void stream_note_missing(struct stream *self, uint64_t first, uint64_t end)
@@ -241,15 +294,16 @@ struct page_parts {
     uint64_t bytes;
 };
 
-static bool page_add_time(struct stream_page *page, uint64_t ts_us)
+static bool page_add_time(struct stream_page *page, uint32_t blanks, uint64_t ts_us)
 {
-    if (page->time_count > 0 && page->times[page->time_count - 1].ts_us == ts_us) {
+    if (blanks == 0 && page->time_count > 0 && page->times[page->time_count - 1].ts_us == ts_us) {
         return true;
     }
     if (page->time_count == STREAM_PAGE_TIMES_MAX) {
         return false;
     }
-    page->times[page->time_count++] = (struct stream_time){page->count, ts_us};
+    page->count += blanks;
+    page->times[page->time_count++] = (struct stream_time){page->count, blanks, ts_us};
     return true;
 }
 
@@ -279,7 +333,7 @@ static int page_begin(struct stream_page *page, struct page_parts *parts,
             return ERR_CORRUPT;
         }
     }
-    bool added = page_add_time(page, stored->ts_us);
+    bool added = page_add_time(page, 0, stored->ts_us);
     INVARIANT(added);
     page_add(page, parts, stored, bytes, records);
     return 0;
@@ -294,25 +348,32 @@ static bool begins_larger_extent(struct stream *self, uint64_t offset, uint64_t 
            (extent->own_bytes > room || extent->own_bytes > EXTENT_SPAN_MAX);
 }
 
-/* Add the small batches that follow, as long as whole batches fit. */
+/* Add the small batches that follow, as long as whole batches fit. Removed records between
+ * them are not read. */
 static void page_go_on(struct stream *self, struct stream_page *page, struct page_parts *parts,
                        uint32_t records_max, uint64_t bytes_max, uint64_t whole_bytes)
 {
+    const struct offset_set *hidden = removal_hidden(self);
+    uint64_t reads_max = *self->logd->count.cold_reads + SPARSE_READS_MAX;
+    uint64_t end = min_u64(page->base_offset + records_max, self->next_offset);
     while (parts->count < READ_PARTS_MAX && parts->bytes < bytes_max) {
-        uint64_t offset = page->base_offset + page->count;
+        uint64_t next = page->base_offset + page->count;
+        uint64_t offset = hidden->total != 0 ? offset_set_skip(hidden, next) : next;
         const struct stored *stored;
         uint64_t ignored;
-        if (offset >= self->next_offset ||
+        if (offset >= end || (offset != next && *self->logd->count.cold_reads >= reads_max) ||
             begins_larger_extent(self, offset, bytes_max - parts->bytes) ||
             stream_find_stored(self, offset, &stored, &ignored) != 0) {
             return; /* the next page begins there, and returns the error */
         }
-        if (stored->base != offset || stored->batch.bytes.size >= whole_bytes ||
-            stored->batch.bytes.size > bytes_max - parts->bytes ||
-            stored->count > records_max - page->count || !page_add_time(page, stored->ts_us)) {
+        struct chunk_batch part = {stored->base, stored->count, stored->ts_us, stored->batch.bytes};
+        if (part.batch.size >= whole_bytes || part.base + part.count > end ||
+            (part.base != offset && chunk_batch_cut(&part, offset, end) != 0) ||
+            part.batch.size > bytes_max - parts->bytes ||
+            !page_add_time(page, (uint32_t) (offset - next), part.ts_us)) {
             return;
         }
-        page_add(page, parts, stored, stored->batch.bytes, stored->count);
+        page_add(page, parts, stored, part.batch, part.count);
     }
 }
 
@@ -431,6 +492,10 @@ uint64_t stream_ts_us(struct stream *self, uint64_t offset)
 {
     const struct stored *stored;
     uint64_t corrupt_last;
+    offset = offset_set_skip(removal_hidden(self), offset);
+    if (offset >= self->next_offset) {
+        return self->last_ts_us;
+    }
     if (chunks_is_evicted(self->logd->chunks, &self->id, offset)) {
         return chunks_ts_us(self->logd->chunks, &self->id, offset);
     }
@@ -446,9 +511,13 @@ uint64_t stream_first_ts_us(struct stream *self)
     if (self->first_offset == self->next_offset) {
         return 0;
     }
-    if (self->first_ts_of != self->first_offset) {
-        self->first_ts_us = stream_ts_us(self, self->first_offset);
-        self->first_ts_of = self->first_offset;
+    uint64_t kept = offset_set_skip(removal_hidden(self), self->first_offset);
+    if (kept >= self->next_offset) {
+        return self->last_ts_us;
+    }
+    if (self->first_ts_of != kept) {
+        self->first_ts_us = stream_ts_us(self, kept);
+        self->first_ts_of = kept;
     }
     return self->first_ts_us;
 }
@@ -461,13 +530,13 @@ static uint64_t find_time_roughly(const struct stream *self, uint64_t ts_us)
         const struct extent *extent = extents_find_time(&self->extents, ts_us);
         offset = extent != NULL ? extent->base : self->next_offset;
     }
-    return offset > self->first_offset ? offset : self->first_offset;
+    return offset_set_skip(removal_hidden(self), max_u64(offset, self->first_offset));
 }
 
 int stream_find_time(struct stream *self, uint64_t ts_us, uint64_t *ret_offset)
 {
     uint64_t offset = find_time_roughly(self, ts_us);
-    while (offset < self->next_offset) {
+    while ((offset = offset_set_skip(removal_hidden(self), offset)) < self->next_offset) {
         const struct stored *stored;
         uint64_t corrupt_last;
         int error = stream_find_stored(self, offset, &stored, &corrupt_last);
@@ -490,9 +559,17 @@ int stream_find_time(struct stream *self, uint64_t ts_us, uint64_t *ret_offset)
 int stream_find_expired(struct stream *self, uint64_t ts_us, uint64_t *ret_offset)
 {
     *ret_offset = find_time_roughly(self, ts_us);
-    return chunks_is_evicted(self->logd->chunks, &self->id, *ret_offset)
-               ? 0
-               : stream_find_time(self, ts_us, ret_offset);
+    int error = chunks_is_evicted(self->logd->chunks, &self->id, *ret_offset)
+                    ? 0
+                    : stream_find_time(self, ts_us, ret_offset);
+    const struct offset_set *hidden = removal_hidden(self);
+    if (error == 0 && ts_us <= self->last_ts_us && offset_set_has(hidden, *ret_offset - 1)) {
+        /* These removed records may be young, and a reader may be among them. */
+        uint64_t kept = removal_kept(self, 0, *ret_offset);
+        *ret_offset = kept != 0 ? offset_set_pass(hidden, self->first_offset, kept - 1) + 1
+                                : self->first_offset;
+    }
+    return error;
 }
 
 void stream_read_last_id(struct stream *stream, struct buf *ret_id)

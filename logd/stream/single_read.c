@@ -131,7 +131,7 @@ static void take_record(struct stream_page *page, struct slice batch, uint64_t b
         0) {
         page->batch = slice_make(batch.owner, record);
         page->count = page->time_count = 1;
-        page->times[0] = (struct stream_time){0, ts_us};
+        page->times[0] = (struct stream_time){.ts_us = ts_us};
     }
 }
 

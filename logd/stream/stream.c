@@ -78,6 +78,7 @@ static void stream_release(struct stream *stream)
     tail_drop(stream->logd->tail, &stream->tail);
     extents_release(&stream->extents);
     ranges_destroy(&stream->corrupt);
+    ranges_destroy(&stream->to_blank);
     removal_release(stream);
     peaks_destroy(&stream->peaks);
     shipped_release(&stream->shipped);
@@ -332,6 +333,7 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
     case LOG_KIND_REMOVE:
         error = removal_apply(self, entry);
         restore_applied(self, entry->index);
+        stream_narrow_corrupt(self);
         break;
     case LOG_KIND_STATE:
         error = stream_apply_snapshot(self, entry);
@@ -556,8 +558,57 @@ void stream_doubt_corrupt(struct stream *self)
     }
 }
 
+bool stream_has_removed(const struct stream *self, uint64_t first, uint64_t end)
+{
+    return offset_set_skip(&self->removal.removed, max_u64(first, self->first_offset)) >= end;
+}
+
+/* Uploads and the release of the journal need something readable in the place of these records. */
+static void stream_want_blank(struct stream *self, uint64_t first, uint64_t end)
+{
+    if (first >= end) {
+        return;
+    }
+    self->to_blank = self->to_blank != NULL ? self->to_blank : ranges_new();
+    ranges_set(self->to_blank, first, end - 1, 0);
+    if (self->corrupt != NULL) {
+        (void) ranges_clear_range(self->corrupt, first, end - 1); /* any number */
+    }
+    logd_start_saving(self->logd);
+}
+
+/* Take the removed records off both ends of a damaged range. Returns false if nothing is left. */
+static bool stream_narrow(struct stream *self, uint64_t *first, uint64_t *last)
+{
+    const struct offset_set *removed = &self->removal.removed;
+    uint64_t end = *last + 1;
+    uint64_t begin = min_u64(offset_set_skip(removed, *first), end);
+    stream_want_blank(self, *first, begin);
+    *first = begin;
+    if (begin < end && offset_set_has(removed, *last)) {
+        *last =
+            offset_set_pass(removed, begin, *last - begin - offset_set_count(removed, begin, end));
+        stream_want_blank(self, *last + 1, end);
+    }
+    return begin < end;
+}
+
+void stream_narrow_corrupt(struct stream *self)
+{
+    struct range range = {0};
+    while (self->corrupt != NULL && ranges_find_from(self->corrupt, range.last + 1, &range)) {
+        (void) stream_narrow(self, &range.first, &range.last);
+    }
+    if (self->corrupt != NULL && ranges_count(self->corrupt) == 0) {
+        ranges_destroy(&self->corrupt);
+    }
+}
+
 void stream_mark_corrupt(struct stream *self, uint64_t first, uint64_t last)
 {
+    if (!stream_narrow(self, &first, &last)) {
+        return;
+    }
     bool is_open = self->replica != NULL && replica_is_member(self->replica);
     if (self->corrupt == NULL) {
         self->corrupt = ranges_new();
@@ -572,7 +623,8 @@ void stream_mark_corrupt(struct stream *self, uint64_t first, uint64_t last)
 void stream_note_corrupt(struct stream *self, uint64_t first, uint64_t last, const char *why)
 {
     uint64_t known;
-    while (first <= last && stream_is_corrupt(self, first, &known)) {
+    while (first <= last && stream_narrow(self, &first, &last) &&
+           stream_is_corrupt(self, first, &known)) {
         first = known + 1;
     }
     if (first > last) {

@@ -39,7 +39,8 @@ uint64_t stream_next_offset(const struct stream *self);
 /* A page of consecutive committed records. A zeroed struct is empty. */
 enum { STREAM_PAGE_TIMES_MAX = 512 };
 struct stream_time {
-    uint32_t after; /* how many records of the page come before the first one with this time */
+    uint32_t after;  /* how many records of the page come before the first one with this time */
+    uint32_t blanks; /* only from stream_scan: so many offsets right before it have no bytes */
     uint64_t ts_us;
 };
 struct stream_page {
@@ -66,18 +67,20 @@ void stream_page_append_times(const struct stream_page *page, struct buf *out, u
 int stream_read(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
                 struct stream_page *ret_page, uint64_t *ret_corrupt_last);
 /* The same for a page that is not sent as it is: fewer batches are worth joining. Such a page
- * may contain removed records: read it with page_walk (pick.h), which skips them. */
+ * may contain removed records: read it with page_walk (pick.h), which skips them. Its count and
+ * records_max include them. */
 int stream_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
                 struct stream_page *ret_page, uint64_t *ret_corrupt_last);
 
-/* Find the first offset with a time >= ts_us; the next offset if there is none. Returns 0,
+/* Find the first kept record with a time >= ts_us; the next offset if there is none. Returns 0,
  * ERR_CORRUPT, ERR_IO, or ERR_AGAIN as stream_read. */
 int stream_find_time(struct stream *self, uint64_t ts_us, uint64_t *ret_offset);
 /* The same without reading the object store: the result may be a little lower. All records before
  * it are older than ts_us. */
 int stream_find_expired(struct stream *self, uint64_t ts_us, uint64_t *ret_offset);
 
-/* The stored time of a record (first <= offset < next), without reading the object store. */
+/* The stored time of a record (first <= offset < next), without reading the object store. For a
+ * removed record, that of the next kept one, or else of the last one. */
 uint64_t stream_ts_us(struct stream *self, uint64_t offset);
 /* Returns the time of the first record, or 0 if the stream is empty. If the record is damaged, the
  * result may be too late, but not too early. Reads the journal if the time is unknown. */

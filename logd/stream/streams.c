@@ -91,7 +91,8 @@ uint64_t streams_lost_records(const struct logd *logd)
         for (uint64_t from = 0;
              stream->corrupt != NULL && ranges_find_from(stream->corrupt, from, &range);
              from = range.last + 1) {
-            count += range.value == CORRUPT_LOST ? range.last - range.first + 1 : 0;
+            count +=
+                range.value == CORRUPT_LOST ? removal_kept(stream, range.first, range.last + 1) : 0;
         }
     }
     return count;

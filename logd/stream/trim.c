@@ -10,6 +10,7 @@
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "logd/chunk/chunks.h"
+#include "logd/chunk/waste.h"
 #include "logd/records/cold.h"
 #include "logd/base/events.h"
 #include "logd/ids/ids.h"
@@ -18,6 +19,8 @@
 #include "logd/stream/ends.h"
 #include "logd/stream/restore.h"
 #include "logd/stream/table.h"
+
+enum { ESTIMATE_PARTS = 64 };
 
 int trim_propose(struct stream *stream, const struct entry_trim_view *trim, uint64_t *ret_index)
 {
@@ -118,8 +121,8 @@ uint64_t trim_stored_below(void *ud, const struct uuid *id)
 {
     const struct logd *logd = ud;
     const struct stream *stream = hash_get(logd->stream_ids, uuid_span(id));
-    if (stream == NULL) {
-        return 0;
+    if (stream == NULL || stream->spec.table || stream->spec.per_key != 0) {
+        return 0; /* scans and gets would need the store */
     }
     /* The last record stays, because publishers may ask for its ID. */
     uint64_t last = stream->next_offset - 1;
@@ -129,6 +132,36 @@ uint64_t trim_stored_below(void *ud, const struct uuid *id)
 uint64_t trim_live_bytes(const struct stream *stream)
 {
     return chunks_bytes(stream->logd->chunks, &stream->id) + extents_live_bytes(&stream->extents);
+}
+
+uint64_t trim_journal_bytes(const struct stream *stream, uint64_t below)
+{
+    const struct extents *extents = &stream->extents;
+    const struct offset_set *removed = &stream->removal.removed;
+    uint64_t bytes = extents_live_bytes(extents);
+    uint64_t first = max_u64(extents->first_offset, stream->first_offset);
+    uint64_t kept = bytes;
+    uint64_t part = 0;
+    for (size_t i = extents->live; removed->total != 0 && i < extents->count; i++) {
+        uint64_t end = extents->items[i].base + extents->items[i].records;
+        part += extent_record_bytes(&extents->items[i]);
+        if (end > first && (part >= bytes / ESTIMATE_PARTS || i + 1 == extents->count)) {
+            double share = (double) offset_set_count(removed, first, min_u64(end, below)) /
+                           (double) (end - first);
+            kept -= min_u64(kept, (uint64_t) ((double) part * share));
+            first = end;
+            part = 0;
+        }
+    }
+    return kept;
+}
+
+uint64_t trim_kept_bytes(const struct stream *stream)
+{
+    const struct chunks *chunks = stream->logd->chunks;
+    uint64_t bytes = chunks_bytes(chunks, &stream->id);
+    uint64_t waste = stream->removal.removed.total != 0 ? waste_bytes(chunks, &stream->id) : 0;
+    return bytes - min_u64(bytes, waste) + trim_journal_bytes(stream, UINT64_MAX);
 }
 
 uint64_t trim_offset_after(const struct stream *stream, uint64_t bytes)

@@ -227,6 +227,42 @@ static void keep_running(struct node *node)
     }
 }
 
+TEST_WITHIN(removing_records_makes_room_on_a_full_disk, 120)
+{
+    struct node *node = node_on_small_disk();
+    struct raw_page page = {0};
+    int code = 0;
+    if (node == NULL) {
+        return;
+    }
+    ballast_put(node, 1, BALLAST_MIB * MIB);
+    node_start_all(node);
+    struct raw *raw = raw_open(node);
+    char *payload = payload_new();
+    raw_ensure(raw, "orders", NULL, 0);
+    uint64_t last = publish_until_full(raw, payload);
+    raw_close(&raw);
+
+    node_kill(node, NODE_LOGD);
+    ballast_put(node, 2, 0);
+    ballast_take(node, 1);
+    ballast_put(node, 3, BALLAST_MIB * MIB - 7 * MIB / 2);
+    node_set(node, NODE_LOGD, "history.seal=true");
+    node_restart(node, NODE_LOGD);
+    node_expect(node, "$A stream info orders", OK);
+    raw = raw_open(node);
+    ck_assert_uint_eq(raw_remove(raw, "orders", 2, last), last - 1);
+    for (uint64_t offset = last + 1; offset < last + 100; offset++) {
+        ck_assert(WAIT_FOR(raw_publish(raw, "orders", payload, &code) == offset, LONG));
+    }
+    raw_read(raw, "orders", 1, &page);
+    ck_assert(page.code == 0 && page.base == 1);
+    buf_release(&page.batch);
+    raw_close(&raw);
+    mem_free(payload);
+    node_down(&node);
+}
+
 TEST_WITHIN(a_disk_without_a_single_byte_left_does_not_stop_a_node_for_good, 120)
 {
     struct node *node = node_on_small_disk();

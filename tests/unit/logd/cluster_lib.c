@@ -501,6 +501,10 @@ static uint64_t content_of(struct trio *self, struct stream *stream)
         struct batch_record record;
         uint64_t corrupt_last;
         int error = stream_read(stream, offset, UINT32_MAX, 1 << 20, &page, &corrupt_last);
+        if (error == ERR_REMOVED) {
+            offset = corrupt_last + 1;
+            continue;
+        }
         ck_assert(error == 0 || error == ERR_AGAIN);
         struct span rest = page.batch.bytes;
         for (uint32_t i = 0, time = 0; i < page.count; i++) {

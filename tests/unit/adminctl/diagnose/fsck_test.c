@@ -17,6 +17,7 @@
 #include "common/store/lock.h"
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "tests/lib/test.h"
 
@@ -30,6 +31,7 @@ enum {
     KIND_CONFIG = 2,
     KIND_STATE = 7,
     KIND_SHIPPED = 10,
+    KIND_REMOVE = 13,
     FRAMES_MAX = 4000,
 };
 
@@ -480,4 +482,34 @@ TEST(data_that_a_daemon_uses_is_refused)
     ck_assert_int_eq(pid, getpid());
     (void) close(lock_fd);
     ck_assert_uint_eq(check(dir).count, 0);
+}
+
+TEST(removed_records_are_not_missing_also_if_a_snapshot_of_several_parts_says_so)
+{
+    const char *dir = test_folder();
+    char path[300];
+    struct journal *journal = NULL;
+    LOCAL_BUF(state);
+    LOCAL_BUF(content);
+    LOCAL_BUF(entry);
+    (void) snprintf(path, sizeof(path), "%s/journal", dir);
+    ck_assert_int_eq(journal_open(&(struct journal_options){.dir = path}, NULL, NULL, &journal), 0);
+    append_config(journal, 0, 1);
+    VIEW_WRITE(&state, stream_state, .next_offset = 31,
+               .removed = span_of("\x01\x09")); /* 1 to 10 */
+    pb_append_bytes(&content, STATE_CONTENT__STREAM, buf_span(&state));
+    for (uint32_t i = 0; i < content.size; i++) {
+        VIEW_WRITE(&entry, entry_state, .part = i, .content = span_make(content.data + i, 1));
+        append(journal, (struct journal_entry){.kind = KIND_STATE, .group = GROUP, .index = 2 + i},
+               buf_span(&entry));
+        buf_reset(&entry);
+    }
+    VIEW_WRITE(&entry, entry_remove, .offsets = span_of("\x0b\x09")); /* 11 to 20 */
+    append(journal,
+           (struct journal_entry){.kind = KIND_REMOVE, .group = GROUP, .index = 2 + content.size},
+           buf_span(&entry));
+    journal_close(&journal);
+    struct findings findings = check(dir);
+    ck_assert_uint_eq(findings.first, 21);
+    ck_assert_uint_eq(findings.records, 10);
 }

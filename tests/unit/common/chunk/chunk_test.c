@@ -602,3 +602,47 @@ TEST(each_damaged_byte_of_a_file_is_found)
     ck_assert_uint_eq(checked.damaged + checked.intact, 0);
     bytes.size = size;
 }
+
+TEST(blanks_stand_for_removed_records_and_survive_joining)
+{
+    LOCAL_BUF(bytes);
+    LOCAL_BUF(joined);
+    struct chunk chunk CLOSED_BY(chunk_close) = {0};
+    struct chunk_options options = options_with(NULL);
+    struct chunk_writer *writer = chunk_writer_new(&options);
+    uint64_t offset = 102;
+    int error = 0;
+    ck_assert_int_eq(chunk_writer_add(writer, 1, 50, 0, (struct span){0}), 0);
+    ck_assert_int_eq(chunk_writer_add(writer, 51, 49, 0, (struct span){0}), 0);
+    add(writer, 100, 1, time_of(100), 0);
+    add(writer, 101, 1, time_of(101), 0);
+    for (; offset < UINT64_C(5) << 30; offset += CHUNK_BLANK_MAX) {
+        ck_assert_int_eq(chunk_writer_add(writer, offset, CHUNK_BLANK_MAX, 0, (struct span){0}), 0);
+    }
+    finish(&writer, &bytes);
+    ck_assert_int_eq(python_reads(&bytes, ""), 2);
+    writer = chunk_writer_new(&options);
+    ck_assert_int_eq(join(writer, &bytes, NULL, 70), 0);
+    add(writer, offset, 3, time_of(101), 0);
+    finish(&writer, &joined);
+    ck_assert_int_eq(chunk_open(&chunk, buf_span(&joined), NULL), 0);
+    ck_assert(chunk.has_blanks && chunk.first == 70 && chunk.last == offset + 2);
+    ck_assert_uint_eq(read_all(&chunk, &joined, &error), 5);
+    ck_assert_int_eq(error, 0);
+}
+
+TEST(a_chunk_for_gets_has_small_blocks_and_without_blanks_the_old_version)
+{
+    LOCAL_BUF(bytes);
+    struct chunk chunk CLOSED_BY(chunk_close) = {0};
+    struct chunk_writer *writer = chunk_writer_new(&(struct chunk_options){.is_for_gets = true});
+    int error = 0;
+    add(writer, 1, 1000, 5, 200);
+    finish(&writer, &bytes);
+    ck_assert_int_eq(chunk_open(&chunk, buf_span(&bytes), NULL), 0);
+    ck_assert_uint_eq(bytes_get_u16(bytes.data + AT_VERSION), 1);
+    for (struct chunk_block block = {0}; chunk_block_next(&chunk, &block);) {
+        ck_assert_uint_le(block.raw_bytes, 17 << 10);
+    }
+    ck_assert_uint_eq(read_all(&chunk, &bytes, &error), 1000);
+}

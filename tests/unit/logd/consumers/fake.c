@@ -307,7 +307,7 @@ int read_rate_read(struct stream *self, uint64_t offset, uint32_t records_max, u
         record_put(payload_data(payload) + i * FAKE_RECORD, offset + i);
     }
     *ret_page = (struct stream_page){.base_offset = offset, .count = count, .time_count = 1};
-    ret_page->times[0] = (struct stream_time){0, offset * 1000};
+    ret_page->times[0] = (struct stream_time){.after = 0, .ts_us = offset * 1000};
     ret_page->batch = slice_make(payload, payload_span(payload));
     return 0;
 }

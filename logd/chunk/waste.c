@@ -1,0 +1,234 @@
+/* waste: see the header. Owns `waste` of each place. Must never choose records again that were just
+ * stored again, unless more was removed. */
+#include "logd/chunk/waste.h"
+
+#include "common/base/minmax.h"
+#include "common/wire/batch.h"
+#include "logd/chunk/private.h"
+
+enum {
+    /* A place keeps at least 7/8 of what was measured. So a file of which 4/7 seem kept is at most
+     * half waste. */
+    ERROR_PARTS = 8,
+    KEPT_SEVENTHS = 4,
+    BLANKS_BYTES_MAX = 4 << 10, /* a larger place has more than blanks */
+    SMALL_BYTES = 256 << 10,    /* less than any full chunk */
+    SMALL_PLACES = 4,           /* so many in a row are joined */
+    REST_BYTES = 8 << 20,
+    READ_BYTES_MIN = 4 << 10, /* what reading a block costs at least */
+};
+
+static uint64_t kept_bytes(const struct chunk_place *place)
+{
+    return place->raw_bytes - place->waste.bytes;
+}
+
+/* --- measuring --- */
+
+/* How many offsets of the place need no bytes? */
+static uint64_t count_removed(const struct waste_stream *stream, const struct chunk_place *place)
+{
+    uint64_t first = min_u64(max_u64(place->first, stream->first_offset), place->last + 1);
+    return first - place->first +
+           offset_set_count(stream->removed, first, min_u64(place->last + 1, stream->below));
+}
+
+static void measure_batch(const struct waste_stream *stream, struct chunk_batch batch,
+                          struct chunk_waste *waste)
+{
+    struct span key;
+    size_t before = batch.batch.size;
+    for (uint64_t offset = batch.base; batch_next_key(&batch.batch, &key) == 1; offset++) {
+        size_t size = before - batch.batch.size;
+        before = batch.batch.size;
+        waste->read += size;
+        if (offset < stream->first_offset ||
+            (offset < stream->below && offset_set_has(stream->removed, offset))) {
+            waste->found += size;
+        } else {
+            waste->largest = max_u64(waste->largest, size);
+        }
+    }
+}
+
+/* Returns how much was read. What cannot be read counts as kept. */
+static uint64_t measure_block(const struct chunks *self, const struct waste_stream *stream,
+                              struct chunk_place *place)
+{
+    LOCAL_BUF(content);
+    struct chunk_waste *waste = &place->waste;
+    struct chunk_block block = {0};
+    struct chunk_records records;
+    struct chunk_batch batch;
+    int error = chunks_read_block(self, place, waste->next, &block, &content, &records);
+    while (error == 0 && chunk_batch_next(&records, &batch) == 1 &&
+           chunk_batch_cut(&batch, place->first, place->last + 1) == 0) {
+        measure_batch(stream, batch, waste);
+    }
+    if (error != 0) {
+        waste->read += block.raw_bytes;
+        waste->largest = place->raw_bytes; /* so it is tried again after the next removal */
+    }
+    uint64_t end = block.first + block.records;
+    waste->next = end > waste->next && end <= place->last ? end : 0;
+    if (waste->next == 0) {
+        waste->bytes = places_share(place->raw_bytes, waste->found, waste->read);
+    }
+    return max_u64(block.raw_bytes, READ_BYTES_MIN);
+}
+
+/* Damaged records stay in their file, so there is no use in storing such a place again. */
+static bool is_stuck(const struct waste_stream *stream, const struct chunk_place *place)
+{
+    struct range range;
+    uint64_t offset = max_u64(place->first, stream->first_offset);
+    while (stream->corrupt != NULL && ranges_find(stream->corrupt, offset, &range)) {
+        offset = range.last + 1;
+    }
+    return offset > place->last || place->file->is_evicted || place->file->is_damaged;
+}
+
+/* Decide whether the place is to be read. Returns false if that was postponed. */
+static bool begin_place(const struct waste_stream *stream, struct chunk_place *place,
+                        bool is_thorough)
+{
+    struct chunk_waste *waste = &place->waste;
+    uint64_t offsets = place->last - place->first + 1;
+    uint64_t removed = count_removed(stream, place);
+    if (removed == waste->removed) {
+        return true;
+    }
+    if (removed == offsets && place->raw_bytes > BLANKS_BYTES_MAX) {
+        *waste = (struct chunk_waste){.removed = removed, .bytes = place->raw_bytes};
+        return true;
+    }
+    uint64_t new = removed - waste->removed;
+    if (waste->largest != 0 && removed > waste->removed && removed != offsets) {
+        if (new <= (waste->read - waste->found) / ERROR_PARTS / waste->largest) {
+            return true;
+        }
+        if (new <= (offsets - waste->removed) / ERROR_PARTS && !is_thorough) {
+            return false;
+        }
+    }
+    *waste = (struct chunk_waste){.removed = removed, .bytes = waste->bytes, .next = place->first};
+    return true;
+}
+
+bool waste_measure(struct chunks *self, const struct waste_stream *stream, uint64_t bytes_max,
+                   struct waste_walk *walk)
+{
+    struct place_list *list = places_get(self, stream->id);
+    /* It rises with each removal and each upload. */
+    uint64_t progress = stream->removed->total + 2 * stream->first_offset + stream->below;
+    if (list == NULL || (walk->offset == 0 && list->measured == progress)) {
+        return true;
+    }
+    list->measured = walk->offset == 0 ? progress : list->measured;
+    self->has_waste = true;
+    for (size_t at = places_find(list, walk->offset); at < list->count; at++) {
+        struct chunk_place *place = &list->places[at];
+        if (is_stuck(stream, place)) {
+            place->waste = (struct chunk_waste){0};
+            continue;
+        }
+        if (place->waste.next == 0 && !begin_place(stream, place, walk->is_thorough)) {
+            walk->has_postponed = true;
+            list->measured = 0;
+        }
+        while (place->waste.next != 0 && walk->bytes < bytes_max) {
+            walk->bytes += measure_block(self, stream, place);
+        }
+        if (place->waste.next != 0) {
+            walk->offset = place->first;
+            return false;
+        }
+        place->waste.is_small = place->last < stream->below && kept_bytes(place) < SMALL_BYTES;
+    }
+    return true;
+}
+
+uint64_t waste_bytes(const struct chunks *self, const struct uuid *stream)
+{
+    const struct place_list *list = places_get(self, stream);
+    uint64_t bytes = 0;
+    for (size_t i = 0; list != NULL && i < list->count; i++) {
+        uint64_t waste = list->places[i].waste.bytes;
+        bytes += waste - (i == 0 ? min_u64(waste, list->removed) : 0);
+    }
+    return bytes;
+}
+
+/* --- choosing --- */
+
+/* Returns true if a file did not fit. */
+static bool choose_files(const struct chunks *self, uint64_t *room)
+{
+    const struct place_list *list;
+    bool has_more = false;
+    for (unsigned round = 0; round < 3; round++) {
+        for (size_t cursor = 0; (list = hash_next(self->place_lists, &cursor)) != NULL;) {
+            for (size_t i = 0; i < list->count; i++) {
+                const struct chunk_place *place = &list->places[i];
+                struct chunk_file *file = place->file;
+                if (round < 2) {
+                    file->is_joined = false;
+                    file->rest = round == 0 ? 0 : file->rest + kept_bytes(place);
+                } else if (!file->is_joined && !file->is_evicted && place->waste.bytes != 0 &&
+                           file->rest * 7 < file->raw_bytes * KEPT_SEVENTHS) {
+                    file->is_joined = file->rest <= *room;
+                    *room -= file->is_joined ? file->rest : 0;
+                    has_more = has_more || !file->is_joined;
+                }
+            }
+        }
+    }
+    return has_more;
+}
+
+/* Pass a row of places that are small or in chosen files, or else one place. Returns whether the
+ * row is worth storing again. */
+static bool take_row(const struct place_list *list, size_t *at, uint64_t *room,
+                     struct chunk_rest *ret_rest)
+{
+    size_t begin = *at;
+    uint64_t left = *room;
+    bool is_worth = false;
+    struct chunk_rest rest = {list->places[begin].first, list->places[begin].first, 0};
+    for (; *at < list->count && rest.bytes < REST_BYTES; (*at)++) {
+        const struct chunk_place *place = &list->places[*at];
+        bool is_chosen = place->file->is_joined;
+        bool fits = place->waste.is_small && !place->file->is_evicted && kept_bytes(place) <= left;
+        if (place->first != rest.end || !(is_chosen || fits)) {
+            break;
+        }
+        left -= is_chosen ? 0 : kept_bytes(place);
+        rest.bytes += kept_bytes(place);
+        rest.end = place->last + 1;
+        is_worth = is_worth || is_chosen || *at + 1 - begin >= SMALL_PLACES;
+    }
+    *at += *at == begin;
+    *room = is_worth ? left : *room;
+    *ret_rest = rest;
+    return is_worth;
+}
+
+bool waste_find(struct chunks *self, uint64_t room, chunks_rest_fn *visit, void *ud)
+{
+    const struct place_list *list;
+    struct chunk_rest rest;
+    if (!self->has_waste) {
+        return false;
+    }
+    bool has_more = choose_files(self, &room);
+    self->has_waste = has_more;
+    for (size_t cursor = 0; (list = hash_next(self->place_lists, &cursor)) != NULL;) {
+        for (size_t at = 0; at < list->count;) {
+            if (take_row(list, &at, &room, &rest)) {
+                self->has_waste = true; /* the caller may fail */
+                visit(ud, &list->stream, &rest);
+            }
+        }
+    }
+    return has_more;
+}

@@ -1,0 +1,35 @@
+/* waste: the bytes of removed records in chunk files, and the records that are worth storing again
+ * with blanks. Records differ in size, so the waste of a place is measured by reading it. It is
+ * read again when an eighth of its kept bytes may be gone. Nothing of this is stored. */
+#ifndef LOGD_CHUNK_WASTE_H
+#define LOGD_CHUNK_WASTE_H
+
+#include "common/wire/offset_set.h"
+#include "logd/chunk/chunks.h"
+
+struct waste_stream {
+    const struct uuid *id;
+    const struct offset_set *removed;
+    uint64_t first_offset;
+    uint64_t below;               /* only records below this offset may become blanks */
+    const struct ranges *corrupt; /* NULL: none */
+};
+
+struct waste_walk {
+    uint64_t offset;    /* where to go on; 0 at the beginning of a stream */
+    uint64_t bytes;     /* read so far */
+    bool is_thorough;   /* also read places that have lost only a few records, which may be large */
+    bool has_postponed; /* there is such a place */
+};
+
+/* Measure the stream's places until walk->bytes reaches `bytes_max`. Returns true at their end. */
+bool waste_measure(struct chunks *self, const struct waste_stream *stream, uint64_t bytes_max,
+                   struct waste_walk *walk);
+/* The part of chunks_bytes that is known to be waste. */
+uint64_t waste_bytes(const struct chunks *self, const struct uuid *stream);
+
+/* Visit the records of files that are about half waste, and of small places next to them or to each
+ * other. Their kept records have at most `room` bytes. Returns true if others did not fit. */
+bool waste_find(struct chunks *self, uint64_t room, chunks_rest_fn *visit, void *ud);
+
+#endif

@@ -1,0 +1,434 @@
+/* Blanks: removed records give their space back, and are never damage. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/err.h"
+#include "common/chunk/writer.h"
+#include "common/wire/batch.h"
+#include "logd/chunk/chunks.h"
+#include "logd/cluster/fill.h"
+#include "logd/cluster/piece.h"
+#include "logd/records/cold.h"
+#include "logd/recovery/seal.h"
+#include "logd/stream/pick.h"
+#include "logd/stream/trim.h"
+#include "tests/lib/test.h"
+#include "tests/unit/logd/cluster_lib.h"
+#include "tests/unit/logd/shipping.h"
+#include "tests/unit/logd/wished.h"
+
+struct wanted {
+    const struct stream *stream;
+    uint64_t value;
+};
+
+static void hurry(struct logd_options *options)
+{
+    node_seal_early(options);
+    options->save_ms = 5;
+    options->tail_bytes = 1;
+}
+
+static bool knows_store(void *ud)
+{
+    const struct node *node = ud;
+    return node->logd->lacks_store;
+}
+
+static struct stream *start(struct node *node)
+{
+    node_start(node);
+    node_run_until(node, knows_store, node);
+    return node_stream(node, NODE_STREAM);
+}
+
+static struct stream *begin(struct node *node)
+{
+    node_init(node);
+    hurry(&node->options);
+    return start(node);
+}
+
+static void publish(struct node *node, uint32_t count, size_t size)
+{
+    (void) node_publish(node, NODE_STREAM, node_stream(node, NODE_STREAM)->next_offset, count,
+                        size);
+}
+
+static bool is_applied(void *ud)
+{
+    return !removal_is_in_flight(ud);
+}
+
+/* Remove all records except those whose offset is a multiple of `every`. */
+static void keep_every(struct node *node, struct stream *stream, uint64_t every)
+{
+    LOCAL_OFFSET_SET(set);
+    LOCAL_BUF(bytes);
+    uint64_t index;
+    for (uint64_t first = 1; first < stream->next_offset; first += every) {
+        offset_set_add(&set, first, first + every - 2);
+    }
+    offset_set_write(&set, 0, stream->next_offset, SIZE_MAX, &bytes);
+    ck_assert_int_eq(
+        removal_propose(stream, (struct entry_remove_view){.offsets = buf_span(&bytes)}, &index),
+        0);
+    node_run_until(node, is_applied, stream);
+}
+
+static bool is_sealed(void *ud)
+{
+    const struct stream *stream = ud;
+    return stream->extents.first_offset == stream->next_offset;
+}
+
+static void seal(struct node *node, struct stream *stream)
+{
+    stream->ship.upto = stream->next_offset;
+    sealer_look(node->logd->sealer);
+    node_run_until(node, is_sealed, stream);
+    cold_drop(node->logd->cold, stream->log_group);
+    tail_drop(node->logd->tail, &stream->tail);
+}
+
+static uint64_t sealed_bytes(const struct stream *stream)
+{
+    return chunks_bytes(stream->logd->chunks, &stream->id);
+}
+
+static bool has_shrunk(void *ud)
+{
+    const struct wanted *wanted = ud;
+    return sealed_bytes(wanted->stream) <= wanted->value;
+}
+
+static void shrink(struct node *node, const struct stream *stream, uint64_t bytes)
+{
+    node_run_until(node, has_shrunk, &(struct wanted){stream, bytes});
+    cold_drop(node->logd->cold, stream->log_group);
+}
+
+/* A scan must return exactly the kept records. Returns the number of its pages. */
+static unsigned check_kept(struct stream *stream)
+{
+    const struct offset_set *removed = &stream->removal.removed;
+    unsigned pages = 0;
+    for (uint64_t offset = offset_set_skip(removed, 1); offset < stream->next_offset; pages++) {
+        struct stream_page page;
+        struct batch_record record;
+        uint64_t last;
+        char text[32];
+        ck_assert_int_eq(stream_scan(stream, offset, UINT32_MAX, 1 << 20, &page, &last), 0);
+        for (struct page_walk walk = page_walk_begin(&page); page_walk_next(&walk);) {
+            size_t size = (size_t) snprintf(text, sizeof(text), "r-%" PRIu64 ".", offset);
+            if (walk.offset != offset || walk.ts_us != stream_ts_us(stream, offset) ||
+                batch_next(&walk.bytes, &record) != 1 ||
+                memcmp(record.payload.data, text, size) != 0) {
+                ck_abort_msg("record %" PRIu64 " is wrong", offset);
+            }
+            offset = offset_set_skip(removed, offset + 1);
+        }
+        stream_page_release(&page);
+    }
+    ck_assert_ptr_null(stream->corrupt);
+    return pages;
+}
+
+static int read_one(struct stream *stream, uint64_t offset, uint64_t *ret_last)
+{
+    struct stream_page page CLOSED_BY(stream_page_release) = {0};
+    return stream_read(stream, offset, 1, 1, &page, ret_last);
+}
+
+TEST(removed_records_are_sealed_as_blanks_and_scans_still_get_large_pages)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream *stream = begin(&node);
+    for (unsigned i = 0; i < 10; i++) {
+        publish(&node, 1001, 20);
+    }
+    keep_every(&node, stream, 10);
+    (void) check_kept(stream);
+    ck_assert_uint_lt(trim_kept_bytes(stream), trim_live_bytes(stream) / 8);
+    seal(&node, stream);
+    ck_assert_uint_lt(sealed_bytes(stream), 30000);
+    ck_assert_uint_le(check_kept(stream), 2);
+    (void) node_remove(&node, NODE_STREAM, 500, 700); /* some of them have bytes */
+    ck_assert_uint_le(check_kept(stream), 2);
+}
+
+static bool has_released(void *ud)
+{
+    const struct stream *stream = ud;
+    struct journal_stats stats;
+    journal_stats_read(stream->logd->journal, &stats);
+    return stats.first_seq > 1;
+}
+
+TEST(blanks_outlive_a_crash_and_the_loss_of_the_database)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream *stream = begin(&node);
+    publish(&node, 1000, 20);
+    keep_every(&node, stream, 10);
+    while (node_last_file(&node) < 2) {
+        publish(&node, 100, 2000);
+    }
+    (void) node_remove(&node, NODE_STREAM, 1001, stream->next_offset - 1);
+    seal(&node, stream);
+    node_run_until(&node, has_released, stream);
+    uint64_t next = stream->next_offset;
+    for (unsigned life = 0; life < 2; life++) {
+        node_close(&node);
+        if (life == 1) {
+            node_remove_db(&node);
+        }
+        stream = start(&node);
+        ck_assert_uint_eq(stream->next_offset, next);
+        ck_assert_uint_eq(removal_kept(stream, 1, next), 100);
+        (void) check_kept(stream);
+    }
+}
+
+static bool is_measured(void *ud)
+{
+    return trim_kept_bytes(ud) < trim_live_bytes(ud);
+}
+
+TEST(a_few_large_records_give_their_space_back_in_an_idle_stream)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream *stream = begin(&node);
+    publish(&node, 1000, 20);
+    publish(&node, 2, 100000);
+    publish(&node, 1000, 20);
+    seal(&node, stream);
+    (void) node_remove(&node, NODE_STREAM, 5, 5);
+    node_run_until(&node, is_measured, stream);
+    (void) node_remove(&node, NODE_STREAM, 1001, 1002);
+    shrink(&node, stream, 50000);
+    ck_assert_uint_eq(chunks_files(node.logd->chunks), 1);
+    (void) check_kept(stream);
+}
+
+static bool has_few_files(void *ud)
+{
+    return chunks_files(ud) < 4;
+}
+
+TEST(small_files_with_blanks_are_joined)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream *stream = begin(&node);
+    for (unsigned i = 0; i < 12; i++) {
+        publish(&node, 100, 20);
+        keep_every(&node, stream, 250); /* some files have only a blank */
+        seal(&node, stream);
+    }
+    node_run_until(&node, has_few_files, node.logd->chunks);
+    cold_drop(node.logd->cold, NODE_STREAM);
+    (void) check_kept(stream);
+}
+
+TEST(times_are_found_between_blanks)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream *stream = begin(&node);
+    uint64_t found;
+    for (unsigned i = 0; i < 3; i++) {
+        publish(&node, 10, 20);
+        if (i == 1) {
+            (void) node_remove(&node, NODE_STREAM, 11, 20);
+        }
+        seal(&node, stream);
+    }
+    ck_assert_int_eq(stream_find_time(stream, stream_ts_us(stream, 1), &found), 0);
+    ck_assert_uint_eq(found, 1);
+    ck_assert_int_eq(stream_find_time(stream, stream_ts_us(stream, 1) + 1, &found), 0);
+    ck_assert_uint_eq(found, 21);
+    ck_assert_int_eq(stream_find_expired(stream, stream_ts_us(stream, 1) + 1, &found), 0);
+    ck_assert_uint_eq(found, 11);
+}
+
+TEST(message_ids_are_saved_before_their_records_become_blanks)
+{
+    struct node node CLOSED_BY(node_end);
+    node_init(&node);
+    hurry(&node.options);
+    snapshot_begin(&node.changes, 7, false);
+    wish_encode(&(struct wish){.mode = OPTIONAL}, 1, &node.changes);
+    struct stream *stream = start(&node);
+    SAYS(wished_publish(&node, "a=1 b=2 c=3"), "+3@1");
+    while (node_last_file(&node) < 2) {
+        publish(&node, 100, 2000);
+    }
+    seal(&node, stream);
+    node_run_until(&node, has_released, stream);
+    node_stop(&node);
+    node_remove_db(&node); /* now only the chunk has the IDs */
+    stream = start(&node);
+    (void) node_remove(&node, NODE_STREAM, 1, stream->next_offset - 1);
+    shrink(&node, stream, 100);
+    node_close(&node);
+    (void) start(&node);
+    SAYS(wished_publish(&node, "b=2"), "+0@0 0=DUPLICATE@2");
+}
+
+TEST(only_uploaded_records_become_blanks)
+{
+    struct shipping shipping CLOSED_BY(shipping_end);
+    struct node *node = &shipping.node;
+    shipping_begin(&shipping);
+    node->logd->options.local_bytes = 1 << 30;
+    node->logd->options.save_ms = 5;
+    struct stream *stream = node_stream(node, NODE_STREAM);
+    publish(node, 1000, 100);
+    keep_every(node, stream, 10);
+    seal(node, stream);
+    ck_assert_uint_gt(sealed_bytes(stream), 100000);
+    shrink(node, stream, 20000);
+    ck_assert_uint_eq(stream->shipped.end, 1001);
+    (void) check_kept(stream);
+
+    ck_assert_uint_eq(trim_stored_below(node->logd, &stream->id), 1000);
+    stream->spec.per_key = 1; /* then nothing may be evicted */
+    ck_assert_uint_eq(trim_stored_below(node->logd, &stream->id), 0);
+}
+
+TEST(a_blank_in_the_place_of_kept_records_is_damage)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream *stream = begin(&node);
+    LOCAL_BUF(file);
+    uint64_t last;
+    publish(&node, 100, 20);
+    seal(&node, stream);
+    struct chunk_writer *writer CLOSED_BY(chunk_writer_destroy) =
+        chunk_writer_new(&(struct chunk_options){.stream = stream->id});
+    ck_assert_int_eq(chunk_writer_add(writer, 10, 10, 0, (struct span){0}), 0);
+    ck_assert_int_eq(chunk_writer_finish(writer, &file), 0);
+    ck_assert_int_eq(chunks_add(node.logd->chunks, buf_span(&file)), 0);
+    (void) node_remove(&node, NODE_STREAM, 18, 19);
+    ck_assert_int_eq(read_one(stream, 10, &last), ERR_CORRUPT);
+    ck_assert_uint_eq(last, 17);
+    ck_assert_uint_eq(streams_lost_records(node.logd), 8);
+    (void) node_remove(&node, NODE_STREAM, 10, 17);
+    (void) check_kept(stream);
+}
+
+TEST(removed_records_are_never_damage_and_keep_no_journal_file)
+{
+    for (unsigned is_known = 0; is_known < 2; is_known++) {
+        struct node node CLOSED_BY(node_end);
+        struct stream *stream = begin(&node);
+        publish(&node, 10, 20);
+        publish(&node, 10, 2000);
+        publish(&node, 10, 20);
+        uint64_t position = extents_find_offset(&stream->extents, 11)->position + 10000;
+        if (!is_known) {
+            (void) node_remove(&node, NODE_STREAM, 11, 20);
+        }
+        node_stop(&node);
+        node_damage(&node, position);
+        stream = start(&node);
+        ck_assert_uint_eq(streams_lost_records(node.logd), is_known ? 10 : 0);
+        (void) node_remove(&node, NODE_STREAM, 11, 20);
+        ck_assert_ptr_null(stream->corrupt);
+        node.logd->lacks_store = false; /* uploads need a chunk for each offset */
+        seal(&node, stream);
+        ck_assert_uint_eq(chunks_covered(node.logd->chunks, &stream->id, 1), 31);
+        (void) check_kept(stream);
+    }
+}
+
+TEST(new_records_do_not_get_the_offsets_of_lost_records_that_were_removed)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream *stream = begin(&node);
+    uint64_t position;
+    publish(&node, 10, 200000 / 10);
+    publish(&node, 10, 200000 / 10); /* it has an extent of its own */
+    position = extents_find_offset(&stream->extents, 11)->position;
+    (void) node_remove(&node, NODE_STREAM, 1, 20);
+    node_stop(&node);
+    node_damage(&node, position + 20);
+    node_remove_db(&node);
+    ck_assert_uint_ge(start(&node)->next_offset, 21);
+}
+
+/* --- replicas --- */
+
+static struct stream *stream_of(struct trio *trio, unsigned number)
+{
+    return node_stream(&trio->nodes[number].node, TRIO_STREAM);
+}
+
+static bool is_repaired(void *ud)
+{
+    const struct stream *stream = ud;
+    return stream->corrupt == NULL;
+}
+
+TEST_WITHIN(replicas_copy_and_repair_records_between_blanks, 60)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    trio_init(&trio);
+    trio.is_single = true;
+    for (unsigned i = 0; i < TRIO; i++) {
+        hurry(&trio.nodes[i].node.options);
+    }
+    trio_open(&trio);
+    struct node *first = &trio.nodes[trio_leader(&trio)].node;
+    struct stream *stream = stream_of(&trio, 0);
+    while (node_last_file(first) < 2) {
+        (void) trio_publish(&trio, stream->next_offset, 1000);
+    }
+    keep_every(first, stream, 5);
+    seal(first, stream);
+    node_run_until(first, has_released, stream);
+    trio_place(&trio, (const uint32_t[]){1, 2, 3});
+    trio_settle(&trio);
+    trio_agree(&trio);
+    unsigned leader = trio_leader(&trio);
+    unsigned number = leader == 2 ? 1 : 2;
+    struct node *node = &trio.nodes[number].node;
+    struct stream *copy = stream_of(&trio, number);
+    uint64_t bytes = sealed_bytes(copy);
+    ck_assert_uint_eq(copy->removal.removed.total, stream->removal.removed.total);
+    ck_assert_uint_le(bytes, sealed_bytes(stream) + 1000);
+    (void) check_kept(copy);
+
+    /* The others get more blanks than this replica. */
+    node->logd->lacks_store = false;
+    keep_every(&trio.nodes[leader].node, stream_of(&trio, leader), 50);
+    shrink(first, stream, bytes / 2);
+    trio_agree(&trio);
+    node_damage_chunks(node);
+    cold_drop(node->logd->cold, TRIO_STREAM);
+    uint64_t last;
+    for (uint64_t offset = 50; read_one(copy, offset, &last) == 0; offset += 50) {
+    }
+    ck_assert_ptr_nonnull(copy->corrupt);
+    trio_run_until(&trio, is_repaired, copy);
+    (void) check_kept(copy);
+}
+
+TEST(a_repair_takes_no_blank_whose_removal_is_not_known_here)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream *stream = begin(&node);
+    struct fill fill CLOSED_BY(fill_release) = {.stream = stream->id, .is_repair = true};
+    LOCAL_BUF(piece);
+    uint64_t last;
+    publish(&node, 30, 20);
+    (void) node_remove(&node, NODE_STREAM, 11, 20);
+    seal(&node, stream);
+    ck_assert_int_eq(piece_read_records(stream, 1, 1 << 20, &piece, &last), 0);
+    removal_release(stream); /* as on a replica that is behind */
+    struct filler *filler = filler_new(node.logd);
+    ck_assert(filler_begin(filler, &fill));
+    ck_assert_int_eq(
+        filler_add(filler, &fill, NODE_STREAM, &(struct slice){NULL, buf_span(&piece)}), 0);
+    ck_assert_uint_eq(ranges_total(fill.has), 10);
+}
