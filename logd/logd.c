@@ -55,6 +55,8 @@ static const struct conf_key logd_keys[] = {
         "Memory for the newest records of all streams. It is taken only as needed."),
     KEY("memory.cold", CONF_SIZE, options.cold_bytes, "2M", 0, MIB(4096),
         "Memory for parts of the journal that were read recently."),
+    KEY("memory.compaction", CONF_SIZE, options.compaction_bytes, "64M", 1 << 20, UINT64_C(1) << 36,
+        "Memory for the keys of the stream that is being compacted. More keys need more scans."),
     KEY("memory.keys", CONF_SIZE, options.keys_bytes, "128M", MIB(1), MIB(65536),
         "Memory for keys: 64 bytes for each record of a table, and about 40 for each key of other "
         "streams in which a last record is looked up."),

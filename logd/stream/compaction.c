@@ -240,7 +240,7 @@ static uint64_t pass_go_on(struct pass *self, uint64_t now_ms, bool may_remove)
         (*stream->logd->count.passes)++;
         compaction_stop(stream);
     } else if (self->hash_count == 0) {
-        pass_fail(stream, now_ms, "per_key is too high for the memory of a pass");
+        pass_fail(stream, now_ms, "per_key is too high for memory.compaction");
     } else if (now_ms - self->moved_ms > STUCK_MS) {
         pass_fail(stream, now_ms, "the records, the log or the catalogue are not available");
     }
