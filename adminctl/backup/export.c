@@ -12,6 +12,7 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/new_file.h"
 #include "adminctl/base/request.h"
+#include "adminctl/base/request.h"
 #include "adminctl/messages/pub.h"
 #include "adminctl/records/message.h"
 #include "adminctl/records/printing.h"
@@ -55,6 +56,15 @@ static int find_stop(struct ctl *ctl, const char *stream, const struct rg_start 
     return result;
 }
 
+/* In such a stream, a key that changes during the export is found only behind the present end. */
+static bool displaces_records(struct ctl *ctl, const char *stream)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, ok);
+    return ask_describe(ctl, stream, NULL, NULL, &ok) != 0 ||
+           (ok->stream->spec != NULL &&
+            (ok->stream->spec->table || ok->stream->spec->per_key != 0));
+}
+
 static int export_run(struct ctl *ctl, const char *stream, const char *path,
                       const struct rg_start *from, const struct rg_start *to, bool json)
 {
@@ -62,6 +72,9 @@ static int export_run(struct ctl *ctl, const char *stream, const char *path,
     struct rg_reader *reader = NULL;
     struct new_file file = {.fd = -1};
     int result = find_stop(ctl, stream, to, &printing.to);
+    if (result == RG_OK && to->at == RG_START_DEFAULT && displaces_records(ctl, stream)) {
+        printing.to = UINT64_MAX;
+    }
     if (result == RG_OK) {
         result = rg_reader_open(ctl->client, stream, *from, &reader);
     }

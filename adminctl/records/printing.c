@@ -65,7 +65,7 @@ int printing_run(struct printing *self, struct ctl *ctl, struct rg_reader *reade
     for (uint64_t seen = 0; seen < self->count && !self->is_over && !message_is_stopped();) {
         struct rg_record record;
         if ((self->to != 0 && rg_reader_offset(reader) >= self->to) ||
-            (self->is_selective && !self->follow && rg_reader_caught_up(reader))) {
+            (!self->follow && rg_reader_caught_up(reader))) {
             break;
         }
         int result = rg_reader_next(reader, 0, &record);

@@ -69,7 +69,8 @@ static int show_record(struct ctl *ctl, const char *stream, const char *group,
     struct rg_record record;
     LOCAL_BUF(text);
     int result = rg_reader_open(ctl->client, dlq_stream, start, &reader);
-    if (result == 0) {
+    bool is_removed = result == 0 && rg_reader_offset(reader) > dlq_offset;
+    if (result == 0 && !is_removed) {
         result = rg_reader_next(reader, (uint32_t) ctl->timeout_ms, &record);
     }
     if (result < 0) {
@@ -77,12 +78,13 @@ static int show_record(struct ctl *ctl, const char *stream, const char *group,
         return CTL_FAIL_CALL(ctl, result, "cannot read record %" PRIu64 " of stream '%s'",
                              dlq_offset, dlq_stream);
     }
-    if (!is_copy(&record, stream, group, letter->offset)) {
+    if (is_removed || !is_copy(&record, stream, group, letter->offset)) {
         rg_reader_close(&reader);
         return ctl_refuse(ERR_NOT_FOUND,
-                          "the copy of offset %" PRIu64 " is gone: '%s' was repaired since. "
+                          "the copy of offset %" PRIu64 " is gone: '%s' %s. "
                           "The stream itself may still have the record",
-                          letter->offset, dlq_stream);
+                          letter->offset, dlq_stream,
+                          is_removed ? "has removed it" : "was repaired since");
     }
     format_record(&text,
                   ctl->format == OUTPUT_JSON
