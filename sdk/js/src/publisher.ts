@@ -4,7 +4,9 @@ import { type Data, Writer, encodeFrame } from "./codec.js";
 import { Code, RailgunError, errorOf, positive, usage, withoutTables } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
-import { type NewRecord, type RecordOptions, encodeRecord, idOf, tableFieldsOf } from "./records.js";
+import {
+  type NewRecord, type RecordOptions, encodeRecord, idOf, tableFieldsOf,
+} from "./records.js";
 import type { Part, Session } from "./session.js";
 
 /** Conditions of a publish. If one does not hold, nothing is stored. */
@@ -97,7 +99,8 @@ function wireExpect(expect: Conditions["expect"]): wire.Expect | undefined {
   if (Object.values(expect ?? {}).filter((value) => value != null).length === 1) {
     return expect as wire.Expect;
   }
-  throw usage('expect must be { nextOffset }, { lastId }, { keyOffset }, "noRecords" or "someRecords"');
+  throw usage(
+    'expect must be { nextOffset }, { lastId }, { keyOffset }, "noRecords" or "someRecords"');
 }
 
 export class Publisher implements Part {
