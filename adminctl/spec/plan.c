@@ -227,6 +227,12 @@ static bool has_ids(const struct planfile_object *object)
            spec->dedup->mode != RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
 }
 
+static bool removes_by_key(const struct planfile_object *object)
+{
+    const Railgun__StreamSpec *spec = (const Railgun__StreamSpec *) object->spec;
+    return spec->table || spec->per_key != 0;
+}
+
 /* Does this group conflict with another object in the file, so that the server would refuse it?
  * Returns the reason, or NULL. Of the other groups, only those before this one matter, because they
  * are applied first. */
@@ -241,6 +247,10 @@ static const char *dead_letters_problem(const struct planfile *file, const struc
         if (other->kind == RAILGUN__KIND__KIND_STREAM && strcmp(other->name, target) == 0 &&
             strcmp(steps[i].action, "create") == 0 && !has_ids(other)) {
             return "dlq.stream: the file gives that stream no deduplication";
+        }
+        if (other->kind == RAILGUN__KIND__KIND_STREAM && strcmp(other->name, target) == 0 &&
+            strcmp(steps[i].action, "stale") != 0 && removes_by_key(other)) {
+            return "dlq.stream: the file gives that stream table or per_key";
         }
         if (i < at && others != NULL && strcmp(others, group->name) == 0) {
             return "dlq.stream: groups of a dead-letter stream cannot have dead letters";
