@@ -17,6 +17,7 @@
 #include "logd/consumers/start.h"
 #include "logd/stream/removal.h"
 #include "logd/stream/stream.h"
+#include "logd/stream/table.h"
 
 /* Let the request wait for the entry `index`. */
 static struct attach *attach_new(struct groups *self, const struct bus_message *message,
@@ -183,6 +184,9 @@ int groups_propose_config(struct groups *self, uint64_t group_id, struct span na
 int groups_start_floor(struct groups *self, const struct start *start, enum start_gap on_gap,
                        uint64_t *ret_floor)
 {
+    if (start->at == START_LAST_N && table_is_scanning(self->stream)) {
+        return ERR_OVERLOADED;
+    }
     if (start->at == START_LAST_N && removal_hidden(self->stream)->total != 0) {
         *ret_floor = removal_newest(self->stream, UINT64_MAX, start->offset) - 1;
         return 0;

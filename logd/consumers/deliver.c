@@ -18,6 +18,7 @@
 #include "logd/group/removed.h"
 #include "logd/stream/read_rate.h"
 #include "logd/stream/removal.h"
+#include "logd/stream/retention.h"
 #include "logd/stream/stream.h"
 
 /* How often the messages of a page were delivered before. Collected before the page is read. */
@@ -383,7 +384,8 @@ static bool visit(struct groups *self, struct hosted *hosted, unsigned *pages)
     uint64_t end = stream_next_offset(self->stream);
     bool is_readable = may_read(self, hosted);
     group_tick(hosted->group, stream_wait_ms(self->stream), groups_now_ms(self));
-    group_heed_removed(hosted->group, removal_hidden(self->stream));
+    group_heed_removed(hosted->group, removal_hidden(self->stream),
+                       retention_is_queue(self->stream) || retention_is_interest(self->stream));
     expired_tell(self, hosted);
     hosted->item.at_ms = groups_exclusive_turn(self, hosted);
     groups_dead_check(self, hosted);

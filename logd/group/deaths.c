@@ -9,6 +9,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
 #include "common/wire/log.view.h"
+#include "common/wire/offset_set.h"
 #include "common/wire/pb.h"
 #include "logd/group/private.h"
 
@@ -177,6 +178,10 @@ void group_check_distance(struct group *self)
     }
     uint64_t last = deaths->acked_highest - limits->max_distance;
     uint64_t at = max_u64(self->floor, deaths->distance_done) + 1;
+    if (self->uncounted != NULL && at <= last) {
+        uint64_t removed = offset_set_count(self->uncounted, at, deaths->acked_highest + 1);
+        last = removed <= last - at ? offset_set_pass(self->uncounted, at, last - at - removed) : 0;
+    }
     struct range run;
     group_blame(self, (struct span){0}, (struct span){0});
     while (next_far(self, at, last, &run)) {

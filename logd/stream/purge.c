@@ -9,6 +9,7 @@
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
 #include "logd/stream/lead.h"
+#include "logd/stream/table.h"
 #include "logd/stream/trim.h"
 
 /* The new first offset; never below the current one. */
@@ -24,7 +25,7 @@ static uint64_t purge_target(const struct stream *stream, const struct purge_vie
     return target > stream->first_offset ? target : stream->first_offset;
 }
 
-static void purge_check(const struct stream *stream, const struct purge_view *meta,
+static void purge_check(struct stream *stream, const struct purge_view *meta,
                         struct answer_error *ret_error)
 {
     if (stream->logd->draining) {
@@ -32,6 +33,8 @@ static void purge_check(const struct stream *stream, const struct purge_view *me
     } else if (stream_is_other(stream, meta->stream_id)) {
         *ret_error =
             (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)};
+    } else if (meta->keep != 0 && table_is_scanning(stream)) { /* displaced records would count */
+        *ret_error = (struct answer_error){.error = ERR_OVERLOADED, .detail = TABLE_IS_SCANNING};
     } else if (meta->before > stream->next_proposed) {
         *ret_error =
             (struct answer_error){.error = ERR_OUT_OF_RANGE,

@@ -421,7 +421,7 @@ static int read_find_start(struct stream *stream, const struct start_view *start
         return 0;
     case RAILGUN__START__AT__AT_LAST_N:
         *ret_offset = removal_newest(stream, UINT64_MAX, start->offset);
-        return 0;
+        return table_is_scanning(stream) ? ERR_OVERLOADED : 0;
     case RAILGUN__START__AT__AT_OFFSET:
         *ret_offset = start->offset;
         return 0;

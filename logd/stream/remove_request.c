@@ -175,6 +175,9 @@ void remove_requests_turn(struct stream *stream)
         struct remove_request *self = LIST_ENTRY(node, struct remove_request, node);
         uint64_t now_ms = loop_now_ms(stream->logd->loop);
         struct answer_error refusal = {0};
+        if (self->steps != 0 && now_ms + WAIT_MS / 2 >= self->until_ms) {
+            self->steps = STEPS_MAX; /* a slow scan answers with what it has */
+        }
         int error = self->index == REMOVE_NOT_PROPOSED ? propose(self, stream, &refusal) : 0;
         if (error == ERR_AGAIN && now_ms < self->until_ms) {
             logd_flush_at(stream->logd, stream, now_ms + RETRY_MS);

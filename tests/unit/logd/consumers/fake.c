@@ -13,6 +13,7 @@
 #include "logd/base/kinds.h"
 #include "logd/stream/removal.h"
 #include "logd/consumers/finished.h"
+#include "logd/stream/table.h"
 #include "logd/txn/outputs.h"
 #include "logd/handlers.h"
 #include "logd/stream/retention.h"
@@ -238,6 +239,12 @@ uint64_t removal_kept(const struct stream *stream, uint64_t first, uint64_t end)
     first = first > stream->first ? first : stream->first;
     end = end < stream->next ? end : stream->next;
     return first < end ? end - first : 0;
+}
+
+bool table_is_scanning(struct stream *stream)
+{
+    (void) stream;
+    return false;
 }
 
 int stream_find_time(struct stream *self, uint64_t ts_us, uint64_t *ret_offset)
