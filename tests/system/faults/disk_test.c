@@ -371,3 +371,20 @@ TEST_WITHIN(a_disk_too_small_for_the_settings_is_named_at_the_start, 60)
     ck_assert(node_logged(node, NODE_LOGD, "the disk is too small"));
     node_down(&node);
 }
+
+TEST_WITHIN(records_can_be_removed_on_a_full_disk, 120)
+{
+    struct node *node CLOSED_BY(node_destroy) = node_on_small_disk();
+    if (node == NULL) {
+        return;
+    }
+    ballast_put(node, 0, (off_t) BALLAST_MIB * MIB);
+    node_start_all(node);
+    struct raw *raw CLOSED_BY(raw_close) = raw_open(node);
+    char *payload = payload_new();
+    raw_ensure(raw, "orders", NULL, 0);
+    uint64_t last = publish_until_full(raw, payload);
+    ballast_put(node, 1, 0);
+    ck_assert_uint_eq(raw_remove(raw, "orders", 2, last), last - 1);
+    mem_free(payload);
+}

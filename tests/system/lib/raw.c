@@ -194,7 +194,11 @@ bool raw_send(struct raw *self, uint32_t channel, uint64_t corr, uint32_t field,
 
 bool raw_hello(struct raw *self)
 {
-    char name[] = "raw";
+    return raw_hello_as(self, "raw");
+}
+
+bool raw_hello_as(struct raw *self, const char *client)
+{
     char mechanism[] = "token";
     char token[sizeof(self->credential->token)];
     Railgun__Auth auth = RAILGUN__AUTH__INIT;
@@ -203,7 +207,7 @@ bool raw_hello(struct raw *self)
     hello.version_min = 1;
     hello.has_version_max = true;
     hello.version_max = 1;
-    hello.client = name;
+    hello.client = (char *) (uintptr_t) client; /* protobuf-c has no const */
     if (self->tls != NULL) {
         memcpy(token, self->credential->token, sizeof(token));
         auth.mechanism = mechanism;

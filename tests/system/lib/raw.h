@@ -70,6 +70,7 @@ bool raw_send_bytes(struct raw *self, struct span bytes);
 bool raw_send(struct raw *self, uint32_t channel, uint64_t corr, uint32_t field,
               const ProtobufCMessage *body);
 bool raw_hello(struct raw *self);
+bool raw_hello_as(struct raw *self, const char *client);
 
 /* Receive the next frame. Answers Pings itself. */
 enum raw_got raw_receive(struct raw *self, double seconds, struct raw_frame *ret_frame);

@@ -308,6 +308,17 @@ TEST_WITH(world, streams_are_named_if_their_outputs_wait)
     ck_assert_msg(says(world, "7 deleted or further streams"), "%s", buf_text(&world->words));
 }
 
+TEST_WITH(world, streams_are_named_if_their_removed_set_is_large)
+{
+    struct buf *more = &world->nodes[2].more[LOGD];
+    size_t problem = pb_begin(more, DAEMON_REPORT__PROBLEMS);
+    pb_append_varint(more, DAEMON_PROBLEM__KIND, RAILGUN__DAEMON_PROBLEM__KIND__LARGE_SET);
+    pb_append_varint(more, DAEMON_PROBLEM__LOG_GROUP, GROUP);
+    pb_end(more, problem);
+    ck_assert_str_eq(health(world), "degraded removed_set_large:0");
+    ck_assert_msg(says(world, "1 stream whose set"), "%s", buf_text(&world->words));
+}
+
 TEST_WITH(world, a_recovered_cluster_is_degraded_while_it_is_on_hold)
 {
     catalog_begin_generation(world->catalog, &(struct catalog_loss){.generation = 7});

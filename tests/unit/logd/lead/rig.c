@@ -12,6 +12,7 @@
 #include "common/replica/voters.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/hot.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/consumers/dead_move.h"
@@ -327,15 +328,18 @@ static void handle_calls(void)
 int bus_event(struct bus_link *link, const struct bus_outgoing *out)
 {
     if (out->type == RAILGUN__BUS_TYPE__BUS_LOG_DELIVER) {
-        uint64_t first = pb_find_varint(out->meta, DELIVER__BASE_OFFSET);
-        if (rig.delivery_count == RIG_DELIVERIES) {
+        struct hot_delivery head = {.base_offset = pb_find_varint(out->meta, DELIVER__BASE_OFFSET),
+                                    .count = (uint32_t) pb_find_varint(out->meta, DELIVER__COUNT),
+                                    .skips = pb_find_bytes(out->meta, DELIVER__SKIPS)};
+        struct hot_runs runs = hot_runs_of(&head);
+        if (rig.delivery_count + head.skips.size >= RIG_DELIVERIES) {
             return ERR_AGAIN;
         }
-        rig.deliveries[rig.delivery_count++] =
-            (struct rig_delivery){.node = (unsigned) (link - rig.link),
-                                  .consumer = out->subject,
-                                  .first = first,
-                                  .last = first + pb_find_varint(out->meta, DELIVER__COUNT) - 1};
+        rig.frames_with_skips += head.skips.size != 0;
+        for (struct hot_range run; hot_runs_next(&runs, &run);) {
+            rig.deliveries[rig.delivery_count++] = (struct rig_delivery){
+                (unsigned) (link - rig.link), out->subject, run.first, run.last};
+        }
     } else if (out->type == RAILGUN__BUS_TYPE__BUS_LOG_CANCEL) {
         rig.cancelled++;
         rig.cancel_error = -(int) pb_find_varint(out->meta, CANCEL__CODE);

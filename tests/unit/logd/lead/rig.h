@@ -82,10 +82,11 @@ struct rig {
     size_t call_count;
     struct rig_delivery deliveries[RIG_DELIVERIES]; /* deliveries that the test has not taken */
     size_t delivery_count;
-    uint64_t cancelled; /* the number of cancelled consumers */
-    int cancel_error;   /* the reason for the last cancelled consumer */
-    bool is_up;         /* bus_link_next returns the link of node 1 */
-    uint32_t lost;      /* the last node that replica_set_lost was called for */
+    size_t frames_with_skips; /* each run of such a Deliver is one delivery */
+    uint64_t cancelled;       /* the number of cancelled consumers */
+    int cancel_error;         /* the reason for the last cancelled consumer */
+    bool is_up;               /* bus_link_next returns the link of node 1 */
+    uint32_t lost;            /* the last node that replica_set_lost was called for */
 };
 extern struct rig rig; /* one per test process */
 
