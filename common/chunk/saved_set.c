@@ -3,6 +3,7 @@
 #include "common/chunk/saved_set.h"
 
 #include "common/base/minmax.h"
+#include "common/wire/client.view.h"
 #include "common/wire/log.view.h"
 
 void saved_set_release(struct saved_set *self)
@@ -39,7 +40,9 @@ bool saved_set_offer(struct saved_set *self, struct span older_state)
 {
     LOCAL_OFFSET_SET(older);
     struct stream_state_view state = stream_state_view(state_content_view(older_state).stream);
-    if (!state.has_next_offset || state.next_offset > self->end ||
+    /* A stream that was being restored may have got further blanks, which are in its objects. */
+    bool is_restoring = stream_spec_view(entry_config_view(state.config).spec).restoring;
+    if (is_restoring || !state.has_next_offset || state.next_offset > self->end ||
         entry_config_view(state.config).repairs != self->repairs ||
         offset_set_read(&older, state.removed) != 0) {
         return false;

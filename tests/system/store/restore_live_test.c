@@ -204,7 +204,7 @@ TEST_WITHIN(a_restore_without_a_set_that_counts_says_that_keys_may_be_missing, 3
 /* The restored stream has blanks, which are uploaded and restored in turn. */
 TEST_WITHIN(backup_shred_and_restore_destroy_removed_records_and_keep_all_else, 300)
 {
-    play(SHORT_LAG,
+    play(SHORT_LAG, REPAIRS
          "$A stream ensure s --table --dedup optional; $A put s a secret-1; "
          "$A put s a kept --ttl 1h; $A put s b secret-2; $A del s b; "
          "$A put s c secret-3; $A stream remove s --key c --yes s; "
@@ -216,6 +216,7 @@ TEST_WITHIN(backup_shred_and_restore_destroy_removed_records_and_keep_all_else, 
          "same() { $1 stream export s | cmp - $a/before; $1 stream verify s; "
          "$1 stream info s | is 6 field next_offset; $1 group info s g | is 1 field lag; }; "
          "same \"$A\"; uploaded $a; up $B; C=$B restore; same \"$B\"; "
+         "wipe; repair s; same \"$A\"; take; "
          "ship; lose; restore; same \"$A\"");
 }
 
