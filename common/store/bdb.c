@@ -149,6 +149,7 @@ static int bdb_check(struct bdb *self, int error)
 
 static int bdb_env_open(struct bdb *self)
 {
+    (void) db_env_set_func_pwrite(bdb_room_pwrite); /* cannot fail */
     int error = db_env_create(&self->env, 0);
     if (error != 0) {
         self->env = NULL;

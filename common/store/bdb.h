@@ -55,8 +55,9 @@ int bdb_walk(struct bdb_table *table, struct span prefix, bdb_visit_fn *visit, v
  * every few seconds. */
 int bdb_checkpoint(struct bdb *self);
 
-/* A write that finds no space ends the use of the database, so ask first. For an urgent write,
- * which lets the owner free disk space, this gives up the reserved space and accepts less. */
+/* A write that finds no space takes the reserved space. If that is gone, too, it ends the use of
+ * the database. So ask first. For an urgent write, which lets the owner free disk space, this gives
+ * up the reserved space and accepts less. */
 bool bdb_has_room(const struct bdb *self, bool is_urgent);
 
 /* Check all pages of a table's file, without changing anything. Nobody may use the environment.

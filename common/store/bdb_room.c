@@ -2,7 +2,11 @@
  * until the disk is full. */
 #include "common/store/bdb_room.h"
 
+#include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
+#include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -77,4 +81,20 @@ bool bdb_room_allows_writing(const char *dir, bool is_urgent)
         return !has_less(dir, URGENT_BYTES);
     }
     return !is_short;
+}
+
+ssize_t bdb_room_pwrite(int fd, const void *data, size_t size, off_t offset)
+{
+    ssize_t written = pwrite(fd, data, size, offset);
+    if (written == (ssize_t) size || (written < 0 && errno != ENOSPC)) {
+        return written;
+    }
+    /* The library has one such function for the process, and passes it nothing but the file. */
+    char name[32];
+    char path[PATH_MAX] = "";
+    (void) snprintf(name, sizeof(name), "/proc/self/fd/%d", fd);
+    if (readlink(name, path, sizeof(path) - 1) > 0) {
+        (void) bdb_room_give(dirname(path));
+    }
+    return pwrite(fd, data, size, offset);
 }

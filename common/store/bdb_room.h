@@ -5,6 +5,7 @@
 #define COMMON_STORE_BDB_ROOM_H
 
 #include <stdbool.h>
+#include <sys/types.h>
 
 enum { BDB_ROOM_BYTES = 4 << 20 }; /* recovery may fill one log file (1 MiB) and begin another */
 
@@ -21,5 +22,9 @@ bool bdb_room_is_short(const char *dir);
 
 /* See bdb_has_room. */
 bool bdb_room_allows_writing(const char *dir, bool is_urgent);
+
+/* pwrite for the library. Another program may fill the disk just after bdb_has_room. Then this
+ * removes the reserved file in the directory of `fd`, and writes again. */
+ssize_t bdb_room_pwrite(int fd, const void *data, size_t size, off_t offset);
 
 #endif

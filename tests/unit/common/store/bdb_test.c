@@ -3,10 +3,12 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -686,4 +688,33 @@ TEST(room_on_the_disk_is_held_back_and_stays_when_damage_is_moved_aside)
     check_damage_is_moved_aside(dir);
     ck_assert_int_eq(stat(path, &info), 0);
     ck_assert_uint_eq(info.st_ino, before);
+}
+
+TEST(a_write_succeeds_although_the_disk_was_filled_after_the_check_for_room)
+{
+    static char value[100 << 10];
+    char path[256];
+    const char *disk = test_folder();
+    (void) mkdir(disk, 0700);
+    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
+        mount("none", disk, "tmpfs", 0, "size=16m") != 0) {
+        test_skip("it may not mount a small disk");
+        return;
+    }
+    struct bdb *bdb = open_ok(disk);
+    ck_assert(bdb_has_room(bdb, false));
+    (void) snprintf(path, sizeof(path), "%s/other", disk);
+    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    memset(value, 'x', sizeof(value) - 1);
+    while (write(fd, value, sizeof(value)) > 0) {
+    }
+    ck_assert_int_eq(close(fd), 0);
+    put_ok(bdb, table_ok(bdb, "data"), "a", value);
+    ck_assert_int_eq(bdb_checkpoint(bdb), 0);
+    ck_assert(!bdb_has_room(bdb, false));
+    bdb_close(&bdb);
+    bdb = open_ok(disk);
+    check_value(table_ok(bdb, "data"), NULL, "a", value);
+    bdb_close(&bdb);
+    ck_assert_int_eq(umount(disk), 0);
 }
