@@ -392,15 +392,20 @@ static void acknowledge_all(struct node *node, struct known *known)
     struct raw *member CLOSED_BY(raw_close) = raw_open(node);
     /* While an earlier member holds records, the newest one could come first. */
     ck_assert(WAIT_FOR(has_no_member(member), LONG));
-    raw_consume(member, CHANNEL, stream, group, 100000);
+    /* One record at a time: raw_ack drops the deliveries that come before its answer. */
+    raw_consume(member, CHANNEL, stream, group, 0);
     struct raw_delivery delivery;
-    while (known->settled < known->stored && raw_deliver(member, CHANNEL, 1, &delivery)) {
+    while (known->settled < known->stored && raw_credit(member, CHANNEL, 1) &&
+           raw_deliver(member, CHANNEL, 1, &delivery)) {
         uint64_t last = delivery.base + delivery.count - 1;
         int result = raw_ack(member, CHANNEL, delivery.base, last, true);
         /* retention may have removed the records first */
         ck_assert(result == 0 || result == -ERR_ALREADY);
         known->settled = last;
     }
+    Railgun__DescribeOk *ok = raw_describe(member, stream, group);
+    ck_assert_msg(ok->group->floor >= known->settled, "the test has left out a record");
+    SCAN_FREE(&ok);
 }
 
 static void check_all_there(struct node *node, const struct known *known, uint64_t most)
