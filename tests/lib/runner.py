@@ -14,7 +14,8 @@ Most tests wait most of the time. So three jobs run for each processor, and more
 to spare, up to TEST_JOBS. Each job has a network namespace of its own, so that ports never collide;
 where that is not allowed, one job runs at a time. Logs and times stay in BUILD_DIR/tests/log/.
 
-A test that fails is run once more, alone. If it then passes, it is listed as flaky.
+A test that fails is run once more, alone; so is a page, and a job of the libraries or gateways. If
+it then passes, it is listed as flaky. The summary ends with the causes of the failures.
 """
 
 import ctypes
@@ -36,7 +37,9 @@ RESULT = re.compile(r"^(ok|FAILED) (\w+) ([0-9.]+) s$", re.M)
 SKIPPED = re.compile(r"^skipped (\w+): .*", re.M)
 CHECKS = re.compile(r"^[0-9]+%: Checks: ([0-9]+)|^([0-9]+) passed, [0-9]+ failed$", re.M)
 CAUSE = re.compile(r".*(?::[0-9]+:[FE]:|ERROR: |runtime error:|SUMMARY: |FAILED ).*")
-CHATTER = re.compile(r"time=.* level=(debug|info) |ok \w+ [0-9.]+ s$")
+CHATTER = re.compile(r"time=.* level=(debug|info) |ok \w+ [0-9.]+ s$|railgun: .* Event\(")
+# Of a traceback of Python: the innermost place, and the exception.
+EXCEPTION = re.compile(r'^  (File ".*)\n(?:    .*\n)*(\w.*)', re.M)
 OWN_NETWORK = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
 REAPER = ["sh", "-c", '"$@"; exit', "sh"]  # waits for adopted processes, too
 PR_SET_CHILD_SUBREAPER = 36
@@ -75,8 +78,22 @@ class Job:
         return missing or ([self.name] if self.status != 0 else [])
 
     def causes(self) -> list[str]:
-        """Return the lines that say why it failed."""
-        return [line[:600] for line in self.output.splitlines() if CAUSE.match(line)][:10]
+        """Return the lines that say why it failed, or else its last lines."""
+        lines = [line for line in self.output.splitlines() if line and not CHATTER.match(line)]
+        causes = list(filter(CAUSE.match, lines))
+        if not self.tests:
+            before = [f"after {name}" for name in self.results()][-1:] if not causes else []
+            causes += [f"{what} ({where})" for where, what in EXCEPTION.findall(self.output)]
+            causes = (causes or lines[-9:]) + before
+        return [line[:600] for line in causes[:10] or lines[-10:]]
+
+    def again(self, name: str) -> "Job | None":
+        """Return the job that repeats one of its failures, if load can have caused that."""
+        if name in self.tests:
+            return Job(f"{self.name}/{name}.again", self.command, 0, [name], self.environment)
+        if name.startswith(("sdk/", "gateways/")) or name.endswith(".md"):
+            return Job(f"{name}.again", self.command, 0, [], self.environment)
+        return None
 
 
 def test_jobs(build: Path, files: dict[Path, str], environment: dict[str, str]) -> list[Job]:
@@ -271,8 +288,8 @@ def try_again(queue: Queue, jobs: list[Job]) -> tuple[list[str], int, int]:
     for job in jobs:
         for name in job.failures():
             last = job
-            if name in job.tests and failed < 10:
-                last = Job(f"{job.name}/{name}.again", job.command, 0, [name], job.environment)
+            if failed < 10 and (again := job.again(name)):
+                last = again
                 queue.run([last], 1)
             if last.failures():
                 failed += 1
@@ -281,7 +298,7 @@ def try_again(queue: Queue, jobs: list[Job]) -> tuple[list[str], int, int]:
                 report += [f"FAILED {name} ({queue.log_of(last)})", *last.causes()]
             else:
                 flaky += 1
-                report += [f"flaky: {name} failed, then passed alone", *job.causes()]
+                report[:0] = [f"flaky: {name} failed, then passed alone", *job.causes()]
     return report, failed, flaky
 
 
