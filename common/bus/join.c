@@ -3,6 +3,7 @@
  * socket stays, and a machine that was disconnected asks again. */
 #include "common/bus/join.h"
 
+#include <czmq.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>

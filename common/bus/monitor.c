@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <zmq.h>
 
 #include "common/base/clock.h"
 #include "common/base/mem.h"

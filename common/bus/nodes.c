@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <zmq.h>
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"

@@ -6,6 +6,8 @@
 #ifndef COMMON_BUS_PRIVATE_H
 #define COMMON_BUS_PRIVATE_H
 
+#include <czmq.h>
+
 #include "common/base/hash.h"
 #include "common/base/list.h"
 #include "common/base/sm.h"

@@ -12,6 +12,7 @@
  * signals through its descriptor, which epoll watches level-triggered. */
 #include "common/run/loop.h"
 
+#include <czmq.h>
 #include <errno.h>
 #include <signal.h>
 #include <stdatomic.h>

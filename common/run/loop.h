@@ -13,9 +13,14 @@
 #ifndef COMMON_RUN_LOOP_H
 #define COMMON_RUN_LOOP_H
 
-#include <czmq.h>
+/* Not czmq.h: reading it takes longer than compiling most files that include this one. */
+#include <errno.h>
+#include <inttypes.h>
 #include <stdbool.h>
-#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
 
 #include "common/base/wheel.h"
 

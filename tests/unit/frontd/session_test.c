@@ -1,6 +1,7 @@
 /* Sessions of a real frontd between clients and fake daemons: which frames are forwarded, delayed
  * or refused. */
 #include <signal.h>
+#include <sys/wait.h>
 
 #include "common/base/err.h"
 #include "common/wire/pb.h"

@@ -1,5 +1,6 @@
 /* bus: messages from a program that is not one of our daemons. None of them reaches a handler, and
  * other peers are not affected. */
+#include <czmq.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -1,6 +1,7 @@
 /* loop: the order of the steps in a turn, and changes to watched descriptors inside callbacks. */
 #include "common/run/loop.h"
 
+#include <czmq.h>
 #include <pthread.h>
 #include <sched.h>
 #include <signal.h>
