@@ -143,7 +143,7 @@ class BadDay:
 
     def busiest(self) -> Node:
         """Return the node with most clients."""
-        return max(self.nodes, key=lambda node: int(node.ask("status")["connections"]))
+        return max(self.nodes, key=lambda node: int(node.status()["connections"]))
 
     def kill_frontd(self) -> None:
         """First logd hangs, then frontd. So publishes are stored, but their answers are lost."""

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 WAIT_SECONDS = 90
+EXIT_UNAVAILABLE = 5
 SMALL = {
     "RAILGUN_LOGD_JOURNAL_FILE_SIZE": "16M",
     "RAILGUN_LOGD_JOURNAL_RESERVE": "1M",
@@ -55,6 +56,18 @@ class Node:
     def ask(self, *arguments: str) -> Any:
         """Run a command, and return its output as JSON."""
         return json.loads(self.adminctl("--output", "json", *arguments))
+
+    def status(self) -> Any:
+        """Return the status, once all daemons are up. One that answers late counts as down."""
+        deadline = time.monotonic() + WAIT_SECONDS
+        while True:
+            try:
+                return self.ask("status")
+            except subprocess.CalledProcessError as error:
+                if error.returncode != EXIT_UNAVAILABLE:
+                    raise
+                assert time.monotonic() < deadline, f"a daemon stays down: {error.output}"
+            time.sleep(0.1)
 
     def start(self, *options: str) -> None:
         """Start the node, and wait until it is ready."""
