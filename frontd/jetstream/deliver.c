@@ -8,7 +8,6 @@
 #include "frontd/jetstream/member.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "common/base/err.h"
@@ -161,7 +160,14 @@ static void message_make(struct jet_member *self, const struct jet_walk *walk, u
     const uint64_t numbers[] = {attempt, walk->offset, self->sequence + 1,
                                 walk->ts_us * JET_NS_PER_US + self->group_id % JET_NS_PER_US,
                                 pending};
-    char more[48] = "";
+    buf_reset(&jet->text);
+    if (self->is_headers_only) {
+        buf_append_text(&jet->text, "Nats-Msg-Size: ");
+        json_unsigned(&jet->text, walk->record.payload.size);
+        buf_append_text(&jet->text, "\r\n");
+    }
+    struct span headers = jet_headers_of(jet, buf_span(&self->stream), &walk->record,
+                                         self->is_headers_only ? buf_text(&jet->text) : "");
     buf_reset(&jet->text);
     buf_append_text(&jet->text, "$JS.ACK.");
     buf_append(&jet->text, buf_span(&self->key));
@@ -170,13 +176,10 @@ static void message_make(struct jet_member *self, const struct jet_walk *walk, u
         buf_append(&jet->text, span_make(".000000000000000", 1 + tag % (1U << tag_bits[i])));
         json_unsigned(&jet->text, numbers[i]);
     }
-    if (self->is_headers_only) {
-        (void) snprintf(more, sizeof(more), "Nats-Msg-Size: %zu\r\n", walk->record.payload.size);
-    }
     *ret_message = (struct nats_message){
         jet_subject_of(&walk->record, span_make(self->key.data, self->stream.size)),
         buf_span(&jet->text),
-        jet_headers_of(jet, buf_span(&self->stream), &walk->record, more),
+        headers,
         self->is_headers_only ? span_of("") : walk->record.payload,
     };
 }

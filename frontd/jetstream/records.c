@@ -1,6 +1,8 @@
 /* records: shows records as NATS messages, and scans streams. */
 #include "frontd/jetstream/member.h"
 
+#include <inttypes.h>
+
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/topic.h"
@@ -84,6 +86,11 @@ struct span jet_headers_of(struct jet *jet, struct span stream, const struct bat
     }
     if (is_marker) { /* some clients look only for the first of these headers */
         buf_append_text(out, "KV-Operation: PURGE\r\nNats-Marker-Reason: MaxAge\r\n");
+        uint64_t ms = record->has_ttl_ms ? record->ttl_ms
+                                         : stream_spec_view(jet_spec_of(jet, stream)).tombstone_ms;
+        if (ms != 0) {
+            buf_printf(out, "Nats-TTL: %" PRIu64 "s\r\n", (ms + 999) / 1000);
+        }
     }
     buf_append_text(out, more);
     buf_append_text(out, "\r\n");
@@ -214,5 +221,9 @@ void jet_scan(struct jet_call *call, uint64_t from, struct span filter, bool is_
     VIEW_WRITE(&scan->read, read, .max_records = scan->needs_one ? 1 : 10000,
                .last_per_key = is_last_per_key, .takes_skips = true,
                .count_matches = scan->only_counts);
+    if (scan->needs_one || scan->only_counts || (is_key && is_last_per_key)) {
+        /* The session reserves room for each page. That for whole pages would allow few gets. */
+        pb_append_varint(&scan->read, READ__MAX_BYTES, call->jet->session->page_bytes + 1);
+    }
     jet_scan_repeat(call, from);
 }

@@ -77,7 +77,8 @@ const tests = {
     /** @param {Promise<number>[]} puts */
     const results = (puts) => Promise.all(puts.map((put) => put.catch((error) => error.code)));
     const puts = ["a", "taken", "b"].map((key) => kv.put(key, "", { previousSeq: 0 }));
-    puts.push(kv.put("a", "later"), ...["c", "c"].map((key) => kv.put(key, "", { previousSeq: 0 })));
+    puts.push(kv.put("a", "later"));
+    puts.push(...["c", "c"].map((key) => kv.put(key, "", { previousSeq: 0 })));
     assert.deepEqual(await results(puts), [2, 10071, 3, 4, 5, 10071]);
     await jsm.streams.update("KV_piped", { max_msgs: 5 });
     const more = ["d", "e", "a"].map((key) => kv.put(key, ""));

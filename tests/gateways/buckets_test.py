@@ -26,13 +26,15 @@ def test_rules_and_namespaces_apply_and_native_clients_share_buckets(node: Node)
 def test_a_list_counts_down_exactly_and_has_a_key_that_changes_meanwhile(node: Node) -> None:
     peer = Peer(node.address("nats"))
     peer.api("STREAM.CREATE.list", {"subjects": ["list.>"], "max_msgs_per_subject": 1})
-    for key in "in.a", "out.a", "in.b", "out.b":
-        peer.request(f"list.{key}", "")
+    keys = range(1100)  # more than one page
+    for key in keys:
+        peer.send(f"PUB list.in.{key} 0\r\n\r\nPUB list.out.{key} 0\r\n")
+    peer.request("list.out.last", "")
     inbox, _ = peer.watch("list", "list.in.*", "last_per_subject")
-    assert [(each.seq, each.pending) for each in peer.listing(inbox)] == [(1, 1), (3, 0)]
+    assert [each.pending for each in peer.listing(inbox)] == [*reversed(keys)]
     inbox, _ = peer.watch("list", "list.in.*", "last_per_subject")
-    peer.request("list.in.b", "")
-    assert [each.seq for each in peer.listing(inbox)] == [1, 5]
+    peer.request("list.in.1099", "")
+    assert [each.subject for each in peer.listing(inbox)] == [f"list.in.{key}" for key in keys]
 
 
 def test_denials_last_and_a_subject_may_take_only_one_message(node: Node) -> None:
@@ -48,6 +50,18 @@ def test_denials_last_and_a_subject_may_take_only_one_message(node: Node) -> Non
         peer.api("STREAM.UPDATE.once", config),
     ]
     assert [each["error"]["err_code"] for each in answers] == [10077, 10111, 10057, 10110, 10052]
+
+
+def test_a_job_that_was_given_up_is_deleted_by_its_sequence(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    peer.api("STREAM.CREATE.jobs", {"retention": "workqueue"})
+    peer.api("CONSUMER.CREATE.jobs.c", {"config": {"ack_policy": "explicit", "max_deliver": 1}})
+    for job in "ab":
+        peer.request("jobs", job)
+    peer.answer(peer.pull("jobs.c", 2)[1], "+TERM")
+    wait_for(lambda: peer.api("STREAM.INFO.jobs")["state"]["messages"] == 1)
+    answers = [peer.api(f"STREAM.MSG.{verb}.jobs", {"seq": 2}) for verb in ("GET", "DELETE") * 2]
+    assert ["error" in each for each in answers] == [False, False, True, True]
 
 
 def test_a_bucket_raises_a_lone_level_and_an_old_queue_changes_with_its_update(_: Node) -> None:

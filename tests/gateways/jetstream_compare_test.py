@@ -557,7 +557,8 @@ class KeyRun(Run):
 
         def look(peer: Peer) -> list[str]:
             answer = peer.request(f"$JS.API.DIRECT.GET.{self.stream}", body)
-            return [answer.payload, *sorted(x for x in answer.headers.split("\n") if "Time" not in x)]
+            lines = answer.headers.splitlines()
+            return [answer.payload, *sorted(line for line in lines if "Time" not in line)]
 
         self.history.append(f"get {body}")
         self.same(look)

@@ -144,6 +144,10 @@ def find_in_system(bug: Bug, build_dir: Path, folder: Path, names: str) -> str:
     for other in (build_dir / "bin").iterdir():
         if other.name != program:
             shutil.copy(other, folder / "bin")  # no link: adminctl starts the daemons beside it
+    if bug.rule.startswith("gateways/"):
+        script = f"tests/{bug.rule.split()[0]}_test.py"
+        output = run(folder, "/usr/bin/python3", "-B", script, folder, names)[1]
+        return " ".join(re.findall(r"^FAILED (\w+)", output, re.M)[:1])
     failed = re.search(r":[FE]:(\w+)", run(folder, tests, names)[1])
     return failed[1] if failed else ""
 
@@ -151,7 +155,7 @@ def find_in_system(bug: Bug, build_dir: Path, folder: Path, names: str) -> str:
 def find_in_history(bug: Bug, build_dir: Path, folder: Path) -> str:
     """Run the unit tests that stand behind the bug's name. Returns the first that fails, if any."""
     program, names = bug.rule.split()
-    if program == "system":
+    if program == "system" or program.startswith("gateways/"):
         return find_in_system(bug, build_dir, folder, names)
     sources = [*Path("tests/unit", program).glob("*.c"), *Path("tests/lib").glob("*.c")]
     objects = filter(Path.exists, (build_dir / source.with_suffix(".o") for source in sources))
