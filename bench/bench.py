@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Measures Railgun beside its peers, with the same work, in turn, and prints Markdown tables.
 docs/reference/performance.md says how each row is measured. BENCH_DIR: where the servers keep
-their data (/var/tmp). BENCH_OUT: a JSON file for the runs of all comparisons."""
+their data (/var/tmp). BENCH_OUT: a JSON file for the runs of all comparisons.
+BENCH_PUTS: after how many puts the disk space of a table is measured (10 million)."""
 import argparse
 import json
 import os
@@ -17,6 +18,7 @@ import gateways
 import history
 import idle
 import javascript
+import key_value
 import keyed_groups
 import machine
 import over_http
@@ -38,6 +40,7 @@ ONE_NODE: Plan = {
     "single": ("One record at a time", single_records.on_one_node),
     "batches": ("Batches", batches.on_one_node),
     "keys": ("Reads by key", by_key.on_one_node),
+    "tables": ("Tables and key-value stores", key_value.on_one_node),
     "keyed": ("Keyed groups and filters", keyed_groups.on_one_node),
     "transactions": ("Transactions", transactions.on_one_node),
     "topics": ("Topics", topics.messages),

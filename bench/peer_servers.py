@@ -118,9 +118,12 @@ class Valkey(Server):
                     "--save", "", "--auto-aof-rewrite-percentage", "0"], self.port)
 
     def own_benchmark(self, stream: str, clients: int, count: int) -> Run:
+        return self.benchmark(clients, count, ["XADD", stream, "*", "p", "x" * PAYLOAD_BYTES])
+
+    def benchmark(self, clients: int, count: int, words: list[str]) -> Run:
         output, times = self.timed(Command([
             peer_programs.valkey_benchmark(), "-p", str(self.port), "-c", str(clients),
-            "-n", str(count), "--csv", "XADD", stream, "*", "p", "x" * PAYLOAD_BYTES]))
+            "-n", str(count), "--csv", *words]))
         row = next(csv.DictReader(output.splitlines()))
         return times | {"count": count, "msgs_per_s": float(row["rps"]),
                         "p50_us": float(row["p50_latency_ms"]) * 1000,

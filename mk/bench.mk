@@ -34,14 +34,15 @@ bench-raft: ## measure the consensus core, in memory, beside Debian's libraft
 
 BENCH_ESTATE := $(addprefix $(B)/bench/estate_,railgun nats rabbitmq)
 bench-tools: $(BENCH_ESTATE) $(B)/bench/delays
-bench-tools: $(addprefix $(B)/bench/,load_railgun load_keys load_http load_valkey bare_limits nats kafka redis mosquitto)
+bench-tools: $(addprefix $(B)/bench/,load_railgun load_keys load_buckets load_http load_valkey bare_limits nats kafka redis mosquitto)
 
 # Programs that use none of our internal code. libraft has functions with the same names as ours.
-BENCH_ALONE := $(addprefix $(B)/bench/,load_railgun load_keys load_http load_valkey bare_limits kafka redis mosquitto libraft)
+BENCH_ALONE := $(addprefix $(B)/bench/,load_railgun load_keys load_buckets load_http load_valkey bare_limits kafka redis mosquitto libraft)
 BENCH_ALONE += $(BENCH_ESTATE) $(B)/bench/delays
 BENCH_LOAD  := bench/load/load.c bench/load/load.h
 $(B)/bench/load_railgun: bench/load/railgun.c $(BENCH_LOAD) $(B)/lib/librailgun.so
 $(B)/bench/load_keys: bench/load/keys.c $(BENCH_LOAD) $(B)/lib/librailgun.so
+$(B)/bench/load_buckets: bench/load/buckets.c $(BENCH_LOAD)
 $(B)/bench/load_http: bench/load/http.c $(BENCH_LOAD)
 $(B)/bench/load_valkey: bench/load/valkey.c $(BENCH_LOAD)
 $(B)/bench/bare_limits: bench/bare_limits.c
@@ -54,6 +55,7 @@ $(B)/bench/estate_railgun: $(B)/lib/librailgun.so
 $(B)/bench/delays: bench/estate/delays.c
 BENCH_WITH_load_railgun := -Iclient -L$(B)/lib -Wl,-rpath,'$$ORIGIN/../lib' -lrailgun -lpthread -lm
 BENCH_WITH_load_keys    := $(BENCH_WITH_load_railgun)
+BENCH_WITH_load_buckets := -lnats -lpthread -lm
 BENCH_WITH_load_http    := -lhttp_parser -lpthread -lm
 BENCH_WITH_load_valkey  := -lhiredis -lpthread -lm
 BENCH_WITH_bare_limits  := -lzmq -lpthread

@@ -5,6 +5,11 @@
  *            or 100). It counts the scanned records
  *   get      gets the last record of one key after the other
  *   offset   reads one of the same records by its offset
+ *
+ * These begin with AMOUNT puts of random values to a table, whose AHEAD keys are key-<n>:
+ *
+ *   put      goes on putting, in batches
+ *   fill     only gets a key
  */
 #include <railgun.h>
 
@@ -130,9 +135,58 @@ static void run_offset(struct load_client *self)
     }
 }
 
+static void put_many(struct load_client *self, uint64_t count)
+{
+    static uint64_t turn;
+    uint64_t value[LOAD_PAYLOAD_BYTES / sizeof(uint64_t) + 1];
+    uint64_t noise = load_now_ns();
+    char key[32];
+    for (uint64_t i = 0; i < count; i++) {
+        for (size_t at = 0; at < sizeof(value) / sizeof(value[0]); at++) {
+            value[at] = noise = noise * 6364136223846793005 + 1;
+        }
+        int size = snprintf(key, sizeof(key), "key-%u",
+                            (unsigned) ((turn += 7919) % self->options->ahead));
+        struct rg_message message = {.payload = {value, LOAD_PAYLOAD_BYTES},
+                                     .key = {key, (size_t) size}};
+        must(rg_publish_async(self->state, self->options->stream, &message, NULL, NULL), "put");
+    }
+    must(rg_flush(self->state, WAIT_MS), "flush");
+}
+
+static void open_and_put(struct load_client *self)
+{
+    struct rg_client *client = NULL;
+    must(rg_connect(self->options->address, NULL, &client), "connect");
+    self->state = client;
+    put_many(self, self->options->amount);
+}
+
+static void run_put(struct load_client *self)
+{
+    enum { IN_FLIGHT = 32768 };
+    while (load_is_running()) {
+        uint64_t before = self->count;
+        uint64_t began_ns = load_now_ns();
+        put_many(self, IN_FLIGHT);
+        load_count(self, began_ns);
+        self->count += self->count != before ? IN_FLIGHT - 1 : 0;
+    }
+}
+
+static void run_fill(struct load_client *self)
+{
+    struct rg_record *record = NULL;
+    must(rg_get(self->state, self->options->stream, (struct rg_bytes){"key-0", 5}, &record), "get");
+    self->count = record != NULL;
+    rg_record_free(&record);
+}
+
 const struct load_work load_works[] = {
     {"filter", open_client, run_filter, close_client},
     {"get", open_with_table, run_get, close_client},
     {"offset", open_client, run_offset, close_client},
+    {"put", open_and_put, run_put, close_client},
+    {"fill", open_and_put, run_fill, close_client},
     {0},
 };
