@@ -121,7 +121,7 @@ static uint64_t scan_memory(const struct jet_scan *scan)
     return scan->subjects != NULL ? scan->bytes : scan->offsets.size;
 }
 
-/* The memory of the connection's lists of offsets and subjects, without that of the current call. */
+/* The memory of the connection's lists of offsets and subjects, except in the current call. */
 static uint64_t offsets_bytes(const struct jet *jet)
 {
     const struct jet_member *member = NULL;

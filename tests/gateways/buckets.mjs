@@ -114,7 +114,8 @@ const tests = {
     assert.equal((await store.seal()).streamInfo.state.messages, 4);
     await assert.rejects(store.delete("c"), { code: 10109 });
     await assert.rejects(jsm.streams.purge("OBJ_files"), { code: 10109 });
-    await assert.rejects(jsm.streams.update("OBJ_files", { sealed: false }), { code: 10052 });
+    const unsealed = /** @type {object} */ ({ sealed: false });
+    await assert.rejects(jsm.streams.update("OBJ_files", unsealed), { code: 10052 });
     assert.equal((await store.getBlob("c"))?.length, 10);
   },
 

@@ -565,11 +565,13 @@ class KeyRun(Run):
 
     def remove(self) -> None:
         if self.dice.randrange(2):
-            body = {"seq": self.any_seq(), "no_erase": True}
+            # nats-server 2.9 forgets a subject's older messages if its newest one is deleted
+            first = self.ours.api(f"STREAM.MSG.GET.{self.stream}", {"next_by_subj": self.subject()})
+            body = {"seq": first.get("message", {"seq": 1})["seq"], "no_erase": True}
             self.history.append(f"delete {body}")  # the codes differ between versions
             self.same(lambda peer: "error" in peer.api(f"STREAM.MSG.DELETE.{self.stream}", body))
         else:
-            more = self.dice.choice([{}, {"keep": 1}, {"seq": max(self.any_seq(), 2)}])
+            more: Any = self.dice.choice([{}, {"keep": 1}, {"seq": max(self.any_seq(), 2)}])
             self.api(f"STREAM.PURGE.{self.stream}", {"filter": self.subject(), **more}, "purged")
 
     def check_state(self) -> None:
