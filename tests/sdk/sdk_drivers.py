@@ -102,7 +102,7 @@ class Process(Driver):
         is_ready = select.select([self.process.stdout], [], [], WAIT_SECONDS)[0]
         assert is_ready, f"no answer to {line[:200]}"
         answer = self.process.stdout.readline()
-        assert answer, f"the driver has ended at {line[:200]}"
+        assert answer, f"the driver has ended with {self.process.wait()} at {line[:200]}"
         return str(answer)
 
     def kill(self) -> None:
