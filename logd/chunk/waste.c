@@ -165,6 +165,7 @@ uint64_t waste_bytes(const struct chunks *self, const struct uuid *stream)
 static bool choose_files(const struct chunks *self, uint64_t *room)
 {
     const struct place_list *list;
+    uint64_t left = WASTE_KEPT_BYTES;
     bool has_more = false;
     for (unsigned round = 0; round < 3; round++) {
         for (size_t cursor = 0; (list = hash_next(self->place_lists, &cursor)) != NULL;) {
@@ -176,13 +177,16 @@ static bool choose_files(const struct chunks *self, uint64_t *room)
                     file->rest = round == 0 ? 0 : file->rest + kept_bytes(place);
                 } else if (!file->is_joined && !file->is_evicted && place->waste.bytes != 0 &&
                            file->rest * 7 < file->raw_bytes * KEPT_SEVENTHS) {
-                    file->is_joined = file->rest <= *room;
-                    *room -= file->is_joined ? file->rest : 0;
+                    uint64_t stored = places_share(file->bytes, file->rest, file->raw_bytes);
+                    file->is_joined = file->rest <= left && stored <= *room;
+                    left -= file->is_joined ? file->rest : 0;
+                    *room -= file->is_joined ? stored : 0;
                     has_more = has_more || !file->is_joined;
                 }
             }
         }
     }
+    *room = min_u64(*room, left);
     return has_more;
 }
 

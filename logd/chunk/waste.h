@@ -29,7 +29,9 @@ bool waste_measure(struct chunks *self, const struct waste_stream *stream, uint6
 uint64_t waste_bytes(const struct chunks *self, const struct uuid *stream);
 
 /* Visit the records of files that are about half waste, and of small places next to them or to each
- * other. Their kept records have at most `room` bytes. Returns true if others did not fit. */
+ * other. Their kept records have at most WASTE_KEPT_BYTES, and need about `room` bytes of the disk
+ * at most. Returns true if others did not fit. */
+enum { WASTE_KEPT_BYTES = 64 << 20 };
 bool waste_find(struct chunks *self, uint64_t room, chunks_rest_fn *visit, void *ud);
 
 #endif

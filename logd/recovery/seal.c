@@ -28,7 +28,6 @@ enum {
     DISK_PARTS = 10,       /* the journal may take 1/10 of the disk */
     EXTENT_PARTS = 16,     /* extents may take 1/16 of options.seal_above in memory */
     LEAST_BYTES = 1 << 20, /* with less room, copy nothing */
-    THIN_BYTES = 64 << 20, /* of kept records in a round of find_waste */
 };
 
 struct due {
@@ -255,7 +254,7 @@ static void find_waste(struct sealer *self)
     self->is_surveyed = false;
     self->thins = true;
     if (loop_now_ms(logd->loop) < self->thin_after_ms || !has_room(self) ||
-        waste_find(logd->chunks, self->most < PLAN_BYTES ? self->most : THIN_BYTES, on_rest,
+        waste_find(logd->chunks, self->most < PLAN_BYTES ? self->most : UINT64_MAX, on_rest,
                    logd)) {
         survey_note(self->survey);
     }
@@ -423,7 +422,7 @@ static bool read_some(struct sealer *self)
             self->offset = self->end;
         }
         /* It is far more than was measured if an object store was set meanwhile. */
-        if (self->offset >= self->end || (self->thins && job_bytes(self->job) > THIN_BYTES)) {
+        if (self->offset >= self->end || (self->thins && job_bytes(self->job) > WASTE_KEPT_BYTES)) {
             self->is_reading = false;
             self->next++;
         }
