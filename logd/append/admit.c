@@ -287,6 +287,9 @@ static int check_limits(struct publish *publish, struct span batch, struct answe
     if (error != 0) {
         return error == ERR_OVERLOADED && !has_limits(stream) ? 0 : error;
     }
+    if (stream->spec.remove_acked && stream->groups != NULL) { /* a new leader may find some */
+        (void) stream->logd->listeners->finished_remove(stream->groups);
+    }
     struct growth kept = index != NULL ? (struct growth){index->kept, index->kept_bytes}
                                        : (struct growth){removal_kept(stream, 0, UINT64_MAX),
                                                          trim_live_bytes(stream)};

@@ -247,7 +247,8 @@ static uint64_t pass_go_on(struct pass *self, uint64_t now_ms, bool may_remove)
     return has_ended ? 1 : stream->logd->options.retention_ms;
 }
 
-/* The offset before which a pass must stop. Later records displace nothing. */
+/* The offset before which a pass must stop. Later records displace nothing, so any record that may
+ * still be taken back must lie beyond it. */
 static int find_end(struct stream *stream, uint64_t *ret_end)
 {
     uint64_t age_us = stream->spec.compact_after_ms * 1000;

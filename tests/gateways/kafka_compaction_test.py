@@ -26,7 +26,7 @@ def fetched(node: Node, version: int, offset: int) -> Any:
 
 
 def offsets(records: bytes) -> list[int]:
-    batches = iter(memory_records.MemoryRecords(records).next_batch, None)
+    batches: Any = iter(memory_records.MemoryRecords(records).next_batch, None)
     return [record.offset for each in batches for record in each]
 
 
@@ -42,7 +42,8 @@ def compaction(node: Node, stream: str) -> list[int]:
 
 
 def test_an_idle_topic_is_compacted_after_a_restart_and_read_with_true_offsets(node: Node) -> None:
-    create(node, "state", 1, {**COMPACT, "max.compaction.lag.ms": "500", "delete.retention.ms": "0"})
+    soon = {"max.compaction.lag.ms": "500", "delete.retention.ms": "0"}
+    create(node, "state", 1, {**COMPACT, **soon})
     with closing(kafka.KafkaProducer(**options(node))) as out:
         for at, key in enumerate("abaaacc"):
             out.send("state", b"x" if at < 6 else None, key.encode(), timestamp_ms=10 + at).get()
@@ -56,7 +57,7 @@ def test_an_idle_topic_is_compacted_after_a_restart_and_read_with_true_offsets(n
     part = kafka.TopicPartition("state", 0)
     commit(node, "gap", "state", 2)
     with consumer(node, "gap") as client:
-        assert (client.beginning_offsets([part]), client.end_offsets([part])) == ({part: 0}, {part: 7})
+        assert (client.beginning_offsets([part])[part], client.end_offsets([part])[part]) == (0, 7)
         assert [client.offsets_for_times({part: at})[part] for at in (12, 15)] == [(4, 14), None]
         client.assign([part])
         assert (client.committed(part), next(client).offset) == (2, 4)

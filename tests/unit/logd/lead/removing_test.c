@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/base/err.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/wire/batch.h"
@@ -167,6 +168,8 @@ TEST(a_queue_keeps_the_jobs_that_only_passed_a_filter)
     put("a b a b");
     JOIN(ONE, .filter = span_of("a"));
     ack(ONE, 3, 3);
+    elect(1);
+    JOIN(ONE, .filter = span_of("a"));
     KEEPS("1 2 4");
     announce(ONE, "b");
     rig_settle();
@@ -250,7 +253,11 @@ TEST(a_deleted_group_leaves_no_finished_job)
 TEST(an_interest_stream_removes_what_no_group_wants)
 {
     STREAM(INTEREST);
+    stream()->logd->mode.is_on_hold = true; /* the catalogue may have lost groups */
     put("a");
+    KEEPS("1");
+    stream()->logd->mode.is_on_hold = false;
+    retention_look(stream());
     KEEPS("");
     announce(ONE, "a");
     put("a b a");
@@ -267,7 +274,10 @@ TEST(finished_jobs_never_count_for_a_limit_after_an_election)
     STREAM(QUEUE, .retention_force = true, .max_bytes = 300);
     JOIN(ONE, .mode = 0);
     put("a a a");
-    ack(ONE, 2, 3);
+    (void) talk_ack(0, ONE, 2, 3);
+    rig_flush(RIG_STREAM);
+    apply();
+    stream()->removal.due_at_ms = UINT64_MAX; /* this leader does not log the removal */
     put("a a");
     for (unsigned node = 1; node <= RIG_NODES; node++) {
         elect(node % RIG_NODES);
@@ -279,6 +289,23 @@ TEST(finished_jobs_never_count_for_a_limit_after_an_election)
     retention_look(stream());
     rig_settle();
     KEEPS("5 6 7");
+}
+
+TEST(a_full_queue_takes_a_job_right_after_an_acknowledgement)
+{
+    STREAM(QUEUE, .retention_force = true, .refuse_when_full = true, .max_bytes = 200);
+    put("a a");
+    for (uint64_t last = 2; last < 5; last++) {
+        JOIN(ONE, .mode = 0);
+        talk_expect(send_sized(span_of("a"), 1), ERR_QUOTA);
+        (void) talk_ack(leader(), ONE, last, last);
+        rig_flush(RIG_STREAM);
+        apply();
+        put("a");
+        elect((leader() + 1) % RIG_NODES);
+    }
+    talk_expect(send_sized(span_of("a"), 1), ERR_QUOTA);
+    KEEPS("1 5");
 }
 
 TEST(kept_bytes_are_exact_after_any_removal)
