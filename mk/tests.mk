@@ -176,9 +176,9 @@ jetstream-compare: ## do the same random operations on nats-server and on a node
 	@$(BUILD_NOW) all
 	@JETSTREAM_SEED=$(or $(FIRST),1) JETSTREAM_SEEDS=$(or $(SEEDS),300) \
 	    /usr/bin/python3 -B tests/gateways/jetstream_compare_test.py $(B)
-LISTS ?= logd history cluster keyed $(basename $(notdir $(wildcard tests/planted/state_*.txt)))
+LISTS ?= logd history cluster keyed table_storm $(basename $(notdir $(wildcard tests/planted/state_*.txt)))
 planted: ## plant each known bug and let the fault tests or the unit tests find it (PLANTED=n: that one; COUNT=n: so many of each list, by the commit; LISTS=history: only that list)
-	@$(BUILD_NOW) all $(SYSTEM_BIN) $(if $(filter-out logd,$(LISTS)),$(UNIT_BINS))
+	@$(BUILD_NOW) all $(SYSTEM_BIN) $(if $(filter-out logd,$(LISTS)),$(UNIT_BINS)) $(if $(filter table_storm,$(LISTS)),$(B)/sdk/python)
 	@for list in $(LISTS); do \
 	    libraries="-Wl,--allow-multiple-definition $(COMMON_LIBS) -lcheck -lsubunit -lrt"; \
 	    [ $$list != logd ] || libraries="$(call archive,logd) $(call stand_on,logd)"; \

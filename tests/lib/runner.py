@@ -165,7 +165,11 @@ def library_jobs(build: Path) -> list[Job]:
         parts |= {f"{language}/{part}": f"{part} {language}" for part in ("package", "install")}
     command = [DEBIAN_PYTHON, "-B", "tests/sdk/sdk_run.py", str(build)]
     storm = [DEBIAN_PYTHON, "-B", "tests/sdk/worker_storm.py", str(build)]
-    return [Job("sdk/workers", storm, 60, is_long=True)] + [
+    tables = [DEBIAN_PYTHON, "-B", "tests/gateways/table_storm.py", str(build)]
+    return [
+        Job("sdk/workers", storm, 60, is_long=True),
+        Job("sdk/tables", tables, 30, environment={"PYTHONPATH": f"{build}/sdk/python"}),
+    ] + [
         Job(f"sdk/{name}", [*command, *words.split()], 60, is_long="scenarios" not in words)
         for name, words in parts.items()
     ]

@@ -152,6 +152,20 @@ def find_in_system(bug: Bug, build_dir: Path, folder: Path, names: str) -> str:
     return failed[1] if failed else ""
 
 
+def find_in_tables(bug: Bug, build_dir: Path, folder: Path) -> str:
+    """Run the short storm of tables. Returns the key that its checker names, if any."""
+    build(bug, [build_dir / "logd/logd.o", build_dir / "lib/logd.a"], folder / "bin/logd")
+    for other in (build_dir / "bin").iterdir():
+        if other.name != "logd":
+            shutil.copy(other, folder / "bin")
+    python = ("env", f"PYTHONPATH={build_dir}/sdk/python", "/usr/bin/python3", "-B")
+    for _ in range(3):
+        text = run(folder, *python, "tests/gateways/table_storm.py", folder)[1]
+        if found := re.search(r"Error: (not linearizable: .*)", text):
+            return found[1]
+    return ""
+
+
 def find_in_history(bug: Bug, build_dir: Path, folder: Path) -> str:
     """Run the unit tests that stand behind the bug's name. Returns the first that fails, if any."""
     program, names = bug.rule.split()
@@ -171,6 +185,7 @@ FIND = {
     "history": find_in_history,
     "cluster": find_in_history,
     "keyed": find_in_history,
+    "table_storm": find_in_tables,
     **{path.stem: find_in_history for path in HERE.glob("state_*.txt")},
 }
 

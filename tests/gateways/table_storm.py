@@ -1,0 +1,277 @@
+"""table_storm: programs use tables, a compacted stream and a work queue on nodes that fail.
+
+    PYTHONPATH=BUILD_DIR/sdk/python table_storm.py BUILD_DIR [SEED FAULTS]
+
+Without a seed, three nodes get a short list of faults. With one, there are four nodes. In the end,
+the streams are checked (table_loads.py), restored from the object store, and checked again. After a
+failure, the logs of the nodes are in BUILD_DIR/table-storm.
+"""
+
+import json
+import os
+import random
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+import railgun
+from gateway_cluster import Cluster, enter_network
+from gateway_node import PATIENCE, Node, build_dir, run, wait_for
+from table_loads import Batches, Load, Program, Queue, Table, now, values_of
+
+SETTINGS = {
+    "RAILGUN_LOGD_JOURNAL_FILE_SIZE": "1M",
+    "RAILGUN_LOGD_JOURNAL_RESERVE": "4M",
+    "RAILGUN_LOGD_JOURNAL_RELEASE_INTERVAL": "200ms",
+    "RAILGUN_LOGD_HISTORY_JOURNAL": "1M",
+    "RAILGUN_LOGD_LIMITS_BATCH_SIZE": "256K",
+    "RAILGUN_LOGD_LIMITS_RECORD_SIZE": "64K",
+    "RAILGUN_LOGD_MEMORY_TAIL": "256K",
+    "RAILGUN_RAFTD_JOURNAL_FILE_BYTES": "1M",
+    "RAILGUN_RAFTD_JOURNAL_RESERVE": "1M",
+    "RAILGUN_RAFTD_STORE_LOOK_EVERY": "500ms",
+}
+PORT = ("--port", "7470")
+SHORT_PLAN = [("cut off", "one"), ("lose the database", "three")]
+
+
+def tell(text: str) -> None:
+    print(f"{time.strftime('%T')} {now():7.2f} {text}", flush=True)
+
+
+def connect(host: str, timeout: float = PATIENCE) -> railgun.Client:
+    return railgun.connect(f"{host}:{PORT[1]}", timeout=timeout, connect_timeout=timeout)
+
+
+def insist(node: Node, *words: str) -> str:
+    """Run adminctl until it succeeds: on a busy machine, leaders may change at any time."""
+    until = now() + PATIENCE
+    while now() < until:
+        with suppress(AssertionError):
+            return node.adminctl(*words)
+        time.sleep(0.5)
+    return node.adminctl(*words)
+
+
+def verify(node: Node) -> None:
+    def is_complete() -> bool:
+        command = node.command("stream", "verify", "--all", "-o", "json")
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        for state in "damaged", "different", "missing":
+            assert f'"{state}"' not in done.stdout, done.stdout
+        return done.returncode == 0
+
+    wait_for(is_complete)
+
+
+class Storm:
+    """The nodes, the programs and the faults."""
+
+    def __init__(self, stack: ExitStack, seed: int, *, is_long: bool) -> None:
+        self.dice = random.Random(seed)
+        self.pause = 0.03 if is_long else 0.1
+        lag = self.dice.choice(["2s", "10s"])
+        os.environ.update(SETTINGS, RAILGUN_RAFTD_STORE_MAX_LAG=lag)
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="rg-")))
+        self.cluster = Cluster(stack, *PORT)
+        self.nodes = self.cluster.nodes
+        first = self.nodes[0]
+        if is_long:
+            token = first.adminctl("cluster", "token").strip()
+            self.nodes.append(stack.enter_context(self.cluster.make_node(4, "--join", token)))
+        stack.push(self.keep_logs)
+        (folder / "store").mkdir()
+        self.store, self.key = f"dir:{folder}/store", folder / "key"
+        insist(first, "store", "set", self.store)
+        self.key.write_text(first.adminctl("store", "key"))
+        with connect("10.9.0.1") as client:
+            self.tables = [Table(client, "one", 1), Table(client, "three", 3)]
+            self.tables += [Table(client, "forgetful", 3, 0.3)] if is_long else []
+            self.batches = [Batches(client, "compacted", table=False)]
+            self.batches += [Batches(client, "bulk", table=True)] if is_long else []
+            self.loads: list[Load] = [*self.tables, *self.batches, Queue(client, "jobs")]
+        insist(first, "store", "ship", "--wait")
+        self.steps: Counter[str] = Counter()
+        self.errors: Counter[str] = Counter()
+        self.running: list[Future[None]] = []
+
+    def keep_logs(self, failure: object, *_: object) -> None:
+        for number, node in enumerate(self.nodes if failure else [], 1):
+            copy = build_dir() / f"table-storm/{number}"
+            shutil.copytree(node.dir / "log", copy, dirs_exist_ok=True)
+
+    # --- programs ---
+
+    def repeat(self, name: str, program: Program, seed: float, stop: threading.Event) -> None:
+        """Run a program. After an error that faults can cause, it starts again on some node."""
+        dice = random.Random(seed)
+        while not stop.wait(0.1):
+            host = f"10.9.0.{dice.randint(1, len(self.nodes))}"
+            try:
+                with connect(host, dice.choice([1, 3, 10])) as client:
+                    for is_progress in program(client.stream(name), dice):
+                        self.steps[name] += is_progress
+                        if stop.wait(self.pause - now() % self.pause):  # all at once, so they race
+                            break
+            except railgun.Error as error:
+                self.errors[error.name] += 1
+                if not error.retryable and not isinstance(error, OSError):
+                    raise
+
+    @contextmanager
+    def programs(self, choose: Callable[[Load], list[Program]]) -> Iterator[None]:
+        stop = threading.Event()
+        with ThreadPoolExecutor(100) as threads:
+            self.running += [
+                threads.submit(self.repeat, load.name, program, self.dice.random(), stop)
+                for load in self.loads
+                for program in choose(load)
+            ]
+            try:
+                yield
+            finally:
+                stop.set()
+        self.raise_failures()
+
+    def raise_failures(self) -> None:
+        for program in filter(Future.done, self.running):
+            program.result()
+
+    def wait_for_progress(self, steps: int = 15) -> None:
+        before, until = self.steps.copy(), now() + PATIENCE
+        for load in self.loads:
+            while self.steps[load.name] < before[load.name] + steps:
+                self.raise_failures()
+                assert now() < until, f"{load.name} does not go on: {self.errors}"
+                time.sleep(0.1)
+
+    # --- faults ---
+
+    def others(self, victim: int) -> list[int]:
+        return [i for i in range(len(self.nodes)) if i != victim]
+
+    @contextmanager
+    def lose(self, victim: int, part: str) -> Iterator[None]:
+        with self.cluster.kill(victim):
+            yield
+            shutil.rmtree(self.nodes[victim].dir / part)
+
+    @contextmanager
+    def kill_daemon(self, victim: int, daemon: str) -> Iterator[None]:
+        self.nodes[victim].kill(daemon)
+        yield
+
+    @contextmanager
+    def kill_all_logds(self, _: int) -> Iterator[None]:
+        for node in self.nodes:
+            node.kill("logd")
+        yield
+
+    @contextmanager
+    def move(self, victim: int) -> Iterator[None]:
+        for load in self.loads:
+            to = ",".join(str(i + 1) for i in self.dice.sample(self.others(victim), 3))
+            insist(self.nodes[victim], "stream", "move", load.name, "--to", to)
+        yield
+
+    @contextmanager
+    def restored(self) -> Iterator[railgun.Client]:
+        with Node(*PORT) as node:
+            node.adminctl("restore", "--from", self.store, "--key", str(self.key))
+            with connect("127.0.0.1") as client:
+                yield client
+            verify(node)
+
+    @contextmanager
+    def rehearse(self, _: int) -> Iterator[None]:
+        """A restore during uploads may have old values, but must have every key."""
+        with self.restored() as client:
+            for load in self.batches:
+                missing = load.STEADY - values_of(client.stream(load.name)).keys()
+                assert not missing, f"the restored {load.name} lacks {missing}"
+        yield
+
+    def faults(self) -> dict[str, Callable[[int], AbstractContextManager[None]]]:
+        cluster, daemons = self.cluster, ("logd", "raftd", "frontd", "tierd")
+        return {
+            "kill": cluster.kill,
+            "hang": cluster.hang,
+            "restart": cluster.restart,
+            "cut off": lambda i: cluster.cut(i, *self.others(i)),
+            "cut a link": lambda i: cluster.cut(i, self.dice.choice(self.others(i))),
+            "lose the database": partial(self.lose, part="data/logd/db"),
+            "lose the disk": partial(self.lose, part="data/logd"),
+            "kill all logds": self.kill_all_logds,
+            "move": self.move,
+            "rehearse a restore": self.rehearse,
+            **{f"hang {name}": partial(cluster.hang, daemon=name) for name in daemons},
+            **{f"kill {name}": partial(self.kill_daemon, daemon=name) for name in daemons[:3]},
+        }
+
+    def plan(self, count: int) -> list[tuple[str, str]]:
+        """Choose faults, each for the leader of some stream."""
+        names = [*self.faults(), "move"]
+        chosen = self.dice.sample(names * -(-count // len(names)), count)
+        return [(name, self.dice.choice(self.loads).name) for name in chosen]
+
+    def strike(self, fault: str, stream: str) -> None:
+        info = json.loads(insist(self.nodes[0], "stream", "info", stream, "-o", "json"))
+        leader = next((each["node"] for each in info["replicas"] if each["role"] == "leader"), 1)
+        tell(f"{fault}: node {leader}, which leads {stream}")
+        with self.faults()[fault](leader - 1):
+            self.wait_for_progress()
+        insist(self.nodes[0], "cluster", "status", "--wait")
+        self.wait_for_progress()
+
+    # --- the whole run ---
+
+    def blow(self, plan: list[tuple[str, str]]) -> None:
+        with self.programs(lambda load: load.followers):
+            with self.programs(lambda load: load.writers):
+                self.wait_for_progress()
+                for fault, stream in plan:
+                    self.strike(fault, stream)
+            tell(f"errors: {dict(self.errors)}")
+            for table in self.tables:
+                table.check_history()
+            with connect("10.9.0.1") as client:
+                for load in self.loads:
+                    load.settle(client.stream(load.name))
+                    load.check(client.stream(load.name))
+                    tell(f"{load.name}: {load}")
+
+    def check_disks_and_store(self) -> None:
+        verify(self.nodes[0])
+        insist(self.nodes[0], "store", "ship", "--wait")
+        for node in self.nodes:
+            node.adminctl("down")
+            run(node.program, "fsck", node.dir)
+            logs = "".join(file.read_text(errors="replace") for file in node.dir.glob("log/*"))
+            crashes = re.findall(r'event="daemon ended"(?!.* signal=9).*', logs)
+            assert not crashes, crashes
+        tell("restore")
+        with self.restored() as client:
+            for load in self.loads:
+                load.check(client.stream(load.name))
+
+
+def main(seed: int = 1, faults: int = 0) -> None:
+    with ExitStack() as stack:
+        storm = Storm(stack, seed, is_long=faults != 0)
+        storm.blow(storm.plan(faults) or SHORT_PLAN)
+        storm.check_disks_and_store()
+    print("1 passed, 0 failed")
+
+
+if __name__ == "__main__" and enter_network():
+    main(*map(int, sys.argv[2:]))
