@@ -127,6 +127,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot store old records in the object store"
 
+      - alert: RailgunCompactionFails
+        expr: increase(railgun_compaction_errors_total[2d]) > 1.5
+        labels: {severity: warning}
+        annotations:
+          summary: "Compactions on {{ $labels.instance }} have failed more than once"
+
       # The lowest lag of the last 10 minutes is not below the highest lag 15 minutes earlier.
       - alert: RailgunGroupBehind
         expr: >

@@ -61,7 +61,8 @@ static void ttl_read(struct jet_wishes *self, const struct jet_traits *traits, s
         wish_refuse(self, JET_BAD_TTL, span_of("invalid per-message TTL"), "");
     }
     self->extras.has_ttl_ms = true;
-    self->extras.ttl_ms = min_u64(ms, TTL_MS_MAX);
+    /* Only "never", which is 0, outlasts max_age. */
+    self->extras.ttl_ms = min_u64(ms, traits->max_age_ms != 0 ? traits->max_age_ms : TTL_MS_MAX);
 }
 
 static void wish_read(struct jet_wishes *self, const struct jet_traits *traits, struct span stream,

@@ -33,9 +33,10 @@ static void write_page(struct kafka_call *call, struct kafka_partition *partitio
                 PUT(I64, partition->first_offset, .since = 5), PUT(ARRAY, 0, .since = 4),
                 PUT(I32, -1, .since = 11));
     /* Kafka Streams reads until its position is the end. This is no reason to reply early: some
-     * clients ask for the same offset again. The old formats have no empty batches. */
+     * clients ask for the same offset again. The old formats have no empty batches. kafka-go,
+     * whose highest version is 10, may go back to offset 1 after one. */
     if (partition->removed_end != 0 && partition->page.size == 0 && partition->error == KAFKA_OK &&
-        call->in.version >= 4) {
+        call->in.version >= 4 && call->in.version != 10) {
         kafka_records_write_gap(partition->offset, partition->removed_end, partition->epoch,
                                 &partition->page);
     }

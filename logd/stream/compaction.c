@@ -20,6 +20,8 @@ enum {
     HASH_VALUES = 1 << 16,
     RECORD_WORK = 256,
     PAUSE_BYTES_PER_MS = 20,
+    HURRIED_BYTES_PER_MS = 1000,
+    HURRIED_BELOW_MS = 3600 * 1000, /* a lower compact_after_ms asks for prompt passes */
     PAUSE_MS_MAX = 24 * 3600 * 1000,
     STUCK_MS = 30000, /* a pass that cannot go on for so long gives way to other streams */
 };
@@ -90,7 +92,7 @@ static void ring_add(struct pass *self, size_t head, uint64_t offset, bool remov
 static bool take_record(void *ud, const struct page_walk *walk)
 {
     struct pass *self = ud;
-    if (walk->key.size == 0 ||
+    if (walk->key.data == NULL ||
         hash_bytes(walk->key, self->seed) % HASH_VALUES - self->hash_first >= self->hash_count) {
         return true;
     }
@@ -99,12 +101,18 @@ static bool take_record(void *ud, const struct page_walk *walk)
         return false;
     }
     struct span rest = walk->bytes;
-    struct batch_record record;
+    struct batch_record record = {0};
     bool is_tombstone = batch_next(&rest, &record) == 1 && record.is_null;
+    if (walk->key.size == 0 && !record.has_event_ms) {
+        return true; /* only Kafka's clients tell an empty key from none, and they give a time */
+    }
     bool expires = is_tombstone && walk->offset < self->expired_end && !self->visit.met_damage;
     if (is_tombstone && !expires) {
         self->first_tombstone = min_u64(self->first_tombstone, walk->offset);
     }
+    /* The last record stays, as in Kafka: programs read until they get it. Its successor brings
+     * another pass. */
+    expires &= walk->offset + 1 != self->stream->next_offset;
     uint64_t value = key_table_get(self->keys, walk->key);
     if (self->stream->spec.per_key == 1) {
         remove_record(self, value);
@@ -147,8 +155,10 @@ static uint64_t ms_until_expiry(const struct stream *stream, uint64_t swept_us)
 
 static uint64_t pause_ms(const struct stream *stream)
 {
-    uint64_t by_size = trim_live_bytes(stream) / PAUSE_BYTES_PER_MS;
-    return min_u64(max_u64(by_size, stream->spec.compact_after_ms), PAUSE_MS_MAX);
+    uint64_t after_ms = stream->spec.compact_after_ms;
+    bool hurries = after_ms != 0 && after_ms < HURRIED_BELOW_MS;
+    uint64_t bytes_per_ms = hurries ? HURRIED_BYTES_PER_MS : PAUSE_BYTES_PER_MS;
+    return min_u64(max_u64(trim_live_bytes(stream) / bytes_per_ms, after_ms), PAUSE_MS_MAX);
 }
 
 static int log_swept(const struct pass *self)

@@ -19,6 +19,15 @@ def test_a_key_expires_with_a_marker_and_a_deleted_key_keeps_its_history(node: N
     node.javascript("buckets.mjs", "expiry")
 
 
+def test_only_the_ttl_never_outlasts_max_age(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    peer.api("STREAM.CREATE.aged", {"allow_msg_ttl": True, "max_age": 200_000_000})
+    for ttl in "never", "1h":
+        assert "error" not in peer.request("aged", "", f"Nats-TTL: {ttl}\r\n").payload
+    wait_for(lambda: "error" in peer.api("STREAM.MSG.GET.aged", {"seq": 2}))
+    assert "error" not in peer.api("STREAM.MSG.GET.aged", {"seq": 1})
+
+
 def test_rules_and_namespaces_apply_and_native_clients_share_buckets(node: Node) -> None:
     node.javascript("buckets.mjs", "native", "rights")
 

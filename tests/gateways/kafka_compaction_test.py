@@ -21,7 +21,10 @@ HOUR = 3600 * 1000
 
 def fetched(node: Node, version: int, offset: int) -> Any:
     limits = (1 << 20, 0) if version == 4 else ()
-    request = fetch.FetchRequest[version](-1, 10, 1, *limits, [("state", [(0, offset, 1 << 20)])])
+    rest: Any = (*limits, [("state", [(0, offset, 1 << 20)])])
+    if version == 10:
+        rest = 1 << 20, 0, 0, -1, [("state", [(0, -1, offset, 0, 1 << 20)])], []
+    request = fetch.FetchRequest[version](-1, 10, 1, *rest)
     return Client(node).send(request).receive().topics[0][1][0][-1]
 
 
@@ -45,14 +48,16 @@ def test_an_idle_topic_is_compacted_after_a_restart_and_read_with_true_offsets(n
     soon = {"max.compaction.lag.ms": "500", "delete.retention.ms": "0"}
     create(node, "state", 1, {**COMPACT, **soon})
     with closing(kafka.KafkaProducer(**options(node))) as out:
-        for at, key in enumerate("abaaacc"):
+        for at, key in enumerate(["", "b", "", "", "", "c", "c"]):
             out.send("state", b"x" if at < 6 else None, key.encode(), timestamp_ms=10 + at).get()
     node.kill("logd")
-    wait_for(lambda: offsets(fetched(node, 4, 0)) == [1, 4])
+    wait_for(lambda: offsets(fetched(node, 4, 0)) == [1, 4, 6])
+    node.adminctl("stream", "remove", "state", "--offsets", "7", "--yes", "state")
+    assert offsets(fetched(node, 4, 0)) == [1, 4]
     assert [offsets(fetched(node, version, 0)) for version in (0, 2)] == [[1, 4], [1, 4]]
     assert struct.unpack(">q15xi30xi", fetched(node, 4, 5)) == (5, 1, 0)  # no records, two offsets
-    assert fetched(node, 2, 5) == fetched(node, 4, 7) == b""
-    assert kcat(node, "-C", "-t", "state", "-e", "-q", "-f", "%o%k ").split() == ["1b", "4a"]
+    assert fetched(node, 2, 5) == fetched(node, 10, 5) == fetched(node, 4, 7) == b""
+    assert kcat(node, "-C", "-t", "state", "-e", "-q", "-f", "%o%k ").split() == ["1b", "4"]
 
     part = kafka.TopicPartition("state", 0)
     commit(node, "gap", "state", 2)

@@ -282,6 +282,21 @@ tests:
             exp_annotations:
               summary: "a:8471 cannot store old records in the object store"
 
+  - name: the second failed compaction is reported
+    interval: 1m
+    input_series:
+      - series: 'railgun_compaction_errors_total{instance="a:8471"}'
+        values: '0 1 1 2'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: RailgunCompactionFails
+      - eval_time: 3m
+        alertname: RailgunCompactionFails
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "a:8471"}
+            exp_annotations:
+              summary: "Compactions on a:8471 have failed more than once"
+
   - name: dead letters are reported until they are replayed or dropped
     interval: 1m
     input_series:

@@ -349,6 +349,7 @@ static void compact_after(uint64_t ms)
         rig_settle();
     } while (stream()->compaction.pass != NULL);
     stream()->compaction.not_before_ms = UINT64_MAX; /* only the test begins passes */
+    rig_settle();                                    /* the pass may have ended in the last turn */
 }
 
 TEST(a_pass_keeps_young_records_and_those_without_a_key)
@@ -393,7 +394,7 @@ TEST(a_tombstone_expires_after_a_pass_and_takes_older_records_along)
 
 TEST(no_tombstone_expires_behind_damaged_records)
 {
-    put("a b -a");
+    put("a -a b");
     STREAM(.per_key = 2, .tombstone_ms = HOUR_MS);
     compact_after(0);
     stream_mark_corrupt(stream(), 1, 1);
@@ -404,7 +405,31 @@ TEST(no_tombstone_expires_behind_damaged_records)
     ck_assert_uint_eq(*stream()->logd->count.passes_failed, 1);
     ranges_destroy(&stream()->corrupt);
     compact_after(0);
+    KEEPS("3");
+}
+
+TEST(a_tombstone_stays_while_it_is_the_last_record)
+{
+    put("a -a");
+    STREAM(.per_key = 1, .tombstone_ms = HOUR_MS);
+    compact_after(0);
+    compact_after(2 * HOUR_MS);
+    compact_after(2 * HOUR_MS);
     KEEPS("2");
+    ck_assert_uint_eq(*stream()->logd->count.passes, 2);
+    put("b");
+    compact_after(0);
+    KEEPS("3");
+}
+
+TEST(a_short_compact_after_shortens_the_pause_of_a_large_stream)
+{
+    STREAM(.per_key = 1, .compact_after_ms = 1000);
+    talk_expect(send_sized(span_of("a b c d e f g h"), 12000), 0);
+    compact_after(2000);
+    put("a");
+    compact_after(2000);
+    KEEPS("2 3 4 5 6 7 8 9");
 }
 
 TEST(keys_that_do_not_fit_are_compacted_in_parts)
