@@ -20,6 +20,7 @@
 #include "logd/stream/removal.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/stream.h"
+#include "logd/stream/table.h"
 
 /* How often the messages of a page were delivered before. Collected before the page is read. */
 struct again_list {
@@ -201,7 +202,8 @@ static int read_page(struct groups *self, struct hosted *hosted, bool is_whole, 
     is_copy = is_copy || is_removed_replay(self, hosted->group, first, &until);
     uint32_t count = (uint32_t) min_u64(min_u64(last, until) - first + 1, UINT32_MAX);
     int error =
-        is_copy ? deadletter_read_copy(self, hosted, first, ret_read)
+        is_copy                            ? deadletter_read_copy(self, hosted, first, ret_read)
+        : table_is_too_large(self->stream) ? ERR_QUOTA
         : !is_whole
             ? read_rate_scan(self->stream, first, count, bytes_max, ret_read, ret_corrupt_last)
             : read_rate_read(self->stream, first, count, bytes_max, ret_read, ret_corrupt_last);

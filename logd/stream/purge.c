@@ -35,6 +35,8 @@ static void purge_check(struct stream *stream, const struct purge_view *meta,
             (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)};
     } else if (meta->keep != 0 && table_is_scanning(stream)) { /* displaced records would count */
         *ret_error = (struct answer_error){.error = ERR_OVERLOADED, .detail = TABLE_IS_SCANNING};
+    } else if (meta->keep != 0 && table_is_too_large(stream)) {
+        *ret_error = (struct answer_error){.error = ERR_QUOTA, .detail = TABLE_IS_TOO_LARGE};
     } else if (meta->before > stream->next_proposed) {
         *ret_error =
             (struct answer_error){.error = ERR_OUT_OF_RANGE,

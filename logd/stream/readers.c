@@ -195,7 +195,7 @@ static bool read_answer(struct reader *reader)
     struct stream *stream = reader->stream;
     struct stream_page page = {0};
     uint64_t corrupt_last = 0;
-    int error = 0;
+    int error = table_is_too_large(stream) ? ERR_QUOTA : 0;
     reader->waits_for_keys = table_is_scanning(stream);
     if (reader->waits_for_keys) {
         return false;
@@ -204,7 +204,7 @@ static bool read_answer(struct reader *reader)
         search_is_set(&reader->search)) {
         reader->offset = stream->first_offset; /* retention went on while it waited */
     }
-    if (reader->is_from_time) {
+    if (error == 0 && reader->is_from_time) {
         error = stream_find_time(stream, reader->from_ts_us, &reader->offset);
         reader->is_from_time = error == ERR_AGAIN;
     }
@@ -233,7 +233,7 @@ static bool read_answer(struct reader *reader)
     }
     struct answer_error answer = {.error = error};
     if (error == ERR_QUOTA) {
-        answer.detail = "the stream's keys do not fit into memory.keys of logd";
+        answer.detail = TABLE_IS_TOO_LARGE;
     }
     if (error == ERR_OUT_OF_RANGE) {
         answer.first_offset = stream->first_offset;

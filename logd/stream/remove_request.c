@@ -154,6 +154,9 @@ static int propose(struct remove_request *self, struct stream *stream, struct an
     if (stream->next_offset < self->after || !logd_has_level(stream->logd, CLUSTER_LEVEL_JOBS)) {
         return ERR_AGAIN; /* frontd may have heard of the level first */
     }
+    if ((!is_by_key || self->keep != 0) && table_is_too_large(stream)) {
+        return ERR_QUOTA; /* by key, the oldest go first, so no displaced record can return */
+    }
     if (table_has_displaced(stream, 0)) {
         table_hide_displaced(stream); /* they must not count for `keep` */
     }
@@ -187,7 +190,8 @@ void remove_requests_turn(struct stream *stream)
             refusal.error = error == ERR_AGAIN ? ERR_OVERLOADED : error;
             refusal.detail = error == ERR_CORRUPT
                                  ? "damaged records may match: remove those by their offsets first"
-                                 : NULL;
+                             : error == ERR_QUOTA ? TABLE_IS_TOO_LARGE
+                                                  : NULL;
             request_refuse(self, stream, &refusal);
         }
     }

@@ -240,7 +240,7 @@ int search_run(struct search *self, struct stream *stream, uint64_t *offset, uin
                 : self->last_per_key ? last_keys_get(stream, buf_span(&self->key), &scan.table)
                                      : 0;
     if (error == ERR_QUOTA && !self->last_per_key) {
-        error = 0; /* so the records of a table that is too large can still be saved or removed */
+        error = 0; /* so the records of a table that is too large can still be removed */
     }
     if (error == 0 && self->last_per_key) {
         error = scan_narrow(&scan, ret_corrupt_last);

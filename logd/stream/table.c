@@ -446,6 +446,12 @@ bool table_is_scanning(struct stream *stream)
            stream->table != NULL;
 }
 
+bool table_is_too_large(struct stream *stream)
+{
+    const struct key_index *index;
+    return stream->spec.table && table_get(stream, &index) == ERR_QUOTA;
+}
+
 /* --- the order of changes --- */
 
 int table_prepare_removal(struct stream *stream, bool is_by_key)

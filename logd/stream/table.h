@@ -15,6 +15,9 @@ struct stream;
 struct tables;
 
 #define TABLE_IS_SCANNING "the stream's keys are being collected"
+#define TABLE_IS_TOO_LARGE                                                                         \
+    "the stream's keys do not fit into memory.keys of logd: raise it, or remove records by key "   \
+    "or filter"
 
 struct tables *tables_new(struct logd *logd);
 /* Scan a little. Returns true if waiting publishes and settings should be tried again. */
@@ -32,6 +35,8 @@ int table_get(struct stream *stream, const struct key_index **ret_index);
 const struct key_index *table_peek(const struct stream *stream);
 /* Must readers wait, because displaced records are not known yet? */
 bool table_is_scanning(struct stream *stream);
+/* Has the scan stopped for lack of memory? Then any record may be a displaced one. */
+bool table_is_too_large(struct stream *stream);
 /* After table_get: find the first damaged records from `from` on, whose keys are unknown. */
 bool table_find_damage(const struct stream *stream, uint64_t from, struct range *ret_range);
 

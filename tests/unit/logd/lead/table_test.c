@@ -425,9 +425,40 @@ TEST(table_memory_is_limited_and_shared_between_namespaces)
     fail_over();
     ends(GET("k.1"), ERR_QUOTA);
     is_full(put("a"), "memory.keys:");
-    FINDS(READ(.key = span_of("k.50")), "50");
+    ends(READ(.key = span_of("k.50")), ERR_QUOTA);
     ends(talk_purge(leader(), 50), 0);
     FINDS(GET("k.1"), "101");
+}
+
+static uint64_t remove_many(uint64_t keep)
+{
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, remove, .filter = span_of("k.*"), .keep = keep);
+    return rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_REMOVE, RIG_STREAM, buf_span(&meta), NULL);
+}
+
+TEST(table_too_large_shows_no_displaced_record_and_can_shrink)
+{
+    STREAM(.table = false);
+    rig.node[0].logd->options.keys_bytes = UINT64_C(40) * KEY_INDEX_RECORD_BYTES;
+    put("a");
+    ends(put_many(1, 100), 0);
+    ends(put("a"), 0);
+    TABLE(.per_key = 1);
+    rig_settle();
+    ends(READ(.wait_ms = 0), ERR_QUOTA);
+    ends(remove_one(102), ERR_QUOTA);
+    ends(remove_many(1), ERR_QUOTA);
+    LOCAL_BUF(purge);
+    VIEW_WRITE(&purge, purge, .keep = 1);
+    ends(rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_PURGE, RIG_STREAM, buf_span(&purge), NULL),
+         ERR_QUOTA);
+    ends(talk_attach(leader(), 1, TALK_GROUP, span_of("")), 0);
+    rig_settle();
+    ck_assert_uint_eq(rig.deliveries[0].last, 0);
+    ends(remove_many(0), 0);
+    FINDS(ALL, "102");
+    ck_assert_uint_eq(rig.deliveries[0].first, 102);
 }
 
 TEST(table_reads_an_extent_only_once_for_all_its_records)
