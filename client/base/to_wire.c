@@ -51,7 +51,7 @@ int filter_check(struct rg_client *client, struct span filter)
 int tables_refuse(void)
 {
     return error_note(ERR_UNSUPPORTED, "the server's version is too old for tables, conditions "
-                                       "on keys and removing records: upgrade it");
+                                       "on keys, push headers and removing records: upgrade it");
 }
 
 char *text_of(const char *text)

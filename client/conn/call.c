@@ -174,9 +174,11 @@ static bool call_is_too_new(const struct rg_client *client, const struct call *c
     if (client->limits.takes_tables || call->field != RAILGUN__FRAME__BODY_ENSURE) {
         return !client->limits.takes_tables && call->field == RAILGUN__FRAME__BODY_REMOVE;
     }
-    struct stream_spec_view spec = stream_spec_view(ensure_view(buf_span(&call->body)).stream);
+    struct ensure_view ensure = ensure_view(buf_span(&call->body));
+    struct stream_spec_view spec = stream_spec_view(ensure.stream);
     return spec.table || spec.refuse_when_full || spec.remove_acked || spec.per_key != 0 ||
-           spec.tombstone_ms != 0 || spec.compact_after_ms != 0;
+           spec.tombstone_ms != 0 || spec.compact_after_ms != 0 ||
+           push_spec_view(group_spec_view(ensure.group_spec).push).headers.size != 0;
 }
 
 int call_ask(struct rg_client *client, struct call *call, uint32_t ok_field)

@@ -181,17 +181,18 @@ bool spec_rights_allow_change(struct session *session, const struct frame_view *
 }
 
 /* A node that is alone raises its level by itself, if its raftd knows the new one. */
-static bool may_use_level(struct session *session, const struct frame_view *view,
+static bool may_use_level(struct session *session, const struct frame_view *view, uint32_t level,
                           const char *feature)
 {
     const struct frontd *frontd = session->frontd;
     const struct bus_link *raftd = upstream_link(to_raftd_upstream(frontd->raftd));
     if (frontd->peers->node_count > 1) {
-        return session_need_level(session, view, feature) == 0;
+        return session_need_level_of(session, view, level, feature) == 0;
     }
-    if (raftd != NULL && bus_link_level(raftd) < CLUSTER_LEVEL_GROUPS) {
-        (void) session_refuse(session, view, ERR_UNSUPPORTED, /* returns 0 */
-                              "this needs level 3, but raftd has an older version: restart it");
+    if (raftd != NULL && bus_link_level(raftd) < level) {
+        (void) session_refuse(
+            session, view, ERR_UNSUPPORTED, /* returns 0 */
+            "this needs a higher level, but raftd has an older version: restart it");
         return false;
     }
     return true;
@@ -200,12 +201,15 @@ static bool may_use_level(struct session *session, const struct frame_view *view
 bool spec_rights_allow_keys(struct session *session, const struct frame_view *view,
                             const Railgun__GroupSpec *spec)
 {
+    if (spec != NULL && spec->push != NULL && span_of_field(spec->push->headers).size != 0) {
+        return may_use_level(session, view, CLUSTER_LEVEL_JOBS, "a push with headers");
+    }
     if (spec != NULL && (spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED ||
                          span_of_field(spec->filter).size != 0)) {
-        return may_use_level(session, view, "a keyed or filtered group");
+        return may_use_level(session, view, CLUSTER_LEVEL_GROUPS, "a keyed or filtered group");
     }
     return spec == NULL || span_of_field(spec->labels).size == 0 ||
-           may_use_level(session, view, "a group with labels");
+           may_use_level(session, view, CLUSTER_LEVEL_GROUPS, "a group with labels");
 }
 
 bool spec_rights_allow_subjects(struct session *session, const struct frame_view *view,
@@ -224,5 +228,13 @@ bool spec_rights_allow_subjects(struct session *session, const struct frame_view
         }
         rest += wish.name.size + (rest[wish.name.size] == ' ');
     }
-    return is_plain || may_use_level(session, view, "a stream with labels or subjects");
+    /* An older raftd would ignore these settings, and make an ordinary stream. */
+    if (spec != NULL &&
+        (spec->table || spec->refuse_when_full || spec->remove_acked || spec->per_key != 0 ||
+         spec->tombstone_ms != 0 || spec->compact_after_ms != 0)) {
+        return may_use_level(session, view, CLUSTER_LEVEL_JOBS,
+                             "a stream with table, per_key, refuse_when_full or remove_acked");
+    }
+    return is_plain ||
+           may_use_level(session, view, CLUSTER_LEVEL_GROUPS, "a stream with labels or subjects");
 }

@@ -25,7 +25,7 @@ bool spec_rights_allow_keys(struct session *session, const struct frame_view *vi
 bool spec_rights_allow_change(struct session *session, const struct frame_view *view,
                               const Railgun__Ensure *ensure);
 
-/* The same for a stream's labels and subjects. A stream gets what is published to its subjects, so
+/* The same for a stream's newer settings. A stream gets what is published to its subjects, so
  * the user's rules must allow subscribing to them. */
 bool spec_rights_allow_subjects(struct session *session, const struct frame_view *view,
                                 const Railgun__StreamSpec *spec);

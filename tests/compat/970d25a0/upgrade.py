@@ -1,6 +1,7 @@
 """upgrade: the stored cluster goes to this build node by node while programs use it, back, and up again, with the
 steps of the manual. Then `cluster upgrade` ends the way back."""
 import itertools
+import tempfile
 from collections.abc import Callable
 
 from gateways import Cluster, Nats
@@ -51,6 +52,15 @@ def finish_jobs(cluster: Cluster, name: str) -> None:
         expect(nats.take(name + '-js', 'worker'), 'b')
 
 
+def new_settings_are_refused(cluster: Cluster, number: int) -> None:
+    """A leader of the release would ignore them."""
+    with tempfile.NamedTemporaryFile('w') as headers:
+        print('Authorization: x', file=headers, flush=True)
+        for command in 'stream ensure early --table', f'push ensure clicks early --url {URL} --headers-file {headers.name}':
+            if 'needs level 4' not in cluster.run(number, *command.split()).stderr:
+                raise Failed(f'`{command}` is not refused at level 3: {cluster.said}')
+
+
 def run(folder: str, built: str, new: str, check_data: Callable[[Cluster], None]) -> None:
     """`built` is the folder of the release. `check_data` is called whenever all nodes run the same release."""
     old = built + '/bin'
@@ -63,6 +73,7 @@ def run(folder: str, built: str, new: str, check_data: Callable[[Cluster], None]
             pipeline.wait_for_progress()
             if name == 'up' and number != order[-1]:
                 change_catalogue(cluster, f'mixed-{number}')
+                new_settings_are_refused(cluster, number)
                 if cluster.run(number, 'cluster', 'upgrade').returncode == 0:
                     raise Failed(f'an upgrade succeeds while a node runs the old release: {cluster.said}')
         expect(cluster.level(), 3)
