@@ -43,7 +43,14 @@ static int cmd_put(struct ctl *ctl)
                     : rg_delete(ctl->client, stream, message.key, &options, &offset);
     if (result < 0) {
         bool must_look = result == ERR_WRONG_OFFSET || result == ERR_TIMEOUT;
-        return ctl_fail_with(result, rg_last_error(ctl->client),
+        LOCAL_BUF(detail);
+        buf_printf(&detail, "%s",
+                   result == ERR_WRONG_OFFSET ? "the condition does not hold"
+                                              : rg_last_error(ctl->client));
+        if (result == ERR_WRONG_OFFSET && offset != RG_ABSENT) {
+            buf_printf(&detail, ": the key has offset %llu", (unsigned long long) offset);
+        }
+        return ctl_fail_with(result, buf_text(&detail),
                              must_look ? "get the key, then decide again" : NULL, "cannot %s",
                              ctl->what);
     }

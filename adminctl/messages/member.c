@@ -168,10 +168,12 @@ bool member_exec(const struct member *self, const struct rg_record *record, stru
     (void) snprintf(attempt, sizeof(attempt), "%u", record->attempt);
     (void) snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long) record->epoch);
     buf_append(&key, (struct span){record->key.data, record->key.size});
-    const struct exec_variable variables[] = {{"RAILGUN_OFFSET", offset},
-                                              {"RAILGUN_ATTEMPT", attempt},
-                                              {"RAILGUN_EPOCH", epoch},
-                                              {"RAILGUN_KEY", buf_text(&key)}};
+    const struct exec_variable variables[] = {
+        {"RAILGUN_OFFSET", offset},
+        {"RAILGUN_ATTEMPT", attempt},
+        {"RAILGUN_EPOCH", epoch},
+        {"RAILGUN_NULL", rg_record_is_null(record) ? "true" : ""},
+        {"RAILGUN_KEY", buf_text(&key)}};
     return exec_run(self->command, record->payload, variables, OPTIONS_COUNT(variables), output,
                     output_max);
 }

@@ -25,6 +25,15 @@ TEST_WITHIN(a_pipe_stores_what_its_command_prints_only_if_the_command_succeeds, 
           "[ \"$($A read lines -f '%p;')\" = 'x;yk;k;zk;' ]");
 }
 
+TEST_WITHIN(a_command_can_tell_a_tombstone_from_an_empty_value, 60)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    HOLDS("for s in a b; do $A stream ensure $s --table; done; $A put a x ''; $A del a y;"
+          "$A pipe a -g g --to b -n 2 --exec 'printf =$RAILGUN_NULL';"
+          "[ $($A read b -f '%k%p,') = x=,y=true, ];"
+          "($A put b y 1 --if-offset 0 2>&1 || true) | grep 'the key has offset 2'");
+}
+
 TEST_WITHIN(an_output_that_is_too_large_makes_only_its_message_a_dead_letter, 60)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();
