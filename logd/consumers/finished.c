@@ -85,6 +85,14 @@ static bool is_dying(const struct hosted *hosted, uint64_t offset)
            dead_list_find(&group_replicated(hosted->group)->dead.dying, offset) != NULL;
 }
 
+/* Was it delivered, perhaps under an earlier filter, and not acknowledged? */
+static bool is_owed(const struct keeper *keeper, uint64_t offset)
+{
+    uint64_t end = UINT64_MAX;
+    return keeper->hosted != NULL && offset <= group_replicated(keeper->hosted->group)->delivered &&
+           !is_done(keeper, offset, &end);
+}
+
 static bool is_finished(struct judge *self, const struct page_walk *record)
 {
     bool is_wanted = false;
@@ -98,6 +106,9 @@ static bool is_finished(struct judge *self, const struct page_walk *record)
             is_wanted = true;
         } else if (each->is_changing || is_dying(each->hosted, record->offset)) {
             self->groups->finished.has_held = true;
+            return false;
+        } else if (retention_is_interest(self->groups->stream) && is_owed(each, record->offset)) {
+            self->groups->finished.has_owed = true;
             return false;
         }
     }
@@ -136,7 +147,7 @@ static bool judge_acks(struct judge *self, struct hosted *hosted)
 {
     uint64_t at = 0;
     bool goes_on = true;
-    self->only = group_replicated(hosted->group)->filter;
+    self->only = self->groups->finished.has_owed ? NULL : group_replicated(hosted->group)->filter;
     for (struct range run;
          goes_on && offset_set_find_from(&hosted->unjudged, at, &run) && run.first < self->end;) {
         at = run.first;

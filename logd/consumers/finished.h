@@ -19,6 +19,7 @@ struct finished {       /* if it is zeroed, all records are still to be judged *
     bool is_complete;  /* the round has reached the end */
     bool was_complete; /* any round of this leader has */
     bool has_held;     /* a group has kept a record that its filter does not match */
+    bool has_owed;     /* a group has still had to acknowledge such a record */
     bool needs_round;  /* another one, after this one */
     bool has_acks;     /* some hosted.unjudged is not empty */
 };

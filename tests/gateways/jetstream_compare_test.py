@@ -23,7 +23,7 @@ from gateway_node import HERE, PATIENCE, Node, wait_for
 from jetstream_peer import NATS_SERVER, SECOND, Message, Peer, nats_server
 
 T = TypeVar("T")
-SEEDS = 9
+SEEDS = 10
 STEPS = 120
 HOUR = 3600 * SECOND
 WORDS = ["a.x", "a.y", "b.x", "c"]
