@@ -214,6 +214,8 @@ const char *spec_class_of(const struct spec *from, const struct spec *to, unsign
         return wanted > current ? immutable : dynamic;
     case SPEC_RETENTION:
         return wanted == 0 || (current != 0 && wanted > current) ? dynamic : shrinks;
+    case SPEC_DELAY:
+        return wanted < current ? shrinks : dynamic;
     case SPEC_STRICTER:
         return wanted > current ? shrinks : dynamic;
     case SPEC_DYNAMIC:

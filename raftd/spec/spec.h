@@ -21,6 +21,7 @@ enum spec_class {
     SPEC_IMMUTABLE, /* the field must not change */
     SPEC_ON_OFF,    /* immutable when switched on or off (from or to 0 or ""), else dynamic */
     SPEC_RETENTION, /* class "dynamic" if it grows (0 is unlimited), "shrinks_data" if it shrinks */
+    SPEC_DELAY,     /* the same, but 0 is the lowest value */
     SPEC_ENDING,    /* immutable when it grows, else dynamic */
     SPEC_STRICTER,  /* class "shrinks_data" if it grows, "dynamic" if it shrinks */
 };
