@@ -12,6 +12,7 @@ import os
 import random
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -185,6 +186,30 @@ class Storm:
         yield
 
     @contextmanager
+    def interrupt_move(self, victim: int) -> Iterator[None]:
+        with self.move(victim):
+            self.dice.choice(self.nodes).kill("logd")
+            yield
+
+    @contextmanager
+    def lose_all_databases(self, _: int) -> Iterator[None]:
+        for node in self.nodes:
+            node.signal_all(signal.SIGKILL)
+        for node in self.nodes:
+            run("flock", node.dir / "data/logd/lock", "rm", "-r", node.dir / "data/logd/db")
+        with ThreadPoolExecutor() as threads:
+            list(threads.map(Node.up, self.nodes))
+        yield
+
+    @contextmanager
+    def stutter(self, _: int) -> Iterator[None]:
+        """Many elections in a row, and old leaders that wake up with requests."""
+        for _ in range(6):
+            with self.cluster.hang(self.dice.randrange(len(self.nodes)), "logd"):
+                time.sleep(self.dice.uniform(0.5, 2.5))
+        yield
+
+    @contextmanager
     def restored(self) -> Iterator[railgun.Client]:
         with Node(*PORT) as node:
             node.adminctl("restore", "--from", self.store, "--key", str(self.key))
@@ -212,7 +237,10 @@ class Storm:
             "lose the database": partial(self.lose, part="data/logd/db"),
             "lose the disk": partial(self.lose, part="data/logd"),
             "kill all logds": self.kill_all_logds,
+            "lose all databases": self.lose_all_databases,
+            "stutter": self.stutter,
             "move": self.move,
+            "interrupt a move": self.interrupt_move,
             "rehearse a restore": self.rehearse,
             **{f"hang {name}": partial(cluster.hang, daemon=name) for name in daemons},
             **{f"kill {name}": partial(self.kill_daemon, daemon=name) for name in daemons[:3]},
@@ -220,7 +248,7 @@ class Storm:
 
     def plan(self, count: int) -> list[tuple[str, str]]:
         """Choose faults, each for the leader of some stream."""
-        names = [*self.faults(), "move"]
+        names = [*self.faults()]
         chosen = self.dice.sample(names * -(-count // len(names)), count)
         return [(name, self.dice.choice(self.loads).name) for name in chosen]
 
