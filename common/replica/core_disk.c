@@ -45,6 +45,7 @@ int core_write_hard(struct core *self, uint64_t *ret_wseq)
     int error = append(self, &entry, ret_wseq);
     if (error == 0) {
         self->hard_wseq = *ret_wseq;
+        self->writes_hard = true;
         hard->restored = false; /* written once: later hard states void nothing */
     }
     payload_unref(&payload);
@@ -77,6 +78,16 @@ int replica_renew(struct replica *self)
         return 0;
     }
     return core->raft == NULL || core->begin_wseq != 0 ? ERR_AGAIN : core_write_hard(core, &wseq);
+}
+
+bool replica_save_commit(struct replica *self, uint64_t index)
+{
+    const struct core *core = self->core;
+    if (core == NULL || core->raft == NULL || core->begin_wseq != 0) {
+        return true;
+    }
+    bool is_written = core->hard.commit >= index || core->hard.commit >= self->commit_index;
+    return (is_written || replica_renew(self) == 0) && !core->writes_hard;
 }
 
 static int write_entry(struct core *self, raft_index index, uint64_t *ret_wseq)
@@ -133,6 +144,7 @@ bool core_write(struct core *self)
 void core_done(struct core *self, const struct journal_done *done)
 {
     uint64_t wseq = 0;
+    self->writes_hard = self->writes_hard && done->wseq < self->hard_wseq;
     if (core_copy_done(self, done)) {
         return;
     }

@@ -75,6 +75,7 @@ struct core { /* the Raft core of a member, and its other data */
     uint64_t counted_bytes;   /* the part of trail_bytes that the set has counted */
     struct replica_hard hard; /* the hard state that was last written */
     uint64_t hard_wseq;       /* number of the frame that contains `hard` */
+    bool writes_hard;         /* that frame is not on disk yet */
     uint64_t needs;           /* see replica_needs; 0: not known */
     /* ignore completions of earlier frames: they are from before this replica was opened */
     uint64_t first_wseq;

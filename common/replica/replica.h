@@ -130,6 +130,9 @@ uint64_t replica_needs(const struct replica *self);
 /* Write the replica's hard state again, so that replica_needs can move beyond the present end of
  * the journal. Returns 0 or ERR_AGAIN. */
 int replica_renew(struct replica *self);
+/* Let the journal say that the entries up to `index` are committed, as far as the replica knows
+ * that. Returns false until this is on disk: call it again. */
+bool replica_save_commit(struct replica *self, uint64_t index);
 
 bool replica_is_member(const struct replica *self);    /* it is not alone */
 struct raft_id replica_id(const struct replica *self); /* none if it is alone */

@@ -156,12 +156,35 @@ static void release_files(struct release *self, uint64_t upto)
              stats.first_seq, upto, bytes);
 }
 
+/* Without its database, a replica uses a snapshot only if the journal says that it is committed.
+ * Returns true if the journal says so of all snapshots that replace the agreed files. */
+static bool save_commits(struct logd *logd)
+{
+    bool is_done = true;
+    STREAM_EACH (logd, stream) {
+        if (stream->commit_to_save == 0 || stream->replica == NULL ||
+            replica_save_commit(stream->replica, stream->commit_to_save)) {
+            stream->commit_to_save = 0;
+        } else {
+            is_done = false;
+        }
+    }
+    return is_done;
+}
+
 /* Decide to release the files up to `upto` as soon as the database has saved the current state.
  * They will not be needed later, because first offsets never decrease. */
 static void agree(struct release *self, uint64_t upto)
 {
     self->agreed_upto = upto;
     self->agreed_save = database_hurry(self->logd->database);
+    STREAM_EACH (self->logd, stream) {
+        if (stream->state_agreed != stream->state_index) {
+            stream->state_agreed = stream->state_index;
+            stream->commit_to_save = stream->applied_index;
+        }
+    }
+    (void) save_commits(self->logd); /* release_agreed waits for it */
 }
 
 /* Release the agreed files if the database has saved its state. Returns true if the save is not
@@ -179,6 +202,9 @@ static bool release_agreed(struct release *self, uint64_t first_seq)
         if (seq_of(logd->applied_position) > self->agreed_upto) {
             agree(self, self->agreed_upto); /* an ordinary save may not move the position */
         }
+        return true;
+    }
+    if (!save_commits(logd) && !journal_is_full(logd->journal)) { /* a full one may never say it */
         return true;
     }
     release_files(self, self->agreed_upto);

@@ -140,6 +140,8 @@ struct stream {
     uint64_t first_ts_of;
     /* an applied snapshot (EntryState) contains the entries up to this one */
     uint64_t state_index;
+    uint64_t state_agreed;   /* state_index at the last decision to release files */
+    uint64_t commit_to_save; /* that release waits for this commit index; 0: it does not */
     uint64_t state_proposed; /* index of the last EntryState proposed since the start */
     uint64_t state_bytes;    /* size of the last snapshot without its outbox; 0: not known */
     uint64_t state_wanted;   /* another replica needs a snapshot with the entries up to this one */

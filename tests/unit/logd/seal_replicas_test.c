@@ -73,3 +73,19 @@ TEST_WITHIN(records_removed_before_a_kill_are_not_taken_for_damaged, 60)
     ck_assert_ptr_null(stream_of(&trio, number)->corrupt);
     ck_assert_uint_eq(trio_publish(&trio, count + 1, 1), count + 1);
 }
+
+TEST_WITHIN(all_replicas_may_lose_their_databases_after_files_were_released, 60)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    begin(&trio);
+    uint64_t count = publish_and_seal(&trio, trio_leader(&trio));
+    for (unsigned i = 0; i < TRIO; i++) {
+        trio_kill(&trio, i, 0);
+        node_remove_db(&trio.nodes[i].node);
+    }
+    for (unsigned i = 0; i < TRIO; i++) {
+        trio_start(&trio, i);
+        ck_assert(!stream_of(&trio, i)->is_damaged);
+    }
+    ck_assert_uint_eq(trio_publish(&trio, count + 1, 1), count + 1);
+}
