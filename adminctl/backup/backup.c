@@ -24,6 +24,8 @@
 #include "adminctl/records/message.h"
 
 enum { RUN_BYTES = 128 << 10, RESTARTS_MAX = 3, LOOK_MS = 20 };
+/* A backup that has not caught up after so many times the stream's records, plus some, gives up. */
+enum { FOLLOW_TIMES = 10, FOLLOW_RECORDS = 100000 };
 
 struct writing {
     struct ctl *ctl;
@@ -286,6 +288,7 @@ static int take_records(struct writing *self, bool *ret_is_overtaken)
     bool follows = backup->spec->table || backup->spec->per_key != 0;
     struct rg_reader *reader = NULL;
     struct rg_record record;
+    uint64_t goal = backup->next_offset;
     int result = 0;
     int error =
         rg_reader_open(ctl->client, backup->name, (struct rg_start){.at = RG_START_FIRST}, &reader);
@@ -295,6 +298,15 @@ static int take_records(struct writing *self, bool *ret_is_overtaken)
             result = ctl_refuse(ERR_IO, "stopped: the backup is not complete");
             break;
         }
+        if (self->next >= goal && self->next - backup->first_offset - backup->removed >
+                                      FOLLOW_TIMES * self->records + FOLLOW_RECORDS) {
+            result = ctl_refuse(ERR_IO,
+                                "stream '%s' changes faster than its backup is written: use a "
+                                "faster target, or slow its publishers down",
+                                backup->name);
+            break;
+        }
+        goal = self->next >= goal ? backup->next_offset : goal;
         bool is_record = false;
         error = read_next(ctl, reader, backup->next_offset, &record, &is_record);
         backup->next_offset = max_u64(backup->next_offset, follows ? rg_reader_end(reader) : 0);

@@ -12,7 +12,6 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/new_file.h"
 #include "adminctl/base/request.h"
-#include "adminctl/base/request.h"
 #include "adminctl/messages/pub.h"
 #include "adminctl/records/message.h"
 #include "adminctl/records/printing.h"

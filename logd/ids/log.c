@@ -228,9 +228,7 @@ static int ids_recover_chunks(struct ids *self, uint64_t from)
                                           .count = batch.count,
                                           .ts_us = batch.ts_us,
                                           .payload = {NULL, batch.batch}};
-            if (batch.batch.size != 0) { /* a blank has no IDs */
-                ids_replay(self, &entry, from);
-            }
+            ids_replay(self, &entry, from);
         }
         from = block.records != 0 ? block.first + block.records : place->last + 1;
         if (error == ERR_AGAIN) { /* evicted: as for removed records, only the database has them */

@@ -381,7 +381,8 @@ uint64_t stored_own_time_us(struct stream *stream, uint64_t offset)
 
 /* A name tells the time of the object's last record, in microseconds. Another record at that offset
  * has another time. Compares the last recent record below `end`, or the last object that ends
- * there. Removed records are not compared: their times may be gone. */
+ * there. Removed records are not compared: their times may be gone. Uncommitted ones always are,
+ * or they could take the place of uploaded records. */
 static bool has_other_record(const struct stored_stream *self, struct stream *stream, uint64_t end)
 {
     for (size_t i = self->batch_count; i-- > 0;) {
@@ -396,7 +397,8 @@ static bool has_other_record(const struct stored_stream *self, struct stream *st
     for (size_t i = self->count; i-- > 0;) {
         const struct stored_piece *piece = &self->pieces[i];
         if (!piece->is_missing && piece->end == piece->object.last + 1 && piece->end <= end &&
-            !offset_set_has(&self->removed.newest, piece->object.last) &&
+            (piece->end > stream->next_offset ||
+             !offset_set_has(&self->removed.newest, piece->object.last)) &&
             !offset_set_has(&stream->removal.removed, piece->object.last)) {
             uint64_t ts_us = stored_own_time_us(stream, piece->object.last);
             return ts_us != 0 && ts_us != piece->object.last_ts_us;

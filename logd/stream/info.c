@@ -101,9 +101,7 @@ static void info_put_first(struct buf *meta, struct stream *stream)
 {
     const struct offset_set *hidden = removal_hidden(stream);
     uint64_t first = offset_set_skip(hidden, stream->first_offset);
-    uint64_t ts_us = first == stream->first_offset ? stream_first_ts_us(stream)
-                     : first < stream->next_offset ? stream_ts_us(stream, first)
-                                                   : 0;
+    uint64_t ts_us = first < stream->next_offset ? stream_first_ts_us(stream) : 0;
     VIEW_WRITE(meta, stream_info, WITH(first_ts_us, ts_us), .removed = hidden->total,
                .first_kept = hidden->total != 0 ? first : 0);
 }

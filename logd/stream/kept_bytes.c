@@ -98,14 +98,6 @@ void kept_bytes_forget(struct stream *stream, uint64_t first, uint64_t last)
     }
 }
 
-void kept_bytes_forget_set(struct stream *stream, const struct offset_set *offsets)
-{
-    struct range run = {0};
-    while (stream->kept_bytes != NULL && offset_set_find_from(offsets, run.last + 1, &run)) {
-        kept_bytes_forget(stream, run.first, run.last);
-    }
-}
-
 void kept_bytes_turn(struct stream *stream)
 {
     uint64_t bytes;

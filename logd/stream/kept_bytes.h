@@ -17,7 +17,6 @@ uint64_t kept_bytes_cut(struct stream *stream, uint64_t excess);
 
 /* These records are not kept any more. */
 void kept_bytes_forget(struct stream *stream, uint64_t first, uint64_t last);
-void kept_bytes_forget_set(struct stream *stream, const struct offset_set *offsets);
 void kept_bytes_turn(struct stream *stream);
 void kept_bytes_release(struct stream *stream);
 

@@ -155,7 +155,6 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
         buf_reset(&stream->compaction.swept);
         buf_append(&stream->compaction.swept, fields.swept);
     }
-    kept_bytes_forget_set(stream, &offsets);
     /* During recovery, next_offset may be too low: the journal has released sealed records. */
     uint64_t end = stream->replica != NULL ? stream->next_offset : UINT64_MAX;
     uint64_t count = offset_set_add_from(&self->removed, &offsets, stream->first_offset, end);
@@ -174,6 +173,7 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
         last_keys_drop(stream);
         for (struct range run = {0}; offset_set_find_from(&offsets, run.last + 1, &run);) {
             table_remove(stream, run.first, run.last);
+            kept_bytes_forget(stream, run.first, run.last);
         }
     }
     return 0;

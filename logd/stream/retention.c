@@ -16,6 +16,7 @@
 
 enum {
     RETENTION_LOOKS_PER_TURN = 64,
+    RETENTION_COUNTED_BYTES_MAX = 1 << 30,
     RETENTION_SOON_MS = 5,
     RETENTION_AGAIN_MS = 60000,   /* next check if the stream cannot be read */
     RETENTION_NEVER_MS = 3600000, /* longest time between two checks */
@@ -170,7 +171,9 @@ static uint64_t bytes_cut(struct stream *stream, uint64_t bytes, uint64_t max_by
     if (stream->spec.table) {
         return key_index_offset_after(table_peek(stream), bytes - max_bytes);
     }
-    if (!stream->spec.remove_acked && stream->spec.per_key == 0) {
+    /* Next to a blank, an estimate may be wrong by a whole block. Only large limits can bear that. */
+    bool is_exact = removal_hidden(stream)->total != 0 && max_bytes <= RETENTION_COUNTED_BYTES_MAX;
+    if (!is_exact && !stream->spec.remove_acked && stream->spec.per_key == 0) {
         return trim_offset_after(stream, bytes - max_bytes);
     }
     bool is_over = stream_leads(stream) && kept_bytes(stream, &bytes) && bytes > max_bytes;

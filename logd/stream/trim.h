@@ -37,8 +37,8 @@ uint64_t trim_stored_below(void *ud, const struct uuid *id);
 uint64_t trim_live_bytes(const struct stream *stream);
 /* An estimate of the same without removed records (removal.h). Reads nothing. */
 uint64_t trim_kept_bytes(const struct stream *stream);
-/* Its part in the journal, if only records below this offset count as removed. */
-uint64_t trim_journal_bytes(const struct stream *stream, uint64_t below);
+/* Its part in the journal, if only records from `from` to before `below` count as removed. */
+uint64_t trim_journal_bytes(const struct stream *stream, uint64_t from, uint64_t below);
 /* Skip this many bytes from the first record on, and return the offset after them. */
 uint64_t trim_offset_after(const struct stream *stream, uint64_t bytes);
 

@@ -220,6 +220,20 @@ TEST_WITHIN(backup_shred_and_restore_destroy_removed_records_and_keep_all_else, 
          "ship; lose; restore; same \"$A\"");
 }
 
+/* The oldest key is only in the store afterwards. */
+TEST_WITHIN(a_table_knows_its_keys_after_a_restore_and_a_repair, 300)
+{
+    play(SHORT_LAG,
+         REPAIRS "$A stream ensure s --table; $A put s a 1; $A put s b 2; $A put s c 3; ship; "
+                 "head -c 3750000 /dev/zero | base64 -w 100000 | $A pub s -k large; ship; "
+                 "$A put s b 4; $A del s c; uploaded $a; "
+                 "works() { is 1 $1 get s a; is 4 $1 get s b; ends 3 $1 get s c; "
+                 "if $1 put s b 5 --if-offset 2; then false; fi; "
+                 "$1 put s a 6 --if-offset 1; $1 put s c 7 --if-offset 0; is 6 $1 get s a; "
+                 "$1 stream info s | is 4 field records; $1 stream verify s; }; "
+                 "up $B; C=$B restore; works \"$B\"; wipe; repair s; works \"$A\"");
+}
+
 TEST_WITHIN(deleted_streams_and_groups_stay_deleted_unless_the_user_asks_for_them, 300)
 {
     play("", "for s in again gone; do $A stream ensure $s; $A pub $s old; done; "

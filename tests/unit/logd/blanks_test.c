@@ -6,12 +6,15 @@
 #include "common/base/err.h"
 #include "common/chunk/writer.h"
 #include "common/wire/batch.h"
+#include "logd/base/kinds.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/fill.h"
 #include "logd/cluster/piece.h"
 #include "logd/records/cold.h"
 #include "logd/recovery/seal.h"
+#include "logd/repair/entries.h"
 #include "logd/stream/pick.h"
+#include "logd/stream/retention.h"
 #include "logd/stream/trim.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/cluster_lib.h"
@@ -357,6 +360,27 @@ TEST(new_records_do_not_get_the_offsets_of_lost_records_that_were_removed)
     ck_assert_uint_ge(start(&node)->next_offset, 21);
 }
 
+static bool is_trimmed(void *ud)
+{
+    return stream_first_offset(ud) > 1;
+}
+
+TEST(max_bytes_trims_only_the_excess_before_a_long_blank)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream *stream = begin(&node);
+    publish(&node, 100, 1000);
+    publish(&node, 5000, 20);
+    publish(&node, 1, 20);
+    (void) node_remove(&node, NODE_STREAM, 101, 5100);
+    seal(&node, stream);
+    retention_configure(node.logd->retention, stream,
+                        &(struct retention_limits){.max_bytes = 95000});
+    retention_look(stream);
+    node_run_until(&node, is_trimmed, stream);
+    ck_assert_uint_eq(removal_kept(stream, 0, UINT64_MAX), 95);
+}
+
 /* --- replicas --- */
 
 static struct stream *stream_of(struct trio *trio, unsigned number)
@@ -431,4 +455,91 @@ TEST(a_repair_takes_no_blank_whose_removal_is_not_known_here)
     ck_assert_int_eq(
         filler_add(filler, &fill, NODE_STREAM, &(struct slice){NULL, buf_span(&piece)}), 0);
     ck_assert_uint_eq(ranges_total(fill.has), 10);
+}
+
+TEST_WITHIN(a_replica_that_was_away_gets_the_removals_and_blanks_that_it_has_missed, 60)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    trio_init(&trio);
+    for (unsigned i = 0; i < TRIO; i++) {
+        hurry(&trio.nodes[i].node.options);
+    }
+    trio_open(&trio);
+    (void) trio_publish(&trio, 1, 1000);
+    trio_agree(&trio);
+    unsigned away = (trio_leader(&trio) + 1) % TRIO;
+    trio_kill(&trio, away, 0);
+    struct node *node = &trio.nodes[trio_leader(&trio)].node;
+    struct stream *stream = node_stream(node, TRIO_STREAM);
+    while (node_last_file(node) < 2) {
+        (void) trio_publish(&trio, stream->next_offset, 1000);
+    }
+    uint64_t bytes = trim_live_bytes(stream);
+    unsigned leader = trio_leader(&trio);
+    keep_every(&trio.nodes[leader].node, stream_of(&trio, leader), 5);
+    seal(node, stream);
+    shrink(node, stream, bytes / 2);
+    node_run_until(node, has_released, stream);
+    for (unsigned life = 0; life < 2; life++) {
+        trio_start(&trio, away);
+        trio_agree(&trio);
+        ck_assert_uint_eq(stream_of(&trio, away)->removal.removed.total,
+                          stream->removal.removed.total);
+        (void) check_kept(stream_of(&trio, away));
+        trio_kill(&trio, away, 0);
+        node_remove_db(&trio.nodes[away].node);
+    }
+}
+
+/* --- stream repair --- */
+
+TEST(a_set_from_before_an_earlier_repair_removes_no_record_of_the_replica)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream *stream = begin(&node);
+    struct stored_stream stored = {.removed.end = 11};
+    publish(&node, 10, 20);
+    offset_set_add(&stored.removed.chosen, 5, 5);
+    for (uint32_t count = 1; count <= 2; count++) {
+        struct repair_entries entries CLOSED_BY(repair_entries_release) = {0};
+        struct placed placed = {.own = {1, 1}, .repair.count = count};
+        bool removes = false;
+        ck_assert_int_eq(repair_entries_make(&entries, stream, &placed, &stored, false), 0);
+        for (size_t i = 0; i < entries.count; i++) {
+            removes = removes || entries.items[i].kind == LOG_KIND_REMOVE;
+        }
+        ck_assert_int_eq(removes, count == 1);
+    }
+    saved_set_release(&stored.removed);
+}
+
+static bool has_own_records(void *ud)
+{
+    return stored_own_end(ud) > 1;
+}
+
+/* The others went on without this leader. They uploaded other records, and removed the last one. */
+TEST_WITHIN(a_repair_prefers_uploaded_records_to_uncommitted_ones_despite_a_removal, 60)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    struct slice batch CLOSED_BY(slice_release) = batch_make("r", 1, 10, 0);
+    uint64_t index;
+    trio_begin(&trio);
+    unsigned leader = trio_leader(&trio);
+    struct stream *stream = stream_of(&trio, leader);
+    uint64_t ts_us = stream_stamp_us(stream);
+    ck_assert_int_eq(replica_propose(stream->replica, LOG_KIND_BATCH, 1, 10, ts_us, &batch, &index),
+                     0);
+    trio_kill(&trio, (leader + 1) % TRIO, 0);
+    trio_kill(&trio, (leader + 2) % TRIO, 0);
+    trio_run_until(&trio, has_own_records, stream);
+    struct stored_piece piece = {{.first = 1, .last = 5, .last_ts_us = ts_us}, 1, 6, false};
+    struct stored_stream stored = {.next_offset = 6, .pieces = &piece, .count = 1};
+    VIEW_WRITE(&stored.state, state_content, .log_group = TRIO_STREAM);
+    offset_set_add(&stored.removed.newest, 5, 5);
+    ck_assert_int_eq(stored_compare(&stored, stream), RAILGUN__STORE_VERDICT__KIND__CONTAINED);
+    piece.object.last_ts_us++;
+    ck_assert_int_eq(stored_compare(&stored, stream), RAILGUN__STORE_VERDICT__KIND__AHEAD);
+    saved_set_release(&stored.removed);
+    buf_release(&stored.state);
 }
