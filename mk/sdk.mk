@@ -54,8 +54,8 @@ worker-storms: ## let workers in C, Python, JavaScript and nats.js crash, hang a
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
 	    echo "seed $$seed"; unshare --map-root-user --net sh -c 'ip link set lo up && exec "$$@"' sh \
 	        $(PYTHON) -B tests/sdk/worker_storm.py $(B) $$seed $(or $(ROUNDS),8) || exit 1; done
-table-storms: ## let four nodes fail under tables, compaction and a work queue, then restore them: SEEDS (5) times FAULTS (20) faults, from seed FIRST (1) on
+table-storms: ## let four nodes fail under tables, compaction and a work queue, then restore them: SEEDS (5) times FAULTS (21) faults, from seed FIRST (1) on
 	@$(BUILD_NOW) all $(B)/sdk/python
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
 	    echo "seed $$seed"; PYTHONPATH=$(B)/sdk/python \
-	        $(PYTHON) -B tests/gateways/table_storm.py $(B) $$seed $(or $(FAULTS),20) || exit 1; done
+	        $(PYTHON) -B tests/gateways/table_storm.py $(B) $$seed $(or $(FAULTS),21) || exit 1; done

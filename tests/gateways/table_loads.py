@@ -158,7 +158,7 @@ class Table(Load):
             may_miss_end = key.startswith("removed") or self.tombstone_age < DAY
             return self.watched.get(key) == last.get(key) or (may_miss_end and key not in last)
 
-        wait_for(lambda: not any("brief" in value for value in values_of(stream).values()))
+        wait_for(lambda: not any("brief" in record.text for record in list(stream.read())))
         if self.tombstone_age < DAY:
             wait_for(lambda: not any(record.is_null for record in list(stream.read())))
         last = values_of(stream)

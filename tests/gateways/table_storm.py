@@ -235,6 +235,7 @@ class Storm:
             "cut off": lambda i: cluster.cut(i, *self.others(i)),
             "cut a link": lambda i: cluster.cut(i, self.dice.choice(self.others(i))),
             "lose the database": partial(self.lose, part="data/logd/db"),
+            "lose the chunks": partial(self.lose, part="data/logd/chunks"),
             "lose the disk": partial(self.lose, part="data/logd"),
             "kill all logds": self.kill_all_logds,
             "lose all databases": self.lose_all_databases,
