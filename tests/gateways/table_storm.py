@@ -168,6 +168,13 @@ class Storm:
             shutil.rmtree(self.nodes[victim].dir / part)
 
     @contextmanager
+    def lose_chunks(self, victim: int) -> Iterator[None]:
+        """A replica misses uploaded records only when it reads them. Then it must repair them."""
+        with self.lose(victim, "data/logd/chunks"):
+            yield
+        insist(self.nodes[victim], "stream", "verify", "--all")
+
+    @contextmanager
     def kill_daemon(self, victim: int, daemon: str) -> Iterator[None]:
         self.nodes[victim].kill(daemon)
         yield
@@ -235,7 +242,7 @@ class Storm:
             "cut off": lambda i: cluster.cut(i, *self.others(i)),
             "cut a link": lambda i: cluster.cut(i, self.dice.choice(self.others(i))),
             "lose the database": partial(self.lose, part="data/logd/db"),
-            "lose the chunks": partial(self.lose, part="data/logd/chunks"),
+            "lose the chunks": self.lose_chunks,
             "lose the disk": partial(self.lose, part="data/logd"),
             "kill all logds": self.kill_all_logds,
             "lose all databases": self.lose_all_databases,
