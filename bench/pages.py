@@ -1,5 +1,6 @@
 """Puts the tables of a run into the manual and the README, between two comments such as
 `<!-- make bench -->` and `<!-- end -->`."""
+import re
 import sys
 
 import batches
@@ -11,6 +12,7 @@ from report import Section
 from single_records import JETSTREAM, WRITERS
 
 MANUAL, README = "docs/reference/performance.md", "README.md"
+PROCESSOR_TABLE = re.compile(r"^\| processor µs a record.*\n(\|.*\n)+\n", re.MULTILINE)
 
 
 def replace(path: str, target: str, text: str) -> None:
@@ -54,7 +56,7 @@ def real_loads(sections: dict[str, Section]) -> str:
 
 def write(text: str, sections: dict[str, Section], versions: str, is_cluster: bool) -> None:
     target = "bench-cluster" if is_cluster else "bench"
-    replace(MANUAL, target, text)
+    replace(MANUAL, target, PROCESSOR_TABLE.sub("", text))
     tables = headlines(sections, is_cluster) + real_loads(sections)
     named = versions.partition(", Mosquitto")[0]  # these tables have no column for it
     replace(README, target, f"{tables}{named}.\n\n")
