@@ -138,19 +138,23 @@ bool jet_is_stalled(const struct jet_member *self)
     return self->flow_number != 0 && self->flow_bytes >= FLOW_BYTES;
 }
 
-void jet_flow_check(struct jet_member *self)
+void jet_flow_ask(struct jet_member *self)
 {
     struct span to = buf_span(&self->deliver_subject);
     LOCAL_BUF(reply);
-    if (!self->has_flow_control || self->flow_number != 0 || self->flow_bytes < FLOW_BYTES) {
-        return;
-    }
-    self->flow_number = self->sequence;
-    self->flow_bytes = 0;
     buf_printf(&reply, "$JS.FC.%s.%" PRIu64, buf_text(&self->key), self->flow_number);
     struct nats_message message = {
         to, buf_span(&reply), span_of("NATS/1.0 100 FlowControl Request\r\n\r\n"), {0}};
     (void) self->jet->host->send(self->jet->client, to, &message);
+}
+
+void jet_flow_check(struct jet_member *self)
+{
+    if (self->has_flow_control && self->flow_number == 0 && self->flow_bytes >= FLOW_BYTES) {
+        self->flow_number = self->sequence;
+        self->flow_bytes = 0;
+        jet_flow_ask(self);
+    }
 }
 
 static void message_make(struct jet_member *self, const struct jet_walk *walk, uint64_t attempt,
@@ -286,7 +290,7 @@ void jet_deliver(struct jet_member *self, struct deliver_view *deliver, struct j
         if (self->copies) {
             jet_copies_add(self, &message);
         }
-        self->counted = is_counted ? pending : 0;
+        self->counted = self->counted != 0 ? pending : 0;
         self->sequence++;
         self->last_offset = max_u64(self->last_offset, walk.offset);
         if (self->policy == ACK_NONE) {

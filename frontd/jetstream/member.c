@@ -24,7 +24,7 @@ enum {
     IDLE_MS = 1000,
     GRACE_MS = 90,
     ATTACHING_MS = 30000,
-    SEARCHING_MS = 30000, /* so long may logd look for the next match that was counted */
+    EMPTY_PULLS_MAX = 3, /* after so many, the rest of a list must have been removed */
     HEARTBEAT_MS_MIN = 50,
     NO_WAIT_MS = 5000, /* so long may a request with no_wait wait for the stream's leader */
 };
@@ -151,9 +151,20 @@ static void pull_ask(struct jet_member *self, struct jet_pull *pull)
     gateway_send(self->jet->client, self->channel, self->pull_corr, BODY(PULL), buf_span(&body));
 }
 
+/* nats.js takes a heartbeat for the end of a list, so none may interrupt one. */
+static bool is_listing(const struct jet_member *self)
+{
+    return self->counted != 0 && self->empty_pulls < EMPTY_PULLS_MAX;
+}
+
 static void heartbeat(struct jet_member *self, struct jet_pull *pull)
 {
     LOCAL_BUF(text);
+    pull->sent_ms = jet_now(self);
+    if (is_listing(self)) { /* and stalled; clients take this as a sign of life, too */
+        jet_flow_ask(self);
+        return;
+    }
     buf_printf(&text,
                "100 Idle Heartbeat\r\nNats-Last-Consumer: %" PRIu64
                "\r\nNats-Last-Stream: %" PRIu64,
@@ -163,7 +174,6 @@ static void heartbeat(struct jet_member *self, struct jet_pull *pull)
                    self->flow_number);
     }
     jet_send_status(self->jet, buf_span(&pull->to), buf_text(&text));
-    pull->sent_ms = jet_now(self);
 }
 
 static bool is_bound(const struct jet_member *self)
@@ -183,10 +193,8 @@ static uint64_t pulls_check(struct jet_member *self)
         struct jet_pull *pull = LIST_ENTRY(node, struct jet_pull, link);
         uint64_t end_ms = max_u64(pull->expires_ms, pull == self->served ? pull->grace_ms : 0);
         struct span to = buf_span(&pull->to);
-        /* nats.js takes a heartbeat for the end of a list */
-        bool is_listing = self->counted != 0 && self->pull_corr != 0 &&
-                          jet_now(self) < pull->sent_ms + SEARCHING_MS;
-        bool beats = is_attached && pull->heartbeat_ms != 0 && !is_listing;
+        bool beats =
+            is_attached && pull->heartbeat_ms != 0 && (!is_listing(self) || jet_is_stalled(self));
         if (pull->is_push ? !span_equal(to, buf_span(&self->deliver_subject)) || !is_bound(self)
                           : !jet->host->send(jet->client, to, NULL)) {
             jet_pull_end(self, pull, NULL);
@@ -314,6 +322,7 @@ static void delivered(struct jet_member *self, const struct gateway_answer *answ
     struct deliver_view deliver = deliver_view(answer->body);
     bool has_more = deliver.remaining != 0;
     self->pull_bytes += answer->batch.size;
+    self->empty_pulls = 0;
     self->may_have_more |= has_more;
     self->may_not_fit = self->is_narrow && has_more;
     jet_deliver(self, &deliver, jet_walk_of(answer));
@@ -360,6 +369,8 @@ void jet_member_output(struct jet_member *self, const struct gateway_answer *ans
         } else if (served != NULL && self->is_last_pull && jet_member_is_attached(self) &&
                    !self->may_have_more) {
             jet_pull_end(self, served, served->has_got ? "408 Request Timeout" : "404 No Messages");
+        } else if (self->pull_bytes == 0 && jet_member_is_attached(self)) {
+            self->empty_pulls++;
         }
         jet_member_run(self);
     }

@@ -98,7 +98,8 @@ struct jet_member {
     /* A watcher is an ordered push consumer of a table. Its client ends a list or a download at the
      * pending count 0, but logd's count is only an upper bound. So its matches are counted. */
     uint64_t counted_end; /* up to this offset; 0: they were not */
-    uint64_t counted;     /* at most so many of them are not delivered yet */
+    uint64_t counted;     /* at most so many messages of the list are not delivered yet */
+    uint64_t empty_pulls; /* that the leader has ended since the last delivery */
     /* deliveries */
     struct list pulls;
     uint64_t pull_count;
@@ -167,6 +168,8 @@ void jet_returns_flush(struct jet_member *self);
 void jet_acks_flush(struct jet_member *self);
 /* Send a flow control request if one is due. */
 void jet_flow_check(struct jet_member *self);
+/* Send the flow control request that has no answer, also again. */
+void jet_flow_ask(struct jet_member *self);
 /* Read the numbers of an acknowledgement's subject, and return its tag. */
 uint64_t jet_numbers_read(struct span subject, uint64_t ret_numbers[NUMBER_COUNT]);
 /* Do what the payload "WORD MORE" asks for. Returns true if `more` is a pull request. */

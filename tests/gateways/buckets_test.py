@@ -3,7 +3,7 @@
 import json
 
 from gateway_node import Node, main, wait_for
-from jetstream_peer import Peer
+from jetstream_peer import SECOND, Peer
 from operate_test import level, with_old_data
 
 
@@ -44,6 +44,31 @@ def test_a_list_counts_down_exactly_and_has_a_key_that_changes_meanwhile(node: N
     inbox, _ = peer.watch("list", "list.in.*", "last_per_subject")
     peer.request("list.in.1099", "")
     assert [each.subject for each in peer.listing(inbox)] == [f"list.in.{key}" for key in keys]
+
+
+def test_no_heartbeat_interrupts_a_list_that_stalls_and_loses_its_leader(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    peer.api("STREAM.CREATE.slow", {"subjects": ["slow.*"], "max_msgs_per_subject": 1})
+    for key in range(20):
+        peer.request(f"slow.{key}", "x" * 500_000)
+    inbox, left = peer.watch("slow", "slow.*", "all", idle_heartbeat=SECOND // 10)
+    peer.send(f"SUB {inbox} list")
+    requests: list[str] = []
+    while left != 0:
+        message = peer.receive("list")
+        assert "Heartbeat" not in message.headers, left
+        if message.status == "":
+            left -= 1
+        elif message.reply not in requests:  # answer flow control only when it has stalled
+            requests.append(message.reply)
+        else:
+            if len(requests) == 1:
+                node.kill("logd")
+                requests.append("killed")
+            peer.send(f"PUB {message.reply} 0\r\n")
+    assert "killed" in requests
+    wait_for(lambda: "Heartbeat" in peer.receive("list").headers)
+    peer.close()
 
 
 def test_denials_last_and_a_subject_may_take_only_one_message(node: Node) -> None:

@@ -107,7 +107,7 @@ class Peer:
             text = self.file.read(int(words.pop()) + 2).decode()[:-2]
             size = int(words.pop()) if kind == "HMSG" else 0
             reply = words[2] if len(words) > 2 else ""
-            attempt, seq = map(int, reply.split(".")[4:6]) if reply else (0, 0)
+            attempt, seq = map(int, reply.split(".")[4:6]) if ".ACK." in reply else (0, 0)
             message = Message(seq, attempt, words[0], text[:size], text[size:], words[1], reply)
             if message.sid == sid:
                 return message
@@ -139,12 +139,12 @@ class Peer:
             return self.pull(consumer, batch, **options)
         return [message for message in messages if not message.status]
 
-    def watch(self, stream: str, subject: str, policy: str) -> tuple[str, int]:
+    def watch(self, stream: str, subject: str, policy: str, **more: int) -> tuple[str, int]:
         """Create an ordered push consumer. Return its inbox and its pending count."""
         inbox = f"_INBOX.{uuid4().hex}"
         config: dict[str, object] = {"deliver_subject": inbox, "filter_subject": subject}
         config |= {"deliver_policy": policy, "ack_policy": "none", "flow_control": True}
-        config |= {"idle_heartbeat": 3600 * SECOND, "inactive_threshold": 3600 * SECOND}
+        config |= {"idle_heartbeat": 3600 * SECOND, "inactive_threshold": 3600 * SECOND, **more}
         info = self.api(f"CONSUMER.CREATE.{stream}", {"stream_name": stream, "config": config})
         return inbox, info["num_pending"]
 
