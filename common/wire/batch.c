@@ -224,7 +224,8 @@ record_check(struct span raw, const struct batch_limits *limits, struct batch_su
         return ERR_BAD_REQUEST;
     }
     if (record.id.size > limits->id_bytes_max || record.headers > limits->headers_max ||
-        extent.header_bytes > limits->header_bytes_max) {
+        extent.header_bytes > limits->header_bytes_max ||
+        (limits->key_bytes_max != 0 && record.key.size > limits->key_bytes_max)) {
         return ERR_TOO_LARGE;
     }
     summary->with_id += extent.has_id ? 1 : 0;

@@ -18,6 +18,7 @@ struct batch_limits {
     uint32_t headers_max;      /* default 32 */
     /* default 16 KiB: size of all encoded headers of a record, without their tags and lengths */
     uint32_t header_bytes_max;
+    uint32_t key_bytes_max; /* default 0: no limit */
 };
 struct batch_limits batch_limits_default(void);
 

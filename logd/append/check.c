@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/key_filter.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -214,6 +215,8 @@ int publish_check_batch(struct logd *logd, struct publish *publish, uint32_t *re
         limits.record_bytes_max = UINT32_MAX;
         limits.headers_max = UINT32_MAX;
         limits.header_bytes_max = UINT32_MAX;
+    } else if (publish->stream->spec.table) {
+        limits.key_bytes_max = KEY_READ_SIZE_MAX; /* nobody could get a longer key */
     }
     struct batch_summary summary;
     *ret_record = 0;

@@ -13,8 +13,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const struct batch_limits no_limits = {UINT64_MAX, UINT32_MAX, UINT64_MAX,
-                                              UINT32_MAX, UINT32_MAX, UINT32_MAX};
+static const struct batch_limits no_limits = {UINT64_MAX, UINT32_MAX, UINT64_MAX, UINT32_MAX,
+                                              UINT32_MAX, UINT32_MAX, 0};
 
 static bool is_same(struct span ours, protobuf_c_boolean has, ProtobufCBinaryData theirs)
 {

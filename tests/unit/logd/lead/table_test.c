@@ -304,6 +304,16 @@ TEST(table_gives_each_record_to_consumers_that_wait)
     talk_expect(other, ERR_NOT_LEADER);
 }
 
+TEST(table_refuses_a_key_that_is_too_long_for_a_get)
+{
+    char key[4098] = {0};
+    memset(key, 'k', 4097);
+    TABLE(.per_key = 1);
+    ends(put(key), ERR_TOO_LARGE);
+    ends(put(key + 1), 0);
+    FINDS(GET(key + 1), "1");
+}
+
 TEST(table_expiry_of_a_tombstone_takes_the_older_records)
 {
     TABLE(.per_key = 5);
