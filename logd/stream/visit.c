@@ -30,8 +30,9 @@ bool visit_records(struct visit *self, uint64_t *at, uint64_t end)
     while (*at < end && self->work < WORK_MAX) {
         struct stream_page page;
         uint64_t last = 0;
-        int error = (self->is_paced ? read_rate_scan : stream_scan)(
-            stream, *at, (uint32_t) min_u64(end - *at, UINT32_MAX), PAGE_BYTES, &page, &last);
+        uint32_t count = (uint32_t) min_u64(end - *at, UINT32_MAX);
+        int error = self->is_paced ? read_rate_scan(stream, *at, count, PAGE_BYTES, &page, &last)
+                                   : stream_scan(stream, *at, count, PAGE_BYTES, &page, &last);
         if (error == ERR_REMOVED || error == ERR_CORRUPT) {
             self->met_damage |= error == ERR_CORRUPT;
             *at = min_u64(last + 1, end);

@@ -119,3 +119,12 @@ CLIENT_TEST(a_reader_passes_removed_records_and_does_not_wait_for_the_last_ones)
     ck_assert_uint_le(fake_frames(fake, BODY(READ)), 4);
     rg_reader_close(&reader);
 }
+
+TEST(a_record_tells_whether_it_replaces_the_older_ones)
+{
+    LOCAL_BUF(raw);
+    batch_extras_append(&raw, &(struct batch_record){.is_null = true});
+    ck_assert(!rg_record_replaces(&(struct rg_record){.raw = {raw.data, raw.size}}));
+    batch_extras_append(&raw, &(struct batch_record){.replaces = true});
+    ck_assert(rg_record_replaces(&(struct rg_record){.raw = {raw.data, raw.size}}));
+}

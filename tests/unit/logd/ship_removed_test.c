@@ -58,7 +58,8 @@ static bool has_object(const struct shipping *self, uint64_t offset)
 }
 
 /* Store a head of long ago, in which the offsets from 2 to `last` are removed. */
-static void put_head(struct shipping *self, uint64_t time_us, uint64_t last, uint64_t next_offset, uint32_t repairs)
+static void put_head(struct shipping *self, uint64_t time_us, uint64_t last, uint64_t next_offset,
+                     uint32_t repairs)
 {
     const struct stream *stream = stream_of(self);
     char name[CHUNK_OBJECT_NAME_BYTES];
@@ -69,8 +70,14 @@ static void put_head(struct shipping *self, uint64_t time_us, uint64_t last, uin
     struct entry_config_view config = {.repairs = repairs};
     offset_set_add(&set, 2, last);
     offset_set_write(&set, 0, UINT64_MAX, SIZE_MAX, &removed);
-    VIEW_WRITE(&state, state_content, WITH_MESSAGE(stream, stream_state, .config_view = &config, .next_offset = next_offset, .removed = buf_span(&removed)));
-    ck_assert_int_eq(stream_head_write(span_make(SHIPPING_KEY, CHUNK_KEY_BYTES), &stream->shipped.key_id, span_make(stream->shipped.key, CHUNK_WRAPPED_BYTES), buf_span(&state), &object), 0);
+    VIEW_WRITE(&state, state_content,
+               WITH_MESSAGE(stream, stream_state, .config_view = &config,
+                            .next_offset = next_offset, .removed = buf_span(&removed)));
+    ck_assert_int_eq(stream_head_write(span_make(SHIPPING_KEY, CHUNK_KEY_BYTES),
+                                       &stream->shipped.key_id,
+                                       span_make(stream->shipped.key, CHUNK_WRAPPED_BYTES),
+                                       buf_span(&state), &object),
+                     0);
     stream_head_name(&stream->id, time_us, name);
     depot_put(&self->depot, name, buf_span(&object));
 }

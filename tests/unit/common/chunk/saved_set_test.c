@@ -5,12 +5,15 @@
 #include "tests/lib/test.h"
 
 /* A state in which the offsets from `first` to `last` are removed. */
-static struct span state_of(struct buf *state, uint8_t first, uint8_t last, uint64_t next_offset, uint32_t repairs)
+static struct span state_of(struct buf *state, uint8_t first, uint8_t last, uint64_t next_offset,
+                            uint32_t repairs)
 {
     uint8_t run[] = {first, (uint8_t) (last - first)};
     struct entry_config_view config = {.repairs = repairs};
     buf_reset(state);
-    VIEW_WRITE(state, state_content, WITH_MESSAGE(stream, stream_state, .config_view = &config, .next_offset = next_offset, .removed = span_make(run, sizeof(run))));
+    VIEW_WRITE(state, state_content,
+               WITH_MESSAGE(stream, stream_state, .config_view = &config,
+                            .next_offset = next_offset, .removed = span_make(run, sizeof(run))));
     return buf_span(state);
 }
 
