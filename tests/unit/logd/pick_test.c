@@ -20,7 +20,7 @@ TEST(picked_records_keep_their_offsets_times_and_keys)
                                .count = 6,
                                .batch.bytes = buf_span(&batch),
                                .time_count = 3,
-                               .times = {{0, 100}, {2, 200}, {4, 300}}};
+                               .times = {{0, .ts_us = 100}, {2, .ts_us = 200}, {4, .ts_us = 300}}};
     struct pick pick = {0};
     for (struct page_walk walk = page_walk_begin(&page); page_walk_next(&walk);) {
         ck_assert(span_equal(walk.key, span_make("abcde", walk.offset - 10)));
