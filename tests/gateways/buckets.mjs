@@ -1,11 +1,14 @@
 // Key-value and object stores with nats.js. The arguments name tests; buckets_test.py runs them.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
+import { randomBytes, webcrypto } from "node:crypto";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
 import { Objm } from "@nats-io/obj";
 import { connect } from "@nats-io/transport-node";
+
+// The object store of nats.js needs this global, which Node 18 lacks.
+if (!("crypto" in globalThis)) Object.assign(globalThis, { crypto: webcrypto });
 
 const patient = { timeout: 60_000 };
 const servers = process.env.NATS ?? "";
