@@ -103,6 +103,7 @@ static void run(struct storm storm)
         if (storm.load.is_strict) {
             wait_for_progress(history, 200);
             replace_active(node, history);
+            wait_for_progress(history, 200); /* the next kill would disconnect the former owner */
         }
     }
     wait_for_progress(history, storm.calm);

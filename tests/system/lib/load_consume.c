@@ -19,6 +19,7 @@ static void consumer_lost(struct consumer *self)
         buf_reset(&self->open[i].nacked);
     }
     self->rewound = 0;
+    self->last_acked = 0;
     raw_close(&self->raw);
 }
 
@@ -70,6 +71,26 @@ struct saying {
     bool is_over; /* strict order: ignore the rest after a nack, because it is delivered again */
 };
 
+static struct saying say_begin(struct consumer *self, bool is_sync)
+{
+    unsigned slot = (unsigned) (++self->corr % WINDOW_MAX);
+    self->open[slot].corr = self->corr;
+    self->open[slot].epoch = self->epoch;
+    self->open[slot].is_sync = is_sync;
+    buf_reset(&self->open[slot].offsets);
+    buf_reset(&self->open[slot].nacked);
+    return (struct saying){.slot = slot};
+}
+
+static bool say_send(struct consumer *self, struct saying *saying)
+{
+    LOCAL_BUF(frame);
+    VIEW_WRITE(&saying->ack, ack, .sync = self->open[saying->slot].is_sync, .epoch = self->epoch);
+    frame_append(&frame, CHANNEL, self->corr, RAW_ACK, buf_span(&saying->ack));
+    buf_release(&saying->ack);
+    return raw_send_bytes(self->raw, buf_span(&frame));
+}
+
 static void say_nack(struct consumer *self, struct saying *saying, uint64_t epoch, uint64_t offset,
                      bool is_poison)
 {
@@ -91,6 +112,7 @@ static void say_nack(struct consumer *self, struct saying *saying, uint64_t epoc
 static void say_ack(struct consumer *self, struct saying *saying, uint64_t epoch, uint64_t offset)
 {
     struct asked asked = {offset, history_ack_began(self->load->history, GROUP_ID, epoch, offset)};
+    self->last_acked = offset;
     append_range(&saying->ack, 1, offset);
     buf_append(&self->open[saying->slot].offsets, span_make(&asked, sizeof(asked)));
 }
@@ -101,25 +123,20 @@ static bool consumer_delivered(struct consumer *self, const struct raw_frame *fr
     const struct load_options *options = &self->load->options;
     struct hot_delivery delivery;
     struct batch_record record;
-    struct buf ack_frame CLOSED_BY(buf_release) = {0};
-    uint64_t corr = ++self->corr;
-    struct saying saying = {.slot = (unsigned) (corr % WINDOW_MAX)};
     bool is_sync = prng_below(&self->prng, 100) < options->sync_percent;
 
     ck_assert(hot_deliver_read(frame->body, &delivery) == 0);
     struct span rest = delivery.batch;
     uint64_t offset = delivery.base_offset;
-    self->open[saying.slot].corr = corr;
     self->epoch = delivery.epoch;
-    self->open[saying.slot].epoch = delivery.epoch;
-    self->open[saying.slot].is_sync = is_sync;
-    buf_reset(&self->open[saying.slot].offsets);
-    buf_reset(&self->open[saying.slot].nacked);
+    self->last_acked = 0;
+    struct saying saying = say_begin(self, is_sync);
     for (; batch_next(&rest, &record) > 0; offset++) {
         history_delivered_in(self->load->history, GROUP_ID, self->id << 16 | self->session,
                              delivery.epoch, offset, attempt_of(frame->body, offset),
                              record.payload);
     }
+    atomic_store(&self->load->epoch, delivery.epoch);
     if (prng_below(&self->prng, 1000) < options->slow_per_mille) {
         load_pause_us(20000); /* another member may take over during this time */
     }
@@ -139,17 +156,19 @@ static bool consumer_delivered(struct consumer *self, const struct raw_frame *fr
         }
     }
     ck_assert(offset == delivery.base_offset + delivery.count);
-    if (is_sync) {
-        pb_append_varint(&saying.ack, 4, 1);
+    return say_send(self, &saying) && raw_credit(self->raw, CHANNEL, delivery.count);
+}
+
+/* A member that was replaced repeats its last ack, which the server must refuse. */
+static bool consumer_ack_if_replaced(struct consumer *self)
+{
+    if (self->last_acked == 0 || atomic_load(&self->load->epoch) <= self->epoch) {
+        return true;
     }
-    if (delivery.epoch != 0) {
-        pb_append_varint(&saying.ack, 5, delivery.epoch);
-    }
-    frame_append(&ack_frame, CHANNEL, corr, RAW_ACK, buf_span(&saying.ack));
-    bool sent = raw_send_bytes(self->raw, buf_span(&ack_frame));
-    sent = sent && raw_credit(self->raw, CHANNEL, delivery.count);
-    buf_release(&saying.ack);
-    return sent;
+    struct saying saying = say_begin(self, true);
+    say_ack(self, &saying, self->epoch, self->last_acked);
+    self->last_acked = 0;
+    return say_send(self, &saying);
 }
 
 /* Was the ack of this offset refused? */
@@ -228,7 +247,7 @@ static bool consumer_leaves(struct consumer *self)
 
 static void consumer_work(struct consumer *self)
 {
-    while (!atomic_load(&self->load->consumers_stop)) {
+    while (!atomic_load(&self->load->consumers_stop) && consumer_ack_if_replaced(self)) {
         struct raw_frame frame;
         enum raw_got got = raw_receive(self->raw, WAIT_SECONDS_MS / 1e3, &frame);
         if (got == RAW_CLOSED) {

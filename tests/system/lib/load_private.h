@@ -59,6 +59,7 @@ struct consumer {
     /* In strict order: the offset of a nack that waits for its answer; 0: none. Deliveries are
      * ignored meanwhile. */
     uint64_t rewound;
+    uint64_t last_acked; /* in the latest delivery; 0: none */
 };
 
 struct asked {
@@ -74,6 +75,7 @@ struct load {
     struct consumer *consumers;
     atomic_bool producers_stop;
     atomic_bool consumers_stop;
+    _Atomic uint64_t epoch; /* of the latest delivery to any consumer */
     atomic_uint producers_running;
     bool producers_joined;
     uint64_t check_errors; /* counted by logd for this group */
