@@ -1,5 +1,5 @@
-/* cold: reads older records of a stream, wherever they are: in the journal or in a chunk. Keeps what
- * it has read last, so that sequential readers and several groups do not read the same bytes
+/* cold: reads older records of a stream, wherever they are: in the journal or in a chunk. Keeps
+ * what it has read last, so that sequential readers and several groups do not read the same bytes
  * again. */
 #ifndef LOGD_RECORDS_COLD_H
 #define LOGD_RECORDS_COLD_H
@@ -50,7 +50,8 @@ void cold_trust_blanks(struct cold *self);
 /* A run with one blank, from `first` to before `end`, or shorter. Valid until the next call. */
 struct cold_run cold_blank(struct cold *self, uint64_t first, uint64_t end);
 /* A reader will go on at this offset. If the run that was used last has it, that run stays beyond
- * the cache's size. Otherwise readers that take turns would read a large batch once for each page. */
+ * the cache's size. Otherwise readers that take turns would read a large batch once for each
+ * page. */
 void cold_expect(struct cold *self, uint64_t log_group, uint64_t offset);
 /* Is the room for such runs short? */
 bool cold_is_crowded(const struct cold *self);

@@ -1,5 +1,5 @@
-/* expiry: removes the expired records of a table. It uses the clock of retention, and waits whenever
- * retention does. With `tombstone_ms`, a tombstone replaces the newest value of a key. */
+/* expiry: removes the expired records of a table. It uses the clock of retention, and waits
+ * whenever retention does. With `tombstone_ms`, a tombstone replaces the newest value of a key. */
 #ifndef LOGD_STREAM_EXPIRY_H
 #define LOGD_STREAM_EXPIRY_H
 

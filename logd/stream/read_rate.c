@@ -82,7 +82,8 @@ static int paced(read_fn *read_page, struct stream *stream, uint64_t offset, uin
         }
         return ERR_AGAIN;
     }
-    /* Short pages delay new records less, but only if the cache can keep the rest of their batch. */
+    /* Short pages delay new records less, but only if the cache can keep the rest of their
+     * batch. */
     if (is_paced && bytes_max > READ_RATE_BYTES && !cold_is_crowded(self->logd->cold)) {
         bytes_max = READ_RATE_BYTES;
     }

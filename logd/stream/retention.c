@@ -171,7 +171,8 @@ static uint64_t bytes_cut(struct stream *stream, uint64_t bytes, uint64_t max_by
     if (stream->spec.table) {
         return key_index_offset_after(table_peek(stream), bytes - max_bytes);
     }
-    /* Next to a blank, an estimate may be wrong by a whole block. Only large limits can bear that. */
+    /* Next to a blank, an estimate may be wrong by a whole block. Only large limits can bear
+     * that. */
     bool is_exact = removal_hidden(stream)->total != 0 && max_bytes <= RETENTION_COUNTED_BYTES_MAX;
     if (!is_exact && !stream->spec.remove_acked && stream->spec.per_key == 0) {
         return trim_offset_after(stream, bytes - max_bytes);

@@ -1,6 +1,6 @@
-/* single_read: owns a map for each extent that it has read. A map cuts the extent into pieces: either
- * some small frames, or some records of a large frame. Must never return bytes without checking
- * them. Whatever goes wrong is left to stream_read. */
+/* single_read: owns a map for each extent that it has read. A map cuts the extent into pieces:
+ * either some small frames, or some records of a large frame. Must never return bytes without
+ * checking them. Whatever goes wrong is left to stream_read. */
 #include "logd/stream/single_read.h"
 
 #include "common/base/crc32c.h"

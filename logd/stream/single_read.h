@@ -1,5 +1,6 @@
 /* single_read: reads one record at a random offset. stream_read would walk through its whole batch,
- * or read a whole extent of the journal. This does so once, and later reads only a few kilobytes. */
+ * or read a whole extent of the journal. This does so once, and later reads only a few
+ * kilobytes. */
 #ifndef LOGD_STREAM_SINGLE_READ_H
 #define LOGD_STREAM_SINGLE_READ_H
 

@@ -1,6 +1,6 @@
-/* table: scans streams into their indexes, keeps these up to date, and counts their memory. An index
- * changes only when an entry is applied, so a scan must always find the same. Must never hand out an
- * index that lacks a readable record. */
+/* table: scans streams into their indexes, keeps these up to date, and counts their memory. An
+ * index changes only when an entry is applied, so a scan must always find the same. Must never hand
+ * out an index that lacks a readable record. */
 #include "logd/stream/table.h"
 
 #include "common/base/err.h"
@@ -383,7 +383,8 @@ static void queue_scan(struct table *self)
     }
 }
 
-/* Scan more than was published meanwhile, so that a busy stream cannot run away. Returns the cost. */
+/* Scan more than was published meanwhile, so that a busy stream cannot run away. Returns the
+ * cost. */
 static uint64_t scan_step(struct table *self)
 {
     struct stream *stream = self->stream;

@@ -1,6 +1,6 @@
-/* table: the leader of a stream with the setting `table` knows the key, size and expiry of each kept
- * record. That index is only in memory: a new leader scans the stream. Afterwards each committed
- * record displaces older ones at once. The tables of a logd share `memory.keys`.
+/* table: the leader of a stream with the setting `table` knows the key, size and expiry of each
+ * kept record. That index is only in memory: a new leader scans the stream. Afterwards each
+ * committed record displaces older ones at once. The tables of a logd share `memory.keys`.
  *
  * All functions accept any stream, except table_get and table_hide_displaced. */
 #ifndef LOGD_STREAM_TABLE_H

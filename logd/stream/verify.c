@@ -1,5 +1,5 @@
-/* verify: see the header. Owns nothing between calls. Reads only files of the journal and chunks: the
- * caches would hide damage. */
+/* verify: see the header. Owns nothing between calls. Reads only files of the journal and chunks:
+ * the caches would hide damage. */
 #include "logd/stream/verify.h"
 
 #include "common/base/bytes.h"

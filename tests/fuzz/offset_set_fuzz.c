@@ -1,5 +1,5 @@
-/* offset_set_fuzz: any bytes as a set of offsets. What was read must survive being written in parts,
- * and losing its lower half. */
+/* offset_set_fuzz: any bytes as a set of offsets. What was read must survive being written in
+ * parts, and losing its lower half. */
 #include "common/base/invariant.h"
 #include "common/wire/offset_set.h"
 

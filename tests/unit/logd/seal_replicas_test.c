@@ -43,7 +43,8 @@ static void purge(struct trio *trio, uint64_t before)
     node_purge(&trio->nodes[trio_leader(trio)].node, TRIO_STREAM, before);
 }
 
-/* After a kill, a replica may know that records were removed, but not yet that this is committed. */
+/* After a kill, a replica may know that records were removed, but not yet that this is
+ * committed. */
 TEST_WITHIN(records_removed_before_a_kill_are_not_taken_for_damaged, 60)
 {
     struct trio trio CLOSED_BY(trio_end);
