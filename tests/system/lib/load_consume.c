@@ -129,7 +129,6 @@ static bool consumer_delivered(struct consumer *self, const struct raw_frame *fr
     struct span rest = delivery.batch;
     uint64_t offset = delivery.base_offset;
     self->epoch = delivery.epoch;
-    self->last_acked = 0;
     struct saying saying = say_begin(self, is_sync);
     for (; batch_next(&rest, &record) > 0; offset++) {
         history_delivered_in(self->load->history, GROUP_ID, self->id << 16 | self->session,

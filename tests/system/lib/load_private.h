@@ -59,7 +59,7 @@ struct consumer {
     /* In strict order: the offset of a nack that waits for its answer; 0: none. Deliveries are
      * ignored meanwhile. */
     uint64_t rewound;
-    uint64_t last_acked; /* in the latest delivery; 0: none */
+    uint64_t last_acked; /* on this connection; 0: none */
 };
 
 struct asked {
