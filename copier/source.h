@@ -1,0 +1,119 @@
+/* source: what a copier needs from the system that it copies. A source only reads and translates:
+ * the engine has all the rules. Names, offsets, records and settings are Railgun's, as the gateway
+ * for that system would store them. So offsets begin with 1.
+ *
+ * All calls block, for at most about SOURCE_TIMEOUT_MS. Many threads call at once, but only one for
+ * each reader, and only one lists. A call that fails returns an error, and appends a sentence for
+ * the operator to `why`, without secrets. The engine then closes the reader, and tries again later.
+ * ERR_NOT_FOUND means that the source has no such stream. Results are zeroed before each call, and
+ * the engine releases them. */
+#ifndef COPIER_SOURCE_H
+#define COPIER_SOURCE_H
+
+#include "common/base/buf.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/offset_set.h"
+
+enum { SOURCE_TIMEOUT_MS = 5000 };
+
+struct source; /* the connections to one system; each source defines these two */
+struct reader; /* one stream or partition there */
+
+/* A stream in a list. A copy whose item does not change is left alone until its next state. */
+struct source_item {
+    const char *name;
+    uint64_t end;    /* as in source_info, and asked for in this call; 0: not known now */
+    uint64_t change; /* optional: a number that changes with its identity or settings */
+};
+struct source_list;
+/* Does the mirror copy this stream? Only these need an item. */
+bool source_list_wants(const struct source_list *list, const char *name);
+void source_list_add(struct source_list *list, const struct source_item *item);
+
+struct source_info {
+    struct buf id;    /* at most 16 bytes that a new stream of this name would not have, or none */
+    struct buf spec;  /* a StreamSpec; equal settings must give equal bytes */
+    uint64_t version; /* of the settings; 0: the engine counts versions */
+    uint64_t first;   /* nothing is left below this offset */
+    uint64_t end;     /* the offset of the next record, also beyond open transactions */
+    /* A copy that lags longer may miss tombstones (delete.retention.ms); 0: no limit. */
+    uint64_t lag_max_ms;
+    struct buf copy; /* only Railgun: its CopyInfo */
+    uint64_t frozen; /* only Railgun: as in its settings */
+};
+
+/* The offsets from `from` to before `next`. Those without a record are gone for good. */
+struct page {
+    uint64_t from; /* the engine sets both to the first offset that it wants */
+    uint64_t next;
+    bool is_at_end; /* no record could be read beyond `next`, at some moment during the call */
+    struct buf batch;
+    /* These belong to page_add. */
+    uint32_t count;
+    uint64_t ts_us;
+    struct buf skips;
+    struct buf times;
+};
+/* Note the record that was just appended to `batch`; `offset` is at least `next`. A time is raised
+ * to the one before it. Each new time takes a log entry. After the last record, the source may
+ * raise `next` over a gap. */
+void page_add(struct page *self, uint64_t offset, uint64_t ts_us);
+
+struct source_state {
+    uint64_t first;
+    uint64_t end; /* as in source_info; no floor may reach it, so read it after the groups */
+    /* Offsets that the source has removed. It may omit those that this reader has shown as gaps. */
+    struct offset_set removed;
+    struct buf groups;     /* belongs to source_state_add */
+    uint64_t frozen;       /* only Railgun: as in SourceState */
+    uint64_t epochs_above; /* the same */
+};
+/* Add a group with `name`, `spec`, `floor` (its last finished offset) and perhaps `note`. Keep the
+ * order from state to state. Without `version`, the engine counts versions. */
+void source_state_add(struct source_state *self, const Railgun__SourceGroup *group);
+
+struct source_type {
+    /* Only Railgun: it can be frozen, and while it stays connected, its ID proves its history. */
+    bool is_railgun;
+    unsigned threads; /* how many readers may be in a call at once */
+
+    /* `from` is the whole address, with its scheme; `secret` may be empty. After one success, the
+     * source lives as long as the process, and reconnects by itself. */
+    int (*connect)(const char *from, const char *secret, struct source **ret_source,
+                   struct buf *why);
+    /* List the streams, about three times a second; the names may be 10 s old. It must fail if the
+     * system cannot be reached, but not because of one stream. */
+    int (*list)(struct source *source, struct source_list *list, struct buf *why);
+
+    /* There may be thousands of readers, so one that is not read must cost next to nothing. */
+    int (*open)(struct source *source, const char *name, struct reader **ret_reader,
+                struct buf *why);
+    void (*close)(struct reader *reader);
+    /* A number that changes when the connection is lost, the partition gets another leader, or the
+     * consumer is lost. What was fetched ahead before that must never be returned after it. */
+    uint64_t (*connection)(struct reader *reader);
+
+    /* Called after each page, and nothing in the result may be older than that page. Fails for a
+     * setting that cannot be translated. */
+    int (*describe)(struct reader *reader, struct source_info *ret_info, struct buf *why);
+    /* Called every 5 s, and more often before a promotion. A missing group is deleted in the copy,
+     * so fail rather than omit one. Readers may share what was asked for after `since_us`, a time
+     * of CLOCK_MONOTONIC that is the same for many of them. */
+    int (*state)(struct reader *reader, uint64_t since_us, struct source_state *ret_state,
+                 struct buf *why);
+    /* Read committed records until the batch has about `bytes_max` bytes, or the end is reached.
+     * Never wait for new records. A page takes several round trips, so fill it while records keep
+     * coming, for up to 200 ms. `from` is usually the previous `next`: a reader may fetch about
+     * `bytes_max` ahead. Offsets below the source's first are a gap, but damage is an error. Beyond
+     * the source's end, the page is empty and at the end. */
+    int (*read)(struct reader *reader, size_t bytes_max, struct page *page, struct buf *why);
+    /* Add only the first record from `from` to before `below`, if there is one. Ask the system
+     * anew, and do not disturb `read`. A record must always get the same bytes, in both calls. The
+     * engine searches with this for the last record below an offset, usually in one call. */
+    int (*peek)(struct reader *reader, uint64_t below, struct page *page, struct buf *why);
+};
+
+/* The whole program: `main` returns this. */
+int copier_main(int argc, char **argv, const struct source_type *type);
+
+#endif
