@@ -8,6 +8,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/scan.h"
+#include "raftd/spec/mirror.h"
 #include "raftd/spec/subjects.h"
 
 struct catalog *catalog_new(catalog_change_fn *on_change, void *ud)
@@ -268,9 +269,9 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
     if (request->kind == SPEC_STREAM) {
         struct ensure_request copy = *request;
         copy.may_change_replicas = self->mode.level >= CLUSTER_LEVEL_PLAN;
-        ensure_decide(&copy, stream != NULL ? &stream->spec : NULL,
-                      stream != NULL ? stream->version : 0, stream != NULL ? stream->locked : 0,
-                      ret_decision);
+        const struct spec *current = stream != NULL ? &stream->spec : NULL;
+        spec_mirror_decide(&copy, current, current, stream != NULL ? stream->version : 0,
+                           stream != NULL ? stream->locked : 0, ret_decision);
         if (ret_decision->error == ERR_NOT_FOUND && request->mode == ENSURE_MODE_UPDATE_ONLY) {
             ret_decision->error = catalog_missing(self, request->namespace_, request->name);
         }
@@ -291,9 +292,9 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
         ensure_decide_error(error, error == ERR_NOT_FOUND ? "no such stream" : NULL, ret_decision);
     } else {
         const struct catalog_group *group = catalog_group_of(self, stream, request->group);
-        ensure_decide(request, group != NULL ? &group->spec : NULL,
-                      group != NULL ? group->version : 0, group != NULL ? group->locked : 0,
-                      ret_decision);
+        spec_mirror_decide(request, &stream->spec, group != NULL ? &group->spec : NULL,
+                           group != NULL ? group->version : 0, group != NULL ? group->locked : 0,
+                           ret_decision);
         const char *problem =
             ret_decision->action == ENSURE_DO_CREATE ? groups_problem(self, request) : NULL;
         if (problem != NULL) {
@@ -382,6 +383,16 @@ static void take_decision(const struct ensure_decision *decision, uint64_t *vers
     spec_copy(spec, &decision->effective);
 }
 
+/* The stream becomes a copy, or is promoted: so are its groups. */
+static void set_groups_copied(struct catalog *self, struct catalog_stream *stream, bool are_copied)
+{
+    LIST_FOREACH (&stream->groups, node) {
+        struct catalog_group *group = LIST_ENTRY(node, struct catalog_group, link);
+        spec_set(&group->spec, SPEC_GROUP_COPIED, are_copied);
+        catalog_tell(self, &(struct catalog_change){.kind = CATALOG_GROUP_PUT, .group = group});
+    }
+}
+
 /* These three create the object if it is missing, and else update it. */
 static void put_stream(struct catalog *self, const struct ensure_request *request,
                        const struct catalog_new *fresh, struct ensure_decision *decision)
@@ -389,6 +400,12 @@ static void put_stream(struct catalog *self, const struct ensure_request *reques
     struct catalog_stream *old = catalog_stream_of(self, request->namespace_, request->name);
     struct catalog_stream *stream =
         old != NULL ? old : catalog_stream_new(request->namespace_, request->name);
+    bool is_promoted = spec_is_copied(&stream->spec) && !spec_is_copied(&decision->effective);
+    if (is_promoted) {
+        catalog_dead_create_missing(self, request, fresh, stream);
+    } else if (!spec_is_copied(&stream->spec) && spec_is_copied(&decision->effective)) {
+        set_groups_copied(self, stream, true); /* before it thaws */
+    }
     take_decision(decision, &stream->version, &stream->spec);
     if (old == NULL) {
         stream->id = fresh->id;
@@ -399,6 +416,9 @@ static void put_stream(struct catalog *self, const struct ensure_request *reques
         decision->stream_id = fresh->id;
     }
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_PUT, .stream = stream});
+    if (is_promoted) {
+        set_groups_copied(self, stream, false);
+    }
 }
 
 static void put_group(struct catalog *self, const struct ensure_request *request, uint64_t now_us,

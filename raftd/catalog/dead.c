@@ -5,6 +5,7 @@
 #include "raftd/catalog/private.h"
 
 #include "common/base/err.h"
+#include "raftd/spec/mirror.h"
 
 /* Within 30 days, moving a dead letter again makes no second copy. */
 #define DEAD_WINDOW_MS UINT64_C(2592000000)
@@ -90,7 +91,7 @@ void catalog_dead_decide(const struct catalog *self, const struct ensure_request
     const struct catalog_stream *target = catalog_stream_of(self, request->namespace_, name);
     const char *problem = dead_problem(self, request, target, name);
     int error = problem != NULL ? ERR_BAD_CONFIG : 0;
-    if (error == 0 && target == NULL) {
+    if (error == 0 && target == NULL && !spec_is_copied(&request->wanted)) {
         problem = catalog_streams_problem(self, request);
         error = problem != NULL ? ERR_QUOTA : 0;
     }
@@ -105,13 +106,9 @@ bool catalog_dead_is_named(const struct ensure_decision *decision)
     return dlq_name(&decision->effective).size != 0;
 }
 
-void catalog_dead_create(struct catalog *self, const struct ensure_request *request,
-                         const struct catalog_new *fresh, const struct ensure_decision *decision)
+static void create(struct catalog *self, const struct ensure_request *request,
+                   const struct catalog_new *fresh, struct span name)
 {
-    if (request->kind != SPEC_GROUP || decision->action == ENSURE_DO_NOTHING) {
-        return;
-    }
-    struct span name = dlq_name(&decision->effective);
     if (name.size == 0 || catalog_stream_of(self, request->namespace_, name) != NULL) {
         return;
     }
@@ -128,4 +125,31 @@ void catalog_dead_create(struct catalog *self, const struct ensure_request *requ
     catalog_stream_set_founders(stream, fresh);
     catalog_add_stream(self, stream);
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_PUT, .stream = stream});
+}
+
+void catalog_dead_create(struct catalog *self, const struct ensure_request *request,
+                         const struct catalog_new *fresh, const struct ensure_decision *decision)
+{
+    /* For a copied group, the new stream would take the name of a copy. */
+    if (request->kind == SPEC_GROUP && decision->action != ENSURE_DO_NOTHING &&
+        !spec_is_copied(&decision->effective)) {
+        create(self, request, fresh, dlq_name(&decision->effective));
+    }
+}
+
+void catalog_dead_create_missing(struct catalog *self, const struct ensure_request *request,
+                                 const struct catalog_new *fresh,
+                                 const struct catalog_stream *stream)
+{
+    LIST_FOREACH (&stream->groups, node) {
+        const struct catalog_group *group = LIST_ENTRY(node, struct catalog_group, link);
+        struct catalog_new own = *fresh;
+        for (unsigned i = 0; i < 6; i++) { /* the command has only one random ID */
+            own.id.bytes[i] ^= (uint8_t) (group->id >> (8 * i));
+        }
+        if (spec_is_copied(&group->spec) &&
+            hash64_count(self->streams_by_group) < CATALOG_STREAMS_MAX) {
+            create(self, request, &own, dlq_name(&group->spec));
+        }
+    }
 }

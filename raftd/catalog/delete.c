@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
+#include "raftd/spec/mirror.h"
 
 static const char DELETE_IN_USE[] = "the name is in use by another stream: delete that one first";
 static const char DELETE_SEVERAL[] =
@@ -235,7 +236,10 @@ int catalog_apply_delete(struct catalog *self, const Railgun__CatalogDelete *mes
     if (group != NULL && message->has_group_id && message->group_id != group->id) {
         group = NULL; /* this is another group with the same name */
     }
-    if (group != NULL) {
+    if (group != NULL && spec_is_frozen(&stream->spec) && !message->has_group_id) {
+        outcome->error = ERR_READ_ONLY;
+        outcome->detail = SPEC_FROZEN_PROBLEM;
+    } else if (group != NULL) {
         catalog_drop_group(self, group);
     } else if (stream != NULL) {
         outcome->error = ERR_NOT_FOUND;

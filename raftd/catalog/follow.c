@@ -49,6 +49,7 @@ static int follow_known_stream(struct catalog *self, struct catalog_stream *stre
     stream->deleted_steady_us =
         message->has_deleted_steady_us ? message->deleted_steady_us : message->deleted_us;
     spec_from_stream(message->spec, &spec);
+    spec_set_text(&spec, SPEC_STREAM_MIRROR_SECRET, message->mirror_secret);
     catalog_restore_spec(&stream->spec, &spec);
     enum catalog_change_kind kind = CATALOG_STREAM_PUT;
     if (!was_deleted && is_deleted) {

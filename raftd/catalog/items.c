@@ -234,6 +234,8 @@ void catalog_stream_pack(const struct catalog_stream *self, struct buf *out)
     char *locked[SPEC_FIELDS_MAX];
     LOCAL_BUF(packed);
     spec_to_message(&self->spec, &spec);
+    struct span secret = span_of(spec.mirror.secret != NULL ? spec.mirror.secret : "");
+    spec.mirror.secret = NULL;
     scan_pack(&packed, &spec.stream.base);
     VIEW_WRITE(out, catalog_stream, WITH(namespace_, catalog_stream_namespace(self)),
                WITH(name, span_of(self->name)), .stream_id = uuid_span(&self->id),
@@ -248,7 +250,7 @@ void catalog_stream_pack(const struct catalog_stream *self, struct buf *out)
         VIEW_WRITE(out, catalog_stream, WITH(deleted_steady_us, self->deleted_steady_us));
     }
     pack_replicas(out, CATALOG_STREAM__FOUNDERS, self->founders.items, self->founders.count);
-    VIEW_WRITE(out, catalog_stream, .grows = self->grows);
+    VIEW_WRITE(out, catalog_stream, .grows = self->grows, .mirror_secret = secret);
     catalog_placement_pack(self->placement, out);
 }
 

@@ -95,6 +95,10 @@ void catalog_stream_set_founders(struct catalog_stream *stream, const struct cat
  * storing the group. */
 void catalog_dead_create(struct catalog *self, const struct ensure_request *request,
                          const struct catalog_new *fresh, const struct ensure_decision *decision);
+/* The same for the copied groups of a stream that is promoted. No quota holds up a promotion. */
+void catalog_dead_create_missing(struct catalog *self, const struct ensure_request *request,
+                                 const struct catalog_new *fresh,
+                                 const struct catalog_stream *stream);
 
 /* Remove an object from the tables and free it; `drop` also calls on_change. A stream is dropped
  * together with its groups. */

@@ -60,6 +60,7 @@ int catalog_restore_stream(struct catalog *self, struct span bytes)
     stream->placement = placement;
     struct spec spec;
     spec_from_stream(message->spec, &spec);
+    spec_set_text(&spec, SPEC_STREAM_MIRROR_SECRET, message->mirror_secret);
     catalog_restore_spec(&stream->spec, &spec);
     catalog_add_stream(self, stream);
     return 0;

@@ -12,6 +12,7 @@
 #include "raftd/leader/reconciler.h"
 #include "raftd/requests/level.h"
 #include "raftd/base/raftd.h"
+#include "raftd/spec/mirror.h"
 #include "raftd/spec/push.h"
 
 static const uint64_t HANDLE_VERSION_MAX = UINT64_C(1) << 62;
@@ -79,8 +80,8 @@ static int handle_ensure_place_one(struct raftd *self, const struct cluster_tabl
     return error;
 }
 
-/* Choose the replicas of the stream that this request may create. A request about a group may
- * create the group's dead-letter stream. Returns 0, or an error with the reason in `problem`. */
+/* Choose the replicas of the stream that this request may create. A group or a promotion may
+ * create dead-letter streams. Returns 0, or an error with the reason in `problem`. */
 static int handle_ensure_place(struct raftd *self, const Railgun__Ensure *ensure,
                                struct founding *ret_founding, struct buf *problem)
 {
@@ -189,7 +190,8 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
     } else {
         bool may_create =
             request->kind == SPEC_STREAM
-                ? decision.action == ENSURE_DO_CREATE || is_pending
+                ? decision.action == ENSURE_DO_CREATE || is_pending ||
+                      spec_is_given(&request->wanted, SPEC_STREAM_COPY_OF)
                 : request->kind == SPEC_GROUP && (is_pending || catalog_dead_is_named(&decision));
         error = spec_is_push(&request->wanted)
                     ? level_need(self, CLUSTER_LEVEL_GROUPS, "a push", problem)
@@ -201,6 +203,9 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
             error = level_need(self, CLUSTER_LEVEL_JOBS,
                                "a stream with table, per_key, refuse_when_full or remove_acked",
                                problem);
+        }
+        if (error == 0 && spec_uses_mirrors(&request->wanted)) {
+            error = level_need(self, CLUSTER_LEVEL_JOBS, "a mirror or a frozen stream", problem);
         }
         if (error == 0 && spec_uses_keys(&request->wanted)) {
             error = level_need(self, CLUSTER_LEVEL_GROUPS, "a keyed or filtered group", problem);
@@ -268,6 +273,7 @@ int handle_ensure(struct raftd *self, struct call *call)
     /* Check this only here, not when it is applied: later versions may accept more, but a replay
      * must decide the same. */
     error = error != 0 ? error : spec_check(&request.wanted, problem);
+    error = error != 0 ? error : spec_mirror_check(&request, problem);
     error = error != 0 ? error : handle_ensure_check_replicas(self, &request, problem);
     if (error == 0) {
         error = handle_ensure_decide(self, ensure, &request, call->ticket, problem);

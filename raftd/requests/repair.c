@@ -40,7 +40,9 @@ static void put_streams(struct buf *out, const struct catalog *catalog, uint64_t
     qsort((void *) streams, count, sizeof(*streams), compare_streams);
     for (size_t i = 0; i < count && i < PAGE_MAX; i++) {
         size_t item = pb_begin(out, REPAIR_OK__STREAMS);
-        catalog_stream_pack(streams[i], out);
+        struct catalog_stream shown = *streams[i];
+        shown.spec.given &= ~SPEC_BIT(SPEC_STREAM_MIRROR_SECRET);
+        catalog_stream_pack(&shown, out);
         pb_end(out, item);
     }
     pb_append_varint(out, REPAIR_OK__MORE, count > PAGE_MAX);

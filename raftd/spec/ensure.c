@@ -226,6 +226,16 @@ static void ensure_decide_missing(const struct ensure_request *request,
     spec_fill(&decision->effective);
 }
 
+/* Who changes the address of a mirror must know its secret. */
+static bool ensure_leaks_secret(const struct spec *current, const struct spec *wanted,
+                                uint64_t taken)
+{
+    return current->kind == SPEC_STREAM && current->numbers[SPEC_STREAM_MIRROR_SECRET] != 0 &&
+           (taken & SPEC_BIT(SPEC_STREAM_MIRROR_SECRET)) == 0 &&
+           (taken & SPEC_BIT(SPEC_STREAM_MIRROR_FROM)) != 0 &&
+           spec_field_differs(current, wanted, SPEC_STREAM_MIRROR_FROM);
+}
+
 /* A higher version: apply all changes or none. */
 static void ensure_decide_higher(const struct ensure_request *request, const struct spec *current,
                                  uint64_t locked, struct ensure_decision *decision)
@@ -249,6 +259,11 @@ static void ensure_decide_higher(const struct ensure_request *request, const str
         decision->error = ERR_BAD_CONFIG;
         decision->detail = "push.url: secret headers do not follow another URL. Give push.headers "
                            "again, or empty; they must not be locked";
+        return;
+    }
+    if (ensure_leaks_secret(current, &request->wanted, request->wanted.given & ~locked)) {
+        decision->error = ERR_BAD_CONFIG;
+        decision->detail = "mirror.from: the secret does not follow another address: give it again";
         return;
     }
     decision->result = ENSURE_UPDATED;

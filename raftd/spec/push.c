@@ -6,11 +6,12 @@
 #include "common/base/err.h"
 #include "common/wire/push_secret.h"
 
-#define BIT(field) (UINT64_C(1) << (field))
-static const uint64_t MAKER = BIT(SPEC_GROUP_PUSH_MAKER) | BIT(SPEC_GROUP_PUSH_MAKER_CREATED);
-static const uint64_t SECRETS =
-    BIT(SPEC_GROUP_PUSH_SECRET) | BIT(SPEC_GROUP_PUSH_OLD_SECRET) | BIT(SPEC_GROUP_PUSH_HEADERS);
-static const uint64_t TARGET = BIT(SPEC_GROUP_PUSH_URL) | BIT(SPEC_GROUP_PUSH_FORMAT);
+static const uint64_t MAKER =
+    SPEC_BIT(SPEC_GROUP_PUSH_MAKER) | SPEC_BIT(SPEC_GROUP_PUSH_MAKER_CREATED);
+static const uint64_t SECRETS = SPEC_BIT(SPEC_GROUP_PUSH_SECRET) |
+                                SPEC_BIT(SPEC_GROUP_PUSH_OLD_SECRET) |
+                                SPEC_BIT(SPEC_GROUP_PUSH_HEADERS);
+static const uint64_t TARGET = SPEC_BIT(SPEC_GROUP_PUSH_URL) | SPEC_BIT(SPEC_GROUP_PUSH_FORMAT);
 
 bool spec_is_push(const struct spec *self)
 {
@@ -19,12 +20,13 @@ bool spec_is_push(const struct spec *self)
 
 bool spec_push_is_secret(const struct spec *self, unsigned field)
 {
-    return self->kind == SPEC_GROUP && (SECRETS & BIT(field)) != 0;
+    return self->kind == SPEC_GROUP ? (SECRETS & SPEC_BIT(field)) != 0
+                                    : field == SPEC_STREAM_MIRROR_SECRET;
 }
 
 bool spec_push_is_maker(const struct spec *self, unsigned field)
 {
-    return self->kind == SPEC_GROUP && (MAKER & BIT(field)) != 0;
+    return self->kind == SPEC_GROUP && (MAKER & SPEC_BIT(field)) != 0;
 }
 
 void spec_push_imply(struct spec *wanted)
@@ -70,7 +72,7 @@ int spec_push_check(const struct spec *wanted, struct buf *problem)
     /* A specification that was filled with defaults has all fields, but no values. */
     bool asks = false;
     for (unsigned i = 0; wanted->kind == SPEC_GROUP && i < SPEC_GROUP_FIELD_COUNT; i++) {
-        asks = asks || (((TARGET | MAKER | SECRETS) & BIT(i)) != 0 && wanted->numbers[i] != 0);
+        asks = asks || (((TARGET | MAKER | SECRETS) & SPEC_BIT(i)) != 0 && wanted->numbers[i] != 0);
     }
     if (!asks) {
         return 0;
@@ -100,8 +102,8 @@ bool spec_push_has_headers(const struct spec *self)
 bool spec_push_leaks_headers(const struct spec *current, const struct spec *wanted, uint64_t locked)
 {
     uint64_t changed = wanted->given & ~locked;
-    return spec_push_has_headers(current) && (changed & BIT(SPEC_GROUP_PUSH_HEADERS)) == 0 &&
-           (changed & BIT(SPEC_GROUP_PUSH_URL)) != 0 &&
+    return spec_push_has_headers(current) && (changed & SPEC_BIT(SPEC_GROUP_PUSH_HEADERS)) == 0 &&
+           (changed & SPEC_BIT(SPEC_GROUP_PUSH_URL)) != 0 &&
            spec_field_differs(current, wanted, SPEC_GROUP_PUSH_URL);
 }
 

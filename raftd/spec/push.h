@@ -7,7 +7,7 @@
 #include "raftd/spec/spec.h"
 
 bool spec_is_push(const struct spec *self);
-/* The value of such a field is never shown. */
+/* The value of such a field is never shown. The secret of a mirror is one, too. */
 bool spec_push_is_secret(const struct spec *self, unsigned field);
 /* Such a field is no difference: another user may ensure the same push. */
 bool spec_push_is_maker(const struct spec *self, unsigned field);

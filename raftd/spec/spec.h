@@ -42,6 +42,7 @@ enum spec_part {
     SPEC_PART_START,
     SPEC_PART_DLQ,
     SPEC_PART_PUSH,
+    SPEC_PART_MIRROR,
     SPEC_PARTS
 };
 
@@ -68,6 +69,8 @@ struct spec_field {
 };
 
 const struct spec_field *spec_fields(enum spec_kind kind, unsigned *ret_count);
+
+#define SPEC_BIT(field) (UINT64_C(1) << (field))
 
 /* The values. `given` has a bit for each field that is set; in stored specs, all are set. */
 struct spec {
@@ -126,6 +129,7 @@ struct spec_message {
     Railgun__DlqSpec dlq;
     Railgun__PushSpec push;
     Railgun__ExchangeSpec exchange;
+    Railgun__MirrorSpec mirror;
 };
 void spec_to_message(const struct spec *self, struct spec_message *ret_message);
 

@@ -84,6 +84,7 @@ void spec_from_stream(const Railgun__StreamSpec *message, struct spec *ret_spec)
     const void *parts[SPEC_PARTS] = {[SPEC_PART_TOP] = message};
     if (message != NULL) {
         parts[SPEC_PART_DEDUP] = message->dedup;
+        parts[SPEC_PART_MIRROR] = message->mirror;
     }
     spec_from_parts(SPEC_STREAM, parts, ret_spec);
 }
@@ -153,17 +154,15 @@ static void spec_wire_put(const struct spec *self, unsigned field, const struct 
 void spec_to_message(const struct spec *self, struct spec_message *ret_message)
 {
     struct spec_message *to = ret_message;
-    *to = (struct spec_message){RAILGUN__STREAM_SPEC__INIT,  RAILGUN__DEDUP_SPEC__INIT,
-                                RAILGUN__GROUP_SPEC__INIT,   RAILGUN__START__INIT,
-                                RAILGUN__DLQ_SPEC__INIT,     RAILGUN__PUSH_SPEC__INIT,
-                                RAILGUN__EXCHANGE_SPEC__INIT};
+    *to = (struct spec_message){RAILGUN__STREAM_SPEC__INIT,   RAILGUN__DEDUP_SPEC__INIT,
+                                RAILGUN__GROUP_SPEC__INIT,    RAILGUN__START__INIT,
+                                RAILGUN__DLQ_SPEC__INIT,      RAILGUN__PUSH_SPEC__INIT,
+                                RAILGUN__EXCHANGE_SPEC__INIT, RAILGUN__MIRROR_SPEC__INIT};
     void *const tops[] = {
         [SPEC_STREAM] = &to->stream, [SPEC_GROUP] = &to->group, [SPEC_EXCHANGE] = &to->exchange};
-    void *const parts[] = {[SPEC_PART_TOP] = tops[self->kind],
-                           [SPEC_PART_DEDUP] = &to->dedup,
-                           [SPEC_PART_START] = &to->start,
-                           [SPEC_PART_DLQ] = &to->dlq,
-                           [SPEC_PART_PUSH] = &to->push};
+    void *const parts[] = {[SPEC_PART_TOP] = tops[self->kind], [SPEC_PART_DEDUP] = &to->dedup,
+                           [SPEC_PART_START] = &to->start,     [SPEC_PART_DLQ] = &to->dlq,
+                           [SPEC_PART_PUSH] = &to->push,       [SPEC_PART_MIRROR] = &to->mirror};
     void *used[SPEC_PARTS] = {NULL}; /* the parts that have a value */
     unsigned count;
     const struct spec_field *fields = spec_fields(self->kind, &count);
@@ -177,9 +176,11 @@ void spec_to_message(const struct spec *self, struct spec_message *ret_message)
     to->stream.dedup = used[SPEC_PART_DEDUP];
     to->group.start = used[SPEC_PART_START];
     to->group.dlq = used[SPEC_PART_DLQ];
-    /* Other groups are written as by earlier releases. */
+    /* Other groups and streams are written as by earlier releases. */
     bool is_plain = spec_is_given(self, SPEC_GROUP_PUSH_URL) && !spec_is_push(self);
     to->group.push = is_plain ? NULL : used[SPEC_PART_PUSH];
+    is_plain = to->mirror.from != NULL && to->mirror.from[0] == '\0';
+    to->stream.mirror = is_plain ? NULL : used[SPEC_PART_MIRROR];
     if (!spec_is_keyed(self) && to->group.max_waiting == SPEC_GROUP_MAX_WAITING_DEFAULT) {
         to->group.has_max_waiting = false;
     }

@@ -1,0 +1,35 @@
+/* mirror: the names of mirrors and of their copiers. A mirror is declared as a stream that has
+ * `mirror` in its settings. Only that field makes it one: an old stream may have such a name. */
+#ifndef COMMON_WIRE_MIRROR_H
+#define COMMON_WIRE_MIRROR_H
+
+#include <stddef.h>
+
+#include "common/base/span.h"
+
+/* The stream of the mirror NAME is MIRROR_PREFIX NAME. All fields that name a mirror have NAME. */
+#define MIRROR_PREFIX "_mirror."
+
+/* A copier writes a byte to its standard output at least every MIRROR_BEAT_MS, unless a part of it
+ * hangs. pushd replaces a copier that is silent for MIRROR_SILENCE_MS. */
+enum { MIRROR_BEAT_MS = 20000, MIRROR_SILENCE_MS = 60000 };
+
+/* The name of the mirror that this stream stands for; empty if it cannot stand for one. */
+static inline struct span mirror_name(struct span stream)
+{
+    size_t size = sizeof(MIRROR_PREFIX) - 1;
+    return span_begins_with(stream, span_of(MIRROR_PREFIX))
+               ? span_make(stream.data + size, stream.size - size)
+               : span_of("");
+}
+
+/* The program that copies from this address; NULL: there is none. */
+static inline const char *mirror_copier(struct span from)
+{
+    return span_begins_with(from, span_of("railgun://")) ? "railgun-copier"
+           : span_begins_with(from, span_of("kafka://")) ? "railgun-copier-kafka"
+           : span_begins_with(from, span_of("nats://"))  ? "railgun-copier-nats"
+                                                         : NULL;
+}
+
+#endif
