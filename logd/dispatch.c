@@ -94,9 +94,11 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
         answer_status(self, message->ticket, error);
         return;
     }
-    if (stream->is_restoring && (flags & WHILE_RESTORING) == 0) {
+    const char *why = stream_why_read_only(stream);
+    if (stream->is_restoring ? (flags & WHILE_RESTORING) == 0
+                             : why != NULL && (flags & REMOVES) != 0) {
         answer_error(self, message->ticket,
-                     &(struct answer_error){.error = ERR_READ_ONLY, .detail = STREAM_IS_RESTORING});
+                     &(struct answer_error){.error = ERR_READ_ONLY, .detail = why});
         return;
     }
     if ((flags & CONFIRMED) != 0 && read_index_request(stream, link, message)) {

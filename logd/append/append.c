@@ -261,7 +261,7 @@ static enum publish_step publish_propose(struct append *self, struct publish *pu
     }
     if (stream_is_gone(stream)) { /* the stream was deleted while the publish waited */
         error = ERR_STREAM_DELETED;
-    } else if (stream->is_restoring) {
+    } else if (stream_why_read_only(stream) != NULL) {
         error = ERR_READ_ONLY;
     } else if (is_forwarded
                    ? stream->fence.size != 0
@@ -269,7 +269,8 @@ static enum publish_step publish_propose(struct append *self, struct publish *pu
         error = ERR_FENCED;
     }
     if (error != 0) {
-        publish_refuse(self, publish, &(struct answer_error){.error = error});
+        const char *detail = error == ERR_READ_ONLY ? stream_why_read_only(stream) : NULL;
+        publish_refuse(self, publish, &(struct answer_error){.error = error, .detail = detail});
         return PUBLISH_GONE;
     }
     if (!stream_is_open(stream)) {

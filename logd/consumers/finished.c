@@ -222,7 +222,7 @@ bool finished_remove(struct groups *self)
 {
     struct stream *stream = self->stream;
     struct finished *state = &self->finished;
-    if (!is_on(stream) || stream_is_gone(stream) || stream->is_restoring) {
+    if (!is_on(stream) || stream_is_gone(stream) || stream_why_read_only(stream) != NULL) {
         *state = (struct finished){0};
         return true;
     }

@@ -195,6 +195,7 @@ int database_decode_stream(struct stream *stream, struct span value)
         error = origins_read(stream->origins, item);
     }
     error = error == 0 ? shipped_read(&stream->shipped, state.shipped) : error;
+    stream->frozen_index = state.frozen_index;
     error = error == 0 ? removal_load(stream, &state) : error;
     if (state.has_last_id) {
         buf_reset(&stream->last_id);
@@ -362,6 +363,7 @@ void database_encode_stream(const struct stream *stream, struct buf *out)
     shipped_write(&stream->shipped, out);
     received_write(&stream->received, out);
     removal_save(stream, out);
+    VIEW_WRITE(out, stream_state, .frozen_index = stream->frozen_index);
 }
 
 static int database_save_stream(struct database *self, struct bdb_txn *txn, struct stream *stream)

@@ -91,6 +91,7 @@ struct stream {
     /* The stream gets records only from a backup (restore.h), and nobody else may use it. The times
      * in its log are those of the records: they stand still between them. */
     bool is_restoring;
+    uint64_t frozen_index; /* the entry that has set FROZEN_YES; 0: the stream is not frozen */
 
     bool follows;  /* this replica does not lead: see lead.h */
     uint64_t term; /* the term in which this replica was last elected; 0: never */

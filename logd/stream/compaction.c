@@ -304,7 +304,7 @@ void compaction_turn(struct stream *stream)
     struct compaction *self = &stream->compaction;
     struct logd *logd = stream->logd;
     if (stream->spec.per_key == 0 || stream->spec.table || stream_is_gone(stream) ||
-        stream->is_restoring || logd->draining) {
+        stream_why_read_only(stream) != NULL || logd->draining) {
         compaction_stop(stream);
         return;
     }

@@ -258,6 +258,19 @@ uint64_t stream_epochs_above(const struct stream *self)
     return stream_spec_view(spec).epochs_above;
 }
 
+const struct stream_spec_view *stream_settings(const struct stream *self)
+{
+    return &self->spec;
+}
+
+const char *stream_why_read_only(const struct stream *self)
+{
+    if (self->is_restoring) {
+        return STREAM_IS_RESTORING;
+    }
+    return self->spec.frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES ? STREAM_IS_FROZEN : NULL;
+}
+
 struct span stream_name(const struct stream *self)
 {
     return name_path_name(stream_path(self));

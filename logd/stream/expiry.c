@@ -121,7 +121,7 @@ void expiry_turn(struct stream *stream, struct key_index *index, uint64_t *round
     if (index->expires_ms != 0 && index->expires_ms <= steady_ms && now_ms >= *round_ms) {
         key_index_visit_expired(index, steady_ms, stop_at_once, NULL); /* corrects expires_ms */
     }
-    if (index->expires_ms == 0 || logd->draining) {
+    if (index->expires_ms == 0 || logd->draining || stream_why_read_only(stream) != NULL) {
         return;
     }
     if (index->expires_ms > steady_ms) {

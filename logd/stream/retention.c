@@ -242,7 +242,7 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
     uint64_t step_ms = stream->logd->options.retention_ms;
     uint64_t again_ms = UINT64_MAX;
     retained->looked_ms = now_ms;
-    if (stream_is_gone(stream) || !stream_is_open(stream) || stream->is_restoring) {
+    if (stream_is_gone(stream) || !stream_is_open(stream) || stream_why_read_only(stream) != NULL) {
         return UINT64_MAX;
     }
     if (!logd_catalog_is_leased(stream->logd)) {

@@ -9,6 +9,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/wire/client.pb-c.h"
 #include "common/wire/log.view.h"
 #include "logd/stream/group_index.h"
 #include "logd/ids/ids.h"
@@ -316,6 +317,11 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
     switch ((enum log_kind) entry->kind) {
     case LOG_KIND_CONFIG:
         error = stream_take_config(self, entry->payload.bytes);
+        if (self->spec.frozen != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES) {
+            self->frozen_index = 0;
+        } else if (self->frozen_index == 0) {
+            self->frozen_index = entry->index;
+        }
         break;
     case LOG_KIND_GROUP:
     case LOG_KIND_ACKS:

@@ -15,6 +15,7 @@
 
 struct logd;
 struct stream;
+struct stream_spec_view;
 
 /* --- for all files --- */
 uint64_t stream_log_group(const struct stream *self);
@@ -35,6 +36,12 @@ uint64_t stream_next_offset(const struct stream *self);
 
 /* The detail of the error READ_ONLY while a stream is being restored. */
 #define STREAM_IS_RESTORING "the stream is being restored from a backup"
+#define STREAM_IS_FROZEN    "the stream is frozen"
+
+/* The settings that were applied last. */
+const struct stream_spec_view *stream_settings(const struct stream *self);
+/* Why neither clients nor logd itself may add or remove records now; NULL: they may. */
+const char *stream_why_read_only(const struct stream *self);
 
 /* A page of consecutive committed records. A zeroed struct is empty. */
 enum { STREAM_PAGE_TIMES_MAX = 512 };
