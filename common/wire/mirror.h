@@ -10,6 +10,9 @@
 /* The stream of the mirror NAME is MIRROR_PREFIX NAME. All fields that name a mirror have NAME. */
 #define MIRROR_PREFIX "_mirror."
 
+/* CopyInfo.verified, when all is compared and nothing differs */
+#define MIRROR_VERIFIED (UINT64_C(1) << 63)
+
 /* A copier writes a byte to its standard output at least every MIRROR_BEAT_MS, unless a part of it
  * hangs. pushd replaces a copier that is silent for MIRROR_SILENCE_MS. */
 enum { MIRROR_BEAT_MS = 20000, MIRROR_SILENCE_MS = 60000 };
