@@ -39,7 +39,10 @@ LIBS := -lczmq -lzmq -lprotobuf-c -ldb -lconfig -lpthread -lm -Wl,--as-needed -l
 
 DAEMONS  := frontd routerd logd raftd tierd pushd
 PROGRAMS := $(DAEMONS) adminctl
-ARCHIVES := common/base common/wire common/access common/show common/chunk common/store common/tls common/run common/http common/mesh common/bus common/replica common/daemon common/raft client examples/raft
+# Each folder in copier/ is a program: railgun-copier, or railgun-copier-FOLDER.
+SOURCES  := $(notdir $(patsubst %/.,%,$(wildcard copier/*/.)))
+copier    = $(patsubst %-railgun,%,$(1:%=railgun-copier-%))
+ARCHIVES := common/base common/wire common/access common/show common/chunk common/store common/tls common/run common/http common/mesh common/bus common/replica common/daemon common/raft client copier examples/raft
 
 PROTOS := $(wildcard common/wire/*.proto)
 PB_SRC := $(PROTOS:%.proto=$(GEN)/%.pb-c.c)
@@ -65,7 +68,7 @@ under_common/raft  := examples/raft common/raft common/base
 under_common/mesh  := common/mesh common/base
 under_client       := client common/tls common/wire common/base
 under_lib          := common/base
-stand_on = $(if $(under_$(1)),$(foreach a,$(under_$(1)),$(call archive,$(a))),$(if $(filter adminctl% pushd client/%,$(1)),$(COMMON_LIBS),$(DAEMON_LIBS)))
+stand_on = $(if $(under_$(1)),$(foreach a,$(under_$(1)),$(call archive,$(a))),$(if $(filter adminctl% pushd copier% client/%,$(1)),$(COMMON_LIBS),$(DAEMON_LIBS)))
 
 EXAMPLES  := $(patsubst examples/%.c,$(B)/examples/%,$(wildcard examples/*.c))
 
@@ -74,7 +77,7 @@ EXAMPLES  := $(patsubst examples/%.c,$(B)/examples/%,$(wildcard examples/*.c))
 .PHONY: all programs lib examples deps demo clean format fields help
 
 all: programs lib examples ## build everything but the tests
-programs: $(PROGRAMS:%=$(B)/bin/%)
+programs: $(addprefix $(B)/bin/,$(PROGRAMS) $(call copier,$(SOURCES)))
 lib: $(B)/lib/librailgun.so $(B)/lib/librailgun.a
 examples: $(EXAMPLES)
 
@@ -144,6 +147,14 @@ $(B)/bin/$(1): $(call archive,$(1)) $(call stand_on,$(1))
 	$(Q)$(CC) -pie $(LDFLAGS_ALL) -o $$@ $(B)/$(1)/$(1).o $(call archive,$(1)) $(call stand_on,$(1)) $(LIBS)
 endef
 $(foreach p,$(PROGRAMS),$(eval $(call program_rule,$(p))))
+
+define copier_rule
+$(B)/bin/$(call copier,$(1)): $(call objects,copier/$(1)) $(call archive,copier) $(COMMON_LIBS)
+	@mkdir -p $$(@D)
+	$$(call say,link,$$(@F))
+	$(Q)$(CC) -pie $(LDFLAGS_ALL) -o $$@ $$^ $(LIBS) $(LIBS_$(1))
+endef
+$(foreach s,$(SOURCES),$(eval $(call copier_rule,$(s))))
 
 # The public library: only rg_* is visible. It is linked only with common/base, wire and tls.
 # nodelete: a thread that waits for a name server still runs after rg_close, so dlclose must not remove its code.

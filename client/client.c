@@ -193,8 +193,8 @@ static void client_end(struct rg_client *self, uint64_t deadline_us)
     client_unref(self);
 }
 
-static int client_connect(const char *addresses, const struct rg_options *options,
-                          struct rg_client **ret_client)
+int client_connect(const char *addresses, const struct rg_options *options, char *mirror,
+                   struct rg_client **ret_client)
 {
     if (addresses == NULL || ret_client == NULL) {
         return error_note(ERR_USAGE, "rg_connect: an argument is NULL");
@@ -212,6 +212,7 @@ static int client_connect(const char *addresses, const struct rg_options *option
         }
     }
     struct rg_client *self = client_new(options);
+    self->mirror = mirror;
     self->login.namespace_ =
         mem_strdup(self->options.namespace_ != NULL ? self->options.namespace_ : "");
     self->options.namespace_ = NULL; /* the text belongs to the caller */
@@ -258,7 +259,7 @@ int rg_connect(const char *addresses, const struct rg_options *options,
                struct rg_client **ret_client)
 {
     int state = cancel_disable();
-    int result = client_connect(addresses, options, ret_client);
+    int result = client_connect(addresses, options, NULL, ret_client);
     cancel_restore(state);
     return result;
 }

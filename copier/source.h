@@ -33,13 +33,12 @@ void source_list_add(struct source_list *list, const struct source_item *item);
 struct source_info {
     struct buf id;    /* at most 16 bytes that a new stream of this name would not have, or none */
     struct buf spec;  /* a StreamSpec; equal settings must give equal bytes */
-    uint64_t version; /* of the settings; 0: the engine counts versions */
+    uint64_t version; /* of the settings; 0: the system has none */
     uint64_t first;   /* nothing is left below this offset */
     uint64_t end;     /* the offset of the next record, also beyond open transactions */
     /* A copy that lags longer may miss tombstones (delete.retention.ms); 0: no limit. */
     uint64_t lag_max_ms;
     struct buf copy; /* only Railgun: its CopyInfo */
-    uint64_t frozen; /* only Railgun: as in its settings */
 };
 
 /* The offsets from `from` to before `next`. Those without a record are gone for good. */
@@ -48,11 +47,8 @@ struct page {
     uint64_t next;
     bool is_at_end; /* no record could be read beyond `next`, at some moment during the call */
     struct buf batch;
-    /* These belong to page_add. */
     uint32_t count;
-    uint64_t ts_us;
-    struct buf skips;
-    struct buf times;
+    struct buf records; /* belongs to page_add */
 };
 /* Note the record that was just appended to `batch`; `offset` is at least `next`. A time is raised
  * to the one before it. Each new time takes a log entry. After the last record, the source may
@@ -69,7 +65,7 @@ struct source_state {
     uint64_t epochs_above; /* the same */
 };
 /* Add a group with `name`, `spec`, `floor` (its last finished offset) and perhaps `note`. Keep the
- * order from state to state. Without `version`, the engine counts versions. */
+ * order from state to state. */
 void source_state_add(struct source_state *self, const Railgun__SourceGroup *group);
 
 struct source_type {
@@ -96,9 +92,9 @@ struct source_type {
     /* Called after each page, and nothing in the result may be older than that page. Fails for a
      * setting that cannot be translated. */
     int (*describe)(struct reader *reader, struct source_info *ret_info, struct buf *why);
-    /* Called every 5 s, and more often before a promotion. A missing group is deleted in the copy,
-     * so fail rather than omit one. Readers may share what was asked for after `since_us`, a time
-     * of CLOCK_MONOTONIC that is the same for many of them. */
+    /* Called every 5 s. A missing group is deleted in the copy, so fail rather than omit one.
+     * Readers may share what was asked for after `since_us`, a time of CLOCK_MONOTONIC that is the
+     * same for many of them. */
     int (*state)(struct reader *reader, uint64_t since_us, struct source_state *ret_state,
                  struct buf *why);
     /* Read committed records until the batch has about `bytes_max` bytes, or the end is reached.

@@ -23,7 +23,7 @@ install: ## into $(DESTDIR)$(PREFIX): programs, library, header, pkg-config, con
 	@$(BUILD_NOW) BUILD=release programs lib
 	install -d $(TO)/bin $(LIB_TO)/pkgconfig $(TO)/include $(DESTDIR)$(unitdir) $(TO)/lib/sysusers.d \
 	    $(TO)/share/railgun/monitoring $(DESTDIR)$(sysconfdir)/railgun
-	install -m 755 $(PROGRAMS:%=build/release/bin/%) $(TO)/bin
+	install -m 755 $(addprefix build/release/bin/,$(PROGRAMS) $(call copier,$(SOURCES))) $(TO)/bin
 	install -m 644 client/railgun.h $(TO)/include
 	install -m 644 build/release/lib/librailgun.a $(LIB_TO)
 	install -m 755 build/release/lib/librailgun.so $(LIB_TO)/librailgun.so.0
@@ -41,7 +41,7 @@ install: ## into $(DESTDIR)$(PREFIX): programs, library, header, pkg-config, con
 	@[ -n "$(DESTDIR)" ] || [ "$$(id -u)" -ne 0 ] || PATH="$$PATH:/usr/sbin:/sbin" ldconfig
 	@$(if $(filter /usr /usr/local,$(prefix)),,echo 'To use it: export PATH=$(prefix)/bin:$$PATH PKG_CONFIG_PATH=$(prefix)/lib/pkgconfig LD_LIBRARY_PATH=$(prefix)/lib')
 uninstall: ## remove what install put there; configuration and data stay
-	rm -f $(PROGRAMS:%=$(TO)/bin/%) $(TO)/include/railgun.h $(LIB_TO)/librailgun.a $(LIB_TO)/librailgun.so $(LIB_TO)/librailgun.so.0 \
+	rm -f $(PROGRAMS:%=$(TO)/bin/%) $(TO)/bin/railgun-copier* $(TO)/include/railgun.h $(LIB_TO)/librailgun.a $(LIB_TO)/librailgun.so $(LIB_TO)/librailgun.so.0 \
 	    $(LIB_TO)/pkgconfig/railgun.pc $(UNITS:%=$(DESTDIR)$(unitdir)/%) $(TO)/lib/sysusers.d/railgun.conf
 	rm -f $(PAGES:%=$(TO)/share/%)
 	rm -rf $(TO)/share/doc/railgun $(TO)/share/railgun

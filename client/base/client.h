@@ -331,6 +331,7 @@ struct rg_client {
     const struct client_whole *whole;
     struct rg_options options;
     char *name;
+    char *mirror; /* for Hello; borrowed. NULL: the client is no copier */
     struct login login;
     char *login_file; /* path of a file with a connection string; NULL: none */
 
@@ -461,6 +462,10 @@ bool cond_wait_until(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t until
 int descriptor_lift(int fd);
 /* Close the descriptors in this process. Copies in other processes stay open. */
 void client_close_descriptors(struct rg_client *self);
+
+/* rg_connect, for the copier of this mirror, or NULL. It is in client/client.c. */
+int client_connect(const char *addresses, const struct rg_options *options, char *mirror,
+                   struct rg_client **ret_client);
 
 /* --- names.c; no lock is needed --- */
 

@@ -209,6 +209,7 @@ static void reconnect_greet(struct rg_client *client)
         WITH(version_min, PROTOCOL_VERSION),
         WITH(version_max, PROTOCOL_VERSION),
         .client = client->name,
+        .mirror = client->mirror,
         .namespace_ = client->login.namespace_[0] != 0 ? client->login.namespace_ : NULL,
         WITH(heartbeat_ms, client->options.heartbeat_ms),
         WITH(drops_copies, true),

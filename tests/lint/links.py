@@ -13,7 +13,7 @@ from pathlib import Path
 
 # These files belong to earlier releases, are wrong on purpose, or are not text.
 SKIPPED = re.compile(r"tests/(lint/bad/|fuzz/corpus/|compat/[^/]+/)")
-PROGRAMS = "adminctl client common frontd logd pushd raftd routerd tierd".split()
+PROGRAMS = "adminctl client common copier frontd logd pushd raftd routerd tierd".split()
 FOLDERS = [*PROGRAMS, *"bench debian docker docs examples mk monitoring systemd tests".split()]
 ENDINGS = "c|h|md|py|sh|proto|txt|mk|awk|yml|yaml|html|js|go"
 PATH = re.compile(

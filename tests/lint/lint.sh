@@ -31,7 +31,7 @@ refuses() { # run a check on its bad sample: it must fail, and for the given rea
 }
 # The files in tests/compat stay as users of an earlier release have them, so they are not checked.
 sources=$(git ls-files '*.c' '*.h' | grep -Ev "^($here/bad|tests/compat)/")
-ours=$(git ls-files 'common/*.c' 'client/*.c' 'frontd/*.c' 'routerd/*.c' 'logd/*.c' 'raftd/*.c' 'tierd/*.c' 'pushd/*.c' 'adminctl/*.c' 'examples/raft/*.c')
+ours=$(git ls-files 'common/*.c' 'client/*.c' 'frontd/*.c' 'routerd/*.c' 'logd/*.c' 'raftd/*.c' 'tierd/*.c' 'pushd/*.c' 'copier/*.c' 'adminctl/*.c' 'examples/raft/*.c')
 python=$(git ls-files '*.py' '*.pyi' | grep -Ev "^(tests/compat|$here/bad)/")
 scripts=$(git ls-files '*.sh' | grep -Ev "^(tests/compat/.*/make|$here/bad)/")
 # Large files first, so that all processors end together.

@@ -1,0 +1,381 @@
+/* copy: see the header. A turn reads a state if one is due, and then a page. It checks that the
+ * source is still the same, and stores settings, page and state in this order. */
+#include "copier/copy.h"
+
+#include <inttypes.h>
+#include <poll.h>
+
+#include "common/base/err.h"
+#include "common/base/minmax.h"
+#include "common/wire/fields.h"
+#include "common/wire/mirror.h"
+
+enum {
+    STATE_US = 5000000,
+    FROZEN_STATE_US = 400000, /* a promotion waits for the next state */
+    STILL_US = 10000000,
+    PAGE_BYTES_MIN = 128 << 10,
+    PAGE_BYTES_MAX = 4 << 20,
+    PAGES_BYTES = 16 << 20, /* shared by the copies that are behind */
+    PIECE_RECORDS_MAX = 32768,
+    STATE_PIECE_BYTES = 100 << 10,
+    FRAME_EXTRA_BYTES = 1024,
+    PROBLEM_BYTES_MAX = 500,
+    BUSY_TRIES = 50,
+    FAILURES_QUIET = 5, /* an election at either site is no problem */
+};
+
+/* Send a Copy, and learn from its answer where the copy stands. */
+static int tell(struct copy *self, struct copy_view request)
+{
+    request.stream = span_of(self->name);
+    request.stream_id = uuid_span(&self->sight.id);
+    request.epoch = self->epoch;
+    int result = ERR_OVERLOADED;
+    for (int tries = 0; result == ERR_OVERLOADED && tries < BUSY_TRIES; tries++) {
+        LOCAL_BUF(body);
+        if (tries != 0) {
+            (void) poll(NULL, 0, tries); /* a shorter pause does no harm */
+        }
+        copy_view_write(&body, &request);
+        result = SITE_ASK(self->mirror->home, COPY, &body);
+        if (result == 0) {
+            buf_reset(&self->answer);
+            buf_append(&self->answer, buf_span(&body));
+            struct copy_ok_view answer = copy_ok_view(buf_span(&self->answer));
+            self->next = answer.next_offset;
+            self->info = copy_info_view(answer.copy);
+        }
+    }
+    if (result == ERR_FENCED || result == ERR_TIMEOUT) {
+        self->epoch = 0; /* then a request that comes late has no effect */
+    }
+    return result;
+}
+
+static void info_release(struct source_info *info)
+{
+    buf_release(&info->id);
+    buf_release(&info->spec);
+    buf_release(&info->copy);
+    *info = (struct source_info){0};
+}
+
+static void set_behind(struct copy *self, bool is_behind)
+{
+    self->mirror->behind += (unsigned) is_behind - (unsigned) self->is_behind;
+    self->is_behind = is_behind;
+}
+
+static void attempt_end(struct copy *self)
+{
+    struct attempt *attempt = &self->attempt;
+    if (attempt->reader != NULL) {
+        self->mirror->type->close(attempt->reader);
+    }
+    info_release(&attempt->info);
+    source_state_release(&attempt->state);
+    hash64_destroy(&attempt->groups);
+    buf_release(&attempt->taken);
+    page_release(&attempt->sample);
+    *attempt = (struct attempt){0};
+    set_behind(self, false);
+}
+
+/* Nothing that was read on an earlier connection may be used. */
+static int attempt_begin(struct copy *self)
+{
+    const struct source_type *type = self->mirror->type;
+    struct attempt *attempt = &self->attempt;
+    if (attempt->reader != NULL && type->connection(attempt->reader) == attempt->connection) {
+        return 0;
+    }
+    attempt_end(self);
+    int result = type->open(self->mirror->source, self->name, &attempt->reader, &self->why);
+    attempt->connection = result == 0 ? type->connection(attempt->reader) : 0;
+    return result;
+}
+
+static int describe(struct copy *self)
+{
+    info_release(&self->attempt.info);
+    return self->mirror->type->describe(self->attempt.reader, &self->attempt.info, &self->why);
+}
+
+/* --- reading --- */
+
+static size_t page_bytes_max(const struct copy *self)
+{
+    size_t share = self->is_behind ? PAGES_BYTES / max_u64(self->mirror->behind, 1) : 0;
+    return min_u64(max_u64(share, PAGE_BYTES_MIN), PAGE_BYTES_MAX);
+}
+
+static bool is_verifying(const struct copy *self)
+{
+    return self->info.verified != 0 && self->info.verified < MIRROR_VERIFIED;
+}
+
+/* A reader of its own leaves alone what the other one has fetched ahead. */
+static int read_sample(struct copy *self)
+{
+    const struct source_type *type = self->mirror->type;
+    struct page *sample = &self->attempt.sample;
+    struct reader *reader = NULL;
+    page_release(sample);
+    *sample = (struct page){.from = self->info.verified, .next = self->info.verified};
+    int result = type->open(self->mirror->source, self->name, &reader, &self->why);
+    if (result == 0) {
+        result = type->read(reader, page_bytes_max(self), sample, &self->why);
+        type->close(reader);
+    }
+    return result;
+}
+
+static int read_state(struct copy *self)
+{
+    struct attempt *attempt = &self->attempt;
+    struct source_state *state = &attempt->state;
+    uint64_t since_us = self->sight.since_us;
+    int result = is_verifying(self) && attempt->has_agreed ? read_sample(self) : 0;
+    if (result == 0) {
+        result = self->mirror->type->state(
+            attempt->reader, is_verifying(self) ? client_now_us() : since_us, state, &self->why);
+    }
+    attempt->state_sight = self->sight;
+    attempt->state_due_us = since_us + (state->frozen != 0 ? FROZEN_STATE_US : STATE_US);
+    if (!self->mirror->type->is_railgun) {
+        uint64_t still = hash_bytes(buf_span(&state->groups), state->end);
+        attempt->still_us = still == attempt->still ? attempt->still_us : client_now_us();
+        attempt->still = still;
+        state->frozen = since_us >= attempt->still_us + STILL_US;
+    }
+    return result;
+}
+
+static int read_page(struct copy *self, struct page *page)
+{
+    const struct source_type *type = self->mirror->type;
+    struct attempt *attempt = &self->attempt;
+    int result =
+        page->is_at_end ? 0 : type->read(attempt->reader, page_bytes_max(self), page, &self->why);
+    result = result == 0 ? describe(self) : result;
+    result = result == 0 ? history_check(self, page) : result;
+    if ((result == 0 || self->has_diverged) &&
+        type->connection(attempt->reader) != attempt->connection) {
+        self->has_diverged = false;
+        buf_reset(&self->why);
+        buf_append_text(&self->why, "the connection to the source was lost");
+        return ERR_CLOSED;
+    }
+    return result;
+}
+
+/* --- storing --- */
+
+/* logd may take only a part of a request. A record that it refuses is found by halving. */
+static int store_page(struct copy *self, const struct page *page)
+{
+    const struct attempt *attempt = &self->attempt;
+    client_lock(self->mirror->home);
+    struct server_limits limits = self->mirror->home->limits;
+    client_unlock(self->mirror->home);
+    for (uint32_t most = PIECE_RECORDS_MAX; self->next < page->next;) {
+        LOCAL_BUF(piece);
+        uint64_t before = self->next;
+        uint64_t start = min_u64(attempt->info.first, page_offset(page, 0));
+        uint32_t first = page_find(page, before);
+        uint32_t count = (uint32_t) min_u64(page->count - first, most);
+        if (count == 0 && page_offset(page, first) == before) {
+            buf_printf(&self->why,
+                       "the record at offset %" PRIu64 " is beyond the limits of this "
+                       "site: raise them, or use `mirror skip`",
+                       before);
+            return ERR_TOO_LARGE;
+        }
+        page_write(page, before == 1 ? max_u64(start, 1) : before, first + count, &piece);
+        int result = piece.size + FRAME_EXTRA_BYTES > limits.frame_bytes_max
+                         ? ERR_TOO_LARGE
+                         : tell(self, (struct copy_view){.source_id = buf_span(&attempt->info.id),
+                                                         .source_end = attempt->info.end,
+                                                         .version = attempt->info.version,
+                                                         .page = buf_span(&piece)});
+        if (result == ERR_TOO_LARGE && count != 0) {
+            most = count / 2;
+        } else if (result != 0 || self->next <= before) {
+            return result != 0 ? result : error_note(ERR_AGAIN, "the copy takes no records");
+        }
+    }
+    return 0;
+}
+
+/* Send some fields of the state, and empty `part`. */
+static int store_part(struct copy *self, struct buf *part, uint64_t state_us)
+{
+    VIEW_WRITE(part, source_state, .end_offset = self->attempt.state.end);
+    int result = tell(self, (struct copy_view){.source_id = buf_span(&self->attempt.info.id),
+                                               .version = self->attempt.info.version,
+                                               .state = buf_span(part),
+                                               .state_us = state_us});
+    buf_reset(part);
+    return result;
+}
+
+/* Without `removes`, only the groups are stored. */
+static int store_state(struct copy *self, bool removes)
+{
+    const struct attempt *attempt = &self->attempt;
+    const struct source_state *state = &attempt->state;
+    LOCAL_BUF(part);
+    int result = settings_apply_groups(self);
+    VIEW_EACH (source_group, group, source_state_view(buf_span(&state->groups)).groups) {
+        if (result == 0 && !settings_name_is_taken(self, group.name)) {
+            result = part.size >= STATE_PIECE_BYTES ? store_part(self, &part, 0) : 0;
+            pb_append_bytes(&part, SOURCE_STATE__GROUPS, group.encoded);
+        }
+    }
+    for (uint64_t at = state->first; result == 0 && removes && at < state->end;) {
+        LOCAL_BUF(removed);
+        at = offset_set_write(&state->removed, at, state->end, STATE_PIECE_BYTES, &removed);
+        VIEW_WRITE(&part, source_state, .removed = buf_span(&removed));
+        result = at < state->end ? store_part(self, &part, 0) : 0;
+    }
+    bool is_whole = removes && attempt->taken.size == 0 && attempt->info.end == state->end;
+    VIEW_WRITE(&part, source_state, .first_offset = removes ? state->first : 0,
+               .frozen = is_whole ? state->frozen : 0, .epochs_above = state->epochs_above);
+    return result == 0 ? store_part(self, &part, attempt->state_sight.stamp_us) : result;
+}
+
+static int verify_sample(struct copy *self)
+{
+    struct page *sample = &self->attempt.sample;
+    uint64_t wrong = 0;
+    int result = history_verify(self, &wrong);
+    uint64_t verified = wrong != 0 || sample->is_at_end ? MIRROR_VERIFIED + wrong : sample->next;
+    if (result == 0 && self->info.verified == sample->from) {
+        result = tell(self, (struct copy_view){.verified = verified});
+    }
+    page_release(sample);
+    sample->from = 0;
+    return result;
+}
+
+/* Copy one page, and the state if the copy then has all its records. */
+static int advance(struct copy *self, bool wants_state)
+{
+    struct attempt *attempt = &self->attempt;
+    LOCAL_PAGE(page, self->next);
+    int result = wants_state ? read_state(self) : 0;
+    page.is_at_end = wants_state && attempt->state.end <= self->next;
+    result = result == 0 ? read_page(self, &page) : result;
+    result = result == 0 ? settings_apply(self) : result;
+    result = result == 0 ? store_page(self, &page) : result;
+    if (result == 0 && attempt->state.end != 0 && attempt->state.end <= self->next) {
+        /* Before the end, a key's newer record may have been displaced before we came to it. */
+        result = store_state(self, page.is_at_end || !settings_are_keyed(self));
+        result = result == 0 && attempt->sample.from != 0 ? verify_sample(self) : result;
+        source_state_release(&attempt->state);
+    }
+    set_behind(self, !page.is_at_end || (is_verifying(self) && attempt->state.end == 0));
+    return result;
+}
+
+/* Tell logd when the copy was last complete, and what retention has removed. */
+static int report(struct copy *self, bool has_compared)
+{
+    struct attempt *attempt = &self->attempt;
+    uint64_t first = settings_are_keyed(self) ? 0 : min_u64(attempt->info.first, self->next);
+    struct source_state_view trim = {.first_offset = first, .end_offset = first};
+    struct copy_view request = {.agreed_us =
+                                    has_compared && !attempt->is_passed ? self->sight.stamp_us : 0,
+                                .state_view = first > max_u64(attempt->first, 1) ? &trim : NULL,
+                                .source_end = attempt->info.end};
+    LOCAL_BUF(problem);
+    attempt->first = first;
+    if (self->sight.end != 0 && (attempt->goal.end == 0 || self->sight.end <= self->next)) {
+        attempt->goal = self->sight;
+    }
+    if (attempt->goal.end != 0 && attempt->goal.end <= self->next) {
+        request.source_end = attempt->goal.end;
+        request.complete_us = attempt->goal.stamp_us;
+        attempt->goal = self->sight;
+    }
+    if (attempt->taken.size != 0) {
+        buf_printf(&problem,
+                   "delete the groups of this site whose names the source also has:%.300s",
+                   buf_text(&attempt->taken));
+    }
+    request.has_problem = true;
+    request.problem = buf_span(&problem);
+    return tell(self, request);
+}
+
+static int fill(struct copy *self)
+{
+    const struct attempt *attempt = &self->attempt;
+    int result = 0;
+    if (self->epoch == 0) {
+        result = tell(self, (struct copy_view){.begins = true});
+        self->epoch = result == 0 ? self->info.epoch : 0;
+    }
+    result = result == 0 ? attempt_begin(self) : result;
+    bool is_listed = self->sight.end != 0;
+    bool has_changed = is_listed && self->sight.change != attempt->state_sight.change;
+    bool wants_state = attempt->state.end == 0 && (self->sight.since_us >= attempt->state_due_us ||
+                                                   has_changed || is_verifying(self));
+    bool reads = wants_state || attempt->state.end != 0 || self->is_behind ||
+                 (is_listed && self->sight.end != self->next);
+    result = result == 0 && reads ? advance(self, wants_state) : result;
+    if (wants_state && !is_listed) {
+        self->sight.end = attempt->info.end;
+    }
+    return result == 0 ? report(self, reads) : result;
+}
+
+static int declare(struct copy *self)
+{
+    int result = attempt_begin(self);
+    result = result == 0 ? describe(self) : result;
+    if (result == 0) {
+        result = self->sight.job == JOB_CREATE ? settings_apply(self) : settings_adopt(self);
+    }
+    attempt_end(self);
+    return result;
+}
+
+void copy_turn(struct copy *self)
+{
+    enum job job = self->sight.job;
+    buf_reset(&self->why);
+    self->has_diverged = false;
+    int result = job == JOB_FILL    ? fill(self)
+                 : job == JOB_WATCH ? tell(self, (struct copy_view){.source_end = self->sight.end})
+                                    : declare(self);
+    self->failures = result != 0 ? self->failures + 1 : 0;
+    if (site_explain(result, "at this site", &self->why) == 0) {
+        return;
+    }
+    attempt_end(self);
+    if (self->epoch != 0 &&
+        (self->has_diverged || result == ERR_TOO_LARGE || self->failures > FAILURES_QUIET)) {
+        /* If this fails, too, the next turn tries again. */
+        (void) tell(self, (struct copy_view){.problem = copy_problem(&self->why),
+                                             .diverged = self->has_diverged});
+    }
+}
+
+struct span copy_problem(struct buf *why)
+{
+    why->size = min_u64(why->size, PROBLEM_BYTES_MAX);
+    for (size_t i = 0; i < why->size; i++) {
+        why->data[i] = why->data[i] < ' ' || why->data[i] > '~' ? '?' : why->data[i];
+    }
+    return buf_span(why);
+}
+
+void copy_reset(struct copy *self)
+{
+    attempt_end(self);
+    buf_release(&self->answer);
+    buf_release(&self->why);
+    *self = (struct copy){.mirror = self->mirror, .name = self->name};
+}

@@ -1,0 +1,102 @@
+/* copy: the work for one stream of a mirror. It is done in turns, each on any one thread. */
+#ifndef COPIER_COPY_H
+#define COPIER_COPY_H
+
+#include "copier/site.h"
+
+/* What all copies of a mirror share. */
+struct mirror {
+    const struct source_type *type;
+    struct source *source;
+    struct rg_client *home; /* the site of the copies */
+    struct span name;
+    atomic_uint behind; /* how many copies have more to read */
+};
+
+enum job {
+    JOB_NONE,
+    JOB_CREATE, /* the stream exists only at the source */
+    JOB_ADOPT,  /* it also exists here, but is no copy of this mirror */
+    JOB_FILL,
+    JOB_WATCH, /* it was promoted */
+};
+
+/* What the last two lists, at home and then at the source, have said of a stream. */
+struct sight {
+    enum job job;
+    struct uuid id; /* at home, like the version */
+    uint64_t version;
+    uint64_t stamp_us; /* CopyInfo.now_us */
+    uint64_t since_us; /* our own time between the two lists */
+    uint64_t end;      /* these two as in source_item */
+    uint64_t change;
+};
+
+/* What is forgotten after an error. */
+struct attempt {
+    struct reader *reader;
+    uint64_t connection;
+    struct source_info info; /* after the last page */
+    bool has_agreed;         /* the histories were compared on this connection */
+    bool is_passed;          /* the source has removed records that the copy lacks */
+    uint64_t settings;       /* hash of those that the copy has */
+    uint64_t first;          /* the first offset that the copy was told */
+
+    struct source_state state; /* waits for its records, unless its end is 0 */
+    struct sight state_sight;  /* before it was read */
+    uint64_t state_due_us;
+    struct hash64 *groups; /* hashes of the groups that the copy has, with their settings */
+    struct buf taken;      /* names of groups that cannot be copied, each after a space */
+    uint64_t still;        /* hash of the end and the positions, */
+    uint64_t still_us;     /* and since when they have it */
+
+    struct sight goal;  /* the copy was complete then, once it reaches that end */
+    struct page sample; /* records that wait to be verified, unless `from` is 0 */
+};
+
+struct copy {
+    struct mirror *mirror;
+    char *name;
+    struct sight sight;
+    uint64_t epoch;             /* 0: it must be raised */
+    uint64_t next;              /* the copy's end */
+    struct buf answer;          /* the last CopyOk */
+    struct copy_info_view info; /* in it */
+    struct attempt attempt;
+    bool is_behind;
+    bool has_diverged;
+    unsigned failures; /* turns in a row */
+    struct buf why;    /* the last turn has failed */
+};
+
+/* --- copy.c --- */
+
+/* Do the next step of sight.job. Afterwards, `is_behind` asks for another turn at once. */
+void copy_turn(struct copy *self);
+/* Release all that turns have left. */
+void copy_reset(struct copy *self);
+/* Make a text, which may quote the source, short and printable. */
+struct span copy_problem(struct buf *why);
+
+/* --- history.c; after attempt.info was read --- */
+
+/* Does the page continue the copy? Sets has_diverged if nothing ever will. */
+int history_check(struct copy *self, const struct page *page);
+/* Compare attempt.sample with the copy, which has just got a later state. *ret_offset is the first
+ * offset at which they differ, or 0. */
+int history_verify(struct copy *self, uint64_t *ret_offset);
+
+/* --- settings.c; the same --- */
+
+/* Does the stream remove records by their keys? */
+bool settings_are_keyed(const struct copy *self);
+/* Give the copy the source's settings. For JOB_CREATE, create it. */
+int settings_apply(struct copy *self);
+/* Make the stream a copy again, if the source is its promoted copy, and it has not changed. */
+int settings_adopt(struct copy *self);
+/* Create, change and delete groups, so that the copy has those of attempt.state. */
+int settings_apply_groups(struct copy *self);
+/* Has a group of this site the name of that group at the source? */
+bool settings_name_is_taken(const struct copy *self, struct span group);
+
+#endif

@@ -1,0 +1,174 @@
+/* history: compares a copy with its source, so that it never joins two histories. Only reads. */
+#include "common/base/err.h"
+#include "common/base/minmax.h"
+#include "common/wire/batch.h"
+#include "copier/copy.h"
+
+enum {
+    PASSED_US_MAX = 60000000,
+    TOMBSTONE_MS_MIN = 15000, /* Kafka's cleaner pauses so long, whatever the topic says */
+};
+
+static int diverge(struct copy *self, const char *reason)
+{
+    self->has_diverged = true;
+    buf_printf(&self->why, "%s: promote the copy by force, or delete it to copy anew", reason);
+    return ERR_STREAM_CHANGED;
+}
+
+static int read_copy(const struct copy *self, struct read_view read, uint64_t below,
+                     struct page *page)
+{
+    read.stream = span_of(self->name);
+    read.stream_id = uuid_span(&self->sight.id);
+    return site_read(self->mirror->home, read, below, page);
+}
+
+static bool begin_alike(const struct page *a, const struct page *b)
+{
+    return a->count != 0 && b->count != 0 && page_offset(a, 0) == page_offset(b, 0) &&
+           span_equal(page_bytes(a, 0, 1), page_bytes(b, 0, 1));
+}
+
+/* Find the source's last record below an offset: in growing steps back, then by halving. */
+static int find_anchor(struct copy *self, uint64_t below, struct page *ret_anchor)
+{
+    uint64_t low = max_u64(self->attempt.info.first, 1);
+    for (uint64_t step = 1; low < below; step = min_u64(4 * step, UINT32_MAX)) {
+        uint64_t back = ret_anchor->count != 0 ? (below - low + 1) / 2 : min_u64(step, below - low);
+        LOCAL_PAGE(found, below - back);
+        int result = self->mirror->type->peek(self->attempt.reader, below, &found, &self->why);
+        if (result != 0) {
+            return result;
+        }
+        if (found.count == 0) {
+            below = found.from;
+            continue;
+        }
+        low = page_offset(&found, 0) + 1;
+        page_release(ret_anchor);
+        *ret_anchor = found;
+        found = (struct page){0};
+    }
+    return 0;
+}
+
+static int check_anchor(struct copy *self, const struct page *anchor)
+{
+    LOCAL_PAGE(ours, page_offset(anchor, 0));
+    int result = read_copy(self, (struct read_view){.max_records = 1}, ours.from + 1, &ours);
+    /* A compacted Railgun stream may remove a record before those that it has displaced. */
+    bool may_lack = ours.from <= self->info.skipped ||
+                    (self->mirror->type->is_railgun && settings_are_keyed(self));
+    if (result != 0 || begin_alike(anchor, &ours) || (ours.count == 0 && may_lack)) {
+        return result;
+    }
+    return diverge(self, "the source has other records than the copy");
+}
+
+/* Without an anchor, the source must still have what the page has. */
+static int check_page(struct copy *self, const struct page *page)
+{
+    LOCAL_PAGE(again, page->from);
+    int result = self->mirror->type->peek(self->attempt.reader, page->next, &again, &self->why);
+    uint32_t at = page_find(page, page_offset(&again, 0));
+    if (result == 0 && again.count != 0 &&
+        (page_offset(page, at) != page_offset(&again, 0) ||
+         !span_equal(page_bytes(page, at, at + 1), page_bytes(&again, 0, 1)))) {
+        buf_append_text(&self->why, "the source has changed while it was read");
+        return ERR_AGAIN;
+    }
+    return result;
+}
+
+int history_check(struct copy *self, const struct page *page)
+{
+    struct attempt *attempt = &self->attempt;
+    const struct source_info *info = &attempt->info;
+    bool is_railgun = self->mirror->type->is_railgun;
+    uint64_t now_us = max_u64(self->sight.stamp_us, self->info.now_us);
+    uint64_t lag_ms = self->info.lag_ms + (now_us - self->info.now_us) / 1000;
+    attempt->is_passed = self->next > 1 && info->first > self->next;
+    if (self->info.source_id.size != 0 && !span_equal(self->info.source_id, buf_span(&info->id))) {
+        return diverge(self, "the source was replaced, repaired or restored");
+    }
+    if (info->end < self->next) {
+        return diverge(self, "the source is shorter than the copy");
+    }
+    if (attempt->is_passed && info->id.size == 0 && now_us > self->info.agreed_us + PASSED_US_MAX) {
+        return diverge(self, "the source has no record of the copy any more, so it may be new");
+    }
+    if (info->lag_max_ms != 0 && self->next > 1 && info->end > self->next &&
+        lag_ms > max_u64(info->lag_max_ms, TOMBSTONE_MS_MIN)) {
+        return diverge(self, "the copy lags beyond delete.retention.ms, so it may miss deletions");
+    }
+    if (is_railgun && attempt->has_agreed) {
+        return 0;
+    }
+    LOCAL_PAGE(anchor, 0);
+    int result = find_anchor(self, self->next, &anchor);
+    if (result == 0 && anchor.count != 0) {
+        result = check_anchor(self, &anchor);
+    } else if (result == 0 && page->next > page->from) {
+        result = check_page(self, page);
+    }
+    if (is_railgun && result == ERR_CORRUPT) { /* the ID must do */
+        buf_reset(&self->why);
+        result = 0;
+    }
+    attempt->has_agreed = result == 0;
+    return result;
+}
+
+/* Only one side has this record. Returns 0 if compaction explains that, ERR_DIFFERS if not, or
+ * another error. */
+static int check_compacted(const struct copy *self, const struct page *page, uint32_t index)
+{
+    struct span rest = page_bytes(page, index, index + 1);
+    struct batch_record record;
+    if (!settings_are_keyed(self) || batch_next(&rest, &record) != 1 || record.key.size == 0) {
+        return ERR_DIFFERS;
+    }
+    if (record.is_null && page != &self->attempt.sample) {
+        return 0; /* the copy keeps tombstones */
+    }
+    LOCAL_PAGE(newer, page_offset(page, index) + 1);
+    const struct read_view read = {.key = record.key, .last_per_key = true};
+    int result = 0;
+    while (result == 0 && newer.count == 0 && newer.next < self->next) {
+        result = read_copy(self, read, self->next, &newer);
+    }
+    return result == 0 && newer.count == 0 ? ERR_DIFFERS : result;
+}
+
+int history_verify(struct copy *self, uint64_t *ret_offset)
+{
+    const struct page *theirs = &self->attempt.sample;
+    const struct source_state *state = &self->attempt.state;
+    uint64_t offset = theirs->from;
+    int result = 0;
+    while (result == 0 && offset < theirs->next) {
+        LOCAL_PAGE(ours, offset);
+        result = read_copy(self, (struct read_view){0}, theirs->next, &ours);
+        for (uint32_t i = 0, k = page_find(theirs, offset); result == 0;) {
+            offset = min_u64(page_offset(&ours, i), page_offset(theirs, k));
+            bool is_here = page_offset(&ours, i) == offset;
+            bool is_there = page_offset(theirs, k) == offset;
+            if (offset == ours.next) {
+                break;
+            }
+            if (is_here && is_there) {
+                bool is_equal =
+                    span_equal(page_bytes(&ours, i, i + 1), page_bytes(theirs, k, k + 1));
+                result = is_equal ? 0 : ERR_DIFFERS;
+            } else if (offset >= state->first && offset != self->info.skipped &&
+                       !offset_set_has(&state->removed, offset)) {
+                result = check_compacted(self, is_here ? &ours : theirs, is_here ? i : k);
+            }
+            i += is_here;
+            k += is_there;
+        }
+    }
+    *ret_offset = result == ERR_DIFFERS ? offset : 0;
+    return result == ERR_DIFFERS ? 0 : result;
+}

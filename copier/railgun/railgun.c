@@ -1,0 +1,377 @@
+/* railgun-copier: the source for another Railgun cluster. An answer to a Read is small, and the
+ * other site may be far away. So a reader asks for many ranges of offsets at once. */
+#include "client/base/url.h"
+#include "client/conn/call.h"
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/base/text.h"
+#include "common/wire/kafka_txn.h"
+#include "common/wire/mirror.h"
+#include "copier/site.h"
+
+enum {
+    FETCH_BYTES = 96 << 10,      /* what a range should have */
+    FETCH_BYTES_MAX = 256 << 10, /* it ends early with so much */
+    FETCH_OFFSETS_FIRST = 1024,
+    FETCHES_MAX = 192,         /* of all readers, besides one for each */
+    HELD_BYTES_MAX = 64 << 20, /* the same for their answers */
+    FETCH_SLOW_US = 1000000,   /* a longer wait shows that the link is full */
+    FILL_US = 200000,
+    SLOW_LINK_MS = 30000,
+    HEARTBEAT_MS = 2000,
+    RECONNECT_MS = 500,
+};
+
+/* The lock of `client` guards the numbers, and all fetches. */
+struct source {
+    struct rg_client *client;
+    struct rg_client *lister; /* a list must not wait behind records */
+    unsigned fetches;
+    size_t held_bytes;
+};
+
+/* A range of offsets that is being read. */
+struct fetch {
+    struct list node;
+    struct reader *reader;
+    struct call call;
+    uint64_t next;
+    uint64_t end;
+    uint64_t asked_us;
+    bool is_slow;
+    struct buf answers; /* each ReadOk as a field */
+};
+
+struct reader {
+    struct source *source;
+    struct buf name;
+    struct buf head;         /* of the last state */
+    struct read_ok_view top; /* the highest first offset, end and version in the answers */
+    struct list fetches;     /* they cover the offsets from `next` to before `ahead` */
+    uint64_t next;
+    uint64_t ahead;
+    uint64_t offsets; /* of a new fetch */
+    unsigned count;
+    unsigned window; /* the limit for `count` */
+    pthread_cond_t answered;
+};
+
+static int explain(int result, struct buf *why)
+{
+    if (result == ERR_UNKNOWN_FRAME) {
+        (void) error_note(result, "its release is too old: mirrors need level 4");
+    }
+    return site_explain(result, "at the source", why);
+}
+
+static void url_append(struct buf *out, const char *before, struct span part, struct span fallback,
+                       const char *after)
+{
+    part = part.size != 0 ? part : fallback;
+    if (part.size != 0) {
+        buf_printf(out, "%s%.*s%s", before, (int) part.size, (const char *) part.data, after);
+    }
+}
+
+/* The secret is a token, or a connection string that has what `from` leaves out. */
+static int railgun_connect(const char *from, const char *secret, struct source **ret_source,
+                           struct buf *why)
+{
+    struct url url;
+    struct url login = {.token = text_trim(span_of(secret))};
+    const char *problem = NULL;
+    if (url_parse(span_of(from), &url, &problem) != 0 ||
+        (url_is(login.token) && url_parse(login.token, &login, &problem) != 0)) {
+        buf_printf(why, "the connection string is not valid: %s", problem);
+        return ERR_USAGE;
+    }
+    LOCAL_BUF(server);
+    buf_append_text(&server, "railgun://");
+    url_append(&server, "", login.token, url.token, "@");
+    url_append(&server, "", url.hosts, login.hosts, "/?");
+    url_append(&server, "ca=", url.ca, login.ca, "&");
+    url_append(&server, "namespace=", url.namespace_, login.namespace_, "");
+    struct source self = {0};
+    struct rg_options options = {.name = "railgun-copier",
+                                 .request_timeout_ms = SOURCE_TIMEOUT_MS,
+                                 .reconnect_max_ms = RECONNECT_MS,
+                                 .heartbeat_ms = HEARTBEAT_MS};
+    int result = rg_connect(buf_text(&server), &options, &self.lister);
+    options.request_timeout_ms = SLOW_LINK_MS;
+    result = result == 0 ? rg_connect(buf_text(&server), &options, &self.client) : result;
+    if (explain(result, why) != 0) {
+        rg_close(&self.lister);
+        return result;
+    }
+    *ret_source = mem_copy(&self, sizeof(self));
+    return 0;
+}
+
+static int railgun_list(struct source *self, struct source_list *list, struct buf *why)
+{
+    LOCAL_BUF(all);
+    int result = site_list(self->lister, span_of(""), &all);
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&all)).items) {
+        char *name = mem_text(item.name.data, item.name.size);
+        if (item.copy_of.size == 0 && mirror_name(item.name).size == 0 &&
+            strcmp(name, KAFKA_TXN_TABLE) != 0) {
+            uint64_t change = hash_bytes(item.stream_id, item.version) +
+                              (item.waits_for.size == 0 ? item.frozen : 0);
+            source_list_add(list, &(struct source_item){name, item.next_offset, change});
+        }
+        mem_free(name);
+    }
+    return explain(result, why);
+}
+
+/* --- fetches; the lock is held --- */
+
+/* A Read of the stream whose state the reader has seen. */
+static struct read_view read_of(const struct reader *self, uint64_t records_max)
+{
+    return (struct read_view){.stream = buf_span(&self->name),
+                              .stream_id = read_state_ok_view(buf_span(&self->head)).stream_id,
+                              .max_records = (uint32_t) min_u64(records_max, UINT16_MAX),
+                              .max_bytes = FETCH_BYTES_MAX,
+                              .takes_skips = true};
+}
+
+static void fetch_ask(struct fetch *self, Railgun__Start__At at)
+{
+    struct rg_client *client = self->reader->source->client;
+    struct read_view read = read_of(self->reader, self->end - self->next);
+    read.start_view = &(struct start_view){.at = at, .offset = self->next};
+    buf_reset(&self->call.body);
+    read_view_write(&self->call.body, &read);
+    self->asked_us = client_now_us();
+    call_start(client, &self->call, client_request_deadline(client, self->asked_us));
+}
+
+static void fetch_on_answer(struct call *call)
+{
+    struct fetch *self = call->ud;
+    struct source *source = self->reader->source;
+    bool has_room =
+        source->held_bytes < HELD_BYTES_MAX || self->reader->fetches.next == &self->node;
+    self->is_slow |= client_now_us() - self->asked_us > FETCH_SLOW_US;
+    if (call->result == ERR_OUT_OF_RANGE &&
+        error_view(call->ret_body.bytes).first_offset > self->next) {
+        fetch_ask(self, RAILGUN__START__AT__AT_FIRST);
+    } else if (call->result == 0 && has_room) {
+        struct read_ok_view page = read_ok_view(call->ret_body.bytes);
+        source->held_bytes -= self->answers.size;
+        pb_append_bytes(&self->answers, 1, page.encoded);
+        source->held_bytes += self->answers.size;
+        self->next = max_u64(self->next, page.next_offset);
+        if (self->next < min_u64(self->end, page.end_offset) &&
+            self->answers.size < FETCH_BYTES_MAX) {
+            fetch_ask(self, RAILGUN__START__AT__AT_OFFSET);
+        }
+    }
+    if (call->result == 0) {
+        slice_release(&call->ret_body);
+    }
+    if (!call->is_open) {
+        (void) pthread_cond_signal(&self->reader->answered);
+    }
+}
+
+static void fetch_free(struct fetch *self)
+{
+    struct source *source = self->reader->source;
+    self->reader->count--;
+    source->fetches--;
+    source->held_bytes -= self->answers.size;
+    call_cancel(source->client, &self->call);
+    call_release(&self->call);
+    list_remove(&self->node);
+    buf_release(&self->answers);
+    mem_free(self);
+}
+
+static void fetches_drop(struct reader *self)
+{
+    LIST_FOREACH (&self->fetches, node) {
+        fetch_free(LIST_ENTRY(node, struct fetch, node));
+    }
+}
+
+/* Ask for as much as is allowed. Returns the fetch at `from`, when it has ended. */
+static struct fetch *fetches_await(struct reader *self, uint64_t from)
+{
+    if (from != self->next) {
+        fetches_drop(self);
+    }
+    self->ahead = self->count != 0 ? max_u64(self->ahead, from) : from;
+    while (self->count == 0 || (self->count < self->window && self->ahead < self->top.end_offset &&
+                                self->source->fetches < FETCHES_MAX)) {
+        struct fetch *fetch = MEM_NEW(struct fetch);
+        *fetch = (struct fetch){
+            .reader = self,
+            .call = {.field = RAILGUN__FRAME__BODY_READ, .on_done = fetch_on_answer, .ud = fetch},
+            .next = self->ahead,
+            .end = self->ahead + self->offsets};
+        list_push_back(&self->fetches, &fetch->node);
+        self->ahead = fetch->end;
+        self->count++;
+        self->source->fetches++;
+        fetch_ask(fetch, RAILGUN__START__AT__AT_OFFSET);
+    }
+    struct fetch *first = LIST_ENTRY(self->fetches.next, struct fetch, node);
+    while (first->call.is_open) {
+        (void) pthread_cond_wait(&self->answered, &self->source->client->lock);
+    }
+    return first;
+}
+
+/* --- readers --- */
+
+static int railgun_open(struct source *source, const char *name, struct reader **ret_reader,
+                        struct buf *why)
+{
+    (void) why;
+    struct reader *self = MEM_NEW(struct reader);
+    *self = (struct reader){.source = source, .offsets = FETCH_OFFSETS_FIRST};
+    buf_append_text(&self->name, name);
+    list_init(&self->fetches);
+    cond_init(&self->answered);
+    *ret_reader = self;
+    return 0;
+}
+
+static void railgun_close(struct reader *self)
+{
+    client_lock(self->source->client);
+    fetches_drop(self);
+    client_unlock(self->source->client);
+    (void) pthread_cond_destroy(&self->answered);
+    buf_release(&self->name);
+    buf_release(&self->head);
+    mem_free(self);
+}
+
+static uint64_t railgun_connection(struct reader *self)
+{
+    client_lock(self->source->client);
+    uint64_t since_us = self->source->client->up_since_us;
+    client_unlock(self->source->client);
+    return since_us;
+}
+
+static void note_top(struct reader *self, uint64_t first, uint64_t end, uint64_t version)
+{
+    self->top.first_offset = max_u64(self->top.first_offset, first);
+    self->top.uncommitted_end = max_u64(self->top.uncommitted_end, end);
+    self->top.version = max_u64(self->top.version, version);
+}
+
+static int railgun_state(struct reader *self, uint64_t since_us, struct source_state *ret_state,
+                         struct buf *why)
+{
+    (void) since_us;
+    LOCAL_BUF(head);
+    struct read_view read = read_of(self, 0);
+    int result = site_state(self->source->client, read.stream, read.stream_id, ret_state, &head);
+    if (result == 0) {
+        note_top(self, ret_state->first, ret_state->end, 0);
+        client_lock(self->source->client); /* fetches use the ID */
+        buf_reset(&self->head);
+        buf_append(&self->head, buf_span(&head));
+        client_unlock(self->source->client);
+    }
+    return explain(result, why);
+}
+
+/* Each answer proves the ID, and has the version. So usually nothing must be asked. */
+static int railgun_describe(struct reader *self, struct source_info *ret_info, struct buf *why)
+{
+    int result = 0;
+    if (read_state_ok_view(buf_span(&self->head)).version < max_u64(self->top.version, 1)) {
+        struct source_state state = {0};
+        result = railgun_state(self, 0, &state, why);
+        source_state_release(&state);
+    }
+    struct read_state_ok_view head = read_state_ok_view(buf_span(&self->head));
+    buf_append(&ret_info->id, head.stream_id);
+    buf_append(&ret_info->spec, head.spec);
+    buf_append(&ret_info->copy, head.copy);
+    ret_info->version = head.version;
+    ret_info->first = self->top.first_offset;
+    ret_info->end = self->top.uncommitted_end;
+    return result;
+}
+
+/* Move the records of a fetch to the page, and learn how much to ask for. */
+static int take_fetch(struct reader *self, const struct fetch *fetch, struct page *page)
+{
+    uint64_t from = page->next;
+    struct pb_field field;
+    for (struct span rest = buf_span(&fetch->answers); pb_next(&rest, &field) == 1;) {
+        struct read_ok_view answer = read_ok_view(field.bytes);
+        if (page_take(page, field.bytes, INT64_MAX) != 0) {
+            return error_note(ERR_PROTOCOL, "a page is malformed");
+        }
+        note_top(self, answer.first_offset, max_u64(answer.end_offset, answer.uncommitted_end),
+                 answer.version);
+        self->top.end_offset = max_u64(self->top.end_offset, answer.end_offset);
+        page->is_at_end = page->next >= self->top.end_offset;
+    }
+    if (page->next > from && !page->is_at_end) {
+        uint64_t fitting =
+            min_u64(page->next - from, UINT32_MAX) * FETCH_BYTES / fetch->answers.size;
+        self->offsets = min_u64(fitting + 1, 2 * self->offsets);
+        self->window =
+            fetch->is_slow ? self->window / 2 : (unsigned) min_u64(self->window + 3, FETCHES_MAX);
+    }
+    /* The records before damage are copied. The next call then fails. */
+    return fetch->call.result != 0 && page->next == page->from
+               ? error_note_body(fetch->call.result, fetch->call.ret_body.bytes)
+               : 0;
+}
+
+static int railgun_read(struct reader *self, size_t bytes_max, struct page *page, struct buf *why)
+{
+    struct rg_client *client = self->source->client;
+    uint64_t until_us = client_now_us() + FILL_US;
+    int result = 0;
+    client_lock(client);
+    for (bool goes_on = true; goes_on;) {
+        struct fetch *fetch = fetches_await(self, page->next);
+        client_unlock(client);
+        result = take_fetch(self, fetch, page);
+        client_lock(client);
+        bool has_hole = page->next < fetch->end;
+        goes_on = result == 0 && fetch->call.result == 0 && !page->is_at_end &&
+                  page->batch.size + page->records.size < bytes_max && client_now_us() < until_us;
+        fetch_free(fetch);
+        if (has_hole || page->is_at_end) {
+            self->window /= self->count != 0 ? 2 : 1;
+            fetches_drop(self);
+        }
+        self->next = page->next;
+    }
+    client_unlock(client);
+    return explain(result, why);
+}
+
+static int railgun_peek(struct reader *self, uint64_t below, struct page *page, struct buf *why)
+{
+    return explain(site_read(self->source->client, read_of(self, 1), below, page), why);
+}
+
+int main(int argc, char **argv)
+{
+    static const struct source_type type = {.is_railgun = true,
+                                            .threads = 192,
+                                            .connect = railgun_connect,
+                                            .list = railgun_list,
+                                            .open = railgun_open,
+                                            .close = railgun_close,
+                                            .connection = railgun_connection,
+                                            .describe = railgun_describe,
+                                            .state = railgun_state,
+                                            .read = railgun_read,
+                                            .peek = railgun_peek};
+    return copier_main(argc, argv, &type);
+}

@@ -1,0 +1,180 @@
+/* settings: declares a copy and its groups as they are at the source. Must never change a group
+ * that belongs to this site. */
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/base/str.h"
+#include "copier/copy.h"
+
+bool settings_are_keyed(const struct copy *self)
+{
+    struct stream_spec_view spec = stream_spec_view(buf_span(&self->attempt.info.spec));
+    return spec.table || spec.per_key != 0;
+}
+
+/* Without a version, the request keeps the `current` one. */
+static int ensure(const struct copy *self, struct ensure_view request, uint64_t current)
+{
+    LOCAL_BUF(body);
+    request.version = request.version != 0 ? request.version : max_u64(current, 1);
+    request.name = span_of(self->name);
+    request.kind = request.group.size != 0 ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
+    ensure_view_write(&body, &request);
+    int result = SITE_ASK(self->mirror->home, ENSURE, &body);
+    return result == 0 && ensure_ok_view(buf_span(&body)).version > request.version
+               ? error_note(ERR_VERSION_CONFLICT, "the settings have a higher version here")
+               : result;
+}
+
+/* Leave out the settings that belong to one site. */
+static struct stream_spec_view spec_of_copy(const struct copy *self, struct span source)
+{
+    struct stream_spec_view spec = stream_spec_view(source);
+    spec.has_replicas = spec.has_frozen = spec.has_restoring = spec.restoring = false;
+    spec.has_restored_end = spec.has_epochs_above = false;
+    spec.restored_end = spec.epochs_above = spec.replicas = spec.frozen = 0;
+    spec.copy_of = self->mirror->name;
+    return spec;
+}
+
+int settings_apply(struct copy *self)
+{
+    struct attempt *attempt = &self->attempt;
+    bool is_new = self->sight.job == JOB_CREATE;
+    uint64_t settings = hash_bytes(buf_span(&attempt->info.spec), attempt->info.version);
+    if (settings == attempt->settings) {
+        return 0;
+    }
+    struct stream_spec_view spec = spec_of_copy(self, buf_span(&attempt->info.spec));
+    struct ensure_view request = {.version = attempt->info.version,
+                                  .mode = is_new ? RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY
+                                                 : RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
+                                  .stream_view = &spec};
+    attempt->settings = settings;
+    return request.version == 0 || request.version != self->sight.version
+               ? ensure(self, request, self->sight.version)
+               : 0;
+}
+
+int settings_adopt(struct copy *self)
+{
+    struct copy_info_view fork = copy_info_view(buf_span(&self->attempt.info.copy));
+    struct span id = uuid_span(&self->sight.id);
+    if (!fork.has_fork || !span_equal(fork.source_id, id)) {
+        buf_append_text(&self->why, "the name is taken by another stream at this site");
+        return ERR_DIFFERS;
+    }
+    LOCAL_BUF(head);
+    struct source_state state = {0};
+    int result = site_state(self->mirror->home, span_of(self->name), id, &state, &head);
+    bool is_equal = fork.frozen != 0 && state.frozen == fork.frozen && state.end == fork.fork;
+    source_state_release(&state);
+    if (result == 0 && !is_equal) {
+        buf_append_text(&self->why, "diverged: the stream has not been frozen since its copy was "
+                                    "promoted. Read its last records, then delete it");
+        return ERR_DIFFERS;
+    }
+    struct read_state_ok_view ours = read_state_ok_view(buf_span(&head));
+    struct stream_spec_view spec = spec_of_copy(self, ours.spec);
+    struct ensure_view request = {.version = ours.version,
+                                  .mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
+                                  .stream_view = &spec};
+    spec.has_frozen = true;
+    return result == 0 ? ensure(self, request, 0) : result;
+}
+
+/* --- groups --- */
+
+static uint64_t group_hash(const struct source_group_view *group)
+{
+    return hash_bytes(group->spec, hash_bytes(group->name, group->version));
+}
+
+static int group_delete(const struct copy *self, struct span name)
+{
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, delete, .kind = RAILGUN__KIND__KIND_GROUP, .name = span_of(self->name),
+               .group = name, .reads_unconfirmed = true);
+    return SITE_ASK(self->mirror->home, DELETE, &body);
+}
+
+static int group_ensure(const struct copy *self, const struct source_group_view *group,
+                        uint64_t current)
+{
+    LOCAL_BUF(spec);
+    buf_append(&spec, group->spec);
+    struct ensure_view request = {.group = group->name,
+                                  .version = group->version,
+                                  .group_spec = VIEW_WRITE(&spec, group_spec, .copied = true)};
+    int result = ensure(self, request, current);
+    if (result == ERR_VERSION_CONFLICT || result == ERR_IMMUTABLE) { /* the source has a new one */
+        result = group_delete(self, group->name);
+        result = result == 0 ? ensure(self, request, 0) : result;
+    }
+    return result;
+}
+
+bool settings_name_is_taken(const struct copy *self, struct span group)
+{
+    struct span rest = buf_span(&self->attempt.taken);
+    while (rest.size != 0) {
+        if (span_equal(str_take(&rest, ' '), group)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* `known`: the groups of the previous state, or NULL. */
+static int groups_change(struct copy *self, struct view_list groups, const struct hash64 *known)
+{
+    LOCAL_BUF(listed);
+    int result = site_list(self->mirror->home, span_of(self->name), &listed);
+    struct view_list items = list_ok_view(buf_span(&listed)).items;
+    struct span *encoded = MEM_NEW_ARRAY(items.count + 1, struct span);
+    struct hash *unseen = hash_new();
+    for (struct span *item = encoded; view_next_bytes(&items, item); item++) {
+        (void) hash_put(unseen, list_item_view(*item).group, item);
+    }
+    buf_reset(&self->attempt.taken);
+    VIEW_EACH (source_group, group, groups) {
+        if (result != 0 || !group.has_spec) {
+            continue;
+        }
+        const struct span *item = hash_remove(unseen, group.name);
+        struct list_item_view ours = list_item_view(item != NULL ? *item : span_of(""));
+        if (item != NULL && !ours.copied) {
+            buf_append_byte(&self->attempt.taken, ' ');
+            buf_append(&self->attempt.taken, group.name);
+        } else if (item == NULL || known == NULL || hash64_get(known, group_hash(&group)) == NULL) {
+            result = group_ensure(self, &group, ours.version);
+        }
+    }
+    const struct span *item = NULL;
+    for (size_t cursor = 0; result == 0 && (item = hash_next(unseen, &cursor)) != NULL;) {
+        struct list_item_view ours = list_item_view(*item);
+        result = ours.copied ? group_delete(self, ours.group) : 0;
+    }
+    hash_destroy(&unseen);
+    mem_free(encoded);
+    return result;
+}
+
+int settings_apply_groups(struct copy *self)
+{
+    struct attempt *attempt = &self->attempt;
+    struct view_list groups = source_state_view(buf_span(&attempt->state.groups)).groups;
+    struct hash64 *known = attempt->groups;
+    bool is_same = known != NULL && attempt->taken.size == 0;
+    attempt->groups = hash64_new();
+    VIEW_EACH (source_group, group, groups) {
+        if (group.has_spec) { /* not in the later parts of a large group */
+            (void) hash64_put(attempt->groups, group_hash(&group), self);
+            is_same = is_same && hash64_get(known, group_hash(&group)) != NULL;
+        }
+    }
+    is_same = is_same && hash64_count(known) == hash64_count(attempt->groups);
+    int result = is_same ? 0 : groups_change(self, groups, known);
+    hash64_destroy(&known);
+    return result;
+}

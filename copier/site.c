@@ -1,0 +1,122 @@
+/* site: see the header. */
+#include "copier/site.h"
+
+#include "client/conn/call.h"
+#include "common/base/err.h"
+#include "common/base/minmax.h"
+#include "common/wire/fields.h"
+#include "common/wire/scan.h"
+
+enum { LIST_ITEMS_MAX = 2000 };
+
+int site_ask(struct rg_client *client, uint32_t field, struct buf *body)
+{
+    struct call call = {.field = field, .body = *body};
+    client_lock(client);
+    int result = call_ask_locked(client, &call, field + 1); /* each answer has the next number */
+    if (result == ERR_CLOSED && client->last_detail[0] != 0) {
+        (void) error_note(result, "%s", client->last_detail);
+    }
+    client_unlock(client);
+    *body = (struct buf){0};
+    buf_append(body, call.ret_body.bytes);
+    call_release(&call);
+    return result;
+}
+
+int site_list(struct rg_client *client, struct span stream, struct buf *out)
+{
+    LOCAL_BUF(after);
+    for (bool has_more = true; has_more;) {
+        LOCAL_BUF(body);
+        VIEW_WRITE(&body, list, .stream = stream, .counts = stream.size == 0,
+                   .kind =
+                       stream.size != 0 ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM,
+                   .after = buf_span(&after), .limit = LIST_ITEMS_MAX);
+        int result = SITE_ASK(client, LIST, &body);
+        if (result != 0) {
+            return result;
+        }
+        struct list_ok_view page = list_ok_view(buf_span(&body));
+        struct list_item_view last = list_item_view(view_last_bytes(page.items));
+        buf_append(out, page.encoded);
+        buf_reset(&after);
+        buf_append(&after, last.name);
+        buf_append_text(&after, stream.size != 0 ? "/" : "");
+        buf_append(&after, last.group);
+        has_more = page.more && last.name.size != 0;
+    }
+    return 0;
+}
+
+int site_read(struct rg_client *client, struct read_view read, uint64_t below, struct page *page)
+{
+    struct start_view start = {.at = RAILGUN__START__AT__AT_OFFSET, .offset = page->next};
+    read.start_view = &start;
+    read.takes_skips = true;
+    for (;; start = (struct start_view){.at = RAILGUN__START__AT__AT_FIRST}) {
+        LOCAL_BUF(body);
+        read_view_write(&body, &read);
+        int result = SITE_ASK(client, READ, &body);
+        if (result != ERR_OUT_OF_RANGE || start.offset == 0 ||
+            error_view(buf_span(&body)).first_offset <= start.offset) {
+            return result == 0 ? page_take(page, buf_span(&body), below) : result;
+        }
+    }
+}
+
+int site_state(struct rg_client *client, struct span stream, struct span id,
+               struct source_state *ret_state, struct buf *ret_head)
+{
+    LOCAL_BUF(after);
+    do {
+        LOCAL_BUF(body);
+        VIEW_WRITE(&body, read_state, .stream = stream, .stream_id = id, .after = buf_span(&after));
+        int result = SITE_ASK(client, READ_STATE, &body);
+        if (result != 0) {
+            return result;
+        }
+        struct read_state_ok_view part = read_state_ok_view(buf_span(&body));
+        struct source_state_view state = source_state_view(part.state);
+        if (offset_set_read(&ret_state->removed, state.removed) != 0) {
+            return error_note(ERR_PROTOCOL, "the state of the stream is malformed");
+        }
+        VIEW_EACH (source_group, group, state.groups) {
+            pb_append_bytes(&ret_state->groups, SOURCE_STATE__GROUPS, group.encoded);
+        }
+        ret_state->first = state.first_offset;
+        ret_state->end = state.end_offset;
+        ret_state->frozen = state.frozen;
+        ret_state->epochs_above = max_u64(ret_state->epochs_above, state.epochs_above);
+        if (after.size == 0) {
+            buf_reset(ret_head);
+            pb_append_without(ret_head, part.encoded, READ_STATE_OK__STATE);
+            id = read_state_ok_view(buf_span(ret_head)).stream_id;
+        }
+        buf_reset(&after);
+        buf_append(&after, part.next);
+    } while (after.size != 0);
+    return 0;
+}
+
+void source_state_add(struct source_state *self, const Railgun__SourceGroup *group)
+{
+    size_t begin = pb_begin(&self->groups, SOURCE_STATE__GROUPS);
+    scan_pack(&self->groups, &group->base);
+    pb_end(&self->groups, begin);
+}
+
+void source_state_release(struct source_state *self)
+{
+    offset_set_release(&self->removed);
+    buf_release(&self->groups);
+    *self = (struct source_state){0};
+}
+
+int site_explain(int result, const char *place, struct buf *why)
+{
+    if (result != 0 && why->size == 0) {
+        buf_printf(why, "%s %s: %s", err_name(result), place, rg_last_error(NULL));
+    }
+    return result;
+}

@@ -1,0 +1,28 @@
+/* site: blocking requests to a Railgun cluster, which has the source or the copies. An error is
+ * noted for rg_last_error. @thread any */
+#ifndef COPIER_SITE_H
+#define COPIER_SITE_H
+
+#include "client/base/client.h"
+#include "common/wire/client.view.h"
+#include "copier/page.h"
+
+/* Send the request in `body` once, and replace it by the answer, or by the Error. */
+int site_ask(struct rg_client *client, uint32_t field, struct buf *body);
+#define SITE_ASK(client, NAME, body) site_ask((client), RAILGUN__FRAME__BODY_##NAME, (body))
+
+/* Append a ListOk with all groups of the stream. Without a stream: all streams, with counts. */
+int site_list(struct rg_client *client, struct span stream, struct buf *out);
+
+/* Add the records before `below` that one such Read at page->next finds. */
+int site_read(struct rg_client *client, struct read_view read, uint64_t below, struct page *page);
+
+/* Read all parts of a stream's state. `ret_head` gets a ReadStateOk without the state. */
+int site_state(struct rg_client *client, struct span stream, struct span id,
+               struct source_state *ret_state, struct buf *ret_head);
+void source_state_release(struct source_state *self);
+
+/* If `result` is an error, and `why` is empty, append rg_last_error. Returns `result`. */
+int site_explain(int result, const char *place, struct buf *why);
+
+#endif
