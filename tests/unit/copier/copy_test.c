@@ -1,0 +1,402 @@
+/* The rules of copying, with a source like Kafka and a copy in memory. A stream is a text: each
+ * letter is a record with that key, and a dot is an offset without a record. */
+#include "client/conn/call.h"
+#include "common/base/err.h"
+#include "common/base/minmax.h"
+#include "common/wire/batch.h"
+#include "common/wire/mirror.h"
+#include "copier/copy.h"
+#include "tests/lib/test.h"
+
+enum { SECOND_US = 1000000, TEXT_SIZE = 100 };
+
+static struct {
+    const char *text;
+    const char *after_read; /* it becomes this text right after the next read */
+    bool then_reconnects;
+    const char *id;
+    uint64_t first, floor, per_key, lag_max_ms, connection;
+    uint64_t page_max; /* offsets */
+    bool shows_removals;
+} far;
+
+static struct {
+    char text[TEXT_SIZE];
+    char id[TEXT_SIZE];
+    uint64_t floor, per_key, per_key_of_page;
+    bool has_problem;
+    struct copy_info_view info;
+} home;
+
+static uint64_t now_us;
+static struct copy copy;
+
+static uint64_t end_of(const char *text)
+{
+    return strlen(text) + 1;
+}
+
+static void append(struct buf *batch, const char *text, uint64_t offset)
+{
+    batch_append(batch, span_of("v"), span_of(""), span_make(text + offset - 1, 1), span_of(""));
+}
+
+/* --- the source --- */
+
+static int far_open(struct source *source, const char *name, struct reader **ret_reader,
+                    struct buf *why)
+{
+    (void) source, (void) name, (void) why;
+    *ret_reader = (void *) &far;
+    return 0;
+}
+
+static void far_close(struct reader *reader)
+{
+    (void) reader;
+}
+
+static uint64_t far_connection(struct reader *reader)
+{
+    (void) reader;
+    return far.connection;
+}
+
+static int far_describe(struct reader *reader, struct source_info *info, struct buf *why)
+{
+    (void) reader, (void) why;
+    *info = (struct source_info){
+        .first = far.first, .end = end_of(far.text), .lag_max_ms = far.lag_max_ms};
+    buf_append_text(&info->id, far.id);
+    VIEW_WRITE(&info->spec, stream_spec, .per_key = far.per_key);
+    return 0;
+}
+
+static int far_state(struct reader *reader, uint64_t since_us, struct source_state *state,
+                     struct buf *why)
+{
+    (void) reader, (void) since_us, (void) why;
+    *state = (struct source_state){.first = far.first, .end = end_of(far.text)};
+    VIEW_WRITE(&state->groups, source_state,
+               WITH_MESSAGE(groups, source_group, .name = span_of("g"), .floor = far.floor));
+    for (uint64_t offset = 1; far.shows_removals && offset < state->end; offset++) {
+        if (far.text[offset - 1] == '.') {
+            (void) offset_set_add(&state->removed, offset, offset);
+        }
+    }
+    return 0;
+}
+
+static void far_fill(struct page *page, uint64_t below, uint32_t count_max)
+{
+    while (page->next < min_u64(below, end_of(far.text)) && page->count < count_max) {
+        if (far.text[page->next - 1] == '.') {
+            page->next++;
+        } else {
+            append(&page->batch, far.text, page->next);
+            page_add(page, page->next, 1);
+        }
+    }
+}
+
+static int far_read(struct reader *reader, size_t bytes_max, struct page *page, struct buf *why)
+{
+    (void) reader, (void) bytes_max, (void) why;
+    far_fill(page, page->from + far.page_max, TEXT_SIZE);
+    page->is_at_end = page->next >= end_of(far.text);
+    if (far.after_read != NULL) {
+        far.text = far.after_read;
+        far.after_read = NULL;
+        far.connection += far.then_reconnects;
+    }
+    return 0;
+}
+
+static int far_peek(struct reader *reader, uint64_t below, struct page *page, struct buf *why)
+{
+    (void) reader, (void) why;
+    far_fill(page, below, 1);
+    return 0;
+}
+
+/* --- the site of the copy; these functions replace those of the library --- */
+
+static int home_store(struct restore_view page)
+{
+    if (page.batch.size != 0 && memchr(page.batch.data, 'X', page.batch.size) != NULL) {
+        return ERR_TOO_LARGE;
+    }
+    ck_assert_uint_eq(page.base_offset, end_of(home.text));
+    home.per_key_of_page = home.per_key;
+    for (struct span key;; home.text[strlen(home.text)] = (char) key.data[0]) {
+        uint64_t skip;
+        if (page.skips.count != 0 && view_next_number(&page.skips, &skip)) {
+            memset(home.text + strlen(home.text), '.', skip);
+        }
+        if (batch_next_key(&page.batch, &key) != 1) {
+            return 0;
+        }
+    }
+}
+
+static int home_copy(struct copy_view ask, struct buf *out)
+{
+    struct source_state_view state = source_state_view(ask.state);
+    struct copy_info_view *info = &home.info;
+    LOCAL_OFFSET_SET(removed);
+    int result = ask.has_page ? home_store(restore_view(ask.page)) : 0;
+    ck_assert_int_eq(offset_set_read(&removed, state.removed), 0);
+    for (uint64_t offset = 1; offset < end_of(home.text); offset++) {
+        if (offset < state.first_offset || offset_set_has(&removed, offset)) {
+            home.text[offset - 1] = '.';
+        }
+    }
+    VIEW_EACH (source_group, group, state.groups) {
+        home.floor = group.floor;
+    }
+    if (ask.has_source_id) {
+        info->source_id = span_of(memcpy(home.id, ask.source_id.data, ask.source_id.size));
+    }
+    home.has_problem = ask.has_problem ? ask.problem.size != 0 : home.has_problem;
+    info->epoch += ask.begins;
+    info->diverged |= ask.diverged;
+    info->frozen = ask.has_state_us ? state.frozen : info->frozen;
+    info->verified = max_u64(info->verified, ask.verified);
+    info->agreed_us = max_u64(info->agreed_us, ask.agreed_us);
+    info->complete_us = max_u64(info->complete_us, ask.complete_us);
+    info->now_us = now_us;
+    info->lag_ms = (now_us - info->complete_us) / 1000;
+    VIEW_WRITE(out, copy_ok, .next_offset = end_of(home.text), .copy_view = info);
+    return result;
+}
+
+static void home_read(struct read_view read, struct buf *out)
+{
+    LOCAL_BUF(batch);
+    uint64_t offset = start_view(read.start).offset;
+    ck_assert_uint_lt(offset, end_of(home.text));
+    char key = home.text[offset - 1];
+    if (key != '.' && (!read.has_key || read.key.data[0] == key)) {
+        append(&batch, home.text, offset);
+    }
+    VIEW_WRITE(out, read_ok, .base_offset = offset, .count = batch.size != 0,
+               .next_offset = offset + 1, .batch = buf_span(&batch));
+}
+
+int call_ask_locked(struct rg_client *client, struct call *call, uint32_t ok_field)
+{
+    (void) client, (void) ok_field;
+    struct span body = buf_span(&call->body);
+    LOCAL_BUF(out);
+    int result = call->field == RAILGUN__FRAME__BODY_COPY ? home_copy(copy_view(body), &out) : 0;
+    if (call->field == RAILGUN__FRAME__BODY_READ) {
+        home_read(read_view(body), &out);
+    } else if (call->field == RAILGUN__FRAME__BODY_ENSURE) {
+        home.per_key = stream_spec_view(ensure_view(body).stream).per_key;
+    }
+    if (out.size != 0) {
+        struct payload *answer = payload_copy(buf_span(&out));
+        call->ret_body = (struct slice){answer, payload_span(answer)};
+    }
+    return result;
+}
+
+uint64_t client_now_us(void)
+{
+    return now_us;
+}
+
+/* --- the tests --- */
+
+void test_begin(void)
+{
+    static const struct source_type type = {.open = far_open,
+                                            .close = far_close,
+                                            .connection = far_connection,
+                                            .describe = far_describe,
+                                            .state = far_state,
+                                            .read = far_read,
+                                            .peek = far_peek};
+    static struct rg_client client = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                                      .limits.frame_bytes_max = 1 << 20};
+    static struct mirror mirror = {.type = &type, .home = &client};
+    static char name[] = "s";
+    copy = (struct copy){.mirror = &mirror, .name = name};
+    memset(&home, 0, sizeof(home));
+    memset(&far, 0, sizeof(far));
+    far.id = "";
+    far.first = 1;
+    far.page_max = TEXT_SIZE;
+}
+
+void test_end(void)
+{
+    copy_reset(&copy);
+}
+
+/* After so many seconds, the source has this text. One turn must give the copy the other. */
+static void turn(uint64_t seconds, const char *source, const char *expected)
+{
+    now_us += seconds * SECOND_US;
+    far.text = source;
+    copy.sight = (struct sight){
+        .job = JOB_FILL, .stamp_us = now_us, .since_us = now_us, .end = end_of(source)};
+    copy_turn(&copy);
+    ck_assert_str_eq(home.text, expected);
+}
+
+TEST(a_copy_goes_on_only_if_the_last_common_record_is_equal)
+{
+    static const struct {
+        const char *source;
+        bool is_same;
+    } rows[] = {
+        {"ab.cdefgh..z", true},  {"ab.........z", true},  {"...........z", true},
+        {"...c.e.....z", true},  {"ab.cdefgQ..z", false}, {"ab.cdefgh.Qz", false},
+        {"aQ.........z", false}, {"ab.cdQ.....z", false}, {"ab.cdefgh", false},
+    };
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        test_begin();
+        turn(1, "ab.cdefgh..", "ab.cdefgh..");
+        turn(1, rows[i].source, rows[i].is_same ? "ab.cdefgh..z" : "ab.cdefgh..");
+        ck_assert_msg(home.info.diverged != rows[i].is_same, "%s", rows[i].source);
+        test_end();
+    }
+}
+
+TEST(a_source_with_another_identity_is_not_joined)
+{
+    far.id = "old";
+    turn(1, "ab", "ab");
+    far.id = "new";
+    turn(1, "abc", "ab");
+    ck_assert(home.info.diverged);
+}
+
+TEST(a_change_during_a_read_is_noticed)
+{
+    far.after_read = "cd";
+    turn(1, "ab", "");
+    turn(1, "cd", "cd");
+    far.after_read = "xyz";
+    turn(1, "cde", "cd");
+    ck_assert(home.info.diverged);
+}
+
+TEST(a_page_is_dropped_with_its_connection)
+{
+    turn(1, "ab", "ab");
+    far.after_read = "abz";
+    far.then_reconnects = true;
+    turn(1, "abc", "ab");
+    turn(1, "abz", "abz");
+}
+
+TEST(a_state_is_dropped_with_its_connection)
+{
+    far.page_max = 2;
+    far.floor = 4;
+    turn(1, "abcd", "ab");
+    far.floor = 1;
+    far.connection++;
+    turn(1, "abyz", "abyz");
+    ck_assert_uint_eq(home.floor, 1);
+}
+
+TEST(positions_and_lag_wait_for_their_records)
+{
+    far.page_max = 2;
+    far.floor = 3;
+    turn(1, "abcd", "ab");
+    ck_assert(home.floor == 0 && home.info.complete_us == 0);
+    uint64_t asked_us = now_us;
+    far.floor = 6;
+    turn(9, "abcdef", "abcd");
+    ck_assert(home.floor == 3 && home.info.complete_us == asked_us);
+}
+
+TEST(a_busy_key_never_vanishes)
+{
+    far.per_key = 1;
+    far.page_max = 1;
+    far.shows_removals = true;
+    turn(1, "a", "a");
+    turn(5, ".ba", "ab");
+    turn(1, ".b.a", "ab.");
+    turn(5, ".b.a", ".b.a");
+}
+
+TEST(settings_come_before_their_page_and_retention_after_it)
+{
+    far.per_key = 1;
+    turn(1, "a", "a");
+    far.per_key = 0;
+    far.first = 2;
+    turn(1, ".aa", ".aa");
+    ck_assert_uint_eq(home.per_key_of_page, 0);
+}
+
+TEST(retention_may_pass_a_copy_of_kafka_only_for_a_minute)
+{
+    turn(1, "a", "a");
+    far.first = 3;
+    turn(59, "..c", "..c");
+    turn(5, "..c", "..c");
+    far.first = 5;
+    turn(61, "....e", "..c");
+    ck_assert(home.info.diverged);
+}
+
+TEST(a_copy_that_may_miss_tombstones_stops)
+{
+    far.lag_max_ms = 100000;
+    turn(200, "a", "a");
+    turn(99, "ab", "ab");
+    turn(200, "ab", "ab");
+    turn(101, "ab.c", "ab");
+    ck_assert(home.info.diverged);
+}
+
+TEST(a_source_counts_as_frozen_after_ten_still_seconds)
+{
+    turn(1, "a", "a");
+    far.floor = 1;
+    turn(10, "a", "a");
+    ck_assert_uint_eq(home.info.frozen, 0);
+    turn(10, "ab", "ab");
+    turn(5, "ab", "ab");
+    ck_assert_uint_eq(home.info.frozen, 0);
+    turn(5, "ab", "ab");
+    ck_assert_uint_eq(home.info.frozen, 1);
+}
+
+TEST(a_copy_stops_right_before_a_record_beyond_its_limits)
+{
+    turn(1, "abc..Xd", "abc..");
+    ck_assert(home.has_problem && home.info.complete_us == 0);
+    home.text[5] = '.';
+    home.info.skipped = 6;
+    copy.epoch = 0;
+    turn(1, "abc..Xd", "abc...d");
+    ck_assert(!home.has_problem);
+}
+
+TEST(verifying_finds_what_compaction_does_not_explain)
+{
+    static const struct {
+        const char *source;
+        uint64_t wrong;
+    } rows[] = {{"ab.caz", 0}, {".b.caz", 0}, {"abccaz", 0},
+                {"a..caz", 2}, {"abQcaz", 3}, {"ab.Qaz", 4}};
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        test_begin();
+        far.per_key = 1;
+        turn(1, "ab.caz", "ab.caz");
+        far.page_max = 2;
+        for (home.info.verified = 1; home.info.verified < MIRROR_VERIFIED;) {
+            turn(1, rows[i].source, "ab.caz");
+        }
+        ck_assert_uint_eq(home.info.verified - MIRROR_VERIFIED, rows[i].wrong);
+        test_end();
+    }
+}
