@@ -385,9 +385,11 @@ static bool visit(struct groups *self, struct hosted *hosted, unsigned *pages)
 {
     uint64_t end = stream_next_offset(self->stream);
     bool is_readable = may_read(self, hosted);
+    bool finishes = self->finished.retention != 0 && !hosted->is_in_memory;
     group_tick(hosted->group, stream_wait_ms(self->stream), groups_now_ms(self));
     group_heed_removed(hosted->group, removal_hidden(self->stream),
-                       retention_is_queue(self->stream) || retention_is_interest(self->stream));
+                       retention_is_queue(self->stream) || retention_is_interest(self->stream),
+                       finishes ? &self->finished.handled : NULL);
     expired_tell(self, hosted);
     hosted->item.at_ms = groups_exclusive_turn(self, hosted);
     groups_dead_check(self, hosted);

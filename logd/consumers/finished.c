@@ -46,7 +46,9 @@ void finished_note_acks(struct groups *self, struct hosted *hosted, struct span 
     }
     VIEW_EACH (buried, buried, acks.buried) {
         offset_set_add(&hosted->unjudged, buried.first, buried.last);
+        offset_set_add(&self->finished.handled, buried.first, buried.last);
     }
+    offset_set_drop_below(&self->finished.handled, self->stream->first_offset);
     self->finished.has_acks |= hosted->unjudged.total != 0;
     self->finished.needs_round |= acks.seek_floor != 0;
     logd_mark_dirty(self->stream->logd, self->stream);
@@ -93,9 +95,8 @@ static bool is_owed(const struct keeper *keeper, uint64_t offset)
            !is_done(keeper, offset, &end);
 }
 
-static bool is_finished(struct judge *self, const struct page_walk *record)
+static bool is_finished(struct judge *self, const struct page_walk *record, bool is_wanted)
 {
-    bool is_wanted = false;
     for (const struct keeper *each = self->keepers; each < self->keepers + self->count; each++) {
         uint64_t end = UINT64_MAX;
         self->visit.work += MATCH_WORK;
@@ -118,7 +119,9 @@ static bool is_finished(struct judge *self, const struct page_walk *record)
 static bool judge_record(void *ud, const struct page_walk *record)
 {
     struct judge *self = ud;
-    if (key_filter_matches(self->only, record->key) && is_finished(self, record)) {
+    bool is_handled = offset_set_has(&self->groups->finished.handled, record->offset);
+    if ((is_handled || key_filter_matches(self->only, record->key)) &&
+        is_finished(self, record, is_handled)) {
         removal_hide(self->groups->stream, record->offset, record->offset);
     }
     return true;
@@ -223,6 +226,7 @@ bool finished_remove(struct groups *self)
     struct stream *stream = self->stream;
     struct finished *state = &self->finished;
     if (!is_on(stream) || stream_is_gone(stream) || stream_why_read_only(stream) != NULL) {
+        offset_set_release(&state->handled);
         *state = (struct finished){0};
         return true;
     }

@@ -22,6 +22,9 @@ struct finished {       /* if it is zeroed, all records are still to be judged *
     bool has_owed;     /* a group has still had to acknowledge such a record */
     bool needs_round;  /* another one, after this one */
     bool has_acks;     /* some hosted.unjudged is not empty */
+    /* The jobs that members have acknowledged to this leader, and its dead letters. They count as
+     * wanted, even if their group has another filter by now. */
+    struct offset_set handled;
 };
 
 /* This encoded OfGroup was applied. */

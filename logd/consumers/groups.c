@@ -178,6 +178,7 @@ void groups_destroy(struct groups **self)
     memory_groups_release(&groups->memory_groups);
     ranges_destroy(&groups->dropped);
     ranges_destroy(&groups->drops_wanted);
+    offset_set_release(&groups->finished.handled);
     ranges_destroy(&groups->drops_unsaved);
     ack_results_release(&groups->results);
     buf_release(&groups->meta);

@@ -93,6 +93,7 @@ void groups_follow(struct groups *self)
         retry_reset(&progress->retry);
     }
     ranges_destroy(&self->drops_wanted);
+    offset_set_release(&self->finished.handled); /* a transaction may not be committed */
     self->flush_at_ms = 0;
     self->flush_now = false;
     self->is_settling = false;

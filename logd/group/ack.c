@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/log.pb-c.h"
+#include "common/wire/offset_set.h"
 #include "logd/group/private.h"
 
 /* Debug builds check the whole group after each range. Many holes would stall logd then. */
@@ -195,6 +196,9 @@ static void group_do(struct group *self, struct group_member *member, const stru
         group_count_as_acked(self, first, last);
         deaths_acked(self, first, last);
         member->acked += range_length(first, last);
+        if (self->handled != NULL) {
+            offset_set_add(self->handled, first, last);
+        }
         break;
     case GROUP_NACK:
         group_give_back(self, member, first, last, true, member->number);

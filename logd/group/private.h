@@ -56,6 +56,7 @@ struct group {
     bool has_refusals; /* the next record did not fit some member's credit: see need_bytes */
     bool has_removed;  /* offsets above the floor are removed */
     const struct offset_set *uncounted; /* for max_distance; NULL: all offsets count */
+    struct offset_set *handled;         /* see group_heed_removed */
     bool is_full;
     bool tell_full;
     bool has_told_delays; /* tell_full was set because of delayed_max */

@@ -3,11 +3,13 @@
 
 #include "logd/group/private.h"
 
-void group_heed_removed(struct group *self, const struct offset_set *removed, bool is_queue)
+void group_heed_removed(struct group *self, const struct offset_set *removed, bool is_queue,
+                        struct offset_set *handled)
 {
     struct range run;
     struct range skipped;
     self->has_removed = self->is_started && offset_set_find_from(removed, self->floor + 1, &run);
+    self->handled = handled;
     self->uncounted = self->has_removed && !is_queue ? removed : NULL;
     for (uint64_t at = 0; self->has_removed && ranges_find_from(self->skipped, at, &skipped) &&
                           offset_set_find_from(removed, skipped.first, &run);) {

@@ -7,8 +7,10 @@
 #include "logd/group/group.h"
 
 /* Call it before delivering. It also settles damaged records that were removed.
- * `is_queue`: acknowledging may remove records, so removed ones count for max_distance. */
-void group_heed_removed(struct group *self, const struct offset_set *removed, bool is_queue);
+ * `is_queue`: acknowledging may remove records, so removed ones count for max_distance.
+ * The offsets that members acknowledge are added to `handled`, unless it is NULL. */
+void group_heed_removed(struct group *self, const struct offset_set *removed, bool is_queue,
+                        struct offset_set *handled);
 /* How many of the unsettled offsets are removed, and are neither held, delayed nor replayed? */
 uint64_t group_count_removed(const struct group *self, const struct offset_set *removed);
 /* As group_trim, but removed records are no gap. `removed` must be the same on all replicas. */

@@ -2,6 +2,7 @@
 #include "logd/group/txn.h"
 
 #include "common/base/invariant.h"
+#include "common/wire/offset_set.h"
 #include "logd/group/private.h"
 
 const char *group_txn_check(const struct group *self, const struct group_member *member,
@@ -27,6 +28,9 @@ void group_txn_take(struct group *self, struct group_member *member, uint64_t fi
     group_settle(self, first, last);
     deaths_acked(self, first, last);
     member->acked += range_length(first, last);
+    if (self->handled != NULL) {
+        offset_set_add(self->handled, first, last);
+    }
     group_member_changed(self, member);
 }
 

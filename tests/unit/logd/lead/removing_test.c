@@ -178,6 +178,18 @@ TEST(a_queue_keeps_the_jobs_that_only_passed_a_filter)
     KEEPS("1 2");
 }
 
+TEST(a_job_goes_if_it_is_acknowledged_after_the_filter_has_changed)
+{
+    STREAM(QUEUE);
+    put("a a a c a");
+    JOIN(ONE, .filter = span_of("a"));
+    announce(ONE, "b");
+    ack(ONE, 2, 2); /* the new filter is in flight */
+    (void) talk_nack(0, ONE, 3, 3, 0, false);
+    ack(ONE, 4, 5);
+    KEEPS("1 3 4");
+}
+
 TEST(a_group_without_a_position_keeps_the_jobs_that_it_wants)
 {
     STREAM(QUEUE);
