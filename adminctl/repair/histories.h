@@ -8,12 +8,12 @@
 
 #include "adminctl/repair/diagnosis.h"
 
-/* The time of a record in a node's replica; 0: it cannot be read. If the record is removed, *offset
+/* The time of a record in a node's replica; 0: it cannot be read. If the record is a blank, *offset
  * becomes that of the next kept one. */
 typedef uint64_t histories_time_fn(void *ud, uint32_t node, uint64_t *offset);
 
 /* The lowest offset at which `other` may have a record that `kept` has not; UINT64_MAX: none. What
- * cannot be compared counts as different. Removed records are not compared. */
+ * cannot be compared counts as different. Blanks are not compared. */
 uint64_t histories_part(const struct node_answer *kept, const struct node_answer *other,
                         histories_time_fn *time_of, void *ud);
 

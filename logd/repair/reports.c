@@ -378,11 +378,12 @@ static void put_one(struct reports *self, const Railgun__Repair *request, struct
         pb_append_varint(out, REPLICA_REPORT__WAS_PAUSED, resume(self, request->log_group));
     }
     put_report(out, self->logd, request->log_group);
-    if (stream != NULL && offset_set_has(&stream->removal.removed, request->offset)) {
+    bool asks_time = stream != NULL && stream->replica != NULL && request->offset != 0;
+    uint64_t ts_us = asks_time ? stored_own_time_us(stream, request->offset) : 0;
+    if (stream != NULL && ts_us == 0 && offset_set_has(&stream->removal.removed, request->offset)) {
         pb_append_varint(out, REPLICA_REPORT__NEXT_KEPT,
                          offset_set_skip(&stream->removal.removed, request->offset));
-    } else if (stream != NULL && stream->replica != NULL && request->offset != 0) {
-        uint64_t ts_us = stored_own_time_us(stream, request->offset);
+    } else if (asks_time) {
         /* the last record may be only in the object store */
         bool is_last = request->offset + 1 == stream->next_offset;
         pb_append_varint(out, REPLICA_REPORT__TS_US,

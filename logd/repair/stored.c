@@ -367,13 +367,13 @@ uint64_t stored_own_time_us(struct stream *stream, uint64_t offset)
     if (offset >= stream->next_offset) {
         return find_batch(stream, offset, &entry) && entry.kind != LOG_KIND_BLANK ? entry.ts_us : 0;
     }
-    if (offset < stream->first_offset || offset_set_has(&stream->removal.removed, offset) ||
-        stream_is_corrupt(stream, offset, &last) || stream_read_run(stream, offset, &run) != 0) {
+    if (offset < stream->first_offset || stream_is_corrupt(stream, offset, &last) ||
+        stream_read_run(stream, offset, &run) != 0) {
         return 0;
     }
     for (size_t i = 0; i < run.count; i++) {
         if (offset >= run.items[i].base && offset - run.items[i].base < run.items[i].count) {
-            return run.items[i].ts_us;
+            return run.items[i].batch.bytes.size != 0 ? run.items[i].ts_us : 0;
         }
     }
     return 0;
@@ -381,8 +381,8 @@ uint64_t stored_own_time_us(struct stream *stream, uint64_t offset)
 
 /* A name tells the time of the object's last record, in microseconds. Another record at that offset
  * has another time. Compares the last recent record below `end`, or the last object that ends
- * there. Removed records are not compared: their times may be gone. Uncommitted ones always are,
- * or they could take the place of uploaded records. */
+ * there. A removed record may be a blank, whose time is unknown or too low: then an earlier record
+ * decides. Uncommitted ones always decide, or they could take the place of uploaded records. */
 static bool has_other_record(const struct stored_stream *self, struct stream *stream, uint64_t end)
 {
     for (size_t i = self->batch_count; i-- > 0;) {
@@ -396,12 +396,14 @@ static bool has_other_record(const struct stored_stream *self, struct stream *st
     }
     for (size_t i = self->count; i-- > 0;) {
         const struct stored_piece *piece = &self->pieces[i];
-        if (!piece->is_missing && piece->end == piece->object.last + 1 && piece->end <= end &&
-            (piece->end > stream->next_offset ||
-             !offset_set_has(&self->removed.newest, piece->object.last)) &&
-            !offset_set_has(&stream->removal.removed, piece->object.last)) {
+        if (!piece->is_missing && piece->end == piece->object.last + 1 && piece->end <= end) {
             uint64_t ts_us = stored_own_time_us(stream, piece->object.last);
-            return ts_us != 0 && ts_us != piece->object.last_ts_us;
+            bool may_be_blank = piece->end <= stream->next_offset &&
+                                (offset_set_has(&self->removed.newest, piece->object.last) ||
+                                 offset_set_has(&stream->removal.removed, piece->object.last));
+            if (!may_be_blank || (ts_us != 0 && ts_us <= piece->object.last_ts_us)) {
+                return ts_us != 0 && ts_us != piece->object.last_ts_us;
+            }
         }
     }
     return false;

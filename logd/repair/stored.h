@@ -72,7 +72,7 @@ Railgun__StoreVerdict__Kind stored_compare(const struct stored_stream *self, str
 
 /* The offset after a replica's last record, if all its entries count. */
 uint64_t stored_own_end(const struct stream *stream);
-/* The time of a record in a replica; 0: it is removed, or cannot be read here. */
+/* The time of a record in a replica; 0: it is a blank, or cannot be read here. */
 uint64_t stored_own_time_us(struct stream *stream, uint64_t offset);
 
 #endif

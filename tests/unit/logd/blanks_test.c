@@ -543,3 +543,23 @@ TEST_WITHIN(a_repair_prefers_uploaded_records_to_uncommitted_ones_despite_a_remo
     saved_set_release(&stored.removed);
     buf_release(&stored.state);
 }
+
+TEST_WITHIN(a_repair_compares_removed_records_that_are_still_stored, 60)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    trio_begin(&trio);
+    ck_assert_uint_eq(trio_publish(&trio, 1, 10), 1);
+    unsigned leader = trio_leader(&trio);
+    struct stream *stream = stream_of(&trio, leader);
+    struct stored_piece piece = {
+        {.first = 1, .last = 5, .last_ts_us = stream->last_ts_us}, 1, 6, false};
+    struct stored_stream stored = {.next_offset = 6, .pieces = &piece, .count = 1};
+    VIEW_WRITE(&stored.state, state_content, .log_group = TRIO_STREAM);
+    (void) node_remove(&trio.nodes[leader].node, TRIO_STREAM, 1, 9);
+    ck_assert_int_eq(stored_compare(&stored, stream), RAILGUN__STORE_VERDICT__KIND__CONTAINED);
+    piece.object.last_ts_us--; /* the object may end with a blank */
+    ck_assert_int_eq(stored_compare(&stored, stream), RAILGUN__STORE_VERDICT__KIND__CONTAINED);
+    piece.object.last_ts_us += 2;
+    ck_assert_int_eq(stored_compare(&stored, stream), RAILGUN__STORE_VERDICT__KIND__DIFFERENT);
+    buf_release(&stored.state);
+}
