@@ -87,7 +87,10 @@ bool replica_save_commit(struct replica *self, uint64_t index)
         return true;
     }
     bool is_written = core->hard.commit >= index || core->hard.commit >= self->commit_index;
-    return (is_written || replica_renew(self) == 0) && !core->writes_hard;
+    if (!is_written && replica_renew(self) != 0) {
+        return journal_is_full(self->set->journal); /* without a reserve, waiting would never end */
+    }
+    return !core->writes_hard;
 }
 
 static int write_entry(struct core *self, raft_index index, uint64_t *ret_wseq)

@@ -204,7 +204,7 @@ static bool release_agreed(struct release *self, uint64_t first_seq)
         }
         return true;
     }
-    if (!save_commits(logd) && !journal_is_full(logd->journal)) { /* a full one may never say it */
+    if (!save_commits(logd)) {
         return true;
     }
     release_files(self, self->agreed_upto);

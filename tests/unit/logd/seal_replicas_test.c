@@ -90,3 +90,31 @@ TEST_WITHIN(all_replicas_may_lose_their_databases_after_files_were_released, 60)
     }
     ck_assert_uint_eq(trio_publish(&trio, count + 1, 1), count + 1);
 }
+
+static bool is_full(void *ud)
+{
+    return journal_is_full(((struct stream *) ud)->logd->journal);
+}
+
+static bool has_saved_commit(void *ud)
+{
+    struct stream *stream = ud;
+    return replica_save_commit(stream->replica, stream->applied_index);
+}
+
+TEST_WITHIN(a_full_journal_still_saves_the_commit_index, 60)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    begin(&trio);
+    ck_assert_uint_eq(trio_publish(&trio, 1, 1), 1);
+    unsigned number = (trio_leader(&trio) + 1) % TRIO;
+    trio_kill(&trio, number, 0);
+    trio.nodes[number].node.options.journal.disk_free_min = UINT64_MAX / 2;
+    trio_start(&trio, number);
+    struct stream *stream = stream_of(&trio, number);
+    trio_run_until(&trio, is_full, stream);
+    do {
+        (void) trio_publish(&trio, 1, 1);
+    } while (has_saved_commit(stream));
+    trio_run_until(&trio, has_saved_commit, stream);
+}
