@@ -101,7 +101,7 @@ static int find_in_table(struct stream *stream, struct key_record *newest,
 {
     const struct key_index *index;
     int error = table_get(stream, &index);
-    const struct key_record *record = error == 0 ? key_index_newest(index, newest->hash) : NULL;
+    const struct key_record *record = error == 0 ? key_index_current(index, newest->hash) : NULL;
     if (record != NULL) {
         *newest = *record;
     }

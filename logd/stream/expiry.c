@@ -1,6 +1,7 @@
 /* expiry: works in rounds. A round begins when nothing is in flight, so its tombstones cannot
  * replace a newer value. Must never hide a record before that is logged: the next leader's clock
- * may be behind. */
+ * may be behind. Only if the log keeps refusing tombstones, as on a full disk, do gets and
+ * conditions ignore their values. Removing those instead would tell no watcher. */
 #include "logd/stream/expiry.h"
 
 #include "common/base/err.h"
@@ -100,6 +101,8 @@ static uint64_t run_round(struct stream *stream, struct key_index *index, uint64
     }
     if (error == 0 && round.tombstones.size != 0) {
         error = stream->logd->listeners->append_now(stream, buf_span(&round.tombstones));
+        index->overdue_ms = max_u64(index->overdue_ms, error != 0 ? index->failed_ms : 0);
+        index->failed_ms = error != 0 ? steady_ms : 0;
     }
     offset_set_release(&round.removed);
     buf_release(&round.tombstones);

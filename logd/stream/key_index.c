@@ -313,6 +313,13 @@ const struct key_record *key_index_older(const struct key_index *self, const str
     return self->records[of->older].offset < of->offset ? &self->records[of->older] : NULL;
 }
 
+const struct key_record *key_index_current(const struct key_index *self, struct key_hash hash)
+{
+    const struct key_record *record = key_index_newest(self, hash);
+    bool expires = record != NULL && record->expires_ms != 0;
+    return expires && record->expires_ms <= self->overdue_ms ? NULL : record;
+}
+
 const struct key_record *key_index_from(const struct key_index *self, struct key_hash hash,
                                         uint64_t from)
 {

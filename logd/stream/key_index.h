@@ -34,6 +34,8 @@ struct key_index {
     uint64_t kept;
     uint64_t kept_bytes;
     uint64_t expires_ms; /* no record expires earlier; 0: none ever does */
+    uint64_t failed_ms;  /* when the last round of expiry failed; 0: it did not */
+    uint64_t overdue_ms; /* records that expired until then only wait for room in the log */
     struct key_record *records;
     uint32_t used; /* includes records that are no longer kept */
     uint32_t capacity;
@@ -62,6 +64,8 @@ const struct key_record *key_index_from(const struct key_index *self, struct key
 const struct key_record *key_index_newer(const struct key_index *self, const struct key_record *of);
 const struct key_record *key_index_older(const struct key_index *self, const struct key_record *of);
 const struct key_record *key_index_newest(const struct key_index *self, struct key_hash hash);
+/* The newest one, unless it is overdue. */
+const struct key_record *key_index_current(const struct key_index *self, struct key_hash hash);
 
 /* The offset after the oldest records that together have at least this size. */
 uint64_t key_index_offset_after(const struct key_index *self, uint64_t bytes);

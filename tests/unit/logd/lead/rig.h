@@ -85,6 +85,7 @@ struct rig {
     size_t frames_with_skips; /* each run of such a Deliver is one delivery */
     uint64_t cancelled;       /* the number of cancelled consumers */
     int cancel_error;         /* the reason for the last cancelled consumer */
+    bool is_full;             /* the logs refuse records */
     bool is_up;               /* bus_link_next returns the link of node 1 */
     uint32_t lost;            /* the last node that replica_set_lost was called for */
 };

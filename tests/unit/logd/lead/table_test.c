@@ -343,6 +343,23 @@ TEST(table_expiry_writes_tombstones_but_spares_a_renewed_key)
     ck_assert_uint_eq(led()->first_offset, 1);
 }
 
+TEST(table_on_a_full_disk_hides_expired_values_and_writes_their_tombstones_later)
+{
+    TABLE(.per_key = 1, .tombstone_ms = HOUR_MS);
+    ends(put("a~ b"), 0);
+    rig.is_full = true;
+    pass_ms(HOUR_MS + 1000);
+    while (table_peek(led())->overdue_ms == 0) {
+        rig_settle();
+    }
+    FINDS(GET("a"), "");
+    FINDS(GET("b"), "2");
+    ends(put_if("a", 1), ERR_WRONG_OFFSET);
+    rig.is_full = false;
+    await_removal(1);
+    FINDS(ALL, "2 3");
+}
+
 TEST(table_with_damage_refuses_conditions_until_the_repair)
 {
     TABLE(.per_key = 5);
