@@ -194,11 +194,13 @@ struct span jet_index_stream(struct jet *jet, struct span subject, bool is_match
     struct span fixed = span_make(subject.data, 0);
     /* a wildcard must not store replies, or each acknowledgement would be stored */
     uint32_t depths = self->depths & ~(uint32_t) span_begins_with(subject, span_of("_INBOX."));
+    jet->subject_problem = NULL;
     for (; depths != 0; depths >>= 1) {
         const struct entry *entry =
             depths & 1 ? hash_get(self->streams, key_of(self, jet->session->namespace_, fixed))
                        : NULL;
         if (entry != NULL && !is_matcher && topic_check(subject) != NULL) {
+            jet->subject_problem = fixed.size != 0 ? topic_check(subject) : NULL;
             break;
         }
         for (; entry != NULL; entry = entry->next) {

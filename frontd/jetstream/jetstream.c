@@ -82,6 +82,10 @@ enum jet_result jet_publish(struct jet *self, const struct nats_message *message
     struct span rest = message->subject;
     bool is_api = take_prefix(&rest, "$JS.");
     struct span stream = is_api ? rest : jet_index_stream(self, rest, false);
+    if (!is_api && self->subject_problem != NULL && message->reply.size != 0) {
+        jet_send_error(self, message->reply, JET_BAD_REQUEST, self->subject_problem);
+        return JET_TAKEN;
+    }
     if (stream.size == 0) {
         return JET_NONE;
     }

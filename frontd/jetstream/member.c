@@ -14,6 +14,7 @@
 
 enum {
     PULL_WAIT_MS = 10000,
+    LIST_WAIT_MS = 500,
     LOOK_MS = 1000,
     BEAT_MS = 200,
     PULL_MESSAGES = 4096,
@@ -123,12 +124,20 @@ static void pull_add(struct jet_member *self, struct jet_pull wanted, struct spa
     self->jet->pull_count++;
 }
 
+/* nats.js takes a heartbeat for the end of a list, so none may interrupt one. */
+static bool is_listing(const struct jet_member *self)
+{
+    return self->counted != 0 && self->empty_pulls < EMPTY_PULLS_MAX;
+}
+
 static void pull_ask(struct jet_member *self, struct jet_pull *pull)
 {
     LOCAL_BUF(body);
     uint64_t messages = min_u64(pull->messages, pull->is_push ? PUSH_MESSAGES : PULL_MESSAGES);
     uint64_t bytes = pull->bytes != 0 ? min_u64(pull->bytes, PULL_BYTES) : PULL_BYTES;
     uint64_t wait_ms = pull->expires_ms != 0 ? pull->expires_ms - jet_now(self) : PULL_WAIT_MS;
+    wait_ms = is_listing(self) ? min_u64(wait_ms, LIST_WAIT_MS) : wait_ms;
+    self->pulled_ms = jet_now(self);
     self->is_last_pull = pull->is_no_wait && (!pull->needs_first || pull->has_got);
     if (pull->is_no_wait && !self->is_last_pull) {
         messages = 1;
@@ -149,12 +158,6 @@ static void pull_ask(struct jet_member *self, struct jet_pull *pull)
     self->is_giving_back = self->may_have_more = false;
     self->pull_corr = ++self->jet->client->corr;
     gateway_send(self->jet->client, self->channel, self->pull_corr, BODY(PULL), buf_span(&body));
-}
-
-/* nats.js takes a heartbeat for the end of a list, so none may interrupt one. */
-static bool is_listing(const struct jet_member *self)
-{
-    return self->counted != 0 && self->empty_pulls < EMPTY_PULLS_MAX;
 }
 
 static void heartbeat(struct jet_member *self, struct jet_pull *pull)
@@ -370,7 +373,8 @@ void jet_member_output(struct jet_member *self, const struct gateway_answer *ans
                    !self->may_have_more) {
             jet_pull_end(self, served, served->has_got ? "408 Request Timeout" : "404 No Messages");
         } else if (self->pull_bytes == 0 && jet_member_is_attached(self)) {
-            self->empty_pulls++;
+            /* a leader that cannot read yet ends a pull only after a timeout */
+            self->empty_pulls += jet_now(self) < self->pulled_ms + LIST_WAIT_MS + LOOK_MS;
         }
         jet_member_run(self);
     }

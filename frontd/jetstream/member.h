@@ -100,6 +100,7 @@ struct jet_member {
     uint64_t counted_end; /* up to this offset; 0: they were not */
     uint64_t counted;     /* at most so many messages of the list are not delivered yet */
     uint64_t empty_pulls; /* that the leader has ended since the last delivery */
+    uint64_t pulled_ms;   /* when the last Pull was sent */
     /* deliveries */
     struct list pulls;
     uint64_t pull_count;

@@ -84,12 +84,13 @@ struct jet {
     uint64_t id; /* random */
     uint32_t last_channel;
     uint64_t catalog_mark;
-    struct jet_traits traits; /* of the stream that jet_index_stream has found */
-    bool refuses_ack;         /* the member that it waited for has ended */
-    uint64_t hurry_until_ms;  /* a wait for a channel was in vain: until then, others are short */
-    uint64_t collected;       /* bytes of the batches that are not sent yet */
-    uint64_t pull_count;      /* of all members */
-    struct list batches;      /* calls that collect records */
+    struct jet_traits traits;    /* of the stream that jet_index_stream has found */
+    const char *subject_problem; /* why it has refused a subject with a stream's prefix; or NULL */
+    bool refuses_ack;            /* the member that it waited for has ended */
+    uint64_t hurry_until_ms; /* a wait for a channel was in vain: until then, others are short */
+    uint64_t collected;      /* bytes of the batches that are not sent yet */
+    uint64_t pull_count;     /* of all members */
+    struct list batches;     /* calls that collect records */
     unsigned batch_count;
     struct list trials;      /* batches that were sent, and that may be split: see publish.c */
     struct hash *members;    /* by "STREAM.CONSUMER", as shown */
@@ -146,6 +147,7 @@ struct jet_call {
         uint64_t from;         /* of the open Read */
         uint64_t bytes;        /* of the matching records, or of `subjects` */
         uint64_t bytes_max;    /* beyond it, the scan fails; 0: no limit */
+        uint64_t gaps_left;    /* not 0: it only lists so many removed offsets in `data` */
         uint32_t retries;
         uint32_t laps;    /* how often `end` has moved */
         bool only_counts; /* in a table: logd sends no records */
@@ -153,6 +155,7 @@ struct jet_call {
         bool keeps_offsets;
         bool needs_one; /* it ends at the first match */
     } scan;
+    bool wants_deleted; /* the request has deleted_details */
 };
 
 struct jet_subject {

@@ -156,6 +156,20 @@ static void subject_count(struct jet_scan *scan, struct span key)
     }
 }
 
+/* Takes all records of the walk. */
+static void gaps_list(struct jet_call *call, const struct read_ok_view *page, struct jet_walk *walk)
+{
+    struct jet_scan *scan = &call->scan;
+    for (uint64_t at = scan->from != 0 ? scan->from : page->base_offset; at < page->next_offset;) {
+        uint64_t kept = jet_walk_next(walk) ? walk->offset : page->next_offset;
+        for (; at < kept && scan->gaps_left != 0; scan->gaps_left--) {
+            buf_printf(&call->data, "%s%" PRIu64, scan->count++ != 0 ? "," : "", at++);
+        }
+        at = kept + 1;
+    }
+    scan->end = scan->gaps_left != 0 ? scan->end : 0;
+}
+
 static void scanned(struct jet_call *call, const struct gateway_answer *answer)
 {
     static const struct gateway_answer too_many = {.type = BODY(ERROR), .error = ERR_QUOTA};
@@ -186,7 +200,11 @@ static void scanned(struct jet_call *call, const struct gateway_answer *answer)
     }
     scan->first = scan->count == 0 ? page.base_offset : scan->first;
     scan->count += page.matches;
-    for (struct jet_walk walk = jet_walk_of(answer); jet_walk_next(&walk); scan->count++) {
+    struct jet_walk walk = jet_walk_of(answer);
+    if (scan->gaps_left != 0) {
+        gaps_list(call, &page, &walk);
+    }
+    for (; jet_walk_next(&walk); scan->count++) {
         scan->last = walk.offset;
         if (scan->subjects != NULL) {
             subject_count(scan, walk.record.key);

@@ -11,10 +11,22 @@
 
 #define STREAM_EXISTS "stream name already in use with a different configuration"
 
+enum { DELETED_MAX = 100000 };
+
 static void count_append(struct buf *out, const char *name, uint64_t count)
 {
     if (count != 0) {
         buf_printf(out, ",\"%s\":%" PRIu64, name, count);
+    }
+}
+
+static void state_end(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (!jet_has_failed(call, answer)) {
+        buf_append_text(&call->data, answer->type == BODY(READ_OK) ? "]" : ""); /* of "deleted" */
+        jet_subjects_append(call);
+        buf_append_byte(&call->data, '}');
+        jet_info_done(call);
     }
 }
 
@@ -48,9 +60,13 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     buf_append_byte(out, '"');
     count_append(out, "num_deleted", last + 1 - min_u64(first + info.records, last + 1));
     count_append(out, "num_subjects", info.keys);
-    jet_subjects_append(call);
-    buf_append_byte(out, '}');
-    jet_info_done(call);
+    if (call->wants_deleted && first + info.records <= last) {
+        buf_append_text(out, ",\"deleted\":[");
+        call->scan.gaps_left = min_u64(last + 1 - first - info.records, DELETED_MAX);
+        jet_scan(call, first, span_of(""), false, state_end);
+    } else {
+        state_end(call, answer);
+    }
 }
 
 static void describe(struct jet_call *call, const struct gateway_answer *answer)
@@ -67,6 +83,7 @@ void jet_stream_info(struct jet_call *call, struct span json)
 {
     LOCAL_OBJECT(request);
     if (jet_request_read(call, &request, json, "offset deleted_details subjects_filter")) {
+        call->wants_deleted = jet_flag(&request, "deleted_details");
         jet_subjects_count(call, &request, describe);
     }
 }

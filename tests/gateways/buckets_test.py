@@ -71,6 +71,37 @@ def test_no_heartbeat_interrupts_a_list_that_stalls_and_loses_its_leader(node: N
     peer.close()
 
 
+def test_a_heartbeat_ends_a_list_that_is_purged(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    peer.api("STREAM.CREATE.gone", {"subjects": ["gone.*"], "max_msgs_per_subject": 1})
+    peer.request("gone.a", "")
+    inbox, left = peer.watch("gone", "gone.*", "all", idle_heartbeat=SECOND // 10)
+    assert left == peer.api("STREAM.PURGE.gone", {"filter": "gone.a"})["purged"] == 1
+    peer.send(f"SUB {inbox} list")
+    assert "Heartbeat" in peer.receive("list").headers
+    peer.close()
+
+
+def test_a_put_with_a_long_subject_gets_an_error(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    peer.api("STREAM.CREATE.long", {"subjects": ["long.>"], "max_msgs_per_subject": 1})
+    for key in "k" * 300, "k." * 40 + "k":
+        assert "error" in json.loads(peer.request(f"long.{key}", "").payload)
+    assert json.loads(peer.request("long.k", "").payload)["seq"] == 1
+
+
+def test_deleted_details_list_the_gaps(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    peer.api("STREAM.CREATE.gaps", {"subjects": ["gaps.*"], "max_msgs_per_subject": 1})
+    for key in "abaacad":
+        peer.request(f"gaps.{key}", "x" * 600_000)  # several pages
+    peer.api("STREAM.MSG.DELETE.gaps", {"seq": 7})
+    state = peer.api("STREAM.INFO.gaps", {"deleted_details": True, "subjects_filter": ">"})["state"]
+    assert state["deleted"] == [3, 4, 7]
+    assert state["subjects"] == {"gaps.a": 1, "gaps.b": 1, "gaps.c": 1}
+    assert "deleted" not in peer.api("STREAM.INFO.gaps", {})["state"]
+
+
 def test_denials_last_and_a_subject_may_take_only_one_message(node: Node) -> None:
     peer = Peer(node.address("nats"))
     config = {"max_msgs_per_subject": 1, "discard": "new", "discard_new_per_subject": True}
