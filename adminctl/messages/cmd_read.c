@@ -11,7 +11,8 @@
 #define FORMAT_OPTION(target)                                                                      \
     {                                                                                              \
         "format", 'f', OPTION_TEXT, (target), "TEXT",                                              \
-            "%o offset %p payload %t time %k key %i id %h headers %s size %d put or del; "         \
+            "%o offset %p payload %t time %k key %i id %h headers %s size %d put or del "          \
+            "%K key with control bytes as \\xNN; "                                                 \
             "default '%p\\n'"                                                                      \
     }
 
@@ -92,7 +93,7 @@ static int cmd_keys(struct ctl *ctl)
 {
     listed = hash_new(); /* it ends with the process */
     given_options = (struct rg_read_options){.filter = ctl->arguments[1], .last_per_key = true};
-    given_format = "%k\\n";
+    given_format = "%K\\n";
     return cmd_read(ctl);
 }
 
@@ -147,7 +148,8 @@ const struct command read_commands[] = {
     {.usage = "adminctl keys STREAM [FILTER]",
      .summary = "list the keys that have a value",
      .help = "Print each key that has a value, in the order of their last changes. FILTER is like "
-             "'eu.*.paid,us.#'.\nWith -o json: their records, one object a line.",
+             "'eu.*.paid,us.#'. Control bytes are printed as \\xNN.\nWith -o json: their records, "
+             "one object a line.",
      .run = cmd_keys},
     {0},
 };

@@ -28,7 +28,7 @@ static const char *check(const char *format, const char *directives, const char 
 
 const char *format_check(const char *format)
 {
-    return check(format, "optikahsed%", "% must be followed by one of o p t i k a h s e d %");
+    return check(format, "optikKahsed%", "% must be followed by one of o p t i k K a h s e d %");
 }
 
 const char *format_check_delivery(const char *format)
@@ -79,6 +79,12 @@ static void append_of_record(struct buf *out, char directive, const struct rg_re
         break;
     case 'i':
         append_bytes(out, record->id);
+        break;
+    case 'K':
+        for (size_t i = 0; i < record->key.size; i++) {
+            uint8_t byte = ((const uint8_t *) record->key.data)[i];
+            buf_printf(out, byte < ' ' || byte == 0x7f ? "\\x%02x" : "%c", byte);
+        }
         break;
     case 'a':
         buf_printf(out, "%" PRIu32, record->attempt);

@@ -1,6 +1,6 @@
 /* format: prints records and ephemeral messages in a given format:
  *     both       %p payload  %k key  %h headers (name=value ...)  %s size  %%  \n \t \0 \\
- *     records    %o offset  %t time  %i id  %a attempt  %d put or del
+ *     records    %o offset  %t time  %i id  %a attempt  %d put or del  %K printable key
  *     ephemeral  %T topic  %r reply address */
 #ifndef ADMINCTL_RECORDS_FORMAT_H
 #define ADMINCTL_RECORDS_FORMAT_H

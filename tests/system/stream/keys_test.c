@@ -51,7 +51,8 @@ TEST(adminctl_puts_deletes_lists_and_removes_the_keys_of_a_table)
                "$A get p b -o json | grep '\"replaces\": true, \"ttl_ms\": 3600000'; "
                "ends 2 $A stream remove t --yes t; ends 2 $A stream remove t --key '' --yes t; "
                "$A stream remove t --offsets 3-5 --yes t -o json | grep '\"removed\": 2'; "
-               "is 2 $A read t; $A stream remove t --key a --yes t; is '' $A read t"),
+               "is 2 $A read t; $A stream remove t --key a --yes t; is '' $A read t; "
+               "$A put t $'a\\n\\eb' 1; is 'a\\x0a\\x1bb' $A keys t"),
         OK);
     node_down(&node);
 }
