@@ -96,3 +96,19 @@ TEST_WITHIN(an_import_stores_each_line_once_though_logd_is_killed, 90)
     buf_printf(&wanted, "seq %d | cmp - <($A read a)", LINES);
     ck_assert_int_eq(SHELL(buf_text(&wanted)), OK);
 }
+
+TEST_WITHIN(no_key_is_missing_if_all_change_during_an_export_or_a_backup, 90)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct process said CLOSED_BY(process_release) = {0};
+    ck_assert_int_eq(
+        SHELL("set -eo pipefail; cd $D; $A stream ensure t --table; $A stream ensure e --table; "
+              "v=$(head -c 45000 /dev/urandom | base64 -w0); for k in {1..200}; do "
+              "printf '{\"key\": \"%s\", \"payload\": \"%s\"}\\n' $k $v; done > all; "
+              "put() { tac all | $A stream import t --skip 0 >&2; }; put; "
+              "stall() { dd bs=1000 count=1; put; cat; }; "
+              "$A stream export t | stall | $A stream import e; "
+              "$A stream backup t - | stall > t.tar; $A stream restore t.tar --as b; "
+              "for s in e b; do $A keys $s | sort -n | cmp - <(seq 200); done"),
+        OK);
+}
