@@ -42,7 +42,7 @@ static const struct conf_table settings_table = {
 struct pushd {
     struct daemon_context *daemon;
     struct push_context context;
-    struct roster *roster; /* NULL: push.enabled is false */
+    struct roster *roster;
     bool has_problem;
     struct wheel_timer drain_timer;
     uint64_t drain_until_ms;
@@ -80,7 +80,7 @@ static void pushd_add_metrics(struct push_context *context, struct metrics *metr
 static void pushd_on_problem(void *ud, const char *problem)
 {
     struct pushd *self = ud;
-    if (self->has_problem != (problem[0] != '\0')) {
+    if (self->context.settings->is_enabled && self->has_problem != (problem[0] != '\0')) {
         self->has_problem = !self->has_problem;
         daemon_warn(self->daemon, problem);
     }
@@ -147,9 +147,7 @@ static int pushd_start(struct daemon_context *daemon, void **ret_self)
     list_init(&self->context.pushes);
     wheel_timer_init(&self->drain_timer, pushd_on_drain_timer, self);
     pushd_add_metrics(&self->context, daemon_metrics(daemon));
-    if (settings->is_enabled) {
-        self->roster = roster_new(&self->context, pushd_on_problem, self);
-    }
+    self->roster = roster_new(&self->context, pushd_on_problem, self);
     *ret_self = self;
     daemon_ready(daemon); /* if frontd is missing, that is frontd's problem */
     return 0;

@@ -4,8 +4,10 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "common/store/fs.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "pushd/copiers.h"
 
 enum { ASK_MS = 500 };
 
@@ -16,7 +18,8 @@ struct roster {
     struct task task;
     struct wheel_timer timer;
     struct hash64 *pushes; /* by the ID of the group */
-    uint64_t revision;     /* of the catalogue that they come from; 0: ask for all */
+    struct copiers *copiers;
+    uint64_t revision; /* of the catalogue that they come from; 0: ask for all */
 
     /* used by the worker: */
     struct rg_client *client;
@@ -52,6 +55,7 @@ static void ask_work(void *ud)
 {
     struct roster *self = ud;
     uint64_t after = 0;
+    copiers_report(self->copiers, self->context->clients);
     int error = self->client == NULL
                     ? clients_take(self->context->clients, NAME_NAMESPACE, &self->client)
                     : 0;
@@ -115,8 +119,12 @@ static void on_asked(void *ud)
         posts_allow_loopback(self->context->posts, pages.only_loopback);
     }
     if (self->error == 0 && self->pages_revision != self->revision) {
-        take_pages(self, pages.entries);
+        copiers_set(self->copiers, pages.mirrors);
+        if (self->context->settings->is_enabled) {
+            take_pages(self, pages.entries);
+        }
     }
+    copiers_look(self->copiers, loop_now_ms(self->context->loop));
     self->revision = self->error == 0 ? self->pages_revision : 0;
     buf_erase(&self->pages);
     self->on_problem(self->ud, buf_text(&self->problem));
@@ -133,6 +141,9 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 struct roster *roster_new(struct push_context *context, roster_problem_fn *on_problem, void *ud)
 {
     struct roster *self = MEM_NEW(struct roster);
+    char programs[PATH_MAX] = "";
+    (void) fs_program_dir(programs); /* without it, the copiers are reported as missing */
+    self->copiers = copiers_new(programs, context->settings->daemon.run_dir);
     self->context = context;
     self->on_problem = on_problem;
     self->ud = ud;
@@ -150,6 +161,7 @@ void roster_destroy(struct roster **self)
         wheel_cancel(loop_wheel(roster->context->loop), &roster->timer);
         task_release(&roster->task);
         hash64_destroy(&roster->pushes);
+        copiers_destroy(&roster->copiers);
         buf_release(&roster->problem);
         buf_erase(&roster->pages);
     }

@@ -1,5 +1,5 @@
-/* roster: keeps one `struct push` for each push that frontd lists. It asks twice a second; the
- * answer is empty while the catalogue stays the same. */
+/* roster: keeps one `struct push` for each push that frontd lists, and a copier for each mirror. It
+ * asks twice a second; the answer is empty while the catalogue stays the same. */
 #ifndef PUSHD_ROSTER_H
 #define PUSHD_ROSTER_H
 

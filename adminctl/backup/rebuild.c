@@ -58,14 +58,19 @@ static int ensure(struct ctl *ctl, const char *stream, Railgun__Ensure *request,
 
 /* The lost stream may have used further epochs after its state was saved, and so may another stream
  * that was restored from the same state. The time is above those of the latter, too. */
-static uint64_t epochs_above(const struct backup *backup)
+uint64_t rebuild_epochs_above(uint64_t highest)
 {
     uint64_t now_us = timesource_real_us(timesource_system());
+    return highest + REBUILD_EPOCHS > now_us ? highest + REBUILD_EPOCHS : now_us;
+}
+
+static uint64_t epochs_above(const struct backup *backup)
+{
     uint64_t highest = backup->spec->epochs_above;
     for (size_t i = 0; i < backup->group_count; i++) {
         highest = backup->groups[i].epoch > highest ? backup->groups[i].epoch : highest;
     }
-    return highest + REBUILD_EPOCHS > now_us ? highest + REBUILD_EPOCHS : now_us;
+    return rebuild_epochs_above(highest);
 }
 
 static void put_origin(Railgun__Ensure *request, const struct uuid *origin)

@@ -16,6 +16,8 @@
 
 /* A stream has used at most so many epochs since its state was saved. A repair adds as many. */
 #define REBUILD_EPOCHS (UINT64_C(1) << 32)
+/* StreamSpec.epochs_above for a stream that continues one whose highest known epoch is this. */
+uint64_t rebuild_epochs_above(uint64_t highest);
 
 /* Does the server know how to restore, and may this user do it? */
 int rebuild_check(struct ctl *ctl, const char *stream);

@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "common/wire/mirror.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
@@ -121,8 +122,9 @@ struct visiting {
     namespaces_stream_fn *visit;
     void *ud;
     struct ctl inside;
-    unsigned failures; /* in a row */
-    int exit_code;     /* of the first failure */
+    bool is_at_mirrors; /* the node lists them only for their prefix */
+    unsigned failures;  /* in a row */
+    int exit_code;      /* of the first failure */
 };
 
 static void note_result(struct visiting *self, int result)
@@ -134,7 +136,9 @@ static void note_result(struct visiting *self, int result)
 static int visit_stream(void *ud, const Railgun__ListItem *item)
 {
     struct visiting *self = ud;
-    note_result(self, self->visit(self->ud, &self->inside, item->name));
+    if (self->is_at_mirrors || mirror_name(span_of(item->name)).size == 0) {
+        note_result(self, self->visit(self->ud, &self->inside, item->name));
+    }
     return self->failures < FAILURES_MAX ? 0 : self->exit_code;
 }
 
@@ -142,7 +146,9 @@ static void visit_namespace(struct visiting *self, struct ctl *ctl, const char *
 {
     Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM};
     int result = namespaces_enter(ctl, namespace_, &self->inside);
-    if (result == 0) {
+    for (int round = 0; result == 0 && round < 2; round++) {
+        self->is_at_mirrors = round == 1;
+        request.prefix = borrowed(self->is_at_mirrors ? MIRROR_PREFIX : NULL);
         result = namespaces_walk(&self->inside, &request, "list streams", visit_stream, self);
     }
     if (result != 0) {

@@ -10,8 +10,10 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/text.h"
 #include "common/run/conf_text.h"
 
+#include "adminctl/base/ctl.h"
 #include "adminctl/base/node_folder.h"
 #include "common/store/fs.h"
 
@@ -115,4 +117,20 @@ void node_conf_data_dir(const char *dir, const char *daemon, struct buf *out)
     } else {
         buf_append_text(out, path);
     }
+}
+
+int node_conf_secret(const char *option, const char *path, struct buf *out)
+{
+    enum { SECRET_FILE_MAX = 32768 };
+    struct buf file = {0};
+    struct buf text = {0};
+    int problem = node_conf_load(path, SECRET_FILE_MAX, &file);
+    text_decode(buf_span(&file), &text);
+    buf_append(out, text_trim(buf_span(&text)));
+    buf_erase(&file);
+    buf_erase(&text);
+    /* the path is not shown: it may be the secret itself */
+    return problem == 0
+               ? 0
+               : ctl_refuse(ERR_IO, "cannot read the file of %s: %s", option, strerror(problem));
 }

@@ -22,5 +22,7 @@ void node_conf_data_dir(const char *dir, const char *daemon, struct buf *out);
 
 /* Read a whole file; "-": standard input. Returns 0 or an errno. */
 int node_conf_load(const char *path, size_t size_max, struct buf *out);
+/* Read the trimmed text of the file that this option names. Returns 0 or an exit code. */
+int node_conf_secret(const char *option, const char *path, struct buf *out);
 
 #endif

@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/auxv.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -106,22 +105,6 @@ int node_address(const char *dir, char *ret_address, size_t capacity)
     /* frontds of older versions write no address, only the port */
     int length = snprintf(ret_address, capacity, "127.0.0.1:%u", port);
     return length > 0 && (size_t) length < capacity ? 0 : ERR_TOO_LARGE;
-}
-
-int node_program_dir(char ret_path[NODE_PATH_MAX])
-{
-    ssize_t size = readlink("/proc/self/exe", ret_path, NODE_PATH_MAX - 1);
-    if (size > 0) {
-        ret_path[size] = 0;
-    } else if (realpath((const char *) getauxval(AT_EXECFN), ret_path) == NULL) { /* no /proc */
-        return err_from_errno(errno);
-    }
-    char *slash = strrchr(ret_path, '/');
-    if (slash == NULL) {
-        return ERR_IO;
-    }
-    *slash = 0;
-    return 0;
 }
 
 bool node_is_hidden(const char *dir)

@@ -27,9 +27,6 @@ int node_port(const char *dir, uint16_t *ret_port);
 /* The address for clients on this host: "127.0.0.1:7470", "[::1]:7470". */
 int node_address(const char *dir, char *ret_address, size_t capacity);
 
-/* The folder of this program and of the daemons. Returns 0 or ERR_IO. */
-int node_program_dir(char ret_path[NODE_PATH_MAX]);
-
 /* Returns true if this user lacks the permission to find out whether a node runs in the folder. */
 bool node_is_hidden(const char *dir);
 /* The pid of the node's supervisor, or 0. */

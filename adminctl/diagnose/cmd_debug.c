@@ -16,6 +16,7 @@
 #include "adminctl/diagnose/bundle.h"
 #include "adminctl/node/locate.h"
 #include "adminctl/records/exec.h"
+#include "common/store/fs.h"
 
 enum { PART_BYTES_MAX = 64 << 20, CONFIG_BYTES_MAX = 1 << 20 };
 
@@ -53,7 +54,7 @@ static void add_commands(const struct ctl *ctl, const struct place *place, uint6
                          struct buf *tar)
 {
     char programs[NODE_PATH_MAX] = "/usr/bin";
-    (void) node_program_dir(programs); /* fails only without /proc */
+    (void) fs_program_dir(programs); /* fails only without /proc */
     const struct exec_variable variables[] = {
         {"PROGRAMS", programs},
         {"DIR", access(place->dir, F_OK) == 0 ? place->dir : ""},

@@ -21,6 +21,7 @@
 #include "common/bus/presence.h"
 #include "common/daemon/daemon.h"
 #include "common/run/log.h"
+#include "common/store/fs.h"
 
 #include "adminctl/base/ctl.h"
 #include "adminctl/base/node_folder.h"
@@ -513,7 +514,7 @@ static int prepare(struct supervisor *self)
     }
     self->place = (struct child_place){
         .dir = self->options->dir, .programs = self->programs, .to_files = self->options->to_files};
-    int error = node_program_dir(self->programs);
+    int error = fs_program_dir(self->programs);
     self->lacks_tierd = is_missing(self, "tierd", "no object store can be used");
     self->lacks_pushd = is_missing(self, "pushd", "this node serves no push");
     want(self, &self->options->scale);

@@ -15,6 +15,7 @@
 #include "common/chunk/relatives.h"
 #include "common/run/aws_address.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/mirror.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/backup/rebuild.h"
@@ -282,6 +283,9 @@ static int look(struct restore_all *self, struct ctl *ctl, size_t first, size_t 
     struct hash *names = hash_new();
     Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM)};
     int result = namespaces_walk(ctl, &request, "look for streams", add_name, names);
+    request.prefix = borrowed(MIRROR_PREFIX);
+    result =
+        result != 0 ? result : namespaces_walk(ctl, &request, "look for mirrors", add_name, names);
     for (size_t i = first; result == 0 && i < end; i++) {
         struct lost_stream *stream = &self->live.items[i];
         LOCAL_MESSAGE(Railgun__DescribeOk, answer);

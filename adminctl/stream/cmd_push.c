@@ -3,7 +3,6 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
-#include "common/base/text.h"
 #include "common/show/info.h"
 #include "common/wire/push_secret.h"
 #include "common/wire/scan.h"
@@ -14,7 +13,7 @@
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
 
-enum { SECRET_FILE_MAX = 32768, FORMAT_NOT_GIVEN = 99 };
+enum { FORMAT_NOT_GIVEN = 99 };
 
 #define SECRET_FILE_OPTION(target)                                                                 \
     {                                                                                              \
@@ -67,22 +66,6 @@ static int show_result(const struct ctl *ctl, const char *result, const char *se
 
 /* --- ensure, and secrets --- */
 
-/* Returns 0 or an exit code. */
-static int file_read(const char *option, const char *path, struct buf *out)
-{
-    struct buf file = {0};
-    struct buf text = {0};
-    int problem = node_conf_load(path, SECRET_FILE_MAX, &file);
-    text_decode(buf_span(&file), &text);
-    buf_append(out, text_trim(buf_span(&text)));
-    buf_erase(&file);
-    buf_erase(&text);
-    /* the path is not shown: it may be the secret itself */
-    return problem == 0
-               ? 0
-               : ctl_refuse(ERR_IO, "cannot read the file of %s: %s", option, strerror(problem));
-}
-
 /* Read a secret from a file, or make one if `path` is NULL. Returns 0 or an exit code. */
 static int secret_get(const char *path, struct buf *out)
 {
@@ -91,7 +74,7 @@ static int secret_get(const char *path, struct buf *out)
         push_secret_make(out);
         return 0;
     }
-    int result = file_read("--secret-file", path, out);
+    int result = node_conf_secret("--secret-file", path, out);
     if (result == 0 && push_secret_read(buf_span(out), &key) != 0) {
         result = ctl_usage("--secret-file: the file must have " PUSH_SECRET_FORM);
     }
@@ -104,7 +87,7 @@ static int headers_put(const char *path, ProtobufCMessage *spec)
 {
     struct buf text = {0};
     struct buf problem = {0};
-    int result = file_read("--headers-file", path, &text);
+    int result = node_conf_secret("--headers-file", path, &text);
     const char *reason = push_headers_problem(buf_span(&text));
     if (result == 0 &&
         (reason != NULL || setting_put(spec, "push.headers", buf_text(&text), &problem) != 0)) {

@@ -7,7 +7,9 @@
 #include <limits.h>
 #include <linux/fs.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
@@ -392,4 +394,20 @@ int fs_save(const char *dir, const char *name, struct span content)
     int error = dir_fd < 0 ? dir_fd : fs_write_file(NULL, dir_fd, name, content);
     fs_close(dir_fd);
     return error;
+}
+
+int fs_program_dir(char ret_path[PATH_MAX])
+{
+    ssize_t size = readlink("/proc/self/exe", ret_path, PATH_MAX - 1);
+    if (size > 0) {
+        ret_path[size] = 0;
+    } else if (realpath((const char *) getauxval(AT_EXECFN), ret_path) == NULL) { /* no /proc */
+        return err_from_errno(errno);
+    }
+    char *slash = strrchr(ret_path, '/');
+    if (slash == NULL) {
+        return ERR_IO;
+    }
+    *slash = 0;
+    return 0;
 }

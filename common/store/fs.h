@@ -4,6 +4,7 @@
 #ifndef COMMON_STORE_FS_H
 #define COMMON_STORE_FS_H
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/uio.h>
@@ -35,6 +36,9 @@ int fs_open_dir(const char *path);
 /* Close a descriptor whose failed close loses nothing: a directory, or a file that was only read or
  * is synced. Does nothing if fd < 0. */
 void fs_close(int fd);
+
+/* The folder of the running program. Returns 0 or an error. */
+int fs_program_dir(char ret_path[PATH_MAX]);
 
 /* Make creations, renames and removals in this directory durable. */
 int fs_sync_dir(const struct fs_ops *ops, int dir_fd);

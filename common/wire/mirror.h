@@ -5,7 +5,7 @@
 
 #include <stddef.h>
 
-#include "common/base/span.h"
+#include "common/base/key_filter.h"
 
 /* The stream of the mirror NAME is MIRROR_PREFIX NAME. All fields that name a mirror have NAME. */
 #define MIRROR_PREFIX "_mirror."
@@ -24,6 +24,18 @@ static inline struct span mirror_name(struct span stream)
     return span_begins_with(stream, span_of(MIRROR_PREFIX))
                ? span_make(stream.data + size, stream.size - size)
                : span_of("");
+}
+
+/* Do the matchers choose this stream? A Kafka partition, NAME._pN, goes with its topic. */
+static inline bool mirror_matches(const struct key_filter *matchers, struct span stream)
+{
+    size_t end = stream.size;
+    while (end > 0 && stream.data[end - 1] >= '0' && stream.data[end - 1] <= '9') {
+        end--;
+    }
+    bool is_partition =
+        end > 3 && end < stream.size && span_is(span_make(stream.data + end - 3, 3), "._p");
+    return key_filter_matches(matchers, is_partition ? span_make(stream.data, end - 3) : stream);
 }
 
 /* The program that copies from this address; NULL: there is none. */

@@ -27,7 +27,8 @@ storeMaxLag: ""
 nats: false
 kafka: false
 push:
-  # Run pushd. An upgrade with --reuse-values from a chart without it leaves it off.
+  # Run pushd, for pushes and mirrors.
+  # An upgrade with --reuse-values from a chart without it leaves it off.
   enabled: true
   # Private networks that pushes may reach, such as "10.96.0.0/12". See docs/use/push.md.
   allow: ""

@@ -248,6 +248,7 @@ static int stream_read(struct span message, struct catalog_stream *ret_view)
         .home = founder.size != 0 ? catalog_replica_view(founder).node : CLUSTER_FOUNDER,
         /* The founders are the first replicas. If more were added later, `report` is set. */
         .is_replicated = entry.report != 0 || entry.founders.count > 1,
+        .is_mirror = stream_spec_view(entry.spec).has_mirror,
     };
     /* After a repair, offsets are used again: for clients, it is another stream. */
     struct span id =

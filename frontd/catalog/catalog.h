@@ -26,6 +26,7 @@ struct catalog_stream {
     uint64_t deleted_us; /* 0 if not deleted */
     uint32_t home;       /* the node of its replica, unless `is_replicated` */
     bool is_replicated;  /* it has several replicas, one of which leads */
+    bool is_mirror;      /* it stands for a mirror, and lists leave it out */
     size_t group_count;
 };
 

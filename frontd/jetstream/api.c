@@ -22,7 +22,8 @@ static bool stream_is_listed(const struct jet *jet, const struct catalog_stream 
     while (!matches && subjects.size != 0) {
         matches = jet_matchers_overlap(str_take(&subjects, ' '), matcher);
     }
-    return matches && auth_sees(jet->session, stream->name) && !jet_dead_is_hidden(jet, stream);
+    return matches && !stream->is_mirror && auth_sees(jet->session, stream->name) &&
+           !jet_dead_is_hidden(jet, stream);
 }
 
 /* The name after this one in the call's list; empty: none. */

@@ -113,7 +113,8 @@ enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span
 
 static bool is_topic(const struct session *session, const struct catalog_stream *stream)
 {
-    return kafka_topic_problem(stream->name) == NULL && sees(session, stream->name);
+    return kafka_topic_problem(stream->name) == NULL && !stream->is_mirror &&
+           sees(session, stream->name);
 }
 
 const struct catalog_stream *kafka_find_topic_id(const struct kafka_call *call, struct span id)

@@ -14,6 +14,7 @@
 #include "frontd/rgp/effect.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/mirrors.h"
 #include "frontd/session/pushes.h"
 #include "frontd/session/spec_rights.h"
 
@@ -129,7 +130,8 @@ static int ensure_push(struct session *self, const struct frame_view *view, Rail
 int handle_ensure(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
     Railgun__Ensure *ensure = frame->ensure;
-    if (!spec_rights_allow_keys(self, view, ensure->group_spec) ||
+    if (!mirrors_allow_ensure(self, view, ensure) ||
+        !spec_rights_allow_keys(self, view, ensure->group_spec) ||
         !spec_rights_allow_subjects(self, view, ensure->stream)) {
         return 0;
     }

@@ -22,6 +22,7 @@
 #include "frontd/routers/routers.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/mirrors.h"
 #include "frontd/session/quotas.h"
 #include "frontd/session/removal.h"
 #include "frontd/stream/channel.h"
@@ -188,6 +189,9 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
     if (is_refused_after_removal(self, kind)) {
         return session_refuse(self, &view, ERR_DENIED, removal_reason(self->frontd->removal));
     }
+    if ((self->mirror != NULL || kind->about == ABOUT_KIND) && !mirrors_allow_frame(self, &view)) {
+        return 0;
+    }
     if (kind->verb != ACCESS_FREE && !session_is_marked(self, view.corr, SESSION_CORR_OWN) &&
         (self->who.rules != NULL || (self->who.verbs & kind->verb) == 0)) {
         result = frame_check(self, &view, kind);
@@ -240,6 +244,7 @@ static void session_free(struct session *self)
     hash64_destroy(&self->subscription_by_number);
     mem_free(self->refused_stream);
     mem_free(self->namespace_text);
+    mem_free(self->mirror);
     mem_free(self->who.user);
     rules_destroy(&self->who.rules);
     mem_free(self);

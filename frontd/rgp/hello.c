@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/json.h"
+#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
@@ -130,6 +131,8 @@ int handle_hello(struct session *self, const struct frame_view *view, struct pay
     }
     uint32_t heartbeat_ms = hello_heartbeat_ms(self->frontd->settings, hello);
     uint32_t reached = cut_off_count_reached(self, hello->streams, hello->n_streams);
+    self->mirror =
+        name_check(span_of_field(hello->mirror)) == NULL ? mem_strdup(hello->mirror) : NULL;
     conn_greeted(self->conn, heartbeat_ms);
     hello_answer(self, view, heartbeat_ms, reached);
     if (self->frontd->is_draining) {

@@ -11,6 +11,7 @@
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
+#include "common/wire/mirror.h"
 #include "common/wire/pb.h"
 
 #include "frontd/rgp/gathering.h"
@@ -47,6 +48,7 @@ static void stream_append(struct buf *out, const struct catalog_stream *stream)
         .stream_id = uuid_span(&stream->id),
         WITH(created_us, stream->created_us),
         .description = stream_spec_view(stream->spec).description,
+        .copy_of = stream_spec_view(stream->spec).copy_of,
         .deleted_us = stream->deleted_us,
         .undelete_until_us = stream->deleted_us != 0 ? catalog_undelete_until_us(stream) : 0,
     };
@@ -90,9 +92,10 @@ static void list_streams(const struct session *self, const Railgun__List *list, 
     struct span prefix = span_of_field(list->prefix);
     struct span after = span_of_field(list->after);
     const struct catalog_stream *stream = NULL;
+    bool with_mirrors = self->mirror != NULL || span_begins_with(prefix, span_of(MIRROR_PREFIX));
     for (; (stream = catalog_next_stream(catalog, namespace_of(self, list), after, prefix)) != NULL;
          after = stream->name) {
-        if (!auth_sees(self, stream->name)) {
+        if ((stream->is_mirror && !with_mirrors) || !auth_sees(self, stream->name)) {
             continue;
         }
         if (page_is_full(out, &limit)) {
@@ -125,7 +128,8 @@ static void list_groups(const struct session *self, const Railgun__List *list, u
         size_t item = pb_begin(out, LIST_OK__ITEMS);
         VIEW_WRITE(out, list_item, WITH(name, group->stream), WITH(group, group->name),
                    WITH(version, group->version), WITH(created_us, group->created_us),
-                   .description = group_spec_view(group->spec).description);
+                   .description = group_spec_view(group->spec).description,
+                   .copied = group_spec_view(group->spec).copied);
         pushes_append_item(self->frontd, namespace_of(self, list), group, out);
         if (list->counts) {
             VIEW_WRITE(out, list_item,

@@ -19,6 +19,7 @@
 
 #include "frontd/catalog/peers.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/mirrors.h"
 
 #define PUSHES_UNSERVED "unserved" /* the state of a push that no pushd has ever joined */
 
@@ -311,6 +312,9 @@ int pushes_answer_pushd(struct session *session, const struct frame_view *view,
                         address_is_loopback(&listens)));
     if (!is_outdated && query->revision != revision) {
         entries_append(frontd, query->after, &body);
+        if (query->after == 0) {
+            mirrors_append(frontd->catalog, &body);
+        }
     }
     pb_end(&body, page);
     session_send(session, view->channel, view->corr, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));

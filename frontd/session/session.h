@@ -46,6 +46,8 @@ struct session {
     char address_text[ADDRESS_TEXT_SIZE]; /* "127.0.0.1:40312"; behind a proxy, of its client */
     bool is_proxy;                        /* `address` is in listen.trusted_proxies */
     bool is_owner;                        /* connected through the node's Unix socket */
+    char *mirror;                         /* owned; the client is this mirror's copier */
+    uint64_t mirror_version;              /* that the mirror had at the copier's first request */
     struct identity who;
     struct scram *scram;     /* of a Kafka client that logs in with it; the gateway owns it */
     char client[48];         /* the beginning of Hello.client */

@@ -181,8 +181,8 @@ bool spec_rights_allow_change(struct session *session, const struct frame_view *
 }
 
 /* A node that is alone raises its level by itself, if its raftd knows the new one. */
-static bool may_use_level(struct session *session, const struct frame_view *view, uint32_t level,
-                          const char *feature)
+bool spec_rights_allow_level(struct session *session, const struct frame_view *view, uint32_t level,
+                             const char *feature)
 {
     const struct frontd *frontd = session->frontd;
     const struct bus_link *raftd = upstream_link(to_raftd_upstream(frontd->raftd));
@@ -202,14 +202,15 @@ bool spec_rights_allow_keys(struct session *session, const struct frame_view *vi
                             const Railgun__GroupSpec *spec)
 {
     if (spec != NULL && spec->push != NULL && span_of_field(spec->push->headers).size != 0) {
-        return may_use_level(session, view, CLUSTER_LEVEL_JOBS, "a push with headers");
+        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_JOBS, "a push with headers");
     }
     if (spec != NULL && (spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED ||
                          span_of_field(spec->filter).size != 0)) {
-        return may_use_level(session, view, CLUSTER_LEVEL_GROUPS, "a keyed or filtered group");
+        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_GROUPS,
+                                       "a keyed or filtered group");
     }
     return spec == NULL || span_of_field(spec->labels).size == 0 ||
-           may_use_level(session, view, CLUSTER_LEVEL_GROUPS, "a group with labels");
+           spec_rights_allow_level(session, view, CLUSTER_LEVEL_GROUPS, "a group with labels");
 }
 
 bool spec_rights_allow_subjects(struct session *session, const struct frame_view *view,
@@ -232,9 +233,10 @@ bool spec_rights_allow_subjects(struct session *session, const struct frame_view
     if (spec != NULL &&
         (spec->table || spec->refuse_when_full || spec->remove_acked || spec->per_key != 0 ||
          spec->tombstone_ms != 0 || spec->compact_after_ms != 0)) {
-        return may_use_level(session, view, CLUSTER_LEVEL_JOBS,
-                             "a stream with table, per_key, refuse_when_full or remove_acked");
+        return spec_rights_allow_level(
+            session, view, CLUSTER_LEVEL_JOBS,
+            "a stream with table, per_key, refuse_when_full or remove_acked");
     }
-    return is_plain ||
-           may_use_level(session, view, CLUSTER_LEVEL_GROUPS, "a stream with labels or subjects");
+    return is_plain || spec_rights_allow_level(session, view, CLUSTER_LEVEL_GROUPS,
+                                               "a stream with labels or subjects");
 }

@@ -36,5 +36,8 @@ bool spec_rights_allow_subjects(struct session *session, const struct frame_view
 #define DEAD_LABEL  "nats.dead_letters=true"
 bool spec_names_dead_of(struct span name, struct span queue);
 bool spec_is_dead_of_queue(const struct catalog_stream *stream); /* accepts NULL */
+/* Has the cluster this level, or can raftd raise it by itself? */
+bool spec_rights_allow_level(struct session *session, const struct frame_view *view, uint32_t level,
+                             const char *feature);
 
 #endif

@@ -1,0 +1,480 @@
+/* mirror: declares and shows mirrors, and promotes their copies. Without --accept-loss, it must
+ * never open a copy before all chosen ones are known to equal their frozen sources. */
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+
+#include "common/base/err.h"
+#include "common/base/hash.h"
+#include "common/base/minmax.h"
+#include "common/base/name.h"
+#include "common/wire/client.view.h"
+#include "common/wire/mirror.h"
+
+#include "adminctl/backup/rebuild.h"
+#include "adminctl/base/command.h"
+#include "adminctl/base/namespaces.h"
+#include "adminctl/base/node_conf.h"
+#include "adminctl/base/request.h"
+#include "adminctl/spec/ensure.h"
+
+enum { POLL_MS = 100, NOTE_MS = 5000 };
+
+static Railgun__MirrorSpec given = RAILGUN__MIRROR_SPEC__INIT;
+static const char *given_secret_file;
+static uint64_t given_timeout_ms = 60000;
+static bool given_accepts_loss;
+#define TIMEOUT_OPTION                                                                             \
+    {                                                                                              \
+        "timeout", 0, OPTION_DURATION, &given_timeout_ms, "TIME", "how long to wait (default 1m)"  \
+    }
+
+/* --- looking --- */
+
+/* A mirror and its copies, as they were last listed. Zeroed is empty. */
+struct survey {
+    const char *name;
+    struct key_filter *filter; /* chooses the copies */
+    bool wants_all;            /* it has wildcards, so a stream without a copy would go unnoticed */
+    struct buf mirror;         /* a ListItem; empty: the mirror does not exist */
+    struct buf copies;         /* a ListOk, with the promoted ones */
+    struct hash64 *began;      /* see is_fresh */
+};
+
+static void survey_release(struct survey *self)
+{
+    key_filter_destroy(&self->filter);
+    buf_release(&self->mirror);
+    buf_release(&self->copies);
+    hash64_destroy(&self->began);
+}
+
+#define LOCAL_SURVEY(name) struct survey name __attribute__((cleanup(survey_release))) = {0}
+
+/* The name of the stream that stands for the command's mirror. */
+static char *own_stream(const struct ctl *ctl)
+{
+    static char name[2 * NAME_SIZE_MAX]; /* a name that is cut is still too long */
+    (void) snprintf(name, sizeof(name), MIRROR_PREFIX "%s", ctl->arguments[0]);
+    return name;
+}
+
+static int take_item(void *ud, const Railgun__ListItem *item)
+{
+    struct survey *self = ud;
+    const char *owner =
+        item->copy_of == NULL && item->copy != NULL ? item->copy->mirror : item->copy_of;
+    if (span_is(mirror_name(span_of(item->name)), self->name)) {
+        scan_pack(&self->mirror, &item->base);
+    } else if (owner != NULL && strcmp(owner, self->name) == 0 &&
+               mirror_matches(self->filter, span_of(item->name))) {
+        size_t begin = pb_begin(&self->copies, LIST_OK__ITEMS);
+        scan_pack(&self->copies, &item->base);
+        pb_end(&self->copies, begin);
+    }
+    return 0;
+}
+
+/* The mirror comes first, so the copies include all that it has reported. Returns an exit code. */
+static int look(struct ctl *ctl, struct survey *self)
+{
+    Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM, WITH(counts, true),
+                             .prefix = own_stream(ctl)};
+    self->name = ctl->arguments[0];
+    buf_reset(&self->mirror);
+    buf_reset(&self->copies);
+    int result = namespaces_walk(ctl, &request, ctl->what, take_item, self);
+    request.prefix = NULL;
+    result = result != 0 ? result : namespaces_walk(ctl, &request, ctl->what, take_item, self);
+    return result == 0 && self->mirror.size == 0 && self->copies.size == 0
+               ? ctl_refuse(ERR_NOT_FOUND, "cannot %s: no such mirror", ctl->what)
+               : result;
+}
+
+/* Is this time later than the first look at the stream? Each leader has its own clock. */
+static bool is_fresh(struct survey *self, const struct list_item_view *item, uint64_t time_us)
+{
+    uint64_t key = hash_bytes(item->stream_id, item->leader);
+    self->began = self->began != NULL ? self->began : hash64_new();
+    if (item->has_copy && hash64_get(self->began, key) == NULL) {
+        uint64_t now_us = max_u64(copy_info_view(item->copy).now_us, time_us);
+        (void) hash64_put(self->began, key, (void *) (uintptr_t) now_us); /* the key is new */
+    }
+    return time_us > (uintptr_t) hash64_get(self->began, key);
+}
+
+/* Put into `why` what is still missing. Returns false if waiting cannot help. */
+typedef bool check_fn(struct survey *self, struct buf *why);
+
+/* Look until nothing is missing, or the time is over. Returns an exit code. */
+static int wait_for(struct ctl *ctl, struct survey *self, check_fn *check, const char *remedy)
+{
+    uint64_t began_ms = ctl_now_ms();
+    for (uint64_t noted_ms = began_ms;; (void) poll(NULL, 0, POLL_MS)) {
+        LOCAL_BUF(why);
+        int result = look(ctl, self);
+        bool may_come = result == 0 && check(self, &why);
+        if (why.size == 0) {
+            return result;
+        }
+        if (!may_come || ctl_now_ms() - began_ms >= given_timeout_ms) {
+            return ctl_refuse(may_come ? ERR_TIMEOUT : ERR_BAD_CONFIG, "cannot %s: %s\n%s",
+                              ctl->what, buf_text(&why), remedy);
+        }
+        if (ctl_now_ms() - noted_ms >= NOTE_MS) {
+            noted_ms = ctl_now_ms();
+            ctl_note("waiting: %s", buf_text(&why));
+        }
+    }
+}
+
+/* --- showing --- */
+
+static const char *state_of(const struct copy_info_view *copy)
+{
+    if (copy->has_fork) {
+        return copy->source_end > copy->fork ? "split" : "promoted";
+    }
+    if (copy->problem.size != 0) {
+        return copy->diverged ? "diverged" : "stopped";
+    }
+    return copy->now_us == 0 ? "unknown" : copy->frozen != 0 ? "frozen" : "copying";
+}
+
+static void put_state(struct output *out, const struct copy_info_view *copy)
+{
+    char human[32];
+    output_text(out, "state", span_of(state_of(copy)));
+    if (copy->now_us == 0 || copy->has_fork) {
+        output_unknown(out, "lag_ms");
+    } else {
+        output_number_as(out, "lag_ms", copy->lag_ms, output_duration(copy->lag_ms, human));
+    }
+    output_text(out, "problem", copy->has_fork ? span_of("") : copy->problem);
+}
+
+/* Fill the open list, and print everything. `end` names the first offset that was not copied. */
+static int show_copies(struct output *out, const struct survey *self, const char *end)
+{
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
+        struct copy_info_view copy = copy_info_view(item.copy);
+        output_object(out, NULL);
+        output_text(out, "stream", item.name);
+        report_number_if(out, end, item.has_copy, copy.has_fork ? copy.fork : item.next_offset);
+        report_number_if(out, "source_end", copy.source_end != 0, copy.source_end);
+        report_time(out, "last_complete", copy.complete_us);
+        put_state(out, &copy);
+        output_end(out);
+    }
+    return report_end(&out);
+}
+
+/* A mirror is as far behind as its slowest copy, and has the problems of its copies. */
+static int put_mirror(struct ctl *ctl, struct output *out, struct survey *self)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    int result = look(ctl, self);
+    struct copy_info_view all = copy_info_view(list_item_view(buf_span(&self->mirror)).copy);
+    bool is_known = result == 0 && all.now_us != 0 &&
+                    ask_describe(ctl, own_stream(ctl), NULL, NULL, &answer) == 0 &&
+                    answer->stream->spec->mirror != NULL;
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
+        struct copy_info_view copy = copy_info_view(item.copy);
+        all.now_us = item.has_copy ? all.now_us : 0;
+        all.lag_ms = max_u64(all.lag_ms, copy.lag_ms);
+        all.problem = all.problem.size != 0 || copy.has_fork ? all.problem : copy.problem;
+    }
+    output_text(out, "mirror", span_of(self->name));
+    report_columns(out, is_known ? &answer->stream->spec->mirror->base : &given.base,
+                   "from streams max_lag_ms:duration");
+    put_state(out, &all);
+    return result;
+}
+
+static int mirror_info(struct ctl *ctl)
+{
+    LOCAL_SURVEY(survey);
+    struct output *out = report_object(ctl);
+    int result = put_mirror(ctl, out, &survey);
+    if (result != 0) {
+        output_discard(&out);
+        return result;
+    }
+    output_list(out, "copies");
+    return show_copies(out, &survey, "end");
+}
+
+static const struct ctl *listing; /* for put_listed */
+
+static void put_listed(struct output *out, const Railgun__ListItem *item)
+{
+    LOCAL_SURVEY(survey);
+    const char *name = item->name + strlen(MIRROR_PREFIX);
+    struct ctl one = *listing;
+    one.arguments = &name;
+    (void) put_mirror(&one, out, &survey); /* the error is printed, and the row says "unknown" */
+}
+
+static int mirror_ls(struct ctl *ctl)
+{
+    Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM,
+                             .prefix = borrowed(MIRROR_PREFIX)};
+    listing = ctl;
+    return ask_list(ctl, &request, ctl->what, put_listed);
+}
+
+/* --- ensure --- */
+
+#define NO_REPORT "no copier has reported on the source; pushd must run on every node"
+
+static bool check_report(struct survey *self, struct buf *why)
+{
+    struct list_item_view item = list_item_view(buf_span(&self->mirror));
+    struct copy_info_view report = copy_info_view(item.copy);
+    bool has_come = is_fresh(self, &item, report.state_us);
+    buf_append(why, has_come ? report.problem : span_of(NO_REPORT));
+    return !has_come;
+}
+
+static const struct option_spec ensure_specs[] = {
+    {"from", 0, OPTION_TEXT, &given.from, "URL",
+     "the source: railgun://, kafka:// or nats://, and its hosts"},
+    {"streams", 0, OPTION_TEXT, &given.streams, "MATCHERS",
+     "the streams to copy, such as 'orders.#,audit' (at first: all)"},
+    {"secret-file", 0, OPTION_TEXT, &given_secret_file, "FILE",
+     "log in at the source with the secret in FILE (-: standard input)"},
+    {"max-lag", 0, OPTION_DURATION, &given.max_lag_ms, "TIME",
+     "with more lag, the cluster is degraded (at first: 1m)"},
+    TIMEOUT_OPTION,
+};
+
+static int mirror_ensure(struct ctl *ctl)
+{
+    if (given.from == NULL) {
+        return ctl_usage("mirror ensure: --from is needed");
+    }
+    LOCAL_SURVEY(survey);
+    struct buf secret __attribute__((cleanup(buf_erase))) = {0};
+    LOCAL_MESSAGE(Railgun__EnsureOk, stored);
+    LOCAL_MESSAGE(Railgun__EnsureOk, answer);
+    int result = given_secret_file != NULL
+                     ? node_conf_secret("--secret-file", given_secret_file, &secret)
+                     : 0;
+    if (result != 0) {
+        return result;
+    }
+    given.secret = given_secret_file != NULL ? borrowed(buf_text(&secret)) : NULL;
+    given.has_max_lag_ms = given.max_lag_ms != 0;
+    Railgun__StreamSpec spec = {MESSAGE(stream_spec), .mirror = &given, WITH(delete_grace_ms, 0)};
+    Railgun__Ensure request = {MESSAGE(ensure), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                               .name = own_stream(ctl), .stream = &spec,
+                               WITH(mode, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY)};
+    Railgun__Copy probe = {MESSAGE(copy)}; /* an older server would create an ordinary stream */
+    result = ASK_QUIETLY(ctl, &probe, NULL, NULL) == ERR_UNKNOWN_FRAME
+                 ? ctl_refuse(ERR_UNSUPPORTED, "this server knows no mirrors: upgrade it")
+                 : ASK(ctl, &request, ctl->what, &stored);
+    if (result == 0 && stored->n_diff != 0) {
+        request.mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY;
+        request.has_version = true;
+        request.version = stored->version + 1;
+        result = ASK(ctl, &request, ctl->what, &answer);
+    }
+    result =
+        result != 0
+            ? result
+            : wait_for(
+                  ctl, &survey, check_report,
+                  "The mirror is stored, and keeps trying. To correct it, run this command again.");
+    if (result != 0) {
+        return result;
+    }
+    ensure_without_version(stored);
+    return ensure_show(ctl, &(struct ensure_object){"mirror", NULL, survey.name},
+                       answer != NULL ? answer : stored, false);
+}
+
+/* --- promote --- */
+
+static void blame(struct buf *why, struct span stream, struct span reason)
+{
+    buf_reset(why);
+    buf_printf(why, "stream '%.*s': ", (int) stream.size, stream.data);
+    buf_append(why, reason);
+}
+
+static bool check_equal(struct survey *self, struct buf *why)
+{
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
+        struct copy_info_view copy = copy_info_view(item.copy);
+        bool is_equal = is_fresh(self, &item, copy.state_us) && copy.frozen != 0;
+        if (item.copy_of.size == 0 || (is_equal && copy.problem.size == 0)) {
+            continue;
+        }
+        const char *reason = !item.has_copy ? "it has no leader"
+                             : item.next_offset < copy.source_end
+                                 ? "it lacks records of its source"
+                                 : "its source is not known to be frozen. Run `adminctl stream "
+                                   "freeze` there, or stop all clients of Kafka or NATS";
+        blame(why, item.name, copy.problem.size != 0 ? copy.problem : span_of(reason));
+        if (copy.diverged) {
+            return false;
+        }
+    }
+    /* The source may have streams without a copy. */
+    struct list_item_view item = list_item_view(buf_span(&self->mirror));
+    struct copy_info_view report = copy_info_view(item.copy);
+    bool is_complete = is_fresh(self, &item, report.complete_us) && report.problem.size == 0;
+    if (!is_complete && (report.problem.size != 0 ? self->wants_all : why->size == 0)) {
+        buf_reset(why);
+        buf_append(why, report.problem.size != 0 ? report.problem : span_of(NO_REPORT));
+    }
+    return true;
+}
+
+static bool check_open(struct survey *self, struct buf *why)
+{
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
+        if (!copy_info_view(item.copy).has_fork) {
+            blame(why, item.name, span_of("it is not open yet"));
+        }
+    }
+    return true;
+}
+
+static int promote_copy(struct ctl *ctl, const struct list_item_view *item)
+{
+    LOCAL_BUF(name);
+    buf_append(&name, item->name);
+    Railgun__StreamSpec spec = {
+        MESSAGE(stream_spec), .copy_of = borrowed(""),
+        WITH(epochs_above, rebuild_epochs_above(copy_info_view(item->copy).epochs_above)),
+        WITH(restored_end, item->next_offset)};
+    Railgun__Ensure request = {MESSAGE(ensure), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                               .name = borrowed(buf_text(&name)), .stream = &spec,
+                               WITH(mode, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY)};
+    /* Without a leader, its end and its epochs are not known. */
+    return item->copy_of.size != 0 && item->has_copy ? ASK(ctl, &request, ctl->what, NULL) : 0;
+}
+
+static const struct option_spec promote_specs[] = {
+    {"accept-loss", 0, OPTION_FLAG, &given_accepts_loss, NULL, "give up what was not copied"},
+    TIMEOUT_OPTION,
+};
+
+static int mirror_promote(struct ctl *ctl)
+{
+    const char *matchers = ctl->arguments[1] != NULL ? ctl->arguments[1] : "#";
+    const char *problem = matchers[0] != '\0' ? key_filter_check(span_of(matchers)) : "is empty";
+    if (problem != NULL) {
+        return ctl_usage("STREAMS: %s", problem);
+    }
+    LOCAL_SURVEY(survey);
+    survey.filter = key_filter_new(span_of(matchers));
+    survey.wants_all = strpbrk(matchers, "#*") != NULL;
+    int result =
+        given_accepts_loss
+            ? look(ctl, &survey)
+            : wait_for(ctl, &survey, check_equal,
+                       "Nothing was changed. If the source is lost for good, add --accept-loss.");
+    if (survey.copies.size == 0) {
+        return result != 0 ? result
+                           : ctl_refuse(ERR_NOT_FOUND, "cannot %s: no copy matches", ctl->what);
+    }
+    if (result != 0 || given_accepts_loss) {
+        int shown = show_copies(report_list(ctl), &survey, "lost_from");
+        result = result != 0 ? result : shown;
+    }
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&survey.copies)).items) {
+        result = result != 0 ? result : promote_copy(ctl, &item);
+    }
+    result = result != 0 ? result
+                         : wait_for(ctl, &survey, check_open,
+                                    "Other streams may be open. See `adminctl cluster status`, and "
+                                    "run this command again.");
+    if (result == 0 && given_accepts_loss) {
+        ctl_note("promoted. The source's records from lost_from on are not here");
+    }
+    return result != 0 || given_accepts_loss ? result
+                                             : show_copies(report_list(ctl), &survey, "fork");
+}
+
+/* --- skip and delete --- */
+
+static int mirror_skip(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    int result = ask_describe(ctl, ctl->arguments[1], NULL, ctl->what, &answer);
+    if (result != 0) {
+        return result;
+    }
+    const Railgun__StreamInfo *info = answer->stream;
+    if (strcmp(or_empty(info->spec->copy_of), ctl->arguments[0]) != 0 || info->copy == NULL ||
+        or_empty(info->copy->problem)[0] == '\0') {
+        return ctl_refuse(ERR_DIFFERS, "cannot %s: it is no stopped copy of this mirror",
+                          ctl->what);
+    }
+    ctl_note("the copy has stopped at offset %" PRIu64 ": %s", info->next_offset,
+             info->copy->problem);
+    Railgun__Copy request = {MESSAGE(copy), .stream = info->name, WITH(stream_id, info->stream_id),
+                             WITH(skip, info->next_offset)};
+    result = given_accepts_loss
+                 ? ASK(ctl, &request, ctl->what, NULL)
+                 : ctl_refuse(ERR_DIFFERS,
+                              "nothing was changed. To lose this record, add --accept-loss");
+    return result != 0 ? result : report_result(ctl, "stream", info->name, "skipped");
+}
+
+static int mirror_delete(struct ctl *ctl)
+{
+    Railgun__Delete request = {MESSAGE(delete), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                               .name = own_stream(ctl)};
+    int result = ASK(ctl, &request, ctl->what, NULL);
+    return result != 0 ? result : report_result(ctl, "mirror", ctl->arguments[0], "deleted");
+}
+
+const struct command mirror_commands[] = {
+    {.usage = "adminctl mirror VERB ...",
+     .summary = "copy streams from another site, Kafka or NATS"},
+    {.usage = "adminctl mirror ensure MIRROR --from URL [options]",
+     .summary = "create or change a mirror",
+     .help =
+         "Create or change a mirror, and wait until it has reached its source. It keeps a "
+         "read-only copy of each stream that matches. Options that are left out stay as they are.",
+     OPTIONS(ensure_specs),
+     .what = "start mirror '$1'",
+     .connect = ctl_connect,
+     .run = mirror_ensure},
+    {.usage = "adminctl mirror ls",
+     .summary = "list mirrors with their state and lag",
+     .help = "List the mirrors of the namespace, each with the lag of its slowest copy.",
+     .what = "list mirrors",
+     .run = mirror_ls},
+    {.usage = "adminctl mirror info MIRROR",
+     .summary = "show each copy with its state and lag",
+     .help = "Show a mirror and its copies. The lag is the time since a copy was last complete.",
+     .what = "describe mirror '$1'",
+     .run = mirror_info},
+    {.usage = "adminctl mirror promote MIRROR [STREAMS] [--accept-loss] [--timeout TIME]",
+     .summary = "turn copies into normal streams",
+     .help =
+         "Wait until the copies equal their frozen sources, then open them for writing. STREAMS "
+         "are matchers, such as 'orders.#' (default: all). The command can be repeated.",
+     OPTIONS(promote_specs),
+     .what = "promote the copies of mirror '$1'",
+     .run = mirror_promote},
+    {.usage = "adminctl mirror skip MIRROR STREAM [--accept-loss]",
+     .summary = "leave out the record that stops a copy",
+     .help =
+         "Leave out the next record of a stopped copy, because it is beyond this site's limits.",
+     .options = promote_specs,
+     .option_count = 1,
+     .what = "skip a record of stream '$2'",
+     .run = mirror_skip},
+    {.usage = "adminctl mirror delete MIRROR --yes MIRROR",
+     .summary = "stop copying; the streams stay",
+     .help = "Delete a mirror. Its copies stay read-only until they are promoted or deleted.",
+     .confirm = "repeat the name of the mirror to confirm: its secret will be lost",
+     .what = "delete mirror '$1'",
+     .run = mirror_delete},
+    {0},
+};

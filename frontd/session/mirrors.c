@@ -1,0 +1,124 @@
+/* mirrors: see the header. Owns nothing. */
+#include "frontd/session/mirrors.h"
+
+#include "common/base/err.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
+#include "common/wire/fields.h"
+#include "common/wire/mirror.h"
+
+#include "frontd/session/auth.h"
+#include "frontd/session/spec_rights.h"
+
+enum { MIRRORS_MAX = 100 }; /* each is a process on every node, and all must fit into one frame */
+
+static const struct catalog_stream *stream_named(const struct session *session, struct span name)
+{
+    return catalog_find_stream(session->frontd->catalog, session->namespace_, name);
+}
+
+static const struct catalog_stream *next_mirror(const struct catalog *catalog, size_t *cursor)
+{
+    const struct catalog_stream *stream;
+    do {
+        stream = catalog_walk_streams(catalog, cursor);
+    } while (stream != NULL && !stream->is_mirror);
+    return stream;
+}
+
+/* It also differs after the mirror was deleted and created again. */
+static uint64_t version_of(const struct catalog_stream *mirror)
+{
+    return mirror->created_us + mirror->version;
+}
+
+/* A copier with an old address or secret must not report on the new ones. */
+static bool is_current_copier(struct session *session)
+{
+    LOCAL_BUF(name);
+    buf_printf(&name, MIRROR_PREFIX "%s", session->mirror);
+    const struct catalog_stream *mirror = stream_named(session, buf_span(&name));
+    if (mirror != NULL && mirror->is_mirror && session->mirror_version == 0) {
+        session->mirror_version = version_of(mirror);
+    }
+    return mirror != NULL && session->mirror_version == version_of(mirror);
+}
+
+/* Is this a change that the copier needs for its own copies? */
+static bool is_own_change(const struct session *session, const struct frame_view *view)
+{
+    bool is_copy = view->field == FRAME__COPY;
+    struct copy_view copy = copy_view(is_copy ? view->body : span_of(""));
+    struct describe_view head = describe_view(is_copy ? span_of("") : view->body);
+    const struct catalog_stream *stream = stream_named(session, is_copy ? copy.stream : head.name);
+    struct span owner = stream == NULL      ? span_of("")
+                        : stream->is_mirror ? mirror_name(stream->name)
+                                            : stream_spec_view(stream->spec).copy_of;
+    if (is_copy) { /* for a stream that is no copy, logd takes only the report of a split */
+        return !copy.has_skip && (owner.size == 0 || span_is(owner, session->mirror));
+    }
+    if (view->field == FRAME__ENSURE && head.kind == RAILGUN__KIND__KIND_STREAM) {
+        struct span wanted = ensure_view(view->body).stream; /* raftd checks whose stream it is */
+        return span_is(stream_spec_view(wanted).copy_of, session->mirror);
+    }
+    return (view->field == FRAME__ENSURE || view->field == FRAME__DELETE) &&
+           head.kind == RAILGUN__KIND__KIND_GROUP && span_is(owner, session->mirror);
+}
+
+bool mirrors_allow_frame(struct session *session, const struct frame_view *view)
+{
+    if (session->mirror == NULL) {
+        struct span name = describe_view(view->body).name; /* they begin like a Describe */
+        const struct catalog_stream *stream = stream_named(session, name);
+        return stream == NULL || !stream->is_mirror || auth_allows(session, view, ACCESS_OPERATE);
+    }
+    bool is_current = is_current_copier(session);
+    if (view->field == FRAME__PING || view->field == FRAME__PONG || view->field == FRAME__LIST ||
+        view->field == FRAME__DESCRIBE || view->field == FRAME__READ ||
+        view->field == FRAME__READ_STATE) {
+        return true;
+    }
+    if (!is_current) {
+        return session_refuse(session, view, ERR_FENCED, "the mirror was changed or deleted") != 0;
+    }
+    return is_own_change(session, view) ||
+           auth_deny(session, view, NULL, "a copier changes only its own copies");
+}
+
+bool mirrors_allow_ensure(struct session *session, const struct frame_view *view,
+                          const Railgun__Ensure *ensure)
+{
+    const Railgun__StreamSpec *spec = ensure->stream;
+    if ((spec == NULL || (spec->mirror == NULL && spec->copy_of == NULL && !spec->has_frozen)) &&
+        (ensure->group_spec == NULL || !ensure->group_spec->copied)) {
+        return true;
+    }
+    if (!auth_allows(session, view, ACCESS_OPERATE) ||
+        !spec_rights_allow_level(session, view, CLUSTER_LEVEL_JOBS,
+                                 "a mirror or a frozen stream")) {
+        return false;
+    }
+    bool is_new = spec != NULL && spec->mirror != NULL &&
+                  stream_named(session, span_of_field(ensure->name)) == NULL;
+    size_t count = 0;
+    for (size_t at = 0; is_new && next_mirror(session->frontd->catalog, &at) != NULL;) {
+        count++;
+    }
+    return count < MIRRORS_MAX ||
+           session_refuse(session, view, ERR_QUOTA, "100 mirrors exist") != 0;
+}
+
+void mirrors_append(const struct catalog *catalog, struct buf *out)
+{
+    const struct catalog_stream *stream;
+    for (size_t at = 0; (stream = next_mirror(catalog, &at)) != NULL;) {
+        struct mirror_spec_view spec = mirror_spec_view(stream_spec_view(stream->spec).mirror);
+        spec.secret = catalog_stream_view(stream->message).mirror_secret;
+        if (!stream_spec_view(stream->spec).restoring) {
+            VIEW_WRITE(out, push_page,
+                       WITH_MESSAGE(mirrors, mirror_entry, .namespace_ = stream->namespace_,
+                                    .name = mirror_name(stream->name),
+                                    .version = version_of(stream), .spec_view = &spec));
+        }
+    }
+}
