@@ -14,7 +14,7 @@
 
 #include "common/wire/client.pb-c.h"
 
-#include "frontd/base/foreign_name.h"
+#include "common/base/foreign_name.h"
 #include "frontd/session/session.h"
 
 /* The type of a frame: its message's number in Frame.body. */

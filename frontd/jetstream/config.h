@@ -8,7 +8,7 @@
 #include "common/base/buf.h"
 #include "common/base/span.h"
 
-#include "frontd/gateway/label.h"
+#include "common/base/label.h"
 
 enum { JET_FIELDS_MAX = 96, JET_JSON_SIZE_MAX = 64 << 10, JET_NS_PER_MS = 1000000 };
 

@@ -1,57 +1,11 @@
 /* topics: see the header. Only reads the catalogue. */
 #include "frontd/kafka/topics.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
 #include "common/base/str.h"
 #include "common/wire/client.view.h"
 
 #include "frontd/session/auth.h"
-#include "frontd/gateway/label.h"
-
-struct span kafka_partition_name(struct span topic, int64_t partition, char room[NAME_SIZE_MAX])
-{
-    char end[32];
-    if (partition == 0) {
-        return topic;
-    }
-    size_t size = (size_t) snprintf(end, sizeof(end), "._p%" PRId64, partition);
-    if (topic.size == 0 || topic.size + size > NAME_SIZE_MAX) {
-        return span_of("");
-    }
-    memcpy(room, topic.data, topic.size);
-    memcpy(room + topic.size, end, size);
-    return span_make(room, topic.size + size);
-}
-
-int64_t kafka_partition_of(struct span stream, struct span *ret_topic)
-{
-    const uint8_t *dot = stream.size != 0 ? memrchr(stream.data, '.', stream.size) : NULL;
-    size_t size = dot != NULL ? (size_t) (dot - stream.data) : 0;
-    struct span end = span_make(dot, dot != NULL ? stream.size - size : 0);
-    uint64_t partition = 0;
-    *ret_topic = stream;
-    if (end.size < 4 || !span_begins_with(end, span_of("._p")) || end.data[3] == '0' ||
-        str_to_u64(span_make(end.data + 3, end.size - 3), &partition) != 0 ||
-        partition >= KAFKA_PARTITIONS_MAX) {
-        return 0;
-    }
-    *ret_topic = span_make(stream.data, size);
-    return (int64_t) partition;
-}
-
-const char *kafka_topic_problem(struct span topic)
-{
-    struct span first;
-    return kafka_partition_of(topic, &first) != 0 ? "this is the name of a partition"
-                                                  : name_check(topic);
-}
-
-bool kafka_is_internal(struct span topic)
-{
-    return span_is(topic, "__consumer_offsets") || span_is(topic, "__transaction_state");
-}
+#include "common/base/label.h"
 
 struct span kafka_label(const struct catalog_stream *first, const char *name)
 {

@@ -1,26 +1,11 @@
-/* topics: Kafka's topics in the catalogue. Partition 0 of "orders" is the stream "orders", and
- * partition 2 is "orders._p2". A label of the first stream gives their number. Kafka's offsets are
- * ours minus 1. */
+/* topics: Kafka's topics in the catalogue. */
 #ifndef FRONTD_KAFKA_TOPICS_H
 #define FRONTD_KAFKA_TOPICS_H
 
-#include "common/base/name.h"
+#include "common/wire/kafka_topic.h"
 
 #include "frontd/kafka/call.h"
 
-#define KAFKA_PARTITIONS_LABEL "kafka.partitions"
-
-enum { KAFKA_PARTITIONS_MAX = 1000 };
-
-/* The name of a partition's stream: `topic` itself, or a text in `room`. Empty if too long. */
-struct span kafka_partition_name(struct span topic, int64_t partition, char room[NAME_SIZE_MAX]);
-/* The reverse, by the name alone: returns the partition, which is 0 for most names. */
-int64_t kafka_partition_of(struct span stream, struct span *ret_topic);
-/* Returns NULL if a topic may have this name, else the reason. */
-const char *kafka_topic_problem(struct span topic);
-/* Does Kafka keep its own data in a topic of this name? Such a topic is never created: a monitor
- * would read it, and conclude that there are no groups. */
-bool kafka_is_internal(struct span topic);
 /* `first` is the topic's first stream. A label that it lacks is empty. */
 struct span kafka_label(const struct catalog_stream *first, const char *name);
 int64_t kafka_partition_count(const struct catalog_stream *first);

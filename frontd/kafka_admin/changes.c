@@ -102,7 +102,7 @@ static void change_find(struct kafka_call *call, struct change *change)
     change_fail(change, kafka_find_partition(call, change->name, 0, &first), NULL);
     if (change->error == 0) {
         LOCAL_BUF(settings);
-        settings_of_stream(first, &settings);
+        kafka_settings_of(first->spec, &settings);
         change->settings = kafka_keep(call, buf_span(&settings));
         change->id = kafka_keep(call, uuid_span(&first->id));
         change->version = first->version;
@@ -186,12 +186,13 @@ static void ensure_stream(struct kafka_call *call, struct change *change, struct
                WITH(allow_data_loss, version != 0));
     size_t spec = pb_begin(&body, ENSURE__STREAM);
     if (!is_first || version == 0 || change->count == change->old_count) {
-        settings_to_limits(change->settings, &body);
+        kafka_settings_to_limits(change->settings, &body);
         settings_to_compaction(call->frontd, change->settings, stream_named(call, change->name),
                                stream, &body);
     }
     if (is_first) {
-        settings_to_labels(change->settings, stream, change->count, &body);
+        kafka_settings_to_labels(change->settings, stream != NULL ? stream->spec : span_of(""),
+                                 change->count, &body);
     }
     pb_end(&body, spec);
     kafka_ask(call, BODY(ENSURE), buf_span(&body),

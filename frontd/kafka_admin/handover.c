@@ -9,7 +9,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 
-#include "frontd/base/foreign_name.h"
+#include "common/base/foreign_name.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/kafka_admin/saved.h"
 

@@ -8,7 +8,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
-#include "frontd/base/foreign_name.h"
+#include "common/base/foreign_name.h"
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka_admin/private.h"
 #include "frontd/session/audit.h"

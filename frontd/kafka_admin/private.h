@@ -100,21 +100,14 @@ void consumers_describe(struct kafka_call *call, struct span name, const struct 
 
 /* --- settings.c --- */
 
-/* A topic's settings are lines of the form name=value. */
-void settings_of_stream(const struct catalog_stream *stream, struct buf *out);
 /* Change a line; `operation` is that of IncrementalAlterConfigs. Returns NULL, or what is wrong. */
 const char *settings_change(const struct frontd *frontd, struct buf *settings, struct span name,
                             int64_t operation, struct span value);
-/* Append the fields of a StreamSpec that all partitions get. */
-void settings_to_limits(struct span settings, struct buf *spec);
-/* The same for compaction. `first` is the topic's first stream, and `stream` the partition's. Both
- * may be NULL. */
+/* Append the fields of a StreamSpec for compaction. `first` is the topic's first stream, and
+ * `stream` the partition's. Both may be NULL. */
 void settings_to_compaction(const struct frontd *frontd, struct span settings,
                             const struct catalog_stream *first, const struct catalog_stream *stream,
                             struct buf *spec);
-/* Append the labels of the first stream. It keeps those of others; it may be NULL. */
-void settings_to_labels(struct span settings, const struct catalog_stream *first, int64_t count,
-                        struct buf *spec);
 /* Write the array of settings in the reply to CreateTopics. `first` may be NULL. */
 void settings_write_created(struct kafka_call *call, const struct catalog_stream *first,
                             struct span settings);

@@ -1,26 +1,21 @@
-/* settings: the settings of topics, and DescribeConfigs. Three are limits of the streams; the
- * others are labels of the first stream, and some of them decide about compaction. Must not let
- * limits remove the records of a topic that is only compacted. Must not show a limit or a promise
- * that does not hold. */
+/* settings: checks the settings of topics, and answers DescribeConfigs. Must not show a limit or a
+ * promise that does not hold. */
 #include "frontd/kafka_admin/private.h"
 
 #include <inttypes.h>
 
-#include "common/base/minmax.h"
+#include "common/base/label.h"
 #include "common/base/str.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
 #include "frontd/catalog/peers.h"
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/limits.h"
 
-#define LABEL_PREFIX "kafka.config."
-
 enum { SET, DELETE, APPEND, SUBTRACT };
 enum { RESOURCE_TOPIC = 2, RESOURCE_BROKER = 4, SOURCE_TOPIC = 1, SOURCE_DEFAULT = 5 };
-enum { SETTINGS_SIZE_MAX = 8192, HOUR_MS = 3600 * 1000, DAY_MS = 24 * HOUR_MS };
+enum { SETTINGS_SIZE_MAX = 8192 };
 
 static const char TOPIC_DEFAULTS[] = "cleanup.policy=delete\n"
                                      "compression.type=producer\n"
@@ -82,76 +77,7 @@ static const struct kept {
     {"unclean.leader.election.enable", "false,", "a leader always has all acknowledged records"},
 };
 
-static const struct limit {
-    const char *name;
-    uint32_t field;
-    uint64_t most; /* a higher value is no limit */
-} LIMITS[] = {
-    {"retention.ms", STREAM_SPEC__MAX_AGE_MS, UINT64_C(100) * 365 * 24 * 3600 * 1000},
-    {"retention.bytes", STREAM_SPEC__MAX_BYTES, UINT64_C(1) << 50},
-    {"max.message.bytes", STREAM_SPEC__RECORD_MAX_BYTES, 64 << 20},
-};
-enum { LIMIT_COUNT = sizeof(LIMITS) / sizeof(LIMITS[0]) };
-
-/* --- lines --- */
-
-static bool next_line(struct span *rest, struct span *ret_name, struct span *ret_value)
-{
-    bool has_more = rest->size != 0;
-    if (has_more) {
-        *ret_value = str_take(rest, '\n');
-        *ret_name = str_take(ret_value, '=');
-    }
-    return has_more;
-}
-
-static void line_append(struct buf *out, const char *prefix, struct span name, struct span value)
-{
-    buf_append_text(out, prefix);
-    buf_append(out, name);
-    buf_append_byte(out, '=');
-    buf_append(out, value);
-    buf_append_byte(out, '\n');
-}
-
-static bool line_find(struct span lines, struct span wanted, struct span *ret_value)
-{
-    for (struct span name, value; next_line(&lines, &name, &value);) {
-        if (span_equal(name, wanted)) {
-            *ret_value = value;
-            return true;
-        }
-    }
-    return false;
-}
-
-/* `value` NULL: remove the line. */
-static void line_replace(struct buf *lines, struct span wanted, const struct span *value)
-{
-    struct buf changed = {0};
-    for (struct span rest = buf_span(lines), name, old; next_line(&rest, &name, &old);) {
-        if (!span_equal(name, wanted)) {
-            line_append(&changed, "", name, old);
-        }
-    }
-    if (value != NULL) {
-        line_append(&changed, "", wanted, *value);
-    }
-    buf_release(lines);
-    *lines = changed;
-}
-
 /* --- settings and streams --- */
-
-static const struct limit *limit_named(struct span name)
-{
-    for (size_t i = 0; i < LIMIT_COUNT; i++) {
-        if (span_is(name, LIMITS[i].name)) {
-            return &LIMITS[i];
-        }
-    }
-    return NULL;
-}
 
 static const struct kept *kept_named(struct span name)
 {
@@ -191,56 +117,6 @@ static bool promises_compaction(struct span name, struct span value)
     return span_is(name, "max.compaction.lag.ms") && !span_is(value, "9223372036854775807");
 }
 
-/* A bit for each word of a cleanup.policy: 1 compact, 2 delete, 4 any other. */
-static unsigned policy_bits(struct span list)
-{
-    unsigned bits = 0;
-    while (list.size != 0) {
-        struct span word = str_trim(str_take(&list, ','));
-        unsigned other = span_is(word, "delete") ? 2 : 4;
-        bits |= span_is(word, "compact") ? 1 : other;
-    }
-    return bits;
-}
-
-static unsigned policy_of(struct span settings)
-{
-    struct span list;
-    return line_find(settings, span_of("cleanup.policy"), &list) ? policy_bits(list) : 2;
-}
-
-/* The value of the stream's field; 0: no limit. */
-static uint64_t limit_value(struct span settings, const struct limit *limit)
-{
-    struct span text;
-    uint64_t value = 0;
-    bool applies = limit->field == STREAM_SPEC__RECORD_MAX_BYTES || (policy_of(settings) & 2) != 0;
-    return applies && line_find(settings, span_of(limit->name), &text) &&
-                   str_to_u64(text, &value) == 0 && value <= limit->most
-               ? max_u64(value, 1)
-               : 0;
-}
-
-void settings_of_stream(const struct catalog_stream *stream, struct buf *out)
-{
-    const struct span prefix = span_of(LABEL_PREFIX);
-    struct stream_spec_view spec = stream_spec_view(stream->spec);
-    const uint64_t values[LIMIT_COUNT] = {spec.max_age_ms, spec.max_bytes, spec.record_max_bytes};
-    for (struct span name, value; next_line(&spec.labels, &name, &value);) {
-        if (span_begins_with(name, prefix)) {
-            line_append(out, "", span_make(name.data + prefix.size, name.size - prefix.size),
-                        value);
-        }
-    }
-    for (size_t i = 0; i < LIMIT_COUNT; i++) {
-        uint64_t value = values[i]; /* in the order of LIMITS */
-        if (value != 0) {
-            line_replace(out, span_of(LIMITS[i].name), NULL);
-            buf_printf(out, "%s=%" PRIu64 "\n", LIMITS[i].name, value);
-        }
-    }
-}
-
 const char *settings_change(const struct frontd *frontd, struct buf *settings, struct span name,
                             int64_t operation, struct span value)
 {
@@ -248,17 +124,17 @@ const char *settings_change(const struct frontd *frontd, struct buf *settings, s
     bool is_policy = span_is(name, "cleanup.policy");
     const struct kept *kept = kept_named(name);
     uint64_t number = 0;
-    if (name_check(name) != NULL || !(is_policy || limit_named(name) != NULL || kept != NULL)) {
+    if (name_check(name) != NULL || !(is_policy || kafka_is_limit(name) || kept != NULL)) {
         return "this is not the name of a setting";
     }
     if (operation == DELETE) {
-        line_replace(settings, name, NULL);
+        label_replace(settings, name, NULL);
         return NULL;
     }
     if (value.data == NULL || !pb_is_text(value) || memchr(value.data, '\n', value.size) != NULL) {
         return "the value must be one line of text";
     }
-    if (limit_named(name) != NULL && !span_is(value, "-1") && str_to_u64(value, &number) != 0) {
+    if (kafka_is_limit(name) && !span_is(value, "-1") && str_to_u64(value, &number) != 0) {
         return "the value must be a number, or -1";
     }
     if (span_is(name, "max.message.bytes") && number > kafka_message_bytes_most(frontd)) {
@@ -271,36 +147,21 @@ const char *settings_change(const struct frontd *frontd, struct buf *settings, s
     if (kept != NULL && kept_problem(kept, value) != NULL) {
         return kept_problem(kept, value);
     }
-    if (is_policy && policy_bits(value) > 3) {
+    if (is_policy && kafka_policy_bits(value) > 3) {
         return "the value must be delete, compact, or both";
     }
     if (is_policy && (operation == APPEND || operation == SUBTRACT)) {
-        unsigned old = policy_of(buf_span(settings)) & 3;
-        value = span_of(
-            policies[operation == APPEND ? old | policy_bits(value) : old & ~policy_bits(value)]);
+        unsigned old = kafka_policy_of(buf_span(settings)) & 3;
+        value = span_of(policies[operation == APPEND ? old | kafka_policy_bits(value)
+                                                     : old & ~kafka_policy_bits(value)]);
     } else if (operation != SET) {
         return "this setting can only be set or deleted";
     }
     if (settings->size + name.size + value.size > SETTINGS_SIZE_MAX) {
         return "the settings of a topic may have 8 KiB";
     }
-    line_replace(settings, name, &value);
+    label_replace(settings, name, &value);
     return NULL;
-}
-
-void settings_to_limits(struct span settings, struct buf *spec)
-{
-    for (size_t i = 0; i < LIMIT_COUNT; i++) {
-        pb_append_varint(spec, LIMITS[i].field, limit_value(settings, &LIMITS[i]));
-    }
-}
-
-static uint64_t time_named(struct span settings, const char *name, uint64_t default_ms)
-{
-    struct span text;
-    uint64_t ms = 0;
-    bool is_set = line_find(settings, span_of(name), &text) && str_to_u64(text, &ms) == 0;
-    return is_set ? min_u64(ms, LIMITS[0].most) : default_ms;
 }
 
 void settings_to_compaction(const struct frontd *frontd, struct span settings,
@@ -313,43 +174,11 @@ void settings_to_compaction(const struct frontd *frontd, struct span settings,
     if (!can_compact(frontd) || old.table || stays_off) {
         return;
     }
-    if ((policy_of(settings) & 1) != 0) {
-        uint64_t after_ms = min_u64(min_u64(time_named(settings, "segment.ms", HOUR_MS), HOUR_MS),
-                                    time_named(settings, "max.compaction.lag.ms", HOUR_MS));
-        VIEW_WRITE(
-            spec, stream_spec, WITH(per_key, max_u64(old.per_key, 1)),
-            WITH(compact_after_ms,
-                 max_u64(after_ms, time_named(settings, "min.compaction.lag.ms", 0))),
-            WITH(tombstone_ms, max_u64(time_named(settings, "delete.retention.ms", DAY_MS), 1)));
+    if ((kafka_policy_of(settings) & 1) != 0) {
+        kafka_settings_to_compaction(settings, old.per_key, spec);
     } else if (old.per_key != 0 && (stream != first || kafka_is_compacted(first))) {
         VIEW_WRITE(spec, stream_spec, WITH(per_key, 0), WITH(compact_after_ms, 0),
                    WITH(tombstone_ms, 0));
-    }
-}
-
-void settings_to_labels(struct span settings, const struct catalog_stream *first, int64_t count,
-                        struct buf *spec)
-{
-    struct span old = first != NULL ? stream_spec_view(first->spec).labels : span_of("");
-    LOCAL_BUF(labels);
-    for (struct span rest = old, name, value; next_line(&rest, &name, &value);) {
-        if (name.size != 0 && !span_begins_with(name, span_of(LABEL_PREFIX)) &&
-            !span_is(name, KAFKA_PARTITIONS_LABEL)) {
-            line_append(&labels, "", name, value);
-        }
-    }
-    if (count > 1) {
-        buf_printf(&labels, KAFKA_PARTITIONS_LABEL "=%" PRId64 "\n", count);
-    }
-    for (struct span rest = settings, name, value; next_line(&rest, &name, &value);) {
-        const struct limit *limit = limit_named(name);
-        if (limit == NULL || limit_value(settings, limit) == 0) {
-            line_append(&labels, LABEL_PREFIX, name, value);
-        }
-    }
-    if (labels.size != 0 || old.size != 0) { /* without labels, no level is needed */
-        pb_append_bytes(spec, STREAM_SPEC__LABELS,
-                        span_make(labels.data, labels.size - (labels.size != 0)));
     }
 }
 
@@ -371,9 +200,9 @@ static void listing_write(struct kafka_out *out, const struct listing *self)
     int64_t count = 0;
     for (int is_default = 0; is_default <= 1; is_default++) {
         struct span rest = is_default ? self->defaults : self->settings;
-        for (struct span name, value, other; next_line(&rest, &name, &value);) {
+        for (struct span name, value, other; label_next(&rest, &name, &value);) {
             if ((self->keys != NULL && hash_get(self->keys, name) == NULL) ||
-                (is_default && line_find(self->settings, name, &other))) {
+                (is_default && label_find(self->settings, name, &other))) {
                 continue;
             }
             KAFKA_WRITE(out, PUT_BYTES(STRING, name), PUT_BYTES(STRING, value),
@@ -381,10 +210,9 @@ static void listing_write(struct kafka_out *out, const struct listing *self)
                         PUT(I8, is_default ? SOURCE_DEFAULT : SOURCE_TOPIC, .since = 1),
                         PUT(I8, false));
             if (!self->is_short) {
-                KAFKA_WRITE(
-                    out, PUT(ARRAY, 0, .since = 1),
-                    PUT(I8, limit_named(name) != NULL ? TYPE_LONG : TYPE_STRING, .since = 3),
-                    PUT_BYTES(NULLABLE, nothing, .since = 3));
+                KAFKA_WRITE(out, PUT(ARRAY, 0, .since = 1),
+                            PUT(I8, kafka_is_limit(name) ? TYPE_LONG : TYPE_STRING, .since = 3),
+                            PUT_BYTES(NULLABLE, nothing, .since = 3));
             }
             KAFKA_WRITE(out, PUT_TAGS());
             count++;
@@ -403,18 +231,18 @@ static void topic_write(struct kafka_call *call, const struct catalog_stream *fi
     bool lacks_compaction =
         !can_compact(call->frontd) ||
         (first != NULL && kafka_is_compacted(first) && stream_spec_view(first->spec).per_key == 0);
-    for (struct span rest = listing.settings, name, value; next_line(&rest, &name, &value);) {
+    for (struct span rest = listing.settings, name, value; label_next(&rest, &name, &value);) {
         const struct kept *kept = kept_named(name);
         if (first != NULL && span_is(name, "max.message.bytes")) {
             buf_printf(&shown, "max.message.bytes=%" PRIu64 "\n",
                        kafka_message_bytes(call->frontd, first));
         } else if (first != NULL && span_is(name, "min.insync.replicas") &&
                    stream_spec_view(first->spec).replicas <= 1) {
-            line_append(&shown, "", name, span_of("1"));
-        } else if (limit_named(name) != NULL || span_is(name, "cleanup.policy") ||
+            label_append(&shown, "", name, span_of("1"));
+        } else if (kafka_is_limit(name) || span_is(name, "cleanup.policy") ||
                    (kept != NULL && kept_problem(kept, value) == NULL &&
                     !(lacks_compaction && promises_compaction(name, value)))) {
-            line_append(&shown, "", name, value);
+            label_append(&shown, "", name, value);
         }
     }
     buf_printf(&defaults, "%smax.message.bytes=%" PRIu64 "\n", TOPIC_DEFAULTS,
@@ -456,7 +284,7 @@ static void describe_resource(struct kafka_call *call)
     } else if (type == RESOURCE_TOPIC) {
         error = kafka_find_partition(call, name, 0, &first);
         if (error == 0) {
-            settings_of_stream(first, &settings);
+            kafka_settings_of(first->spec, &settings);
             listing.settings = buf_span(&settings);
         }
     } else if (type == RESOURCE_BROKER) {

@@ -8,7 +8,7 @@
 #include "common/wire/es.h"
 #include "common/wire/router.view.h"
 
-#include "frontd/base/foreign_name.h"
+#include "common/base/foreign_name.h"
 #include "frontd/routes/tags.h"
 #include "frontd/switch/messages.h"
 #include "frontd/neighbours/neighbours.h"

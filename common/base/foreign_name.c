@@ -1,5 +1,5 @@
 /* foreign_name: see the header. */
-#include "frontd/base/foreign_name.h"
+#include "common/base/foreign_name.h"
 
 #include "common/base/json.h"
 #include "common/base/name.h"

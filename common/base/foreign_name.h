@@ -1,6 +1,6 @@
 /* foreign_name: the names of groups in other protocols, which may have any bytes. */
-#ifndef FRONTD_BASE_FOREIGN_NAME_H
-#define FRONTD_BASE_FOREIGN_NAME_H
+#ifndef COMMON_BASE_FOREIGN_NAME_H
+#define COMMON_BASE_FOREIGN_NAME_H
 
 #include "common/base/buf.h"
 #include "common/base/span.h"
