@@ -148,6 +148,8 @@ $(B)/bin/$(1): $(call archive,$(1)) $(call stand_on,$(1))
 endef
 $(foreach p,$(PROGRAMS),$(eval $(call program_rule,$(p))))
 
+LIBS_kafka := -lrdkafka
+LIBS_nats := -lnats
 define copier_rule
 $(B)/bin/$(call copier,$(1)): $(call objects,copier/$(1)) $(call archive,copier) $(COMMON_LIBS)
 	@mkdir -p $$(@D)

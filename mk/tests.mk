@@ -1,6 +1,6 @@
 # How the tests are built and run. HACKING.md says when to use which target.
 .PHONY: test-bins replay-bins sim-bins check test quick unit system replay unsanitized unsanitized-bins storms sim search life mesh plan mutants \
-        kills damage partitions kafka-storms jetstream-storms jetstream-compare planted store caches fuzz fuzz-bins docs compat lint
+        kills damage partitions kafka-storms kafka-txn-storms jetstream-storms jetstream-compare planted store caches fuzz fuzz-bins docs compat lint
 
 UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
 UNIT_BINS := $(UNIT_DIRS:%=$(B)/%/test)
@@ -85,6 +85,8 @@ $(B)/tests/fuzz/matcher_fuzz $(B)/fuzz/matcher_fuzz: $(call archive,routerd)
 $(B)/tests/fuzz/store_fuzz $(B)/fuzz/store_fuzz: $(call archive,tierd)
 $(B)/tests/fuzz/txn_fuzz $(B)/fuzz/txn_fuzz: $(call archive,logd)
 $(B)/tests/fuzz/raft_packet_fuzz $(B)/fuzz/raft_packet_fuzz: $(call objects,examples/raft)
+$(B)/tests/fuzz/kafka_login_fuzz $(B)/fuzz/kafka_login_fuzz: $(B)/copier/kafka/login.o
+$(B)/tests/fuzz/kafka_login_fuzz $(B)/fuzz/kafka_login_fuzz: LIBS += -lrdkafka
 $(B)/tests/fuzz/push_fuzz $(B)/fuzz/push_fuzz: $(call archive,pushd)
 $(foreach t,body http kafka_admin kafka nats receipts websocket,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call archive,frontd)
 $(B)/tests/fuzz/%: $(B)/tests/fuzz/%.o $(B)/tests/fuzz/lib/replay.o $(COMMON_LIBS)
@@ -172,6 +174,11 @@ jetstream-storms: ## the same under JetStream's publishers and consumers
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
 	    echo "seed $$seed"; JETSTREAM_SEED=$$seed JETSTREAM_FAULTS=$(or $(FAULTS),30) \
 	        /usr/bin/python3 -B tests/gateways/jetstream_storm_test.py $(B) || exit 1; done
+kafka-txn-storms: ## let nodes and workers fail, and requests come late, under Kafka's transactions: SEEDS (3) times FAULTS (18) faults, from seed FIRST (1) on
+	@$(BUILD_NOW) all
+	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),3) - 1))); do \
+	    echo "seed $$seed"; /usr/bin/python3 -B tests/gateways/kafka_txn_storm_test.py $(B) \
+	        $$seed $(or $(FAULTS),18) || exit 1; done
 jetstream-compare: ## do the same random operations on nats-server and on a node: SEEDS (300), from seed FIRST (1) on
 	@$(BUILD_NOW) all
 	@JETSTREAM_SEED=$(or $(FIRST),1) JETSTREAM_SEEDS=$(or $(SEEDS),300) \

@@ -2,7 +2,7 @@
 # deps: install from Debian what is missing. Usage: deps.sh build|demo|sdk|check|lint|deb|packages|pods|bench   (each includes the ones before)
 # Root or sudo is needed only where a package is missing.
 set -eu
-packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libhttp-parser-dev libwslay-dev libc-ares-dev libxxhash-dev libssl-dev libcurl4-openssl-dev libhiredis-dev libzstd-dev liblz4-dev libsnappy-dev libpcre2-dev zlib1g-dev"
+packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libhttp-parser-dev libwslay-dev libc-ares-dev libxxhash-dev libssl-dev libcurl4-openssl-dev libhiredis-dev libzstd-dev liblz4-dev libsnappy-dev libpcre2-dev librdkafka-dev libnats-dev zlib1g-dev"
 tests="mold check libsubunit-dev btrfs-progs strace procps python3 python3-cryptography python3-websockets python3-zstandard jq xz-utils prometheus unbound iproute2 curl openssl chromium git libjansson-dev python3-dev python3-pip python3-pytest python3-gevent python3-venv"
 tests="$tests nginx haproxy nats-server kcat python3-kafka python3-lz4 python3-snappy python3-confluent-kafka libnats-dev golang-go golang-github-nats-io-go-nats-dev golang-github-shopify-sarama-dev"
 case ${1:-build} in

@@ -1,0 +1,172 @@
+/* admin: asks Kafka for the settings of topics and the positions of groups. A broker that does not
+ * know these requests has neither. Must never leave out a group because of a failure. */
+#include <stdlib.h>
+
+#include "common/base/foreign_name.h"
+#include "common/base/label.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/wire/client.view.h"
+#include "common/wire/kafka_topic.h"
+#include "copier/kafka/private.h"
+
+enum { GROUPS_AT_ONCE = 100 };
+
+struct positions {
+    struct buf stream;
+    struct buf groups;
+};
+
+/* Wait for the answer to a request, which has a deadline of its own. Destroys the queue. */
+static rd_kafka_event_t *answer_from(rd_kafka_queue_t *queue)
+{
+    rd_kafka_event_t *answer = NULL;
+    while (answer == NULL) {
+        answer = rd_kafka_queue_poll(queue, SOURCE_TIMEOUT_MS);
+    }
+    rd_kafka_queue_destroy(queue);
+    return answer;
+}
+
+/* Kafka's defaults are ours, except for retention.ms. A broker's own setting is no default. */
+static bool is_copied(const rd_kafka_ConfigEntry_t *entry)
+{
+    const char *value = rd_kafka_ConfigEntry_value(entry);
+    return value != NULL && strchr(value, '\n') == NULL &&
+           (rd_kafka_ConfigEntry_is_default(entry) != 1 ||
+            (strcmp(rd_kafka_ConfigEntry_name(entry), "retention.ms") == 0 && *value != '-'));
+}
+
+int admin_settings(const struct reader *reader, struct buf *settings, struct buf *why)
+{
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(reader->source->admin);
+    rd_kafka_ConfigResource_t *topic =
+        rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, reader->topic);
+    rd_kafka_DescribeConfigs(reader->source->admin, &topic, 1, NULL, queue);
+    rd_kafka_ConfigResource_destroy(topic);
+    rd_kafka_event_t *answer = answer_from(queue);
+    rd_kafka_resp_err_t error = rd_kafka_event_error(answer);
+    if (error == 0) {
+        size_t count = 0;
+        const rd_kafka_ConfigResource_t **found =
+            rd_kafka_DescribeConfigs_result_resources(answer, &count);
+        error = count == 1 ? rd_kafka_ConfigResource_error(*found) : RD_KAFKA_RESP_ERR__BAD_MSG;
+        const rd_kafka_ConfigEntry_t **entries =
+            error == 0 ? rd_kafka_ConfigResource_configs(*found, &count) : NULL;
+        for (size_t i = 0; entries != NULL && i < count; i++) {
+            if (is_copied(entries[i])) {
+                label_append(settings, "", span_of(rd_kafka_ConfigEntry_name(entries[i])),
+                             span_of(rd_kafka_ConfigEntry_value(entries[i])));
+            }
+        }
+    }
+    rd_kafka_event_destroy(answer);
+    return error == RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE
+               ? 0
+               : kafka_check(error, "read the topic's settings", why);
+}
+
+static void position_add(struct source *self, struct span group,
+                         const rd_kafka_topic_partition_t *position)
+{
+    char room[NAME_SIZE_MAX];
+    struct span stream = kafka_partition_name(span_of(position->topic), position->partition, room);
+    struct positions *known = hash_get(self->positions, stream);
+    if (known == NULL) {
+        known = MEM_NEW(struct positions);
+        buf_append(&known->stream, stream);
+        (void) hash_put(self->positions, buf_span(&known->stream), known);
+    }
+    VIEW_WRITE(&known->groups, source_state,
+               WITH_MESSAGE(groups, source_group, .name = group, .has_spec = true,
+                            WITH(floor, (uint64_t) position->offset),
+                            WITH(note, span_make(position->metadata, position->metadata_size))));
+}
+
+static rd_kafka_resp_err_t positions_take(struct source *self, const rd_kafka_event_t *answer)
+{
+    size_t count = 0;
+    const rd_kafka_group_result_t *group =
+        *rd_kafka_ListConsumerGroupOffsets_result_groups(answer, &count);
+    const rd_kafka_topic_partition_list_t *list = rd_kafka_group_result_partitions(group);
+    rd_kafka_resp_err_t error = rd_kafka_error_code(rd_kafka_group_result_error(group));
+    LOCAL_BUF(name);
+    foreign_name_encode(&name, span_of(rd_kafka_group_result_name(group)));
+    for (int i = 0; error == 0 && list != NULL && i < list->cnt; i++) {
+        error = list->elems[i].err;
+        if (list->elems[i].offset >= 0) {
+            position_add(self, buf_span(&name), &list->elems[i]);
+        }
+    }
+    return error;
+}
+
+static rd_kafka_resp_err_t
+positions_ask(struct source *self, const rd_kafka_ConsumerGroupListing_t **groups, size_t count)
+{
+    rd_kafka_queue_t *queues[GROUPS_AT_ONCE];
+    rd_kafka_resp_err_t error = RD_KAFKA_RESP_ERR_NO_ERROR;
+    for (size_t i = 0; i < count; i++) {
+        rd_kafka_ListConsumerGroupOffsets_t *request = rd_kafka_ListConsumerGroupOffsets_new(
+            rd_kafka_ConsumerGroupListing_group_id(groups[i]), NULL);
+        queues[i] = rd_kafka_queue_new(self->admin);
+        rd_kafka_ListConsumerGroupOffsets(self->admin, &request, 1, NULL, queues[i]);
+        rd_kafka_ListConsumerGroupOffsets_destroy(request);
+    }
+    for (size_t i = 0; i < count; i++) {
+        rd_kafka_event_t *answer = answer_from(queues[i]);
+        error = error != 0 ? error : rd_kafka_event_error(answer);
+        error = error != 0 ? error : positions_take(self, answer);
+        rd_kafka_event_destroy(answer);
+    }
+    return error;
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(rd_kafka_ConsumerGroupListing_group_id(*(const void *const *) a),
+                  rd_kafka_ConsumerGroupListing_group_id(*(const void *const *) b));
+}
+
+static rd_kafka_resp_err_t positions_read(struct source *self)
+{
+    struct positions *known = NULL;
+    for (size_t cursor = 0; (known = hash_next(self->positions, &cursor)) != NULL;) {
+        buf_release(&known->groups);
+    }
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(self->admin);
+    rd_kafka_ListConsumerGroups(self->admin, NULL, queue);
+    rd_kafka_event_t *answer = answer_from(queue);
+    rd_kafka_resp_err_t error = rd_kafka_event_error(answer);
+    if (error == 0) {
+        size_t count = 0;
+        const rd_kafka_error_t **errors = rd_kafka_ListConsumerGroups_result_errors(answer, &count);
+        error = count != 0 ? rd_kafka_error_code(*errors) : error;
+        const rd_kafka_ConsumerGroupListing_t **groups =
+            rd_kafka_ListConsumerGroups_result_valid(answer, &count);
+        if (count != 0) {
+            qsort((void *) groups, count, sizeof(void *), by_name);
+        }
+        for (size_t i = 0; error == 0 && i < count; i += GROUPS_AT_ONCE) {
+            error = positions_ask(self, groups + i, min_u64(count - i, GROUPS_AT_ONCE));
+        }
+    }
+    rd_kafka_event_destroy(answer);
+    return error == RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE ? RD_KAFKA_RESP_ERR_NO_ERROR : error;
+}
+
+int admin_groups(const struct reader *reader, uint64_t since_us, struct buf *groups,
+                 struct buf *why)
+{
+    struct source *self = reader->source;
+    lock_take(&self->positions_lock);
+    if (self->positions_us < since_us) {
+        self->positions_us = client_now_us();
+        self->positions_error = positions_read(self);
+    }
+    const struct positions *known = hash_get(self->positions, span_of(reader->stream));
+    buf_append(groups, known != NULL ? buf_span(&known->groups) : span_of(""));
+    int result = kafka_check(self->positions_error, "read the positions of the groups", why);
+    lock_give(&self->positions_lock);
+    return result;
+}
