@@ -45,6 +45,7 @@ static const struct stream_listeners LISTENERS = {
     .finished_remove = finished_remove,
     .groups_count = groups_count,
     .groups_append_counts = groups_append_counts,
+    .groups_append_freeze = groups_append_freeze,
     .outputs_append_info = outputs_append_info,
 };
 

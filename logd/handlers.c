@@ -98,6 +98,8 @@ static const struct handler HANDLERS[] = {
                           .message = &railgun__log_settle__descriptor,
                           .malformed = "op: ACK, NACK, REJECT or EXTEND"},
     [TYPE(LOG_TXN_LEASED)] = {AS_REQUEST | TO_LEADER, txns_handle_leased},
+    [TYPE(LOG_READ_STATE)] = {AS_REQUEST | TO_LEADER | CONFIRMED, groups_handle_read_state,
+                              &read_state_view_type, .malformed = "ReadState"},
     /* consumers */
     [TYPE(LOG_DETACH)] = {AS_REQUEST, .of_member = member_handle_detach},
     [TYPE(LOG_ACK)] = {AS_REQUEST, .of_member = member_handle_ack},

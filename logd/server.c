@@ -175,6 +175,7 @@ static void logd_turn_stream(struct logd *self, struct stream *stream)
         return;
     }
     (void) finished_remove(stream->groups); /* it arranges another turn */
+    groups_freeze_turn(stream->groups);
     groups_wake(stream->groups);
     remove_requests_turn(stream);
     table_turn(stream);

@@ -44,7 +44,7 @@ const struct command stream_commands[] = {
     {.usage = "adminctl stream VERB ...",
      .summary = "create, list, change and delete streams",
      .order = "ensure ls info set lock unlock move verify repair purge remove export import "
-              "backup restore delete undelete"},
+              "backup restore freeze delete undelete"},
     {.usage = "adminctl stream ls [--prefix TEXT] [--deleted]",
      .summary = "list streams",
      .help = "List the streams by name, with their number of records and size.",

@@ -63,6 +63,10 @@ static int check_target(struct session *self, const struct frame_view *view,
     if (spec.restoring) {
         return session_refuse_step(self, view, ERR_READ_ONLY, "the stream is being restored");
     }
+    if (spec.frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES || spec.copy_of.size != 0) {
+        return session_refuse_step(self, view, ERR_READ_ONLY,
+                                   "the stream is frozen, or a mirror's copy");
+    }
     struct span rest = output->batch;
     for (struct batch_record record; !spec.table && batch_next(&rest, &record) == 1;) {
         if (record.replaces || record.has_ttl_ms) {

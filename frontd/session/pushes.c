@@ -74,6 +74,13 @@ static bool maker_may_read(const struct frontd *frontd, struct span namespace_,
 static const char *obstacle(const struct frontd *frontd, struct span namespace_,
                             const struct catalog_group *group)
 {
+    const struct catalog_stream *stream =
+        catalog_find_stream(frontd->catalog, namespace_, group->stream);
+    if (group_spec_view(group->spec).copied ||
+        (stream != NULL &&
+         stream_spec_view(stream->spec).frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES)) {
+        return "paused";
+    }
     if (catalog_group_view(group->message).push_secret.size == 0) {
         return "no_secret";
     }

@@ -297,6 +297,7 @@ void to_logd_publish(struct to_logd *self, struct request *request,
 static bool is_safe(uint16_t type)
 {
     return type == RAILGUN__BUS_TYPE__BUS_LOG_READ || type == RAILGUN__BUS_TYPE__BUS_LOG_ATTACH ||
+           type == RAILGUN__BUS_TYPE__BUS_LOG_READ_STATE ||
            type == RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO ||
            type == RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO ||
            type == RAILGUN__BUS_TYPE__BUS_LOG_PENDING;

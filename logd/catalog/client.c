@@ -450,7 +450,7 @@ static void catalog_take_group(struct catalog_client *self, struct span bytes, u
     }
     struct stream *stream = streams_find(self->logd, group.log_group);
     if (stream != NULL) {
-        group_index_put(self->logd->groups, group.group_id, stream);
+        group_index_put(self->logd->groups, group.group_id, stream, group.version);
     }
     if (stream != NULL && stream->groups != NULL && group.name.size != 0 &&
         groups_configure(stream->groups, group.group_id, group.name, group.spec, revision)) {

@@ -56,6 +56,11 @@ void attach_destroy(struct groups *self, struct attach **attach)
 static void attach_join(struct groups *self, struct attach *attach, struct hosted *hosted)
 {
     struct logd *logd = stream_logd(self->stream);
+    const char *why = groups_why_closed(self, hosted, span_of(""));
+    if (why != NULL) {
+        groups_refuse(self, attach->ticket, ERR_READ_ONLY, why);
+        return;
+    }
     if (hosted->is_expiring) {
         groups_refuse(self, attach->ticket, ERR_OVERLOADED,
                       "the group was not used for long and is being deleted");
@@ -254,7 +259,11 @@ static int wish_check(const struct groups *self, const struct wish *wish, const 
     if (self->attach_count >= GROUPS_ATTACHES_MAX) {
         return ERR_OVERLOADED;
     }
-    return 0;
+    if (!wish->ask.ephemeral) {
+        *ret_detail =
+            groups_why_closed(self, groups_find(self, wish->ask.group_id), wish->ask.spec);
+    }
+    return *ret_detail != NULL ? ERR_READ_ONLY : 0;
 }
 
 int groups_open(struct groups *self, const struct bus_message *message, const struct wish *wish,

@@ -176,6 +176,11 @@ struct groups {
     /* the first offset that readers have needed in this period and the one before; 0: none */
     uint64_t readers_first[2];
     uint64_t readers_period_ms; /* when this period ends */
+    struct groups_freeze {
+        uint64_t since_ms;     /* since when this leader closes the groups; 0: it does not */
+        bool are_acks_applied; /* the last consumer has left, and all that it did is applied */
+    } freeze;
+    bool were_closed; /* in its last turn, the stream was frozen or a copy */
     bool flush_now;
     bool is_settling; /* deliver nothing: another replica is to lead */
     bool deliver_more;
@@ -206,6 +211,16 @@ struct hosted *groups_host(struct groups *self, struct group_state *state);
 void groups_unhost(struct groups *self, struct hosted *hosted);
 /* Remove all members, and refuse all waiting requests to join. Both get `error`. */
 void groups_detach_all(struct groups *self, int error);
+/* Remove the members of one group. Unless the error is 0, call members_tell_cancelled next. */
+void groups_dismiss(struct hosted *hosted, int cancel_error);
+/* Does the group with this GroupSpec follow a mirror's source now? */
+bool groups_is_copied(const struct groups *self, struct span spec);
+/* Why a group takes no consumers and no changes; NULL: it does. `hosted` may be NULL, and `spec`
+ * may be empty or newer than its own. */
+const char *groups_why_closed(const struct groups *self, const struct hosted *hosted,
+                              struct span spec);
+/* In freeze.c: is the stream's step of freezing incomplete? Then `reason` says what it awaits. */
+bool groups_freeze_waits(const struct groups *self, struct buf *reason);
 /* Propose the group's changes soon. */
 void groups_propose_soon(struct groups *self, struct hosted *hosted);
 
@@ -268,7 +283,8 @@ void groups_append_remaining(struct groups *self, const struct group_page *page,
 
 /* In keyed.c: scan a page for a keyed group. Returns false if there is nothing to scan. */
 bool groups_scan(struct groups *self, struct hosted *hosted, bool *ret_is_readable);
-uint64_t groups_key_seed(const struct groups *self); /* for group_key_hash */
+/* For group_key_hash. */
+uint64_t groups_key_seed(const struct groups *self, const struct group_state *state);
 /* Cancel the members that are stale, and those that cannot read the group's deliveries. */
 void groups_end_members(struct groups *self, struct hosted *hosted);
 /* Append a keyed group's fields of GroupInfo to self->meta. */
@@ -382,6 +398,14 @@ void groups_forget_unused(struct groups *self, uint64_t group_id);
 bool groups_next_unused(const struct groups *self, size_t *cursor,
                         const struct key_filter **ret_filter);
 void groups_release_unused(struct groups *self);
+/* All durable groups, also unused ones, by rising ID. One with the ID 0 follows. Free the array;
+ * its spans are valid until a group changes. */
+struct known_group {
+    uint64_t id;
+    struct span name;
+    struct span spec;
+};
+struct known_group *groups_known(const struct groups *self);
 /* A new configuration was applied. `ack_wait_ms` is the deadline before the change. */
 void groups_configured(struct groups *self, struct hosted *hosted, uint64_t ack_wait_ms);
 /* In attach.c: propose a configuration for a group that has a position. */

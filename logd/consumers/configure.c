@@ -69,7 +69,7 @@ bool groups_is_changing(const struct groups *self, const struct hosted *hosted)
 bool groups_changes_queue_filter(const struct groups *self, struct hosted *hosted, struct span spec)
 {
     const struct group_state *state = group_replicated(hosted->group);
-    return retention_is_queue(self->stream) &&
+    return retention_is_queue(self->stream) && !groups_is_copied(self, spec) &&
            (hosted->configs != 0 || /* the one in flight may have any filter */
             (state->filter != NULL && !span_equal(group_spec_view(spec).filter,
                                                   group_spec_view(buf_span(&state->spec)).filter)));

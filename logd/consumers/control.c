@@ -13,6 +13,7 @@
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
 #include "logd/consumers/start.h"
+#include "logd/stream/stream.h"
 
 /* A GroupControl, with what its nested messages mean. */
 struct control {
@@ -281,7 +282,15 @@ void groups_handle_control(const struct request *request)
         hosted = outer->group_id != 0 ? groups_find(self, outer->group_id)
                                       : memory_groups_find(self, control.ask.group);
     }
-    if (error == 0 && hosted == NULL && !outer->has_spec) {
+    const char *why = groups_why_closed(self, hosted, outer->spec);
+    /* Kafka's consumers get new records until the stream is frozen, so they may commit them. */
+    bool may_commit =
+        control.ask.op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR &&
+        stream_settings(self->stream)->frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING;
+    if (error == 0 && why != NULL && !may_commit) {
+        error = ERR_READ_ONLY;
+        detail = why;
+    } else if (error == 0 && hosted == NULL && !outer->has_spec) {
         error = ERR_NOT_FOUND;
         detail = "no such group";
     } else if (error == 0 && self->sync_count >= GROUPS_SYNCS_MAX) {

@@ -154,7 +154,11 @@ void groups_handle_dead(const struct request *request)
     bool is_list = ask.op == RAILGUN__DEAD_LETTERS__OP__LIST;
     bool is_change =
         ask.op == RAILGUN__DEAD_LETTERS__OP__REPLAY || ask.op == RAILGUN__DEAD_LETTERS__OP__DROP;
-    if (error == 0 && !is_list && !is_change) {
+    const char *why = groups_why_closed(self, hosted, span_of(""));
+    if (error == 0 && is_change && why != NULL) {
+        error = ERR_READ_ONLY;
+        detail = why;
+    } else if (error == 0 && !is_list && !is_change) {
         error = ERR_BAD_REQUEST;
         detail = "op";
     } else if (error == 0 && is_change && ask.all == (ask.ranges.count > 0)) {

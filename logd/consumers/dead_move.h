@@ -26,6 +26,8 @@ struct stream_page;
  * the next event. */
 uint64_t deadletter_move(struct groups *groups, struct hosted *hosted, uint64_t now_ms);
 
+/* The log group of the stream with this name in the same namespace; 0: there is none. */
+uint64_t deadletter_find_stream(struct groups *groups, struct span name);
 /* The name of the stream that holds the copy of a dead letter; empty: it was deleted. Borrowed. */
 struct span deadletter_copy_in(struct groups *groups, struct hosted *hosted,
                                const struct dead_letters *letters);

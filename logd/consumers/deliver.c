@@ -343,7 +343,8 @@ static uint64_t progress(const struct groups *self)
 static bool may_read(const struct groups *self, struct hosted *hosted)
 {
     return !self->is_settling && !logd_lacks_change(self->stream) &&
-           !groups_awaits_filter(self, hosted);
+           !groups_awaits_filter(self, hosted) &&
+           groups_why_closed(self, hosted, span_of("")) == NULL;
 }
 
 /* Go past the records that have come while the group slept. Returns false if there are none. */

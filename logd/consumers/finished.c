@@ -76,8 +76,11 @@ static bool is_put_off(const struct hosted *hosted, const struct page_walk *reco
     const struct group_behind *behind = &group_replicated(hosted->group)->behind;
     struct range key;
     return behind->lowest != 0 && record->key.size != 0 &&
-           ranges_find(behind->offsets,
-                       group_key_hash(record->key, groups_key_seed(hosted->groups)), &key) &&
+           ranges_find(
+               behind->offsets,
+               group_key_hash(record->key,
+                              groups_key_seed(hosted->groups, group_replicated(hosted->group))),
+               &key) &&
            key.value <= record->offset;
 }
 

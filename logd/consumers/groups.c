@@ -14,6 +14,7 @@
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
 #include "logd/base/logd.h"
+#include "logd/group/copied.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/stream.h"
 
@@ -110,8 +111,7 @@ static void hosted_destroy(struct hosted *hosted)
     mem_free(hosted);
 }
 
-/* Remove all members, and tell them the error if there is one. */
-static void hosted_empty(struct hosted *hosted, int cancel_error)
+void groups_dismiss(struct hosted *hosted, int cancel_error)
 {
     struct group_member *share;
     while ((share = group_member_next(hosted->group, NULL)) != NULL) {
@@ -127,7 +127,7 @@ static void hosted_empty(struct hosted *hosted, int cancel_error)
 void groups_detach_all(struct groups *self, int error)
 {
     LIST_FOREACH (&self->active, node) {
-        hosted_empty(LIST_ENTRY(node, struct hosted, active), error);
+        groups_dismiss(LIST_ENTRY(node, struct hosted, active), error);
     }
     (void) members_tell_cancelled(self); /* members whose link is full are told later */
     LIST_FOREACH (&self->attaches, node) {
@@ -154,7 +154,7 @@ void groups_destroy(struct groups **self)
     size_t cursor = 0;
     struct hosted *hosted;
     while ((hosted = hash64_next(groups->hosted, &cursor)) != NULL) {
-        hosted_empty(hosted, 0);
+        groups_dismiss(hosted, 0);
         hosted_destroy(hosted);
     }
     LIST_FOREACH (&groups->cancels, node) {
@@ -226,6 +226,26 @@ struct hosted *groups_find(const struct groups *self, uint64_t group_id)
 size_t groups_count(const struct groups *self)
 {
     return hash64_count(self->hosted) - hash_count(self->memory_groups.by_name);
+}
+
+bool groups_is_copied(const struct groups *self, struct span spec)
+{
+    return stream_settings(self->stream)->copy_of.size != 0 && group_spec_view(spec).copied;
+}
+
+const char *groups_why_closed(const struct groups *self, const struct hosted *hosted,
+                              struct span spec)
+{
+    if (hosted != NULL && hosted->is_in_memory) {
+        return NULL;
+    }
+    if (stream_settings(self->stream)->frozen != 0) {
+        return STREAM_IS_FROZEN;
+    }
+    bool is_copied = groups_is_copied(self, spec) ||
+                     (hosted != NULL &&
+                      groups_is_copied(self, buf_span(&group_replicated(hosted->group)->spec)));
+    return is_copied ? "the group follows a mirror's source until its stream is promoted" : NULL;
 }
 
 void groups_check_one(struct groups *self, struct hosted *hosted)
@@ -313,7 +333,7 @@ static void groups_apply_drop(struct groups *self, uint64_t group_id, uint64_t i
         if (hosted->is_expiring) {
             groups_note(self, hosted, &(struct event){.type = RAILGUN__EVENT__TYPE__GROUP_DELETED});
         }
-        hosted_empty(hosted, ERR_NOT_FOUND);
+        groups_dismiss(hosted, ERR_NOT_FOUND);
         groups_unhost(self, hosted);
         ranges_add_lazy(&self->drops_unsaved, group_id);
         (void) members_tell_cancelled(self); /* members whose link is full are told later */
@@ -366,6 +386,13 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
         if (self->drops_unsaved != NULL) {
             ranges_clear_range(self->drops_unsaved, entry.group_id, entry.group_id);
         }
+    }
+    if (entry.has_copied) {
+        groups_dismiss(hosted, ERR_READ_ONLY);
+        (void) members_tell_cancelled(self); /* members whose link is full are told later */
+        group_follow(hosted->group);
+        group_copied_apply(group_replicated(hosted->group), entry.copied);
+        groups_dead_applied(self, hosted);
     }
     groups_trim_one(self, hosted, stream_first_offset(self->stream));
     hosted_mark_unsaved(hosted);
@@ -479,7 +506,7 @@ void groups_unload(struct groups *self)
 {
     struct hosted *hosted;
     for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
-        hosted_empty(hosted, 0);
+        groups_dismiss(hosted, 0);
         groups_unhost(self, hosted);
     }
     ranges_destroy(&self->drops_unsaved);

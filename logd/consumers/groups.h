@@ -14,6 +14,7 @@
 #include "common/base/buf.h"
 #include "common/base/span.h"
 #include "common/bus/bus.h"
+#include "common/wire/view.h"
 #include "logd/base/request.h"
 
 struct groups;
@@ -126,6 +127,17 @@ bool groups_settle(struct groups *self);
 /* This replica continues to lead: deliver again. */
 void groups_unsettle(struct groups *self);
 
+/* Call it in each turn. While the stream is being frozen, it ends the consumers of each group as
+ * soon as they hold nothing, or after the group's drain_timeout_ms. */
+void groups_freeze_turn(struct groups *self);
+/* Append `frozen`, `waits_for` and `owes` of a ListItem. */
+void groups_append_freeze(const struct groups *self, struct buf *item);
+/* Propose the positions of these SourceGroups for the copied groups of the same names. Each entry
+ * sets *index. Returns 0; ERR_AGAIN: repeat the call later; ERR_DIFFERS: an earlier part of a group
+ * is missing; or another error. */
+int groups_copy(struct groups *self, struct view_list groups, uint64_t *index,
+                const char **ret_detail);
+
 /* Requests from the bus (bus.proto). Each sends its own answer, now or when its entry is
  * applied. */
 void groups_handle_attach(const struct request *request);
@@ -134,6 +146,7 @@ void groups_handle_pending(const struct request *request);
 void groups_handle_dead(const struct request *request);
 void groups_handle_control(const struct request *request);
 void groups_handle_settle(const struct request *request);
+void groups_handle_read_state(const struct request *request);
 
 /* The numbers of one group. groups_list visits the groups that have a position here, but not those
  * that exist only in memory. */

@@ -71,7 +71,8 @@ void groups_watch_helped(struct groups *self, struct hosted *hosted, struct memb
 static bool may_expire(const struct hosted *hosted)
 {
     return !hosted->is_in_memory && group_member_count(hosted->group) == 0 &&
-           group_replicated(hosted->group)->limits.inactive_ttl_ms != 0;
+           group_replicated(hosted->group)->limits.inactive_ttl_ms != 0 &&
+           groups_why_closed(hosted->groups, hosted, span_of("")) == NULL;
 }
 
 /* A client of JetStream may work on a message, or wait for its next attempt, without being a

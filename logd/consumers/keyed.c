@@ -16,16 +16,16 @@
 enum { BLOCKED_KEY_SIZE_MAX = 256, SCAN_STEP_KEYS = 32 };
 
 /* The log has hashes of keys, so this is the first ID, which no repair changes. */
-uint64_t groups_key_seed(const struct groups *self)
+uint64_t groups_key_seed(const struct groups *self, const struct group_state *state)
 {
-    return bytes_get_u64(self->stream->id.bytes + 8);
+    return state->key_seed != 0 ? state->key_seed : bytes_get_u64(self->stream->id.bytes + 8);
 }
 
 static void scan_page(struct groups *self, struct group *group, struct group_scan *scan,
                       const struct stream_page *read)
 {
     const struct key_filter *filter = group_replicated(group)->filter;
-    uint64_t seed = groups_key_seed(self);
+    uint64_t seed = groups_key_seed(self, group_replicated(group));
     struct page_walk walk = page_walk_begin(read);
     bool wants_more = true;
     while (wants_more && walk.done < read->count) {

@@ -96,6 +96,7 @@ void groups_follow(struct groups *self)
     offset_set_release(&self->finished.handled); /* a transaction may not be committed */
     self->flush_at_ms = 0;
     self->flush_now = false;
+    self->freeze = (struct groups_freeze){0};
     self->is_settling = false;
 }
 

@@ -42,7 +42,7 @@ static bool is_only_position(const struct groups *self, struct hosted *hosted, u
 
 void groups_hear_gateway(struct groups *self, struct hosted *hosted, uint64_t says)
 {
-    if (hosted == NULL) {
+    if (hosted == NULL || groups_why_closed(self, hosted, span_of("")) != NULL) {
         return;
     }
     const struct group_state *state = group_replicated(hosted->group);

@@ -35,7 +35,9 @@ void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_
     }
     uint64_t gap = group_trim_kept(hosted->group, first_offset, removal_logged(self->stream));
     hosted_note_unsaved(self, hosted);
-    if (gap != 0) {
+    if (groups_is_copied(self, buf_span(&group_replicated(hosted->group)->spec))) {
+        group_replicated(hosted->group)->gap_records -= gap; /* only the source knows its gaps */
+    } else if (gap != 0) {
         const struct told told = {.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_GAP,
                                   .first = floor + 1,
                                   .last = first_offset - 1,
@@ -243,7 +245,8 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
         last = max_u64(last, state->floor);
         if (state->filter != NULL && !state->limits.is_keyed && !state->limits.is_exclusive &&
             !group_is_paused(hosted->group) && hosted->configs == 0 &&
-            first >= stream_first_offset(self->stream)) {
+            first >= stream_first_offset(self->stream) &&
+            groups_why_closed(self, hosted, span_of("")) == NULL) {
             wants[count++] = (struct want){hosted, state->filter, first};
             at = min_u64(at, first);
         }

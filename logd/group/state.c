@@ -29,6 +29,7 @@ void group_state_release(struct group_state *self)
     ranges_destroy(&self->delayed);
     buf_release(&self->spec);
     buf_release(&self->note);
+    buf_release(&self->incoming);
     group_epoch_release(&self->epoch);
     group_dead_release(&self->dead);
     group_behind_release(&self->behind);

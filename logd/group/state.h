@@ -50,6 +50,9 @@ struct group_state {
     struct group_dead dead;     /* dying and dead messages count as acknowledged */
     struct group_behind behind; /* so do messages that were passed over */
     struct buf note;            /* encoded GroupNote; empty: none */
+    uint64_t key_seed;          /* these three as in GroupState */
+    uint64_t copied_sum;
+    struct buf incoming;
 };
 
 void group_state_init(struct group_state *self, uint64_t id);

@@ -56,9 +56,8 @@ void group_state_encode(const struct group_state *self, struct buf *out)
     }
     VIEW_WRITE(out, group_state, .paused = self->paused, .gap_records = self->gap_records);
     group_behind_append(out, GROUP_STATE__BEHIND, self->behind.offsets);
-    if (self->note.size != 0) {
-        pb_append_bytes(out, GROUP_STATE__NOTE, buf_span(&self->note));
-    }
+    VIEW_WRITE(out, group_state, .note = buf_span(&self->note), .key_seed = self->key_seed,
+               .copied_sum = self->copied_sum, .incoming = buf_span(&self->incoming));
 }
 
 /* --- reading --- */
@@ -159,6 +158,8 @@ int group_state_check_acks(struct span of_group, uint64_t *ret_group_id)
 void group_state_apply_acks(struct group_state *self, struct span of_group)
 {
     struct entry_acks__of_group_view acks = entry_acks__of_group_view(of_group);
+    self->copied_sum = 0;
+    buf_release(&self->incoming);
     if (acks.seek_floor != 0) {
         group_state_seek(self, acks.seek_floor - 1);
     }
@@ -185,6 +186,9 @@ int group_state_decode(struct group_state *self, struct span bytes)
     self->gap_records = state.gap_records;
     self->paused = state.paused;
     buf_append(&self->note, state.note);
+    self->key_seed = state.key_seed;
+    self->copied_sum = state.copied_sum;
+    buf_append(&self->incoming, state.incoming);
     bool is_valid = error == 0 && state.group_id != 0 && state.floor <= GROUP_OFFSET_MAX &&
                     group_state_configure(self, state.name, state.spec) == 0 &&
                     apply_ranges(self, state.acked, group_state_ack) &&

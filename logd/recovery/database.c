@@ -247,7 +247,7 @@ static int database_read_group(struct database *self, struct span key, struct sp
     }
     int error = groups_load(stream->groups, value);
     if (error == 0) {
-        group_index_put(self->logd->groups, bytes_get_big_u64(key.data + 8), stream);
+        group_index_put(self->logd->groups, bytes_get_big_u64(key.data + 8), stream, 0);
     }
     return error;
 }

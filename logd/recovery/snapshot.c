@@ -158,7 +158,7 @@ static int content_load_group(struct stream *stream, struct span state)
 {
     int error = groups_load(stream->groups, state);
     if (error == 0) {
-        group_index_put(stream->logd->groups, group_state_view(state).group_id, stream);
+        group_index_put(stream->logd->groups, group_state_view(state).group_id, stream, 0);
     }
     return error;
 }

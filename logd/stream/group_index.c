@@ -9,6 +9,7 @@
 
 struct placed {
     uint64_t group_id;
+    uint64_t version;
     struct stream *stream;
 };
 
@@ -37,7 +38,8 @@ void group_index_destroy(struct group_index **self)
     MEM_FREE(*self);
 }
 
-void group_index_put(struct group_index *self, uint64_t group_id, struct stream *stream)
+void group_index_put(struct group_index *self, uint64_t group_id, struct stream *stream,
+                     uint64_t version)
 {
     struct placed *placed = hash64_get(self->placed, group_id);
     if (placed == NULL) {
@@ -46,6 +48,7 @@ void group_index_put(struct group_index *self, uint64_t group_id, struct stream 
         /* cannot fail: the group was not in the table */
         (void) hash64_put(self->placed, group_id, placed);
     }
+    placed->version = version != 0 ? version : placed->version;
     if (placed->stream != stream) {
         if (placed->stream != NULL) {
             placed->stream->groups_known--;
@@ -68,6 +71,12 @@ struct stream *group_index_find(const struct group_index *self, uint64_t group_i
 {
     const struct placed *placed = hash64_get(self->placed, group_id);
     return placed != NULL ? placed->stream : NULL;
+}
+
+uint64_t group_index_version(const struct group_index *self, uint64_t group_id)
+{
+    const struct placed *placed = hash64_get(self->placed, group_id);
+    return placed != NULL && placed->version != 0 ? placed->version : 1;
 }
 
 void group_index_list(const struct group_index *self, struct buf *out)

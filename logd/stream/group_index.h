@@ -12,10 +12,13 @@ struct stream;
 struct group_index *group_index_new(void);
 void group_index_destroy(struct group_index **self);
 
-void group_index_put(struct group_index *self, uint64_t group_id, struct stream *stream);
+/* `version` is that of its settings in the catalogue; 0: not known. */
+void group_index_put(struct group_index *self, uint64_t group_id, struct stream *stream,
+                     uint64_t version);
 void group_index_remove(struct group_index *self, uint64_t group_id);
 /* returns NULL if there is none */
 struct stream *group_index_find(const struct group_index *self, uint64_t group_id);
+uint64_t group_index_version(const struct group_index *self, uint64_t group_id);
 /* Append a copy of all ids, 8 bytes each, little-endian. The index may change while the caller goes
  * through the copy. */
 void group_index_list(const struct group_index *self, struct buf *out);

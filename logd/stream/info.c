@@ -175,6 +175,7 @@ static void info_put_count(struct buf *item, struct logd *logd,
     if (group_id != 0) {
         stream->logd->listeners->groups_append_counts(stream->groups, group_id, item);
     } else {
+        logd->listeners->groups_append_freeze(stream->groups, item);
         VIEW_WRITE(item, list_item, WITH(records, info_records(stream)),
                    WITH(bytes, is_any ? trim_live_bytes(stream) : info_bytes(stream)));
     }

@@ -37,6 +37,7 @@ struct stream_listeners {
     bool (*finished_remove)(struct groups *self);
     size_t (*groups_count)(const struct groups *self);
     void (*groups_append_counts)(const struct groups *self, uint64_t group_id, struct buf *item);
+    void (*groups_append_freeze)(const struct groups *self, struct buf *item);
     void (*outputs_append_info)(const struct stream *stream, struct buf *info);
 };
 

@@ -259,7 +259,7 @@ static void stream_note_groups(struct stream *self, struct span entry)
 {
     struct entry_group_view group = entry_group_view(entry);
     if (group.group_id != 0 && !group.deleted) {
-        group_index_put(self->logd->groups, group.group_id, self);
+        group_index_put(self->logd->groups, group.group_id, self, 0);
     } else if (group.group_id != 0) {
         group_index_remove(self->logd->groups, group.group_id);
         outbox_forget_group(&self->outbox, group.group_id);

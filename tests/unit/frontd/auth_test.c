@@ -106,6 +106,7 @@ static const struct permission {
     {BODY(ES_PUBLISH), "write"},
     {BODY(REQUEST), "write"},
     {BODY(READ), "read consume"},
+    {BODY(READ_STATE), "read consume"},
     {BODY(WATCH), "read consume"},
     {BODY(ES_SUBSCRIBE), "read consume"},
     {BODY(CONSUME), "consume"},

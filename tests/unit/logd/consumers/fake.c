@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/run/loop.h"
 #include "common/run/metrics.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
@@ -77,6 +78,13 @@ uint32_t stream_repairs(const struct stream *self)
 {
     (void) self;
     return 0;
+}
+
+const struct stream_spec_view *stream_settings(const struct stream *self)
+{
+    static const struct stream_spec_view none;
+    (void) self;
+    return &none;
 }
 
 uint64_t stream_epochs_above(const struct stream *self)

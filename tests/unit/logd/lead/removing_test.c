@@ -130,7 +130,7 @@ static void announce(uint64_t group, const char *filter)
 {
     LOCAL_BUF(spec);
     VIEW_WRITE(&spec, group_spec, .filter = span_of(filter));
-    group_index_put(stream()->logd->groups, group, stream());
+    group_index_put(stream()->logd->groups, group, stream(), 0);
     stream()->groups_version +=
         groups_configure(stream()->groups, group, span_of("g"), buf_span(&spec), 1);
 }
@@ -200,7 +200,7 @@ TEST(a_group_without_a_position_keeps_the_jobs_that_it_wants)
     KEEPS("1 3 4");
     drop(TWO);
     KEEPS("1 4");
-    group_index_put(stream()->logd->groups, 3, stream()); /* its settings are not understood */
+    group_index_put(stream()->logd->groups, 3, stream(), 0); /* its settings are not understood */
     ack(ONE, 4, 4);
     KEEPS("1 4");
 }

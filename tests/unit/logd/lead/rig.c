@@ -491,6 +491,7 @@ void rig_flush(uint64_t log_group)
     struct stream *stream = rig_stream(rig_log(log_group)->leader, log_group);
     turn(node);
     if (stream->groups != NULL) {
+        groups_freeze_turn(stream->groups);
         groups_wake(stream->groups);
         (void) groups_flush(stream->groups, loop_now_ms(node->loop) + AHEAD_MS);
     }

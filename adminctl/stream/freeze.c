@@ -1,0 +1,164 @@
+/* stream freeze: stops all changes of some streams, before their copies are promoted. Must never
+ * open a stream unless asked to: its copy may be promoted already. */
+#include <poll.h>
+#include <stdio.h>
+
+#include "adminctl/base/command.h"
+#include "adminctl/base/namespaces.h"
+#include "adminctl/base/request.h"
+#include "common/base/err.h"
+#include "common/base/key_filter.h"
+#include "common/wire/mirror.h"
+
+enum { LOOK_MS = 20, TELL_MS = 2000, OTHERS_MS = 5000 };
+
+static bool given_undo;
+static uint64_t given_wait_ms = 60000;
+static const struct option_spec freeze_specs[] = {
+    {"undo", 0, OPTION_FLAG, &given_undo, NULL,
+     "open the streams again. Never do this after their copies were promoted"},
+    {"wait", 0, OPTION_DURATION, &given_wait_ms, "TIME", "give up after this time (default 1m)"},
+};
+
+/* One look at all streams of the namespace. */
+struct round {
+    struct ctl *ctl;
+    const struct key_filter *filter;
+    Railgun__StreamSpec__Frozen step;
+    bool is_first;
+    struct output *out;
+    uint64_t named;
+    uint64_t unknown; /* other streams whose leaders do not answer */
+    int error;        /* why the step is not complete; 0: it is */
+    char detail[1000];
+};
+
+static int set_step(const struct round *self, const Railgun__ListItem *item)
+{
+    Railgun__StreamSpec spec = {MESSAGE(stream_spec), WITH(frozen, self->step)};
+    Railgun__Ensure request = {MESSAGE(ensure),
+                               WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                               .name = item->name,
+                               WITH(version, item->version),
+                               WITH(mode, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY),
+                               .stream = &spec};
+    char what[NAMESPACES_WHAT_SIZE];
+    const char *verb = given_undo ? "open" : "freeze";
+    return ASK(self->ctl, &request, namespaces_what(self->ctl, verb, item->name, what), NULL);
+}
+
+static int look_at_named(struct round *self, const Railgun__ListItem *item)
+{
+    /* At first, the catalogue may have another step than the leader. */
+    bool has_step = !self->is_first && item->has_next_offset &&
+                    (given_undo ? item->frozen == 0 : item->frozen >= self->step);
+    self->named++;
+    output_object(self->out, NULL);
+    output_text(self->out, "stream", span_of(item->name));
+    output_boolean(self->out, "frozen", !given_undo);
+    output_number(self->out, "next_offset", item->next_offset);
+    output_end(self->out);
+    if (!has_step || item->waits_for != NULL) {
+        self->error = ERR_TIMEOUT;
+        (void) snprintf(self->detail, sizeof(self->detail), "stream '%s' waits for %s", item->name,
+                        has_step ? item->waits_for : "its leader");
+    }
+    return !has_step ? set_step(self, item) : 0;
+}
+
+static void look_at_other(struct round *self, const Railgun__ListItem *item)
+{
+    self->unknown += !item->has_next_offset;
+    for (size_t i = 0; i < item->n_owes; i++) {
+        if (mirror_matches(self->filter, span_of(item->owes[i]))) {
+            self->error = ERR_DIFFERS;
+            (void) snprintf(
+                self->detail, sizeof(self->detail),
+                "stream '%s' has outputs or dead letters for '%s': freeze both together",
+                item->name, item->owes[i]);
+        }
+    }
+}
+
+static int look(void *ud, const Railgun__ListItem *item)
+{
+    struct round *self = ud;
+    if (item->copy_of == NULL && mirror_matches(self->filter, span_of(item->name))) {
+        return look_at_named(self, item);
+    }
+    if (!given_undo) {
+        look_at_other(self, item);
+    }
+    return 0;
+}
+
+/* Bring all named streams to this step. The last step prints them. */
+static int take_step(struct ctl *ctl, const struct key_filter *filter,
+                     Railgun__StreamSpec__Frozen step)
+{
+    uint64_t began_ms = 0;
+    for (bool has_told = false;; (void) poll(NULL, 0, LOOK_MS)) {
+        struct round round = {ctl, filter, step, began_ms == 0, .out = report_list(ctl)};
+        Railgun__List list = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM,
+                              WITH(counts, true)};
+        int result = namespaces_walk(ctl, &list, "list the streams", look, &round);
+        if (result == 0 && round.named == 0) {
+            result = ctl_refuse(ERR_NOT_FOUND, "no stream matches '%s', other than copies",
+                                ctl->arguments[0]);
+        }
+        if (result == 0 && round.error == 0 &&
+            step != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING) {
+            if (round.unknown != 0) {
+                ctl_note("some other streams do not answer: they may have outputs for these");
+            }
+            return report_end(&round.out);
+        }
+        output_discard(&round.out);
+        began_ms = round.is_first ? ctl_now_ms() : began_ms;
+        if (result != 0 || round.error == 0) {
+            return result;
+        }
+        uint64_t waited_ms = ctl_now_ms() - began_ms;
+        if (waited_ms > given_wait_ms || (round.error == ERR_DIFFERS && waited_ms > OTHERS_MS)) {
+            return ctl_fail_with(round.error, round.detail,
+                                 "The groups stay closed. Try again, or open them with --undo.",
+                                 "cannot %s '%s'", given_undo ? "open" : "freeze",
+                                 ctl->arguments[0]);
+        }
+        if (!has_told && waited_ms > TELL_MS) {
+            ctl_note("%s", round.detail);
+            has_told = true;
+        }
+    }
+}
+
+static int stream_freeze(struct ctl *ctl)
+{
+    struct span text = span_of(ctl->arguments[0]);
+    const char *problem = text.size != 0 ? key_filter_check(text) : "no stream is named";
+    if (problem != NULL) {
+        return ctl_usage("stream freeze: %s", problem);
+    }
+    struct key_filter *filter = key_filter_new(text);
+    /* A frozen stream takes no outputs, so all must finish their work before the first freezes. */
+    int result = take_step(ctl, filter,
+                           given_undo ? RAILGUN__STREAM_SPEC__FROZEN__FROZEN_NO
+                                      : RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING);
+    if (result == 0 && !given_undo) {
+        result = take_step(ctl, filter, RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES);
+    }
+    key_filter_destroy(&filter);
+    return result;
+}
+
+const struct command freeze_commands[] = {
+    {.usage = "adminctl stream freeze MATCHERS [--undo] [--wait TIME]",
+     .summary = "stop all changes, before a switch to another site",
+     .help = "Freeze the streams whose names match, as in 'orders.#,bills'. Consumers finish the "
+             "messages that they hold, and then get READ_ONLY. So do publishers. Retention stops. "
+             "Reading still works.\nName all streams of a pipeline, including its dead-letter "
+             "streams.",
+     OPTIONS(freeze_specs),
+     .run = stream_freeze},
+    {0},
+};

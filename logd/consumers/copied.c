@@ -1,0 +1,132 @@
+/* groups_copied: proposes the positions that a mirror has read at its source. A state that the
+ * group has already takes no log entry. Must never move a group that is not a copied one. */
+#include "logd/consumers/groups.h"
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "logd/base/kinds.h"
+#include "logd/consumers/body.h"
+#include "logd/consumers/dead_move.h"
+#include "logd/group/copied.h"
+#include "logd/stream/body.h"
+
+enum { STATE_BYTES_MAX = 64 << 20 };
+
+/* Write the CopiedGroup for the log, from the one that another cluster has sent. */
+static void part_from_state(struct groups *self, struct span state, struct buf *out)
+{
+    struct copied_group_view part = copied_group_view(state);
+    VIEW_EACH (copied_dlq, dlq, part.dlqs) {
+        VIEW_WRITE(out, copied_group,
+                   WITH_MESSAGE(dlqs, copied_dlq, .log_group = dlq.log_group,
+                                .here = deadletter_find_stream(self, dlq.name)));
+    }
+    /* The state counts as new when one of these streams appears. */
+    uint64_t sum = hash_bytes(buf_span(out), part.sum);
+    VIEW_WRITE(out, copied_group, .sum = sum, .at = part.at, .part = part.part, .more = part.more,
+               .wait_ms = stream_wait_ms(self->stream) - part.wait_ms,
+               .steady_us = stream_steady_us(self->stream) - part.steady_us);
+}
+
+/* The same from a floor and a note. Without a floor, the source's group was made anew, and nobody
+ * has used it. */
+static int part_from_floor(struct groups *self, const struct source_group_view *source,
+                           struct span spec, struct buf *out)
+{
+    uint64_t floor = source->floor;
+    struct start start;
+    int error = 0;
+    LOCAL_BUF(state);
+    if (source->has_floor) {
+        VIEW_WRITE(&state, group_state,
+                   WITH_MESSAGE(note, group_note, WITH(text, source->note), WITH(floor, floor),
+                                WITH(settled, floor)));
+    } else if (start_of_spec(spec, &start) == 0) {
+        error = groups_start_floor(self, &start, START_GAP_FIRST, &floor);
+    }
+    VIEW_WRITE(&state, group_state, WITH(floor, floor));
+    VIEW_WRITE(out, copied_group, .sum = hash_bytes(buf_span(&state), 0), .part = buf_span(&state));
+    return error;
+}
+
+/* Returns 0 if the group needs this part, 1 if it has it, or an error. */
+static int part_check(const struct groups *self, const struct group_state *state, struct span bytes)
+{
+    struct copied_group_view part = copied_group_view(bytes);
+    struct group_state whole;
+    if (part.sum == state->copied_sum &&
+        (state->incoming.size == 0 || part.at < state->incoming.size)) {
+        return 1;
+    }
+    if (!group_copied_follows(state, &part)) {
+        return ERR_DIFFERS;
+    }
+    if (part.more) {
+        return part.part.size != 0 && part.at < STATE_BYTES_MAX ? 0 : ERR_BAD_REQUEST;
+    }
+    if (group_copied_join(state, &part, &whole) != 0) {
+        return ERR_BAD_REQUEST;
+    }
+    bool is_ahead = whole.delivered >= self->stream->next_proposed;
+    group_state_release(&whole);
+    return is_ahead ? ERR_BAD_REQUEST : 0;
+}
+
+static int copy_group(struct groups *self, const struct known_group *group,
+                      const struct source_group_view *source, uint64_t *index)
+{
+    struct hosted *hosted = groups_find(self, group->id);
+    struct group_state unused = {.id = group->id, .name = (char[]){""}};
+    LOCAL_BUF(part);
+    int error = 0;
+    if (hosted != NULL && groups_is_changing(self, hosted)) {
+        return ERR_AGAIN;
+    }
+    if (source->state.size != 0) {
+        part_from_state(self, source->state, &part);
+    } else if (source->has_floor || hosted != NULL) {
+        error = part_from_floor(self, source, group->spec, &part);
+    } else {
+        return 0;
+    }
+    if (error == 0) {
+        error = part_check(self, hosted != NULL ? group_replicated(hosted->group) : &unused,
+                           buf_span(&part));
+    }
+    if (error != 0) {
+        return error < 0 ? error : 0;
+    }
+    buf_reset(&self->meta);
+    VIEW_WRITE(&self->meta, entry_group, .group_id = group->id, .name = group->name,
+               .spec = group->spec, .copied = buf_span(&part));
+    error = stream_propose_control(self->stream, LOG_KIND_GROUP, buf_span(&self->meta), index);
+    if (error == 0 && hosted != NULL) {
+        hosted->configs++;
+    }
+    return error;
+}
+
+int groups_copy(struct groups *self, struct view_list groups, uint64_t *index,
+                const char **ret_detail)
+{
+    struct known_group *all = groups_known(self);
+    struct hash *by_name = hash_new();
+    int error = 0;
+    for (struct known_group *group = all; group->id != 0; group++) {
+        if (groups_is_copied(self, group->spec)) {
+            (void) hash_put(by_name, group->name, group); /* the newest one counts */
+        }
+    }
+    VIEW_EACH (source_group, source, groups) {
+        const struct known_group *group = hash_get(by_name, source.name);
+        error = group != NULL ? copy_group(self, group, &source, index) : ERR_AGAIN;
+        if (error != 0) {
+            *ret_detail = group != NULL ? "the position of a group cannot be taken"
+                                        : "a group is not known as a copied one";
+            break;
+        }
+    }
+    hash_destroy(&by_name);
+    mem_free(all);
+    return error;
+}

@@ -1,0 +1,98 @@
+/* group_copied: see the header. Must stay deterministic: only log entries decide. */
+#include "logd/group/copied.h"
+
+#include "common/base/err.h"
+#include "common/base/minmax.h"
+#include "common/wire/client.view.h"
+
+/* The log group of a dead-letter stream that this cluster lacks. No stream has it. */
+#define DLQ_MISSING GROUP_OFFSET_MAX
+
+bool group_copied_follows(const struct group_state *self, const struct copied_group_view *part)
+{
+    return part->at == 0 || (part->sum == self->copied_sum && part->at == self->incoming.size);
+}
+
+/* A time before the copy's clock began becomes 1, because 0 means none. */
+static uint64_t shifted(uint64_t time, uint64_t ahead)
+{
+    return (int64_t) (time + ahead) > 0 ? time + ahead : 1;
+}
+
+static void translate_dlqs(struct dead_list *list, struct view_list dlqs)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        uint64_t there = list->items[i].dlq_log_group;
+        uint64_t here = there != 0 ? DLQ_MISSING : 0;
+        VIEW_EACH (copied_dlq, dlq, dlqs) {
+            here = dlq.log_group == there && dlq.here != 0 ? dlq.here : here;
+        }
+        list->items[i].dlq_log_group = here;
+    }
+}
+
+static void translate_note(struct group_state *self, uint64_t ahead_us)
+{
+    struct group_note_view note = group_note_view(buf_span(&self->note));
+    struct buf bytes = {0};
+    if (self->limits.is_push) { /* the receiver's position may lie beyond the copy's end */
+        VIEW_WRITE(&bytes, group_note, WITH_MESSAGE(push, push_report, .foreign = true),
+                   .accepted_gap = note.accepted_gap);
+    } else {
+        note.kept_until_us = note.kept_until_us != 0 ? shifted(note.kept_until_us, ahead_us) : 0;
+        group_note_view_write(&bytes, &note);
+    }
+    buf_release(&self->note);
+    self->note = bytes;
+}
+
+int group_copied_join(const struct group_state *self, const struct copied_group_view *last,
+                      struct group_state *ret_state)
+{
+    LOCAL_BUF(bytes);
+    buf_append(&bytes, span_make(self->incoming.data, last->at));
+    buf_append(&bytes, last->part);
+    /* If a field appears twice, the last one counts. */
+    VIEW_WRITE(&bytes, group_state, .group_id = self->id, WITH(copied_sum, last->sum),
+               WITH(incoming, span_of("")));
+    if (group_state_decode(ret_state, buf_span(&bytes)) != 0) {
+        return ERR_BAD_FORMAT;
+    }
+    if (ret_state->id != self->id || ret_state->dead.dying.count != 0 ||
+        !group_state_invariant(ret_state) ||
+        group_state_configure(ret_state, span_of(self->name), buf_span(&self->spec)) != 0) {
+        group_state_release(ret_state);
+        return ERR_BAD_FORMAT;
+    }
+    struct ranges *delayed = ranges_new();
+    for (struct range run = {0}; ranges_find_from(ret_state->delayed, run.last + 1, &run);) {
+        ranges_set(delayed, run.first, run.last, shifted(run.value, last->wait_ms));
+    }
+    ranges_destroy(&ret_state->delayed);
+    ret_state->delayed = delayed;
+    translate_dlqs(&ret_state->dead.dead, last->dlqs);
+    translate_dlqs(&ret_state->dead.reopened, last->dlqs);
+    translate_note(ret_state, last->steady_us);
+    if (self->limits.is_exclusive) { /* the source may go on to use the next epochs */
+        ret_state->epoch.epoch =
+            max_u64(ret_state->epoch.epoch + GROUP_EPOCH_REPAIR, self->epoch.epoch);
+    }
+    return 0;
+}
+
+void group_copied_apply(struct group_state *self, struct span bytes)
+{
+    struct copied_group_view part = copied_group_view(bytes);
+    struct group_state whole;
+    if (!group_copied_follows(self, &part)) {
+        return;
+    }
+    if (part.more) {
+        self->incoming.size = part.at;
+        buf_append(&self->incoming, part.part);
+        self->copied_sum = part.sum;
+    } else if (group_copied_join(self, &part, &whole) == 0) {
+        group_state_release(self);
+        *self = whole;
+    }
+}

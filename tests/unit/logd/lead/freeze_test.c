@@ -1,0 +1,422 @@
+/* Freezing a stream, reading its state, and giving that state to a copy. RIG_STREAM is first the
+ * source and then the copy, as on the way back. */
+#include "common/base/err.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "logd/consumers/body.h"
+#include "tests/lib/test.h"
+#include "tests/unit/logd/lead/talk.h"
+
+enum { CONSUMER = 5, OPEN = 0, CLOSING = 1, FROZEN = 2, HOUR_MS = 3600000 };
+
+#define STREAM(...) configure((struct stream_spec_view){__VA_ARGS__})
+#define GROUP(...)  spec_of((struct group_spec_view){.copied = true, __VA_ARGS__})
+#define PLAIN       GROUP(.max_holes = 100)
+#define WITH_DLQ    GROUP(WITH_MESSAGE(dlq, dlq_spec, .stream = span_of("dead")))
+#define COPY        .copy_of = span_of("east")
+#define NAME        .name = span_of("group-70")
+
+static struct buf spec_bytes;
+
+void test_begin(void)
+{
+    rig_begin(span_of(""));
+    (void) talk_publish(0, 1, 4, 0);
+    rig_settle();
+}
+
+void test_end(void)
+{
+    buf_release(&spec_bytes);
+    rig_end();
+}
+
+static unsigned leader(void)
+{
+    return rig_log(RIG_STREAM)->leader;
+}
+
+static struct stream *led(void)
+{
+    return rig_stream(leader(), RIG_STREAM);
+}
+
+static struct group_state *group(void)
+{
+    return group_replicated(groups_find(led()->groups, TALK_GROUP)->group);
+}
+
+static void propose_spec(struct stream_spec_view spec)
+{
+    LOCAL_BUF(bytes);
+    stream_spec_view_write(&bytes, &spec);
+    rig_configure(RIG_STREAM, led()->version + 1, buf_span(&bytes));
+    rig_flush(RIG_STREAM);
+}
+
+static void configure(struct stream_spec_view spec)
+{
+    propose_spec(spec);
+    rig_settle();
+}
+
+static struct span spec_of(struct group_spec_view spec)
+{
+    buf_reset(&spec_bytes);
+    group_spec_view_write(&spec_bytes, &spec);
+    return buf_span(&spec_bytes);
+}
+
+static void ends(uint64_t ticket, int error)
+{
+    rig_settle();
+    talk_expect(ticket, error);
+}
+
+static void join(struct span spec, int error)
+{
+    rig.delivery_count = 0;
+    ends(talk_attach(leader(), CONSUMER, TALK_GROUP, spec), error);
+}
+
+static void pass_ms(uint64_t ms)
+{
+    rig_wait_ms(ms);
+    rig_settle();
+    logd_mark_dirty(led()->logd, led()); /* its timers follow another clock */
+    rig_settle();
+}
+
+static void end_drain(void)
+{
+    (void) groups_configure(led()->groups, TALK_GROUP, span_of("group-70"),
+                            GROUP(.drain_timeout_ms = 1), 1);
+    while (rig.cancelled == 0) {
+        rig_settle();
+    }
+}
+
+/* A node that was restarted leads. */
+static void fail_over(bool is_killed)
+{
+    unsigned next = (leader() + 1) % RIG_NODES;
+    rig_restart(next, is_killed, 0);
+    rig_step_down(RIG_STREAM, 0, true);
+    rig_elect(RIG_STREAM, next);
+    rig_settle();
+}
+
+static struct read_state_ok_view read_part(struct span after)
+{
+    LOCAL_BUF(ask);
+    VIEW_WRITE(&ask, read_state, .after = after);
+    uint64_t ticket =
+        rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_READ_STATE, RIG_STREAM, buf_span(&ask), NULL);
+    talk_expect(ticket, 0);
+    return read_state_ok_view(buf_span(&rig.answers[ticket].meta));
+}
+
+static struct source_state_view read_state(void)
+{
+    return source_state_view(read_part(span_of("")).state);
+}
+
+static struct group_state_view group_in(struct source_state_view state)
+{
+    return group_state_view(
+        copied_group_view(source_group_view(view_last_bytes(state.groups)).state).part);
+}
+
+/* Returns an error, or whether an entry was written. */
+static int copy(struct source_state_view state)
+{
+    uint64_t index = 0;
+    const char *detail = NULL;
+    int error = groups_copy(led()->groups, state.groups, &index, &detail);
+    rig_settle();
+    return error != 0 ? error : index != 0;
+}
+
+static int copy_group(struct source_group_view source)
+{
+    LOCAL_BUF(state);
+    VIEW_WRITE(&state, source_state, .groups_view = &source);
+    return copy(source_state_view(buf_span(&state)));
+}
+
+static int copy_state(struct group_state_view state, struct copied_group_view part)
+{
+    LOCAL_BUF(bytes);
+    LOCAL_BUF(outer);
+    group_state_view_write(&bytes, &state);
+    part.part = buf_span(&bytes);
+    copied_group_view_write(&outer, &part);
+    return copy_group((struct source_group_view){NAME, .state = buf_span(&outer)});
+}
+
+static void become_copy(struct span spec)
+{
+    STREAM(COPY);
+    (void) groups_configure(led()->groups, TALK_GROUP, span_of("group-70"), spec, 1);
+}
+
+static uint64_t ask_with(uint16_t type, uint64_t subject, const struct buf *meta,
+                         const struct buf *body)
+{
+    struct payload *payload CLOSED_BY(payload_unref) = payload_copy(buf_span(body));
+    return rig_ask(leader(), type, subject, buf_span(meta),
+                   &(struct slice){payload, payload_span(payload)});
+}
+
+/* The first publish of one producer. */
+static uint64_t publish_keyed(void)
+{
+    LOCAL_BUF(meta);
+    LOCAL_BUF(batch);
+    VIEW_WRITE(&meta, log_publish, .producer = 7, .number = 1, .oldest = 1);
+    batch_append(&batch, span_of("x"), span_of(""), span_of("key"), span_of(""));
+    return ask_with(RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, RIG_STREAM, &meta, &batch);
+}
+
+/* --- freezing --- */
+
+TEST(freeze_lets_consumers_finish_and_counts_no_failure)
+{
+    join(PLAIN, 0);
+    STREAM(.frozen = CLOSING);
+    ends(talk_publish(0, 5, 1, 0), 0);
+    ends(talk_ack(0, CONSUMER, 1, 3), 0);
+    ck_assert(rig.cancelled == 0 && group()->delivered == 4);
+    STREAM(.frozen = FROZEN);
+    ck_assert_uint_eq(read_state().frozen, 0);
+    end_drain();
+    ck_assert_int_eq(rig.cancel_error, ERR_READ_ONLY);
+    ck_assert_uint_ne(read_state().frozen, 0);
+    ck_assert_uint_eq(attempt_view(view_last_bytes(group_in(read_state()).attempts)).failed, 0);
+    join(PLAIN, ERR_READ_ONLY);
+    STREAM(.frozen = OPEN);
+    join(PLAIN, 0);
+    ck_assert_uint_eq(rig.deliveries[0].first, 4);
+}
+
+TEST(freeze_refuses_changes_but_answers_a_stored_publish)
+{
+    ends(publish_keyed(), 0);
+    join(PLAIN, 0);
+    ends(talk_ack(0, CONSUMER, 1, 5), 0);
+    STREAM(.frozen = CLOSING);
+    ends(talk_control(0, TALK_GROUP, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR, 0), 0);
+    STREAM(.frozen = FROZEN, .max_records = 1);
+    pass_ms(HOUR_MS);
+    ends(publish_keyed(), 0);
+    ends(talk_publish(0, 6, 1, 0), ERR_READ_ONLY);
+    ends(talk_purge(0, 3), ERR_READ_ONLY);
+    ends(talk_control(0, TALK_GROUP, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR, 0), ERR_READ_ONLY);
+    ends(talk_dead_letters(0, TALK_GROUP, RAILGUN__DEAD_LETTERS__OP__REPLAY), ERR_READ_ONLY);
+    ck_assert(led()->first_offset == 1 && led()->next_offset == 6);
+    STREAM(.max_records = 1);
+    while (led()->first_offset != 5) {
+        rig_settle();
+    }
+}
+
+TEST(freeze_stops_the_expiry_of_keys)
+{
+    ends(publish_keyed(), 0);
+    STREAM(.frozen = FROZEN, .table = true, .per_key = 1, .max_age_ms = 1000, .tombstone_ms = 1000);
+    pass_ms(HOUR_MS);
+    pass_ms(HOUR_MS);
+    ck_assert(led()->next_offset == 6 && read_state().removed.size == 0);
+}
+
+TEST(freeze_waits_for_entries_after_its_own)
+{
+    join(PLAIN, 0);
+    ends(talk_ack(0, CONSUMER, 1, 4), 0);
+    for (int i = 0; i < 2; i++) {
+        STREAM(.frozen = CLOSING);
+        propose_spec((struct stream_spec_view){.frozen = FROZEN});
+        uint64_t ticket =
+            i == 0 ? talk_publish(0, 5, 1, 0)
+                   : talk_control(0, TALK_GROUP, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR, 0);
+        rig_commit(RIG_STREAM, 1);
+        rig_apply(0, RIG_STREAM, UINT64_MAX);
+        ck_assert(led()->frozen_index != 0 && read_state().frozen == 0);
+        rig_flush(RIG_STREAM);
+        ck_assert_uint_eq(read_state().frozen, 0);
+        ends(ticket, 0);
+        ck_assert_uint_ne(read_state().frozen, 0);
+    }
+}
+
+TEST(freeze_waits_for_dead_letters)
+{
+    join(GROUP(WITH_MESSAGE(dlq, dlq_spec, .stream = span_of("missing"))), 0);
+    ends(talk_ack(0, CONSUMER, 1, 2), 0);
+    ends(talk_nack(0, CONSUMER, 3, 4, 0, true), 0);
+    STREAM(.frozen = FROZEN);
+    ck_assert(rig.cancelled == 1 && read_state().frozen == 0);
+    ck_assert_uint_eq(group_in(read_state()).floor, 2);
+}
+
+TEST(freeze_waits_for_outputs)
+{
+    LOCAL_BUF(meta);
+    LOCAL_BUF(txn);
+    LOCAL_BUF(batch);
+    join(PLAIN, 0);
+    members_find(led()->logd->members, &rig.link[0], CONSUMER)->share.is_transactional = true;
+    batch_append(&batch, span_of("x"), span_of(""), span_of(""), span_of(""));
+    VIEW_WRITE(
+        &meta, log_txn, .revision = 7,
+        WITH_MESSAGE(targets, log_target, .log_group = 2000, .stream_id = uuid_span(&led()->id)));
+    VIEW_WRITE(&txn, txn, WITH_MESSAGE(ranges, offset_range, .first = 1, .last = 4),
+               WITH_MESSAGE(outputs, output, .batch = buf_span(&batch)));
+    (void) ask_with(RAILGUN__BUS_TYPE__BUS_LOG_TXN, CONSUMER, &meta, &txn);
+    STREAM(.frozen = FROZEN);
+    end_drain();
+    ck_assert(rig.cancelled == 1 && read_state().frozen == 0);
+    ck_assert(group()->floor == 4 && group_in(read_state()).floor == 0);
+}
+
+TEST(freeze_keeps_its_number_until_it_is_undone)
+{
+    STREAM(.frozen = FROZEN);
+    uint64_t number = read_state().frozen;
+    STREAM(.frozen = FROZEN);
+    for (int i = 0; i < 2; i++) {
+        fail_over(i == 0);
+        ck_assert_uint_eq(read_state().frozen, number);
+    }
+    STREAM(.frozen = OPEN);
+    STREAM(.frozen = FROZEN);
+    ck_assert_uint_gt(read_state().frozen, number);
+}
+
+/* --- the groups of a copy --- */
+
+TEST(copied_group_continues_with_acks_delays_and_dead_letters)
+{
+    join(WITH_DLQ, 0);
+    ends(talk_nack(0, CONSUMER, 1, 1, HOUR_MS, false), 0);
+    ends(talk_nack(0, CONSUMER, 2, 2, 0, true), 0);
+    ends(talk_ack(0, CONSUMER, 3, 4), 0);
+    struct source_state_view floors = read_state();
+    STREAM(.frozen = FROZEN);
+    struct source_state_view whole = read_state();
+    ck_assert(whole.frozen != 0 && group_in(whole).has_key_seed);
+    pass_ms(UINT64_C(2) * HOUR_MS); /* the copy has another clock */
+    STREAM(COPY);
+    ck_assert_int_eq(copy(floors), 1);
+    ck_assert_uint_eq(group()->dead.dead.total, 0);
+    ck_assert_int_eq(copy(whole), 1);
+    fail_over(false);
+    ck_assert_int_eq(copy(whole), 0);
+    join(WITH_DLQ, ERR_READ_ONLY);
+    STREAM(.frozen = OPEN);
+    join(WITH_DLQ, 0);
+    ck_assert_uint_eq(rig.delivery_count, 0);
+    pass_ms(HOUR_MS + 1000);
+    ck_assert(rig.delivery_count == 1 && rig.deliveries[0].last == 1);
+    ck_assert_uint_eq(group()->dead.dead.items[0].dlq_log_group, RIG_DEAD);
+    STREAM(COPY);
+    ck_assert_int_eq(copy(whole), 1);
+}
+
+TEST(copied_group_finds_dead_letter_streams_by_name)
+{
+    become_copy(WITH_DLQ);
+    for (int i = 0; i < 2; i++) {
+        struct buried_view letter = {
+            .first = 1, .last = 1, .dlq_first = 1, .dlq_log_group = RIG_STREAM};
+        struct copied_dlq_view dlq = {.log_group = RIG_STREAM,
+                                      .name = span_of(i == 0 ? "missing" : "dead")};
+        ck_assert_int_eq(copy_state((struct group_state_view){.floor = 1, .dead_view = &letter},
+                                    (struct copied_group_view){.dlqs_view = &dlq}),
+                         1);
+        ck_assert_uint_eq(group()->dead.dead.items[0].dlq_log_group,
+                          i == 0 ? GROUP_OFFSET_MAX : RIG_DEAD);
+    }
+}
+
+TEST(copied_group_finds_the_keys_that_were_passed_over)
+{
+    LOCAL_BUF(meta);
+    struct span spec = GROUP(.mode = RAILGUN__GROUP_SPEC__MODE__MODE_KEYED);
+    struct group_state_view state = {
+        .floor = 5,
+        .key_seed = 99,
+        WITH_MESSAGE(behind, behind, .key = group_key_hash(span_of("key"), 99), .offset = 5)};
+    ends(publish_keyed(), 0);
+    become_copy(spec);
+    ck_assert_int_eq(copy_state(state, (struct copied_group_view){0}), 1);
+    STREAM(.frozen = OPEN);
+    fail_over(false);
+    VIEW_WRITE(&meta, log_attach, .consumer = CONSUMER, .group_id = TALK_GROUP,
+               .group = span_of("group-70"), .takes_skips = true, .credit_messages = 9,
+               .credit_bytes = 999);
+    ends(rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, RIG_STREAM, buf_span(&meta), NULL),
+         0);
+    ck_assert(rig.delivery_count == 1 && rig.deliveries[0].first == 5);
+}
+
+TEST(copied_group_fences_old_owners_and_doubts_the_receiver_of_a_push)
+{
+    become_copy(GROUP(.mode = RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE,
+                      WITH_MESSAGE(push, push_spec, .url = span_of("http://localhost"))));
+    struct group_state_view state = {
+        WITH_MESSAGE(epoch, epoch, .epoch = 7),
+        WITH_MESSAGE(note, group_note, WITH_MESSAGE(push, push_report, .agreed = 1))};
+    ck_assert_int_eq(copy_state(state, (struct copied_group_view){0}), 1);
+    ck_assert_uint_gt(group()->epoch.epoch, GROUP_EPOCH_REPAIR);
+    struct push_report_view report =
+        push_report_view(group_note_view(buf_span(&group()->note)).push);
+    ck_assert(report.agreed == 0 && report.foreign);
+}
+
+TEST(copied_group_takes_a_floor_but_a_local_one_does_not)
+{
+    become_copy(PLAIN);
+    join(PLAIN, ERR_READ_ONLY);
+    ck_assert_int_eq(copy_group((struct source_group_view){NAME}), 0);
+    ck_assert_int_eq(copy_group((struct source_group_view){NAME, .floor = 5}), ERR_BAD_REQUEST);
+    ck_assert_int_eq(copy_group((struct source_group_view){NAME, .floor = 2}), 1);
+    ck_assert_uint_eq(group()->floor, 2);
+    ends(talk_attach(0, CONSUMER, 71, span_of("")), 0);
+    ck_assert_int_eq(
+        copy_group((struct source_group_view){.name = span_of("group-71"), .floor = 2}), ERR_AGAIN);
+    groups_trim(led()->groups, 5);
+    ck_assert(group()->floor == 4 && group()->gap_records == 0);
+}
+
+TEST(copied_group_changes_only_with_its_last_part)
+{
+    enum { RECORDS = 40000, BATCH = 1000 };
+    join(PLAIN, 0);
+    ends(talk_ack(0, CONSUMER, 1, 4), 0);
+    struct source_state_view floors = read_state();
+    STREAM(.frozen = CLOSING);
+    for (uint64_t i = 0; i < RECORDS; i += BATCH) {
+        (void) talk_publish(0, i, BATCH, 0);
+    }
+    STREAM(.frozen = FROZEN);
+    for (uint64_t offset = 6; offset <= RECORDS; offset += 2) {
+        group_state_ack(group(), offset, offset);
+    }
+    struct read_state_ok_view first = read_part(span_of(""));
+    struct source_state_view last = source_state_view(read_part(first.next).state);
+    ck_assert(source_state_view(first.state).frozen == 0 && last.frozen != 0);
+    STREAM(.frozen = OPEN);
+    STREAM(.frozen = FROZEN);
+    ck_assert_uint_eq(source_state_view(read_part(first.next).state).frozen, 0);
+    STREAM(COPY);
+    ck_assert_int_eq(copy(floors), 1);
+    ck_assert_int_eq(copy(last), ERR_DIFFERS);
+    ck_assert_int_eq(copy(source_state_view(first.state)), 1);
+    fail_over(false);
+    ck_assert(group()->floor == 4 && ranges_count(group()->acked) == 0);
+    ck_assert_int_eq(copy(last), 1);
+    ck_assert_uint_eq(ranges_count(group()->acked), RECORDS / 2 - 2);
+    ck_assert_int_eq(copy(source_state_view(first.state)), 0);
+}
