@@ -19,6 +19,7 @@ enum family {
     STREAM_RECORDS,
     STREAM_BYTES,
     STREAM_NEXT_OFFSET,
+    STREAM_HIDDEN,
     GROUP_LAG,
     GROUP_IN_FLIGHT,
     GROUP_DEAD,
@@ -33,6 +34,8 @@ static const struct {
     [STREAM_BYTES] = {"railgun_stream_bytes", "Size of the records that the stream keeps."},
     [STREAM_NEXT_OFFSET] = {"railgun_stream_next_offset",
                             "Offset of the next record. Its rate is the rate of publishing."},
+    [STREAM_HIDDEN] = {"railgun_stream_hidden_records",
+                       "Records that an open Kafka transaction holds back. Absent: none."},
     [GROUP_LAG] = {"railgun_group_lag_records", "Records that the group has not acknowledged."},
     [GROUP_IN_FLIGHT] = {"railgun_group_in_flight_records",
                          "Records that consumers of the group hold and have not acknowledged."},
@@ -66,10 +69,12 @@ static void put_group(void *ud, const char *name, const struct groups_item *item
 
 static void put_stream(struct detailed *self, const struct stream *stream)
 {
-    const uint64_t values[GROUP_LAG] = {[STREAM_RECORDS] = info_records(stream),
-                                        [STREAM_BYTES] = trim_live_bytes(stream),
-                                        [STREAM_NEXT_OFFSET] = stream->next_offset};
-    for (unsigned i = 0; i < GROUP_LAG; i++) {
+    const uint64_t values[GROUP_LAG] = {
+        [STREAM_RECORDS] = info_records(stream),
+        [STREAM_BYTES] = trim_live_bytes(stream),
+        [STREAM_NEXT_OFFSET] = stream->next_offset,
+        [STREAM_HIDDEN] = removal_kept(stream, stream_stable_offset(stream), UINT64_MAX)};
+    for (unsigned i = 0; i < (values[STREAM_HIDDEN] != 0 ? GROUP_LAG : STREAM_HIDDEN); i++) {
         buf_printf(&self->lines[i], "%s{stream=\"%.*s\"} %" PRIu64 "\n", families[i].name,
                    (int) self->stream.size, (const char *) self->stream.data, values[i]);
     }

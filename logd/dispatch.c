@@ -87,7 +87,7 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
         *self->count.refused += is_publish;
     } else if (!stream_leads(stream)) {
         error = ERR_NOT_LEADER;
-    } else if (stream_is_gone(stream)) {
+    } else if (stream_is_gone(stream) && (flags & WHILE_DELETED) == 0) {
         error = ERR_STREAM_DELETED;
     }
     if (error != 0) {

@@ -30,6 +30,7 @@
 #include "logd/stream/restore.h"
 #include "logd/stream/trim.h"
 #include "logd/stream/verify.h"
+#include "logd/txn/transact.h"
 #include "logd/txn/txn.h"
 
 enum { VIEW_BYTES_MAX = 1024 };
@@ -66,6 +67,8 @@ static const struct handler HANDLERS[] = {
                          .malformed = "Purge"},
     [TYPE(LOG_REMOVE)] = {AS_REQUEST | TO_LEADER | REMOVES, remove_request_handle,
                           &remove_view_type, .malformed = "Remove"},
+    [TYPE(LOG_TRANSACT)] = {AS_REQUEST | TO_LEADER | WHILE_DELETED, transact_handle,
+                            &transact_view_type, .malformed = "Transact"},
     [TYPE(LOG_DEDUP)] = {AS_REQUEST | TO_LEADER, dedup_handle, &dedup_view_type,
                          .malformed = "Dedup"},
     [TYPE(LOG_RESTORE)] = {AS_REQUEST | TO_LEADER | WHILE_RESTORING, restore_handle},
@@ -87,7 +90,7 @@ static const struct handler HANDLERS[] = {
     [TYPE(LOG_PENDING)] = {AS_REQUEST | TO_LEADER | CONFIRMED, groups_handle_pending,
                            &log_group_ref_view_type, .malformed = "LogGroupRef"},
     [TYPE(LOG_GROUP_CONTROL)] = {AS_REQUEST | TO_LEADER | CONFIRMED | WHILE_RESTORING,
-                                 groups_handle_control, &log_group_control_view_type,
+                                 transact_handle_control, &log_group_control_view_type,
                                  .message = &railgun__log_group_control__descriptor,
                                  .malformed = "op, to, range or on_gap: not valid"},
     [TYPE(LOG_DEAD_LETTERS)] = {AS_REQUEST | TO_LEADER | CONFIRMED, groups_handle_dead,

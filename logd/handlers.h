@@ -17,6 +17,7 @@ enum {
     CONFIRMED = 1 << 4,       /* ... which a majority must confirm first (stream/read_index.h) */
     WHILE_RESTORING = 1 << 5, /* the stream takes it while it is being restored */
     LENIENT = 1 << 6,         /* of a malformed meta, the view gets the fields before the fault */
+    WHILE_DELETED = 1 << 7,   /* a deleted stream takes it, too */
     REMOVES = 1 << 10,        /* it removes records: see stream_why_read_only */
 };
 

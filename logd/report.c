@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <sys/statvfs.h>
 
+#include "common/base/minmax.h"
 #include "common/daemon/report.h"
 #include "common/replica/voters.h"
 #include "common/wire/fields.h"
@@ -160,6 +161,32 @@ static void put_large_sets(const struct logd *logd, struct buf *out)
     }
 }
 
+/* Count the open transactions of Kafka's producers in the streams that this node leads. With
+ * `only_late`, count those that their coordinator should have ended. `out` may be NULL. */
+static uint64_t put_transactions(const struct logd *logd, bool only_late, struct buf *out)
+{
+    enum { LATE_MS = 10000, NAMED_MAX = 5, ID_SHOWN_BYTES = 100 };
+    uint64_t count = 0;
+    STREAM_EACH (logd, stream) {
+        LIST_FOREACH (&stream->txns.open, node) {
+            const struct producer_txn *each = LIST_ENTRY(node, struct producer_txn, node);
+            bool is_late =
+                stream_age_us(stream, each->ts_us) / 1000 > each->is.timeout_ms + LATE_MS;
+            if (stream_leads(stream) && !stream_is_gone(stream) && (is_late || !only_late) &&
+                ++count <= NAMED_MAX && out != NULL) {
+                struct span id =
+                    span_make(each->is.id.data, min_u64(each->is.id.size, ID_SHOWN_BYTES));
+                VIEW_WRITE(
+                    out, daemon_report,
+                    WITH_MESSAGE(problems, daemon_problem,
+                                 WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__TRANSACTION_HANGS),
+                                 .number = 1, .log_group = stream->log_group, .cause = id));
+            }
+        }
+    }
+    return count;
+}
+
 static uint64_t read_stuck(void *ud)
 {
     const struct logd *logd = ud;
@@ -235,6 +262,7 @@ void report_write(void *ud, struct span ask, struct buf *out)
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND,
                           lag_overdue_s(logd->lag));
     put_large_sets(logd, out);
+    (void) put_transactions(logd, true, out);
     put_stuck(logd, out);
     put_pushes(logd, out);
     put_tables(logd, out);
@@ -283,6 +311,10 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Memory for outputs of transactions that wait for their targets.");
     metrics_put(out, "railgun_outbox_stuck_streams", read_stuck(ud),
                 "Streams whose outputs a target has refused for 30 s.");
+    metrics_put(out, "railgun_open_transactions", put_transactions(logd, false, NULL),
+                "Open Kafka transactions, counted in each stream that this node leads.");
+    metrics_put(out, "railgun_hanging_transactions", put_transactions(logd, true, NULL),
+                "Those of them that are more than 10 s past their timeout.");
     metrics_put(out, "railgun_replicas", count_replicas(ud, false),
                 "Replicas of streams on this node.");
     metrics_put(out, "railgun_leaders", count_replicas(ud, true), "Streams that this node leads.");

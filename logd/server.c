@@ -62,6 +62,7 @@
 #include "logd/stream/wants.h"
 #include "logd/stream/single_read.h"
 #include "logd/stream/table.h"
+#include "logd/txn/transact.h"
 
 /* Free disk space that an outbox needs, as a multiple of its size. A save puts the old and the new
  * value into the database's log, and a purge needs a snapshot in the journal. */
@@ -174,6 +175,7 @@ static void logd_turn_stream(struct logd *self, struct stream *stream)
     if (stream->groups == NULL || !stream_leads(stream)) {
         return;
     }
+    transact_turn(stream);
     (void) finished_remove(stream->groups); /* it arranges another turn */
     groups_freeze_turn(stream->groups);
     groups_wake(stream->groups);

@@ -126,7 +126,7 @@ static int describe(struct writing *self)
     backup->version = stream->version;
     self->records = stream->records;
     backup->first_offset = stream->first_offset;
-    backup->next_offset = stream->next_offset;
+    backup->next_offset = stream->has_stable_offset ? stream->stable_offset : stream->next_offset;
     backup->spec = stream->spec;
     answer->stream->spec = NULL;
     return result;

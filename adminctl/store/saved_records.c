@@ -268,6 +268,12 @@ static int send_removed(struct sending *self, struct lost_stream *stream, const 
     while (offset_set_find_from(&self->gone, run.last + 1, &run)) {
         saved_set_force(set, run.first, run.last + 1);
     }
+    uint64_t aborted = saved_set_add_aborted(set, 0, &set->chosen);
+    if (aborted != 0) {
+        ctl_note("stream '%s': %" PRIu64 " records are left out, because the store does not show "
+                 "that their Kafka transactions were committed",
+                 stream->path, aborted);
+    }
     if (set->may_lack_keys) {
         self->counts->incomplete++;
         ctl_note("stream '%s': keys may be missing. Their old values were removed, and the store "

@@ -43,8 +43,8 @@ static void put_info(struct output *out, const void *info, const void *answer)
 const struct command stream_commands[] = {
     {.usage = "adminctl stream VERB ...",
      .summary = "create, list, change and delete streams",
-     .order = "ensure ls info set lock unlock move verify repair purge remove export import "
-              "backup restore freeze delete undelete"},
+     .order = "ensure ls info set lock unlock move verify repair purge remove end-transaction "
+              "export import backup restore freeze delete undelete"},
     {.usage = "adminctl stream ls [--prefix TEXT] [--deleted]",
      .summary = "list streams",
      .help = "List the streams by name, with their number of records and size.",

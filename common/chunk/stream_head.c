@@ -37,8 +37,9 @@ void stream_head_copy_name(const struct uuid *cluster, unsigned number,
 bool stream_head_is_new_state(struct span state)
 {
     struct state_content_view content = state_content_view(state);
+    struct stream_state_view stream = stream_state_view(content.stream);
     /* a copy of the catalogue has no log group */
-    return content.has_log_group && stream_state_view(content.stream).removed.size != 0;
+    return content.has_log_group && (stream.removed.size != 0 || stream.first_open_index != 0);
 }
 
 int stream_head_write(struct span masters, const struct uuid *key_id, struct span wrapped,

@@ -197,6 +197,28 @@ static void put_outbox(struct output *out, const Railgun__StreamInfo *info)
     output_number(out, "outputs_dropped", info->outputs_dropped);
 }
 
+static void put_transactions(struct output *out, const Railgun__StreamInfo *info)
+{
+    if (info->n_transactions == 0) {
+        return;
+    }
+    output_number(out, "stable_offset",
+                  info->has_stable_offset ? info->stable_offset : info->next_offset);
+    output_list(out, "transactions");
+    for (size_t i = 0; i < info->n_transactions; i++) {
+        const Railgun__Transaction *each = info->transactions[i];
+        output_object(out, NULL);
+        output_text(out, "id", span_make(each->id.data, each->id.len));
+        output_number(out, "age_ms", each->age_ms);
+        output_number(out, "timeout_ms", each->timeout_ms);
+        output_number(out, "first_offset", each->first_offset);
+        output_number(out, "records", each->records);
+        output_number(out, "positions", each->positions);
+        output_end(out);
+    }
+    output_end(out);
+}
+
 void show_stream(struct output *out, const Railgun__StreamInfo *info)
 {
     output_object(out, NULL);
@@ -240,6 +262,7 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
     }
     ensure_put_locked(out, info->locked, info->n_locked);
     put_outbox(out, info);
+    put_transactions(out, info);
     if (info->unmatched_offset != 0) {
         output_number(out, "unmatched_offset", info->unmatched_offset);
     }

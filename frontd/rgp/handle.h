@@ -23,6 +23,9 @@ request_handler_fn handle_describe;
 request_handler_fn handle_list;
 request_handler_fn handle_access;
 request_handler_fn handle_set_floor;
+request_handler_fn handle_transact;
+/* May this session use Kafka's transactions? Returns like session_need_level_of. */
+int transact_admit(struct session *self, const struct frame_view *view);
 
 pass_wrap_fn wrap_pending;
 pass_wrap_fn wrap_group_control;

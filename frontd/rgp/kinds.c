@@ -94,6 +94,7 @@ static const struct frame_kind kinds[] = {
                      .logd = {BUS(LOG_PURGE), BODY(PURGE_OK), .problem = purge_problem}},
     [BODY(REMOVE)] = {ACCESS_MANAGE, ABOUT_STREAM,
                       .logd = {BUS(LOG_REMOVE), BODY(REMOVE_OK), .level = CLUSTER_LEVEL_JOBS}},
+    [BODY(TRANSACT)] = {ACCESS_MANAGE, ABOUT_STREAM, .handle = handle_transact},
     [BODY(RESTORE)] = {ACCESS_MANAGE, ABOUT_STREAM, .in_place = handle_restore,
                        .is_logged = restore_is_logged},
     [BODY(DEDUP)] = {ACCESS_MANAGE, ABOUT_STREAM,
@@ -130,6 +131,11 @@ const struct frame_kind *frame_kind_of(const struct frame_view *view)
 {
     static const struct frame_kind set_floor = {ACCESS_CONSUME, ABOUT_STREAM_GROUP,
                                                 .handle = handle_set_floor, .writes = true};
+    static const struct frame_kind open = {ACCESS_PUB, ABOUT_STREAM, .handle = handle_transact};
+    if (view->field == BODY(TRANSACT) &&
+        transact_view(view->body).op == RAILGUN__TRANSACT__OP__OPEN) {
+        return &open;
+    }
     bool sets_floor = view->field == BODY(GROUP_CONTROL) &&
                       group_control_view(view->body).op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR;
     return sets_floor ? &set_floor : frame_kind(view->field);

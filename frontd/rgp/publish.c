@@ -46,6 +46,9 @@ static const char *publish_problem(const struct session *self, const struct publ
          (number | publish->after | publish->oldest) > UINT32_MAX || !publish->atomic)) {
         return "after: needs an atomic publish with a producer and another number, below 2^32";
     }
+    if (publish->transactional && !publish->has_after) {
+        return "transactional: needs `after`";
+    }
     if (publish->batch.size > self->frontd->settings->batch_bytes_max &&
         !self->outlet->checks_limits) {
         *ret_error = ERR_TOO_LARGE;
@@ -112,6 +115,7 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
                                      ERR_ENSURE_FIRST, &stream);
     result = result == 0 ? publish_need_tables(self, view, &publish) : result;
     result = result == 0 ? publish_need_level(self, view, &publish) : result;
+    result = result == 0 && publish.transactional ? transact_admit(self, view) : result;
     if (result == 0) {
         result = stored_admit(self, view, stream, publish.again);
     }

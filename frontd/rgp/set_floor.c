@@ -87,6 +87,7 @@ int handle_set_floor(struct session *self, const struct frame_view *view,
     int result = session_find_stream(self, view, span_of_field(control->stream), (struct span){0},
                                      ERR_NOT_FOUND, &stream);
     result = result == 0 ? session_need_level(self, view, "setting a floor") : result;
+    result = result == 0 && control->transaction != NULL ? transact_admit(self, view) : result;
     if (result == 0) {
         result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
     }

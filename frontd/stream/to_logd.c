@@ -267,7 +267,7 @@ void to_logd_publish(struct to_logd *self, struct request *request,
         pb_append_varint(meta, LOG_PUBLISH__LARGE, 1);
     }
     VIEW_WRITE(meta, log_publish, WITH(revision, catalog_revision(self->frontd->catalog)),
-               WITH(stream_id, uuid_span(&stream->id)));
+               WITH(stream_id, uuid_span(&stream->id)), .transactional = publish->transactional);
     bool is_led = has_leader(self, stream);
     if (!is_led && publish->number != 0) {
         /* A stream with one replica has no use for this yet. But it may have more replicas when the
@@ -300,7 +300,8 @@ static bool is_safe(uint16_t type)
            type == RAILGUN__BUS_TYPE__BUS_LOG_READ_STATE ||
            type == RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO ||
            type == RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO ||
-           type == RAILGUN__BUS_TYPE__BUS_LOG_PENDING;
+           type == RAILGUN__BUS_TYPE__BUS_LOG_PENDING ||
+           type == RAILGUN__BUS_TYPE__BUS_LOG_TRANSACT;
 }
 
 void to_logd_send(struct to_logd *self, struct request *request,

@@ -174,6 +174,10 @@ static int check_conditions(struct publish *publish, struct answer_error *refusa
     if (removal_is_in_flight(stream) || stream->trim_index > stream->applied_index) {
         return ERR_AGAIN;
     }
+    if (stream->txns.hidden_from != 0) {
+        refusal->detail = "an open Kafka transaction may change the key";
+        return ERR_OVERLOADED; /* the wait must be short: its batches may be behind this one */
+    }
     if (expect.key_offsets.count == 0) {
         if (!expect.has_key) {
             (void) batch_next_key(&rest, &key); /* the batch was checked */
@@ -346,7 +350,12 @@ int publish_admit(struct append *self, struct publish *publish, const struct scr
         refusal->detail = "replaces and ttl_ms need a stream with the setting `table`";
         return ERR_BAD_REQUEST;
     }
-    int error = expect_is_by_key(&publish->expect) ? check_conditions(publish, refusal) : 0;
+    int error = producer_txns_admit(stream, &publish->origin, publish->is_transactional);
+    if (error != 0) {
+        refusal->detail = "the batch does not belong to the producer's open transaction";
+        return error;
+    }
+    error = expect_is_by_key(&publish->expect) ? check_conditions(publish, refusal) : 0;
     if (error == 0 && (stream->spec.table || has_limits(stream)) && publish->forwarded.index == 0) {
         error = check_limits(publish, screening->batch.bytes, refusal);
     }

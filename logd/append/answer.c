@@ -102,7 +102,8 @@ void publish_answer_stored(struct append *self, struct publish *publish,
 static bool depends_on_records(int error)
 {
     return error == ERR_WRONG_OFFSET || error == ERR_DUPLICATE_ID ||
-           error == ERR_DUPLICATE_MISMATCH || error == ERR_DEDUP_FULL || error == ERR_QUOTA;
+           error == ERR_DUPLICATE_MISMATCH || error == ERR_DEDUP_FULL || error == ERR_QUOTA ||
+           error == ERR_STALE_DELIVERY;
 }
 
 void publish_refuse(struct append *self, struct publish *publish, const struct answer_error *error)

@@ -562,6 +562,7 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     publish->stream = stream;
     publish->atomic = meta.ask.atomic;
     publish->is_large = meta.ask.large;
+    publish->is_transactional = meta.ask.transactional;
     publish->origin = meta.origin;
     publish->chained = meta.chained;
     publish->fence_version = stream->fence_version;

@@ -18,6 +18,8 @@ enum log_kind {
     LOG_KIND_FORWARDED = 12, /* a sender and its index (origin.h), then a batch; it may be empty */
     LOG_KIND_REMOVE = 13,    /* EntryRemove */
     LOG_KIND_BLANK = 14,     /* no payload: the offsets in the frame are added as removed ones */
+    LOG_KIND_OPEN = 15,      /* EntryOpen */
+    LOG_KIND_END = 16,       /* EntryEnd */
 };
 
 #endif

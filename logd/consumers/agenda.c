@@ -159,7 +159,7 @@ static bool wake_sleepers(struct groups *groups, uint64_t end)
 void agenda_collect(struct groups *groups)
 {
     struct agenda *self = &groups->agenda;
-    uint64_t end = stream_next_offset(groups->stream);
+    uint64_t end = stream_stable_offset(groups->stream);
     uint64_t now_ms = groups_now_ms(groups);
     bool has_new = self->seen != end;
     if (!wake_sleepers(groups, end) || has_few(groups) || now_ms >= self->all_at_ms) {

@@ -105,7 +105,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
         WITH(created, attach->created),
         WITH(start_ignored, attach->start_given && !attach->created),
         WITH(floor, numbers.floor),
-        WITH(end_offset, stream_next_offset(self->stream)),
+        WITH(end_offset, stream_stable_offset(self->stream)),
         WITH(spec, buf_span(&state->spec)),
         WITH(stream_id, uuid_span(stream_id(self->stream))),
         WITH(paused, group_is_paused(hosted->group)),
@@ -189,16 +189,19 @@ int groups_propose_config(struct groups *self, uint64_t group_id, struct span na
 int groups_start_floor(struct groups *self, const struct start *start, enum start_gap on_gap,
                        uint64_t *ret_floor)
 {
+    /* A reader of uncommitted records may name an offset beyond the stable one. */
+    uint64_t end = start->at == START_OFFSET && start->offset >= stream_first_offset(self->stream)
+                       ? stream_next_offset(self->stream)
+                       : stream_stable_offset(self->stream);
     if (start->at == START_LAST_N && table_is_scanning(self->stream)) {
         return ERR_OVERLOADED;
     }
     if (start->at == START_LAST_N && removal_hidden(self->stream)->total != 0) {
-        *ret_floor = removal_newest(self->stream, UINT64_MAX, start->offset) - 1;
+        *ret_floor = removal_newest(self->stream, end, start->offset) - 1;
         return 0;
     }
     if (start->at != START_TIMESTAMP) {
-        return start_resolve(start, on_gap, stream_first_offset(self->stream),
-                             stream_next_offset(self->stream), ret_floor);
+        return start_resolve(start, on_gap, stream_first_offset(self->stream), end, ret_floor);
     }
     uint64_t offset;
     int error = stream_find_time(self->stream, start->ts_us, &offset);
@@ -241,8 +244,7 @@ static int attach_prepare(struct groups *self, const struct wish *wish, struct h
     return error;
 }
 
-/* Check the request without looking at the group. Returns 0, or the error with its detail. */
-static int wish_check(const struct groups *self, const struct wish *wish, const char **ret_detail)
+int wish_check(const struct groups *self, const struct wish *wish, const char **ret_detail)
 {
     struct group_state probe;
     group_state_init(&probe, wish->ask.group_id);
@@ -264,6 +266,12 @@ static int wish_check(const struct groups *self, const struct wish *wish, const 
             groups_why_closed(self, groups_find(self, wish->ask.group_id), wish->ask.spec);
     }
     return *ret_detail != NULL ? ERR_READ_ONLY : 0;
+}
+
+int groups_propose_new(struct groups *self, const struct wish *wish, uint64_t *ret_index)
+{
+    uint64_t floor = max_u64(wish->start.offset, stream_first_offset(self->stream)) - 1;
+    return group_propose(self, wish, floor, ret_index);
 }
 
 int groups_open(struct groups *self, const struct bus_message *message, const struct wish *wish,

@@ -361,6 +361,10 @@ int groups_open(struct groups *self, const struct bus_message *message, const st
  * ERR_CORRUPT or ERR_IO. */
 int groups_start_floor(struct groups *self, const struct start *start, enum start_gap on_gap,
                        uint64_t *ret_floor);
+/* Check the request without looking at the group. Returns 0, or the error with its detail. */
+int wish_check(const struct groups *self, const struct wish *wish, const char **ret_detail);
+/* Propose a group that begins at wish->start.offset. Errors as in stream_propose_control. */
+int groups_propose_new(struct groups *self, const struct wish *wish, uint64_t *ret_index);
 /* The entry `index` of this group was applied. `hosted` is NULL if the entry deleted the group. */
 void groups_attach_applied(struct groups *self, uint64_t group_id, struct hosted *hosted,
                            uint64_t index);

@@ -86,20 +86,12 @@ static void control_empty_note(struct hosted *hosted)
     }
 }
 
-static int control_set_floor(struct groups *self, struct hosted *hosted,
-                             const struct control *control, bool *ret_changed)
+static int control_move(struct groups *self, struct hosted *hosted, const struct control *control)
 {
     bool has_floor = control->to.at == START_OFFSET;
     struct group_numbers numbers;
-    if (hosted->is_expiring) {
-        return ERR_OVERLOADED;
-    }
-    group_numbers(hosted->group, &numbers);
-    *ret_changed = numbers.floor + 1 >= control->range.first && numbers.floor < control->range.last;
-    int error = group_member_count(hosted->group) != 0 ? ERR_FENCED
-                : has_floor && *ret_changed            ? control_seek(self, hosted, control)
-                                                       : 0;
-    if (error != 0 || !*ret_changed) {
+    int error = has_floor ? control_seek(self, hosted, control) : 0;
+    if (error != 0) {
         return error;
     }
     LOCAL_BUF(note);
@@ -114,6 +106,24 @@ static int control_set_floor(struct groups *self, struct hosted *hosted,
     group_set_note(hosted->group, buf_span(&note));
     groups_idle(self, hosted); /* the group is in use: inactive_ttl begins again */
     return 0;
+}
+
+/* Returns 0 if the group takes a SET_FLOOR now. */
+static int floor_problem(const struct hosted *hosted)
+{
+    return hosted->is_expiring                      ? ERR_OVERLOADED
+           : group_member_count(hosted->group) != 0 ? ERR_FENCED
+                                                    : 0;
+}
+
+static int control_set_floor(struct groups *self, struct hosted *hosted,
+                             const struct control *control, bool *ret_changed)
+{
+    struct group_numbers numbers;
+    group_numbers(hosted->group, &numbers);
+    *ret_changed = numbers.floor + 1 >= control->range.first && numbers.floor < control->range.last;
+    int error = floor_problem(hosted);
+    return error == 0 && *ret_changed ? control_move(self, hosted, control) : error;
 }
 
 static bool control_resume(struct groups *self, struct hosted *hosted,
@@ -304,4 +314,51 @@ void groups_handle_control(const struct request *request)
     if (error != 0) {
         groups_refuse(self, message->ticket, error, detail);
     }
+}
+
+/* --- positions in Kafka's transactions --- */
+
+static int position_read(struct span position, struct control *control, struct wish *wish)
+{
+    struct log_group_control_view outer = log_group_control_view(position);
+    int error = outer.group_id != 0 ? control_read(outer.control, control) : ERR_BAD_REQUEST;
+    *wish = (struct wish){
+        .ask = {.group_id = outer.group_id, .group = control->ask.group, .spec = outer.spec},
+        .start = control->to};
+    return error;
+}
+
+int groups_check_position(struct groups *self, struct span position, uint64_t *ret_floor,
+                          const char **ret_detail)
+{
+    struct control control = {0};
+    struct wish wish;
+    uint64_t floor;
+    int error = position_read(position, &control, &wish);
+    error = error == 0 ? wish_check(self, &wish, ret_detail) : error;
+    error = error == 0 ? groups_start_floor(self, &control.to, START_GAP_FIRST, &floor) : error;
+    const struct hosted *hosted = groups_find(self, wish.ask.group_id);
+    *ret_floor = hosted != NULL ? group_replicated(hosted->group)->floor
+                                : stream_first_offset(self->stream) - 1;
+    return error == 0 && hosted != NULL ? floor_problem(hosted) : error;
+}
+
+int groups_commit_position(struct groups *self, struct span position, uint64_t *ret_index)
+{
+    struct control control = {0};
+    struct wish wish;
+    if (position_read(position, &control, &wish) != 0 ||
+        groups_is_dropped(self, wish.ask.group_id)) {
+        return 0;
+    }
+    struct hosted *hosted = groups_find(self, wish.ask.group_id);
+    if (hosted == NULL) {
+        int error = groups_propose_new(self, &wish, ret_index);
+        return error != 0 ? error : ERR_AGAIN;
+    }
+    groups_tick(self, hosted);
+    (void) control_move(self, hosted, &control); /* the floor was checked */
+    groups_end_members(self, hosted);
+    groups_touched(self, hosted);
+    return groups_propose_changes(self);
 }

@@ -191,7 +191,7 @@ static int read_page(struct groups *self, struct hosted *hosted, bool is_whole, 
                      uint64_t last, uint64_t bytes_max, struct stream_page *ret_read,
                      uint64_t *ret_corrupt_last)
 {
-    uint64_t next = stream_next_offset(self->stream);
+    uint64_t next = stream_stable_offset(self->stream);
     bool is_copy = first < stream_first_offset(self->stream);
     uint64_t until;
     if (is_copy && !group_is_reopened(hosted->group, first, first, &until)) {
@@ -384,7 +384,7 @@ void groups_before_trim(struct groups *self)
 /* Do all that is due in one group. Returns false if it must wait until records can be read. */
 static bool visit(struct groups *self, struct hosted *hosted, unsigned *pages)
 {
-    uint64_t end = stream_next_offset(self->stream);
+    uint64_t end = stream_stable_offset(self->stream);
     bool is_readable = may_read(self, hosted);
     bool finishes = self->finished.retention != 0 && !hosted->is_in_memory;
     group_tick(hosted->group, stream_wait_ms(self->stream), groups_now_ms(self));

@@ -12,6 +12,7 @@
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
 #include "logd/group/removed.h"
+#include "logd/stream/producer_txns.h"
 #include "logd/stream/removal.h"
 #include "logd/stream/stream.h"
 
@@ -65,13 +66,15 @@ static uint64_t group_lag(const struct groups *self, const struct hosted *hosted
     uint64_t last = stream_next_offset(self->stream) - 1;
     uint64_t done = numbers->floor + numbers->acked_above +
                     group_count_removed(hosted->group, removal_hidden(self->stream));
+    done += removal_kept(
+        self->stream, max_u64(stream_stable_offset(self->stream), numbers->floor + 1), UINT64_MAX);
     return last > done ? last - done : 0;
 }
 
 /* The lag of a group that has never consumed: all records. */
 static uint64_t unused_lag(const struct groups *self)
 {
-    return removal_kept(self->stream, 0, UINT64_MAX);
+    return removal_kept(self->stream, 0, stream_stable_offset(self->stream));
 }
 
 /* The time of the oldest record that a group with a lag has not acknowledged; 0: unknown. */
@@ -198,6 +201,9 @@ void groups_handle_info(const struct request *request)
     } else {
         pb_append_varint(&self->meta, GROUP_INFO__LAG, unused_lag(self));
     }
+    const struct log_group_ref_view *ref = request->fields;
+    VIEW_WRITE(&self->meta, group_info,
+               .position_pending = producer_txns_has_position(self->stream, ref->group_id));
     groups_answer(self, request->message->ticket, request->message->type, &self->meta);
 }
 

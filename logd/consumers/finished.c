@@ -196,9 +196,9 @@ static bool judge_begin(struct judge *self)
         groups->finished.has_held = false;
         groups->finished.needs_round = true;
     }
-    self->end =
-        min_u64(is_interest ? groups_readers_first(groups) : self->end, stream->next_offset);
-    if (is_interest && self->end < stream->next_offset) {
+    self->end = min_u64(is_interest ? groups_readers_first(groups) : self->end,
+                        stream_stable_offset(stream));
+    if (is_interest && self->end < stream_stable_offset(stream)) {
         logd_flush_at(stream->logd, stream, groups_now_ms(groups) + READERS_AGAIN_MS);
     }
     return known >= stream->groups_known;
@@ -238,7 +238,7 @@ bool finished_remove(struct groups *self)
     state->retention = stream->spec.retention;
     state->groups_version = stream->groups_version;
     if (state->is_complete && !state->has_acks && !state->needs_round && !state->has_held &&
-        (retention_is_queue(stream) || state->at == stream->next_offset)) {
+        (retention_is_queue(stream) || state->at == stream_stable_offset(stream))) {
         return true;
     }
     size_t most =

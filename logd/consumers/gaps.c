@@ -35,7 +35,7 @@ static bool wanted_next(const struct gathering *self, uint64_t at, struct range 
     if (self->page->is_again) {
         return group_ready_from(self->group, self->page, at, ret_run);
     }
-    *ret_run = (struct range){.first = at, .last = stream_next_offset(self->groups->stream) - 1};
+    *ret_run = (struct range){.first = at, .last = stream_stable_offset(self->groups->stream) - 1};
     return at <= ret_run->last;
 }
 

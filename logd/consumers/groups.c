@@ -453,6 +453,8 @@ int groups_apply(struct groups *self, uint8_t kind, uint64_t index, struct span 
     case LOG_KIND_CONFIG:
     case LOG_KIND_TRIM:
     case LOG_KIND_REMOVE:
+    case LOG_KIND_OPEN:
+    case LOG_KIND_END:
     case LOG_KIND_IDS:
     case LOG_KIND_STATE:
     case LOG_KIND_CLOCK:

@@ -36,6 +36,14 @@ int groups_apply(struct groups *self, uint8_t kind, uint64_t index, struct span 
 void groups_miss_entry(struct groups *self);
 void groups_seek_back(struct groups *self);
 
+/* A position is a LogGroupControl with SET_FLOOR. Returns 0 if a transaction may take it.
+ * *ret_floor is the group's present floor. */
+int groups_check_position(struct groups *self, struct span position, uint64_t *ret_floor,
+                          const char **ret_detail);
+/* Move the group, and propose that. Errors as in stream_propose_control. A new group needs an entry
+ * first: then it returns ERR_AGAIN, and sets *ret_index to the entry to wait for. */
+int groups_commit_position(struct groups *self, struct span position, uint64_t *ret_index);
+
 /* Call it before a trim is proposed: records that no filter wants must not count as a gap. */
 void groups_before_trim(struct groups *self);
 /* The records below `first_offset` were trimmed: skip what was pending there. */

@@ -76,7 +76,7 @@ bool groups_scan(struct groups *self, struct hosted *hosted, bool *ret_is_readab
 {
     struct group_scan scan;
     group_limit_entries(hosted->group, self->stream->logd->options.journal.file_bytes / 2);
-    bool is_wanted = group_scan_begin(hosted->group, stream_next_offset(self->stream), &scan);
+    bool is_wanted = group_scan_begin(hosted->group, stream_stable_offset(self->stream), &scan);
     if (is_wanted) {
         *ret_is_readable = scan_read(self, hosted, &scan);
     }

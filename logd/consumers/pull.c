@@ -78,7 +78,7 @@ void groups_append_remaining(struct groups *self, const struct group_page *page,
 {
     const struct member *member = member_of(page->member);
     if (member->share.is_jetstream) {
-        uint64_t end = stream_next_offset(self->stream);
+        uint64_t end = stream_stable_offset(self->stream);
         uint64_t at = page->is_again ? group_cursor(member->hosted->group) : next;
         at = match_from(self, member->hosted, at, end);
         pb_append_varint(&self->meta, DELIVER__REMAINING, removal_kept(self->stream, at, end));

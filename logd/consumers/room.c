@@ -37,6 +37,7 @@ static bool is_only_position(const struct groups *self, struct hosted *hosted, u
            state->delivered <= numbers.floor && group_member_count(hosted->group) == 0 &&
            state->dead.dying.count + state->dead.dead.count + state->dead.reopened.count == 0 &&
            state->paused == 0 && hosted->configs == 0 && !groups_is_opening(self, state->id) &&
+           !producer_txns_has_position(self->stream, state->id) &&
            !retention_is_queue(self->stream) && !retention_is_interest(self->stream);
 }
 

@@ -148,7 +148,7 @@ bool groups_matched_upto(const struct groups *self, uint64_t *offset)
 {
     struct want *wants = mem_new_array(hash64_count(self->hosted) + 1, sizeof(*wants));
     size_t count = 0;
-    uint64_t last = min_u64(*offset, stream_next_offset(self->stream) - 1);
+    uint64_t last = min_u64(*offset, stream_stable_offset(self->stream) - 1);
     uint64_t at = stream_first_offset(self->stream);
     struct hosted *hosted;
     for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
@@ -168,7 +168,7 @@ bool groups_find_left_out(const struct groups *self, struct hosted *hosted, stru
 {
     struct key_filter *wanted = key_filter_new(filter);
     const struct key_filter *old = group_replicated(hosted->group)->filter;
-    uint64_t end = min_u64(group_cursor(hosted->group), stream_next_offset(self->stream));
+    uint64_t end = min_u64(group_cursor(hosted->group), stream_stable_offset(self->stream));
     ranges_clear_range(found, 0, stream_first_offset(self->stream) - 1);
     *at = max_u64(*at, stream_first_offset(self->stream));
     for (unsigned i = 0; i < MATCH_PAGES_MAX && *at < end; i++) {
@@ -251,7 +251,7 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
             at = min_u64(at, first);
         }
     }
-    last = min_u64(last, stream_next_offset(self->stream) - 1);
+    last = min_u64(last, stream_stable_offset(self->stream) - 1);
     bool is_complete = walk_over(self, wants, count, false, &at, last);
     for (const struct want *want = wants; want < wants + count; want++) {
         if (want->first < at) {

@@ -33,6 +33,7 @@ struct producer {
      * unanswered publish are removed. */
     struct origins_stored *stored;
     size_t first, count, capacity; /* `stored` has `count` items, from `first` on */
+    struct origins_txn txn;
 };
 
 struct origins {
@@ -131,18 +132,40 @@ void origins_apply(struct origins *self, const struct origin *origin,
         (void) hash64_remove(self->proposed, origin->producer);
     }
     producer->newest = origin->number;
-    producer->ts_us = stored->ts_us;
     self->stored -= producer->count;
     producer_forget_before(producer, origin->oldest);
     producer_put(producer, stored);
     self->stored += producer->count;
+    origins_touch(self, origin->producer, stored->ts_us, silent_us);
+}
+
+void origins_touch(struct origins *self, uint64_t id, uint64_t ts_us, uint64_t silent_us)
+{
+    struct producer *producer = producer_get(self, id);
+    producer->ts_us = ts_us;
     list_remove(&producer->link);
     list_push_back(&self->by_age, &producer->link);
     struct producer *oldest = producer_of(self->by_age.next);
-    if (hash64_count(self->producers) > PRODUCERS_MAX || self->stored > STORED_TOTAL_MAX ||
-        oldest->ts_us < silent_us) {
-        producer_drop(self, oldest); /* one is enough: each publish adds at most one */
+    bool is_full = hash64_count(self->producers) > PRODUCERS_MAX || self->stored > STORED_TOTAL_MAX;
+    while (oldest != producer && (is_full || oldest->ts_us < silent_us)) {
+        if (oldest->txn.open == NULL) {
+            producer_drop(self, oldest); /* one is enough: each entry adds at most one */
+            return;
+        }
+        list_push_back(&self->by_age, list_pop_front(&self->by_age));
+        oldest = producer_of(self->by_age.next);
     }
+}
+
+struct origins_txn origins_txn(const struct origins *self, uint64_t id)
+{
+    const struct producer *producer = self != NULL ? hash64_get(self->producers, id) : NULL;
+    return producer != NULL ? producer->txn : (struct origins_txn){0};
+}
+
+struct origins_txn *origins_edit_txn(struct origins *self, uint64_t id)
+{
+    return &producer_get(self, id)->txn;
 }
 
 /* --- as leader --- */
@@ -230,7 +253,8 @@ void origins_write(const struct origins *self, uint32_t number, struct buf *out)
         const struct producer *producer = producer_of(node);
         size_t packed = pb_begin(out, number);
         VIEW_WRITE(out, producer, WITH(producer, producer->id), WITH(newest, producer->newest),
-                   WITH(ts_us, producer->ts_us));
+                   WITH(ts_us, producer->ts_us), .ended = producer->txn.ended,
+                   .epoch = producer->txn.epoch);
         for (size_t i = 0; i < producer->count; i++) {
             const struct origins_stored *stored = &producer->stored[producer->first + i];
             VIEW_WRITE(out, producer,
@@ -252,6 +276,7 @@ int origins_read(struct origins *self, struct span message)
     struct producer *producer = producer_get(self, view.producer);
     producer->newest = view.newest;
     producer->ts_us = view.ts_us;
+    producer->txn = (struct origins_txn){.ended = view.ended, .epoch = view.epoch};
     for (struct span bytes; error == 0 && view_next_bytes(&view.stored, &bytes);) {
         struct stored_publish_view item;
         error = stored_publish_view_read(bytes, &item);

@@ -1,6 +1,7 @@
 /* origins: the stored publishes of each producer of a stream. If a producer sends one again after a
  * change of leader, it is answered and not stored twice. All replicas remember the same. A producer
- * is forgotten after ORIGINS_SILENT_US without a publish. @thread loop */
+ * is forgotten after ORIGINS_SILENT_US without an entry, but never while it has an open
+ * transaction. @thread loop */
 #ifndef LOGD_IDS_ORIGINS_H
 #define LOGD_IDS_ORIGINS_H
 
@@ -25,6 +26,19 @@ struct origins_stored {
  * which one was ORIGINS_SILENT_US ago. */
 void origins_apply(struct origins *self, const struct origin *origin,
                    const struct origins_stored *stored, uint64_t silent_us);
+
+/* The same for another entry of the producer. */
+void origins_touch(struct origins *self, uint64_t id, uint64_t ts_us, uint64_t silent_us);
+
+/* What is known about a producer's transactions (stream/producer_txns.h). */
+struct origins_txn {
+    struct producer_txn *open; /* borrowed, and not saved; NULL: none */
+    uint64_t ended;            /* the highest number that has ended */
+    uint32_t epoch;            /* the highest one */
+};
+/* Zeroed if the producer is unknown. Accepts NULL. */
+struct origins_txn origins_txn(const struct origins *self, uint64_t id);
+struct origins_txn *origins_edit_txn(struct origins *self, uint64_t id);
 
 enum origins_state {
     ORIGINS_NEW,

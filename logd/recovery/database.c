@@ -175,6 +175,7 @@ static int database_decode_mark(struct stream *stream, struct span value)
 int database_decode_stream(struct stream *stream, struct span value)
 {
     timeline_release(&stream->timeline);
+    producer_txns_release(stream);
     origins_destroy(&stream->origins);
     shipped_release(&stream->shipped);
     struct stream_state_view state;
@@ -197,6 +198,7 @@ int database_decode_stream(struct stream *stream, struct span value)
     error = error == 0 ? shipped_read(&stream->shipped, state.shipped) : error;
     stream->frozen_index = state.frozen_index;
     error = error == 0 ? removal_load(stream, &state) : error;
+    error = error == 0 ? producer_txns_load(stream, &state) : error;
     if (state.has_last_id) {
         buf_reset(&stream->last_id);
         buf_append(&stream->last_id, state.last_id);
@@ -364,6 +366,7 @@ void database_encode_stream(const struct stream *stream, struct buf *out)
     received_write(&stream->received, out);
     removal_save(stream, out);
     VIEW_WRITE(out, stream_state, .frozen_index = stream->frozen_index);
+    producer_txns_save(stream, out);
 }
 
 static int database_save_stream(struct database *self, struct bdb_txn *txn, struct stream *stream)

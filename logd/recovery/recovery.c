@@ -338,8 +338,9 @@ static bool recovery_lacks_beginning(const struct stream *stream, uint64_t last_
             stream->extents.items[0].first_index > stream->applied_saved + 1);
 }
 
-/* Apply the journal's entries after stream->applied_index. `has_origins`: read batches, too. */
-static int recovery_replay(struct stream *stream, bool has_origins, bool *ret_damaged)
+/* Apply the journal's entries after stream->applied_index. Batches are read, too, if they may have
+ * origins. */
+static int recovery_replay(struct stream *stream, bool is_member, bool *ret_damaged)
 {
     struct replay replay = {.stream = stream, .next = stream->applied_index + 1};
     *ret_damaged = false;
@@ -348,7 +349,7 @@ static int recovery_replay(struct stream *stream, bool has_origins, bool *ret_da
         struct extent extent =
             stream->extents
                 .items[i++]; /* a copy, because deleting the stream releases the extents */
-        if (!extent.has_control && !has_origins) {
+        if (!extent.has_control && !is_member && stream->origins == NULL) {
             replay_reach(&replay, extent.first_index, extent.last_index);
             continue;
         }
@@ -426,8 +427,7 @@ static int recovery_apply(struct stream *stream, bool is_member, uint64_t snapsh
     recovery_take_time(stream); /* a snapshot has an earlier one */
     bool lacks_beginning = is_member && !found && recovery_lacks_beginning(stream, last_index);
     *ret_applied = (struct applied){.known = stream->applied_index, .has_snapshot = found};
-    bool has_origins = is_member || stream->origins != NULL;
-    error = error == 0 ? recovery_replay(stream, has_origins, &is_damaged) : error;
+    error = error == 0 ? recovery_replay(stream, is_member, &is_damaged) : error;
     ret_applied->is_damaged = is_damaged || lacks_beginning;
     if (!is_member) {
         recovery_add_chunks(stream);

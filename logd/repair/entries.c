@@ -98,14 +98,38 @@ static int add_batch(struct repair_entries *self, const struct stream *stream,
 
 /* A set from before an earlier repair says nothing about the replica's own records. */
 static void add_removed(struct repair_entries *self, const struct stream *stream,
-                        const struct saved_set *set, const struct placed_repair *repair)
+                        const struct saved_set *set, const struct placed_repair *repair,
+                        bool knows_more)
 {
+    LOCAL_OFFSET_SET(all);
+    offset_set_add_from(&all, &set->chosen, 0, set->end);
+    (void) saved_set_add_aborted(
+        set, knows_more ? stream_stable_offset(stream) : stream->next_offset, &all);
     uint64_t from = set->repairs + 1 < repair->count ? stream->next_offset : 0;
-    for (struct range run; offset_set_find_from(&set->chosen, from, &run);) {
+    for (struct range run; offset_set_find_from(&all, from, &run);) {
         LOCAL_BUF(offsets);
-        from = offset_set_write(&set->chosen, from, set->end, REMOVAL_ENTRY_BYTES, &offsets);
+        from = offset_set_write(&all, from, set->end, REMOVAL_ENTRY_BYTES, &offsets);
         struct buf *out = add(self, LOG_KIND_REMOVE, 0);
         VIEW_WRITE(out, entry_remove, WITH(offsets, buf_span(&offsets)));
+    }
+}
+
+/* Is the store's state a later one of the replica's own history? */
+static bool store_knows_more(const struct stream *stream, const struct stored_stream *stored)
+{
+    struct span state = state_content_view(buf_span(&stored->state)).stream;
+    return stored->removed.repairs == stream->repairs &&
+           stream_state_view(state).applied_index > stream->applied_index;
+}
+
+/* End the replica's open transactions. If the store knows more, add_removed has removed the records
+ * that it does not show as committed. The others stay. */
+static void add_ends(struct repair_entries *self, const struct stream *stream, bool knows_more)
+{
+    LIST_FOREACH (&stream->txns.open, node) {
+        struct buf *out = add(self, LOG_KIND_END, 0);
+        VIEW_WRITE(out, entry_end, .commit = knows_more,
+                   .transaction = buf_span(&LIST_ENTRY(node, struct producer_txn, node)->bytes));
     }
 }
 
@@ -287,14 +311,16 @@ int repair_entries_make(struct repair_entries *self, struct stream *stream,
     struct grouping grouping = {self, {0}, is_newer, stream->next_offset - 1, NULL};
     uint64_t ts_us = stream->ts_us;
     int error = 0;
+    bool knows_more = stored != NULL && store_knows_more(stream, stored);
     add_config(self, stream, &placed->repair);
     if (stored != NULL) {
         error = add_records(self, stream, stored, &ts_us);
-        add_removed(self, stream, &stored->removed, &placed->repair);
+        add_removed(self, stream, &stored->removed, &placed->repair, knows_more);
         grouping.head = buf_span(&stored->state);
         grouping.last =
             stored->next_offset > stream->next_offset ? stored->next_offset - 1 : grouping.last;
     }
+    add_ends(self, stream, knows_more);
     if (is_newer) { /* before their inputs count as done */
         add_outputs(self, stream, state_content_view(grouping.head).stream);
     }

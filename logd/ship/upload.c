@@ -18,6 +18,8 @@
  * encrypted with it, and in a head (the stream's state) before the first object. An object is put
  * and read back before the log says that the store has it; only then may its records leave the
  * disks. A head follows the first object with a new mark, because a restore finds objects by mark.
+ * A head also precedes the first object with records of Kafka's transactions, and follows each such
+ * object: a restore keeps only what a state shows as committed.
  *
  * The store's callbacks end LOOKING, PUTTING_HEAD and UPLOADING. `go_on` ends the other stages, at
  * the end of a turn. It gives up if the node no longer leads, or the mark has changed.
@@ -408,7 +410,7 @@ static void begin(struct uploader *self)
         wrap(self, stream);
     } else if (stream->ship.has_new_groups) {
         add_entry(self, stream);
-    } else if (bytes == 0 ||
+    } else if (bytes == 0 || stream->ship.head_index < stream->txns.first_index ||
                stream->ship.head_index == 0) { /* the key is stored before the first object */
         put_head(self, stream, stream->shipped.key);
     } else if (due_skip_lost(stream, due_begin(stream)) != due_begin(stream)) {
@@ -462,8 +464,9 @@ static bool go_on(struct uploader *self)
         const struct shipped *shipped = &stream->shipped;
         bool has_new_mark = self->stage == COMMITTING && shipped->count != 0 &&
                             shipped->marks[shipped->count - 1].from == self->from;
+        bool has_txns = self->stage == COMMITTING && stream->txns.first_index != 0;
         end(self, 0);
-        if (has_new_mark) { /* without it, `adminctl restore` does not find the next objects */
+        if (has_new_mark || has_txns) { /* without it, `adminctl restore` lacks records */
             put_head(self, stream, stream->shipped.key);
         }
         return true;

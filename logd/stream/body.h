@@ -19,6 +19,7 @@
 #include "logd/stream/compaction.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/listeners.h"
+#include "logd/stream/producer_txns.h"
 #include "logd/stream/removal.h"
 #include "logd/stream/ship_state.h"
 #include "logd/stream/stream.h"
@@ -153,6 +154,7 @@ struct stream {
     struct list removes;       /* see remove_request.h */
 
     struct removal removal;
+    struct producer_txns txns;
     struct compaction compaction;
     struct kept_bytes *kept_bytes; /* NULL: nobody has asked */
     struct shipped shipped;        /* what is in the object store */

@@ -263,7 +263,10 @@ static int find_end(struct stream *stream, uint64_t *ret_end)
 {
     uint64_t age_us = stream->spec.compact_after_ms * 1000;
     *ret_end = stream->next_offset;
-    return age_us != 0 ? stream_find_expired(stream, stream_too_old(stream, age_us), ret_end) : 0;
+    int error =
+        age_us != 0 ? stream_find_expired(stream, stream_too_old(stream, age_us), ret_end) : 0;
+    *ret_end = min_u64(*ret_end, stream_stable_offset(stream));
+    return error;
 }
 
 /* Queue a pass if one is due. Returns the time until the next turn; UINT64_MAX: none is needed. */

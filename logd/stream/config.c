@@ -65,6 +65,8 @@ static void stream_delete(struct stream *self)
         trim_chunks(self);
     }
     ranges_destroy(&self->corrupt);
+    producer_txns_refuse(self, ERR_STREAM_DELETED);
+    producer_txns_release(self);
     removal_release(self);
     self->first_offset = self->next_offset;
     logd->look_for_unused_files = true;

@@ -52,7 +52,9 @@ void ends_watch(const struct request *request)
     }
     (void) hash64_put(self->watched, request->message->subject, self); /* only the key matters */
     if (stream == NULL || stream->first_offset != known->first_offset ||
-        stream->next_offset != known->end_offset) {
+        stream->next_offset != known->end_offset ||
+        stream_stable_offset(stream) !=
+            (known->stable_offset != 0 ? known->stable_offset : known->end_offset)) {
         watcher_note(self, request->message->subject);
     }
 }

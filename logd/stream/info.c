@@ -151,6 +151,7 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
         VIEW_WRITE(meta, stream_info, WITH(dedup_ids, ids_count(stream->ids)),
                    WITH(dedup_bytes, ids_memory(stream->ids)));
     }
+    producer_txns_append_info(stream, meta);
     info_put_first(meta, stream);
     VIEW_WRITE(meta, stream_info, WITH(pinned_bytes, pinned_bytes));
     answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO, buf_span(meta), NULL);

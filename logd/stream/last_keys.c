@@ -143,7 +143,8 @@ void last_keys_turn(struct stream *stream)
         return;
     }
     self->next = max_u64(self->next, stream->first_offset);
-    for (uint64_t bytes = 0; self->next < stream->next_offset;) {
+    uint64_t end = stream_stable_offset(stream);
+    for (uint64_t bytes = 0; self->next < end;) {
         struct stream_page page;
         uint64_t last = 0;
         /* New records are all taken at once, so that a busy stream cannot run away. */
@@ -152,13 +153,15 @@ void last_keys_turn(struct stream *stream)
             logd_mark_dirty(stream->logd, stream);
             return;
         }
-        int error = read_rate_scan(stream, self->next, UINT32_MAX, TURN_BYTES, &page, &last);
+        int error =
+            read_rate_scan(stream, self->next, (uint32_t) min_u64(end - self->next, UINT32_MAX),
+                           TURN_BYTES, &page, &last);
         if (error == ERR_REMOVED) {
             self->next = last + 1;
             continue;
         }
         if (error == ERR_CORRUPT) {
-            last = min_u64(last, stream->next_offset - 1);
+            last = min_u64(last, end - 1);
             ranges_set(self->damaged, self->next, last, 0);
             self->next = last + 1;
             bytes += TURN_BYTES;
@@ -207,7 +210,8 @@ static bool may_fit_now(const struct last_keys *self, uint64_t now_ms)
 /* Was the key's newest record removed? An older one may be left. */
 static bool is_outdated(const struct last_keys *self, struct span key)
 {
-    return self->table != NULL && self->was_complete && self->next >= self->stream->next_offset &&
+    return self->table != NULL && self->was_complete &&
+           self->next >= stream_stable_offset(self->stream) &&
            offset_set_has(removal_hidden(self->stream), key_table_get(self->table, key));
 }
 
@@ -244,7 +248,7 @@ int last_keys_get(struct stream *stream, struct span key, const struct key_table
     if (self != NULL && self->table == NULL) {
         return ERR_QUOTA;
     }
-    return self != NULL && self->next >= stream->next_offset && !is_outdated(self, key)
+    return self != NULL && self->next >= stream_stable_offset(stream) && !is_outdated(self, key)
                ? 0
                : ERR_OVERLOADED;
 }

@@ -69,6 +69,7 @@ void stream_follow(struct stream *self)
     readers_refuse(self, ERR_NOT_LEADER);
     self->logd->listeners->append_follow(self);
     remove_requests_refuse(self, REMOVE_NOT_PROPOSED, ERR_NOT_LEADER);
+    producer_txns_refuse(self, ERR_NOT_LEADER);
     removal_follow(self);
     stream_follow_clock(self);
     stream_follow_config(self);

@@ -124,10 +124,10 @@ void peaks_read(struct stream *stream, struct span state)
 
 /* The first peak from `from` on that is high enough, or the first of the highest ones. A range
  * without a peak counts as higher than all. If there is none, `first` is 0. */
-static struct range choose(struct stream *stream, uint64_t from, uint64_t wanted_ms)
+static struct range choose(struct stream *stream, uint64_t from, uint64_t end, uint64_t wanted_ms)
 {
     struct range best = {0};
-    for (struct range peak; from < stream->next_offset; from = peak.last + 1) {
+    for (struct range peak; from < end; from = peak.last + 1) {
         if (offset_set_find_from(removal_hidden(stream), from, &peak) && peak.first == from) {
             continue;
         }
@@ -140,6 +140,7 @@ static struct range choose(struct stream *stream, uint64_t from, uint64_t wanted
             peak = (struct range){from, peak.first - 1, PEAKS_HIGHEST};
         }
         peak.first = from;
+        peak.last = min_u64(peak.last, end - 1);
         if (peak.value >= wanted_ms) {
             return peak;
         }
@@ -170,10 +171,10 @@ static void scan(struct stream *stream, const struct stream_page *page, uint64_t
     stream_mark_unsaved(stream, STREAM_UNSAVED_OFFSETS);
 }
 
-int peaks_search(struct stream *stream, uint64_t wanted_ms, uint64_t *offset, struct pick *pick,
-                 uint64_t *ret_corrupt_last)
+int peaks_search(struct stream *stream, uint64_t wanted_ms, uint64_t *offset, uint64_t end,
+                 struct pick *pick, uint64_t *ret_corrupt_last)
 {
-    struct range peak = choose(stream, *offset, wanted_ms);
+    struct range peak = choose(stream, *offset, end, wanted_ms);
     uint64_t at = peak.first;
     int error = 0;
     wanted_ms = wanted_ms == PEAKS_HIGHEST ? peak.value : wanted_ms;
@@ -194,6 +195,6 @@ int peaks_search(struct stream *stream, uint64_t wanted_ms, uint64_t *offset, st
         (error != ERR_CORRUPT || !stream_is_corrupt(stream, at, ret_corrupt_last))) {
         return error;
     }
-    *offset = peak.first == 0 || pick->page.count != 0 ? stream->next_offset : *offset;
+    *offset = peak.first == 0 || pick->page.count != 0 ? end : *offset;
     return pick_finish(pick);
 }

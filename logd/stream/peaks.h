@@ -24,10 +24,10 @@ void peaks_read(struct stream *stream, struct span state);
 
 #define PEAKS_HIGHEST UINT64_MAX
 /* Take one step to find the first record from *offset on whose timestamp is at least `wanted_ms`,
- * or is the highest one. When the search ends, *offset is the stream's next offset, and the pick
+ * or is the highest one. It stops before `end`. When it is over, *offset is `end`, and the pick
  * has the record, if there is one. Until then, *offset stays, and the peaks keep the progress.
  * Damaged records are passed over. Errors: those of read_rate_scan. */
-int peaks_search(struct stream *stream, uint64_t wanted_ms, uint64_t *offset, struct pick *pick,
-                 uint64_t *ret_corrupt_last);
+int peaks_search(struct stream *stream, uint64_t wanted_ms, uint64_t *offset, uint64_t end,
+                 struct pick *pick, uint64_t *ret_corrupt_last);
 
 #endif

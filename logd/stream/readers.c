@@ -100,6 +100,13 @@ struct readers *readers_new(struct logd *logd)
 
 /* --- the answer --- */
 
+/* Is there nothing to read for now? A reader may begin among the records that a transaction hides. */
+static bool is_at_end(const struct reader *reader)
+{
+    return reader->offset >= search_end(&reader->search, reader->stream) &&
+           reader->offset <= reader->stream->next_offset;
+}
+
 /* reader->offset is where the next read begins. */
 static void read_answer_page(const struct reader *reader, const struct stream_page *page)
 {
@@ -109,11 +116,13 @@ static void read_answer_page(const struct reader *reader, const struct stream_pa
     buf_reset(meta);
     const struct search *search = &reader->search;
     uint64_t base = search->matches != 0 ? search->first_match : reader->offset;
-    VIEW_WRITE(meta, read_ok, .table = stream->spec.table, .has_matches = search->only_counts,
-               .matches = search->matches,
-               WITH(base_offset, page->count != 0 ? page->base_offset : base),
-               WITH(count, page->count), WITH(next_offset, reader->offset),
-               WITH(first_offset, stream->first_offset), WITH(end_offset, stream->next_offset));
+    VIEW_WRITE(
+        meta, read_ok, .table = stream->spec.table, .has_matches = search->only_counts,
+        .matches = search->matches, WITH(base_offset, page->count != 0 ? page->base_offset : base),
+        WITH(count, page->count), WITH(next_offset, reader->offset),
+        WITH(first_offset, stream->first_offset), WITH(end_offset, search_end(search, stream)),
+        .stable_offset = stream->txns.hidden_from,
+        .uncommitted_end = stream->txns.hidden_from != 0 ? stream->next_offset : 0);
     stream_page_append_times(page, meta, READ_OK__TIMES);
     pb_append_bytes(meta, READ_OK__STREAM_ID, uuid_span(stream_id(stream)));
     pick_append_skips(&logd->readers->pick, meta, READ_OK__SKIPS);
@@ -123,8 +132,7 @@ static void read_answer_page(const struct reader *reader, const struct stream_pa
     /* Records never change. But a page that reaches the end also says that there are no more,
      * unless the reader has waited for it: then a majority has just committed them. The last
      * record of a key says the same, and so does each record of a table. */
-    bool is_last =
-        reader->offset >= stream->next_offset || reader->search.last_per_key || stream->spec.table;
+    bool is_last = is_at_end(reader) || reader->search.last_per_key || stream->spec.table;
     struct slice batch = unsent_count(reader->account, &page->batch);
     if (page->count == 0 || (!reader->has_waited && (is_last || reader->is_from_end))) {
         read_index_answer(stream, reader->ticket, RAILGUN__BUS_TYPE__BUS_LOG_READ, buf_span(meta),
@@ -153,8 +161,8 @@ static int search_answer(struct reader *reader, uint64_t *ret_corrupt_last)
     int error = search_run(&reader->search, stream, &reader->offset, reader->records_max,
                            reader->bytes_max, pick, ret_corrupt_last);
     reader->waits_for_keys = error == ERR_OVERLOADED;
-    if (error == 0 && pick->page.count == 0 && reader->offset == stream->next_offset &&
-        reader->may_wait && !search_is_spent(&reader->search)) {
+    if (error == 0 && pick->page.count == 0 && is_at_end(reader) && reader->may_wait &&
+        !search_is_spent(&reader->search)) {
         error = ERR_AGAIN;
     } else if (error == 0) {
         read_answer_page(reader, &pick->page);
@@ -175,7 +183,7 @@ static int pass_removed(struct reader *reader)
     }
     reader->records_max = (uint32_t) min_u64(reader->records_max, SPARSE_RECORDS_MAX);
     reader->offset = offset_set_skip(hidden, reader->offset);
-    return reader->offset == reader->stream->next_offset && reader->may_wait ? ERR_AGAIN : 0;
+    return is_at_end(reader) && reader->may_wait ? ERR_AGAIN : 0;
 }
 
 /* Must the records of the page be copied one by one? */
@@ -209,14 +217,16 @@ static bool read_answer(struct reader *reader)
         reader->is_from_time = error == ERR_AGAIN;
     }
     error = error == 0 ? pass_removed(reader) : error;
-    if (error == 0 && reader->offset != stream->next_offset && has_gaps(reader)) {
+    if (error == 0 && !is_at_end(reader) && has_gaps(reader)) {
         error = search_answer(reader, &corrupt_last);
         if (error == 0) {
             return true;
         }
-    } else if (error == 0 && reader->offset != stream->next_offset) {
-        error = read_rate_read(stream, reader->offset, reader->records_max, reader->bytes_max,
-                               &page, &corrupt_last);
+    } else if (error == 0 && !is_at_end(reader)) {
+        uint64_t left = search_end(&reader->search, stream) - reader->offset;
+        error =
+            read_rate_read(stream, reader->offset, (uint32_t) min_u64(reader->records_max, left),
+                           reader->bytes_max, &page, &corrupt_last);
     }
     if (error == ERR_AGAIN) {
         return false;
@@ -368,7 +378,7 @@ void readers_wake(struct stream *stream)
     list_take_all(&waiting, &stream->readers);
     LIST_FOREACH (&waiting, node) {
         struct reader *reader = LIST_ENTRY(node, struct reader, link);
-        bool has_records = reader->offset < stream->next_offset;
+        bool has_records = reader->offset < search_end(&reader->search, stream);
         if (has_records && !reader_has_room(reader)) {
             reader_queue(reader);
         }
@@ -406,7 +416,7 @@ void readers_forget(struct stream *stream)
 
 /* --- the request --- */
 
-static int read_find_start(struct stream *stream, const struct start_view *start,
+static int read_find_start(struct stream *stream, const struct start_view *start, uint64_t end,
                            uint64_t *ret_offset)
 {
     switch ((Railgun__Start__At) start->at) {
@@ -417,10 +427,10 @@ static int read_find_start(struct stream *stream, const struct start_view *start
         *ret_offset = stream->first_offset;
         return 0;
     case RAILGUN__START__AT__AT_LATEST:
-        *ret_offset = stream->next_offset;
+        *ret_offset = end;
         return 0;
     case RAILGUN__START__AT__AT_LAST_N:
-        *ret_offset = removal_newest(stream, UINT64_MAX, start->offset);
+        *ret_offset = removal_newest(stream, end, start->offset);
         return table_is_scanning(stream) ? ERR_OVERLOADED : 0;
     case RAILGUN__START__AT__AT_OFFSET:
         *ret_offset = start->offset;
@@ -465,11 +475,10 @@ static void readers_wait(struct readers *self, struct reader *wanted, bool lacks
 
 static void readers_begin(struct readers *self, struct reader *reader)
 {
-    uint64_t end = reader->stream->next_offset;
-    if ((reader->is_from_time || reader->offset != end) && read_answer(reader)) {
+    if ((reader->is_from_time || !is_at_end(reader)) && read_answer(reader)) {
         return;
     }
-    if (reader->is_from_time || reader->offset != end) {
+    if (reader->is_from_time || !is_at_end(reader)) {
         reader->waits_for_store = true;
         reader->may_wait = false;
         reader->wait_ms = reader->waits_for_keys ? KEYS_WAIT_MS : STORE_WAIT_MS;
@@ -534,7 +543,8 @@ void readers_handle(const struct request *request)
         refusal =
             (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)};
     } else {
-        refusal.error = read_find_start(stream, &start, &reader.offset);
+        refusal.error =
+            read_find_start(stream, &start, search_end(&reader.search, stream), &reader.offset);
         reader.is_from_time = refusal.error == ERR_AGAIN;
         reader.is_from_end = start.at == RAILGUN__START__AT__AT_LAST_N;
         reader.is_from_first = start.at == RAILGUN__START__AT__AT_FIRST ||
@@ -556,7 +566,7 @@ void readers_handle(const struct request *request)
     reader.takes_skips = read->takes_skips;
     reader.may_wait = reader.wait_ms != 0 && !logd->draining && !read->count_matches;
     reader.account = (unsigned) (bus_link_id(request->link) % UNSENT_ACCOUNTS);
-    if (reader.offset == stream->next_offset || reader_has_room(&reader)) {
+    if (is_at_end(&reader) || reader_has_room(&reader)) {
         readers_begin(self, &reader);
     } else {
         readers_wait(self, &reader, true);

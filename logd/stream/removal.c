@@ -191,6 +191,22 @@ void removal_apply_blank(struct stream *stream, const struct journal_entry *entr
     }
 }
 
+void removal_abort(struct stream *stream, const struct offset_set *offsets)
+{
+    struct removal *self = &stream->removal;
+    for (struct range run = {0}; offset_set_find_from(offsets, run.last + 1, &run);) {
+        offset_set_add(&self->removed, run.first, run.last);
+        if (self->hidden.total != 0) {
+            offset_set_add(&self->hidden, run.first, run.last);
+        }
+        kept_bytes_forget(stream, run.first, run.last);
+    }
+    if (offset_set_has(offsets, stream->next_offset - 1)) {
+        buf_reset(&stream->last_id); /* such records have no IDs */
+    }
+    stream_narrow_corrupt(stream);
+}
+
 void removal_trim(struct stream *stream)
 {
     struct removal *self = &stream->removal;

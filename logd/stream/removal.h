@@ -51,6 +51,8 @@ void removal_turn(struct stream *stream);
 int removal_apply(struct stream *stream, const struct journal_entry *entry);
 /* The same for an entry of kind BLANK; it ignores other kinds. */
 void removal_apply_blank(struct stream *stream, const struct journal_entry *entry);
+/* Remove the records of an aborted transaction. No index of keys has them yet. */
+void removal_abort(struct stream *stream, const struct offset_set *offsets);
 /* first_offset has risen. */
 void removal_trim(struct stream *stream);
 /* The replica leads no longer. */

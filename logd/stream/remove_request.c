@@ -91,7 +91,7 @@ static int scan(struct remove_request *self, struct stream *stream, uint64_t end
 static void part_begin(struct remove_request *self, struct stream *stream)
 {
     uint64_t average = trim_live_bytes(stream) / (removal_kept(stream, 0, UINT64_MAX) + 1) + 1;
-    self->end = min_u64(self->end, stream->next_offset);
+    self->end = min_u64(self->end, stream_stable_offset(stream)); /* later ones may not stay */
     self->part_first = removal_newest(stream, self->end, STEP_BYTES / average + 1);
     self->at = self->part_first;
 }
@@ -230,7 +230,9 @@ static const char *request_read(struct remove_request *self, const struct remove
     } else if (ask->resume.size != 0) {
         return "resume: not from an answer";
     }
-    return search_init(&self->search, &(struct read_view){.key = ask->key, .filter = ask->filter});
+    return search_init(
+        &self->search,
+        &(struct read_view){.key = ask->key, .filter = ask->filter, .uncommitted = true});
 }
 
 void remove_request_handle(const struct request *request)

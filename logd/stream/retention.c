@@ -218,7 +218,7 @@ static bool acked_facts(struct stream *stream, struct retention_facts *facts)
     if (is_interest) {
         return are_applied;
     }
-    uint64_t settled = min_u64(facts->settled_upto, stream->next_offset - 1);
+    uint64_t settled = min_u64(facts->settled_upto, stream_stable_offset(stream) - 1);
     bool is_complete = logd->listeners->groups_matched_upto(stream->groups, &facts->settled_upto);
     stream->retained->has_more = !is_complete && facts->settled_upto >= stream->first_offset;
     stream->retained->unmatched =

@@ -37,6 +37,7 @@ const char *search_init(struct search *self, const struct read_view *read)
     uint64_t reaches_ms = read->has_reaches_ms ? read->reaches_ms : UINT64_MAX;
     *self = (struct search){.last_per_key = read->last_per_key,
                             .only_counts = read->count_matches,
+                            .is_uncommitted = read->uncommitted && !read->last_per_key,
                             .is_by_time = read->highest || reaches_ms != UINT64_MAX,
                             .wanted_ms = read->highest ? PEAKS_HIGHEST : reaches_ms};
     if (self->is_by_time && (read->filter.size != 0 || read->key.size != 0 || self->last_per_key ||
@@ -64,6 +65,11 @@ bool search_is_set(const struct search *self)
 {
     return self->filter != NULL || self->key.size != 0 || self->last_per_key || self->is_by_time ||
            self->only_counts;
+}
+
+uint64_t search_end(const struct search *self, const struct stream *stream)
+{
+    return self->is_uncommitted ? stream->next_offset : stream_stable_offset(stream);
 }
 
 bool search_is_spent(const struct search *self)
@@ -231,13 +237,13 @@ static int scan_narrow(struct scan *self, uint64_t *ret_corrupt_last)
 int search_run(struct search *self, struct stream *stream, uint64_t *offset, uint32_t records_max,
                uint64_t bytes_max, struct pick *pick, uint64_t *ret_corrupt_last)
 {
-    struct scan scan = {self,        stream,   NULL, NULL, *offset, stream->next_offset,
-                        records_max, bytes_max};
-    if (*offset < stream->first_offset || *offset >= stream->next_offset) {
+    uint64_t end = search_end(self, stream);
+    struct scan scan = {self, stream, NULL, NULL, *offset, end, records_max, bytes_max};
+    if (*offset < stream->first_offset || *offset >= end) {
         return ERR_OUT_OF_RANGE;
     }
     if (self->is_by_time) {
-        return peaks_search(stream, self->wanted_ms, offset, pick, ret_corrupt_last);
+        return peaks_search(stream, self->wanted_ms, offset, end, pick, ret_corrupt_last);
     }
     int error = stream->spec.table   ? table_get(stream, &scan.index)
                 : self->last_per_key ? last_keys_get(stream, buf_span(&self->key), &scan.table)
@@ -263,6 +269,6 @@ int search_run(struct search *self, struct stream *stream, uint64_t *offset, uin
         return error;
     }
     /* After an error, the next request begins there and gets it. */
-    *offset = scan.offset == scan.end ? stream->next_offset : scan.offset;
+    *offset = scan.offset == scan.end ? end : scan.offset;
     return pick_finish(pick);
 }

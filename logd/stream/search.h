@@ -13,6 +13,7 @@ struct search {
     bool last_per_key;
     bool only_counts;
     bool is_by_time;
+    bool is_uncommitted;
     uint64_t wanted_ms; /* as in peaks_search */
     uint64_t matches;   /* with only_counts; the pick stays empty */
     uint64_t first_match;
@@ -24,6 +25,8 @@ const char *search_init(struct search *self, const struct read_view *read);
 void search_release(struct search *self);
 /* Does it leave out any records? */
 bool search_is_set(const struct search *self);
+/* Where the stream ends for it. */
+uint64_t search_end(const struct search *self, const struct stream *stream);
 /* Has it scanned as much as one request may? */
 bool search_is_spent(const struct search *self);
 

@@ -46,6 +46,8 @@ static void stream_init(struct stream *self, struct logd *logd, uint64_t log_gro
     list_init(&self->purges.all);
     list_init(&self->restores.all);
     list_init(&self->removes);
+    list_init(&self->txns.open);
+    list_init(&self->txns.requests);
     list_init(&self->unsaved_link);
     list_init(&self->dirty_link);
     outbox_init(&self->outbox, &logd->outbox_bytes);
@@ -72,6 +74,7 @@ static void stream_release(struct stream *stream)
     waits_refuse(&stream->restores, stream->logd, 0, 0);
     retention_forget(stream->logd->retention, stream);
     ids_destroy(&stream->ids);
+    producer_txns_release(stream);
     origins_destroy(&stream->origins);
     outbox_clear(&stream->outbox);
     received_release(&stream->received);
@@ -178,6 +181,11 @@ uint64_t stream_first_offset(const struct stream *self)
 uint64_t stream_next_offset(const struct stream *self)
 {
     return self->next_offset;
+}
+
+uint64_t stream_stable_offset(const struct stream *self)
+{
+    return self->txns.hidden_from != 0 ? self->txns.hidden_from : self->next_offset;
 }
 
 bool stream_is_open(const struct stream *self)
@@ -341,6 +349,10 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         restore_applied(self, entry->index);
         stream_narrow_corrupt(self);
         break;
+    case LOG_KIND_OPEN:
+    case LOG_KIND_END:
+        error = producer_txns_apply(self, entry);
+        break;
     case LOG_KIND_STATE:
         error = stream_apply_snapshot(self, entry);
         break;
@@ -398,6 +410,7 @@ void stream_apply_origin(struct stream *self, const struct journal_entry *entry)
     if (self->origins == NULL) {
         self->origins = origins_new();
     }
+    producer_txns_apply_batch(self, origin.producer, entry);
     origins_apply(self->origins, &origin,
                   &(struct origins_stored){.number = origin.number,
                                            .base = entry->base,

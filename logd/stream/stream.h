@@ -33,6 +33,9 @@ struct logd *stream_logd(const struct stream *self);
 uint64_t stream_first_offset(const struct stream *self);
 /* The offset after the last committed record. */
 uint64_t stream_next_offset(const struct stream *self);
+/* Where the stream ends for readers and groups: at the oldest record of an open transaction
+ * (producer_txns.h), or else at the next offset. It never decreases. */
+uint64_t stream_stable_offset(const struct stream *self);
 
 /* The detail of the error READ_ONLY while a stream is being restored. */
 #define STREAM_IS_RESTORING "the stream is being restored from a backup"

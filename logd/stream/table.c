@@ -344,8 +344,10 @@ static uint64_t scan_page(struct table *self)
     uint64_t now_ms = loop_now_ms(stream->logd->loop);
     uint64_t bytes = PAGE_BYTES_MIN;
     uint64_t last = stream->first_offset - 1;
-    int error = self->next <= last
-                    ? ERR_REMOVED
+    /* The stream may have become a table while a transaction was open. */
+    int error = self->next <= last ? ERR_REMOVED
+                : stream->txns.hidden_from != 0
+                    ? ERR_OVERLOADED
                     : stream_scan(stream, self->next, UINT32_MAX, TURN_BYTES, &page, &last);
     bool is_late = self->stalled_ms != 0 && now_ms - self->stalled_ms >= REPAIR_WAIT_MS;
     if (error == 0) {

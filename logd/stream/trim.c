@@ -183,6 +183,7 @@ static void trim_forget(struct stream *stream)
             ranges_destroy(&stream->corrupt);
         }
     }
+    producer_txns_update(stream);
     table_remove(stream, 0, last);
     shipped_trim(&stream->shipped, stream->first_offset);
     tail_trim(logd->tail, &stream->tail, stream->first_offset);

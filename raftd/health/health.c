@@ -6,6 +6,7 @@
 
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -245,6 +246,13 @@ static void check_named_streams(struct decision *self, uint32_t node,
             reasons_add(self->reasons, about(REASON_KEYS_FULL, node),
                         "node %" PRIu32 " lacks memory for the keys of tables such as %s", node,
                         stream->key);
+        } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__TRANSACTION_HANGS &&
+                   stream != NULL) {
+            char id[128];
+            reasons_add(self->reasons, about(REASON_TRANSACTION_HANGS, 0),
+                        "the Kafka transaction '%s' is past its timeout, and holds back the "
+                        "readers of stream %s",
+                        str_escape(problem.cause, id, sizeof(id)), stream->key);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__PUSH_LOST) {
             add_push_lost(self, stream, &problem);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT) {

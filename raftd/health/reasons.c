@@ -69,6 +69,9 @@ static const struct {
     [REASON_OUTPUTS_WAIT] = {"outputs_wait", false,
                              "adminctl stream info says which targets, and why; see "
                              "docs/use/transactions.md"},
+    [REASON_TRANSACTION_HANGS] =
+        {"transaction_hangs", false,
+         "start a Kafka gateway, or: adminctl stream end-transaction STREAM ID"},
     [REASON_KEYS_FULL] = {"keys_full", false,
                           "raise memory.keys of logd on all nodes, or remove keys"},
     [REASON_PUSH_LOST] = {"push_lost", false,

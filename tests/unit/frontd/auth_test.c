@@ -125,6 +125,7 @@ static const struct permission {
     {BODY(CLUSTER), "-"}, /* operators may use only some values of `op`; the test sends none */
     {BODY(ACCESS), "-"},
     {BODY(VERIFY), "operator"},
+    {BODY(TRANSACT), "operator"},
     {BODY(DESCRIBE), "*"},
     {BODY(LIST), "*"},
     {BODY(REPLY), "*"},

@@ -33,3 +33,33 @@ TEST(a_set_counts_only_if_the_store_has_the_records_of_its_history)
     saved_set_force(&set, 0, UINT64_MAX);
     ck_assert(set.may_lack_keys && set.chosen.total == 18);
 }
+
+/* The same state of a compacted stream, with an open transaction that has this one record. */
+static struct span with_open(struct buf *state, uint8_t offset)
+{
+    LOCAL_BUF(stream);
+    uint8_t run[] = {offset, 0};
+    struct entry_config_view config = {WITH_MESSAGE(spec, stream_spec, .per_key = 1)};
+    buf_append(&stream, state_content_view(buf_span(state)).stream);
+    VIEW_WRITE(&stream, stream_state, .config_view = &config, .first_open_index = 1,
+               WITH_MESSAGE(transactions, entry_open, .offsets = span_make(run, sizeof(run))));
+    buf_reset(state);
+    return VIEW_WRITE(state, state_content, .stream = buf_span(&stream));
+}
+
+TEST(a_restore_keeps_only_records_that_are_known_as_committed)
+{
+    struct saved_set set CLOSED_BY(saved_set_release) = {0};
+    LOCAL_BUF(state);
+    (void) state_of(&state, 1, 6, 20, 0);
+    ck_assert_int_eq(saved_set_read(&set, with_open(&state, 8)), 0);
+    ck_assert(saved_set_end_at(&set, 25));
+    ck_assert_uint_eq(saved_set_add_aborted(&set, 0, &set.chosen), 1 + 5);
+    /* If an older set counts, the records that it has as open were aborted later. */
+    offset_set_release(&set.chosen);
+    ck_assert(!saved_set_end_at(&set, 10));
+    (void) state_of(&state, 1, 1, 7, 0);
+    ck_assert(saved_set_offer(&set, with_open(&state, 4)));
+    ck_assert_uint_eq(saved_set_add_aborted(&set, 0, &set.chosen), 1);
+    ck_assert(set.chosen.total == 5 && offset_set_count(&set.chosen, 2, 4) == 0);
+}

@@ -12,6 +12,7 @@
 #include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
+#include "logd/stream/producer_txns.h"
 #include "logd/stream/removal.h"
 #include "logd/consumers/finished.h"
 #include "logd/stream/table.h"
@@ -228,6 +229,18 @@ uint64_t stream_first_offset(const struct stream *self)
 uint64_t stream_next_offset(const struct stream *self)
 {
     return self->next;
+}
+
+uint64_t stream_stable_offset(const struct stream *self)
+{
+    return self->next;
+}
+
+bool producer_txns_has_position(const struct stream *stream, uint64_t group_id)
+{
+    (void) stream;
+    (void) group_id;
+    return false;
 }
 
 const struct offset_set *removal_hidden(const struct stream *stream)
