@@ -18,6 +18,7 @@
 #include "logd/consumers/remote.h"
 #include "logd/consumers/forward.h"
 #include "logd/consumers/groups.h"
+#include "logd/copy_request.h"
 #include "logd/recovery/release.h"
 #include "logd/repair/reports.h"
 #include "logd/ship/ship.h"
@@ -72,6 +73,8 @@ static const struct handler HANDLERS[] = {
     [TYPE(LOG_DEDUP)] = {AS_REQUEST | TO_LEADER, dedup_handle, &dedup_view_type,
                          .malformed = "Dedup"},
     [TYPE(LOG_RESTORE)] = {AS_REQUEST | TO_LEADER | WHILE_RESTORING, restore_handle},
+    [TYPE(LOG_COPY)] = {AS_REQUEST | TO_LEADER, copy_request_handle, &copy_view_type,
+                        .malformed = "Copy"},
     [TYPE(LOG_STREAM_INFO)] = {AS_REQUEST | TO_LEADER | CONFIRMED | WHILE_RESTORING | LENIENT,
                                handle_stream_info, &log_stream_info_view_type},
     [TYPE(LOG_VERIFY)] = {AS_REQUEST, verify_answer, &verify_view_type},

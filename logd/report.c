@@ -14,6 +14,7 @@
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/fitness.h"
 #include "logd/consumers/groups.h"
+#include "logd/copy_report.h"
 #include "logd/txn/outputs.h"
 #include "logd/ship/lag.h"
 #include "logd/ship/leave.h"
@@ -265,6 +266,7 @@ void report_write(void *ud, struct span ask, struct buf *out)
     (void) put_transactions(logd, true, out);
     put_stuck(logd, out);
     put_pushes(logd, out);
+    (void) copy_report_write(logd, out); /* the problems have the lag, too */
     put_tables(logd, out);
     uint64_t stopped = 0;
     uint64_t leaving = 0;
@@ -315,6 +317,10 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Open Kafka transactions, counted in each stream that this node leads.");
     metrics_put(out, "railgun_hanging_transactions", put_transactions(logd, true, NULL),
                 "Those of them that are more than 10 s past their timeout.");
+    LOCAL_BUF(problems);
+    metrics_put(out, "railgun_mirror_lag_seconds",
+                (copy_report_write(logd, &problems) + 999) / 1000,
+                "The longest time since a copy that this node leads was known to be complete.");
     metrics_put(out, "railgun_replicas", count_replicas(ud, false),
                 "Replicas of streams on this node.");
     metrics_put(out, "railgun_leaders", count_replicas(ud, true), "Streams that this node leads.");

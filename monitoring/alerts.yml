@@ -173,3 +173,10 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "No pushd serves a push: see adminctl push ls"
+
+      - alert: RailgunMirrorFails
+        expr: max without (instance) (railgun_health_reason{reason=~"mirror_.*"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A mirror reports {{ $labels.reason }}: see adminctl mirror ls"

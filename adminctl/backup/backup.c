@@ -123,6 +123,9 @@ static int describe(struct writing *self)
     }
     (void) uuid_from_bytes(bytes_of(stream->stream_id),
                            &backup->stream_id); /* the server sends it */
+    if (stream->copy != NULL) {
+        buf_append(&backup->source_id, bytes_of(stream->copy->source_id));
+    }
     backup->version = stream->version;
     self->records = stream->records;
     backup->first_offset = stream->first_offset;

@@ -25,6 +25,7 @@ void backup_release(struct backup *self)
         backup_group_release(&self->groups[i]);
     }
     mem_free(self->groups);
+    buf_release(&self->source_id);
     mem_free(self->name);
     SCAN_FREE(&self->spec);
     *self = (struct backup){0};
@@ -71,6 +72,11 @@ void backup_write(const struct backup *self, struct buf *json)
         output_number(out, "removed", self->removed);
     } else {
         output_number(out, "next_offset", self->next_offset);
+    }
+    if (self->source_id.size != 0) {
+        LOCAL_BUF(text);
+        json_base64(&text, buf_span(&self->source_id));
+        output_text(out, "source_id_base64", buf_span(&text));
     }
     put_spec(out, &self->spec->base);
     output_list(out, "groups");
@@ -223,6 +229,9 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
             take_id(parser, &self.stream_id);
         } else if (is(field, "version")) {
             self.version = take_number(parser);
+        } else if (is(field, "source_id_base64")) {
+            struct text id = parser_base64(parser);
+            buf_append(&self.source_id, span_make(id.data, id.size));
         } else if (is(field, "first_offset")) {
             self.first_offset = take_number(parser);
         } else if (is(field, "removed")) {

@@ -42,6 +42,7 @@ struct backup {
     uint64_t first_offset; /* chunks below it do not count */
     uint64_t next_offset;  /* the backup has the records below it */
     uint64_t removed;      /* how many of these offsets are blanks */
+    struct buf source_id;  /* as in CopyInfo; empty: none */
     Railgun__StreamSpec *spec;
     struct backup_group *groups;
     size_t group_count;

@@ -96,6 +96,7 @@ int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *bac
     request.stream->epochs_above = epochs_above(backup);
     request.stream->has_restored_end = true;
     request.stream->restored_end = backup->next_offset;
+    request.stream->has_frozen = false;
     request.stream->has_restoring = true;
     request.stream->restoring = true;
     /* Five were chosen. Fewer may only be what the lost cluster gave to new streams. */
@@ -109,16 +110,25 @@ int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *bac
     return 0;
 }
 
-int rebuild_open(struct ctl *ctl, const char *stream, uint64_t version)
+int rebuild_open(struct ctl *ctl, const char *stream, const struct backup *backup)
 {
     Railgun__StreamSpec spec = {MESSAGE(stream_spec), WITH(restoring, false)};
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     Railgun__Ensure request = {
-        MESSAGE(ensure),    .kind = RAILGUN__KIND__KIND_STREAM,
-        .version = version, .mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
+        MESSAGE(ensure),
+        .kind = RAILGUN__KIND__KIND_STREAM,
+        .version = backup->version,
+        .mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
         .stream = &spec,
     };
-    int result = ensure(ctl, stream, &request, &answer);
+    int result = 0;
+    if (backup->spec->copy_of != NULL && backup->spec->copy_of[0] != '\0') {
+        LOCAL_BUF(fields); /* so that the copy is never joined to another source */
+        VIEW_WRITE(&fields, restore, .has_stream_id = true,
+                   WITH(source_id, buf_span(&backup->source_id)));
+        result = rebuild_send(ctl, stream, &backup->stream_id, buf_span(&fields), &(uint64_t){1});
+    }
+    result = result == 0 ? ensure(ctl, stream, &request, &answer) : result;
     if (result != 0) {
         return result;
     }

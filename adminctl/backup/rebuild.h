@@ -32,6 +32,6 @@ int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, str
 int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group *group,
                   const struct uuid *origin);
 /* Let everybody use the stream, and wait until they can. */
-int rebuild_open(struct ctl *ctl, const char *stream, uint64_t version);
+int rebuild_open(struct ctl *ctl, const char *stream, const struct backup *backup);
 
 #endif

@@ -246,6 +246,12 @@ static int continue_stream(struct restoring *self)
 static int create_stream(struct restoring *self)
 {
     bool is_new = false;
+    if (strcmp(self->stream, self->backup.name) != 0) { /* a copy has its source's name */
+        MEM_FREE(self->backup.spec->copy_of);
+        for (size_t i = 0; i < self->backup.group_count; i++) {
+            self->backup.groups[i].spec->has_copied = false;
+        }
+    }
     int result =
         rebuild_create(self->ctl, self->stream, &self->backup, NULL, &self->stream_id, &is_new);
     return result == 0 && !is_new ? continue_stream(self) : result;
@@ -312,7 +318,7 @@ static int restore_run(struct restoring *self)
     for (size_t i = 0; result == 0 && i < self->backup.group_count; i++) {
         result = rebuild_group(self->ctl, self->stream, &self->backup.groups[i], NULL);
     }
-    result = result == 0 ? rebuild_open(self->ctl, self->stream, self->backup.version) : result;
+    result = result == 0 ? rebuild_open(self->ctl, self->stream, backup) : result;
     return result == 0 ? show(self) : result;
 }
 

@@ -404,7 +404,7 @@ static int open_stream(struct ctl *ctl, const struct lost_stream *stream)
             "with --no-max-age",
             stream->path, output_time_us((now_ms - max_age_ms) * 1000, time));
     }
-    return result == 0 ? rebuild_open(ctl, backup->name, backup->version) : result;
+    return result == 0 ? rebuild_open(ctl, backup->name, backup) : result;
 }
 
 /* Groups come after all streams, because they may name dead-letter streams. */

@@ -12,6 +12,7 @@
 #include "common/chunk/recents.h"
 #include "common/chunk/relatives.h"
 #include "common/chunk/stream_head.h"
+#include "common/wire/client.view.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -133,6 +134,7 @@ static int read_stream(struct span bytes, struct lost_stream *stream)
     stream->path = mem_text(path.data, path.size);
     backup->name = mem_text(name.data, name.size);
     backup->version = config.version;
+    buf_append(&backup->source_id, copy_info_view(state.copy).source_id);
     backup->first_offset = state.first_offset;
     backup->first_offset += backup->first_offset == 0;
     uint64_t end = state.next_offset;

@@ -115,7 +115,8 @@ enum err_class {
       "no damaged data is returned; continue reading after the range; see "                        \
       "docs/operate/recover.md")                                                                   \
     X(515, TIER_UNAVAILABLE, RETRY, "the object store cannot be read now", "try again later")      \
-    X(516, READ_ONLY, RETRY, "sealed or under maintenance", "wait for the maintenance to end")     \
+    X(516, READ_ONLY, RETRY, "the stream is frozen, a copy, or being restored",                    \
+      "wait, or use the site that takes writes")                                                   \
     X(600, IO, LOCAL, "an input/output error",                                                     \
       "see the system's error message, which is shown here or in the log")                         \
     X(601, AGAIN, LOCAL, "not possible now: no credit, no space or no data",                       \

@@ -39,7 +39,8 @@ bool stream_head_is_new_state(struct span state)
     struct state_content_view content = state_content_view(state);
     struct stream_state_view stream = stream_state_view(content.stream);
     /* a copy of the catalogue has no log group */
-    return content.has_log_group && (stream.removed.size != 0 || stream.first_open_index != 0);
+    return content.has_log_group &&
+           (stream.removed.size != 0 || stream.first_open_index != 0 || stream.has_copy);
 }
 
 int stream_head_write(struct span masters, const struct uuid *key_id, struct span wrapped,

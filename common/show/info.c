@@ -263,6 +263,11 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
     ensure_put_locked(out, info->locked, info->n_locked);
     put_outbox(out, info);
     put_transactions(out, info);
+    if (info->copy != NULL && info->copy->has_lag_ms) {
+        output_number(out, "copy_lag_ms", info->copy->lag_ms);
+        output_text(out, "copy_problem",
+                    span_of(info->copy->problem != NULL ? info->copy->problem : ""));
+    }
     if (info->unmatched_offset != 0) {
         output_number(out, "unmatched_offset", info->unmatched_offset);
     }

@@ -13,6 +13,9 @@
 /* CopyInfo.verified, when all is compared and nothing differs */
 #define MIRROR_VERIFIED (UINT64_C(1) << 63)
 
+/* The detail of the error READ_ONLY. */
+#define STREAM_IS_COPY "the stream is a mirror's copy: write to its source, or promote it"
+
 /* A copier writes a byte to its standard output at least every MIRROR_BEAT_MS, unless a part of it
  * hangs. pushd replaces a copier that is silent for MIRROR_SILENCE_MS. */
 enum { MIRROR_BEAT_MS = 20000, MIRROR_SILENCE_MS = 60000 };

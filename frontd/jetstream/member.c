@@ -51,8 +51,9 @@ static struct jet_member *member_new(struct jet *jet, struct span stream, struct
     struct jet_member *self = MEM_NEW(struct jet_member);
     self->jet = jet;
     self->used_ms = jet_now(self);
-    if (found != NULL && stream_spec_view(found->spec).epochs_above == 0) {
-        self->since_us = found->created_us; /* a restored stream has older records */
+    if (found != NULL && stream_spec_view(found->spec).epochs_above == 0 &&
+        stream_spec_view(found->spec).copy_of.size == 0) {
+        self->since_us = found->created_us; /* a restored or copied stream has older records */
     }
     buf_append(&self->stream, stream);
     buf_append(&self->group, group);

@@ -8,6 +8,7 @@
 #include "common/base/rand.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
+#include "common/wire/mirror.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 
@@ -98,6 +99,9 @@ static void on_published(struct kafka_call *call, void *ud, const struct gateway
                        : answer->error == ERR_FENCED && partition->sequences.key != 0
                            ? KAFKA_INVALID_PRODUCER_EPOCH
                            : kafka_error_of(answer->error);
+    if (span_is(answer->detail, STREAM_IS_COPY)) { /* retries would hide the reason for minutes */
+        partition->error = KAFKA_POLICY_VIOLATION;
+    }
     if (answer->error == 0) {
         partition->offset = (int64_t) ok.base_offset - 1;
         *call->kafka->produced += ok.count;

@@ -206,7 +206,7 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
     result = kind->in_place != NULL ? kind->in_place(self, &view, owner)
                                     : frame_handle(self, &view, kind);
     /* a frame that waits, or was refused at once, has opened no request */
-    if ((kind->verb == ACCESS_ENSURE || kind->verb == ACCESS_MANAGE) &&
+    if ((kind->verb == ACCESS_ENSURE || kind->verb == ACCESS_MANAGE || kind->is_logged != NULL) &&
         self->request_count > open && (kind->is_logged == NULL || kind->is_logged(view.body))) {
         frame_log(self, &view, kind);
     }

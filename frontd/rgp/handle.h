@@ -42,6 +42,7 @@ session_handler_fn handle_extend;
 session_handler_fn handle_settle;
 session_handler_fn handle_cluster;
 session_handler_fn handle_restore;
+session_handler_fn handle_copy;
 session_handler_fn handle_es_publish;
 session_handler_fn handle_es_return;
 session_handler_fn handle_es_subscribe;

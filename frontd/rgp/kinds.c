@@ -51,6 +51,11 @@ static bool restore_is_logged(struct span body)
     return false; /* its records lie between two Ensures, which are logged */
 }
 
+static bool copy_is_logged(struct span body)
+{
+    return copy_view(body).has_skip;
+}
+
 /* --- the table --- */
 
 static const struct frame_kind kinds[] = {
@@ -97,6 +102,8 @@ static const struct frame_kind kinds[] = {
     [BODY(TRANSACT)] = {ACCESS_MANAGE, ABOUT_STREAM, .handle = handle_transact},
     [BODY(RESTORE)] = {ACCESS_MANAGE, ABOUT_STREAM, .in_place = handle_restore,
                        .is_logged = restore_is_logged},
+    [BODY(COPY)] = {ACCESS_OPERATE, ABOUT_STREAM, .in_place = handle_copy,
+                    .is_logged = copy_is_logged},
     [BODY(DEDUP)] = {ACCESS_MANAGE, ABOUT_STREAM,
                      .logd = {BUS(LOG_DEDUP), BODY(DEDUP_OK), .is_safe = true},
                      .is_logged = dedup_is_logged},

@@ -25,7 +25,7 @@ struct frame_kind {
     session_handler_fn *in_place; /* reads the bytes itself, as on the path of records */
     struct pass logd;             /* the frame is only passed to the leader of its stream */
     struct pass raftd;            /* the frame is only passed to raftd */
-    /* Frames with the verbs `ensure` and `manage` go to the audit log, unless this says no. */
+    /* Does the frame go to the audit log? NULL: only with the verbs `ensure` and `manage`. */
     bool (*is_logged)(struct span body);
     bool has_quota; /* it counts as a publish, although its verb is not `pub` */
     bool writes;    /* a removed node refuses it, like the verbs `pub`, `ensure` and `manage` */

@@ -1,4 +1,4 @@
-/* restore: passes records of a backup to logd, which adds them to a stream that is being restored.
+/* restore: passes records to logd, for a stream that is being restored or for a mirror's copy.
  * Repeating a request does no harm: logd ignores records that it has. */
 #include "frontd/rgp/handle.h"
 
@@ -14,6 +14,16 @@
 
 static const struct pass RESTORE = {.type = RAILGUN__BUS_TYPE__BUS_LOG_RESTORE,
                                     .answer = RAILGUN__FRAME__BODY_RESTORE_OK};
+
+static int pass_pinned(struct session *self, const struct frame_view *view, const struct pass *pass,
+                       const struct catalog_stream *stream, uint32_t id_field)
+{
+    LOCAL_BUF(meta);
+    buf_append(&meta, view->body);
+    /* this replaces the client's value: if a field appears twice, the last one counts */
+    pb_append_bytes(&meta, id_field, uuid_span(&stream->id));
+    return pass_to_leader(self, view, pass, stream, buf_span(&meta));
+}
 
 int handle_restore(struct session *self, const struct frame_view *view, struct payload *owner)
 {
@@ -36,12 +46,26 @@ int handle_restore(struct session *self, const struct frame_view *view, struct p
     if (result == 0 && (restore.skips.count != 0 || restore.has_removed)) {
         result = session_need_level_of(self, view, CLUSTER_LEVEL_JOBS, "restoring removed records");
     }
-    if (result != 0) {
-        return result;
+    return result != 0 ? result : pass_pinned(self, view, &RESTORE, stream, RESTORE__STREAM_ID);
+}
+
+int handle_copy(struct session *self, const struct frame_view *view, struct payload *owner)
+{
+    static const struct pass COPY = {.type = RAILGUN__BUS_TYPE__BUS_LOG_COPY,
+                                     .answer = RAILGUN__FRAME__BODY_COPY_OK};
+    const struct catalog_stream *stream = NULL;
+    struct copy_view copy;
+    (void) owner;
+    if (copy_view_check(view->body, &copy) != 0) {
+        return ERR_PROTOCOL;
     }
-    LOCAL_BUF(meta);
-    buf_append(&meta, view->body);
-    /* this replaces the client's value: if a field appears twice, the last one counts */
-    pb_append_bytes(&meta, RESTORE__STREAM_ID, uuid_span(&stream->id));
-    return pass_to_leader(self, view, &RESTORE, stream, buf_span(&meta));
+    int result = session_need_level_of(self, view, CLUSTER_LEVEL_JOBS, "a mirror");
+    if (result == 0) {
+        result =
+            session_find_stream(self, view, copy.stream, copy.stream_id, ERR_NOT_FOUND, &stream);
+    }
+    if (result == 0 && restore_view(copy.page).batch.size != 0) {
+        result = stored_admit(self, view, stream, false);
+    }
+    return result != 0 ? result : pass_pinned(self, view, &COPY, stream, COPY__STREAM_ID);
 }

@@ -20,6 +20,7 @@ enum log_kind {
     LOG_KIND_BLANK = 14,     /* no payload: the offsets in the frame are added as removed ones */
     LOG_KIND_OPEN = 15,      /* EntryOpen */
     LOG_KIND_END = 16,       /* EntryEnd */
+    LOG_KIND_COPY = 17,      /* CopyInfo of client.proto */
 };
 
 #endif

@@ -318,7 +318,7 @@ static void config_take(struct stream *stream, const struct catalog_stream_view 
     LOCAL_BUF(packed);
     config_pack(&packed, told, path);
     const struct buf *current = stream->wanted.size != 0 ? &stream->wanted : &stream->config;
-    if (told->version < stream->version) {
+    if (stream_has_newer_config(stream, buf_span(&packed))) {
         log_error("the catalogue's configuration of a stream is older than the stream's own",
                   "log_group=%" PRIu64 " version=%" PRIu64 " own_version=%" PRIu64
                   " action=\"ignored: its limits might remove records\" remedy=\"ensure the stream "

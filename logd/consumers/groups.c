@@ -458,6 +458,7 @@ int groups_apply(struct groups *self, uint8_t kind, uint64_t index, struct span 
     case LOG_KIND_IDS:
     case LOG_KIND_STATE:
     case LOG_KIND_CLOCK:
+    case LOG_KIND_COPY:
     case LOG_KIND_SHIPPED:
     case LOG_KIND_FORWARDED:
         break;

@@ -110,6 +110,13 @@ void timeline_add(struct timeline *self, const struct timeline_mark *mark)
     timeline_restore(self, mark);
 }
 
+void timeline_end_slow(struct timeline *self)
+{
+    if (self->count != 0) {
+        self->marks[self->count - 1].is_slow = false;
+    }
+}
+
 uint64_t timeline_marked_us(const struct timeline *self)
 {
     return last_mark(self)->at_us;

@@ -46,6 +46,8 @@ void timeline_mark_now(const struct timeline *self, uint64_t last_us, uint64_t r
  * TIMELINE_MARKS_MAX are left. */
 enum { TIMELINE_MARKS_MAX = 64 };
 void timeline_add(struct timeline *self, const struct timeline_mark *mark);
+/* Let stored times advance normally after the newest mark: they come from another clock now. */
+void timeline_end_slow(struct timeline *self);
 /* The stored time of the newest mark; 0: there is none. */
 uint64_t timeline_marked_us(const struct timeline *self);
 /* Remove all marks after the one with this stored time. */

@@ -276,8 +276,9 @@ static void put_head(struct uploader *self, struct stream *stream, const uint8_t
         self->content.bytes = payload_span(self->content.owner);
         /* The newest head must have the newest name. The time of the last entry would not do: after
          * a restart, only that of the last record is known. No later entry may be older. */
-        stream->ts_us = stream_now_us(stream) + 1;
-        stream_head_name(&stream->id, stream->ts_us, self->name);
+        uint64_t name_us = stream_present_us(stream) + 1;
+        stream->ts_us = stream_why_read_only(stream) == NULL ? name_us : stream->ts_us;
+        stream_head_name(&stream->id, name_us, self->name);
         error = store_put(self->store, self->name, &self->content, on_uploaded, self);
     }
     if (error != 0 || self->content.owner == NULL) {

@@ -17,6 +17,7 @@
 #include "logd/records/extents.h"
 #include "logd/records/outbox.h"
 #include "logd/stream/compaction.h"
+#include "logd/stream/copy.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/listeners.h"
 #include "logd/stream/producer_txns.h"
@@ -93,6 +94,7 @@ struct stream {
      * in its log are those of the records: they stand still between them. */
     bool is_restoring;
     uint64_t frozen_index; /* the entry that has set FROZEN_YES; 0: the stream is not frozen */
+    bool is_copy;          /* it gets records only from a copier, or it stands for a mirror */
 
     bool follows;  /* this replica does not lead: see lead.h */
     uint64_t term; /* the term in which this replica was last elected; 0: never */
@@ -153,6 +155,7 @@ struct stream {
     struct waits restores;     /* the same */
     struct list removes;       /* see remove_request.h */
 
+    struct copy copy;
     struct removal removal;
     struct producer_txns txns;
     struct compaction compaction;
@@ -259,6 +262,11 @@ int stream_read_run(struct stream *self, uint64_t offset, struct cold_run *ret_r
 uint64_t stream_stamp_us(struct stream *self);
 /* The current time, on the same scale as stream_stamp_us, without proposing anything. */
 uint64_t stream_now_us(const struct stream *self);
+/* Both stand still while the stream is read-only, so that older records can follow. This time
+ * advances even then. Never give it to an entry. */
+uint64_t stream_present_us(const struct stream *self);
+/* The median of the wall clocks of the stream's nodes. */
+uint64_t stream_wall_us(const struct stream *self);
 /* Do the wall clocks of the stream's nodes differ so much that nothing may be removed by age? */
 bool stream_clocks_differ(const struct stream *self);
 /* The log's steady clock now. */
@@ -288,6 +296,9 @@ bool stream_is_open(const struct stream *self);
  * proposes it. */
 void stream_want_config(struct stream *self, struct span packed);
 
+/* Is this EntryConfig outdated? A freeze or a promotion keeps the version, but raises
+ * `epochs_above`. */
+bool stream_has_newer_config(const struct stream *self, struct span packed);
 /* A new leader proposes the wanted configuration. A follower returns to the last applied one. */
 void stream_lead_config(struct stream *self);
 void stream_follow_config(struct stream *self);

@@ -5,8 +5,12 @@
  * arrives, the log's clocks have reached at least the time in the entry.
  *
  * The times that are stored with records follow the median of the wall clocks of the stream's
- * nodes. They never go back, so one clock that is far ahead would otherwise spoil them for good. */
+ * nodes. They never go back, so one clock that is far ahead would otherwise spoil them for good.
+ *
+ * The entries of a copy have its source's times, which say nothing about the present. So its clocks
+ * follow the wall clock. That is safe, because a copy removes nothing by age. */
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/store/steady.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
@@ -29,7 +33,12 @@ static struct clocks_view wall_clocks(const struct stream *self)
         return (struct clocks_view){.median_us = clocks_real_us(logd)};
     }
     /* of two clocks, believe the one that continues the log; in a new log, the lower one */
-    return clocks_of(logd, &members, self->ts_us != 0 ? stream_now_us(self) : 0);
+    return clocks_of(logd, &members, self->ts_us != 0 ? stream_present_us(self) : 0);
+}
+
+uint64_t stream_wall_us(const struct stream *self)
+{
+    return wall_clocks(self).median_us;
 }
 
 /* How far this node's wall clock is ahead of the stream's. */
@@ -131,6 +140,10 @@ void stream_heed_clock(struct stream *self, uint64_t ts_us)
         return; /* the time is that of an old record */
     }
     struct stream_clock *clock = &self->clock;
+    if (self->is_copy) {
+        ts_us = stream_wall_us(self);
+        clock->is_known = false;
+    }
     uint64_t then_us = timeline_steady(&self->timeline, ts_us);
     int64_t ahead_us = (int64_t) (then_us - logd_now(self->logd).steady_us);
     int64_t wait_ahead_us = ahead_us + clock->off_us - own_off_us(self);
@@ -148,6 +161,9 @@ void stream_lead_clock(struct stream *self)
     struct stream_clock *clock = &self->clock;
     clock->is_known = true;
     clock->applied_us = self->ts_us;
+    if (self->is_copy) {
+        stream_heed_clock(self, 0);
+    }
     if (self->config.size == 0) { /* a new log: both of its clocks are the same */
         clock->wait_ahead_us = clock->ahead_us - own_off_us(self);
     }
@@ -180,7 +196,7 @@ void stream_follow_clock(struct stream *self)
 
 uint64_t stream_stamp_us(struct stream *self)
 {
-    if (self->is_restoring) {
+    if (stream_why_read_only(self) != NULL) {
         return stream_now_us(self);
     }
     uint64_t real_us = wall_clocks(self).median_us;
@@ -205,9 +221,11 @@ uint64_t stream_stamp_us(struct stream *self)
 
 uint64_t stream_now_us(const struct stream *self)
 {
-    if (self->is_restoring) {
-        return self->ts_us != 0 ? self->ts_us : 1;
-    }
+    return stream_why_read_only(self) != NULL ? max_u64(self->ts_us, 1) : stream_present_us(self);
+}
+
+uint64_t stream_present_us(const struct stream *self)
+{
     return timeline_stamp_on(&self->timeline, self->ts_us, stream_steady_us(self));
 }
 

@@ -148,7 +148,7 @@ static uint64_t ms_until_age(const struct stream *stream, uint64_t ts_us, uint64
 
 static uint64_t ms_until_expiry(const struct stream *stream, uint64_t swept_us)
 {
-    return stream->spec.tombstone_ms != 0 && swept_us != 0
+    return stream->spec.tombstone_ms != 0 && swept_us != 0 && !stream->is_copy
                ? ms_until_age(stream, swept_us, stream->spec.tombstone_ms)
                : UINT64_MAX;
 }
@@ -166,7 +166,8 @@ static int log_swept(const struct pass *self)
     const struct swept_view old = swept_of(self->stream);
     struct swept_view swept = old;
     swept.end = self->end;
-    swept.ts_us = stream_stamp_us(self->stream);
+    swept.ts_us =
+        self->stream->is_copy ? stream_present_us(self->stream) : stream_stamp_us(self->stream);
     if (self->first_tombstone == UINT64_MAX) {
         swept.tombstones_end = swept.tombstones_us = 0;
     } else if (self->first_tombstone >= old.tombstones_end) {
@@ -306,8 +307,8 @@ void compaction_turn(struct stream *stream)
 {
     struct compaction *self = &stream->compaction;
     struct logd *logd = stream->logd;
-    if (stream->spec.per_key == 0 || stream->spec.table || stream_is_gone(stream) ||
-        stream_why_read_only(stream) != NULL || logd->draining) {
+    if (removal_per_key(stream) == 0 || stream->spec.table || stream_is_gone(stream) ||
+        stream->is_restoring || stream->frozen_index != 0 || logd->draining) {
         compaction_stop(stream);
         return;
     }

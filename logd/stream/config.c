@@ -7,6 +7,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/log.view.h"
+#include "common/wire/mirror.h"
 #include "logd/ids/cold.h"
 #include "logd/records/cold.h"
 #include "logd/stream/body.h"
@@ -125,6 +126,21 @@ void stream_take_id(struct stream *self, const struct uuid *id)
     }
 }
 
+static void stream_take_role(struct stream *self, bool is_copy)
+{
+    if (is_copy && self->copy.applied.size == 0) {
+        VIEW_WRITE(&self->copy.applied, copy_info, .now_us = logd_now(self->logd).real_us);
+    }
+    if (is_copy) {
+        self->is_copy = true;
+        timeline_end_slow(&self->timeline);
+    }
+    if (self->is_copy && self->replica != NULL) { /* also a last time at the promotion */
+        stream_heed_clock(self, 0);
+    }
+    self->is_copy = is_copy;
+}
+
 static void stream_take_fields(struct stream *self, const struct config_fields *fields)
 {
     stream_take_id(self, &fields->id);
@@ -136,6 +152,7 @@ static void stream_take_fields(struct stream *self, const struct config_fields *
     self->version = fields->config.version;
     self->record_bytes_max = fields->spec.record_max_bytes;
     self->is_restoring = fields->spec.restoring;
+    stream_take_role(self, fields->spec.copy_of.size != 0 || fields->spec.has_mirror);
     struct retention_limits limits = {
         .max_age_ms = fields->spec.table ? 0 : fields->spec.max_age_ms,
         .max_bytes = fields->spec.refuse_when_full ? 0 : fields->spec.max_bytes,
@@ -164,6 +181,7 @@ static void stream_take_table(struct stream *self, const struct config_fields *f
     const struct stream_spec_view *spec = &fields->spec;
     if (spec->table != self->spec.table || spec->per_key != self->spec.per_key ||
         spec->max_age_ms != self->spec.max_age_ms ||
+        (spec->per_key > 1 && spec->copy_of.size != self->spec.copy_of.size) ||
         spec->tombstone_ms != self->spec.tombstone_ms || fields->config.repairs != self->repairs) {
         table_drop(self);
     }
@@ -219,18 +237,23 @@ void stream_want_config(struct stream *self, struct span packed)
     }
 }
 
+bool stream_has_newer_config(const struct stream *self, struct span packed)
+{
+    struct entry_config_view other = entry_config_view(packed);
+    return other.version != self->version || other.deleted
+               ? other.version < self->version
+               : stream_spec_view(other.spec).epochs_above < self->spec.epochs_above;
+}
+
 void stream_lead_config(struct stream *self)
 {
-    struct config_fields fields;
     if (self->wanted.size == 0) {
         return;
     }
-    int error = config_read(buf_span(&self->wanted), &fields);
-    INVARIANT(error == 0); /* cannot fail: this process has encoded the entry */
     struct buf wanted = self->wanted;
     self->wanted = (struct buf){0};
     bool is_known = span_equal(buf_span(&wanted), buf_span(&self->config));
-    if (!is_known && fields.config.version >= self->version && !self->deleted) {
+    if (!is_known && !stream_has_newer_config(self, buf_span(&wanted)) && !self->deleted) {
         stream_want_config(self, buf_span(&wanted));
     }
     buf_release(&wanted);
@@ -269,6 +292,9 @@ const char *stream_why_read_only(const struct stream *self)
 {
     if (self->is_restoring) {
         return STREAM_IS_RESTORING;
+    }
+    if (self->is_copy) {
+        return STREAM_IS_COPY;
     }
     return self->spec.frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES ? STREAM_IS_FROZEN : NULL;
 }

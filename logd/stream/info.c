@@ -144,6 +144,7 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
         meta, stream_info, WITH(term, stream->replica != NULL ? replica_term(stream->replica) : 0),
         WITH(commit_index, stream->replica != NULL ? replica_commit_index(stream->replica) : 0));
     info_put_behind(meta, stream);
+    copy_append_info(stream, STREAM_INFO__COPY, meta);
     info_put_restored_from(meta, stream);
     logd->listeners->outputs_append_info(stream, meta);
     if (stream->ids != NULL) {
@@ -179,6 +180,7 @@ static void info_put_count(struct buf *item, struct logd *logd,
         logd->listeners->groups_append_freeze(stream->groups, item);
         VIEW_WRITE(item, list_item, WITH(records, info_records(stream)),
                    WITH(bytes, is_any ? trim_live_bytes(stream) : info_bytes(stream)));
+        copy_append_info(stream, LIST_ITEM__COPY, item);
     }
 }
 

@@ -121,6 +121,7 @@ static void read_answer_page(const struct reader *reader, const struct stream_pa
         .matches = search->matches, WITH(base_offset, page->count != 0 ? page->base_offset : base),
         WITH(count, page->count), WITH(next_offset, reader->offset),
         WITH(first_offset, stream->first_offset), WITH(end_offset, search_end(search, stream)),
+        .version = reader->takes_skips ? stream->version : 0,
         .stable_offset = stream->txns.hidden_from,
         .uncommitted_end = stream->txns.hidden_from != 0 ? stream->next_offset : 0);
     stream_page_append_times(page, meta, READ_OK__TIMES);

@@ -45,6 +45,11 @@ uint64_t removal_newest(const struct stream *stream, uint64_t end, uint64_t coun
 
 /* --- proposing --- */
 
+uint64_t removal_per_key(const struct stream *stream)
+{
+    return stream->is_copy && stream->spec.per_key > 1 ? 0 : stream->spec.per_key;
+}
+
 void removal_hide(struct stream *stream, uint64_t first, uint64_t last)
 {
     struct removal *self = &stream->removal;

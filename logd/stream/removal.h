@@ -34,6 +34,10 @@ uint64_t removal_kept(const struct stream *stream, uint64_t first, uint64_t end)
 /* Where the newest `count` kept records before `end` begin; first_offset if there are no others. */
 uint64_t removal_newest(const struct stream *stream, uint64_t end, uint64_t count);
 
+/* How many records of a key stay when the leader displaces the others; 0: all. A copy displaces
+ * only with per_key 1. Otherwise its source may have removed a newer record, and kept the
+ * oldest. */
+uint64_t removal_per_key(const struct stream *stream);
 /* Make committed records due. */
 void removal_hide(struct stream *stream, uint64_t first, uint64_t last);
 /* Propose all due offsets now. Returns 0 or an error of stream_propose_control. */

@@ -9,6 +9,7 @@
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
+#include "common/wire/fields.h"
 #include "common/wire/large.h"
 #include "common/wire/log.view.h"
 #include "logd/base/answer.h"
@@ -19,6 +20,7 @@
 #include "logd/stream/ends.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/trim.h"
+#include "logd/stream/table.h"
 
 /* What a request has and was not proposed yet. */
 struct restoring {
@@ -116,6 +118,9 @@ static int next_run(struct restoring *self, struct span *ret_run, uint32_t *ret_
     *ret_run = span_make(self->ask.batch.data, self->ask.batch.size - rest.size);
     *ret_count = count;
     self->ask.batch = rest;
+    if (!self->stream->is_restoring) { /* after a switch, the other site's clock may be behind */
+        self->ts_us = max_u64(self->ts_us, self->stream->ts_us);
+    }
     return count != 0 && self->ts_us < self->stream->ts_us ? ERR_BAD_REQUEST : count != 0;
 }
 
@@ -232,18 +237,40 @@ static int propose_stored(struct restoring *self)
     return error;
 }
 
-static int propose_removed(struct restoring *self)
+int restore_propose_removed(struct stream *stream, struct span removed)
 {
-    struct stream *stream = self->stream;
-    struct range beyond;
+    const struct offset_set *known = removal_logged(stream);
+    struct range run;
+    struct range next;
+    uint64_t index;
     LOCAL_OFFSET_SET(offsets);
-    if (self->ask.removed.size > REMOVAL_ENTRY_BYTES ||
-        offset_set_read(&offsets, self->ask.removed) != 0 ||
-        offset_set_find_from(&offsets, stream->next_proposed, &beyond)) {
+    LOCAL_OFFSET_SET(fresh);
+    if (offset_set_read(&offsets, removed) != 0 ||
+        offset_set_find_from(&offsets, stream->next_proposed, &run)) {
         return ERR_BAD_REQUEST;
     }
-    return removal_propose(stream, (struct entry_remove_view){.offsets = self->ask.removed},
-                           &self->index);
+    for (uint64_t at = stream->first_offset; offset_set_find_from(&offsets, at, &run);) {
+        if (!offset_set_find_from(known, run.first, &next) || next.first > run.last) {
+            next = (struct range){.first = run.last + 1, .last = run.last};
+        }
+        if (next.first > run.first) {
+            offset_set_add(&fresh, run.first, next.first - 1);
+        }
+        at = next.last + 1;
+    }
+    int error = fresh.total != 0 ? table_prepare_removal(stream, false) : 0;
+    for (uint64_t at = 0; error == 0 && offset_set_find_from(&fresh, at, &run);) {
+        LOCAL_BUF(part);
+        at = offset_set_write(&fresh, at, stream->next_proposed, REMOVAL_ENTRY_BYTES, &part);
+        error =
+            removal_propose(stream, (struct entry_remove_view){.offsets = buf_span(&part)}, &index);
+    }
+    return error;
+}
+
+int restore_propose_skip(struct stream *stream)
+{
+    return propose_blank(&(struct restoring){.stream = stream, .skip = 1});
 }
 
 /* Propose what follows the stream's end. */
@@ -255,8 +282,16 @@ static int restore_propose(struct restoring *self)
         (stream->ids != NULL && ids_pool_is_behind(stream->logd->ids))) {
         return ERR_AGAIN;
     }
+    if (!stream->is_restoring) { /* even an empty copy: the page before may have been refused */
+        return self->ask.base_offset != stream->next_proposed ? 0 : propose_records(self);
+    }
+    if (self->ask.has_source_id && stream->is_copy) {
+        struct copy_info_view info = copy_latest(stream);
+        info.source_id = self->ask.source_id;
+        return copy_propose(stream, &info);
+    }
     if (self->ask.has_removed) {
-        return propose_removed(self);
+        return restore_propose_removed(stream, self->ask.removed);
     }
     if (stream->next_proposed == 1 && self->ask.base_offset > 1) {
         int error = trim_propose(
@@ -264,7 +299,6 @@ static int restore_propose(struct restoring *self)
         if (error != 0) {
             return error;
         }
-        stream->next_proposed = self->ask.base_offset;
     }
     if (self->ask.stored.data != NULL && self->ask.base_offset <= stream->next_proposed) {
         bool has_records = stored_records_view(self->ask.stored).head.data != NULL;
@@ -273,21 +307,47 @@ static int restore_propose(struct restoring *self)
     return self->ask.base_offset == stream->next_proposed ? propose_records(self) : 0;
 }
 
+int restore_propose_page(struct stream *stream, struct span page, struct answer_error *ret_refusal)
+{
+    struct restoring restoring = {.stream = stream};
+    int error = restore_read(page, &restoring, ret_refusal);
+    error = error == 0 ? restore_propose(&restoring) : error;
+    return restoring.index != 0 ? 0 : error; /* a part is proposed: the sender continues after it */
+}
+
 /* --- answers --- */
 
 static void answer(const struct stream *stream, uint64_t ticket)
 {
     struct buf *meta = &stream->logd->scratch;
+    uint16_t type = RAILGUN__BUS_TYPE__BUS_LOG_RESTORE;
     buf_reset(meta);
-    VIEW_WRITE(meta, restore_ok, WITH(next_offset, stream->next_offset),
-               .takes_skips = logd_has_level(stream->logd, CLUSTER_LEVEL_JOBS));
-    answer_ok(stream->logd, ticket, RAILGUN__BUS_TYPE__BUS_LOG_RESTORE, buf_span(meta), NULL);
+    if (stream->is_restoring) {
+        VIEW_WRITE(meta, restore_ok, WITH(next_offset, stream->next_offset),
+                   .takes_skips = logd_has_level(stream->logd, CLUSTER_LEVEL_JOBS));
+    } else {
+        type = RAILGUN__BUS_TYPE__BUS_LOG_COPY;
+        VIEW_WRITE(meta, copy_ok, WITH(next_offset, stream->next_offset));
+        copy_append_info(stream, COPY_OK__COPY, meta);
+    }
+    answer_ok(stream->logd, ticket, type, buf_span(meta), NULL);
+}
+
+void restore_answer(const struct request *request, struct answer_error *refusal)
+{
+    struct stream *stream = request->stream;
+    if (refusal->error != 0) {
+        refusal->error = refusal->error == ERR_AGAIN ? ERR_OVERLOADED : refusal->error;
+        answer_error(request->logd, request->message->ticket, refusal);
+    } else {
+        waits_add(&stream->restores, request->message->ticket, replica_last_index(stream->replica));
+        restore_applied(stream, stream->applied_index);
+    }
 }
 
 void restore_handle(const struct request *request)
 {
     struct stream *stream = request->stream;
-    struct restoring restoring = {.stream = stream};
     struct answer_error refusal = {0};
     if (request->logd->draining) {
         refusal.error = stream_leave_error(stream);
@@ -295,19 +355,9 @@ void restore_handle(const struct request *request)
         refusal.error = ERR_BAD_REQUEST;
         refusal.detail = "the stream was not created for a backup, or it is complete";
     } else {
-        refusal.error = restore_read(request->message->meta, &restoring, &refusal);
+        refusal.error = restore_propose_page(stream, request->message->meta, &refusal);
     }
-    if (refusal.error == 0) {
-        refusal.error = restore_propose(&restoring);
-    }
-    if (restoring.index != 0) { /* a part is proposed: the sender continues after it */
-        waits_add(&stream->restores, request->message->ticket, restoring.index);
-    } else if (refusal.error != 0) {
-        refusal.error = refusal.error == ERR_AGAIN ? ERR_OVERLOADED : refusal.error;
-        answer_error(request->logd, request->message->ticket, &refusal);
-    } else {
-        answer(stream, request->message->ticket);
-    }
+    restore_answer(request, &refusal);
 }
 
 int restore_apply(struct stream *stream, const struct journal_entry *entry)
@@ -316,7 +366,6 @@ int restore_apply(struct stream *stream, const struct journal_entry *entry)
     struct entry_shipped_view view;
     int error = entry_shipped_view_read(entry->payload.bytes, &view);
     if (error != 0 || view.head.size == 0 || stream->deleted) {
-        restore_applied(stream, entry->index);
         return error;
     }
     /* After a restart, the entry may be applied again. */
@@ -333,7 +382,6 @@ int restore_apply(struct stream *stream, const struct journal_entry *entry)
     stream->next_proposed = max_u64(stream->next_proposed, view.end);
     if (stream->replica != NULL) { /* the first chunk may have records that were removed */
         trim_chunks(stream);
-        restore_applied(stream, entry->index);
     }
     return 0;
 }

@@ -1,5 +1,6 @@
 /* restore: adds records of a backup to a stream that was created for it (`restoring` in its
- * configuration), with their offsets and times. Records may also stay in the object store. */
+ * configuration), with their offsets and times. Records may also stay in the object store. Copies
+ * get their records in the same way. */
 #ifndef LOGD_STREAM_RESTORE_H
 #define LOGD_STREAM_RESTORE_H
 
@@ -8,11 +9,19 @@
 #include "common/bus/bus.h"
 #include "logd/base/request.h"
 
+struct answer_error;
 struct journal_entry;
 struct stream;
 
 /* Handle BUS_LOG_RESTORE. Answers when the records are durable. */
 void restore_handle(const struct request *request);
+/* Its steps, which a Copy shares. They return 0 or the error for the sender. Propose an encoded
+ * Restore, or its beginning; those of a set of removed offsets that are new; one blank. */
+int restore_propose_page(struct stream *stream, struct span page, struct answer_error *ret_refusal);
+int restore_propose_removed(struct stream *stream, struct span removed);
+int restore_propose_skip(struct stream *stream);
+/* Send the refusal if it has an error. Otherwise answer when all proposed entries are applied. */
+void restore_answer(const struct request *request, struct answer_error *refusal);
 /* Apply the part of an EntryShipped that is only for a stream that is being restored. Returns 0 or
  * ERR_BAD_FORMAT. */
 int restore_apply(struct stream *stream, const struct journal_entry *entry);

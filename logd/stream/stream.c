@@ -90,6 +90,8 @@ static void stream_release(struct stream *stream)
     buf_release(&stream->config);
     buf_release(&stream->wanted);
     buf_release(&stream->fence);
+    buf_release(&stream->copy.applied);
+    buf_release(&stream->copy.proposed);
     buf_release(&stream->last_id);
     timeline_release(&stream->timeline);
     list_remove(&stream->config_link);
@@ -346,12 +348,14 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         break;
     case LOG_KIND_REMOVE:
         error = removal_apply(self, entry);
-        restore_applied(self, entry->index);
         stream_narrow_corrupt(self);
         break;
     case LOG_KIND_OPEN:
     case LOG_KIND_END:
         error = producer_txns_apply(self, entry);
+        break;
+    case LOG_KIND_COPY:
+        copy_apply(self, entry->payload.bytes);
         break;
     case LOG_KIND_STATE:
         error = stream_apply_snapshot(self, entry);
@@ -511,14 +515,15 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
         buf_release(&self->wanted);
         self->wanted_index = 0;
     }
-    bool was_restoring = self->is_restoring; /* then the entry's time is not the time now */
+    bool has_foreign_time = self->is_restoring || self->is_copy;
     int error = stream_apply_control(self, entry);
     if (error != 0) { /* another replica, of a newer version, wrote the entry */
         logd_fail(logd, "an entry cannot be understood",
                   "the leader of a stream runs a newer version: upgrade this node");
         return;
     }
-    if (self->follows && entry->ts_us != 0 && !was_restoring) {
+    restore_applied(self, entry->index);
+    if (self->follows && entry->ts_us != 0 && !has_foreign_time) {
         stream_heed_clock(self, entry->ts_us);
     }
     stream_mark_logged(self, STREAM_UNSAVED_CONTROL, frame_bytes);

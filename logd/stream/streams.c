@@ -32,7 +32,7 @@ struct stream *streams_get_or_make(struct logd *logd, uint64_t log_group)
  * ERR_OVERLOADED if only this stream has to wait. */
 static int streams_propose_config(struct logd *logd, struct stream *stream)
 {
-    if (!table_prepare_config(stream)) {
+    if (!table_prepare_config(stream) || !copy_prepare_config(stream)) {
         return ERR_OVERLOADED;
     }
     struct payload *copy = payload_copy(buf_span(&stream->wanted));

@@ -259,7 +259,7 @@ static void put_pending(struct table *self)
     struct tables *all = self->stream->logd->tables;
     key_index_prefetch(&self->index, all->pending, all->pending_count);
     for (size_t i = 0; i < all->pending_count && self->stopped_at == 0; i++) {
-        if (!key_index_put(&self->index, &all->pending[i], self->stream->spec.per_key,
+        if (!key_index_put(&self->index, &all->pending[i], removal_per_key(self->stream),
                            &self->displaced)) {
             stop(self);
         }

@@ -17,7 +17,6 @@
 #include "logd/base/kinds.h"
 #include "logd/stream/body.h"
 #include "logd/stream/ends.h"
-#include "logd/stream/restore.h"
 #include "logd/stream/table.h"
 
 enum { ESTIMATE_PARTS = 64 };
@@ -33,7 +32,7 @@ int trim_propose(struct stream *stream, const struct entry_trim_view *trim, uint
         stream->logd->listeners->groups_before_trim(stream->groups);
     }
     VIEW_WRITE(&entry, entry_trim, WITH(first_offset, trim->first_offset),
-               .forget_ids = trim->forget_ids, .purge = trim->purge);
+               .forget_ids = trim->forget_ids, .purge = trim->purge, .skips = trim->skips);
     if (trim->first_offset == stream->next_proposed &&
         stream->next_proposed == stream->next_offset) {
         LOCAL_BUF(last_id);
@@ -41,7 +40,10 @@ int trim_propose(struct stream *stream, const struct entry_trim_view *trim, uint
         pb_append_bytes(&entry, ENTRY_TRIM__LAST_ID, buf_span(&last_id));
     }
     error = stream_propose_control(stream, LOG_KIND_TRIM, buf_span(&entry), ret_index);
-    stream->trim_index = error == 0 ? *ret_index : stream->trim_index;
+    if (error == 0) {
+        stream->trim_index = *ret_index;
+        stream->next_proposed = max_u64(stream->next_proposed, trim->first_offset);
+    }
     return error;
 }
 
@@ -268,7 +270,6 @@ int trim_apply(struct stream *stream, const struct journal_entry *entry)
             stream->logd->look_for_unused_files = true;
         }
         purge_applied(stream, entry->index, count);
-        restore_applied(stream, entry->index);
     }
     return 0;
 }

@@ -406,6 +406,9 @@ static void put_stream(struct catalog *self, const struct ensure_request *reques
     } else if (!spec_is_copied(&stream->spec) && spec_is_copied(&decision->effective)) {
         set_groups_copied(self, stream, true); /* before it thaws */
     }
+    if (old != NULL) {
+        spec_mirror_count_switch(&old->spec, &decision->effective);
+    }
     take_decision(decision, &stream->version, &stream->spec);
     if (old == NULL) {
         stream->id = fresh->id;

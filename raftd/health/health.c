@@ -9,6 +9,7 @@
 #include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/wire/fields.h"
+#include "common/wire/mirror.h"
 #include "common/wire/pb.h"
 #include "common/wire/report.view.h"
 #include "raftd/health/reasons.h"
@@ -229,6 +230,32 @@ static void add_push_lost(struct decision *self, const struct catalog_stream *st
     }
 }
 
+static void check_mirror(struct decision *self, uint32_t node, const struct catalog_stream *stream,
+                         const struct daemon_problem_view *problem)
+{
+    LOCAL_BUF(key);
+    struct span name = problem->mirror;
+    buf_printf(&key, "%.*s/" MIRROR_PREFIX "%.*s", TEXT(catalog_stream_namespace(stream)),
+               TEXT(name));
+    const struct catalog_stream *mirror = catalog_find_stream(self->input->catalog, buf_span(&key));
+    struct span why = mirror != NULL ? problem->cause : span_of("there is no such mirror");
+    if (problem->kind == RAILGUN__DAEMON_PROBLEM__KIND__MIRROR_SPLIT) {
+        if (mirror != NULL) {
+            reasons_add(
+                self->reasons, about(REASON_MIRROR_SPLIT, 0),
+                "the source of mirror '%.*s' has records that promoted streams lack, such as %s",
+                TEXT(name), stream->key);
+        }
+    } else if (mirror == NULL || problem->kind == RAILGUN__DAEMON_PROBLEM__KIND__MIRROR_STOPPED) {
+        reasons_add(self->reasons, about(REASON_MIRROR_STOPPED, 0),
+                    "mirror '%.*s' has stopped (%s): %.*s", TEXT(name), stream->key, TEXT(why));
+    } else if (problem->number > mirror->spec.numbers[SPEC_STREAM_MIRROR_MAX_LAG]) {
+        reasons_add(self->reasons, about(REASON_MIRROR_BEHIND, node),
+                    "mirror '%.*s' is %" PRIu64 " s behind (%s)", TEXT(name),
+                    problem->number / 1000, stream->key);
+    }
+}
+
 static void check_named_streams(struct decision *self, uint32_t node,
                                 const struct daemon_report_view *daemon)
 {
@@ -239,6 +266,8 @@ static void check_named_streams(struct decision *self, uint32_t node,
             catalog_find_log_group(self->input->catalog, problem.log_group);
         if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__STORE_LOST) {
             add_store_lost(self, stream, &problem);
+        } else if (problem.has_mirror && stream != NULL) {
+            check_mirror(self, node, stream, &problem);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__LARGE_SET && stream != NULL) {
             reasons_add_stream(self->reasons, about(REASON_REMOVED_SET_LARGE, 0),
                                "whose set of removed offsets takes over 16 MiB", stream->key);

@@ -77,6 +77,15 @@ static const struct {
     [REASON_PUSH_LOST] = {"push_lost", false,
                           "keep records longer, and give the receiver the lost ones if you can; "
                           "then: adminctl push resume STREAM PUSH --accept-loss"},
+    [REASON_MIRROR_STOPPED] =
+        {"mirror_stopped", false,
+         "adminctl mirror info shows each copy. Remove the cause, or promote or delete the copy"},
+    [REASON_MIRROR_BEHIND] = {"mirror_behind", false,
+                              "wait while it catches up; otherwise check the source, the link to "
+                              "it, and pushd of node #"},
+    [REASON_MIRROR_SPLIT] = {"mirror_split", false,
+                             "stop the programs at the source, and read those records there; then: "
+                             "adminctl mirror delete"},
     [REASON_CLOCK_WRONG] = {"clock_wrong", false,
                             "set the clock of node #, best with NTP; meanwhile no records are "
                             "removed because of their age"},

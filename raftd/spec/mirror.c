@@ -166,3 +166,11 @@ void spec_mirror_decide(const struct ensure_request *request, const struct spec 
         }
     }
 }
+
+void spec_mirror_count_switch(const struct spec *old, struct spec *changed)
+{
+    const unsigned field = SPEC_STREAM_EPOCHS_ABOVE;
+    if (spec_is_copied(old) || spec_field_differs(old, changed, SPEC_STREAM_FROZEN)) {
+        spec_set(changed, field, max_u64(changed->numbers[field], old->numbers[field] + 1));
+    }
+}

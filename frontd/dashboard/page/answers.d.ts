@@ -53,6 +53,7 @@ interface Stream {
   version: number; replicas: Replica[]; leaving?: Replica[]; copying: boolean; spec: Settings;
   corrupt: { first: number; last: number; detail: string }[];
   outbox?: WaitingOutputs[]; outputs_dropped?: number; unmatched_offset?: number;
+  copy_lag_ms?: number; copy_problem?: string;
   removed?: number; keys?: number;
 }
 interface WaitingOutputs { target?: string; records: number; bytes: number; reason?: string }

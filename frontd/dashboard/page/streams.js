@@ -144,12 +144,15 @@ export function stream({ names, signal }) {
     if (!isFilled) record(history, { rate, bytes: info.bytes });
     charts.forEach((chart) => chart.draw());
     patch(tiles, tile("Published", format.rate(rate), "/s"),
+      Boolean(info.copy_lag_ms) && tile("Mirror lag", format.duration(info.copy_lag_ms), "",
+        "a read-only copy"),
       Boolean(info.spec.table) && tile("Keys", format.count(info.keys), "", "with tombstones"),
       tile("Records", format.count(info.records)), tile("Size", format.bytes(info.bytes)),
       tile("First offset", format.count(info.first_offset)),
       tile("Next offset", format.count(info.next_offset)));
     patch(warning, info.copying && "Replicas are being copied to other nodes. ",
       ...info.corrupt.map((range) => `Offsets ${format.offsets(range)} are damaged. `),
+      Boolean(info.copy_problem) && `The mirror has stopped: ${info.copy_problem}. `,
       Boolean(info.unmatched_offset) &&
         `Nothing is removed, because no group's filter matches offset ${info.unmatched_offset}. `,
       Boolean(info.outputs_dropped) && `${format.plural(info.outputs_dropped ?? 0, "output")} ` +

@@ -439,3 +439,19 @@ tests:
           - exp_labels: {severity: warning, job: railgun}
             exp_annotations:
               summary: "The receiver of a push does not take its records: see adminctl push ls"
+
+  - interval: 1m
+    input_series:
+      - series: railgun_health_reason{job="railgun", instance="a", reason="mirror_behind"}
+        values: 0 1 0 1 1 1 1
+      - series: railgun_health_reason{job="railgun", instance="a", reason="node_down"}
+        values: 1x6
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: RailgunMirrorFails
+      - eval_time: 6m
+        alertname: RailgunMirrorFails
+        exp_alerts:
+          - exp_labels: {severity: warning, job: railgun, reason: mirror_behind}
+            exp_annotations:
+              summary: "A mirror reports mirror_behind: see adminctl mirror ls"

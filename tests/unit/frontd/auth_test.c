@@ -126,6 +126,7 @@ static const struct permission {
     {BODY(ACCESS), "-"},
     {BODY(VERIFY), "operator"},
     {BODY(TRANSACT), "operator"},
+    {BODY(COPY), "operator"},
     {BODY(DESCRIBE), "*"},
     {BODY(LIST), "*"},
     {BODY(REPLY), "*"},

@@ -5,8 +5,11 @@
 
 #include "common/daemon/report.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/report.view.h"
 #include "common/wire/scan.h"
 #include "raftd/catalog/new_generation.h"
 #include "raftd/health/health.h"
@@ -193,7 +196,8 @@ static const char *health(struct world *self)
     for (size_t i = 0; i < message->n_reasons; i++) {
         const Railgun__HealthReason *reason = message->reasons[i];
         ck_assert(reason->text[0] != '\0' && reason->remedy[0] != '\0');
-        ck_assert(reason->n_streams == 0 || strcmp(reason->streams[0], "default/orders") == 0);
+        ck_assert(reason->n_streams == 0 || strcmp(reason->streams[0], "default/orders") == 0 ||
+                  strcmp(reason->streams[0], "default/_mirror.east") == 0);
         buf_printf(&self->text, " %s:%u", reason->kind, reason->node);
         buf_printf(&self->words, "%s => %s\n", reason->text, reason->remedy);
     }
@@ -317,6 +321,40 @@ TEST_WITH(world, streams_are_named_if_their_removed_set_is_large)
     pb_end(more, problem);
     ck_assert_str_eq(health(world), "degraded removed_set_large:0");
     ck_assert_msg(says(world, "1 stream whose set"), "%s", buf_text(&world->words));
+}
+
+static const char *mirror_health(struct world *world, uint32_t kind, uint64_t number)
+{
+    struct buf *more = &world->nodes[2].more[LOGD];
+    buf_reset(more);
+    VIEW_WRITE(more, daemon_report,
+               WITH_MESSAGE(problems, daemon_problem, .kind = kind, .number = number,
+                            .log_group = GROUP, .mirror = span_of("east"),
+                            .cause = span_of("wrong token")));
+    return health(world);
+}
+#define MIRROR(kind, number, reason)                                                               \
+    (strstr(mirror_health(world, RAILGUN__DAEMON_PROBLEM__KIND__MIRROR_##kind, number), reason) != \
+     NULL)
+
+TEST_WITH(world, copies_are_judged_by_the_settings_of_their_mirror)
+{
+    LOCAL_BUF(command);
+    ck_assert(MIRROR(LAG, 1, "mirror_stopped") && says(world, "no such mirror"));
+    ck_assert(!MIRROR(SPLIT, 1, "mirror_"));
+    struct stream_spec_view spec = {
+        WITH_MESSAGE(mirror, mirror_spec, .from = span_of("railgun://east"))};
+    struct ensure_view ensure = {.kind = RAILGUN__KIND__KIND_STREAM,
+                                 .name = span_of("_mirror.east"),
+                                 .version = 1,
+                                 .stream_view = &spec};
+    VIEW_WRITE(&command, catalog_command, .now_us = 1, .fresh_id = span_of("0123456789abcdef"),
+               WITH_MESSAGE(ensure, catalog_ensure, .ensure_view = &ensure));
+    ck_assert_int_eq(apply(world->catalog, &command), 0);
+    ck_assert(!MIRROR(LAG, 60000, "mirror_"));
+    ck_assert(MIRROR(LAG, 60001, "mirror_behind"));
+    ck_assert(MIRROR(SPLIT, 1, "mirror_split"));
+    ck_assert(MIRROR(STOPPED, 1, "mirror_stopped") && says(world, "wrong token"));
 }
 
 TEST_WITH(world, a_recovered_cluster_is_degraded_while_it_is_on_hold)

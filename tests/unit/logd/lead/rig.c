@@ -99,15 +99,16 @@ int replica_propose(struct replica *self, uint8_t kind, uint64_t base, uint32_t 
     }
     self->open = mem_resize(self->open, self->open_count + 1, sizeof(*self->open));
     *ret_index = log->committed + self->open_count + 1;
-    self->open[self->open_count++] = (struct journal_entry){.type = JOURNAL_ENTRY,
-                                                            .kind = kind,
-                                                            .group = self->group,
-                                                            .term = log->term,
-                                                            .index = *ret_index,
-                                                            .base = base,
-                                                            .count = count,
-                                                            .ts_us = ts_us,
-                                                            .payload = slice_ref(payload)};
+    self->open[self->open_count++] =
+        (struct journal_entry){.type = JOURNAL_ENTRY,
+                               .kind = kind,
+                               .group = self->group,
+                               .term = log->term,
+                               .index = *ret_index,
+                               .base = base,
+                               .count = count,
+                               .ts_us = ts_us,
+                               .payload = payload != NULL ? slice_ref(payload) : (struct slice){0}};
     return 0;
 }
 

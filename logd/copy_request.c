@@ -1,0 +1,139 @@
+/* copy_request: checks a Copy, and proposes its entries. Owns nothing. Any request may be repeated.
+ * One that changes nothing must not write to the log, so that idle copies sleep. */
+#include "logd/copy_request.h"
+
+#include "common/base/err.h"
+#include "common/base/minmax.h"
+#include "logd/base/answer.h"
+#include "logd/consumers/groups.h"
+#include "logd/stream/body.h"
+#include "logd/stream/restore.h"
+#include "logd/stream/trim.h"
+
+enum { TEXT_BYTES_MAX = 1024 };
+
+static struct answer_error refuse(int error, const char *detail)
+{
+    return (struct answer_error){.error = error, .detail = detail};
+}
+
+static struct answer_error check(const struct stream *stream, const struct copy_view *ask)
+{
+    struct copy_info_view info = copy_latest(stream);
+    int changes = ask->has_page + ask->has_state + ask->has_skip;
+    if (stream->logd->draining) {
+        return refuse(stream_leave_error(stream), NULL);
+    }
+    if (stream_is_other(stream, ask->stream_id)) {
+        return (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)};
+    }
+    /* a configuration in flight may be the promotion: nothing may follow it */
+    if (stream->config.size == 0 || stream->wanted.size != 0 || ask->version > stream->version) {
+        return refuse(ERR_OVERLOADED, "the stream's settings are being changed");
+    }
+    if (changes > (stream->spec.has_mirror ? 0 : 1) || ask->source_id.size > TEXT_BYTES_MAX ||
+        ask->problem.size > TEXT_BYTES_MAX) {
+        return refuse(ERR_BAD_REQUEST, "only one of page, state and skip; no text over 1 KiB");
+    }
+    if (!stream->is_copy) {
+        bool watches = info.has_fork && changes == 0 && !ask->begins && ask->epoch == 0;
+        return refuse(watches ? 0 : ERR_FENCED, "the stream is no copy, or it was promoted");
+    }
+    if (!ask->begins && !ask->has_skip && !stream->spec.has_mirror &&
+        (ask->epoch != info.epoch || ask->epoch == 0 || info.has_fork)) {
+        return refuse(ERR_FENCED, "another copier has begun");
+    }
+    if ((info.diverged && changes != 0) || (ask->source_id.size != 0 && info.source_id.size != 0 &&
+                                            !span_equal(ask->source_id, info.source_id))) {
+        return refuse(ERR_STREAM_CHANGED, "the source is not the stream that was copied so far");
+    }
+    if (ask->has_skip && (ask->skip != stream->next_proposed || ask->skip >= info.source_end)) {
+        return refuse(ERR_WRONG_OFFSET, "the copy does not wait for a record with this offset");
+    }
+    if (source_state_view(ask->state).end_offset > stream->next_offset) {
+        return refuse(ERR_WRONG_OFFSET, "the copy has not reached the end of this state");
+    }
+    return refuse(0, NULL);
+}
+
+/* Propose what must be durable before the records are. */
+static int propose_copier(struct stream *stream, const struct copy_view *ask)
+{
+    struct copy_info_view info = copy_latest(stream);
+    info.epoch += ask->begins || ask->has_skip;
+    info.source_id = info.source_id.size != 0 ? info.source_id : ask->source_id;
+    info.skipped = ask->has_skip ? ask->skip : info.skipped;
+    info.epochs_above = max_u64(info.epochs_above, source_state_view(ask->state).epochs_above);
+    info.has_fork = false; /* a leader has failed in the middle of a promotion */
+    info.fork = 0;
+    return copy_propose(stream, &info);
+}
+
+/* Groups come first, or the trim would be a gap for them. */
+static int propose_state(struct stream *stream, struct span bytes, const char **ret_detail)
+{
+    struct source_state_view state = source_state_view(bytes);
+    uint64_t index;
+    int error = state.first_offset > INT64_MAX
+                    ? ERR_BAD_REQUEST
+                    : groups_copy(stream->groups, state.groups, &index, ret_detail);
+    error = error == 0 ? restore_propose_removed(stream, state.removed) : error;
+    if (error == 0 && state.first_offset > stream->first_offset) {
+        struct entry_trim_view trim = {.first_offset = state.first_offset, .skips = true};
+        error = trim_propose(stream, &trim, &index);
+    }
+    return error;
+}
+
+/* Propose what is true once the records and the state are durable. */
+static int propose_report(struct stream *stream, const struct copy_view *ask)
+{
+    struct copy_info_view info = copy_latest(stream);
+    struct source_state_view state = source_state_view(ask->state);
+    uint64_t source_end = max_u64(info.source_end, max_u64(ask->source_end, state.end_offset));
+    info.frozen = source_end == info.source_end ? info.frozen : 0;
+    info.source_end = source_end;
+    if (!stream->is_copy || info.diverged) {
+        return copy_propose(stream, &info);
+    }
+    if (stream->spec.has_mirror) {
+        info.state_us = stream_wall_us(stream);
+    } else if (ask->state_us != 0) {
+        info.state_us = ask->state_us;
+        info.frozen = state.end_offset == stream->next_proposed ? state.frozen : 0;
+    }
+    if (ask->complete_us != 0 &&
+        (ask->has_source_end ? ask->source_end : info.source_end) <= stream->next_proposed) {
+        info.complete_us = ask->complete_us;
+    }
+    info.agreed_us = ask->agreed_us != 0 ? ask->agreed_us : info.agreed_us;
+    info.problem = ask->has_problem || ask->has_skip ? ask->problem : info.problem;
+    info.diverged = ask->diverged;
+    return copy_propose(stream, &info);
+}
+
+void copy_request_handle(const struct request *request)
+{
+    struct stream *stream = request->stream;
+    const struct copy_view *ask = request->fields;
+    struct answer_error refusal = check(stream, ask);
+    uint64_t end = stream->next_proposed;
+    if (refusal.error == 0) {
+        refusal = refuse(stream->is_copy ? propose_copier(stream, ask) : 0, NULL);
+    }
+    if (refusal.error == 0 && ask->has_state) {
+        refusal.error = propose_state(stream, ask->state, &refusal.detail);
+    } else if (refusal.error == 0 && ask->has_skip) {
+        refusal.error = restore_propose_skip(stream);
+    } else if (refusal.error == 0 && ask->has_page) {
+        refusal.error = restore_propose_page(stream, ask->page, &refusal);
+    }
+    if (!ask->has_state && stream->next_proposed != end) { /* the sender continues after a part */
+        (void) propose_report(stream, ask);                /* the next one will do */
+        refusal.error = 0;
+    } else if (refusal.error == 0) {
+        refusal.error = propose_report(stream, ask);
+    }
+    refusal.next_offset = stream->next_offset;
+    restore_answer(request, &refusal);
+}

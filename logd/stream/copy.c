@@ -1,0 +1,96 @@
+/* copy: see the header. Must never show a time before the changes that it stands for are durable:
+ * a promotion relies on it. */
+#include "logd/stream/copy.h"
+
+#include <inttypes.h>
+
+#include "logd/base/kinds.h"
+#include "logd/stream/body.h"
+
+enum { LOG_TIMES_MS = 300000 }; /* a new leader's times are at most so much too old */
+
+struct copy_info_view copy_info(const struct stream *stream)
+{
+    struct copy_info_view info = copy_info_view(buf_span(&stream->copy.applied));
+    uint64_t since_us = info.complete_us != 0 ? info.complete_us : info.now_us;
+    info.now_us = stream_wall_us(stream);
+    if (stream->is_copy) { /* a clock that was set back must not hide the lag */
+        info.lag_ms = (uint64_t) imaxabs((int64_t) (info.now_us - since_us)) / 1000 + 1;
+        info.mirror = stream->spec.copy_of;
+        info.frozen = info.source_end == stream->next_offset ? info.frozen : 0;
+        info.has_fork = false;
+        info.fork = 0;
+    }
+    return info;
+}
+
+void copy_append_info(const struct stream *stream, uint32_t field, struct buf *out)
+{
+    if (stream->copy.applied.size != 0) {
+        struct copy_info_view info = copy_info(stream);
+        size_t begin = pb_begin(out, field);
+        copy_info_view_write(out, &info);
+        pb_end(out, begin);
+    }
+}
+
+struct copy_info_view copy_latest(const struct stream *stream)
+{
+    const struct copy *self = &stream->copy;
+    return copy_info_view(
+        buf_span(self->index > stream->applied_index ? &self->proposed : &self->applied));
+}
+
+void copy_apply(struct stream *stream, struct span info)
+{
+    buf_reset(&stream->copy.applied);
+    buf_append(&stream->copy.applied, info);
+}
+
+int copy_propose(struct stream *stream, const struct copy_info_view *info)
+{
+    struct copy *self = &stream->copy;
+    struct copy_info_view old = copy_latest(stream);
+    uint64_t now_ms = loop_now_ms(stream->logd->loop);
+    LOCAL_BUF(bytes);
+    LOCAL_BUF(with_times);
+    if (span_equal(copy_info_view_write(&bytes, info), old.encoded)) {
+        return 0;
+    }
+    old.state_us = info->state_us;
+    old.complete_us = info->complete_us;
+    old.agreed_us = info->agreed_us;
+    if (span_equal(copy_info_view_write(&with_times, &old), buf_span(&bytes)) &&
+        replica_last_index(stream->replica) == stream->applied_index &&
+        now_ms - self->logged_ms < LOG_TIMES_MS) {
+        copy_apply(stream, buf_span(&bytes));
+        return 0;
+    }
+    int error = stream_propose_control(stream, LOG_KIND_COPY, buf_span(&bytes), &self->index);
+    if (error == 0) {
+        self->logged_ms = now_ms;
+        buf_reset(&self->proposed);
+        buf_append(&self->proposed, buf_span(&bytes));
+    }
+    return error;
+}
+
+/* The fork has an entry of its own, because recovery does not know where the stream ended when it
+ * applies a configuration. */
+bool copy_prepare_config(struct stream *stream)
+{
+    struct span mirror =
+        stream_spec_view(entry_config_view(buf_span(&stream->wanted)).spec).copy_of;
+    struct copy_info_view info = copy_latest(stream);
+    if (stream->config.size == 0 || stream->deleting || span_equal(mirror, stream->spec.copy_of)) {
+        return true;
+    }
+    if (mirror.size == 0 && !info.has_fork) {
+        info.mirror = stream->spec.copy_of;
+        info.frozen = info.source_end == stream->next_proposed ? info.frozen : 0;
+        info.fork = stream->next_proposed;
+    } else if (mirror.size != 0 && info.has_fork) { /* it goes back: its source is another one */
+        info = (struct copy_info_view){.epoch = info.epoch + 1, .now_us = stream_wall_us(stream)};
+    }
+    return copy_propose(stream, &info) == 0;
+}
