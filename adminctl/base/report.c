@@ -125,21 +125,6 @@ void report_time(struct output *out, const char *name, uint64_t time_us)
     report_text(out, name, time_us != 0 ? output_time_us(time_us, human) : NULL);
 }
 
-const char *or_empty(const char *text)
-{
-    return text != NULL ? text : "";
-}
-
-struct span span_or_empty(const char *text)
-{
-    return span_of(or_empty(text));
-}
-
-struct span bytes_of(ProtobufCBinaryData bytes)
-{
-    return span_make(bytes.data, bytes.len);
-}
-
 const ProtobufCFieldDescriptor *field_named(const ProtobufCMessageDescriptor *type,
                                             struct span name)
 {

@@ -5,6 +5,7 @@
 #include <protobuf-c/protobuf-c.h>
 
 #include "adminctl/base/output.h"
+#include "common/wire/message.h"
 
 struct ctl;
 
@@ -27,10 +28,6 @@ void report_bytes_if(struct output *out, const char *name, bool is_known, uint64
 void report_text(struct output *out, const char *name, const char *text);
 void report_time(struct output *out, const char *name, uint64_t time_us);
 
-/* Read fields of an answer, which may be absent. */
-const char *or_empty(const char *text);
-struct span span_or_empty(const char *text);
-struct span bytes_of(ProtobufCBinaryData bytes);
 /* The field must exist. For field_number it must be a number, a flag or an enum. */
 const ProtobufCFieldDescriptor *field_named(const ProtobufCMessageDescriptor *type,
                                             struct span name);

@@ -10,19 +10,9 @@
 #include "common/wire/fields.h"
 
 #include "adminctl/base/ctl.h"
+#include "common/wire/message.h"
 #include "common/wire/scan.h"
 #include "common/wire/view.h"
-
-/* Begin the initialiser of a message:
- *
- *     Railgun__Lock request = {MESSAGE(lock), .name = borrowed(name), WITH(unlock, true)};
- */
-#define MESSAGE(type) .base = PROTOBUF_C_MESSAGE_INIT(&railgun__##type##__descriptor)
-/* A text for a field. protobuf-c declares it without const, but only reads the text. */
-static inline char *borrowed(const char *text)
-{
-    return (char *) (uintptr_t) text;
-}
 
 /* Connect, and send a request. Its answer is the next field of Frame (client.proto). Returns 0 and
  * *ret_answer (free it with scan_free), or an exit code after printing "cannot <what>: ...". If

@@ -37,7 +37,7 @@ static int ensure(struct rg_client *client, Railgun__Kind kind, const char *name
     LOCAL_MESSAGE(Railgun__EnsureOk, ok);
     request->has_kind = true;
     request->kind = kind;
-    request->name = text_of(name);
+    request->name = borrowed(name);
     int result = ADMIN_ASK(client, ENSURE, request, true, &ok);
     if (result == 0 && ret_result != NULL) {
         /* both enums have the same numbers, but ours has no 0 */
@@ -76,8 +76,8 @@ int rg_stream_ensure_keys(struct rg_client *client, const char *stream,
         request.stream = &stream_spec;
     }
     if (texts != NULL) {
-        stream_spec.subjects = text_of(texts->subjects);
-        stream_spec.labels = text_of(texts->labels);
+        stream_spec.subjects = borrowed(texts->subjects);
+        stream_spec.labels = borrowed(texts->labels);
         request.stream = &stream_spec;
     }
     if (keys != NULL) {
@@ -108,7 +108,7 @@ int rg_group_ensure_with(struct rg_client *client, const char *stream, const cha
     Railgun__GroupSpec group_spec = RAILGUN__GROUP_SPEC__INIT;
     Railgun__Start start = RAILGUN__START__INIT;
     Railgun__DlqSpec dlq = RAILGUN__DLQ_SPEC__INIT;
-    request.group = text_of(group);
+    request.group = borrowed(group);
     if (spec != NULL) {
         specs_fill_ensure(&request, spec->version, spec->mode, false);
         specs_fill_group(&group_spec, &dlq, spec);
@@ -129,8 +129,8 @@ int admin_describe(struct rg_client *client, const char *stream, const char *gro
                    Railgun__DescribeOk **ret_ok)
 {
     Railgun__Kind kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
-    Railgun__Describe request = {OF_TYPE(describe), WITH(kind, kind), .name = text_of(stream),
-                                 .group = text_of(group)};
+    Railgun__Describe request = {MESSAGE(describe), WITH(kind, kind), .name = borrowed(stream),
+                                 .group = borrowed(group)};
     return ADMIN_ASK(client, DESCRIBE, &request, true, ret_ok);
 }
 
@@ -207,26 +207,26 @@ static int admin_delete(struct rg_client *client, const char *function, const ch
     LOCAL_MESSAGE(Railgun__DeleteOk, ok);
     bool lacks_group = request->kind == RAILGUN__KIND__KIND_GROUP && request->group == NULL;
     int result = admin_check(client, function, name != NULL && !lacks_group);
-    request->name = text_of(name);
+    request->name = borrowed(name);
     return result < 0 ? result : ADMIN_ASK(client, DELETE, request, false, &ok);
 }
 
 int rg_stream_delete(struct rg_client *client, const char *stream)
 {
-    Railgun__Delete request = {OF_TYPE(delete), WITH(kind, RAILGUN__KIND__KIND_STREAM)};
+    Railgun__Delete request = {MESSAGE(delete), WITH(kind, RAILGUN__KIND__KIND_STREAM)};
     return admin_delete(client, "rg_stream_delete", stream, &request);
 }
 
 int rg_group_delete(struct rg_client *client, const char *stream, const char *group)
 {
-    Railgun__Delete request = {OF_TYPE(delete), WITH(kind, RAILGUN__KIND__KIND_GROUP),
-                               .group = text_of(group)};
+    Railgun__Delete request = {MESSAGE(delete), WITH(kind, RAILGUN__KIND__KIND_GROUP),
+                               .group = borrowed(group)};
     return admin_delete(client, "rg_group_delete", stream, &request);
 }
 
 int rg_stream_delete_now(struct rg_client *client, const char *stream, const uint8_t *stream_id)
 {
-    Railgun__Delete request = {OF_TYPE(delete), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+    Railgun__Delete request = {MESSAGE(delete), WITH(kind, RAILGUN__KIND__KIND_STREAM),
                                WITH(now, true), .has_stream_id = stream_id != NULL,
                                .stream_id = binary_of(stream_id, sizeof(struct uuid))};
     return admin_delete(client, "rg_stream_delete_now", stream, &request);
@@ -234,13 +234,13 @@ int rg_stream_delete_now(struct rg_client *client, const char *stream, const uin
 
 int rg_exchange_delete(struct rg_client *client, const char *exchange)
 {
-    Railgun__Delete request = {OF_TYPE(delete), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE)};
+    Railgun__Delete request = {MESSAGE(delete), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE)};
     return admin_delete(client, "rg_exchange_delete", exchange, &request);
 }
 
 int rg_stream_undelete(struct rg_client *client, const char *stream, const uint8_t *stream_id)
 {
-    Railgun__Undelete request = {OF_TYPE(undelete), .name = text_of(stream),
+    Railgun__Undelete request = {MESSAGE(undelete), .name = borrowed(stream),
                                  .has_stream_id = stream_id != NULL,
                                  .stream_id = binary_of(stream_id, sizeof(struct uuid))};
     LOCAL_MESSAGE(Railgun__UndeleteOk, ok);
@@ -261,7 +261,7 @@ int rg_exchange_ensure(struct rg_client *client, const char *exchange,
         request.has_version = spec->version != 0;
         request.version = spec->version;
         exchange_spec = (Railgun__ExchangeSpec){
-            OF_TYPE(exchange_spec), .description = text_of(spec->description),
+            MESSAGE(exchange_spec), .description = borrowed(spec->description),
             UNLESS_0(max_subscriptions, spec->max_subscriptions),
             UNLESS_0(max_topics, spec->max_topics), UNLESS_0(max_fanout, spec->max_fanout)};
         request.exchange = &exchange_spec;

@@ -16,8 +16,8 @@ static int dead_ask(struct rg_client *client, const char *stream, const char *gr
     if (result < 0) {
         return result;
     }
-    request->stream = text_of(stream);
-    request->group = text_of(group);
+    request->stream = borrowed(stream);
+    request->group = borrowed(group);
     request->has_op = true;
     request->op = op;
     return ADMIN_ASK(client, DEAD_LETTERS, request, true, ret_ok);
@@ -26,7 +26,7 @@ static int dead_ask(struct rg_client *client, const char *stream, const char *gr
 int rg_dead_letters_list(struct rg_client *client, const char *stream, const char *group,
                          uint64_t after, uint32_t limit, struct rg_dead_letters *ret_letters)
 {
-    Railgun__DeadLetters request = {OF_TYPE(dead_letters), WITH(after, after),
+    Railgun__DeadLetters request = {MESSAGE(dead_letters), WITH(after, after),
                                     UNLESS_0(limit, limit)};
     LOCAL_MESSAGE(Railgun__DeadLettersOk, ok);
     if (ret_letters == NULL) {
@@ -78,10 +78,10 @@ static int dead_change(struct rg_client *client, const char *stream, const char 
                        uint64_t *ret_changed)
 {
     LOCAL_MESSAGE(Railgun__DeadLettersOk, ok);
-    Railgun__OffsetRange range = {OF_TYPE(offset_range), WITH(first, max_u64(first, 1)),
+    Railgun__OffsetRange range = {MESSAGE(offset_range), WITH(first, max_u64(first, 1)),
                                   WITH(last, last)};
     Railgun__OffsetRange *ranges[] = {&range};
-    Railgun__DeadLetters request = {OF_TYPE(dead_letters), .ranges = ranges, .n_ranges = last != 0,
+    Railgun__DeadLetters request = {MESSAGE(dead_letters), .ranges = ranges, .n_ranges = last != 0,
                                     UNLESS_0(all, last == 0)};
     int result = dead_ask(client, stream, group, &request, op, &ok);
     if (result == 0 && ret_changed != NULL) {

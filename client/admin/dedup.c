@@ -12,7 +12,7 @@ static int dedup_ask(struct rg_client *client, const char *stream, Railgun__Dedu
     if (result < 0) {
         return result;
     }
-    request->stream = text_of(stream);
+    request->stream = borrowed(stream);
     result = ADMIN_ASK(client, DEDUP, request, true, &ok);
     if (result == 0 && ret_info != NULL) {
         *ret_info = (struct rg_dedup_info){
@@ -40,7 +40,7 @@ int rg_dedup_describe(struct rg_client *client, const char *stream, struct rg_de
 int rg_dedup_find(struct rg_client *client, const char *stream, struct rg_bytes id,
                   struct rg_dedup_info *ret_info)
 {
-    Railgun__Dedup request = {OF_TYPE(dedup), WITH(id, binary_of(id.data, id.size))};
+    Railgun__Dedup request = {MESSAGE(dedup), WITH(id, binary_of(id.data, id.size))};
     if (id.data == NULL || id.size == 0) {
         return error_note(ERR_USAGE, "rg_dedup_find: the ID is missing");
     }
@@ -50,7 +50,7 @@ int rg_dedup_find(struct rg_client *client, const char *stream, struct rg_bytes 
 int rg_dedup_forget(struct rg_client *client, const char *stream, struct rg_bytes id,
                     struct rg_dedup_info *ret_info)
 {
-    Railgun__Dedup request = {OF_TYPE(dedup), WITH(forget, true), UNLESS_0(all, id.data == NULL),
+    Railgun__Dedup request = {MESSAGE(dedup), WITH(forget, true), UNLESS_0(all, id.data == NULL),
                               .has_id = id.data != NULL, .id = binary_of(id.data, id.size)};
     if (id.data == NULL && id.size != 0) {
         return error_note(ERR_USAGE, "rg_dedup_forget: data is NULL, but its size is not 0");

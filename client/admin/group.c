@@ -17,8 +17,8 @@ static int control(struct rg_client *client, const char *stream, const char *gro
     }
     bool may_repeat =
         op == RAILGUN__GROUP_CONTROL__OP__PAUSE || op == RAILGUN__GROUP_CONTROL__OP__RESUME;
-    request->stream = text_of(stream);
-    request->group = text_of(group);
+    request->stream = borrowed(stream);
+    request->group = borrowed(group);
     request->has_op = true;
     request->op = op;
     return ADMIN_ASK(client, GROUP_CONTROL, request, may_repeat, ret_ok);
@@ -54,7 +54,7 @@ int rg_group_seek(struct rg_client *client, const char *stream, const char *grou
     LOCAL_MESSAGE(Railgun__GroupControlOk, ok);
     Railgun__Start start = start_of(to);
     /* both enums have the same numbers */
-    Railgun__GroupControl request = {OF_TYPE(group_control), .to = &start,
+    Railgun__GroupControl request = {MESSAGE(group_control), .to = &start,
                                      WITH(on_gap, (Railgun__Consume__OnGap) on_gap)};
     if (to.at == RG_START_DEFAULT) {
         return error_note(ERR_USAGE, "rg_group_seek: `to` is not set");
@@ -70,7 +70,7 @@ int rg_group_set_floor(struct rg_client *client, const char *stream, const char 
                        uint64_t floor, const char *note)
 {
     LOCAL_MESSAGE(Railgun__GroupControlOk, ok);
-    Railgun__GroupControl request = {OF_TYPE(group_control), WITH(floor, floor),
+    Railgun__GroupControl request = {MESSAGE(group_control), WITH(floor, floor),
                                      .has_note = note != NULL,
                                      .note = binary_of(note, span_of_text(note).size)};
     return control(client, stream, group, &request, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR, &ok);
@@ -80,9 +80,9 @@ int rg_group_release(struct rg_client *client, const char *stream, const char *g
                      uint64_t first, uint64_t last, uint64_t member, uint64_t *ret_released)
 {
     LOCAL_MESSAGE(Railgun__GroupControlOk, ok);
-    Railgun__OffsetRange range = {OF_TYPE(offset_range), WITH(first, max_u64(first, 1)),
+    Railgun__OffsetRange range = {MESSAGE(offset_range), WITH(first, max_u64(first, 1)),
                                   WITH(last, last)};
-    Railgun__GroupControl request = {OF_TYPE(group_control), UNLESS_0(member, member),
+    Railgun__GroupControl request = {MESSAGE(group_control), UNLESS_0(member, member),
                                      .range = last != 0 ? &range : NULL};
     int result = control(client, stream, group, &request, RAILGUN__GROUP_CONTROL__OP__RELEASE, &ok);
     if (result == 0 && ret_released != NULL) {

@@ -168,8 +168,8 @@ static struct rg_pending_range range_taken(const Railgun__PendingRange *range)
 int rg_group_pending(struct rg_client *client, const char *stream, const char *group,
                      uint64_t after, uint32_t limit, struct rg_pending *ret_pending)
 {
-    Railgun__Pending request = {OF_TYPE(pending), .stream = text_of(stream),
-                                .group = text_of(group), WITH(after, after),
+    Railgun__Pending request = {MESSAGE(pending), .stream = borrowed(stream),
+                                .group = borrowed(group), WITH(after, after),
                                 UNLESS_0(limit, (uint32_t) min_u64(limit, LOOK_LIMIT_MAX))};
     LOCAL_MESSAGE(Railgun__PendingOk, ok);
     int result = admin_check(client, "rg_group_pending",
@@ -207,8 +207,8 @@ void rg_pending_free(struct rg_pending *pending)
 int rg_group_list(struct rg_client *client, const char *stream, const char *after, uint32_t limit,
                   struct rg_groups *ret_groups)
 {
-    Railgun__List request = {OF_TYPE(list), WITH(kind, RAILGUN__KIND__KIND_GROUP),
-                             .stream = text_of(stream), .after = text_of(after),
+    Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_GROUP),
+                             .stream = borrowed(stream), .after = borrowed(after),
                              UNLESS_0(limit, (uint32_t) min_u64(limit, LOOK_LIMIT_MAX))};
     LOCAL_MESSAGE(Railgun__ListOk, ok);
     int result = admin_check(client, "rg_group_list", ret_groups != NULL);

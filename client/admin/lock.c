@@ -29,8 +29,12 @@ static int lock_change(struct rg_client *client, const char *stream, const char 
         return result;
     }
     Railgun__Kind kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
-    Railgun__Lock request = {OF_TYPE(lock),           WITH(kind, kind), .name = text_of(stream),
-                             .group = text_of(group), .n_paths = count, UNLESS_0(unlock, unlock)};
+    Railgun__Lock request = {MESSAGE(lock),
+                             WITH(kind, kind),
+                             .name = borrowed(stream),
+                             .group = borrowed(group),
+                             .n_paths = count,
+                             UNLESS_0(unlock, unlock)};
     LOCAL_MESSAGE(Railgun__LockOk, ok);
     memcpy(&request.paths, &paths, sizeof(request.paths));
     result = ADMIN_ASK(client, LOCK, &request, true, &ok);

@@ -12,7 +12,7 @@ int rg_stream_purge(struct rg_client *client, const char *stream, const struct r
         return result;
     }
     Railgun__Purge request = {
-        OF_TYPE(purge), .stream = text_of(stream), UNLESS_0(before, what->before),
+        MESSAGE(purge), .stream = borrowed(stream), UNLESS_0(before, what->before),
         UNLESS_0(keep, what->before == 0 ? what->keep : 0), UNLESS_0(forget_ids, what->forget_ids)};
     LOCAL_MESSAGE(Railgun__PurgeOk, ok);
     result = ADMIN_ASK(client, PURGE, &request, false, &ok);
@@ -43,16 +43,16 @@ int rg_stream_remove(struct rg_client *client, const char *stream, const struct 
     if (has_range + has_filter + (what->key.size != 0) != 1) {
         return error_note(ERR_USAGE, "give either offsets, a key or a filter");
     }
-    Railgun__OffsetRange range = {OF_TYPE(offset_range), WITH(first, what->first),
+    Railgun__OffsetRange range = {MESSAGE(offset_range), WITH(first, what->first),
                                   WITH(last, what->last != 0 ? what->last : what->first)};
     Railgun__OffsetRange *ranges = &range;
-    Railgun__Remove request = {OF_TYPE(remove),
-                               .stream = text_of(stream),
+    Railgun__Remove request = {MESSAGE(remove),
+                               .stream = borrowed(stream),
                                .n_ranges = has_range,
                                .ranges = &ranges,
                                .has_key = what->key.size != 0,
                                .key = binary_of(what->key.data, what->key.size),
-                               .filter = has_filter ? text_of(what->filter) : NULL,
+                               .filter = has_filter ? borrowed(what->filter) : NULL,
                                UNLESS_0(before, what->before),
                                UNLESS_0(keep, what->keep)};
     LOCAL_BUF(resume);

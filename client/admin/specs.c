@@ -42,8 +42,8 @@ void specs_fill_ensure(Railgun__Ensure *to, uint64_t version, enum rg_ensure_mod
 void specs_fill_stream(Railgun__StreamSpec *to, Railgun__DedupSpec *dedup,
                        const struct rg_stream_spec *spec)
 {
-    to->description = text_of(spec->description);
-    to->fence = text_of(spec->fence);
+    to->description = borrowed(spec->description);
+    to->fence = borrowed(spec->fence);
     fill_big(&to->record_max_bytes, &to->has_record_max_bytes, spec->record_max_bytes);
     fill_big(&to->max_age_ms, &to->has_max_age_ms, spec->max_age_ms);
     fill_big(&to->max_bytes, &to->has_max_bytes, spec->max_bytes);
@@ -83,7 +83,7 @@ void specs_fill_table(Railgun__StreamSpec *to, const struct rg_stream_keys *keys
 
 static void fill_dlq(Railgun__DlqSpec *to, const struct rg_group_spec *spec)
 {
-    to->stream = text_of(spec->dlq_stream);
+    to->stream = borrowed(spec->dlq_stream);
     fill_small(&to->max_failed, &to->has_max_failed, spec->dlq_max_failed);
     fill_big(&to->max_distance, &to->has_max_distance, spec->dlq_max_distance);
     fill_big(&to->max_age_ms, &to->has_max_age_ms, spec->dlq_max_age_ms);
@@ -99,7 +99,7 @@ static void fill_dlq(Railgun__DlqSpec *to, const struct rg_group_spec *spec)
 void specs_fill_group(Railgun__GroupSpec *to, Railgun__DlqSpec *dlq,
                       const struct rg_group_spec *spec)
 {
-    to->description = text_of(spec->description);
+    to->description = borrowed(spec->description);
     fill_small(&to->max_in_flight, &to->has_max_in_flight, spec->max_in_flight);
     fill_small(&to->max_in_flight_member, &to->has_max_in_flight_member,
                spec->max_in_flight_member);
@@ -120,7 +120,7 @@ void specs_fill_group(Railgun__GroupSpec *to, Railgun__DlqSpec *dlq,
 
 void specs_fill_keys(Railgun__GroupSpec *to, const struct rg_group_keys *keys)
 {
-    to->filter = text_of(keys->filter);
-    to->labels = text_of(keys->labels);
+    to->filter = borrowed(keys->filter);
+    to->labels = borrowed(keys->labels);
     fill_small(&to->max_waiting, &to->has_max_waiting, keys->max_waiting);
 }

@@ -129,7 +129,7 @@ int rg_watch_open(struct rg_client *client, const char *stream, const char *grou
     channel_init(&self->channel, client, &watch_kind);
     self->client = client;
     list_init(&self->queue);
-    Railgun__Watch request = {OF_TYPE(watch), .stream = text_of(stream), .group = text_of(group)};
+    Railgun__Watch request = {MESSAGE(watch), .stream = borrowed(stream), .group = borrowed(group)};
     scan_pack(&self->request, &request.base);
     result = channel_open(&self->channel);
     if (result < 0) {

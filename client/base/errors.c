@@ -76,11 +76,6 @@ int error_note(int code, const char *format, ...)
     return code;
 }
 
-static const char *text_or_empty(const char *text)
-{
-    return text != NULL ? text : "";
-}
-
 int error_note_body(int code, struct span body)
 {
     LOCAL_MESSAGE(Railgun__Error, error);
@@ -88,12 +83,11 @@ int error_note_body(int code, struct span body)
     if (SCAN_UNPACK(body, railgun__error, &error) < 0) {
         return error_note(code, "%s", err_text(code));
     }
-    buf_append_text(&text, text_or_empty(error->detail));
+    buf_append_text(&text, or_empty(error->detail));
     for (size_t i = 0; i < error->n_diff; i++) {
         const Railgun__Diff *diff = error->diff[i];
         buf_printf(&text, "%s%s: is %s, wanted %s", text.size != 0 ? "; " : "",
-                   text_or_empty(diff->path), text_or_empty(diff->current),
-                   text_or_empty(diff->wanted));
+                   or_empty(diff->path), or_empty(diff->current), or_empty(diff->wanted));
     }
     if (text.size != 0) {
         (void) error_note(code, "%s", buf_text(&text));

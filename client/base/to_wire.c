@@ -18,7 +18,7 @@ const ProtobufCMessageDescriptor *body_type_of(uint32_t field)
 Railgun__Start start_of(struct rg_start start)
 {
     /* both enums have the same numbers */
-    Railgun__Start out = {OF_TYPE(start), WITH(at, (Railgun__Start__At) start.at)};
+    Railgun__Start out = {MESSAGE(start), WITH(at, (Railgun__Start__At) start.at)};
     out.has_ts_us = start.at == RG_START_TIME;
     out.has_offset = start.at == RG_START_OFFSET || start.at == RG_START_LAST_N;
     out.ts_us = out.offset = start.value;
@@ -52,16 +52,4 @@ int tables_refuse(void)
 {
     return error_note(ERR_UNSUPPORTED, "the server's version is too old for tables, conditions "
                                        "on keys, push headers and removing records: upgrade it");
-}
-
-char *text_of(const char *text)
-{
-    char *result;
-    memcpy(&result, &text, sizeof(result));
-    return result;
-}
-
-ProtobufCBinaryData binary_of(const void *data, size_t size)
-{
-    return (ProtobufCBinaryData){size, (uint8_t *) text_of(data)};
 }

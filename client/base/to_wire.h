@@ -3,20 +3,13 @@
 #define CLIENT_BASE_TO_WIRE_H
 
 #include "common/wire/client.pb-c.h"
+#include "common/wire/message.h"
 #include "common/wire/view.h"
 
 #include "client/railgun.h"
 
-/* For initialisers of messages whose fields have no defaults; see also WITH:
- *     Railgun__Purge purge = {OF_TYPE(purge), UNLESS_0(before, offset)}; */
-#define OF_TYPE(name)          .base = PROTOBUF_C_MESSAGE_INIT(&railgun__##name##__descriptor)
-#define UNLESS_0(field, value) .has_##field = (value) != 0, .field = (value)
-
 /* The type of this field of Frame; NULL: it is no message. */
 const ProtobufCMessageDescriptor *body_type_of(uint32_t field);
-/* protobuf-c wants char *, but does not write to it. */
-char *text_of(const char *text);
-ProtobufCBinaryData binary_of(const void *data, size_t size);
 /* NULL stands for the empty text. */
 static inline struct span span_of_text(const char *text)
 {

@@ -237,13 +237,13 @@ static void consumer_encode(struct channel *channel, struct buf *out)
     self->granted_messages =
         (self->flags & RG_CONSUME_ON_DEMAND) != 0 ? 0 : self->options.prefetch_messages;
     Railgun__Start start = start_of(self->options.start);
-    Railgun__GroupSpec spec = {OF_TYPE(group_spec), .filter = self->filter};
-    Railgun__Credit credit = {OF_TYPE(credit), WITH(messages, self->granted_messages),
+    Railgun__GroupSpec spec = {MESSAGE(group_spec), .filter = self->filter};
+    Railgun__Credit credit = {MESSAGE(credit), WITH(messages, self->granted_messages),
                               WITH(bytes, self->options.prefetch_bytes)};
-    Railgun__Comeback comeback = {OF_TYPE(comeback), WITH(epoch, self->claim_epoch),
+    Railgun__Comeback comeback = {MESSAGE(comeback), WITH(epoch, self->claim_epoch),
                                   WITH(planned, self->has_moved)};
     Railgun__Consume consume = {
-        OF_TYPE(consume),
+        MESSAGE(consume),
         .stream = self->stream,
         .group = self->group,
         .consumer = self->name,

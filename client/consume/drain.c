@@ -58,7 +58,7 @@ static void drain_done(struct call *call)
 /* Lock held; the consumer is attached. */
 static void drain_begin(struct rg_consumer *self, uint64_t drain_ms, uint64_t deadline_us)
 {
-    Railgun__Cancel cancel = {OF_TYPE(cancel), WITH(drain, true), WITH(drain_ms, drain_ms)};
+    Railgun__Cancel cancel = {MESSAGE(cancel), WITH(drain, true), WITH(drain_ms, drain_ms)};
     struct rg_client *client = self->client;
     atomic_store(&self->is_draining, true);
     consumer_give_back_queue(self);

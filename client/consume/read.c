@@ -265,7 +265,7 @@ static void reader_ask(struct rg_reader *self, struct rg_start from, uint32_t wa
     struct rg_client *client = self->client;
     struct ask *ask = reader_ask_at(self, self->ask_count++);
     Railgun__Start start = start_of(from);
-    Railgun__Read read = {OF_TYPE(read),
+    Railgun__Read read = {MESSAGE(read),
                           .stream = self->stream,
                           .start = &start,
                           WITH(max_records, self->page_records),

@@ -202,10 +202,10 @@ static void reconnect_greet(struct rg_client *client)
 {
     LOCAL_BUF(body);
     Railgun__Auth auth = {
-        OF_TYPE(auth), .mechanism = text_of("token"),
+        MESSAGE(auth), .mechanism = borrowed("token"),
         WITH(data, binary_of(client->login.token, span_of_text(client->login.token).size))};
     Railgun__Hello hello = {
-        OF_TYPE(hello),
+        MESSAGE(hello),
         WITH(version_min, PROTOCOL_VERSION),
         WITH(version_max, PROTOCOL_VERSION),
         .client = client->name,

@@ -27,7 +27,7 @@ static void pin_answered(struct call *call)
 static void pin_ask(struct rg_client *client, struct publish_pin *self)
 {
     /* the list is sorted, so the name itself comes before longer names that begin with it */
-    Railgun__List list = {OF_TYPE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+    Railgun__List list = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
                           .prefix = self->name_text, WITH(limit, 1)};
     scan_pack(&self->ask.body, &list.base);
     self->ask.field = RAILGUN__FRAME__BODY_LIST;

@@ -164,11 +164,11 @@ static void request_build(struct buf *out, const char *client_name,
 {
     unsigned policy = (unsigned) options->policy & ~(unsigned) RG_NO_ECHO;
     Railgun__EsSubscribe request = {
-        OF_TYPE(es_subscribe),
-        .exchange = text_of(options->exchange),
+        MESSAGE(es_subscribe),
+        .exchange = borrowed(options->exchange),
         .n_matchers = options->matcher_count,
-        .group = text_of(options->group),
-        .consumer = text_of(options->name != NULL ? options->name : client_name),
+        .group = borrowed(options->group),
+        .consumer = borrowed(options->name != NULL ? options->name : client_name),
         UNLESS_0(no_echo, policy != (unsigned) options->policy),
         /* both enums have the same numbers */
         UNLESS_0(policy, (Railgun__EsSubscribe__Policy) policy),

@@ -56,6 +56,12 @@ void buf_append(struct buf *self, struct span bytes)
     }
 }
 
+void buf_set(struct buf *self, struct span bytes)
+{
+    self->size = 0;
+    buf_append(self, bytes);
+}
+
 void buf_append_text(struct buf *self, const char *text)
 {
     buf_append(self, span_of(text));

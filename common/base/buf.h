@@ -30,6 +30,9 @@ void buf_append_text(struct buf *self, const char *text);
 void buf_append_byte(struct buf *self, uint8_t byte);
 __attribute__((format(printf, 2, 3))) void buf_printf(struct buf *self, const char *format, ...);
 
+/* Replace the content. `bytes` must not point into the buf. */
+void buf_set(struct buf *self, struct span bytes);
+
 /* Remove `count` bytes from the front. The rest moves to the front. */
 void buf_consume(struct buf *self, size_t count);
 
@@ -54,5 +57,6 @@ void buf_release(struct buf *self);
 #define LOCAL_BUF(name) __attribute__((cleanup(buf_release))) struct buf name = {0}
 /* Like buf_release, for a secret: overwrite the content first. */
 void buf_erase(struct buf *self);
+#define LOCAL_SECRET(name) __attribute__((cleanup(buf_erase))) struct buf name = {0}
 
 #endif

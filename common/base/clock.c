@@ -1,4 +1,4 @@
-/* clock: the system's clocks, and a clock that tests set by hand. */
+/* clock: the system's clocks. */
 #include "common/base/clock.h"
 
 #include <time.h>
@@ -33,20 +33,4 @@ const struct timesource *timesource_system(void)
     static const struct timesource source = {system_monotonic_us, system_real_us, NULL,
                                              system_boot_us};
     return &source;
-}
-
-static uint64_t manual_monotonic_us(void *ud)
-{
-    return ((const struct timesource_manual *) ud)->monotonic_us;
-}
-
-static uint64_t manual_real_us(void *ud)
-{
-    return ((const struct timesource_manual *) ud)->real_us;
-}
-
-struct timesource timesource_manual_make(struct timesource_manual *hands)
-{
-    return (struct timesource){
-        .monotonic_us = manual_monotonic_us, .real_us = manual_real_us, .ud = hands};
 }

@@ -37,11 +37,4 @@ static inline uint64_t timesource_real_us(const struct timesource *self)
     return self->real_us(self->ud);
 }
 
-/* A clock that tests set. */
-struct timesource_manual {
-    uint64_t monotonic_us;
-    uint64_t real_us;
-};
-struct timesource timesource_manual_make(struct timesource_manual *hands);
-
 #endif

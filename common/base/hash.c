@@ -123,6 +123,14 @@ void hash_destroy(struct hash **self)
     }
 }
 
+void hash_destroy_all(struct hash **self)
+{
+    for (size_t i = 0; *self != NULL && i <= (*self)->mask; i++) {
+        mem_free((*self)->slots[i].value);
+    }
+    hash_destroy(self);
+}
+
 size_t hash_count(const struct hash *self)
 {
     return self->count;
@@ -276,6 +284,14 @@ void hash64_destroy(struct hash64 **self)
         mem_free((*self)->slots);
         MEM_FREE(*self);
     }
+}
+
+void hash64_destroy_all(struct hash64 **self)
+{
+    for (size_t i = 0; *self != NULL && i <= (*self)->mask; i++) {
+        mem_free((*self)->slots[i].value);
+    }
+    hash64_destroy(self);
 }
 
 size_t hash64_count(const struct hash64 *self)

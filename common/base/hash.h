@@ -15,7 +15,8 @@ uint64_t hash_bytes(struct span key, uint64_t seed);
 /* --- tables with byte keys --- */
 struct hash;
 struct hash *hash_new(void);
-void hash_destroy(struct hash **self); /* the values are not touched */
+void hash_destroy(struct hash **self);     /* the values are not touched */
+void hash_destroy_all(struct hash **self); /* also gives each value to mem_free */
 size_t hash_count(const struct hash *self);
 void *hash_get(const struct hash *self, struct span key);
 /* Put or replace; returns the value that was there, or NULL. `key` is borrowed until removed. */
@@ -32,11 +33,22 @@ size_t hash_memory(const struct hash *self);
 struct hash64;
 struct hash64 *hash64_new(void);
 void hash64_destroy(struct hash64 **self);
+void hash64_destroy_all(struct hash64 **self);
 size_t hash64_count(const struct hash64 *self);
 void *hash64_get(const struct hash64 *self, uint64_t key);
 void *hash64_put(struct hash64 *self, uint64_t key, void *value);
 void *hash64_remove(struct hash64 *self, uint64_t key);
 void *hash64_next(const struct hash64 *self, size_t *cursor);
 size_t hash64_memory(const struct hash64 *self);
+
+/* Visit all that a function like hash_next returns. `break` and `continue` work as usual.
+ *
+ *     WALK_EACH (struct bus_link, link, bus_link_next, self->bus) {
+ */
+#define WALK_EACH(type, item, next, of)                                                            \
+    for (size_t item##_at = 0, item##_once = 1; item##_once != 0; item##_once = 0)                 \
+        for (type * item; (item = next((of), &item##_at)) != NULL;)
+#define HASH_EACH(type, item, table)   WALK_EACH (type, item, hash_next, table)
+#define HASH64_EACH(type, item, table) WALK_EACH (type, item, hash64_next, table)
 
 #endif

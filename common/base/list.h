@@ -57,6 +57,21 @@ static inline void list_remove(struct list *node)
     list_init(node);
 }
 
+/* Append a node that may be in this or another list. */
+static inline void list_move_back(struct list *self, struct list *node)
+{
+    list_remove(node);
+    list_push_back(self, node);
+}
+
+/* Append a node, unless it is in some list. */
+static inline void list_push_once(struct list *self, struct list *node)
+{
+    if (!list_is_linked(node)) {
+        list_push_back(self, node);
+    }
+}
+
 /* The first node, unlinked; NULL if empty. */
 static inline struct list *list_pop_front(struct list *self)
 {
@@ -84,5 +99,31 @@ static inline void list_take_all(struct list *to, struct list *from)
 #define LIST_FOREACH(self, node)                                                                   \
     for (struct list *node = (self)->next, *node##_next = node->next; node != (self);              \
          node = node##_next, node##_next = node->next)
+
+/* For the macros below: the struct that has `node` at `offset`, or NULL if `node` is `end`. */
+static inline void *list_struct_of(struct list *node, const struct list *end, size_t offset)
+{
+    return node != end ? (char *) node - offset : NULL;
+}
+
+/* The first struct of a list; NULL if the list is empty. LIST_POP also unlinks it. */
+#define LIST_PEEK(self, type, member)                                                              \
+    ((type *) list_struct_of((self)->next, (self), offsetof(type, member)))
+#define LIST_POP(self, type, member)                                                               \
+    ((type *) list_struct_of(list_pop_front(self), NULL, offsetof(type, member)))
+
+/* Visit all structs of a list. The body of the loop may remove only the current one.
+ *
+ *     LIST_EACH (struct lane, lane, &self->idle, of_state) {
+ */
+#define LIST_EACH(type, item, self, member)                                                        \
+    for (type *item = LIST_PEEK(self, type, member), *item##_next = NULL;                          \
+         item != NULL &&                                                                           \
+         (item##_next = list_struct_of(item->member.next, (self), offsetof(type, member)), true);  \
+         item = item##_next)
+
+/* Unlink and visit the first struct, until the list is empty. The body may change the list. */
+#define LIST_POP_EACH(type, item, self, member)                                                    \
+    for (type * item; (item = LIST_POP(self, type, member)) != NULL;)
 
 #endif

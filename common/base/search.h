@@ -1,8 +1,9 @@
-/* search: binary search in a sorted array of any type. */
+/* search: sorts an array of any type, and searches a sorted one. */
 #ifndef COMMON_BASE_SEARCH_H
 #define COMMON_BASE_SEARCH_H
 
 #include <stddef.h>
+#include <stdint.h>
 
 /* Set the size_t `at` to the number of items at the beginning that come before the wanted one. That
  * is the index of the first item for which `is_before` is false, or `count` if there is none:
@@ -23,5 +24,13 @@
         }                                                                                          \
         (at) = search_low;                                                                         \
     } while (0)
+
+/* Sort structs by a member of the type uint32_t or uint64_t, the lowest first. */
+#define SORT_BY(items, count, member)                                                              \
+    sort_by_number((items), (count), sizeof(*(items)), offsetof(__typeof__(*(items)), member),     \
+                   sizeof((items)->member))
+#define SORT_NUMBERS(items, count)                                                                 \
+    sort_by_number((items), (count), sizeof(*(items)), 0, sizeof(*(items)))
+void sort_by_number(void *items, size_t count, size_t size, size_t offset, size_t width);
 
 #endif

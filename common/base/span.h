@@ -22,6 +22,17 @@ static inline struct span span_of(const char *text)
     return span_make(text, strlen(text));
 }
 
+/* For a text that may be absent, such as a field of a message. */
+static inline const char *or_empty(const char *text)
+{
+    return text != NULL ? text : "";
+}
+
+static inline struct span span_or_empty(const char *text)
+{
+    return span_of(or_empty(text));
+}
+
 static inline bool span_equal(struct span a, struct span b)
 {
     return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);

@@ -2,6 +2,8 @@
 #include "common/base/str.h"
 
 #include <ctype.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
@@ -239,4 +241,13 @@ bool str_ends_with(const char *text, const char *end)
 {
     size_t size = strlen(text);
     return size >= strlen(end) && strcmp(text + size - strlen(end), end) == 0;
+}
+
+char *str_format(char *out, size_t capacity, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    (void) vsnprintf(out, capacity, format, arguments);
+    va_end(arguments);
+    return out;
 }

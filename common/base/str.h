@@ -35,4 +35,9 @@ const char *str_escape(struct span text, char *out, size_t capacity);
 /* Copy `text` with a NUL. Returns 0, or ERR_TOO_LARGE if it does not fit: then `out` is empty. */
 int str_copy(char *out, size_t capacity, struct span text);
 
+/* A text as from snprintf, in `size` bytes that live until the block ends. */
+#define STR_FORMAT(size, ...) str_format((char[size]){0}, (size), __VA_ARGS__)
+__attribute__((format(printf, 3, 4))) char *str_format(char *out, size_t capacity,
+                                                       const char *format, ...);
+
 #endif

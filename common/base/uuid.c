@@ -32,7 +32,7 @@ static bool has_dash_before(size_t index)
     return index == 4 || index == 6 || index == 8 || index == 10;
 }
 
-void uuid_format(const struct uuid *self, char ret_text[UUID_TEXT_SIZE])
+const char *uuid_format(const struct uuid *self, char ret_text[UUID_TEXT_SIZE])
 {
     static const char digits[] = "0123456789abcdef";
     char *at = ret_text;
@@ -44,6 +44,7 @@ void uuid_format(const struct uuid *self, char ret_text[UUID_TEXT_SIZE])
         *at++ = digits[self->bytes[i] & 15];
     }
     *at = '\0';
+    return ret_text;
 }
 
 /* Returns 0 to 15, or -1. */

@@ -22,7 +22,9 @@ static inline struct span uuid_span(const struct uuid *self)
 struct uuid uuid_random(void);
 bool uuid_is_nil(const struct uuid *self);
 bool uuid_equal(const struct uuid *a, const struct uuid *b);
-void uuid_format(const struct uuid *self, char ret_text[UUID_TEXT_SIZE]);
+/* Returns `ret_text`. The text of UUID_TEXT lives until the block ends. */
+const char *uuid_format(const struct uuid *self, char ret_text[UUID_TEXT_SIZE]);
+#define UUID_TEXT(uuid) uuid_format((uuid), (char[UUID_TEXT_SIZE]){0})
 /* Returns 0 or ERR_BAD_FORMAT. */
 int uuid_parse(struct span text, struct uuid *ret_uuid);
 /* Read a UUID from 16 bytes. Returns 0, or ERR_BAD_FORMAT if the size is not 16. */

@@ -32,6 +32,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/hash.h"
 #include "common/base/payload.h"
 #include "common/base/span.h"
 #include "common/base/uuid.h"
@@ -139,8 +140,6 @@ const char *bus_link_version(const struct bus_link *link); /* the peer's release
 const char *bus_link_name(const struct bus_link *link);    /* "frontd-0" */
 uint64_t bus_link_epoch(const struct bus_link *link);      /* the epoch of the peer's process */
 uint64_t bus_link_id(const struct bus_link *link); /* unique in this process, never reused */
-void *bus_link_get_ud(const struct bus_link *link);
-void bus_link_set_ud(struct bus_link *link, void *ud);
 /* Walk the live links: start with *cursor = 0; returns NULL at the end. */
 struct bus_link *bus_link_next(const struct bus *self, size_t *cursor);
 /* End this session at the end of the turn. Nothing more is sent or received on it. The connecting
@@ -164,10 +163,17 @@ void bus_request_cancel(struct bus *self, uint64_t id);
 
 /* Send an event. If it returns ERR_AGAIN, ERR_CLOSED or ERR_TOO_LARGE, nothing was sent. */
 int bus_event(struct bus_link *link, const struct bus_outgoing *out);
+/* The same for an event that has only a type and meta. */
+static inline int bus_tell(struct bus_link *link, uint16_t type, struct span meta)
+{
+    return bus_event(link, &(struct bus_outgoing){.type = type, .meta = meta});
+}
 
 /* Answer a request, by the ticket of its message. Returns ERR_CLOSED if its session has ended; the
  * sender then gets BUS_UNKNOWN. ERR_TOO_LARGE: nothing was sent, and another answer can be sent. */
 int bus_reply(struct bus *self, uint64_t ticket, const struct bus_outgoing *out);
+/* The same for an answer that has only a type and meta. It is dropped if the sender is gone. */
+void bus_answer(struct bus *self, uint64_t ticket, uint16_t type, struct span meta);
 /* Answer with an error: the status, and an Error message of client.proto with this detail (may be
  * NULL). */
 int bus_reply_error(struct bus *self, uint64_t ticket, int error, const char *detail);

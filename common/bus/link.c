@@ -433,6 +433,11 @@ int bus_reply(struct bus *self, uint64_t id, const struct bus_outgoing *out)
     return bus_link_send(link, &head, out->meta, &out->body) < 0 ? ERR_CLOSED : 0;
 }
 
+void bus_answer(struct bus *self, uint64_t ticket, uint16_t type, struct span meta)
+{
+    (void) bus_reply(self, ticket, &(struct bus_outgoing){.type = type, .meta = meta});
+}
+
 int bus_reply_error(struct bus *self, uint64_t ticket, int error, const char *detail)
 {
     LOCAL_BUF(meta);
@@ -482,16 +487,6 @@ uint64_t bus_link_epoch(const struct bus_link *link)
 uint64_t bus_link_id(const struct bus_link *link)
 {
     return link->id;
-}
-
-void *bus_link_get_ud(const struct bus_link *link)
-{
-    return link->ud;
-}
-
-void bus_link_set_ud(struct bus_link *link, void *ud)
-{
-    link->ud = ud;
 }
 
 void bus_link_close(struct bus_link *link)

@@ -168,7 +168,6 @@ struct bus_link {
      * the turn */
     bool dying;
     bool reported; /* the callback on_up was called */
-    void *ud;
     /* what this process may send to the peer: */
     uint64_t window_bytes;
     uint64_t window_messages;

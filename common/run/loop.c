@@ -88,7 +88,6 @@ struct loop {
     loop_signal_fn *on_signal;
     void *signal_ud;
     atomic_bool woken; /* a wake-up is already pending */
-    _Atomic uint64_t last_turn_ms;
 };
 
 static void loop_refresh(struct loop *self)
@@ -135,7 +134,6 @@ struct loop *loop_new(void)
     INVARIANT(rc == 0);
     loop_refresh(self);
     self->wheel = wheel_new(loop_now_ms(self));
-    atomic_store(&self->last_turn_ms, loop_now_ms(self));
     return self;
 }
 
@@ -462,11 +460,6 @@ static void loop_take_wake(struct loop *self)
     atomic_store(&self->woken, false);
 }
 
-uint64_t loop_last_turn_ms(const struct loop *self)
-{
-    return atomic_load(&self->last_turn_ms);
-}
-
 /* --- the turn --- */
 
 static int loop_timeout_ms(const struct loop *self, bool sockets_ready)
@@ -539,7 +532,6 @@ void loop_turn(struct loop *self)
     }
     loop_run_deferred(self);
     loop_free_all(&self->removed);
-    atomic_store_explicit(&self->last_turn_ms, loop_now_ms(self), memory_order_relaxed);
 }
 
 void loop_stay_awake(struct loop *self, uint64_t window_us)

@@ -75,6 +75,13 @@ void loop_socket_is_empty(struct loop_socket *socket);
 struct wheel *loop_wheel(struct loop *self);
 /* Like wheel_add, but `in_ms` counts from this turn's time. */
 void loop_timer_start(struct loop *self, struct wheel_timer *timer, uint64_t in_ms);
+/* The same, but a timer that runs keeps its time. */
+static inline void loop_timer_ensure(struct loop *self, struct wheel_timer *timer, uint64_t in_ms)
+{
+    if (!wheel_timer_is_running(timer)) {
+        loop_timer_start(self, timer, in_ms);
+    }
+}
 
 /* --- order --- */
 typedef void loop_call_fn(void *ud);
@@ -97,8 +104,5 @@ int loop_on_signals(struct loop *self, loop_signal_fn *call, void *ud);
 
 /* Wake the loop from another thread. @thread any */
 void loop_wake(struct loop *self);
-
-/* When the last turn ended, for the watchdog. @thread any */
-uint64_t loop_last_turn_ms(const struct loop *self);
 
 #endif

@@ -49,5 +49,9 @@ void output_discard(struct output **self);
 const char *output_bytes(uint64_t bytes, char *out); /* "8.0 MiB" */
 const char *output_time_us(uint64_t us, char *out);  /* "2026-11-20T21:40:22.123Z" */
 const char *output_duration(uint64_t ms, char *out); /* "3 h 12 m" */
+/* The same, in memory that lives until the block ends. */
+#define BYTES_TEXT(bytes) output_bytes((bytes), (char[32]){0})
+#define TIME_TEXT(us)     output_time_us((us), (char[32]){0})
+#define DURATION_TEXT(ms) output_duration((ms), (char[32]){0})
 
 #endif

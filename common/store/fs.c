@@ -143,6 +143,13 @@ void fs_close(int fd)
     }
 }
 
+void fs_close_local(const int *fd)
+{
+    int before = errno;
+    fs_close(*fd);
+    errno = before;
+}
+
 /* Sync the parent: that is where a new directory is recorded. */
 static int sync_parent_of(const char *path)
 {

@@ -36,6 +36,9 @@ int fs_open_dir(const char *path);
 /* Close a descriptor whose failed close loses nothing: a directory, or a file that was only read or
  * is synced. Does nothing if fd < 0. */
 void fs_close(int fd);
+/* Declare such a descriptor. It is closed when the block ends, which does not change errno. */
+#define LOCAL_FD(name, fd) __attribute__((cleanup(fs_close_local))) const int name = (fd)
+void fs_close_local(const int *fd);
 
 /* The folder of the running program. Returns 0 or an error. */
 int fs_program_dir(char ret_path[PATH_MAX]);

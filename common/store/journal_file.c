@@ -16,19 +16,19 @@
 
 enum { SEQ_DIGITS = 10, BEGUN_BYTES = 12 };
 
-void journal_file_name(uint64_t seq, char name[JOURNAL_NAME_BYTES])
+const char *journal_file_name(uint64_t seq, char name[JOURNAL_NAME_BYTES])
 {
-    (void) snprintf(name, JOURNAL_NAME_BYTES, "%010" PRIu32 ".jnl", (uint32_t) seq);
+    return str_format(name, JOURNAL_NAME_BYTES, "%010" PRIu32 ".jnl", (uint32_t) seq);
 }
 
-void journal_index_name(uint64_t seq, char name[JOURNAL_NAME_BYTES])
+const char *journal_index_name(uint64_t seq, char name[JOURNAL_NAME_BYTES])
 {
-    (void) snprintf(name, JOURNAL_NAME_BYTES, "%010" PRIu32 ".idx", (uint32_t) seq);
+    return str_format(name, JOURNAL_NAME_BYTES, "%010" PRIu32 ".idx", (uint32_t) seq);
 }
 
-void journal_spare_name(unsigned slot, char name[JOURNAL_NAME_BYTES])
+const char *journal_spare_name(unsigned slot, char name[JOURNAL_NAME_BYTES])
 {
-    (void) snprintf(name, JOURNAL_NAME_BYTES, "spare-%u", slot);
+    return str_format(name, JOURNAL_NAME_BYTES, "spare-%u", slot);
 }
 
 bool journal_name_seq(const char *name, const char *suffix, uint64_t *ret_seq)

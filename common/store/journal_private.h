@@ -62,9 +62,13 @@ struct journal_file {
 #define JOURNAL_RESERVE_NAME "reserve"
 #define JOURNAL_RESERVE_MIN  (4 << 20) /* after journal_give_room */
 
-void journal_file_name(uint64_t seq, char name[JOURNAL_NAME_BYTES]);
-void journal_index_name(uint64_t seq, char name[JOURNAL_NAME_BYTES]);
-void journal_spare_name(unsigned slot, char name[JOURNAL_NAME_BYTES]);
+const char *journal_file_name(uint64_t seq, char name[JOURNAL_NAME_BYTES]);
+const char *journal_index_name(uint64_t seq, char name[JOURNAL_NAME_BYTES]);
+const char *journal_spare_name(unsigned slot, char name[JOURNAL_NAME_BYTES]);
+/* The same names, in memory that lives until the block ends. */
+#define JOURNAL_FILE_NAME(seq)   journal_file_name((seq), (char[JOURNAL_NAME_BYTES]){0})
+#define JOURNAL_INDEX_NAME(seq)  journal_index_name((seq), (char[JOURNAL_NAME_BYTES]){0})
+#define JOURNAL_SPARE_NAME(slot) journal_spare_name((slot), (char[JOURNAL_NAME_BYTES]){0})
 /* The number in "0000000001.jnl"; false for any other name. */
 bool journal_name_seq(const char *name, const char *suffix, uint64_t *ret_seq);
 

@@ -369,3 +369,10 @@ void scan_free_local(void *pointer)
     memcpy(&message, pointer, sizeof(message));
     scan_free(&message);
 }
+
+void scan_pack_field(struct buf *out, uint32_t number, const ProtobufCMessage *message)
+{
+    size_t field = pb_begin(out, number);
+    scan_pack(out, message);
+    pb_end(out, field);
+}

@@ -39,6 +39,8 @@ void scan_free(ProtobufCMessage **message);
 
 /* Append the packed message. */
 void scan_pack(struct buf *out, const ProtobufCMessage *message);
+/* Append it as the field `number` of another message. */
+void scan_pack_field(struct buf *out, uint32_t number, const ProtobufCMessage *message);
 
 /* scan_unpack for a typed pointer, with the default limits:
  *     Railgun__Ensure *ensure;

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/hash.h"
 #include "common/base/span.h"
 #include "common/base/uuid.h"
 #include "common/wire/mode.h"

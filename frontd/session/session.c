@@ -138,6 +138,11 @@ int session_reply(struct session *self, const struct frame_view *view, uint32_t 
     return 0;
 }
 
+void session_answer(const struct request *request, uint32_t field, struct span body)
+{
+    session_send(request->session, request->channel, request->corr, field, body);
+}
+
 void session_fail_request(struct request *request, int error, const char *detail)
 {
     request->error = error;

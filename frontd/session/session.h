@@ -155,6 +155,8 @@ int session_reply(struct session *self, const struct frame_view *view, uint32_t 
 /* Send an Error that has further fields, unless corr is 0. */
 void session_send_error_body(struct session *self, uint32_t channel, uint64_t corr,
                              struct span body);
+/* Answer a request whose client is still there. */
+void session_answer(const struct request *request, uint32_t field, struct span body);
 /* The request has failed: tell its client, if that is still there. */
 void session_fail_request(struct request *request, int error, const char *detail);
 

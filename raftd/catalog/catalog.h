@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "common/base/hash.h"
 #include "common/base/span.h"
 #include "common/base/uuid.h"
 #include "common/wire/catalog.pb-c.h"

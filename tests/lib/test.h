@@ -6,6 +6,8 @@
 
 #include <check.h>
 
+#include "tests/lib/manual_clock.h"
+
 struct test_entry {
     const TTest *test;
     double timeout_s; /* 0: the default of 30 s, more under sanitizers and valgrind */

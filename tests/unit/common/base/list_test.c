@@ -110,3 +110,30 @@ TEST(taking_all_leaves_an_empty_list)
     list_push_back(&from, &items[0].link);
     ck_assert_uint_eq(digits_of(&to), 123);
 }
+
+TEST(a_loop_over_structs_may_remove_the_current_one)
+{
+    struct numbered {
+        int number;
+        struct list link;
+    } all[] = {{.number = 1}, {.number = 2}, {.number = 3}};
+    struct list list;
+    int digits = 0;
+    list_init(&list);
+    for (size_t i = 0; i < 3; i++) {
+        list_push_back(&list, &all[i].link);
+    }
+    LIST_EACH (struct numbered, each, &list, link) {
+        digits = 10 * digits + each->number;
+        if (each->number == 2) {
+            list_remove(&each->link);
+        }
+    }
+    list_move_back(&list, &all[0].link);
+    list_push_once(&list, &all[2].link);
+    LIST_POP_EACH (struct numbered, each, &list, link) {
+        digits = 10 * digits + each->number;
+    }
+    ck_assert_int_eq(digits, 12331);
+    ck_assert_ptr_null(LIST_PEEK(&list, struct numbered, link));
+}

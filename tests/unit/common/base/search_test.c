@@ -18,3 +18,16 @@ TEST(a_search_finds_the_first_item_that_is_not_before_the_wanted_one)
         }
     }
 }
+
+TEST(structs_are_sorted_by_a_member_of_either_width)
+{
+    struct {
+        uint32_t other;
+        uint32_t small;
+        uint64_t large;
+    } items[] = {{0, UINT32_MAX, 2}, {1, 1, UINT64_MAX}, {2, 2, UINT64_C(1) << 32}};
+    SORT_BY(items, 3, small);
+    ck_assert(items[0].other == 1 && items[1].other == 2 && items[2].other == 0);
+    SORT_BY(items, 3, large);
+    ck_assert(items[0].other == 0 && items[1].other == 2 && items[2].other == 1);
+}

@@ -557,9 +557,6 @@ TEST(links_can_be_walked_and_carry_what_is_attached_to_them)
     }
     for (struct bus_link *link = bus_link_next(server.bus, &cursor); link != NULL;
          link = bus_link_next(server.bus, &cursor)) {
-        ck_assert_ptr_null(bus_link_get_ud(link));
-        bus_link_set_ud(link, &server);
-        ck_assert_ptr_eq(bus_link_get_ud(link), &server);
         count++;
     }
     ck_assert_uint_eq(count, 3);

@@ -90,7 +90,6 @@ TEST(a_turn_has_its_order)
     ck_assert_int_eq(raise(SIGTERM), 0);
     loop_turn(trace.loop);
     ck_assert_str_eq(trace.text, "sfzteEd");
-    ck_assert_uint_eq(loop_last_turn_ms(trace.loop), loop_now_ms(trace.loop));
     loop_socket_remove(&socket);
     loop_fd_remove(&fd);
     zsock_destroy(&writer);
