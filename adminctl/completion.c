@@ -6,6 +6,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -98,10 +99,8 @@ static void offer_values(struct completing *self, const char *value_name, const 
     size_t length = strcspn(value_name, " .]");
     if (memchr(value_name, '|', length) != NULL && strncmp(value_name, "CODE", 4) != 0) {
         for (const char *at = value_name; at < value_name + length;) {
-            char word[32];
             size_t size = strcspn(at, "| .]");
-            (void) snprintf(word, sizeof(word), "%.*s", (int) size, at);
-            offer(self, "", word, NULL);
+            offer(self, "", STR_FORMAT(32, "%.*s", (int) size, at), NULL);
             at += size + 1;
         }
     } else if (strncmp(value_name, "COMMAND", length) == 0) {

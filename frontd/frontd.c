@@ -179,9 +179,8 @@ static void freshness_changed(void *ud)
 
 static uint64_t upstreams_sum(const struct frontd *self, uint64_t (*count)(const struct upstream *))
 {
-    const struct upstream *logd;
     uint64_t sum = count(to_raftd_upstream(self->raftd));
-    for (size_t cursor = 0; (logd = to_logd_next(self->logd, &cursor)) != NULL;) {
+    WALK_EACH (const struct upstream, logd, to_logd_next, self->logd) {
         sum += count(logd);
     }
     return sum;

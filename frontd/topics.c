@@ -89,8 +89,7 @@ void topics_destroy(struct frontd *frontd)
 static struct exchange_counts exchanges_sum(const struct frontd *self)
 {
     struct exchange_counts sum = *exchanges_forgotten(self->exchanges);
-    const struct exchange *exchange = NULL;
-    for (size_t cursor = 0; (exchange = exchanges_next(self->exchanges, &cursor)) != NULL;) {
+    WALK_EACH (const struct exchange, exchange, exchanges_next, self->exchanges) {
         sum.published += exchange->counts.published;
         sum.unmatched += exchange->counts.unmatched;
         sum.refused += exchange->counts.refused;

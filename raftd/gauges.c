@@ -15,8 +15,7 @@
 static uint64_t read_pushes(void *ud)
 {
     uint64_t count = 0;
-    const struct catalog_group *group;
-    for (size_t at = 0; (group = catalog_next_group(raftd_catalog(ud), &at)) != NULL;) {
+    WALK_EACH (const struct catalog_group, group, catalog_next_group, raftd_catalog(ud)) {
         count += group->stream->deleted_us == 0 && spec_is_push(&group->spec);
     }
     return count;

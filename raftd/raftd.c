@@ -83,8 +83,7 @@ static void raftd_on_turn_end(void *ud)
 static int raftd_send_changes(void *ud, struct bus_link *link, struct span changes)
 {
     (void) ud;
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CHANGES, .meta = changes};
-    return bus_event(link, &out);
+    return bus_tell(link, RAILGUN__BUS_TYPE__BUS_CATALOG_CHANGES, changes);
 }
 
 /* --- start and stop --- */
@@ -113,13 +112,12 @@ static void raftd_stop(void *ud)
  * node: a crash may have prevented raftd_follow_clock. */
 static int raftd_open_clock(struct raftd *self)
 {
-    int dir_fd = fs_open_dir(self->conf->daemon.data_dir);
+    LOCAL_FD(dir_fd, fs_open_dir(self->conf->daemon.data_dir));
     if (dir_fd < 0) {
         return dir_fd;
     }
     bool found;
     self->steady = steady_open(dir_fd, self->parts.time, &found);
-    (void) close(dir_fd); /* a failed close loses nothing: the folder was opened for reading */
     uint64_t first_us = catalog_first_deleted_us(self->parts.catalog);
     if ((!found || (self->has_replayed_deletion && self->has_identity)) && first_us != 0) {
         steady_begin_at(self->steady, first_us);
@@ -135,11 +133,10 @@ static int raftd_read_identity(struct raftd *self)
     const char *dir = self->conf->daemon.data_dir;
     int error = nodes_read_identity(dir, &self->identity);
     self->has_identity = error == 0;
-    int dir_fd = fs_open_dir(dir);
+    LOCAL_FD(dir_fd, fs_open_dir(dir));
     if (dir_fd < 0) {
         return 0; /* recovery creates the folder, or reports the error */
     }
-    (void) close(dir_fd); /* a failed close loses nothing */
     if (error == 0 || error == ERR_NOT_FOUND) {
         return 0;
     }

@@ -94,8 +94,7 @@ void changes_put(struct router *router, const struct subscription *subscription)
 static void changes_write(struct router *router, struct buf *out)
 {
     struct changes *self = &router->changes;
-    LIST_FOREACH (&self->exchanges, node) {
-        struct exchange *exchange = LIST_ENTRY(node, struct exchange, of_changed);
+    LIST_EACH (struct exchange, exchange, &self->exchanges, of_changed) {
         size_t change = pb_begin(out, ROUTE_CHANGES__CHANGES);
         VIEW_WRITE(out, route_change,
                    WITH_MESSAGE(exchange, route_exchange, WITH(namespace_, exchange->namespace_),

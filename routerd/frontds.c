@@ -57,7 +57,6 @@ static void frontd_queue(struct router *router, struct frontd *self, uint16_t ty
     struct outgoing *outgoing = MEM_NEW(struct outgoing);
     outgoing->type = type;
     outgoing->meta = bytes;
-    list_init(&outgoing->link);
     list_push_back(&self->outbox, &outgoing->link);
     self->outbox_bytes += meta.size;
 }
@@ -121,7 +120,6 @@ struct kept *frontd_keep(struct list *where, const struct router_message *messag
         memcpy(kept->bytes, message->meta.data, message->meta.size);
     }
     kept->message.meta = span_make(kept->bytes, message->meta.size);
-    list_init(&kept->link);
     list_push_back(where, &kept->link);
     return kept;
 }
@@ -134,8 +132,7 @@ void kept_free(struct kept **kept)
 
 static void frontd_drop_kept(struct list *where)
 {
-    LIST_FOREACH (where, node) {
-        struct kept *kept = LIST_ENTRY(node, struct kept, link);
+    LIST_EACH (struct kept, kept, where, link) {
         kept_free(&kept); /* the session has ended: no answer, and no credit to release */
     }
 }

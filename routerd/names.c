@@ -48,8 +48,8 @@ void names_destroy(struct names **self)
         return;
     }
     for (unsigned i = 0; i < (*self)->row_count; i++) {
-        LIST_FOREACH (&(*self)->rows[i], node) {
-            name_remove(*self, LIST_ENTRY(node, struct name, of_row));
+        LIST_EACH (struct name, name, &(*self)->rows[i], of_row) {
+            name_remove(*self, name);
         }
     }
     hash_destroy(&(*self)->by_key);
@@ -106,8 +106,7 @@ int names_claim(struct names *self, struct span namespace_, struct span name,
     while (self->row_count <= owner->frontd) {
         list_init(&self->rows[self->row_count++]);
     }
-    list_remove(&found->of_row);
-    list_push_back(&self->rows[owner->frontd], &found->of_row);
+    list_move_back(&self->rows[owner->frontd], &found->of_row);
     return 0;
 }
 

@@ -35,8 +35,7 @@ struct serve {
 static int serve_send(void *ud, unsigned frontd, uint16_t type, struct span meta)
 {
     struct serve *self = (struct serve *) ud;
-    struct bus_outgoing out = {.type = type, .meta = meta};
-    return bus_event(self->links[frontd], &out);
+    return bus_tell(self->links[frontd], type, meta);
 }
 
 /* Does nothing if the sender has disconnected. */

@@ -153,7 +153,6 @@ static struct chunk *table_chunk_new(struct table *self)
     for (uint32_t i = 0; i < CHUNK_SLOTS; i++) {
         chunk->slots[i].next = i + 1 < CHUNK_SLOTS ? i + 1 : TABLE_NONE;
     }
-    list_init(&chunk->with_room);
     list_push_back(&self->with_room, &chunk->with_room);
     return chunk;
 }

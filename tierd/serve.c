@@ -60,18 +60,16 @@ static void tell(const struct serve *self, struct bus_link *link)
                WITH(works, self->is_set && self->problem[0] == '\0'),
                WITH(problem, span_of(self->problem)),
                WITH(cache_problem, span_of(self->cache_problem)));
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_TIER_STATE, .meta = buf_span(&meta)};
     bool is_wanted = strncmp(bus_link_name(link), LOGD, sizeof(LOGD) - 1) == 0 ||
                      strcmp(bus_link_name(link), "raftd-0") == 0;
-    if (is_wanted && bus_event(link, &out) != 0) {
+    if (is_wanted && bus_tell(link, RAILGUN__BUS_TYPE__BUS_TIER_STATE, buf_span(&meta)) != 0) {
         bus_link_close(link); /* the next session gets the state */
     }
 }
 
 static void tell_all(const struct serve *self)
 {
-    struct bus_link *link;
-    for (size_t cursor = 0; (link = bus_link_next(self->bus, &cursor)) != NULL;) {
+    WALK_EACH (struct bus_link, link, bus_link_next, self->bus) {
         tell(self, link);
     }
     self->on_state(self->ud, self->problem);
@@ -233,8 +231,7 @@ static bool is_about_store(const struct job *job)
 static void look_for_end(const struct serve *self)
 {
     bool is_wanted = false;
-    const struct bus_link *link;
-    for (size_t cursor = 0; (link = bus_link_next(self->bus, &cursor)) != NULL;) {
+    WALK_EACH (const struct bus_link, link, bus_link_next, self->bus) {
         is_wanted = is_wanted || strncmp(bus_link_name(link), LOGD, sizeof(LOGD) - 1) == 0;
     }
     if (self->drained != NULL && (!is_wanted || transfers_count(self->transfers) == 0)) {

@@ -318,8 +318,8 @@ static void finish(struct transfers *self, struct job *job)
 
 static void finish_all(struct transfers *self, struct list *jobs)
 {
-    while (!list_is_empty(jobs)) {
-        finish(self, LIST_ENTRY(list_pop_front(jobs), struct job, node));
+    LIST_POP_EACH (struct job, job, jobs, node) {
+        finish(self, job);
     }
 }
 
@@ -361,12 +361,10 @@ static void on_look(struct wheel_timer *timer, void *ud)
     for (size_t i = 0; i < self->worker_count; i++) {
         take_late(&self->workers[i], now_ms, &late);
     }
-    LIST_FOREACH (&self->waiting, node) {
-        struct job *job = LIST_ENTRY(node, struct job, node);
+    LIST_EACH (struct job, job, &self->waiting, node) {
         if (now_ms >= job->due_ms) {
             fail(job, "the store is too slow: other transfers took all the time");
-            list_remove(node);
-            list_push_back(&late, node);
+            list_move_back(&late, &job->node);
         }
     }
     unlock(self);
@@ -428,8 +426,7 @@ static bool join_all(struct transfers *self)
 
 static void drop_all(struct list *jobs)
 {
-    while (!list_is_empty(jobs)) {
-        struct job *job = LIST_ENTRY(list_pop_front(jobs), struct job, node);
+    LIST_POP_EACH (struct job, job, jobs, node) {
         job_free(&job);
     }
 }

@@ -203,8 +203,7 @@ static void read_long_path(const struct archive *self, const struct archive_file
     LOCAL_BUF(content);
     bool is_read = file->size <= READ_BYTES && archive_read(self, file, &content) == 0;
     if (is_read && !is_pax) {
-        buf_reset(path);
-        buf_append_text(path, buf_text(&content));
+        buf_set(path, span_of(buf_text(&content)));
     }
     /* a pax record is "LENGTH NAME=VALUE\n"; its value may have any bytes */
     for (size_t at = 0; is_read && is_pax && at < content.size;) {
@@ -216,8 +215,7 @@ static void read_long_path(const struct archive *self, const struct archive_file
         }
         rest.size = size - digits.size - 2;
         if (span_is(str_take(&rest, '='), "path")) {
-            buf_reset(path);
-            buf_append(path, rest);
+            buf_set(path, rest);
         }
         at += size;
     }

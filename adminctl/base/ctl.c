@@ -16,6 +16,7 @@
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/span.h"
+#include "common/base/str.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/login.h"
@@ -114,13 +115,12 @@ static void append_formatted(struct buf *out, const char *format, va_list argume
 int ctl_usage(const char *format, ...)
 {
     LOCAL_BUF(message);
-    char remedy[96];
     va_list arguments;
     va_start(arguments, format);
     append_formatted(&message, format, arguments);
     va_end(arguments);
-    (void) snprintf(remedy, sizeof(remedy), "see adminctl %s%s--help", command_name,
-                    command_name[0] != 0 ? " " : "");
+    const char *remedy =
+        STR_FORMAT(96, "see adminctl %s%s--help", command_name, command_name[0] != 0 ? " " : "");
     say(ERR_USAGE, &message, remedy);
     return CTL_USAGE;
 }
@@ -249,12 +249,11 @@ static const char *find_default_node(const char *dir, char ret_path[NODE_PATH_MA
 static int fail_to_find(const struct ctl *ctl)
 {
     char path[NODE_PATH_MAX];
-    char remedy[NODE_PATH_MAX + 64];
     bool is_below = find_default_node(ctl->dir, path) != NULL;
-    (void) snprintf(remedy, sizeof(remedy),
-                    is_below ? "one runs in its folder 'run': --dir '%s'"
-                             : "start it: adminctl up --detach --dir '%s'",
-                    is_below ? path : ctl->dir);
+    const char *remedy = STR_FORMAT(NODE_PATH_MAX + 64,
+                                    is_below ? "one runs in its folder 'run': --dir '%s'"
+                                             : "start it: adminctl up --detach --dir '%s'",
+                                    is_below ? path : ctl->dir);
     return ctl->is_quiet ? exit_of(ERR_CLOSED)
                          : ctl_fail_with(ERR_CLOSED, "it was not started, or was stopped", remedy,
                                          "no node runs in %s", ctl->dir);

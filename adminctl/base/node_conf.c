@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/run/conf_text.h"
 
@@ -21,22 +22,19 @@ enum { NODE_CONF_BYTES_MAX = 1 << 20 };
 
 int node_conf_load(const char *path, size_t size_max, struct buf *out)
 {
-    int fd = strcmp(path, "-") == 0 ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC);
-    int error = fd < 0 ? errno : conf_text_load(fd, size_max, out);
-    fs_close(fd);
-    return error;
+    LOCAL_FD(fd, strcmp(path, "-") == 0 ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC));
+    return fd < 0 ? errno : conf_text_load(fd, size_max, out);
 }
 
 void node_conf_read(const char *dir, const char *daemon, const char *key, struct buf *out)
 {
     char path[NODE_PATH_MAX];
-    char part[64];
     LOCAL_BUF(text);
     LOCAL_BUF(problem); /* not printed: the daemon reports mistakes in its file */
     config_t config;
     unsigned line = 0;
     const char *value = NULL;
-    (void) snprintf(part, sizeof(part), "etc/%s.conf", daemon);
+    const char *part = STR_FORMAT(64, "etc/%s.conf", daemon);
     if (node_path(dir, part, path) == 0 && node_conf_load(path, NODE_CONF_BYTES_MAX, &text) == 0 &&
         conf_text_parse(buf_span(&text), &config, &line, &problem) == 0) {
         if (config_lookup_string(&config, key, &value) == CONFIG_TRUE) {
@@ -122,13 +120,11 @@ void node_conf_data_dir(const char *dir, const char *daemon, struct buf *out)
 int node_conf_secret(const char *option, const char *path, struct buf *out)
 {
     enum { SECRET_FILE_MAX = 32768 };
-    struct buf file = {0};
-    struct buf text = {0};
+    LOCAL_SECRET(file);
+    LOCAL_SECRET(text);
     int problem = node_conf_load(path, SECRET_FILE_MAX, &file);
     text_decode(buf_span(&file), &text);
     buf_append(out, text_trim(buf_span(&text)));
-    buf_erase(&file);
-    buf_erase(&text);
     /* the path is not shown: it may be the secret itself */
     return problem == 0
                ? 0

@@ -72,9 +72,8 @@ int node_read_number(const char *path, uint64_t *ret_number)
 static int read_run_file(const char *dir, const char *kind, char *ret_line, size_t capacity)
 {
     char path[NODE_PATH_MAX];
-    char part[48];
     for (unsigned i = 0; i < SCALE_MAX; i++) {
-        (void) snprintf(part, sizeof(part), "run/frontd-%u.%s", i, kind);
+        const char *part = STR_FORMAT(48, "run/frontd-%u.%s", i, kind);
         if (node_path(dir, part, path) == 0 && read_line(path, ret_line, capacity) == 0 &&
             ret_line[0] != '\0') {
             return 0;

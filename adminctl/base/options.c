@@ -44,13 +44,12 @@ static void print_help(const struct command_help *help, const struct option_spec
 void options_print(const struct option_spec *specs, size_t spec_count)
 {
     for (size_t i = 0; i < spec_count; i++) {
-        char left[64];
         char letter[8] = "    ";
         if (specs[i].letter != 0) {
             (void) snprintf(letter, sizeof(letter), "-%c, ", specs[i].letter);
         }
-        (void) snprintf(left, sizeof(left), "%s--%s %s", letter, specs[i].name,
-                        or_empty(specs[i].value_name));
+        const char *left =
+            STR_FORMAT(64, "%s--%s %s", letter, specs[i].name, or_empty(specs[i].value_name));
         (void) printf("  %-30s %s\n", left, specs[i].help);
     }
 }

@@ -38,17 +38,16 @@ int report_result(const struct ctl *ctl, const char *kind, const char *name, con
 static void put_number(struct output *out, const char *title, struct span form, bool is_set,
                        uint64_t value)
 {
-    char human[32];
     if (span_is(form, "bytes")) {
-        output_number_as(out, title, value, output_bytes(value, human));
+        output_number_as(out, title, value, BYTES_TEXT(value));
     } else if (span_is(form, "duration")) {
-        output_number_as(out, title, value, output_duration(value, human));
+        output_number_as(out, title, value, DURATION_TEXT(value));
     } else if (span_is(form, "duration_if_set")) {
-        output_text(out, title, span_of(is_set ? output_duration(value, human) : ""));
+        output_text(out, title, span_of(is_set ? DURATION_TEXT(value) : ""));
     } else if (span_is(form, "time")) {
-        output_text(out, title, span_of(output_time_us(value, human)));
+        output_text(out, title, span_of(TIME_TEXT(value)));
     } else if (span_is(form, "time_if_set")) {
-        output_text(out, title, span_of(value != 0 ? output_time_us(value, human) : ""));
+        output_text(out, title, span_of(value != 0 ? TIME_TEXT(value) : ""));
     } else {
         INVARIANT(form.size == 0);
         output_number(out, title, value);
@@ -102,9 +101,8 @@ void report_number_if(struct output *out, const char *name, bool is_known, uint6
 
 void report_bytes_if(struct output *out, const char *name, bool is_known, uint64_t value)
 {
-    char human[32];
     if (is_known) {
-        output_number_as(out, name, value, output_bytes(value, human));
+        output_number_as(out, name, value, BYTES_TEXT(value));
     } else {
         output_unknown(out, name);
     }
@@ -121,8 +119,7 @@ void report_text(struct output *out, const char *name, const char *text)
 
 void report_time(struct output *out, const char *name, uint64_t time_us)
 {
-    char human[32];
-    report_text(out, name, time_us != 0 ? output_time_us(time_us, human) : NULL);
+    report_text(out, name, time_us != 0 ? TIME_TEXT(time_us) : NULL);
 }
 
 const ProtobufCFieldDescriptor *field_named(const ProtobufCMessageDescriptor *type,

@@ -99,8 +99,7 @@ static bool set_add(struct hash *set, struct span key)
 
 static void set_destroy(struct hash **set)
 {
-    char *copy;
-    for (size_t at = 0; (copy = hash_next(*set, &at)) != NULL;) {
+    HASH_EACH (char, copy, *set) {
         mem_free(copy);
     }
     hash_destroy(set);

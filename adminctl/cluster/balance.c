@@ -43,9 +43,8 @@ static int send_request(struct ctl *ctl, Railgun__Cluster__Op op,
 static void put_settings(struct output *out, const struct ctl *ctl,
                          const Railgun__ClusterSettings *settings)
 {
-    char human[32];
     output_number_as(out, ctl->format == OUTPUT_JSON ? "repair_after_ms" : "repair_after",
-                     settings->repair_after_ms, output_duration(settings->repair_after_ms, human));
+                     settings->repair_after_ms, DURATION_TEXT(settings->repair_after_ms));
     output_text(out, "balance", span_of(settings->balance ? "on" : "off"));
     output_number(out, "leaves", settings->leaves);
 }
@@ -55,8 +54,7 @@ static void put_settings(struct output *out, const struct ctl *ctl,
 static void put_known(struct output *out, const char *name, bool is_known, uint64_t value,
                       const char *unit)
 {
-    char human[32];
-    (void) snprintf(human, sizeof(human), "%" PRIu64 "%s", value, unit);
+    const char *human = STR_FORMAT(32, "%" PRIu64 "%s", value, unit);
     if (is_known) {
         output_number_as(out, name, value, human);
     } else {
@@ -67,13 +65,12 @@ static void put_known(struct output *out, const char *name, bool is_known, uint6
 static void put_node(struct output *out, const struct ctl *ctl, const Railgun__PlanNode *node)
 {
     uint64_t down_ms = (uint64_t) node->down_s * 1000;
-    char human[32];
     output_object(out, NULL);
     output_number(out, "node", node->node);
     output_text_as(out, "zone", span_or_empty(node->zone), node->zone != NULL ? node->zone : "-");
     output_text(out, "state", span_or_empty(node->state));
     output_number_as(out, ctl->format == OUTPUT_JSON ? "down_ms" : "down", down_ms,
-                     down_ms != 0 ? output_duration(down_ms, human) : "-");
+                     down_ms != 0 ? DURATION_TEXT(down_ms) : "-");
     report_columns(out, &node->base, "replicas bytes:bytes");
     put_known(out, "load", node->has_load, node->load, " %");
     put_known(out, "disk", node->has_disk, node->disk, " %");

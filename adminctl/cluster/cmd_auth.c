@@ -103,13 +103,12 @@ static int keep(const char *text)
     char dir[NODE_PATH_MAX];
     int result = login_folder(dir);
     result = result < 0 ? result : fs_make_dirs(dir);
-    int dir_fd = result < 0 ? result : fs_open_dir(dir);
+    LOCAL_FD(dir_fd, result < 0 ? result : fs_open_dir(dir));
     if (dir_fd < 0) {
         return ctl_fail_with(dir_fd, err_reason(dir_fd), "set HOME to a folder of yours",
                              "cannot keep the connection string");
     }
     result = fs_write_file(NULL, dir_fd, LOGIN_FILE, span_of(text));
-    (void) close(dir_fd); /* the file is synced */
     return result < 0 ? ctl_fail_with(result, err_reason(result), NULL, "cannot write %s/%s", dir,
                                       LOGIN_FILE)
                       : CTL_OK;

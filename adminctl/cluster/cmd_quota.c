@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "common/base/name.h"
+#include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -110,7 +111,6 @@ static const struct option_spec quota_set_specs[] = {
 static int quota_set(struct ctl *ctl)
 {
     Railgun__Quota quota = RAILGUN__QUOTA__INIT;
-    char what[320];
     const char *name = ctl->arguments[0];
     const char *problem = name_check(span_of(name));
     if (problem != NULL) {
@@ -133,8 +133,7 @@ static int quota_set(struct ctl *ctl)
     quota.namespace_ = borrowed(name);
     Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__SET_QUOTA),
                                .quota = &quota};
-    (void) snprintf(what, sizeof(what), "set the quota of namespace '%s'", name);
-    result = access_change(ctl, &request, what);
+    result = access_change(ctl, &request, STR_FORMAT(320, "set the quota of namespace '%s'", name));
     if (result != 0) {
         return result;
     }

@@ -11,6 +11,7 @@
 #include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/access.h"
@@ -135,7 +136,6 @@ static int change_roles(struct ctl *ctl, const char *name, const char *roles_tex
 {
     Railgun__Access request = RAILGUN__ACCESS__INIT;
     char *roles[ROLES_MAX];
-    char what[320];
     char namespace_[256];
     int result = CTL_USAGE;
     for (size_t i = 0; i < rules->count; i++) {
@@ -150,7 +150,7 @@ static int change_roles(struct ctl *ctl, const char *name, const char *roles_tex
     }
     request.n_rules = rules->count;
     request.rules = (char **) (uintptr_t) rules->values; /* casts away const */
-    (void) snprintf(what, sizeof(what), "%s user '%s'", is_new ? "add" : "change", name);
+    const char *what = STR_FORMAT(320, "%s user '%s'", is_new ? "add" : "change", name);
     (void) snprintf(namespace_, sizeof(namespace_), "%s",
                     ctl->namespace_ != NULL ? ctl->namespace_ : "default");
     request.has_op = 1;
@@ -200,22 +200,20 @@ static int user_set(struct ctl *ctl)
 
 static int user_delete(struct ctl *ctl)
 {
-    char what[320];
     Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__DELETE_USER),
                                .user = borrowed(ctl->arguments[0])};
-    (void) snprintf(what, sizeof(what), "delete user '%s'", ctl->arguments[0]);
+    const char *what = STR_FORMAT(320, "delete user '%s'", ctl->arguments[0]);
     return access_change_and_say(ctl, &request, what, "deleted");
 }
 
 static void put_user(struct output *out, const Railgun__User *user)
 {
-    char human[32];
     output_object(out, NULL);
     output_text(out, "name", span_of(user->name));
     access_put_roles(out, user);
     output_text(out, "namespace", span_of(user->namespace_));
     output_number(out, "tokens", user->n_tokens);
-    output_text(out, "created", span_of(output_time_us(user->created_us, human)));
+    output_text(out, "created", span_of(TIME_TEXT(user->created_us)));
     output_end(out);
 }
 
@@ -228,35 +226,31 @@ static int user_ls(struct ctl *ctl)
 
 static void put_tokens(struct output *out, const Railgun__User *user)
 {
-    char human[32];
     for (size_t i = 0; i < user->n_tokens; i++) {
         const Railgun__UserToken *token = user->tokens[i];
         output_object(out, NULL);
         output_text(out, "user", span_of(user->name));
         report_columns(out, &token->base, "id=token_id created=created_us:time");
-        report_text(out, "expires",
-                    token->has_expires_us ? output_time_us(token->expires_us, human) : NULL);
+        report_text(out, "expires", token->has_expires_us ? TIME_TEXT(token->expires_us) : NULL);
         output_end(out);
     }
 }
 
 static int token_revoke(struct ctl *ctl, const char *name, const char *id)
 {
-    char what[400];
     Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__REVOKE_TOKEN),
                                .user = borrowed(name)};
     Railgun__UserToken token = {MESSAGE(user_token), .token_id = borrowed(id)};
     request.token = &token;
-    (void) snprintf(what, sizeof(what), "revoke a token of user '%s'", name);
+    const char *what = STR_FORMAT(400, "revoke a token of user '%s'", name);
     return access_change_and_say(ctl, &request, what, "revoked");
 }
 
 static int token_add(struct ctl *ctl, const char *name, uint64_t ttl_ms)
 {
-    char what[320];
     Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__ADD_TOKEN),
                                .user = borrowed(name)};
-    (void) snprintf(what, sizeof(what), "make a token for user '%s'", name);
+    const char *what = STR_FORMAT(320, "make a token for user '%s'", name);
     return add_and_print(ctl, &request, ttl_ms, what);
 }
 

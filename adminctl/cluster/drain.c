@@ -211,11 +211,9 @@ static int ask_to_drain(struct ctl *ctl, uint64_t node, bool until_start, bool i
                         uint64_t until_ms, Railgun__ClusterOk **ret_answer)
 {
     Railgun__Cluster request = request_about(RAILGUN__CLUSTER__OP__DRAIN_NODE, node);
-    char what[64];
     request.has_until_start = request.until_start = until_start;
     request.has_force = request.force = is_forced;
-    (void) snprintf(what, sizeof(what), "drain node %" PRIu64, node);
-    return ask_until(ctl, &request, until_ms, what,
+    return ask_until(ctl, &request, until_ms, STR_FORMAT(64, "drain node %" PRIu64, node),
                      "first mend what `adminctl cluster status` says about the other node: start, "
                      "reconnect or undrain it. To accept the outage, add --force",
                      ret_answer);
@@ -262,9 +260,7 @@ static int let_lead(struct ctl *ctl, Railgun__Cluster__Op op, uint64_t node, con
 {
     Railgun__Cluster request = request_about(op, node);
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    char what[64];
-    (void) snprintf(what, sizeof(what), "%s node %" PRIu64, verb, node);
-    int result = ASK(ctl, &request, what, &answer);
+    int result = ASK(ctl, &request, STR_FORMAT(64, "%s node %" PRIu64, verb, node), &answer);
     if (result != 0) {
         return result;
     }
@@ -345,9 +341,8 @@ static int ask_to_remove(struct ctl *ctl, uint64_t node, bool accepts_loss, uint
 {
     Railgun__Cluster request = request_about(RAILGUN__CLUSTER__OP__REMOVE_NODE, node);
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    char what[64];
     request.has_accept_loss = request.accept_loss = accepts_loss;
-    (void) snprintf(what, sizeof(what), "remove node %" PRIu64, node);
+    const char *what = STR_FORMAT(64, "remove node %" PRIu64, node);
     message_catch_stop(); /* the node may get drained: never end without saying it */
     return ask_until(
         ctl, &request, ctl_now_ms() + timeout_ms, what,

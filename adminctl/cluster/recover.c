@@ -129,7 +129,6 @@ static void put_streams(struct output *out, const char *name, char *const *strea
 {
     LOCAL_BUF(all);
     LOCAL_BUF(some);
-    char count_name[64];
     for (size_t i = 0; i < named; i++) {
         buf_printf(&all, "%s%s", i != 0 ? "," : "", streams[i]);
         if (i < SHOWN_MAX) {
@@ -137,8 +136,7 @@ static void put_streams(struct output *out, const char *name, char *const *strea
         }
     }
     buf_append_text(&some, count == 0 ? "-" : count > SHOWN_MAX ? ", ..." : "");
-    (void) snprintf(count_name, sizeof(count_name), "streams_%s", name);
-    output_number(out, count_name, count);
+    output_number(out, STR_FORMAT(64, "streams_%s", name), count);
     output_text_as(out, name, buf_span(&all), buf_text(&some));
 }
 

@@ -16,6 +16,7 @@
 #include "adminctl/diagnose/bundle.h"
 #include "adminctl/node/locate.h"
 #include "adminctl/records/exec.h"
+#include "common/base/str.h"
 #include "common/store/fs.h"
 
 enum { PART_BYTES_MAX = 64 << 20, CONFIG_BYTES_MAX = 1 << 20 };
@@ -64,13 +65,11 @@ static void add_commands(const struct ctl *ctl, const struct place *place, uint6
     for (size_t i = 0; i < PARTS; i++) {
         LOCAL_BUF(command);
         LOCAL_BUF(text);
-        char name[100];
         buf_printf(&command, "exec 2>&1; %s", parts[i].command);
         /* if the command fails, its output says why */
         (void) exec_run(buf_text(&command), (struct rg_bytes){0}, variables,
                         sizeof(variables) / sizeof(variables[0]), &text, PART_BYTES_MAX);
-        (void) snprintf(name, sizeof(name), FOLDER "%s", parts[i].name);
-        bundle_add(tar, name, buf_span(&text), now_s);
+        bundle_add(tar, STR_FORMAT(100, FOLDER "%s", parts[i].name), buf_span(&text), now_s);
     }
 }
 
@@ -78,9 +77,9 @@ static void add_configuration(const struct place *place, uint64_t now_s, struct 
 {
     LOCAL_BUF(out);
     for (size_t i = 0; i < NODE_DAEMONS; i++) {
-        char path[NODE_PATH_MAX + 64];
         LOCAL_BUF(text);
-        (void) snprintf(path, sizeof(path), "%s/%s.conf", place->etc, node_daemons[i]);
+        const char *path =
+            STR_FORMAT(NODE_PATH_MAX + 64, "%s/%s.conf", place->etc, node_daemons[i]);
         buf_printf(&out, "== %s\n", path);
         if (node_conf_load(path, CONFIG_BYTES_MAX, &text) != 0) {
             buf_append_text(&out, "cannot be read\n");
@@ -107,10 +106,9 @@ static int write_file(const char *path, const struct buf *content)
 
 static int print(const struct ctl *ctl, const char *path, const struct buf *archive)
 {
-    char human[32];
     struct output *out = report_object(ctl);
     output_text(out, "file", span_of(path));
-    output_number_as(out, "bytes", archive->size, output_bytes(archive->size, human));
+    output_number_as(out, "bytes", archive->size, BYTES_TEXT(archive->size));
     output_list(out, "contents");
     for (size_t i = 0; i <= PARTS; i++) {
         output_object(out, NULL);

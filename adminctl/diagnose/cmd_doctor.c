@@ -32,10 +32,8 @@ enum {
 /* Nodes that were set up by hand may have no tierd and no pushd. */
 static bool is_left_out(const struct place *place, const char *daemon)
 {
-    char path[NODE_PATH_MAX + 64];
-    (void) snprintf(path, sizeof(path), "%s/%s-0.lock", place->run, daemon);
     return (strcmp(daemon, "tierd") == 0 || strcmp(daemon, "pushd") == 0) &&
-           access(path, F_OK) != 0;
+           access(STR_FORMAT(NODE_PATH_MAX + 64, "%s/%s-0.lock", place->run, daemon), F_OK) != 0;
 }
 
 static void add_stopped(struct doctor *doctor, const struct place *place, const char *daemon,
@@ -235,8 +233,7 @@ static void check_port(struct doctor *doctor, const struct place *place)
         /* `up` selects the port in the same way */
         if (scale_read(place->dir, &scale, &problem) == 0 && scale.port[0] != '\0' &&
             strcmp(scale.replaced_port, buf_text(&port)) == 0) {
-            buf_reset(&port);
-            buf_append_text(&port, scale.port);
+            buf_set(&port, span_of(scale.port));
         }
     }
     if (port.size != 0 && (str_to_u64(buf_span(&port), &number) < 0 || number > UINT16_MAX)) {

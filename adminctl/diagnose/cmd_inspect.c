@@ -188,21 +188,18 @@ static int cmd_inspect(struct ctl *ctl)
     struct stat info;
 
     const char *path = ctl->arguments[0];
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    LOCAL_FD(fd, open(path, O_RDONLY | O_CLOEXEC));
     if (fd < 0 || fstat(fd, &info) < 0) {
         int cause = errno;
-        fs_close(fd);
         return ctl_refuse(cause == ENOENT ? ERR_NOT_FOUND : ERR_IO, "cannot open '%s': %s", path,
                           strerror(cause));
     }
     if (S_ISDIR(info.st_mode)) {
-        (void) close(fd);
         return ctl_refuse(ERR_USAGE, "'%s' is a folder: give one of its files", path);
     }
     inspecting.size = S_ISREG(info.st_mode) ? (uint64_t) info.st_size : 0;
     uint8_t *data = inspecting.size <= UINT64_C(1) << 30 ? mem_try_new(inspecting.size) : NULL;
     int error = data == NULL ? ERR_TOO_LARGE : fs_pread_all(NULL, fd, data, inspecting.size, 0);
-    (void) close(fd);
     if (error < 0) {
         mem_free(data);
         return ctl_fail(ctl, error, "a journal file is at most 1 GiB", "cannot read '%s'", path);

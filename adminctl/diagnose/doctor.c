@@ -18,6 +18,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/run/address.h"
 #include "common/show/output.h"
 #include "common/store/fs.h"
@@ -64,9 +65,8 @@ void doctor_release(struct doctor *self)
 /* Read a limit from a file of the process's control group. UINT64_MAX: there is no limit. */
 static uint64_t read_group_number(const char *group, const char *name)
 {
-    char path[NODE_PATH_MAX];
     uint64_t number = UINT64_MAX;
-    (void) snprintf(path, sizeof(path), "/sys/fs/cgroup%s/%s", group, name);
+    const char *path = STR_FORMAT(NODE_PATH_MAX, "/sys/fs/cgroup%s/%s", group, name);
     /* without a limit, the file contains "max" */
     return node_read_number(path, &number) == 0 ? number : UINT64_MAX;
 }
@@ -234,7 +234,7 @@ static void check_sync(struct doctor *self, const char *path)
 {
     static char block[4096] = "x";
     uint64_t times[SYNC_TRIES];
-    int fd = open(path, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+    LOCAL_FD(fd, open(path, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600));
     if (fd < 0) {
         return; /* some file systems do not support files without a name */
     }
@@ -246,12 +246,10 @@ static void check_sync(struct doctor *self, const char *path)
         if (result < 0) {
             doctor_add(self, "disk", "free some space; look into the kernel's log (dmesg)",
                        "writing in %s fails: %s", path, err_text(result));
-            (void) close(fd);
             return;
         }
         times[i] = timesource_monotonic_ms(timesource_system()) - begun_ms;
     }
-    (void) close(fd);
     qsort(times, SYNC_TRIES, sizeof(times[0]), compare_times);
     if (times[SYNC_TRIES / 2] >= SYNC_SLOW_MS) {
         doctor_add(self, "disk", "use a faster disk, or find out what else writes to it",
@@ -263,10 +261,9 @@ static void check_sync(struct doctor *self, const char *path)
 void doctor_check_disk(struct doctor *self, const char *folder)
 {
     char path[NODE_PATH_MAX];
-    char human[32];
     struct statvfs info;
     find_existing(folder, path);
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    LOCAL_FD(fd, open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (fd < 0 || fstatvfs(fd, &info) < 0) {
         doctor_add(self, "disk", "run this command as the user of the node, or as root",
                    "cannot read the folder %s: %s", path, strerror(errno));
@@ -277,7 +274,7 @@ void doctor_check_disk(struct doctor *self, const char *folder)
         uint64_t bytes = (uint64_t) info.f_bavail * (uint64_t) info.f_frsize;
         if (bytes < disk_free_min) {
             doctor_add(self, "disk", "free some space, or let streams keep less (--max-bytes)",
-                       "only %s are free in %s", output_bytes(bytes, human), path);
+                       "only %s are free in %s", BYTES_TEXT(bytes), path);
         }
         if (info.f_files > 0 && info.f_favail < INODES_MIN) {
             doctor_add(self, "disk", "delete files, or make a file system with more inodes",
@@ -292,7 +289,6 @@ void doctor_check_disk(struct doctor *self, const char *folder)
         check_file_system(self, path, fd);
         check_sync(self, path);
     }
-    fs_close(fd);
 }
 
 void doctor_check_port(struct doctor *self, const char *address, uint16_t port)
@@ -305,7 +301,7 @@ void doctor_check_port(struct doctor *self, const char *address, uint16_t port)
                    address);
         return;
     }
-    int fd = socket(local.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    LOCAL_FD(fd, socket(local.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
     if (fd < 0) {
         return;
     }
@@ -320,5 +316,4 @@ void doctor_check_port(struct doctor *self, const char *address, uint16_t port)
                                        : "choose another address or port",
                    "a node cannot listen on %s: %s", text, strerror(errno));
     }
-    (void) close(fd);
 }

@@ -23,6 +23,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/search.h"
+#include "common/base/str.h"
 #include "common/chunk/check.h"
 #include "common/run/small_file.h"
 #include "common/store/fs.h"
@@ -177,8 +178,7 @@ static void on_corrupt(void *ud, uint64_t position, uint64_t bytes,
 
 static void on_flaw(void *ud, const char *name, const char *problem, const char *remedy)
 {
-    char file[FSCK_NAME_MAX];
-    (void) snprintf(file, sizeof(file), "journal/%s", name);
+    const char *file = STR_FORMAT(FSCK_NAME_MAX, "journal/%s", name);
     report_as(ud, file, NULL, NO_OFFSETS, problem, remedy, true);
 }
 
@@ -273,10 +273,8 @@ static void explain_extent(void *ud, const struct extent *extent)
 static int explain_all(struct fsck *self)
 {
     const struct journal_visitor visitor = {.on_extent = explain_extent, .ud = self};
-    size_t cursor = 0;
-    struct fsck_stream *stream;
     int error = open_journal(self, &visitor);
-    while ((stream = hash64_next(self->streams, &cursor)) != NULL) {
+    HASH64_EACH (struct fsck_stream, stream, self->streams) {
         explain(self, stream, stream->position, UINT64_MAX,
                 (struct range){.first = stream->offset, .last = stream->end - 1});
     }
@@ -325,9 +323,7 @@ static void read_chunks(struct fsck *self)
     const struct chunk_check check = {get_bytes, on_block, self};
     struct fsck_names names = {0};
     struct progress progress;
-    size_t cursor = 0;
-    struct fsck_stream *stream;
-    while ((stream = hash64_next(self->streams, &cursor)) != NULL) {
+    HASH64_EACH (struct fsck_stream, stream, self->streams) {
         if (!uuid_is_nil(&stream->id)) {
             (void) hash_put(self->by_id, uuid_span(&stream->id), stream); /* IDs are unique */
         }
@@ -403,9 +399,7 @@ static void report_place(struct fsck *self, const struct place *place)
  * may have been removed, which a replica may not know yet. */
 static void report_missing(struct fsck *self)
 {
-    size_t cursor = 0;
-    struct fsck_stream *stream;
-    while ((stream = hash64_next(self->streams, &cursor)) != NULL) {
+    HASH64_EACH (struct fsck_stream, stream, self->streams) {
         struct range first;
         uint64_t from = stream->first > stream->stored ? stream->first : stream->stored;
         if (stream->has_replicas && !self->has_lost_file &&
@@ -477,20 +471,16 @@ static int lock(int dir_fd, int *ret_fd, int *ret_pid)
 bool fsck_is_data(const char *dir)
 {
     static const char *const parts[] = {"journal", "chunks", "db", "clock"};
-    char path[FILE_PATH_MAX];
     bool is_data = false;
     for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
-        (void) snprintf(path, sizeof(path), "%s/%s", dir, parts[i]);
-        is_data = is_data || access(path, F_OK) == 0;
+        is_data = is_data || access(STR_FORMAT(FILE_PATH_MAX, "%s/%s", dir, parts[i]), F_OK) == 0;
     }
     return is_data;
 }
 
 static void release(struct fsck *self)
 {
-    size_t cursor = 0;
-    struct fsck_stream *stream;
-    while ((stream = hash64_next(self->streams, &cursor)) != NULL) {
+    HASH64_EACH (struct fsck_stream, stream, self->streams) {
         fsck_stream_free(stream);
     }
     hash64_destroy(&self->streams);

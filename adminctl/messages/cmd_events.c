@@ -40,9 +40,7 @@ static void event_json(struct buf *out, const struct rg_watch_event *event)
 
 static void event_line(struct buf *out, const struct rg_watch_event *event)
 {
-    char time[32];
-    buf_printf(out, "%-24s  %-18s", output_time_us(event->ts_us, time),
-               rg_watch_event_name(event->type));
+    buf_printf(out, "%-24s  %-18s", TIME_TEXT(event->ts_us), rg_watch_event_name(event->type));
     if (event->stream[0] != '\0') {
         buf_printf(out, "  %s", event->stream);
     }

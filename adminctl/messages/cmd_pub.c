@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -41,9 +42,8 @@ void pub_note_failure(struct pub *self, uint64_t line, uint64_t count, int error
 void pub_note_unread(struct pub *self, int error)
 {
     if (error == ERR_TOO_LARGE) {
-        char detail[64];
-        (void) snprintf(detail, sizeof(detail), "it is longer than %d bytes",
-                        (int) LINES_LINE_BYTES_MAX);
+        const char *detail =
+            STR_FORMAT(64, "it is longer than %d bytes", (int) LINES_LINE_BYTES_MAX);
         self->lines++;
         pub_note_failure(self, self->lines, 1, error, detail);
     } else if (error == ERR_BAD_FORMAT) {
@@ -325,7 +325,6 @@ static void ask_why(struct pub *self)
 static int explain(struct pub *self, bool has_rest, uint64_t us)
 {
     enum { AT_ONCE_US = 3000000 }; /* a question about a stream without a leader would wait, too */
-    char what[400];
     bool deduplicates = true;
     uint64_t record_max = 0;
     if (self->error == RG_ERR_TOO_LARGE && self->detail[0] == 0) {
@@ -346,8 +345,9 @@ static int explain(struct pub *self, bool has_rest, uint64_t us)
         (void) snprintf(self->detail, sizeof(self->detail),
                         "the namespace stores as many bytes as its quota allows");
     }
-    (void) snprintf(what, sizeof(what), self->is_one ? "%.300s" : "%.300s, line %" PRIu64,
-                    self->source != NULL ? self->source : "standard input", self->failed_line);
+    const char *what =
+        STR_FORMAT(400, self->is_one ? "%.300s" : "%.300s, line %" PRIu64,
+                   self->source != NULL ? self->source : "standard input", self->failed_line);
     return ctl_fail(self->ctl, self->error, self->detail, "%s: %s in stream '%s'%s", what,
                     self->error == RG_ERR_TIMEOUT ? "unknown whether it is stored" : "not stored",
                     self->stream, has_rest ? "" : "; later lines were not tried");

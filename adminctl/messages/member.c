@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/backoff.h"
+#include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -160,13 +161,10 @@ void member_describe(struct member *self, const char *stream)
 bool member_exec(const struct member *self, const struct rg_record *record, struct buf *output,
                  size_t output_max)
 {
-    char offset[32];
-    char attempt[32];
-    char epoch[32];
     LOCAL_BUF(key);
-    (void) snprintf(offset, sizeof(offset), "%llu", (unsigned long long) record->offset);
-    (void) snprintf(attempt, sizeof(attempt), "%u", record->attempt);
-    (void) snprintf(epoch, sizeof(epoch), "%llu", (unsigned long long) record->epoch);
+    const char *offset = STR_FORMAT(32, "%llu", (unsigned long long) record->offset);
+    const char *attempt = STR_FORMAT(32, "%u", record->attempt);
+    const char *epoch = STR_FORMAT(32, "%llu", (unsigned long long) record->epoch);
     buf_append(&key, (struct span){record->key.data, record->key.size});
     const struct exec_variable variables[] = {
         {"RAILGUN_OFFSET", offset},

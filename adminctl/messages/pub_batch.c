@@ -111,9 +111,9 @@ static void note_once(struct noting *self, const char *text)
 static void on_unknown(void *ud, struct span field, bool is_of_header)
 {
     char shown[48];
-    char text[PUB_NOTE_SIZE];
-    (void) snprintf(text, sizeof(text), "the unknown field '%s'%s is not stored",
-                    str_escape(field, shown, sizeof(shown)), is_of_header ? " of a header" : "");
+    const char *text =
+        STR_FORMAT(PUB_NOTE_SIZE, "the unknown field '%s'%s is not stored",
+                   str_escape(field, shown, sizeof(shown)), is_of_header ? " of a header" : "");
     note_once(ud, text);
 }
 
@@ -258,10 +258,9 @@ static int send_in_order(struct pub *self, void *ud, const struct rg_message *me
         return 0;
     }
     if (result == RG_ERR_WRONG_OFFSET) {
-        char text[300];
-        (void) snprintf(text, sizeof(text), "the next offset is %" PRIu64 ", the last ID '%.*s'",
-                        published.next_offset, (int) published.last_id_size,
-                        (const char *) published.last_id);
+        const char *text = STR_FORMAT(300, "the next offset is %" PRIu64 ", the last ID '%.*s'",
+                                      published.next_offset, (int) published.last_id_size,
+                                      (const char *) published.last_id);
         pub_note_failure(self, line, count, result, text);
         return 0;
     }

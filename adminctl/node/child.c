@@ -206,15 +206,15 @@ void child_last_error(const struct child *self, const struct child_place *place,
     char text[LOG_TAIL_BYTES + 1];
     char path[NODE_PATH_MAX];
     out[0] = 0;
-    int fd =
-        !place->to_files || log_path(self, place, path) < 0 ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    LOCAL_FD(fd, !place->to_files || log_path(self, place, path) < 0
+                     ? -1
+                     : open(path, O_RDONLY | O_CLOEXEC));
     if (fd < 0) {
         return;
     }
     off_t size = lseek(fd, 0, SEEK_END);
     ssize_t got =
         pread(fd, text, LOG_TAIL_BYTES, size > LOG_TAIL_BYTES ? size - LOG_TAIL_BYTES : 0);
-    (void) close(fd);
     text[got > 0 ? got : 0] = 0;
     char *rest = NULL;
     for (const char *line = strtok_r(text, "\n", &rest); line != NULL;

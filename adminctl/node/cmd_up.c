@@ -62,12 +62,11 @@ static int path_error(int error)
  * written completely or not at all, because the next start uses existing files. */
 static int write_configs(const char *etc)
 {
-    int dir_fd = fs_open_dir(etc);
+    LOCAL_FD(dir_fd, fs_open_dir(etc));
     int result = dir_fd < 0 ? dir_fd : 0;
     for (int i = 0; result == 0 && i < NODE_DAEMONS; i++) {
-        char name[64];
         LOCAL_BUF(text);
-        (void) snprintf(name, sizeof(name), "%s.conf", node_daemons[i]);
+        const char *name = STR_FORMAT(64, "%s.conf", node_daemons[i]);
         if (fs_has_file(dir_fd, name)) {
             continue;
         }
@@ -79,7 +78,6 @@ static int write_configs(const char *etc)
             node_daemons[i], node_daemons[i]);
         result = fs_write_file(NULL, dir_fd, name, buf_span(&text));
     }
-    fs_close(dir_fd);
     return result;
 }
 
@@ -109,9 +107,8 @@ static int lay_out(const struct ctl *ctl, const char *dir)
     scale_state_remove(dir);
     for (unsigned i = 0; i < 6 * INSTANCES_MAX; i++) {
         static const char *const prefixes[] = {"", "nats.", "kafka."};
-        char part[48];
-        (void) snprintf(part, sizeof(part), "run/frontd-%u.%s%s", i / 6, prefixes[i / 2 % 3],
-                        i % 2 ? "port" : "address");
+        const char *part = STR_FORMAT(48, "run/frontd-%u.%s%s", i / 6, prefixes[i / 2 % 3],
+                                      i % 2 ? "port" : "address");
         if (node_path(dir, part, path) == 0) {
             (void) unlink(path);
         }
@@ -127,8 +124,7 @@ static void tell_wait(const char *dir, struct buf *told)
     if (node_path(dir, "run", run_dir) == 0 && waiting_read(run_dir, "raftd-0", &reason) &&
         !span_equal(buf_span(&reason), buf_span(told))) {
         ctl_note("%s", buf_text(&reason));
-        buf_reset(told);
-        buf_append(told, buf_span(&reason));
+        buf_set(told, buf_span(&reason));
     }
 }
 
@@ -215,10 +211,9 @@ static void tell_gateway(const char *dir, struct output *out)
 {
     for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
         char run_dir[NODE_PATH_MAX];
-        char name[48];
         LOCAL_BUF(text);
-        (void) snprintf(name, sizeof(name), "frontd-%d.%s.address", PRESENCE_GATEWAY,
-                        scale_protocols[i]);
+        const char *name =
+            STR_FORMAT(48, "frontd-%d.%s.address", PRESENCE_GATEWAY, scale_protocols[i]);
         if (node_path(dir, "run", run_dir) == 0 &&
             fs_load(run_dir, name, ADDRESS_TEXT_SIZE + 1, &text) == 0 && text.size != 0) {
             output_text(out, scale_protocols[i], span_make(text.data, text.size - 1));

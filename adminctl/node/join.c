@@ -12,6 +12,7 @@
 #include "common/daemon/nodes.h"
 
 #include "adminctl/base/node_conf.h"
+#include "common/store/fs.h"
 
 enum {
     JOIN_ROUNDS = 10, /* number of attempts while the cluster has no leader */
@@ -24,15 +25,13 @@ static bool port_is_free(uint16_t port)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
     int yes = 1;
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    LOCAL_FD(fd, socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
     if (fd < 0) {
         return true; /* the daemons will report the problem */
     }
     /* as the daemons do */
     (void) setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
-    bool is_free = bind(fd, (struct sockaddr *) &address, sizeof(address)) == 0;
-    (void) close(fd);
-    return is_free;
+    return bind(fd, (struct sockaddr *) &address, sizeof(address)) == 0;
 }
 
 /* Returns 0 if the node may join or is a member already, or an exit code. */
@@ -40,7 +39,6 @@ static int check_folder(const struct ctl *ctl, const char *dir, const char *data
                         const struct invitation *invitation, bool *ret_is_member)
 {
     char owner[UUID_TEXT_SIZE];
-    char wanted[UUID_TEXT_SIZE];
     struct cluster_identity identity;
     int error = nodes_read_identity(data_dir, &identity);
     if (error == 0 && uuid_equal(&identity.cluster, &invitation->cluster)) {
@@ -51,7 +49,7 @@ static int check_folder(const struct ctl *ctl, const char *dir, const char *data
         return ctl_fail(ctl, error, err_reason(error), "cannot read node-key in '%s'", data_dir);
     }
     admission_owner(data_dir, owner);
-    uuid_format(&invitation->cluster, wanted);
+    const char *wanted = UUID_TEXT(&invitation->cluster);
     if (error == 0 || owner[0] != '\0') {
         return ctl_refuse(ERR_WRONG_CLUSTER,
                           "the node in %s belongs to another cluster (%s, the token is for %s). To "

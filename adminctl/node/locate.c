@@ -39,10 +39,9 @@ static int find_folders(const struct ctl *ctl, struct place *self)
 /* A daemon writes its pid into this file when it starts. */
 static void read_lock(struct place *self, size_t daemon, const char *name)
 {
-    char path[NODE_PATH_MAX + 64];
     struct stat info;
     uint64_t pid = 0;
-    (void) snprintf(path, sizeof(path), "%s/%s.lock", self->run, name);
+    const char *path = STR_FORMAT(NODE_PATH_MAX + 64, "%s/%s.lock", self->run, name);
     if (node_read_number(path, &pid) == 0 && stat(path, &info) == 0) {
         self->pid = (pid_t) pid;
         self->started_s[daemon] = info.st_mtime;
@@ -57,8 +56,7 @@ static void find_daemons(struct place *self)
     }
     for (size_t i = 0; i < NODE_DAEMONS; i++) {
         for (unsigned instance = 0; instance < SCALE_MAX && !self->is_running[i]; instance++) {
-            char name[CHILD_NAME_SIZE];
-            (void) snprintf(name, sizeof(name), "%s-%u", node_daemons[i], instance);
+            const char *name = STR_FORMAT(CHILD_NAME_SIZE, "%s-%u", node_daemons[i], instance);
             if (bus_dir_is_locked(&dir, name, false)) {
                 self->is_running[i] = true;
                 self->running++;
@@ -97,8 +95,7 @@ void place_put_pids(const struct place *self, const char *name, struct buf *out)
         return;
     }
     for (unsigned instance = 0; instance < (is_kind ? SCALE_MAX : 1); instance++) {
-        char numbered[CHILD_NAME_SIZE];
-        (void) snprintf(numbered, sizeof(numbered), "%s-%u", name, instance);
+        const char *numbered = STR_FORMAT(CHILD_NAME_SIZE, "%s-%u", name, instance);
         uint32_t pid = bus_dir_pid(&dir, is_kind ? numbered : name);
         if (pid != 0) {
             buf_printf(out, "%s%u", found++ == 0 ? " (pid " : ", ", (unsigned) pid);

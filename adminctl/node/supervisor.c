@@ -18,6 +18,7 @@
 
 #include "common/base/backoff.h"
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/daemon/daemon.h"
 #include "common/run/log.h"
@@ -122,8 +123,7 @@ static void tell(struct supervisor *self)
                 "file=%s/state error=%s action=\"adminctl up --frontd will not find the node\"",
                 self->options->dir, err_name(result));
         }
-        buf_reset(&self->told);
-        buf_append(&self->told, buf_span(&daemons));
+        buf_set(&self->told, buf_span(&daemons));
     }
 }
 
@@ -145,7 +145,6 @@ static void give_up(struct supervisor *self, const struct child *child, int code
 static void mark_failing(struct supervisor *self, struct child *child, int code)
 {
     char why[SCALE_TEXT_MAX];
-    char line[SCALE_TEXT_MAX + 64];
     if (child->is_failing) {
         return;
     }
@@ -154,8 +153,7 @@ static void mark_failing(struct supervisor *self, struct child *child, int code)
               "daemon=%s exit=%d action=\"the node runs without it and tries again\"", child->name,
               code);
     failing_text(self, child, why, sizeof(why));
-    (void) snprintf(line, sizeof(line), "%s; the node runs without it\n", why);
-    report(self, line);
+    report(self, STR_FORMAT(SCALE_TEXT_MAX + 64, "%s; the node runs without it\n", why));
 }
 
 static void child_ended(struct supervisor *self, struct child *child, int status)

@@ -69,13 +69,12 @@ static void append_headers(struct buf *out, const struct source *source)
 
 static void append_of_record(struct buf *out, char directive, const struct rg_record *record)
 {
-    char time[32];
     switch (directive) {
     case 'o':
         buf_printf(out, "%" PRIu64, record->offset);
         break;
     case 't':
-        buf_append_text(out, output_time_us(record->ts_us, time));
+        buf_append_text(out, TIME_TEXT(record->ts_us));
         break;
     case 'i':
         append_bytes(out, record->id);

@@ -33,11 +33,9 @@ static int store_show(const struct ctl *ctl, const Railgun__ClusterOk *answer, c
     output_text(out, "address", span_or_empty(store->address));
     output_text(out, "state", span_or_empty(store->address != NULL ? store->state : "not set"));
     if (store->address != NULL) {
-        char human[32];
         report_columns(out, &store->base, "problem access_key changed=changed_us:time");
-        output_text(
-            out, "master_key_made",
-            span_of(store->has_key_made_us ? output_time_us(store->key_made_us, human) : ""));
+        output_text(out, "master_key_made",
+                    span_of(store->has_key_made_us ? TIME_TEXT(store->key_made_us) : ""));
         report_columns(out, &store->base,
                        "old_master_keys=old_keys old_master_keys_needed_by=old_keys_for");
     }
@@ -76,8 +74,7 @@ int store_require(struct ctl *ctl, struct buf *ret_wait)
                             "check` tests it again",
                             store->problem != NULL ? store->problem : "unknown reason");
     } else if (ret_wait != NULL) {
-        buf_reset(ret_wait);
-        buf_append_text(ret_wait, or_empty(store->problem));
+        buf_set(ret_wait, span_or_empty(store->problem));
     }
     return result;
 }
@@ -148,7 +145,7 @@ static const struct option_spec store_take_over_specs[] = {
 
 static int store_take_over(struct ctl *ctl)
 {
-    LOCAL_BUF(keys);
+    LOCAL_SECRET(keys);
     if (!given_sure) {
         return ctl_usage("store take-over: make sure that no other cluster needs this store, then "
                          "add --yes");
@@ -159,7 +156,6 @@ static int store_take_over(struct ctl *ctl)
                                 .master_key = {keys.size, keys.data}};
     result = result == 0 ? use(ctl, ctl->argument_count != 0 ? ctl->arguments[0] : NULL, &request)
                          : result;
-    OPENSSL_cleanse(keys.data, keys.size);
     return result;
 }
 
@@ -291,24 +287,21 @@ static const struct option_spec store_check_specs[] = {
 
 static int store_check(struct ctl *ctl)
 {
-    struct buf keys = {0};
+    LOCAL_SECRET(keys);
     int result = given_file != NULL ? key_file_open(given_file, &keys) : 0;
     result = result != 0 ? result : test_store(ctl);
     result = result != 0 ? result : store_missing_check_all(ctl);
     result = result != 0 ? result : check_keys(ctl, buf_span(&keys));
-    buf_erase(&keys);
     return result;
 }
 
 /* Returns 0, ERR_CLOSED or ERR_IO. */
 static int print_key(const uint8_t *key, size_t size)
 {
-    LOCAL_BUF(line);
+    LOCAL_SECRET(line);
     hex_append(&line, span_make(key, size));
     buf_append_byte(&line, '\n');
-    int error = output_write(buf_span(&line));
-    OPENSSL_cleanse(line.data, line.size);
-    return error;
+    return output_write(buf_span(&line));
 }
 
 /* The operator gets the new key before it is used. */
@@ -365,7 +358,7 @@ static int store_key(struct ctl *ctl)
     if (given_rotates) {
         return rotate_key(ctl);
     }
-    LOCAL_BUF(key);
+    LOCAL_SECRET(key);
     int result = stored_key_is_wanted(ctl) ? stored_key_read(ctl, &key) : ask_key(ctl, &key);
     if (result == 0 && key.size == 0) {
         result =
@@ -373,7 +366,6 @@ static int store_key(struct ctl *ctl)
     } else if (result == 0) {
         result = print_key(key.data, key.size) == ERR_IO ? CTL_FAILED : CTL_OK;
     }
-    OPENSSL_cleanse(key.data, key.size);
     return result;
 }
 

@@ -17,7 +17,7 @@ enum { KEY_FILE_MAX = 4096 };
 bool key_file_read(struct span text, struct buf *out)
 {
     static const char DIGITS[] = "0123456789abcdef";
-    LOCAL_BUF(keys);
+    LOCAL_SECRET(keys);
     size_t count = 0;
     uint8_t byte = 0;
     bool is_good = true;
@@ -35,7 +35,6 @@ bool key_file_read(struct span text, struct buf *out)
     for (size_t end = keys.size; is_good && end != 0; end -= CHUNK_KEY_BYTES) {
         buf_append(out, span_make(keys.data + end - CHUNK_KEY_BYTES, CHUNK_KEY_BYTES));
     }
-    buf_erase(&keys);
     return is_good;
 }
 
@@ -59,7 +58,7 @@ static int read_text(const char *path, struct buf *out)
 
 int key_file_open(const char *path, struct buf *out)
 {
-    LOCAL_BUF(text);
+    LOCAL_SECRET(text);
     int error = read_text(path, &text);
     if (error != 0 && key_file_read(span_of(path), out)) {
         return ctl_usage("--key needs the name of a file with the key, not the key");
@@ -68,7 +67,6 @@ int key_file_open(const char *path, struct buf *out)
         return ctl_refuse(error, "cannot read the key file '%s': %s", path, err_reason(error));
     }
     bool is_good = key_file_read(buf_span(&text), out);
-    buf_erase(&text);
     return is_good ? 0
                    : ctl_refuse(ERR_BAD_FORMAT,
                                 "'%s' has no master key: 64 hexadecimal digits, as `adminctl store "

@@ -141,10 +141,8 @@ static struct chosen *choose(struct finding *self, struct lost_stream *stream)
 
 static void add_rival(struct chosen *chosen, const struct lost_stream *rival)
 {
-    char id[UUID_TEXT_SIZE];
-    char time[32];
-    uuid_format(&rival->backup.stream_id, id);
-    buf_printf(&chosen->rivals, "\n  %s, saved at %s", id, output_time_us(rival->time_us, time));
+    const char *id = UUID_TEXT(&rival->backup.stream_id);
+    buf_printf(&chosen->rivals, "\n  %s, saved at %s", id, TIME_TEXT(rival->time_us));
 }
 
 /* --- streams that the user names --- */
@@ -153,9 +151,8 @@ static int add_wished(struct finding *self, const struct uuid *id)
 {
     const struct lost_folder *folder = find_folder(self, id);
     struct lost_stream stream = {0};
-    char text[UUID_TEXT_SIZE];
     size_t count = 0;
-    uuid_format(id, text);
+    const char *text = UUID_TEXT(id);
     if (folder == NULL) { /* it was restored, and deleted before it had a state of its own */
         folder = guess_relative(self, id, &count);
     }
@@ -277,12 +274,11 @@ static int read_listed(struct finding *self, size_t number, const struct lost_en
 
 static void note_deleted(struct finding *self, const struct lost_entry *entry)
 {
-    char id[UUID_TEXT_SIZE];
     const struct chosen *chosen = hash_get(self->paths, span_of(entry->path));
     if (entry->stream->spec->restoring || (chosen != NULL && chosen->is_wished)) {
         return;
     }
-    uuid_format(&entry->id, id);
+    const char *id = UUID_TEXT(&entry->id);
     if (++self->live->deleted <= NAMED_MAX) {
         ctl_note(
             "stream '%s' was deleted, so it stays in the store. To get it back, or to shred it, "
@@ -461,14 +457,12 @@ static int compare_paths(const void *a, const void *b)
 static void collect(struct finding *self, bool tells)
 {
     struct lost_live *live = self->live;
-    struct chosen *chosen;
     live->items = MEM_NEW_ARRAY(hash_count(self->paths) + 1, struct lost_stream);
-    for (size_t at = 0; (chosen = hash_next(self->paths, &at)) != NULL;) {
+    HASH_EACH (struct chosen, chosen, self->paths) {
         struct lost_stream *stream = &live->items[live->count++];
         const struct lost_copy *copy = live->copies[0];
-        char id[UUID_TEXT_SIZE];
         *stream = chosen->stream;
-        uuid_format(&stream->backup.stream_id, id);
+        const char *id = UUID_TEXT(&stream->backup.stream_id);
         if (chosen->rivals.size != 0 && ++live->guessed <= NAMED_MAX && tells) {
             ctl_note("stream '%s': the store does not say which of its streams with this name is "
                      "live. %s is a guess. If it is wrong, delete the stream before `store "

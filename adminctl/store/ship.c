@@ -240,7 +240,6 @@ int store_wait_erased(struct ctl *ctl, const struct uuid *streams, size_t count)
     struct remains now = {0};
     int wait_ms = LOOK_MS;
     int stuck_ms = 0;
-    char id[UUID_TEXT_SIZE];
     int result = look_for_remains(ctl, streams, count, &now);
     while (result == 0 && now.count != 0 && stuck_ms < STUCK_MS_MAX) {
         (void) poll(NULL, 0, wait_ms);
@@ -257,13 +256,12 @@ int store_wait_erased(struct ctl *ctl, const struct uuid *streams, size_t count)
     if (result != 0 || now.count == 0) {
         return result;
     }
-    uuid_format(now.last, id);
     return ctl_refuse(ERR_TIMEOUT,
                       "the stream is deleted, but its key or records are still in the store, and "
                       "nothing was deleted there for %d minutes. Another stream that was restored "
                       "may use them, or a node is down. This command waits again: adminctl stream "
                       "delete NAME --yes NAME --shred --id %s",
-                      STUCK_MS_MAX / 60000, id);
+                      STUCK_MS_MAX / 60000, UUID_TEXT(now.last));
 }
 
 const struct command ship_commands[] = {

@@ -105,11 +105,9 @@ int shred_wait(struct ctl *ctl, struct shred *self, struct span id)
     result = result == 0 ? store_wait_erased(ctl, self->ids, self->count) : result;
     result = result == 0 ? lost_copy_wait(ctl) : result;
     if (result != 0) {
-        char text[UUID_TEXT_SIZE];
-        uuid_format(&deleted, text);
         ctl_note("the stream is deleted, but may not be shredded yet. To wait for that, repeat "
                  "the command with --id %s",
-                 text);
+                 UUID_TEXT(&deleted));
     }
     return result;
 }

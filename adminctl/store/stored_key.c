@@ -37,7 +37,7 @@ static int open_data_dir(const char *dir, char path[NODE_PATH_MAX])
 
 int stored_key_read(const struct ctl *ctl, struct buf *out)
 {
-    LOCAL_BUF(settings);
+    LOCAL_SECRET(settings);
     char path[NODE_PATH_MAX];
     int dir_fd = open_data_dir(ctl->dir, path);
     if (dir_fd == ERR_NOT_FOUND) {
@@ -54,7 +54,6 @@ int stored_key_read(const struct ctl *ctl, struct buf *out)
         buf_append(out, key);
     }
     fs_close(dir_fd);
-    OPENSSL_cleanse(settings.data, settings.size);
     return error == 0 || error == ERR_NOT_FOUND
                ? 0
                : ctl_fail_with(error, NULL,

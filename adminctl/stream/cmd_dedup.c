@@ -6,7 +6,6 @@
 static int show(const struct ctl *ctl, const char *stream, const char *id, bool forget,
                 const struct rg_dedup_info *info)
 {
-    char human[32];
     struct output *out = report_object(ctl);
     output_text(out, "stream", span_of(stream));
     if (forget) {
@@ -17,16 +16,15 @@ static int show(const struct ctl *ctl, const char *stream, const char *id, bool 
         output_flag(out, "found", info->found);
         if (info->found) {
             output_number(out, "offset", info->offset);
-            output_number_as(out, "ts_us", info->ts_us, output_time_us(info->ts_us, human));
+            output_number_as(out, "ts_us", info->ts_us, TIME_TEXT(info->ts_us));
         }
     }
     output_number(out, "ids", info->ids);
     output_number(out, "hot", info->hot);
     output_number(out, "cold", info->cold);
-    output_number_as(out, "memory_bytes", info->memory_bytes,
-                     output_bytes(info->memory_bytes, human));
+    output_number_as(out, "memory_bytes", info->memory_bytes, BYTES_TEXT(info->memory_bytes));
     if (info->oldest_us != 0) {
-        output_number_as(out, "oldest_us", info->oldest_us, output_time_us(info->oldest_us, human));
+        output_number_as(out, "oldest_us", info->oldest_us, TIME_TEXT(info->oldest_us));
     }
     output_number(out, "shrunk", info->shrunk);
     return report_end(&out);

@@ -69,7 +69,7 @@ static int show_result(const struct ctl *ctl, const char *result, const char *se
 /* Read a secret from a file, or make one if `path` is NULL. Returns 0 or an exit code. */
 static int secret_get(const char *path, struct buf *out)
 {
-    struct buf key = {0};
+    LOCAL_SECRET(key);
     if (path == NULL) {
         push_secret_make(out);
         return 0;
@@ -78,23 +78,20 @@ static int secret_get(const char *path, struct buf *out)
     if (result == 0 && push_secret_read(buf_span(out), &key) != 0) {
         result = ctl_usage("--secret-file: the file must have " PUSH_SECRET_FORM);
     }
-    buf_erase(&key);
     return result;
 }
 
 /* Put the headers of a file into a GroupSpec. Returns 0 or an exit code. */
 static int headers_put(const char *path, ProtobufCMessage *spec)
 {
-    struct buf text = {0};
-    struct buf problem = {0};
+    LOCAL_SECRET(text);
+    LOCAL_SECRET(problem);
     int result = node_conf_secret("--headers-file", path, &text);
     const char *reason = push_headers_problem(buf_span(&text));
     if (result == 0 &&
         (reason != NULL || setting_put(spec, "push.headers", buf_text(&text), &problem) != 0)) {
         result = ctl_usage("--headers-file: %s", reason != NULL ? reason : "not valid");
     }
-    buf_erase(&text);
-    buf_erase(&problem);
     return result;
 }
 
@@ -175,7 +172,7 @@ static int push_ensure(struct ctl *ctl)
         return ctl_usage("push ensure: --url is needed");
     }
     LOCAL_BUF(problem);
-    struct buf secret = {0};
+    LOCAL_SECRET(secret);
     ProtobufCMessage *spec = setting_new(&railgun__group_spec__descriptor);
     Railgun__Ensure request = request_of(ctl, (Railgun__GroupSpec *) spec, given_version);
     int error = setting_put(spec, "push.url", given_url, &problem);
@@ -192,7 +189,6 @@ static int push_ensure(struct ctl *ctl)
         result = ensure_send(ctl, &request, buf_text(&secret), given_secret_file == NULL);
     }
     scan_free(&spec);
-    buf_erase(&secret);
     return result;
 }
 
@@ -226,14 +222,13 @@ static const struct option_spec push_rotate_specs[] = {SECRET_FILE_OPTION(&given
 
 static int push_rotate(struct ctl *ctl)
 {
-    struct buf secret = {0};
+    LOCAL_SECRET(secret);
     int result = secret_get(given_secret_file, &secret);
     Railgun__PushSpec change = {MESSAGE(push_spec), .secret = borrowed(buf_text(&secret))};
     result = result != 0 ? result : change_secrets(ctl, change);
     if (result == 0) {
         result = show_result(ctl, "rotated", given_secret_file == NULL ? change.secret : NULL);
     }
-    buf_erase(&secret);
     return result;
 }
 

@@ -62,8 +62,7 @@ int rg_stream_remove(struct rg_client *client, const char *stream, const struct 
         result = ADMIN_ASK(client, REMOVE, &request, false, &ok);
         if (result == 0) {
             *ret_removed += ok->removed;
-            buf_reset(&resume);
-            buf_append(&resume, span_make(ok->resume.data, ok->resume.len));
+            buf_set(&resume, span_make(ok->resume.data, ok->resume.len));
             request.has_resume = ok->has_resume;
             request.resume = binary_of(resume.data, resume.size);
             began_us = client_now_us();

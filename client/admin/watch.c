@@ -41,7 +41,6 @@ static void watch_encode(struct channel *channel, struct buf *out)
 static void watch_put(struct rg_watch *self, struct slice body)
 {
     struct news *news = MEM_NEW(struct news);
-    list_init(&news->node);
     news->body = body;
     self->queued_bytes += body.bytes.size;
     list_push_back(&self->queue, &news->node);
@@ -96,9 +95,8 @@ static void news_free(struct news *news)
 
 static void watch_free(struct rg_watch *self)
 {
-    struct list *node = NULL;
-    while ((node = list_pop_front(&self->queue)) != NULL) {
-        news_free(LIST_ENTRY(node, struct news, node));
+    LIST_POP_EACH (struct news, news, &self->queue, node) {
+        news_free(news);
     }
     if (self->taken != NULL) {
         news_free(self->taken);
@@ -170,14 +168,14 @@ static struct rg_watch_event event_of(const Railgun__Event *event)
     return (struct rg_watch_event){
         .type = (enum rg_watch_event_type) event->type,
         .ts_us = event->ts_us,
-        .stream = event->stream != NULL ? event->stream : "",
-        .group = event->group != NULL ? event->group : "",
+        .stream = or_empty(event->stream),
+        .group = or_empty(event->group),
         .first = event->range != NULL ? event->range->first : 0,
         .last = event->range != NULL ? event->range->last : 0,
         .count = event->count,
         .epoch = event->epoch,
-        .consumer = event->consumer != NULL ? event->consumer : "",
-        .detail = event->detail != NULL ? event->detail : "",
+        .consumer = or_empty(event->consumer),
+        .detail = or_empty(event->detail),
     };
 }
 

@@ -169,10 +169,8 @@ static int address_find(const struct address *self, int flags, struct address_ta
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = flags | AI_NUMERICSERV};
     struct addrinfo *found = NULL;
-    char port[8];
 
-    (void) snprintf(port, sizeof(port), "%u", self->port);
-    if (getaddrinfo(self->host, port, &hints, &found) != 0) {
+    if (getaddrinfo(self->host, STR_FORMAT(8, "%u", self->port), &hints, &found) != 0) {
         return ERR_CLOSED;
     }
     struct address_targets targets = {0};

@@ -57,7 +57,7 @@ static int take_string(struct rg_client *client, struct span text, const char *p
     int result = url_parse(text, &url, &problem);
     if (result < 0) {
         return error_note(result, "the connection string%s%s is not valid: %s",
-                          path != NULL ? " in " : "", path != NULL ? path : "", problem);
+                          path != NULL ? " in " : "", or_empty(path), problem);
     }
     if (url.ca.size != 0 && !span_is(url.ca, "system") && !pin_is_valid(url.ca)) {
         return error_note(ERR_USAGE,
@@ -84,7 +84,7 @@ static int take_string(struct rg_client *client, struct span text, const char *p
 static int take_file(struct rg_client *client)
 {
     char bytes[4 * (URL_SIZE_MAX + 8)]; /* enough for UTF-32 */
-    struct buf text = {0};
+    LOCAL_SECRET(text);
     int fd = open(client->login_file, O_RDONLY | O_CLOEXEC);
     ssize_t size = fd >= 0 ? read(fd, bytes, sizeof(bytes)) : -1;
     int system_errno = errno;
@@ -102,7 +102,6 @@ static int take_file(struct rg_client *client)
                      : error_note(ERR_USAGE, "%s must have one line: the connection string",
                                   client->login_file);
     explicit_bzero(bytes, sizeof(bytes));
-    buf_erase(&text);
     return result;
 }
 

@@ -18,11 +18,6 @@
 
 enum { CALL_RETRY_US_MIN = 20 * 1000, CALL_RETRY_US_MAX = 500 * 1000, SCAN_RETRY_US = 50 * 1000 };
 
-static struct call *call_of(struct list *node)
-{
-    return LIST_ENTRY(node, struct call, of_calls);
-}
-
 static void call_send(struct rg_client *client, struct call *call)
 {
     call->is_sent = true;
@@ -206,8 +201,8 @@ void call_release(struct call *call)
 
 void calls_up(struct rg_client *client)
 {
-    LIST_FOREACH (&client->calls, node) {
-        call_send(client, call_of(node));
+    LIST_EACH (struct call, call, &client->calls, of_calls) {
+        call_send(client, call);
     }
 }
 
@@ -215,11 +210,9 @@ void calls_up(struct rg_client *client)
 static void calls_fail_all(struct rg_client *client, bool only_lost, int result)
 {
     struct list rest;
-    struct list *node = NULL;
     list_take_all(&rest, &client->calls);
-    while ((node = list_pop_front(&rest)) != NULL) {
-        struct call *call = call_of(node);
-        list_push_back(&client->calls, node);
+    LIST_POP_EACH (struct call, call, &rest, of_calls) {
+        list_push_back(&client->calls, &call->of_calls);
         if (!only_lost || (call->is_sent && !call->may_repeat)) {
             call_finish(client, call, result, 0, (struct slice){0});
         }
@@ -229,8 +222,8 @@ static void calls_fail_all(struct rg_client *client, bool only_lost, int result)
 void calls_lost(struct rg_client *client)
 {
     calls_fail_all(client, true, ERR_TIMEOUT);
-    LIST_FOREACH (&client->calls, node) {
-        call_of(node)->is_sent = false;
+    LIST_EACH (struct call, call, &client->calls, of_calls) {
+        call->is_sent = false;
     }
 }
 

@@ -12,11 +12,6 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
-static struct channel *channel_of(struct list *node)
-{
-    return LIST_ENTRY(node, struct channel, of_client);
-}
-
 /* --- attaching --- */
 
 static void channel_end(struct channel *self, enum channel_state state, int code,
@@ -138,8 +133,7 @@ struct channel *channel_find(const struct rg_client *client, uint32_t number)
 static void channels_attach(struct rg_client *client, uint64_t now_us)
 {
     client->channels.retry_us = UINT64_MAX;
-    LIST_FOREACH (&client->channels.all, node) {
-        struct channel *self = channel_of(node);
+    LIST_EACH (struct channel, self, &client->channels.all, of_client) {
         if (self->state != CHANNEL_DOWN || self->is_leaving) {
             continue;
         }
@@ -170,19 +164,18 @@ uint64_t channels_next_us(const struct rg_client *client)
 
 void channels_lost(struct rg_client *client)
 {
-    LIST_FOREACH (&client->channels.all, node) {
-        if (channel_of(node)->state != CHANNEL_CLOSED) {
-            channel_end(channel_of(node), CHANNEL_DOWN, client->last_reason,
-                        span_of(client->last_detail));
+    LIST_EACH (struct channel, channel, &client->channels.all, of_client) {
+        if (channel->state != CHANNEL_CLOSED) {
+            channel_end(channel, CHANNEL_DOWN, client->last_reason, span_of(client->last_detail));
         }
     }
 }
 
 void channels_stop(struct rg_client *client)
 {
-    LIST_FOREACH (&client->channels.all, node) {
-        if (channel_of(node)->state != CHANNEL_CLOSED) {
-            channel_close(channel_of(node), ERR_CLOSED, "the client is closed");
+    LIST_EACH (struct channel, channel, &client->channels.all, of_client) {
+        if (channel->state != CHANNEL_CLOSED) {
+            channel_close(channel, ERR_CLOSED, "the client is closed");
         }
     }
 }

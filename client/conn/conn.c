@@ -304,11 +304,10 @@ static size_t conn_gather(const struct conn *self, struct iovec *vectors)
         vectors[count++] = (struct iovec){self->writing.data + skip, self->writing.size - skip};
         skip = 0;
     }
-    LIST_FOREACH (&self->sending, node) {
+    LIST_EACH (struct pack, pack, &self->sending, of_queue) {
         if (count + 2 > WRITE_VECTORS) {
             break;
         }
-        struct pack *pack = LIST_ENTRY(node, struct pack, of_queue);
         if (skip < pack->head.size) {
             vectors[count++] = (struct iovec){pack->head.data + skip, pack->head.size - skip};
             skip = 0;
@@ -318,11 +317,10 @@ static size_t conn_gather(const struct conn *self, struct iovec *vectors)
         vectors[count++] = (struct iovec){pack->records.data + skip, pack->records.size - skip};
         skip = 0;
     }
-    LIST_FOREACH (&self->mail, node) {
+    LIST_EACH (const struct parcel, parcel, &self->mail, of_queue) {
         if (count == WRITE_VECTORS) {
             break;
         }
-        const struct parcel *parcel = LIST_ENTRY(node, struct parcel, of_queue);
         vectors[count++] = (struct iovec){parcel->bytes.data + parcel->written,
                                           parcel->bytes.size - parcel->written};
     }

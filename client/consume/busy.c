@@ -25,8 +25,7 @@ enum {
 void busy_open(struct rg_consumer *self, const struct hot_delivery *delivery)
 {
     struct busy *busy = &self->busy;
-    buf_reset(&busy->skips);
-    buf_append(&busy->skips, delivery->skips);
+    buf_set(&busy->skips, delivery->skips);
     busy->current = (struct hot_delivery){.base_offset = delivery->base_offset,
                                           .count = delivery->count,
                                           .skips = buf_span(&busy->skips)};
@@ -79,8 +78,8 @@ void busy_announce(struct rg_consumer *self, uint64_t offset)
 static bool has_untaken(const struct rg_consumer *self)
 {
     bool has_some = atomic_load(&self->busy.untaken) != UINT64_MAX && self->busy.current.count != 0;
-    LIST_FOREACH (&self->deliveries, node) {
-        has_some = has_some || LIST_ENTRY(node, struct delivery, of_queue)->limit != 0;
+    LIST_EACH (struct delivery, delivery, &self->deliveries, of_queue) {
+        has_some = has_some || delivery->limit != 0;
     }
     return has_some;
 }
@@ -110,8 +109,7 @@ void busy_give_back(struct rg_consumer *self)
     struct range range;
     acks_send(self);
     current_drop(self, untaken);
-    LIST_FOREACH (&self->deliveries, node) {
-        struct delivery *delivery = LIST_ENTRY(node, struct delivery, of_queue);
+    LIST_EACH (struct delivery, delivery, &self->deliveries, of_queue) {
         struct hot_runs runs = hot_runs_of(&delivery->head);
         while (hot_runs_next(&runs, &run) && run.first < delivery->limit) {
             ranges_set(untaken, run.first, min_u64(run.last, delivery->limit - 1), 0);

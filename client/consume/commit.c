@@ -112,9 +112,7 @@ static void frame_queue(struct commit_frame *frame)
     list_push_back(&client->committing.live, &frame->life.node);
     list_push_back(&commits->queue, &frame->of_queue);
     commits->live++;
-    if (!list_is_linked(&commits->of_client)) {
-        list_push_back(&client->committing.senders, &commits->of_client);
-    }
+    list_push_once(&client->committing.senders, &commits->of_client);
 }
 
 /* --- one call --- */

@@ -311,10 +311,8 @@ static void frame_on_done(struct call *call)
 void commits_call_back(struct rg_client *client)
 {
     struct list done;
-    struct list *node = NULL;
     list_take_all(&done, &client->committing.done);
-    while ((node = list_pop_front(&done)) != NULL) {
-        struct commit_frame *frame = LIST_ENTRY(node, struct commit_frame, of_queue);
+    LIST_POP_EACH (struct commit_frame, frame, &done, of_queue) {
         const struct commit_call *calls = COMMIT_ITEMS(frame->calls, const struct commit_call);
         client_unlock(client);
         for (uint32_t i = 0; i < COMMIT_COUNT(frame->calls, struct commit_call); i++) {
@@ -469,8 +467,7 @@ void commits_hurry(struct rg_consumer *consumer)
 uint64_t commits_turn(struct rg_client *client, uint64_t now_us)
 {
     uint64_t next_us = UINT64_MAX;
-    LIST_FOREACH (&client->committing.senders, node) {
-        struct rg_consumer *consumer = LIST_ENTRY(node, struct rg_consumer, commits.of_client);
+    LIST_EACH (struct rg_consumer, consumer, &client->committing.senders, commits.of_client) {
         next_us = min_u64(next_us, commits_send(consumer, now_us));
     }
     return next_us;

@@ -304,12 +304,11 @@ void consumer_lost_group(struct rg_client *client, uint32_t channel, uint64_t la
 
 static void consumer_free(struct rg_consumer *self)
 {
-    struct list *node = NULL;
     client_lock(self->client);
     list_remove(&self->of_busy);
     client_unlock(self->client);
-    while ((node = list_pop_front(&self->events)) != NULL) {
-        event_free(LIST_ENTRY(node, struct event_item, of_queue));
+    LIST_POP_EACH (struct event_item, item, &self->events, of_queue) {
+        event_free(item);
     }
     walk_close(&self->walk);
     ranges_destroy(&self->walk_skipped);
@@ -341,7 +340,7 @@ static struct rg_consumer *consumer_new(struct rg_client *client, const char *st
     }
     self->channel.is_pulled = self->options.on_message == NULL;
     self->stream = mem_strdup(stream);
-    self->group = mem_strdup(group != NULL ? group : "");
+    self->group = mem_strdup(or_empty(group));
     self->options.ephemeral = self->options.ephemeral || self->group[0] == '\0';
     atomic_store(&self->walk_limit, UINT64_MAX);
     self->name = mem_strdup(self->options.consumer != NULL ? self->options.consumer : client->name);
@@ -440,9 +439,7 @@ bool consumers_are_busy(const struct rg_client *client)
 
 static void consumer_call_events(struct rg_consumer *self)
 {
-    struct list *node = NULL;
-    while ((node = list_pop_front(&self->events)) != NULL) {
-        struct event_item *item = LIST_ENTRY(node, struct event_item, of_queue);
+    LIST_POP_EACH (struct event_item, item, &self->events, of_queue) {
         client_unlock(self->client);
         self->options.on_event(self->options.ud, self, &item->event);
         event_free(item);
@@ -490,10 +487,8 @@ static bool consumer_can_push(const struct rg_consumer *self)
 void consumers_call_back(struct rg_client *client)
 {
     struct list busy;
-    struct list *node = NULL;
     list_take_all(&busy, &client->busy);
-    while ((node = list_pop_front(&busy)) != NULL) {
-        struct rg_consumer *self = LIST_ENTRY(node, struct rg_consumer, of_busy);
+    LIST_POP_EACH (struct rg_consumer, self, &busy, of_busy) {
         if (self->channel.is_leaving) {
             continue;
         }

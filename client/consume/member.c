@@ -34,9 +34,7 @@ bool consumer_is_cumulative(const struct rg_consumer *consumer)
 
 void consumer_schedule(struct rg_consumer *self)
 {
-    if (!list_is_linked(&self->of_busy)) {
-        list_push_back(&self->client->busy, &self->of_busy);
-    }
+    list_push_once(&self->client->busy, &self->of_busy);
 }
 
 void consumer_tell(struct rg_consumer *self, struct rg_event event, struct span detail)

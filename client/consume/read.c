@@ -345,9 +345,7 @@ static bool reader_take_page(struct rg_reader *self)
 /* Drop all waiting pages. Lock held. */
 static void reader_drop_pages(struct rg_reader *self)
 {
-    struct list *node = NULL;
-    while ((node = list_pop_front(&self->pages)) != NULL) {
-        struct page *page = LIST_ENTRY(node, struct page, of_pages);
+    LIST_POP_EACH (struct page, page, &self->pages, of_pages) {
         slice_release(&page->body);
         mem_free(page);
     }

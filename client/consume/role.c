@@ -38,8 +38,7 @@ void consumer_expired(struct rg_consumer *self, uint64_t first, uint64_t last)
         consumer_skip(self, first, last);
     }
     /* `limit` can exclude only the last records of a delivery */
-    LIST_FOREACH (&self->deliveries, node) {
-        struct delivery *delivery = LIST_ENTRY(node, struct delivery, of_queue);
+    LIST_EACH (struct delivery, delivery, &self->deliveries, of_queue) {
         if (first < delivery->limit && last >= delivery->head.last_offset) {
             delivery->limit = first;
         }

@@ -32,8 +32,7 @@ static uint64_t skipped_add(struct ranges **skipped, struct range range, uint64_
 void consumer_skip(struct rg_consumer *self, uint64_t first, uint64_t last)
 {
     const struct range range = {.first = first, .last = last};
-    LIST_FOREACH (&self->deliveries, node) {
-        struct delivery *delivery = LIST_ENTRY(node, struct delivery, of_queue);
+    LIST_EACH (struct delivery, delivery, &self->deliveries, of_queue) {
         const struct hot_delivery *head = &delivery->head;
         (void) skipped_add(&delivery->skipped, range, head->base_offset,
                            head->last_offset); /* consumer_walk finds them */

@@ -13,23 +13,22 @@ static struct list clients = {&clients, &clients};
 static void fork_prepare(void)
 {
     lock_take(&clients_lock);
-    LIST_FOREACH (&clients, node) {
-        (void) pthread_mutex_lock(&LIST_ENTRY(node, struct rg_client, of_process)->lock);
+    LIST_EACH (struct rg_client, client, &clients, of_process) {
+        (void) pthread_mutex_lock(&client->lock);
     }
 }
 
 static void fork_parent(void)
 {
-    LIST_FOREACH (&clients, node) {
-        (void) pthread_mutex_unlock(&LIST_ENTRY(node, struct rg_client, of_process)->lock);
+    LIST_EACH (struct rg_client, client, &clients, of_process) {
+        (void) pthread_mutex_unlock(&client->lock);
     }
     lock_give(&clients_lock);
 }
 
 static void fork_child(void)
 {
-    LIST_FOREACH (&clients, node) {
-        struct rg_client *client = LIST_ENTRY(node, struct rg_client, of_process);
+    LIST_EACH (struct rg_client, client, &clients, of_process) {
         client->is_forked = true;
         client_close_descriptors(client);
         (void) pthread_mutex_unlock(&client->lock);

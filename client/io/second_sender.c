@@ -38,8 +38,7 @@ static void extend_all(struct rg_consumer *self)
         acks_append_range(&body, EXTEND__RANGES, range.first, range.last);
         extend_flush(self, &body, EXTEND_BYTES_MAX);
     }
-    LIST_FOREACH (&self->deliveries, node) {
-        const struct delivery *delivery = LIST_ENTRY(node, struct delivery, of_queue);
+    LIST_EACH (const struct delivery, delivery, &self->deliveries, of_queue) {
         if (delivery->limit != 0) {
             acks_append_range(&body, EXTEND__RANGES, delivery->head.base_offset,
                               delivery->head.last_offset);
@@ -79,8 +78,8 @@ static uint64_t second_sender_turn(struct rg_client *client, uint64_t now_us)
         (void) publish_turn(client, now_us);
         self->is_hurried = false;
     }
-    LIST_FOREACH (&client->channels.all, node) {
-        struct rg_consumer *consumer = consumer_of(LIST_ENTRY(node, struct channel, of_client));
+    LIST_EACH (struct channel, channel, &client->channels.all, of_client) {
+        struct rg_consumer *consumer = consumer_of(channel);
         if (consumer != NULL) {
             next_us = min_u64(next_us, busy_check(consumer, now_us));
             next_us = min_u64(next_us, extend_if_due(consumer, now_us));

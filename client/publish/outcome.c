@@ -56,8 +56,7 @@ static void pack_repeat(struct rg_client *client, struct pack *pack)
     while (at != queue && pack_of(at)->serial < pack->serial) {
         at = at->next;
     }
-    list_remove(&pack->of_queue);
-    list_push_back(at, &pack->of_queue);
+    list_move_back(at, &pack->of_queue);
     pack->state = PACK_QUEUED;
     if (!pack->is_unsure) {
         pack_store_once(pack);
@@ -163,8 +162,7 @@ static bool pack_needs_tables(const struct pack *pack)
 void publish_up(struct rg_client *client)
 {
     uint64_t newest_us = client_request_deadline(client, client_now_us());
-    LIST_FOREACH (&client->pub.queue, node) {
-        struct pack *pack = pack_of(node);
+    LIST_EACH (struct pack, pack, &client->pub.queue, of_queue) {
         bool is_known = client->limits.takes_numbers && pack->deadline_us + NUMBERS_US > newest_us;
         if (pack->is_unsure && !pack->stream.is_set && !is_known) {
             pack_finish(client, pack, ERR_TIMEOUT);
@@ -364,10 +362,8 @@ void publish_call_back(struct rg_client *client)
 {
     struct publishing *self = &client->pub;
     struct list done;
-    struct list *node = NULL;
     list_take_all(&done, &self->done);
-    while ((node = list_pop_front(&done)) != NULL) {
-        struct pack *pack = pack_of(node);
+    LIST_POP_EACH (struct pack, pack, &done, of_queue) {
         if (pack->result < 0) {
             pack_note_failure(client, pack); /* for the completions */
         }

@@ -56,9 +56,7 @@ struct publish_pin *publish_pin_of(struct rg_client *client, struct span name)
 
 void publish_pins_release(struct rg_client *client)
 {
-    size_t cursor = 0;
-    struct publish_pin *pin = NULL;
-    while ((pin = hash_next(client->pub.pins, &cursor)) != NULL) {
+    HASH_EACH (struct publish_pin, pin, client->pub.pins) {
         (void) hash_remove(client->pub.pins, pin->name); /* cannot fail: the pin is in the table */
         call_release(&pin->ask);
         mem_free(pin->name_text);

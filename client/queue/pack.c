@@ -61,10 +61,9 @@ static void lane_free(struct publishing *self, struct lane *lane)
 void publish_release(struct rg_client *client)
 {
     struct publishing *self = &client->pub;
-    struct list *node = NULL;
     INVARIANT(list_is_empty(&self->live));
-    while ((node = list_pop_front(&self->spare)) != NULL) {
-        pack_free(pack_of(node));
+    LIST_POP_EACH (struct pack, pack, &self->spare, of_queue) {
+        pack_free(pack);
     }
     while (!list_is_empty(&self->idle)) {
         lane_free(self, lane_of(self->idle.next));
@@ -180,9 +179,9 @@ void lane_move(struct publishing *self, struct lane *lane, enum lane_state state
 static struct lane *lane_new(struct publishing *self, struct span name)
 {
     if (hash_count(self->lanes) >= LANES_MAX) {
-        LIST_FOREACH (&self->idle, node) {
-            if (lane_of(node)->users == 0) {
-                lane_free(self, lane_of(node));
+        LIST_EACH (struct lane, each, &self->idle, of_state) {
+            if (each->users == 0) {
+                lane_free(self, each);
                 break;
             }
         }
@@ -245,8 +244,7 @@ void publish_sent(struct rg_client *client, struct pack *pack)
     while (at->previous != sent && pack_of(at->previous)->serial > pack->serial) {
         at = at->previous;
     }
-    list_remove(&pack->of_queue);
-    list_push_back(at, &pack->of_queue);
+    list_move_back(at, &pack->of_queue);
     pack->state = PACK_SENT;
 }
 
@@ -287,8 +285,8 @@ void publish_ghost_answered(struct rg_client *client, struct pending *pending)
 
 void ghosts_lost(struct rg_client *client)
 {
-    LIST_FOREACH (&client->pub.lost, node) {
-        ghost_free(client, LIST_ENTRY(node, struct ghost, of_lost));
+    LIST_EACH (struct ghost, ghost, &client->pub.lost, of_lost) {
+        ghost_free(client, ghost);
     }
 }
 

@@ -42,10 +42,9 @@ static void parcel_free(struct parcel *parcel)
 void outbox_release(struct rg_client *client)
 {
     struct outbox *self = &client->outbox;
-    struct list *node = NULL;
     INVARIANT(list_is_empty(&self->queue));
-    while ((node = list_pop_front(&self->spare)) != NULL) {
-        parcel_free(parcel_of(node));
+    LIST_POP_EACH (struct parcel, parcel, &self->spare, of_queue) {
+        parcel_free(parcel);
     }
     buf_release(&self->scratch);
     (void) pthread_cond_destroy(&self->room);    /* no thread waits for it any more */
@@ -180,8 +179,7 @@ void outbox_take(struct rg_client *client, struct list *mail)
         struct parcel *parcel = parcel_of(self->queue.next);
         taken += parcel->bytes.size;
         parcel->is_taken = true;
-        list_remove(&parcel->of_queue);
-        list_push_back(mail, &parcel->of_queue);
+        list_move_back(mail, &parcel->of_queue);
     }
     self->is_scheduled = !list_is_empty(&self->queue);
 }

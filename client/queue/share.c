@@ -57,18 +57,14 @@ void share_put_waiting(struct rg_client *client, struct pack *pack)
            pack_of(at->previous)->serial > pack->serial) {
         at = at->previous;
     }
-    list_remove(&pack->of_queue);
-    list_push_back(at, &pack->of_queue);
-    if (!list_is_linked(&lane->of_limited)) {
-        list_push_back(&client->pub.limited, &lane->of_limited);
-    }
+    list_move_back(at, &pack->of_queue);
+    list_push_once(&client->pub.limited, &lane->of_limited);
 }
 
 /* The first waiting pack of a stream that may send again; NULL: there is none. */
 static struct pack *waiting_next(const struct rg_client *client)
 {
-    LIST_FOREACH (&client->pub.limited, node) {
-        struct lane *lane = LIST_ENTRY(node, struct lane, of_limited);
+    LIST_EACH (struct lane, lane, &client->pub.limited, of_limited) {
         if (!list_is_empty(&lane->waiting) && pack_may_go(client, pack_of(lane->waiting.next))) {
             return pack_of(lane->waiting.next);
         }
@@ -93,8 +89,7 @@ static struct pack *share_next(struct rg_client *client)
     }
     struct pack *pack = waiting_next(client);
     if (pack != NULL) { /* the streams take turns */
-        list_remove(&pack->share->of_limited);
-        list_push_back(&client->pub.limited, &pack->share->of_limited);
+        list_move_back(&client->pub.limited, &pack->share->of_limited);
         return pack;
     }
     return !list_is_empty(queue) && pack_may_go(client, pack_of(queue->next)) ? pack_of(queue->next)
@@ -119,13 +114,12 @@ void publish_take(struct rg_client *client, struct list *sending)
 
 void shares_expire(struct rg_client *client, uint64_t now_us)
 {
-    LIST_FOREACH (&client->pub.limited, node) {
-        struct lane *lane = LIST_ENTRY(node, struct lane, of_limited);
+    LIST_EACH (struct lane, lane, &client->pub.limited, of_limited) {
         while (!list_is_empty(&lane->waiting) &&
                pack_expire(client, pack_of(lane->waiting.next), now_us)) {
         }
         if (list_is_empty(&lane->waiting)) {
-            list_remove(node);
+            list_remove(&lane->of_limited);
         }
     }
 }
@@ -133,8 +127,8 @@ void shares_expire(struct rg_client *client, uint64_t now_us)
 uint64_t shares_next_us(const struct rg_client *client)
 {
     uint64_t next_us = UINT64_MAX;
-    LIST_FOREACH (&client->pub.limited, node) {
-        const struct list *waiting = &LIST_ENTRY(node, struct lane, of_limited)->waiting;
+    LIST_EACH (struct lane, lane, &client->pub.limited, of_limited) {
+        const struct list *waiting = &lane->waiting;
         if (!list_is_empty(waiting) && pack_of(waiting->next)->deadline_us < next_us) {
             next_us = pack_of(waiting->next)->deadline_us;
         }
@@ -144,9 +138,8 @@ uint64_t shares_next_us(const struct rg_client *client)
 
 void shares_requeue(struct rg_client *client)
 {
-    struct list *node = NULL;
-    while ((node = list_pop_front(&client->pub.limited)) != NULL) {
-        struct list *waiting = &LIST_ENTRY(node, struct lane, of_limited)->waiting;
+    LIST_POP_EACH (struct lane, lane, &client->pub.limited, of_limited) {
+        struct list *waiting = &lane->waiting;
         while (!list_is_empty(waiting)) {
             struct list *last = waiting->previous;
             list_remove(last);

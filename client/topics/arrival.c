@@ -23,9 +23,8 @@ void arrivals_init(struct rg_client *client)
 
 void arrivals_release(struct rg_client *client)
 {
-    struct list *node = NULL;
-    while ((node = list_pop_front(&client->subs.spare)) != NULL) {
-        mem_free(arrival_of(node));
+    LIST_POP_EACH (struct arrival, arrival, &client->subs.spare, of_arrivals) {
+        mem_free(arrival);
     }
 }
 
@@ -72,9 +71,9 @@ void arrival_event(struct rg_subscription *subscription, struct rg_es_event even
     if (subscription->options.on_event == NULL || subscription->channel.is_leaving) {
         return;
     }
-    const char *first = event.first_topic != NULL ? event.first_topic : "";
-    const char *last = event.last_topic != NULL ? event.last_topic : "";
-    const char *detail = event.detail != NULL ? event.detail : "";
+    const char *first = or_empty(event.first_topic);
+    const char *last = or_empty(event.last_topic);
+    const char *detail = or_empty(event.detail);
     struct arrival *arrival = arrival_new(client, ARRIVAL_EVENT, subscription);
     arrival->texts = mem_new(strlen(first) + strlen(last) + strlen(detail) + 3);
     char *at = arrival->texts;
@@ -101,8 +100,7 @@ void arrival_result(struct rg_client *client, struct ask *ask, int result, bool 
 
 void arrivals_drop(struct rg_client *client, const struct rg_subscription *subscription)
 {
-    LIST_FOREACH (&client->subs.arrivals, node) {
-        struct arrival *arrival = arrival_of(node);
+    LIST_EACH (struct arrival, arrival, &client->subs.arrivals, of_arrivals) {
         if (arrival->kind != ARRIVAL_RESULT && arrival->subscription == subscription) {
             list_remove(&arrival->of_arrivals);
             arrival_free(client, arrival);

@@ -16,11 +16,6 @@
 #include "client/topics/arrival.h"
 #include "common/wire/client.view.h"
 
-static struct ask *ask_of(struct list *node)
-{
-    return LIST_ENTRY(node, struct ask, of_asks);
-}
-
 static deadline_fn ask_on_due;
 
 void ask_start(struct rg_client *client, struct ask *ask, uint32_t field, struct span head,
@@ -234,8 +229,7 @@ int ask_answered(struct rg_client *client, struct pending *pending, uint32_t fie
 
 void asks_lost(struct rg_client *client)
 {
-    LIST_FOREACH (&client->asks.open, node) {
-        struct ask *ask = ask_of(node);
+    LIST_EACH (struct ask, ask, &client->asks.open, of_asks) {
         if (ask_is_begun(ask)) {
             ask_fail(client, ask, ERR_TIMEOUT);
         }
@@ -244,8 +238,7 @@ void asks_lost(struct rg_client *client)
 
 void asks_stop(struct rg_client *client)
 {
-    LIST_FOREACH (&client->asks.open, node) {
-        struct ask *ask = ask_of(node);
+    LIST_EACH (struct ask, ask, &client->asks.open, of_asks) {
         ask_fail(client, ask, ask_is_going(ask) ? ERR_TIMEOUT : ERR_CLOSED);
     }
 }
@@ -258,8 +251,8 @@ static void ask_on_due(struct rg_client *client, struct deadline *due)
 
 bool asks_are_sent(const struct rg_client *client)
 {
-    LIST_FOREACH (&client->asks.open, node) {
-        if (ask_of(node)->is_sent) {
+    LIST_EACH (struct ask, ask, &client->asks.open, of_asks) {
+        if (ask->is_sent) {
             return true;
         }
     }

@@ -285,8 +285,7 @@ static void subscription_return_unseen(struct rg_subscription *self)
  * yet. */
 static void arrivals_withdraw(struct rg_client *client, struct rg_subscription *subscription)
 {
-    LIST_FOREACH (&client->subs.arrivals, node) {
-        struct arrival *arrival = arrival_of(node);
+    LIST_EACH (struct arrival, arrival, &client->subs.arrivals, of_arrivals) {
         if (arrival->kind == ARRIVAL_MESSAGES && arrival->subscription == subscription) {
             list_remove(&arrival->of_arrivals);
             subscription_queue(subscription, arrival);
@@ -309,8 +308,7 @@ static void subscription_leave(struct rg_subscription *self)
 
 void subscriptions_leave_groups(struct rg_client *client, uint64_t deadline_us)
 {
-    LIST_FOREACH (&client->channels.all, node) {
-        struct channel *channel = LIST_ENTRY(node, struct channel, of_client);
+    LIST_EACH (struct channel, channel, &client->channels.all, of_client) {
         struct rg_subscription *self = subscription_of(channel);
         if (self != NULL && self->has_group && channel->state == CHANNEL_UP &&
             client->state == CLIENT_UP && client_now_us() < deadline_us) {

@@ -58,9 +58,7 @@ static int check_size(const struct users *self, const struct room *room,
 
 static void put_message(struct buf *out, uint32_t field, const ProtobufCMessage *message)
 {
-    size_t begin = pb_begin(out, field);
-    scan_pack(out, message);
-    pb_end(out, begin);
+    scan_pack_field(out, field, message);
 }
 
 /* What is needed to change a user. */
@@ -171,7 +169,7 @@ static int revoke_token(struct draft *draft, const Railgun__Access *change, cons
 static int name_user(const Railgun__Access *change, Railgun__User *user, uint64_t now_us,
                      const char **ret_detail)
 {
-    *ret_detail = name_check(span_of(change->user != NULL ? change->user : ""));
+    *ret_detail = name_check(span_or_empty(change->user));
     if (*ret_detail != NULL) {
         return ERR_BAD_REQUEST;
     }
@@ -240,7 +238,7 @@ int users_decide(const struct users *self, const Railgun__Access *request, uint6
     if (request->op == RAILGUN__ACCESS__OP__SET_QUOTA) {
         return set_quota(self, room, request->quota, out, ret_detail);
     }
-    const char *name = request->user != NULL ? request->user : "";
+    const char *name = or_empty(request->user);
     const Railgun__User *before = users_find(self, span_of(name));
     struct draft draft = {.user = RAILGUN__USER__INIT, .token = RAILGUN__USER_TOKEN__INIT};
     draft.keeps_scram = level >= CLUSTER_LEVEL_JOBS;

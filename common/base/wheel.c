@@ -125,8 +125,7 @@ static uint64_t slot_due_ms(const struct list *slot, uint64_t start_ms)
 {
     uint64_t due_ms = UINT64_MAX;
     unsigned count = 0;
-    LIST_FOREACH (slot, node) {
-        const struct wheel_timer *timer = wheel_timer_of(node);
+    LIST_EACH (const struct wheel_timer, timer, slot, link) {
         if (++count > WHEEL_LOOK_MAX) {
             return start_ms;
         }
@@ -230,7 +229,6 @@ unsigned wheel_run(struct wheel *self, uint64_t now_ms)
 {
     struct list reached;
     struct list due;
-    struct list *node;
     unsigned fired = 0;
 
     list_take_all(&reached, &self->overdue);
@@ -238,16 +236,15 @@ unsigned wheel_run(struct wheel *self, uint64_t now_ms)
         wheel_advance(self, now_ms, &reached);
     }
     list_init(&due);
-    while ((node = list_pop_front(&reached)) != NULL) {
-        if (wheel_timer_of(node)->due_ms <= now_ms) {
-            list_push_back(&due, node);
+    LIST_POP_EACH (struct wheel_timer, each, &reached, link) {
+        if (each->due_ms <= now_ms) {
+            list_push_back(&due, &each->link);
         } else {
-            wheel_place(self, wheel_timer_of(node));
+            wheel_place(self, each);
         }
     }
     sort_by_due(&due);
-    while ((node = list_pop_front(&due)) != NULL) {
-        struct wheel_timer *timer = wheel_timer_of(node);
+    LIST_POP_EACH (struct wheel_timer, timer, &due, link) {
         timer->fire(timer, timer->ud); /* may free the timer, or stop others that are due */
         fired++;
     }

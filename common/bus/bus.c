@@ -75,11 +75,8 @@ void bus_hello_fill(const struct bus *self, struct bus_hello *ret_hello)
 
 void bus_set_cluster(struct bus *self, const struct uuid *cluster)
 {
-    struct bus_link *link;
-    size_t cursor = 0;
-
     self->cluster = *cluster;
-    while ((link = hash64_next(self->links, &cursor)) != NULL) {
+    HASH64_EACH (struct bus_link, link, self->links) {
         if (!uuid_is_nil(cluster) && !uuid_is_nil(&link->cluster) &&
             !uuid_equal(cluster, &link->cluster)) {
             bus_link_fail(link);
@@ -89,11 +86,8 @@ void bus_set_cluster(struct bus *self, const struct uuid *cluster)
 
 void bus_require_level(struct bus *self, uint32_t level)
 {
-    struct bus_link *link;
-    size_t cursor = 0;
-
     self->level_min = level;
-    while ((link = hash64_next(self->links, &cursor)) != NULL) {
+    HASH64_EACH (struct bus_link, link, self->links) {
         if (link->level < level) {
             bus_link_fail(link);
         }
@@ -125,8 +119,7 @@ static void bus_sweep(void *ud)
         link = LIST_ENTRY(self->ending.next, struct bus_link, ending);
         bus_link_end(link);
     }
-    LIST_FOREACH (&self->peers, node) {
-        struct bus_peer *peer = LIST_ENTRY(node, struct bus_peer, node);
+    LIST_EACH (struct bus_peer, peer, &self->peers, node) {
         if (peer->restart) {
             bus_peer_wait(peer);
         }
@@ -184,8 +177,7 @@ int bus_open(const struct bus_options *options, struct loop *loop,
 /* Relayed sessions end first, because their last messages need the carriers. */
 static void bus_end_relayed(struct bus *self)
 {
-    struct bus_link *link;
-    for (size_t cursor = 0; (link = hash64_next(self->links, &cursor)) != NULL;) {
+    HASH64_EACH (struct bus_link, link, self->links) {
         if (link->path.is_relayed) {
             bus_link_end(link);
         }
@@ -197,7 +189,6 @@ void bus_close(struct bus **self)
 {
     struct bus *bus = *self;
     struct bus_link *link;
-    struct list *node;
     size_t cursor;
 
     if (bus == NULL) {
@@ -209,8 +200,8 @@ void bus_close(struct bus **self)
     for (cursor = 0; (link = hash64_next(bus->links, &cursor)) != NULL; cursor = 0) {
         bus_link_end(link);
     }
-    while ((node = list_pop_front(&bus->peers)) != NULL) {
-        bus_peer_free(LIST_ENTRY(node, struct bus_peer, node));
+    LIST_POP_EACH (struct bus_peer, peer, &bus->peers, node) {
+        bus_peer_free(peer);
     }
     bool was_bound = bus->local.router != NULL;
     bus_listener_close(&bus->local, accepted);

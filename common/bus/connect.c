@@ -346,8 +346,7 @@ void bus_peer_wake(struct bus_peer *peer, unsigned address)
 
 void bus_peer_greeted_us(const struct bus *self, uint32_t node, const char *name)
 {
-    LIST_FOREACH (&self->peers, at) {
-        struct bus_peer *peer = LIST_ENTRY(at, struct bus_peer, node);
+    LIST_EACH (struct bus_peer, peer, &self->peers, node) {
         if (peer->number == node && strcmp(peer->name, name) == 0 && !peer->restart &&
             peer->sm.state == BUS_PEER_WAITING) {
             peer->delay_ms = BUS_RETRY_MS_MIN;
@@ -362,8 +361,7 @@ struct bus_peer *bus_peer_get(struct bus *self, uint32_t node, const char *name,
     if (node == self->identity.node) {
         node = 0;
     }
-    LIST_FOREACH (&self->peers, at) {
-        struct bus_peer *known = LIST_ENTRY(at, struct bus_peer, node);
+    LIST_EACH (struct bus_peer, known, &self->peers, node) {
         if (known->number == node && known->is_carrier == is_carrier &&
             strcmp(known->name, name) == 0) {
             if (known->is_resting) {
@@ -400,8 +398,7 @@ struct bus_peer *bus_connect(struct bus *self, const char *name)
 
 struct bus_peer *bus_peer_find(const struct bus *self, uint32_t node, const char *name)
 {
-    LIST_FOREACH (&self->peers, at) {
-        struct bus_peer *peer = LIST_ENTRY(at, struct bus_peer, node);
+    LIST_EACH (struct bus_peer, peer, &self->peers, node) {
         if (peer->number == node && !peer->is_resting && strcmp(peer->name, name) == 0) {
             return peer;
         }

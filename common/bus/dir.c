@@ -16,6 +16,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/store/fs.h"
 
 enum { BUS_DIR_BACKLOG = 1024, BUS_DIR_FILE_MAX = 80 };
 
@@ -69,8 +70,7 @@ void bus_dir_endpoint(const struct bus_dir *self, const char *name, struct buf *
 int bus_dir_lock(const struct bus_dir *self, const char *name)
 {
     struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
-    char file[BUS_DIR_FILE_MAX];
-    (void) snprintf(file, sizeof(file), "%s.lock", name);
+    const char *file = STR_FORMAT(BUS_DIR_FILE_MAX, "%s.lock", name);
     int fd = openat(self->fd, file, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (fd < 0) {
         return err_from_errno(errno);
@@ -92,32 +92,27 @@ int bus_dir_lock(const struct bus_dir *self, const char *name)
 bool bus_dir_is_locked(const struct bus_dir *self, const char *name, bool otherwise)
 {
     struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
-    char file[BUS_DIR_FILE_MAX];
-    (void) snprintf(file, sizeof(file), "%s.lock", name);
-    int fd = openat(self->fd, file, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    const char *file = STR_FORMAT(BUS_DIR_FILE_MAX, "%s.lock", name);
+    LOCAL_FD(fd, openat(self->fd, file, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
     if (fd < 0) {
         return errno == ENOENT || errno == ELOOP ? false : otherwise;
     }
-    bool is_locked = fcntl(fd, F_OFD_GETLK, &lock) == 0 ? lock.l_type != F_UNLCK : otherwise;
-    (void) close(fd);
-    return is_locked;
+    return fcntl(fd, F_OFD_GETLK, &lock) == 0 ? lock.l_type != F_UNLCK : otherwise;
 }
 
 uint32_t bus_dir_pid(const struct bus_dir *self, const char *name)
 {
-    char file[BUS_DIR_FILE_MAX];
     char text[32];
     uint64_t pid = 0;
     if (!bus_dir_is_locked(self, name, false)) {
         return 0;
     }
-    (void) snprintf(file, sizeof(file), "%s.lock", name);
-    int fd = openat(self->fd, file, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    const char *file = STR_FORMAT(BUS_DIR_FILE_MAX, "%s.lock", name);
+    LOCAL_FD(fd, openat(self->fd, file, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
     if (fd < 0) {
         return 0;
     }
     ssize_t size = read(fd, text, sizeof(text));
-    (void) close(fd);
     bool is_valid = size > 1 && text[size - 1] == '\n' &&
                     str_to_u64(span_make(text, (size_t) size - 1), &pid) == 0 && pid <= INT32_MAX;
     return is_valid ? (uint32_t) pid : 0;
@@ -126,13 +121,11 @@ uint32_t bus_dir_pid(const struct bus_dir *self, const char *name)
 int bus_dir_listen(const struct bus_dir *self, const char *name)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    char file[BUS_DIR_FILE_MAX];
 
-    (void) snprintf(file, sizeof(file), "%s.sock", name);
-    struct buf path = {0};
+    const char *file = STR_FORMAT(BUS_DIR_FILE_MAX, "%s.sock", name);
+    LOCAL_BUF(path);
     socket_path(self, name, &path);
     (void) snprintf(address.sun_path, sizeof(address.sun_path), "%s", buf_text(&path));
-    buf_release(&path);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0) {
         return err_from_errno(errno);
@@ -150,7 +143,6 @@ int bus_dir_listen(const struct bus_dir *self, const char *name)
 
 void bus_dir_unlink(const struct bus_dir *self, const char *name)
 {
-    char file[BUS_DIR_FILE_MAX];
-    (void) snprintf(file, sizeof(file), "%s.sock", name);
+    const char *file = STR_FORMAT(BUS_DIR_FILE_MAX, "%s.sock", name);
     (void) unlinkat(self->fd, file, 0); /* the file may be missing */
 }

@@ -20,12 +20,9 @@ enum { BUS_PROBES = sizeof(bus_probe_ms) / sizeof(bus_probe_ms[0]), BUS_BACKLOG 
  * session. */
 static void listener_probe(struct bus_listener *self)
 {
-    struct bus_link *link;
-    size_t cursor = 0;
-
     /* first read everything that the lost peer had sent */
     bus_receive_listener(self, 4 * BUS_READ_MAX);
-    while ((link = hash64_next(self->routes, &cursor)) != NULL) {
+    HASH64_EACH (struct bus_link, link, self->routes) {
         if (!link->dying) {
             (void) bus_link_control(link, BUS_KIND_PROBE, 0);
         }

@@ -225,8 +225,7 @@ int bus_mesh_admit(const struct bus *self, uint32_t node, const char *name)
 static void mesh_dial(struct bus_mesh *self)
 {
     const struct mesh_table *table = &self->map.table;
-    LIST_FOREACH (&self->bus->peers, at) {
-        struct bus_peer *peer = LIST_ENTRY(at, struct bus_peer, node);
+    LIST_EACH (struct bus_peer, peer, &self->bus->peers, node) {
         int number = peer->is_carrier ? mesh_table_find(table, peer->number) : 0;
         if (peer->is_carrier && (number < 0 || !mesh_table_has_link(table, (unsigned) number))) {
             bus_peer_rest(peer);

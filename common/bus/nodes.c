@@ -42,8 +42,7 @@ uint16_t bus_port(uint16_t cluster_port, const char *daemon)
 
 struct bus_known *bus_node_find(const struct bus *self, uint32_t node)
 {
-    LIST_FOREACH (&self->nodes, at) {
-        struct bus_known *known = LIST_ENTRY(at, struct bus_known, link);
+    LIST_EACH (struct bus_known, known, &self->nodes, link) {
         if (known->node == node) {
             return known;
         }
@@ -53,8 +52,7 @@ struct bus_known *bus_node_find(const struct bus *self, uint32_t node)
 
 struct bus_known *bus_node_of_key(const struct bus *self, const uint8_t key[BUS_KEY_SIZE])
 {
-    LIST_FOREACH (&self->nodes, at) {
-        struct bus_known *known = LIST_ENTRY(at, struct bus_known, link);
+    LIST_EACH (struct bus_known, known, &self->nodes, link) {
         if (memcmp(known->public_key, key, BUS_KEY_SIZE) == 0) {
             return known;
         }
@@ -64,9 +62,7 @@ struct bus_known *bus_node_of_key(const struct bus *self, const uint8_t key[BUS_
 
 static void nodes_end_sessions(struct bus *self, uint32_t node)
 {
-    struct bus_link *link;
-    size_t cursor = 0;
-    while ((link = hash64_next(self->links, &cursor)) != NULL) {
+    HASH64_EACH (struct bus_link, link, self->links) {
         if (link->number == node) {
             bus_link_fail(link);
         }
@@ -76,8 +72,7 @@ static void nodes_end_sessions(struct bus *self, uint32_t node)
 /* For each unconnected peer on `node`: connect at once, beginning with this address. */
 static void nodes_wake_peers(struct bus *self, uint32_t node, unsigned address)
 {
-    LIST_FOREACH (&self->peers, at) {
-        struct bus_peer *peer = LIST_ENTRY(at, struct bus_peer, node);
+    LIST_EACH (struct bus_peer, peer, &self->peers, node) {
         if (peer->number == node) {
             bus_peer_wake(peer, address);
         }
@@ -110,8 +105,8 @@ int bus_set_identity(struct bus *self, const struct bus_identity *identity)
     /* Until now, bus_know_node could not recognize this node, and may have added it to the
      * others. */
     bus_forget_node(self, identity->node);
-    LIST_FOREACH (&self->nodes, at) {
-        nodes_wake_peers(self, LIST_ENTRY(at, struct bus_known, link)->node, 0);
+    LIST_EACH (struct bus_known, known, &self->nodes, link) {
+        nodes_wake_peers(self, known->node, 0);
     }
     return 0;
 }
@@ -180,8 +175,7 @@ void bus_suggest_address(struct bus *self, uint32_t node, const char *host, uint
     if (at == known->address_count) {
         known->addresses[known->address_count++] = address_make(host, port);
     }
-    LIST_FOREACH (&self->peers, item) {
-        struct bus_peer *peer = LIST_ENTRY(item, struct bus_peer, node);
+    LIST_EACH (struct bus_peer, peer, &self->peers, node) {
         bool is_under_way = peer->sm.state == BUS_PEER_UP || peer->sm.state == BUS_PEER_GREETING ||
                             (peer->sm.state == BUS_PEER_CONNECTING && peer->next == at);
         if (is_likely && peer->number == node && !is_under_way) {
@@ -239,8 +233,8 @@ uint32_t bus_own_node(const struct bus *self)
 uint32_t bus_next_node(const struct bus *self, uint32_t after)
 {
     uint32_t next = 0;
-    LIST_FOREACH (&self->nodes, at) {
-        uint32_t node = LIST_ENTRY(at, struct bus_known, link)->node;
+    LIST_EACH (struct bus_known, known, &self->nodes, link) {
+        uint32_t node = known->node;
         next = node > after && (next == 0 || node < next) ? node : next;
     }
     return next;
@@ -261,9 +255,7 @@ uint32_t bus_link_node(const struct bus_link *link)
 
 struct bus_link *bus_accepted_link(const struct bus *self, uint32_t node, const char *daemon)
 {
-    struct bus_link *link;
-    size_t cursor = 0;
-    while ((link = hash64_next(self->tcp.routes, &cursor)) != NULL) {
+    HASH64_EACH (struct bus_link, link, self->tcp.routes) {
         if (link->number == node && !link->dying && strcmp(link->name, daemon) == 0) {
             return link;
         }

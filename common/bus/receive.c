@@ -158,9 +158,7 @@ static int hello_node(const struct bus *self, struct bus_incoming *in,
  * still look connected, so its successor must try again. */
 static bool hello_is_copy(const struct bus *self, uint32_t node, const struct bus_hello *hello)
 {
-    struct bus_link *link;
-    size_t cursor = 0;
-    while ((link = hash64_next(self->tcp.routes, &cursor)) != NULL) {
+    HASH64_EACH (struct bus_link, link, self->tcp.routes) {
         if (link->number == node && strcmp(link->name, hello->name) == 0 &&
             link->epoch != hello->epoch && !link->dying &&
             bus_link_control(link, BUS_KIND_PROBE, 0) == 0) {

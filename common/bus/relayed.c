@@ -164,8 +164,7 @@ uint64_t bus_relayed_steer(struct bus_mesh *mesh)
     uint64_t due_ms = UINT64_MAX;
     bool is_listed =
         mesh_map_epoch(&mesh->map, mesh->bus->identity.node, mesh->daemon) == mesh->bus->epoch;
-    LIST_FOREACH (&mesh->bus->peers, at) {
-        struct bus_peer *peer = LIST_ENTRY(at, struct bus_peer, node);
+    LIST_EACH (struct bus_peer, peer, &mesh->bus->peers, node) {
         int number = peer_number(peer);
         if (number < 0) {
             peer->listed = peer->avoid_ms = peer->healed_ms = 0;

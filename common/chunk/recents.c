@@ -57,8 +57,7 @@ const char *recents_problems(struct recents *self)
 {
     const char *name;
     size_t count = self->problem_count;
-    buf_reset(&self->text);
-    buf_append(&self->text, buf_span(&self->problems));
+    buf_set(&self->text, buf_span(&self->problems));
     for (size_t at = 0; count++ < NAMED_MAX && (name = hash_next(self->damaged, &at)) != NULL;) {
         buf_printf(&self->text, "\n  %s: it is damaged", name);
     }
@@ -135,17 +134,15 @@ int recents_add(struct recents *self, const char *name, struct span object)
 
 void recents_destroy(struct recents **self)
 {
-    struct parts *parts;
-    char *name;
     if (*self == NULL) {
         return;
     }
-    for (size_t at = 0; (parts = hash_next((*self)->streams, &at)) != NULL;) {
+    HASH_EACH (struct parts, parts, (*self)->streams) {
         OPENSSL_cleanse(parts->key, sizeof(parts->key));
         buf_release(&parts->places);
         mem_free(parts);
     }
-    for (size_t at = 0; (name = hash_next((*self)->names, &at)) != NULL;) {
+    HASH_EACH (char, name, (*self)->names) {
         mem_free(name);
     }
     fs_close((*self)->fd);
@@ -165,14 +162,13 @@ void recents_destroy(struct recents **self)
 static bool open_part(struct recents *self, const struct parts *parts, const struct place *place)
 {
     struct recent_part part;
-    char id[UUID_TEXT_SIZE];
     buf_reset(&self->stored);
     uint8_t *bytes = buf_reserve(&self->stored, place->size);
     int error = fs_pread_all(NULL, self->fd, bytes, place->size, place->position);
     error = error == 0 ? recent_part_read(span_make(bytes, place->size), &part) : error;
     error = error == 0 ? recent_open(&part, parts->key, &self->content) : error;
     if (error != 0) {
-        uuid_format(&parts->stream, id);
+        const char *id = UUID_TEXT(&parts->stream);
         recents_add_problem(self, id, "the key of this stream does not open its recent changes");
     }
     return error == 0;
@@ -220,8 +216,7 @@ bool recents_take_state(struct recents *self, const struct uuid *id, struct span
     parts->is_needed = !recent_is_replaced(&parts->newest.state, &of_head);
     parts->is_older = !recent_is_newer(&parts->newest.state, &of_head);
     if (!parts->is_older && open_part(self, parts, &parts->newest)) {
-        buf_reset(state);
-        buf_append(state, open_state(self));
+        buf_set(state, open_state(self));
     }
     return !parts->is_older && parts->newest.state.saved_us < of_head.saved_us;
 }

@@ -56,13 +56,11 @@ static int connect_to(const struct addrinfo *address)
 
 int admission_reach(const char *host, uint16_t port, char ret_ours[CLUSTER_HOST_SIZE])
 {
-    char service[8];
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
     struct addrinfo *found = NULL;
     struct sockaddr_storage ours;
     socklen_t size = sizeof(ours);
-    (void) snprintf(service, sizeof(service), "%u", port);
-    if (getaddrinfo(host, service, &hints, &found) != 0) {
+    if (getaddrinfo(host, STR_FORMAT(8, "%u", port), &hints, &found) != 0) {
         return EHOSTUNREACH;
     }
     int fd = -1;
@@ -182,9 +180,8 @@ static int choose_keys(int dir_fd, struct cluster_identity *identity)
 int admission_key(const char *data_dir, uint8_t ret_public[CLUSTER_KEY_SIZE])
 {
     struct cluster_identity identity;
-    int dir_fd = fs_open_dir(data_dir);
+    LOCAL_FD(dir_fd, fs_open_dir(data_dir));
     int error = dir_fd < 0 ? dir_fd : choose_keys(dir_fd, &identity);
-    fs_close(dir_fd);
     if (error == 0) {
         memcpy(ret_public, identity.self.public_key, CLUSTER_KEY_SIZE);
     }
@@ -206,7 +203,7 @@ int admission_ask(const char *data_dir, const struct invitation *invitation, uin
                                         .self = {.port = cluster_port}};
     /* if this fails, the name stays empty */
     (void) gethostname(identity.self.name, sizeof(identity.self.name) - 1);
-    int dir_fd = fs_open_dir(data_dir);
+    LOCAL_FD(dir_fd, fs_open_dir(data_dir));
     int error = dir_fd < 0 ? dir_fd : choose_keys(dir_fd, &identity);
     if (error == 0) {
         error = ask_cluster(invitation, advertise, &identity, place);
@@ -218,6 +215,5 @@ int admission_ask(const char *data_dir, const struct invitation *invitation, uin
     if (error == 0) {
         (void) fs_unlink(NULL, dir_fd, JOINING_KEY); /* if this fails, the file does no harm */
     }
-    fs_close(dir_fd);
     return error;
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/bus/presence.h"
 
 enum { ARGS_EXIT_OK = 0, ARGS_EXIT_FAILED = 1, ARGS_EXIT_USAGE = 2 };
@@ -54,10 +55,8 @@ static void args_add_set(struct daemon_args *args, const char *key, const char *
 static void args_add_instance(struct daemon_args *args, const struct daemon_program *program,
                               const char *text)
 {
-    char gateway[8];
     bool is_gateway = strcmp(program->name, "frontd") == 0 && strcmp(text, "gateway") == 0;
-    (void) snprintf(gateway, sizeof(gateway), "%d", PRESENCE_GATEWAY);
-    args_add_set(args, "instance=", is_gateway ? gateway : text);
+    args_add_set(args, "instance=", is_gateway ? STR_FORMAT(8, "%d", PRESENCE_GATEWAY) : text);
 }
 
 int daemon_args_read(int argc, char **argv, const struct daemon_program *program,

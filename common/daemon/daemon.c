@@ -88,12 +88,11 @@ static int daemon_check_conf(const struct daemon_program *program, const struct 
                              int (*check)(const void *values, struct buf *problem),
                              const void *values, struct buf *problem)
 {
-    char key[64];
     LOCAL_BUF(found);
     int rc = check(values, &found);
     if (rc < 0) {
         const char *text = buf_text(&found);
-        (void) snprintf(key, sizeof(key), "%.*s", (int) strcspn(text, ":"), text);
+        const char *key = STR_FORMAT(64, "%.*s", (int) strcspn(text, ":"), text);
         bool is_set = false;
         for (size_t i = 0; i < args->set_count; i++) {
             size_t size = strcspn(args->sets[i], "=");
@@ -427,8 +426,7 @@ static void daemon_answer_status(struct daemon_context *self, const struct bus_m
     struct daemon_status status;
     daemon_read_status(self, &status);
     daemon_status_write(&status, &meta);
-    struct bus_outgoing out = {.type = message->type, .meta = buf_span(&meta)};
-    (void) bus_reply(self->bus, message->ticket, &out); /* fails if the sender has disconnected */
+    bus_answer(self->bus, message->ticket, message->type, buf_span(&meta));
 }
 
 void daemon_report(struct daemon_context *context, struct span ask, struct buf *out)
@@ -445,8 +443,7 @@ static void daemon_answer_report(struct daemon_context *self, const struct bus_m
 {
     LOCAL_BUF(meta);
     daemon_report(self, message->meta, &meta);
-    struct bus_outgoing out = {.type = message->type, .meta = buf_span(&meta)};
-    (void) bus_reply(self->bus, message->ticket, &out); /* fails if the sender has disconnected */
+    bus_answer(self->bus, message->ticket, message->type, buf_span(&meta));
 }
 
 void daemon_set_readiness(struct daemon_context *context, struct span readiness)

@@ -195,20 +195,17 @@ static void set_stuck(struct freshness *self, bool is_stuck)
 static void look(struct freshness *self)
 {
     struct list ended;
-    struct list *node;
     bool was_outdated = self->is_outdated;
     bool is_leased_anew = take_answer(self);
     list_init(&ended);
-    LIST_FOREACH (&self->waiters, at) {
-        const struct waiter *waiter = LIST_ENTRY(at, struct waiter, link);
+    LIST_EACH (struct waiter, waiter, &self->waiters, link) {
         if (!has_revision(self, waiter->revision)) {
             if (waiter->until_ms > now_ms(self)) {
                 continue;
             }
             need(self, buf_span(&waiter->seen));
         }
-        list_remove(at);
-        list_push_back(&ended, at);
+        list_move_back(&ended, &waiter->link);
     }
     self->is_outdated = !has_revision(self, self->needed.revision);
     if (!self->is_outdated && self->stale_upto != 0) {
@@ -221,8 +218,7 @@ static void look(struct freshness *self)
     if (was_outdated || self->is_outdated || is_leased_anew) {
         self->options.on_change(self->options.ud);
     }
-    while ((node = list_pop_front(&ended)) != NULL) {
-        struct waiter *waiter = LIST_ENTRY(node, struct waiter, link);
+    LIST_POP_EACH (struct waiter, waiter, &ended, link) {
         if (waiter->done != NULL) {
             waiter->done(waiter->ud, has_revision(self, waiter->revision));
         }
@@ -271,8 +267,7 @@ static void answer_asker(void *ud, bool has_it)
     struct asker *asker = ud;
     LOCAL_BUF(meta);
     pb_append_varint(&meta, LOG_SEEN_OK__IS_OUTDATED, !has_it);
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_SEEN, .meta = buf_span(&meta)};
-    (void) bus_reply(asker->bus, asker->ticket, &out); /* the asker may be gone */
+    bus_answer(asker->bus, asker->ticket, RAILGUN__BUS_TYPE__BUS_LOG_SEEN, buf_span(&meta));
     mem_free(asker);
 }
 
@@ -372,16 +367,14 @@ static bool tell(const struct freshness *self, struct bus_link *link, bool is_fi
     }
     freshness_put_question(self, self->own.revision, &meta);
     pb_append_varint(&meta, LOG_SEEN__IS_FIRST, is_first);
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_REVISION, .meta = buf_span(&meta)};
-    int error = bus_event(link, &out);
+    int error = bus_tell(link, RAILGUN__BUS_TYPE__BUS_REVISION, buf_span(&meta));
     return error == 0;
 }
 
 static void on_announce_timer(struct wheel_timer *timer, void *ud)
 {
     const struct freshness *self = ud;
-    struct bus_link *link;
-    for (size_t cursor = 0; (link = bus_link_next(self->options.bus, &cursor)) != NULL;) {
+    WALK_EACH (struct bus_link, link, bus_link_next, self->options.bus) {
         if (!tell(self, link, false)) {
             loop_timer_start(self->options.loop, timer, ANNOUNCE_MS);
         }
@@ -489,12 +482,10 @@ struct freshness *freshness_new(const struct freshness_options *options)
 void freshness_destroy(struct freshness **self)
 {
     struct freshness *freshness = *self;
-    struct list *node;
     if (freshness == NULL) {
         return;
     }
-    while ((node = list_pop_front(&freshness->waiters)) != NULL) {
-        struct waiter *waiter = LIST_ENTRY(node, struct waiter, link);
+    LIST_POP_EACH (struct waiter, waiter, &freshness->waiters, link) {
         if (waiter->done == answer_asker) {
             mem_free(waiter->ud);
         } else if (waiter->done != NULL) {

@@ -89,7 +89,7 @@ void monitor_set_readiness(struct monitor *self, struct span readiness)
 static struct http *monitor_listen(const struct monitor_options *options)
 {
     const struct daemon_conf *conf = options->conf;
-    struct buf file = {0};
+    LOCAL_BUF(file);
     struct http *http = NULL;
     uint64_t port = conf->http_port != 0 ? conf->http_port + PORT_STEP * conf->instance : 0;
     buf_printf(&file, "%s/%s.http", conf->run_dir, options->name);
@@ -97,7 +97,6 @@ static struct http *monitor_listen(const struct monitor_options *options)
                           &(struct http_options){
                               .address = conf->http_address, .port = port, .file = buf_text(&file)},
                           &http);
-    buf_release(&file);
     if (error != 0) {
         log_warn("no HTTP",
                  "http.address=%s port=%" PRIu64 " error=%s reason=\"%s\" "

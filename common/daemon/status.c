@@ -8,6 +8,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/store/fs.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -58,12 +59,11 @@ uint64_t daemon_rss_bytes(void)
 {
     char text[128];
     uint64_t pages = 0;
-    int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+    LOCAL_FD(fd, open("/proc/self/statm", O_RDONLY | O_CLOEXEC));
     if (fd < 0) {
         return 0;
     }
     ssize_t size = read(fd, text, sizeof(text) - 1);
-    (void) close(fd);
     text[size > 0 ? size : 0] = '\0';
     const char *resident = strchr(text, ' '); /* the resident size is the second number */
     if (resident == NULL ||

@@ -30,8 +30,6 @@ void waiting_tell(const char *run_dir, const char *daemon, const char *reason)
 bool waiting_read(const char *run_dir, const char *daemon, struct buf *reason)
 {
     char name[NAME_SIZE];
-    int dir_fd = open_place(run_dir, daemon, name);
-    bool waits = dir_fd >= 0 && fs_read_file(dir_fd, name, REASON_MAX, reason) == 0;
-    fs_close(dir_fd);
-    return waits;
+    LOCAL_FD(dir_fd, open_place(run_dir, daemon, name));
+    return dir_fd >= 0 && fs_read_file(dir_fd, name, REASON_MAX, reason) == 0;
 }

@@ -72,7 +72,7 @@ static int open_journal_dir(const char *data_dir)
 /* Write a file in the journal's folder; `content` NULL: remove it. */
 static int put_file(const char *data_dir, const char *name, const struct span *content)
 {
-    int fd = open_journal_dir(data_dir);
+    LOCAL_FD(fd, open_journal_dir(data_dir));
     if (fd < 0) {
         return fd;
     }
@@ -81,7 +81,6 @@ static int put_file(const char *data_dir, const char *name, const struct span *c
     if (error == 0 && content == NULL) {
         error = fs_sync_dir(NULL, fd);
     }
-    (void) close(fd); /* a failed close loses nothing: the folder is synced */
     return error;
 }
 
@@ -109,9 +108,8 @@ static void put_verdict(const struct witness *self, const struct span *content)
 /* The file names the disk, so that it does not count for the next one. */
 static void write_verdict(const struct witness *self)
 {
-    char disk[UUID_TEXT_SIZE];
     LOCAL_BUF(text);
-    uuid_format(&self->own.disk, disk);
+    const char *disk = UUID_TEXT(&self->own.disk);
     buf_printf(&text, "%s %s\n", disk, self->verdict == WITNESS_CONFLICT ? "conflict" : "old");
     struct span content = buf_span(&text);
     put_verdict(self, &content);
@@ -137,7 +135,7 @@ static void read_verdict(struct witness *self, int dir_fd)
 static int read_own(struct witness *self, const struct uuid *disk)
 {
     struct starts_seen lists;
-    int fd = open_journal_dir(self->options.data_dir);
+    LOCAL_FD(fd, open_journal_dir(self->options.data_dir));
     if (fd < 0) {
         return fd;
     }
@@ -150,7 +148,6 @@ static int read_own(struct witness *self, const struct uuid *disk)
         read_verdict(self, fd);
     }
     starts_release(&lists);
-    (void) close(fd); /* a failed close loses nothing: the folder was only read */
     return error;
 }
 
@@ -445,9 +442,7 @@ bool witness_admits(struct witness *self, const struct bus_link *link, uint64_t 
 
 static bool has_met(const struct witness *self, uint32_t node)
 {
-    const struct bus_link *link;
-    size_t cursor = 0;
-    while ((link = bus_link_next(self->options.bus, &cursor)) != NULL) {
+    WALK_EACH (const struct bus_link, link, bus_link_next, self->options.bus) {
         if (bus_link_node(link) == node && is_peer(self, link) &&
             (!has_lists(self, link) || hash64_get(self->meetings, bus_link_id(link)) != NULL)) {
             return true;
@@ -515,10 +510,8 @@ int witness_declare_restored(const char *data_dir)
 
 bool witness_has_verdict(const char *data_dir)
 {
-    int fd = open_journal_dir(data_dir);
-    bool has_verdict = fd >= 0 && fs_has_file(fd, VERDICT_FILE);
-    fs_close(fd);
-    return has_verdict;
+    LOCAL_FD(fd, open_journal_dir(data_dir));
+    return fd >= 0 && fs_has_file(fd, VERDICT_FILE);
 }
 
 /* --- life --- */
@@ -553,8 +546,6 @@ int witness_open(const struct witness_options *options, const struct uuid *disk,
 void witness_close(struct witness **self)
 {
     struct witness *witness = *self;
-    struct meeting *meeting;
-    size_t cursor = 0;
     if (witness == NULL) {
         return;
     }
@@ -565,10 +556,7 @@ void witness_close(struct witness **self)
     wheel_cancel(loop_wheel(witness->options.loop), &witness->save_timer);
     wheel_cancel(loop_wheel(witness->options.loop), &witness->tell_timer);
     wheel_cancel(loop_wheel(witness->options.loop), &witness->record_timer);
-    while ((meeting = hash64_next(witness->meetings, &cursor)) != NULL) {
-        mem_free(meeting);
-    }
-    hash64_destroy(&witness->meetings);
+    hash64_destroy_all(&witness->meetings);
     starts_release(&witness->seen);
     MEM_FREE(*self);
 }

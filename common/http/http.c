@@ -120,16 +120,14 @@ static void http_watch_time(struct http *self)
 static void http_restart_time(struct http *self, struct http_connection *connection)
 {
     connection->due_ms = loop_now_ms(self->loop) + self->time_ms;
-    list_remove(&connection->link);
-    list_push_back(&self->connections, &connection->link);
+    list_move_back(&self->connections, &connection->link);
 }
 
 static void http_cut(struct wheel_timer *timer, void *ud)
 {
     struct http *self = ud;
     (void) timer;
-    LIST_FOREACH (&self->connections, node) {
-        struct http_connection *connection = LIST_ENTRY(node, struct http_connection, link);
+    LIST_EACH (struct http_connection, connection, &self->connections, link) {
         if (connection->due_ms > loop_now_ms(self->loop)) {
             break;
         }

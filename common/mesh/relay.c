@@ -47,11 +47,7 @@ struct mesh_relay *mesh_relay_new(struct mesh_map *map, uint64_t epoch,
 void mesh_relay_destroy(struct mesh_relay **self)
 {
     if (*self != NULL) {
-        struct relay_link *link;
-        for (size_t at = 0; (link = hash64_next((*self)->links, &at)) != NULL;) {
-            mem_free(link);
-        }
-        hash64_destroy(&(*self)->links);
+        hash64_destroy_all(&(*self)->links);
         MEM_FREE(*self);
     }
 }
@@ -119,12 +115,11 @@ static void relay_hear(struct mesh_relay *self, uint32_t node, uint64_t now_ms)
 
 static void relay_watch_links(struct mesh_relay *self, uint64_t now_ms)
 {
-    struct relay_link *link;
     /* If this process stood still, it could not hear anything. On an overloaded machine, floods
      * about that would only add to the load. */
     bool was_paused = now_ms >= self->beat_ms + MESH_BEAT_MS;
     self->silence_ms = now_ms + MESH_SILENT_MS;
-    for (size_t at = 0; (link = hash64_next(self->links, &at)) != NULL;) {
+    HASH64_EACH (struct relay_link, link, self->links) {
         link->heard_ms = was_paused && !link->is_silent ? now_ms : link->heard_ms;
         if (now_ms < link->heard_ms + MESH_SILENT_MS) {
             self->silence_ms = min_u64(self->silence_ms, link->heard_ms + MESH_SILENT_MS);
@@ -169,8 +164,7 @@ static void relay_write_state(struct mesh_relay *self)
 {
     bool links[MESH_NUMBERS] = {false};
     LOCAL_BUF(bytes);
-    struct relay_link *link;
-    for (size_t at = 0; (link = hash64_next(self->links, &at)) != NULL;) {
+    HASH64_EACH (struct relay_link, link, self->links) {
         int number = mesh_table_find(&self->map->table, link->node);
         if (number >= 0 && !link->is_silent) {
             links[number] = true;
@@ -189,13 +183,12 @@ static void relay_write_state(struct mesh_relay *self)
 static void relay_flood(struct mesh_relay *self)
 {
     LOCAL_BUF(states);
-    struct relay_link *link;
     if (self->has_news) {
         relay_collect(self, true, &states);
         memset(self->is_news, 0, sizeof(self->is_news));
         self->has_news = false;
     }
-    for (size_t at = 0; (link = hash64_next(self->links, &at)) != NULL;) {
+    HASH64_EACH (struct relay_link, link, self->links) {
         self->out.send_states(self->out.ud, (struct mesh_port){link->node, 0}, buf_span(&states));
     }
     for (uint8_t daemon = 0; daemon < MESH_DAEMONS && states.size != 0; daemon++) {

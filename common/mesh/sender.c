@@ -188,15 +188,14 @@ void mesh_sessions_flush(struct mesh_sessions *self, uint64_t now_ms)
 {
     struct payload *last = NULL;
     struct batch batch = {0};
-    struct list *node;
-    LIST_FOREACH (&self->busy, at) {
-        sender_cut(LIST_ENTRY(at, struct mesh_session, of_busy), &last, now_ms);
+    LIST_EACH (struct mesh_session, session, &self->busy, of_busy) {
+        sender_cut(session, &last, now_ms);
     }
     payload_unref(&last);
     /* The sessions take turns, so that equal frames follow one another. */
-    while ((node = list_pop_front(&self->busy)) != NULL) {
-        if (sender_step(LIST_ENTRY(node, struct mesh_session, of_busy), &batch, now_ms)) {
-            list_push_back(&self->busy, node);
+    LIST_POP_EACH (struct mesh_session, session, &self->busy, of_busy) {
+        if (sender_step(session, &batch, now_ms)) {
+            list_push_back(&self->busy, &session->of_busy);
         }
     }
     batch_send(&batch, self);

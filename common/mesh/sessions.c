@@ -39,8 +39,7 @@ static void session_free(struct mesh_session *self)
 void mesh_sessions_destroy(struct mesh_sessions **self)
 {
     if (*self != NULL) {
-        struct mesh_session *session;
-        for (size_t at = 0; (session = hash64_next((*self)->all, &at)) != NULL;) {
+        HASH64_EACH (struct mesh_session, session, (*self)->all) {
             session_free(session);
         }
         hash64_destroy(&(*self)->all);

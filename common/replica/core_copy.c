@@ -80,7 +80,6 @@ static int copy_write(struct core *self, const struct journal_entry *entry)
     }
     copy->entry = *entry;
     copy->entry.payload = slice_ref(&entry->payload);
-    list_init(&copy->link);
     list_push_back(&self->copies, &copy->link);
     self->is_copying = true;
     return 0;

@@ -21,9 +21,7 @@ static void obey(struct replica_set *self)
             self->handlers.send(self->handlers.set_ud, output.node, span_make(beat, sizeof(beat)));
             continue;
         }
-        const struct replica *replica;
-        size_t cursor = 0;
-        while ((replica = hash64_next(self->groups, &cursor)) != NULL) {
+        HASH64_EACH (const struct replica, replica, self->groups) {
             if (replica->core != NULL && replica->core->raft != NULL) {
                 raft_session(replica->core->raft, self->now, output.node,
                              output.type == RAFT_NODE_UP);
@@ -52,9 +50,8 @@ void sessions_begin(const struct core *core)
 
 static bool has_member_on(const struct replica_set *set, uint32_t node)
 {
-    const struct replica *replica;
     struct raft_members members;
-    for (size_t cursor = 0; (replica = hash64_next(set->groups, &cursor)) != NULL;) {
+    HASH64_EACH (const struct replica, replica, set->groups) {
         (void) replica_members(replica, &members); /* whether they are committed does not matter */
         for (unsigned i = 0; i < members.count; i++) {
             if (members.member[i].id.node == node) {
@@ -125,9 +122,7 @@ void replica_set_lost(struct replica_set *self, raft_time now, uint32_t node)
         raft_node_lost(self->sessions, node);
         obey(self);
     }
-    const struct replica *replica;
-    size_t cursor = 0;
-    while ((replica = hash64_next(self->groups, &cursor)) != NULL) {
+    HASH64_EACH (const struct replica, replica, self->groups) {
         if (replica->core != NULL && replica->core->raft != NULL) {
             raft_disconnected(replica->core->raft, self->now, node);
             core_touch(replica->core);

@@ -10,16 +10,16 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/store/fs.h"
 
 enum { LOOPBACK_NET = 127 };
 
 static bool system_lacks_ipv6(void)
 {
-    int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    LOCAL_FD(fd, socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0));
     if (fd < 0) {
         return errno == EAFNOSUPPORT;
     }
-    (void) close(fd); /* no data was written, so an error does no harm */
     return false;
 }
 

@@ -12,13 +12,14 @@
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/run/conf_text.h"
+#include "common/store/fs.h"
 
 enum { FILE_SIZE_MAX = 1 << 20 };
 
 struct span aws_variable(const char *name)
 {
     const char *value = getenv(name);
-    return text_trim(span_of(value != NULL ? value : ""));
+    return text_trim(span_or_empty(value));
 }
 
 struct span aws_profile_named(void)
@@ -37,7 +38,7 @@ struct span aws_profile(void)
 
 int aws_file_load(struct aws_file *self, enum aws_file_kind kind, struct buf *problem)
 {
-    struct buf bytes = {0};
+    LOCAL_SECRET(bytes);
     struct span path =
         aws_variable(kind == AWS_CONFIG ? "AWS_CONFIG_FILE" : "AWS_SHARED_CREDENTIALS_FILE");
     if (path.size == 0) {
@@ -49,11 +50,8 @@ int aws_file_load(struct aws_file *self, enum aws_file_kind kind, struct buf *pr
         path = span_make(path.data + 1, path.size - 1);
     }
     buf_append(&self->path, path);
-    int fd = open(buf_text(&self->path), O_RDONLY | O_CLOEXEC);
+    LOCAL_FD(fd, open(buf_text(&self->path), O_RDONLY | O_CLOEXEC));
     int error = fd < 0 ? errno : conf_text_load(fd, FILE_SIZE_MAX, &bytes);
-    if (fd >= 0) {
-        (void) close(fd); /* the file was only read */
-    }
     if (error == 0) {
         text_decode(buf_span(&bytes), &self->text);
     }
@@ -62,7 +60,6 @@ int aws_file_load(struct aws_file *self, enum aws_file_kind kind, struct buf *pr
             memset(self->text.data + i, ' ', 2);
         }
     }
-    buf_erase(&bytes);
     if (error == 0 || error == ENOENT || error == ENOTDIR) {
         return 0;
     }

@@ -17,6 +17,7 @@
 #include "common/base/str.h"
 #include "common/run/conf_text.h"
 #include "common/run/log.h"
+#include "common/store/fs.h"
 
 enum { CONF_FILE_MAX = 1024 * 1024, CONF_PATH_MAX = 256, CONF_DEPTH_MAX = 8, CONF_SHOWN = 80 };
 
@@ -356,12 +357,9 @@ int conf_read_file(const struct conf_table *table, const char *path, void *value
 {
     struct conf_reader reader = {table, values, problem, path, path, 0};
     LOCAL_BUF(text);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    LOCAL_FD(fd, open(path, O_RDONLY | O_CLOEXEC));
     int error = fd < 0 ? errno : conf_text_load(fd, CONF_FILE_MAX, &text);
     int rc = ERR_IO;
-    if (fd >= 0) {
-        (void) close(fd); /* a failed close loses nothing: the file was only read */
-    }
     if (error == 0) {
         rc = conf_read(&reader, buf_span(&text));
     } else {
@@ -440,8 +438,7 @@ int conf_set(const struct conf_table *table, const char *assignment, void *value
         buf_append_text(problem, "must be key=value");
         return ERR_BAD_CONFIG;
     }
-    char name[CONF_PATH_MAX];
-    (void) snprintf(name, sizeof(name), "%.*s", (int) (equals - assignment), assignment);
+    const char *name = STR_FORMAT(CONF_PATH_MAX, "%.*s", (int) (equals - assignment), assignment);
     const struct conf_key *key = conf_find(table, span_of(name));
     if (key == NULL) {
         conf_problem_unknown(&reader, 0, name);
@@ -467,15 +464,12 @@ void conf_put_source(const struct conf_table *table, const char *path, const cha
     LOCAL_BUF(reason);
     config_t config;
     unsigned line = 0;
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    LOCAL_FD(fd, open(path, O_RDONLY | O_CLOEXEC));
     if (fd >= 0 && conf_text_load(fd, CONF_FILE_MAX, &text) == 0 &&
         conf_text_parse(buf_span(&text), &config, &line, &reason) == 0) {
         const config_setting_t *found = config_lookup(&config, key);
         line = found != NULL ? config_setting_source_line(found) : 0;
         config_destroy(&config);
-    }
-    if (fd >= 0) {
-        (void) close(fd); /* a failed close loses nothing: the file was only read */
     }
     buf_append_text(out, path);
     if (line != 0) {

@@ -139,9 +139,8 @@ struct loop *loop_new(void)
 
 static void loop_free_all(struct list *sources)
 {
-    struct list *node;
-    while ((node = list_pop_front(sources)) != NULL) {
-        mem_free(LIST_ENTRY(node, struct loop_source, link));
+    LIST_POP_EACH (struct loop_source, source, sources, link) {
+        mem_free(source);
     }
 }
 
@@ -241,8 +240,7 @@ static void loop_source_remove(struct loop_source *source, int fd)
 {
     (void) epoll_ctl(source->loop->epoll_fd, EPOLL_CTL_DEL, fd, NULL);
     source->removed = true;
-    list_remove(&source->link);
-    list_push_back(&source->loop->removed, &source->link);
+    list_move_back(&source->loop->removed, &source->link);
 }
 
 void loop_fd_remove(struct loop_fd **fd)
@@ -296,8 +294,7 @@ void loop_socket_is_empty(struct loop_socket *socket)
 static bool loop_ask_sockets(struct loop *self)
 {
     bool any = false;
-    LIST_FOREACH (&self->sockets, node) {
-        struct loop_socket *socket = LIST_ENTRY(node, struct loop_socket, source.link);
+    LIST_EACH (struct loop_socket, socket, &self->sockets, source.link) {
         if (socket->used) {
             int events = 0;
             size_t size = sizeof(events);
@@ -320,8 +317,7 @@ static bool loop_call_sockets(struct loop *self)
     bool found = true;
     while (found) {
         found = false;
-        LIST_FOREACH (&self->sockets, node) {
-            struct loop_socket *socket = LIST_ENTRY(node, struct loop_socket, source.link);
+        LIST_EACH (struct loop_socket, socket, &self->sockets, source.link) {
             if (socket->ready) {
                 socket->ready = false;
                 socket->used = true;

@@ -59,8 +59,7 @@ void saver_begin(struct saver *self, struct span content)
     sigset_t all;
     sigset_t before;
     saver_wait(self);
-    buf_reset(&self->content);
-    buf_append(&self->content, content);
+    buf_set(&self->content, content);
     atomic_store(&self->result, ERR_AGAIN);
     (void) sigfillset(&all);                            /* cannot fail */
     (void) pthread_sigmask(SIG_SETMASK, &all, &before); /* signals belong to the loop */

@@ -155,7 +155,7 @@ static int file_write(const char *dir, const struct kind *kind, bool is_copy, st
 {
     char name[NAME_BYTES];
     uint8_t header[HEADER_BYTES] = {TAG[0], TAG[1]};
-    struct buf bytes = {0};
+    LOCAL_SECRET(bytes);
     LOCAL_BUF(folder);
     const char *slash = strchr(kind->name, '/'); /* the folder of the file is synced */
     buf_printf(&folder, "%s%s", dir, slash != NULL ? "/journal" : "");
@@ -165,9 +165,7 @@ static int file_write(const char *dir, const struct kind *kind, bool is_copy, st
     bytes_put_u32(header + 6, crc32c_extend(0, content));
     buf_append(&bytes, span_make(header, has_header(kind, is_copy) ? sizeof(header) : 0));
     buf_append(&bytes, content);
-    int error = fs_save(buf_text(&folder), name, buf_span(&bytes));
-    buf_erase(&bytes);
-    return error;
+    return fs_save(buf_text(&folder), name, buf_span(&bytes));
 }
 
 /* --- a file and its copy --- */

@@ -357,11 +357,10 @@ int setting_assign(ProtobufCMessage *message, const char *assignment, struct buf
 
 static void number_show(struct output *out, const char *path, uint64_t value)
 {
-    char human[32];
     if (str_ends_with(path, "_ms") && value > 0) {
-        output_number_as(out, path, value, output_duration(value, human));
+        output_number_as(out, path, value, DURATION_TEXT(value));
     } else if (str_ends_with(path, "_bytes") && value > 0) {
-        output_number_as(out, path, value, output_bytes(value, human));
+        output_number_as(out, path, value, BYTES_TEXT(value));
     } else {
         output_number(out, path, value);
     }

@@ -114,8 +114,7 @@ void output_boolean(struct output *self, const char *name, bool value)
 
 void output_flag(struct output *self, const char *name, bool value)
 {
-    char flag[64];
-    (void) snprintf(flag, sizeof(flag), "is_%s", name);
+    const char *flag = STR_FORMAT(64, "is_%s", name);
     output_text(self, name, span_of(value ? "yes" : "no"));
     output_boolean(self, flag, value);
 }
@@ -150,7 +149,7 @@ static void json_node(struct buf *out, const struct node *node, unsigned depth)
         /* Print each element of an outer list on its own line, so that grep works. */
         buf_append_text(out, is_list && depth < 2 ? "\n  " : child == node->first ? "" : " ");
         if (!is_list) {
-            json_string(out, span_of(child->name != NULL ? child->name : ""));
+            json_string(out, span_or_empty(child->name));
             buf_append_text(out, ": ");
         }
         json_node(out, child, depth + 1);
@@ -281,10 +280,10 @@ static void table_node(struct buf *out, const struct node *node)
     }
     for (const struct node *field = node->first; field != NULL; field = field->next) {
         if (field->type == NODE_LIST || field->type == NODE_OBJECT) {
-            buf_printf(out, "\n%s\n", field->name != NULL ? field->name : "");
+            buf_printf(out, "\n%s\n", or_empty(field->name));
             table_node(out, field);
         } else {
-            table_cell(out, field->name != NULL ? field->name : "", width, false, false);
+            table_cell(out, or_empty(field->name), width, false, false);
             buf_printf(out, "%s\n", cell(field, text));
         }
     }

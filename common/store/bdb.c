@@ -26,6 +26,7 @@
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
+#include "common/base/str.h"
 #include "common/store/bdb_room.h"
 #include "common/store/fs.h"
 #include "common/store/fs_list.h"
@@ -118,8 +119,7 @@ static int bdb_error(int error)
 
 static void bdb_mark_damaged(const struct bdb *self)
 {
-    char path[BDB_PATH_MAX];
-    (void) snprintf(path, sizeof(path), "%s/%s", self->dir, BDB_DAMAGED_FILE);
+    const char *path = STR_FORMAT(BDB_PATH_MAX, "%s/%s", self->dir, BDB_DAMAGED_FILE);
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, BDB_FILE_MODE);
     if (fd >= 0) {
         /* if the mark is not written, the next start finds the same damage and writes it */
@@ -187,8 +187,7 @@ static DBT bdb_dbt(struct span bytes)
 static int bdb_table_make(struct bdb *self, const char *name, DB_TXN *txn)
 {
     u_int32_t flags = txn != NULL ? DB_CREATE : DB_AUTO_COMMIT;
-    char file[BDB_NAME_MAX + 4];
-    (void) snprintf(file, sizeof(file), "%s.db", name);
+    const char *file = STR_FORMAT(BDB_NAME_MAX + 4, "%s.db", name);
     DB *db = NULL;
     int error = db_create(&db, self->env, 0);
     if (error != 0) {
@@ -214,8 +213,8 @@ static int bdb_seal(struct bdb *self, DB_TXN *txn)
     DBT key = bdb_dbt(span_make(BDB_SEAL_KEY, sizeof(BDB_SEAL_KEY)));
     DBT value = bdb_dbt(span_make((const uint8_t *) &seal, sizeof(seal)));
     int error = 0;
-    LIST_FOREACH (&self->tables, node) {
-        DB *db = LIST_ENTRY(node, struct bdb_table, link)->db;
+    LIST_EACH (struct bdb_table, table, &self->tables, link) {
+        DB *db = table->db;
         if (error == 0) {
             error = db->put(db, txn, &key, &value, 0);
         }
@@ -246,10 +245,8 @@ static bool bdb_lost_its_log(const char *path)
 
 static bool bdb_has_file(const char *dir, const char *name)
 {
-    char path[BDB_PATH_MAX];
     struct stat info;
-    (void) snprintf(path, sizeof(path), "%s/%s", dir, name);
-    return lstat(path, &info) == 0;
+    return lstat(STR_FORMAT(BDB_PATH_MAX, "%s/%s", dir, name), &info) == 0;
 }
 
 /* Write new seals. With `creates`, create the tables first. All or nothing: after a crash, the
@@ -277,7 +274,6 @@ static int bdb_write_seals(struct bdb *self, bool creates)
 /* Is the file as long as its first page says? */
 static int bdb_table_check_size(const struct bdb *self, const struct bdb_table *table)
 {
-    char path[BDB_PATH_MAX];
     struct stat info;
     DB_BTREE_STAT *numbers = NULL;
     int error = table->db->stat(table->db, NULL, &numbers, DB_FAST_STAT);
@@ -286,7 +282,7 @@ static int bdb_table_check_size(const struct bdb *self, const struct bdb_table *
     }
     uint64_t bytes = (uint64_t) numbers->bt_pagecnt * numbers->bt_pagesize;
     mem_free(numbers); /* the library has allocated this memory with malloc */
-    (void) snprintf(path, sizeof(path), "%s/%s.db", self->dir, table->name);
+    const char *path = STR_FORMAT(BDB_PATH_MAX, "%s/%s.db", self->dir, table->name);
     if (lstat(path, &info) != 0) {
         return errno;
     }
@@ -311,9 +307,7 @@ static int bdb_tables_open(struct bdb *self)
 {
     bool has_any = false;
     for (const char *const *name = self->names; *name != NULL; name++) {
-        char file[BDB_NAME_MAX + 4];
-        (void) snprintf(file, sizeof(file), "%s.db", *name);
-        has_any = has_any || bdb_has_file(self->dir, file);
+        has_any = has_any || bdb_has_file(self->dir, STR_FORMAT(BDB_NAME_MAX + 4, "%s.db", *name));
     }
     if (!has_any) {
         return bdb_write_seals(self, true);
@@ -345,9 +339,7 @@ static int bdb_tables_open(struct bdb *self)
 static void bdb_env_close(struct bdb *self)
 {
     u_int32_t flags = self->poisoned ? DB_NOSYNC : 0;
-    struct list *node;
-    while ((node = list_pop_front(&self->tables)) != NULL) {
-        struct bdb_table *table = LIST_ENTRY(node, struct bdb_table, link);
+    LIST_POP_EACH (struct bdb_table, table, &self->tables, link) {
         (void) table->db->close(table->db, flags); /* changes that were not written are replayed */
         mem_free(table);
     }
@@ -473,9 +465,8 @@ static int bdb_move_aside(const struct bdb *self)
         return error;
     }
     struct fs_list from = fs_list_open(AT_FDCWD, self->dir);
-    int to_fd = fs_open_dir(bad);
+    LOCAL_FD(to_fd, fs_open_dir(bad));
     error = to_fd < 0 ? to_fd : bdb_move_files(&from, to_fd);
-    fs_close(to_fd);
     (void) fs_list_close(&from); /* bdb_move_files has returned its error */
     return error;
 }
@@ -588,8 +579,7 @@ const char *bdb_problem(const struct bdb *self)
 
 struct bdb_table *bdb_table(struct bdb *self, const char *name)
 {
-    LIST_FOREACH (&self->tables, node) {
-        struct bdb_table *table = LIST_ENTRY(node, struct bdb_table, link);
+    LIST_EACH (struct bdb_table, table, &self->tables, link) {
         if (strcmp(table->name, name) == 0) {
             return table;
         }

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/str.h"
 #include "common/store/fs.h"
 
 enum {
@@ -27,7 +28,7 @@ static bool room_exists(int dir_fd)
 void bdb_room_take(const char *dir)
 {
     uint64_t free_bytes = 0;
-    int dir_fd = fs_open_dir(dir);
+    LOCAL_FD(dir_fd, fs_open_dir(dir));
     if (dir_fd < 0) {
         return;
     }
@@ -42,30 +43,25 @@ void bdb_room_take(const char *dir)
             }
         }
     }
-    (void) close(dir_fd);
 }
 
 bool bdb_room_give(const char *dir)
 {
-    int dir_fd = fs_open_dir(dir);
+    LOCAL_FD(dir_fd, fs_open_dir(dir));
     if (dir_fd < 0) {
         return false;
     }
-    bool had_some = room_exists(dir_fd) && fs_unlink(NULL, dir_fd, BDB_ROOM_FILE) == 0;
-    (void) close(dir_fd);
-    return had_some;
+    return room_exists(dir_fd) && fs_unlink(NULL, dir_fd, BDB_ROOM_FILE) == 0;
 }
 
 static bool has_less(const char *dir, uint64_t bytes)
 {
     uint64_t free_bytes = 0;
-    int dir_fd = fs_open_dir(dir);
+    LOCAL_FD(dir_fd, fs_open_dir(dir));
     if (dir_fd < 0) {
         return false;
     }
-    bool is_short = fs_free_bytes(dir_fd, &free_bytes) == 0 && free_bytes < bytes;
-    (void) close(dir_fd);
-    return is_short;
+    return fs_free_bytes(dir_fd, &free_bytes) == 0 && free_bytes < bytes;
 }
 
 bool bdb_room_is_short(const char *dir)
@@ -90,10 +86,8 @@ ssize_t bdb_room_pwrite(int fd, const void *data, size_t size, off_t offset)
         return written;
     }
     /* The library has one such function for the process, and passes it nothing but the file. */
-    char name[32];
     char path[PATH_MAX] = "";
-    (void) snprintf(name, sizeof(name), "/proc/self/fd/%d", fd);
-    if (readlink(name, path, sizeof(path) - 1) > 0) {
+    if (readlink(STR_FORMAT(32, "/proc/self/fd/%d", fd), path, sizeof(path) - 1) > 0) {
         (void) bdb_room_give(dirname(path));
     }
     return pwrite(fd, data, size, offset);

@@ -162,13 +162,11 @@ static int sync_parent_of(const char *path)
         memcpy(parent, path, size);
         parent[size] = '\0';
     }
-    int fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    LOCAL_FD(fd, open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (fd < 0) {
         return err_from_errno(errno);
     }
-    int error = fs_sync_dir(NULL, fd);
-    (void) close(fd); /* a failed close loses nothing: the directory is synced */
-    return error;
+    return fs_sync_dir(NULL, fd);
 }
 
 static int make_one_dir(const char *path)
@@ -207,7 +205,7 @@ int fs_make_dirs(const char *path)
 void fs_write_in_place(const char *dir)
 {
     int flags = 0;
-    int dir_fd = fs_open_dir(dir);
+    LOCAL_FD(dir_fd, fs_open_dir(dir));
     if (dir_fd < 0) {
         return;
     }
@@ -219,7 +217,6 @@ void fs_write_in_place(const char *dir)
         flags |= FS_NOCOW_FL;
         (void) ioctl(dir_fd, FS_IOC_SETFLAGS, &flags);
     }
-    (void) close(dir_fd);
 }
 
 bool fs_copies_on_write(int fd)
@@ -324,7 +321,7 @@ int fs_pread_all(const struct fs_ops *ops, int fd, void *data, size_t size, uint
 
 int fs_read_file(int dir_fd, const char *name, size_t size_max, struct buf *out)
 {
-    int fd = fs_open_file(NULL, dir_fd, name, O_RDONLY);
+    LOCAL_FD(fd, fs_open_file(NULL, dir_fd, name, O_RDONLY));
     if (fd < 0) {
         return fd;
     }
@@ -349,7 +346,6 @@ int fs_read_file(int dir_fd, const char *name, size_t size_max, struct buf *out)
         buf_advance(out, got);
         total += got;
     }
-    (void) close(fd); /* a failed close loses nothing: the file was only read */
     if (error != 0) {
         out->size -= total;
     }
@@ -389,18 +385,14 @@ int fs_write_file(const struct fs_ops *ops, int dir_fd, const char *name, struct
 
 int fs_load(const char *dir, const char *name, size_t size_max, struct buf *out)
 {
-    int dir_fd = fs_open_dir(dir);
-    int error = dir_fd < 0 ? dir_fd : fs_read_file(dir_fd, name, size_max, out);
-    fs_close(dir_fd);
-    return error;
+    LOCAL_FD(dir_fd, fs_open_dir(dir));
+    return dir_fd < 0 ? dir_fd : fs_read_file(dir_fd, name, size_max, out);
 }
 
 int fs_save(const char *dir, const char *name, struct span content)
 {
-    int dir_fd = fs_open_dir(dir);
-    int error = dir_fd < 0 ? dir_fd : fs_write_file(NULL, dir_fd, name, content);
-    fs_close(dir_fd);
-    return error;
+    LOCAL_FD(dir_fd, fs_open_dir(dir));
+    return dir_fd < 0 ? dir_fd : fs_write_file(NULL, dir_fd, name, content);
 }
 
 int fs_program_dir(char ret_path[PATH_MAX])

@@ -145,12 +145,11 @@ static int walk_file(struct walk *self)
 /* Where the file ends, and its salt. Returns false if it has no usable index. */
 static bool read_index(int dir_fd, struct walk *self)
 {
-    char name[JOURNAL_NAME_BYTES];
     LOCAL_BUF(bytes);
     struct journal_index index;
     uint32_t end = 0;
     journal_index_init(&index);
-    journal_index_name(self->header.seq, name);
+    const char *name = JOURNAL_INDEX_NAME(self->header.seq);
     bool is_right = fs_read_file(dir_fd, name, INDEX_BYTES_MAX, &bytes) == 0 &&
                     journal_index_decode(&index, buf_span(&bytes), self->header.seq,
                                          &self->header.salt, &end) == 0;
@@ -197,12 +196,10 @@ static int begin_check(int dir_fd, struct walk *self, bool *ret_is_full)
 int journal_check_file(int dir_fd, const struct fs_ops *ops, uint64_t seq,
                        const struct journal_walker *walker)
 {
-    char name[JOURNAL_NAME_BYTES];
     struct journal_walker quiet = *walker;
     struct walk walk = {.walker = walker, .header = {.seq = seq}, .ops = ops};
     bool is_full = false;
-    journal_file_name(seq, name);
-    walk.fd = fs_open_file(ops, dir_fd, name, O_RDONLY);
+    walk.fd = fs_open_file(ops, dir_fd, JOURNAL_FILE_NAME(seq), O_RDONLY);
     if (walk.fd < 0) {
         return walk.fd;
     }

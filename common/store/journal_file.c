@@ -13,6 +13,7 @@
 #include "common/base/err.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
+#include "common/store/fs.h"
 
 enum { SEQ_DIGITS = 10, BEGUN_BYTES = 12 };
 
@@ -85,7 +86,6 @@ int journal_file_allocate(const struct fs_ops *ops, int dir_fd, const char *name
 int journal_file_adopt(const struct fs_ops *ops, int dir_fd, const char *name, int fd,
                        struct journal_file_header *header)
 {
-    char final[JOURNAL_NAME_BYTES];
     uint8_t block[JOURNAL_FILE_HEADER_BYTES];
 
     header->salt = entropy_u64();
@@ -95,7 +95,7 @@ int journal_file_adopt(const struct fs_ops *ops, int dir_fd, const char *name, i
     if (error == 0) {
         error = fs_datasync(ops, fd);
     }
-    journal_file_name(header->seq, final);
+    const char *final = JOURNAL_FILE_NAME(header->seq);
     if (error == 0) {
         error = fs_rename(ops, dir_fd, name, final);
     }
@@ -139,9 +139,8 @@ uint64_t journal_file_noted_durable(const struct journal *journal)
     char name[JOURNAL_NAME_BYTES];
     uint8_t bytes[BEGUN_BYTES] = {0};
     begun_name(journal->begun_seq, name);
-    int fd = fs_open_file(NULL, journal->dir_fd, name, O_RDONLY);
+    LOCAL_FD(fd, fs_open_file(NULL, journal->dir_fd, name, O_RDONLY));
     int error = fd < 0 ? fd : fs_pread_all(NULL, fd, bytes, sizeof(bytes), 0);
-    fs_close(fd);
     uint64_t position = bytes_get_u64(bytes);
     uint32_t crc = crc32c_extend(0, span_make(bytes, sizeof(position)));
     bool is_intact = error == 0 && crc == bytes_get_u32(bytes + sizeof(position));

@@ -8,6 +8,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/store/fs.h"
 
 static int find_header(struct journal *self, uint64_t seq, struct journal_file_header *ret_header)
 {
@@ -25,15 +26,11 @@ static int find_header(struct journal *self, uint64_t seq, struct journal_file_h
 
 static int find_load(struct journal *self, uint64_t seq, uint64_t from, size_t bytes, uint8_t *data)
 {
-    char name[JOURNAL_NAME_BYTES];
-    journal_file_name(seq, name);
-    int fd = fs_open_file(self->ops, self->dir_fd, name, O_RDONLY);
+    LOCAL_FD(fd, fs_open_file(self->ops, self->dir_fd, JOURNAL_FILE_NAME(seq), O_RDONLY));
     if (fd < 0) {
         return fd;
     }
-    int error = journal_load(self, fd, data, bytes, from);
-    (void) close(fd); /* a failed close loses nothing: the file was only read */
-    return error;
+    return journal_load(self, fd, data, bytes, from);
 }
 
 int journal_find(struct journal *self, uint64_t position, uint64_t bytes, uint64_t *ret_position)

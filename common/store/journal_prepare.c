@@ -10,6 +10,7 @@
  * journal is full, free space is checked every FULL_RECHECK_MS. The reserve is restored first, then
  * the next file. If less than disk_free_min is free, a check deletes as many spare files as needed;
  * if the reserve does not fit, one. */
+#include "common/store/fs.h"
 #include "common/store/fs_list.h"
 #include "common/store/journal_private.h"
 
@@ -174,8 +175,7 @@ static bool take_spare(struct journal *self, uint64_t bytes, unsigned *ret_slot,
         if (!self->preparer.spares[slot]) {
             continue;
         }
-        char name[JOURNAL_NAME_BYTES];
-        journal_spare_name(slot, name);
+        const char *name = JOURNAL_SPARE_NAME(slot);
         self->preparer.spares[slot] = false;
         int fd = fs_open_file(self->ops, self->dir_fd, name, O_RDWR);
         if (fd < 0) {
@@ -249,20 +249,15 @@ int journal_prepare_file(struct journal *self, uint64_t bytes,
 
 int journal_prepare_recycle(struct journal *self, const struct journal_file_header *header)
 {
-    char name[JOURNAL_NAME_BYTES];
-    char index_name[JOURNAL_NAME_BYTES];
-    journal_file_name(header->seq, name);
-    journal_index_name(header->seq, index_name);
-    int error = fs_unlink(self->ops, self->dir_fd, index_name);
+    const char *name = JOURNAL_FILE_NAME(header->seq);
+    int error = fs_unlink(self->ops, self->dir_fd, JOURNAL_INDEX_NAME(header->seq));
     unsigned slot = 0;
     while (slot < JOURNAL_SPARES_MAX && self->preparer.spares[slot]) {
         slot++;
     }
     if (error == 0) {
         if (slot < JOURNAL_SPARES_MAX && header->file_bytes == self->file_bytes) {
-            char spare_name[JOURNAL_NAME_BYTES];
-            journal_spare_name(slot, spare_name);
-            error = fs_rename(self->ops, self->dir_fd, name, spare_name);
+            error = fs_rename(self->ops, self->dir_fd, name, JOURNAL_SPARE_NAME(slot));
             if (error == 0) {
                 self->preparer.spares[slot] = true;
             } else if (error == ERR_NOT_FOUND) {
@@ -298,9 +293,7 @@ int journal_prepare_look(struct journal *self)
             error = fs_unlink(self->ops, self->dir_fd, list.name);
         }
         for (unsigned slot = 0; slot < JOURNAL_SPARES_MAX; slot++) {
-            char name[JOURNAL_NAME_BYTES];
-            journal_spare_name(slot, name);
-            if (strcmp(list.name, name) == 0) {
+            if (strcmp(list.name, JOURNAL_SPARE_NAME(slot)) == 0) {
                 self->preparer.spares[slot] = true;
             }
         }
@@ -310,16 +303,14 @@ int journal_prepare_look(struct journal *self)
 
 bool journal_give_room(const char *dir)
 {
-    char name[JOURNAL_NAME_BYTES];
     struct stat info;
     bool has_given = false;
-    int dir_fd = fs_open_dir(dir);
+    LOCAL_FD(dir_fd, fs_open_dir(dir));
     if (dir_fd < 0) {
         return false;
     }
     for (unsigned slot = 0; slot < JOURNAL_SPARES_MAX; slot++) {
-        journal_spare_name(slot, name);
-        has_given = unlinkat(dir_fd, name, 0) == 0 || has_given;
+        has_given = unlinkat(dir_fd, JOURNAL_SPARE_NAME(slot), 0) == 0 || has_given;
     }
     int fd = has_given ? -1 : fs_open_file(NULL, dir_fd, JOURNAL_RESERVE_NAME, O_RDWR);
     if (fd >= 0) {
@@ -327,7 +318,6 @@ bool journal_give_room(const char *dir)
                     ftruncate(fd, info.st_size / 2) == 0;
         (void) close(fd); /* if the size is not on stable storage, the file is whole again */
     }
-    (void) close(dir_fd); /* it was only read */
     return has_given;
 }
 
@@ -394,9 +384,8 @@ static void write_index_locked(struct journal *self)
     struct journal_finished *finished =
         LIST_ENTRY(list_pop_front(&self->finished), struct journal_finished, node);
     pthread_mutex_unlock(&self->lock);
-    char name[JOURNAL_NAME_BYTES];
     LOCAL_BUF(bytes);
-    journal_index_name(finished->header.seq, name);
+    const char *name = JOURNAL_INDEX_NAME(finished->header.seq);
     journal_index_encode(&finished->index, finished->header.seq, finished->header.salt,
                          finished->end, &bytes);
     int error = atomic_load(&self->is_poisoned)
@@ -459,7 +448,6 @@ static void next_made_locked(struct journal *self, int error, const struct journ
 /* Delete a spare file, because the disk is full. Returns false if there is none. */
 static bool drop_spare(struct journal *self)
 {
-    char name[JOURNAL_NAME_BYTES];
     unsigned slot = 0;
     while (slot < JOURNAL_SPARES_MAX && !self->preparer.spares[slot]) {
         slot++;
@@ -467,7 +455,7 @@ static bool drop_spare(struct journal *self)
     if (slot == JOURNAL_SPARES_MAX) {
         return false;
     }
-    journal_spare_name(slot, name);
+    const char *name = JOURNAL_SPARE_NAME(slot);
     self->preparer.spares[slot] = false;
     return fs_unlink(self->ops, self->dir_fd, name) == 0;
 }

@@ -74,9 +74,7 @@ static int reader_get(struct journal *self, uint64_t seq, const struct journal_r
         if (!files_find(self, seq, &header)) {
             return ERR_NOT_FOUND;
         }
-        char name[JOURNAL_NAME_BYTES];
-        journal_file_name(seq, name);
-        int fd = fs_open_file(self->ops, self->dir_fd, name, O_RDONLY);
+        int fd = fs_open_file(self->ops, self->dir_fd, JOURNAL_FILE_NAME(seq), O_RDONLY);
         if (fd < 0) {
             return fd;
         }

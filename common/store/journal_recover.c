@@ -10,6 +10,8 @@
  *
  * If the last file ends cleanly, new entries are appended to it. Otherwise it gets an end mark, and
  * a new file begins. Every step may be interrupted and repeated with the same result. */
+#include "common/base/str.h"
+#include "common/store/fs.h"
 #include "common/store/fs_list.h"
 #include "common/store/journal_private.h"
 
@@ -97,14 +99,13 @@ static int list_files(struct recovery *self)
     struct journal *journal = self->journal;
     struct fs_list list = fs_list_open(journal->dir_fd, ".");
     while (fs_list_next(&list)) {
-        char name[JOURNAL_NAME_BYTES];
         uint64_t seq = 0;
         if (journal_name_seq(list.name, ".jnl", &seq)) {
             add_file(self, &(struct recovered){.header = {.seq = seq}});
         } else if (journal_name_seq(list.name, ".begun", &seq) && seq > journal->begun_seq) {
             journal->begun_seq = seq;
         } else if (journal_name_seq(list.name, ".idx", &seq)) {
-            journal_file_name(seq, name);
+            const char *name = JOURNAL_FILE_NAME(seq);
             if (!fs_has_file(journal->dir_fd, name)) { /* a release removes the index first */
                 report_flaw(self, name, "the file is missing",
                             "put it back if you have it. Else its records are copied from other "
@@ -163,11 +164,10 @@ static int load_header(struct recovery *self, struct recovered *file, int fd)
  * shorter than the .idx says. */
 static bool load_index(struct recovery *self, struct recovered *file)
 {
-    char name[JOURNAL_NAME_BYTES];
     LOCAL_BUF(bytes);
     uint64_t salt = 0;
     uint32_t end = 0;
-    journal_index_name(file->header.seq, name);
+    const char *name = JOURNAL_INDEX_NAME(file->header.seq);
     int error = fs_read_file(self->journal->dir_fd, name, INDEX_BYTES_MAX, &bytes);
     error = error != 0 ? error
                        : journal_index_decode(&file->scan.index, buf_span(&bytes), file->header.seq,
@@ -227,10 +227,9 @@ static int scan_one(struct recovery *self, struct recovered *file, const char *n
 static int load_one(struct recovery *self, struct recovered *file)
 {
     struct journal *journal = self->journal;
-    char name[JOURNAL_NAME_BYTES];
-    journal_file_name(file->header.seq, name);
-    int fd =
-        fs_open_file(journal->ops, journal->dir_fd, name, journal->read_only ? O_RDONLY : O_RDWR);
+    const char *name = JOURNAL_FILE_NAME(file->header.seq);
+    LOCAL_FD(fd, fs_open_file(journal->ops, journal->dir_fd, name,
+                              journal->read_only ? O_RDONLY : O_RDWR));
     if (fd < 0) {
         return fd;
     }
@@ -245,7 +244,6 @@ static int load_one(struct recovery *self, struct recovered *file)
             error = scan_one(self, file, name, fd);
         }
     }
-    (void) close(fd); /* the file was synced before the scan */
     self->found->files++;
     return error;
 }
@@ -403,9 +401,8 @@ static void report_missing(struct recovery *self, const struct recovered *file)
 
 static void report_short(const struct recovery *self, const struct recovered *file)
 {
-    char name[JOURNAL_NAME_BYTES];
     if (is_short(file) && !file->is_corrupt) {
-        journal_file_name(file->header.seq, name);
+        const char *name = JOURNAL_FILE_NAME(file->header.seq);
         report_flaw(self, name, "cut short", "none: no entry is missing");
     }
 }
@@ -439,12 +436,11 @@ static int open_trash(struct journal *journal)
  * replaces it. */
 static int copy_to_trash(struct journal *journal, const struct recovered *file, int fd)
 {
-    char name[64];
     uint64_t size = file->scan.dirty_end - file->cut_at;
     size = size < TRASH_BYTES_MAX ? size : TRASH_BYTES_MAX;
-    (void) snprintf(name, sizeof(name), "torn-%010" PRIu64 "-%" PRIu32, file->header.seq,
-                    file->cut_at);
-    int trash_fd = open_trash(journal);
+    const char *name =
+        STR_FORMAT(64, "torn-%010" PRIu64 "-%" PRIu32, file->header.seq, file->cut_at);
+    LOCAL_FD(trash_fd, open_trash(journal));
     if (trash_fd < 0) {
         return trash_fd;
     }
@@ -473,7 +469,6 @@ static int copy_to_trash(struct journal *journal, const struct recovered *file, 
     if (error == 0) {
         error = fs_sync_dir(journal->ops, trash_fd);
     }
-    (void) close(trash_fd); /* a failed close loses nothing: the directory is synced */
     /* A full disk must not prevent the start: these bytes were never acknowledged. */
     return error == ERR_STORAGE_FULL ? 0 : error;
 }
@@ -515,10 +510,9 @@ static int put_end_mark(struct recovery *self, struct recovered *file, int fd)
 static int end_file(struct recovery *self, struct recovered *file)
 {
     struct journal *journal = self->journal;
-    char name[JOURNAL_NAME_BYTES];
     uint32_t dirty_end = file->scan.dirty_end;
-    journal_file_name(file->header.seq, name);
-    int fd = fs_open_file(journal->ops, journal->dir_fd, name, O_RDWR);
+    const char *name = JOURNAL_FILE_NAME(file->header.seq);
+    LOCAL_FD(fd, fs_open_file(journal->ops, journal->dir_fd, name, O_RDWR));
     if (fd < 0) {
         return fd;
     }
@@ -529,16 +523,14 @@ static int end_file(struct recovery *self, struct recovered *file)
     if (error == 0 && dirty_end > file->scan.end) {
         error = journal_file_fill(journal->ops, fd, file->scan.end, dirty_end - file->scan.end);
     }
-    (void) close(fd); /* a failed close loses nothing: the file is synced */
     return error;
 }
 
 static int write_index(struct recovery *self, const struct recovered *file)
 {
     struct journal *journal = self->journal;
-    char name[JOURNAL_NAME_BYTES];
     LOCAL_BUF(bytes);
-    journal_index_name(file->header.seq, name);
+    const char *name = JOURNAL_INDEX_NAME(file->header.seq);
     journal_index_encode(&file->scan.index, file->header.seq, file->header.salt, file->scan.end,
                          &bytes);
     int error = fs_write_file(journal->ops, journal->dir_fd, name, buf_span(&bytes));
@@ -549,8 +541,7 @@ static int repair_one(struct recovery *self, struct recovered *file, bool is_act
 {
     int error = 0;
     if (file->is_gone) { /* an empty file in its place is reported at every start, too */
-        char name[JOURNAL_NAME_BYTES];
-        journal_file_name(file->header.seq, name);
+        const char *name = JOURNAL_FILE_NAME(file->header.seq);
         int fd = fs_open_file(self->journal->ops, self->journal->dir_fd, name, O_WRONLY | O_CREAT);
         fs_close(fd);
         return fd < 0 ? fd : fs_sync_dir(self->journal->ops, self->journal->dir_fd);
@@ -624,8 +615,7 @@ static int begin_new_file(struct recovery *self, uint64_t seq)
 static int continue_file(struct recovery *self, struct recovered *file)
 {
     struct journal *journal = self->journal;
-    char name[JOURNAL_NAME_BYTES];
-    journal_file_name(file->header.seq, name);
+    const char *name = JOURNAL_FILE_NAME(file->header.seq);
     int fd = fs_open_file(journal->ops, journal->dir_fd, name, O_RDWR);
     if (fd < 0) {
         return fd;

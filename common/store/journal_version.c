@@ -7,22 +7,21 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/store/fs.h"
 
 /* The writer never touches a header, and each of its two copies is either old or new. */
 static int rewrite_header(const struct journal *self, const struct journal_file_header *header)
 {
-    char name[JOURNAL_NAME_BYTES];
     uint8_t block[JOURNAL_FILE_HEADER_BYTES];
     struct iovec part = {block, sizeof(block)};
-    journal_file_name(header->seq, name);
+    const char *name = JOURNAL_FILE_NAME(header->seq);
     journal_file_header_put(header, block);
-    int fd = fs_open_file(self->ops, self->dir_fd, name, O_RDWR);
+    LOCAL_FD(fd, fs_open_file(self->ops, self->dir_fd, name, O_RDWR));
     if (fd < 0) {
         return fd;
     }
     int error = fs_pwritev_all(self->ops, fd, &part, 1, 0);
     error = error != 0 ? error : fs_datasync(self->ops, fd);
-    (void) close(fd); /* a failed close loses nothing: the file is synced */
     return error;
 }
 

@@ -145,9 +145,7 @@ static void writer_note_sync_time(struct journal *journal, uint64_t took_us)
  * process. So poison the journal then. Not fstat: after it, Linux writes the inode more often. */
 static bool writer_has_file(struct journal *journal, uint64_t seq)
 {
-    char name[JOURNAL_NAME_BYTES];
-    journal_file_name(seq, name);
-    if (faccessat(journal->dir_fd, name, F_OK, 0) == 0 || errno != ENOENT) {
+    if (faccessat(journal->dir_fd, JOURNAL_FILE_NAME(seq), F_OK, 0) == 0 || errno != ENOENT) {
         return true;
     }
     atomic_store(&journal->system_errno, ENOENT);
@@ -368,8 +366,7 @@ void journal_writer_round(struct journal *journal)
     struct list round;
     uint64_t placed = 0;
     writer_take_round(journal, &round);
-    LIST_FOREACH (&round, node) {
-        struct journal_block *block = LIST_ENTRY(node, struct journal_block, node);
+    LIST_EACH (struct journal_block, block, &round, node) {
         for (unsigned i = 0; i < block->count; i++) {
             struct journal_slot *slot = &block->slots[i];
             slot->error = atomic_load_explicit(&journal->is_poisoned, memory_order_relaxed)
@@ -385,8 +382,7 @@ void journal_writer_round(struct journal *journal)
     }
     if (atomic_load(&journal->is_poisoned)) {
         uint64_t durable_upto = atomic_load(&journal->durable_upto);
-        LIST_FOREACH (&round, node) {
-            struct journal_block *block = LIST_ENTRY(node, struct journal_block, node);
+        LIST_EACH (struct journal_block, block, &round, node) {
             for (unsigned i = 0; i < block->count; i++) {
                 struct journal_slot *slot = &block->slots[i];
                 if (slot->error == 0 && slot->position >= durable_upto) {

@@ -9,6 +9,7 @@
 
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/store/fs.h"
 #include "common/store/fs_list.h"
 
 #define SCHEME     "dir:"
@@ -54,14 +55,13 @@ int objects_get(const struct objects *self, const char *name, uint64_t position,
     if (!is_valid(name)) {
         return ERR_BAD_REQUEST;
     }
-    int fd = fs_open_file(self->ops, self->dir_fd, name, O_RDONLY);
+    LOCAL_FD(fd, fs_open_file(self->ops, self->dir_fd, name, O_RDONLY));
     if (fd < 0) {
         return fd;
     }
     size_t got = 0;
     uint8_t *to = buf_try_reserve(out, size);
     int error = to != NULL ? fs_pread_some(self->ops, fd, to, size, position, &got) : ERR_NO_MEMORY;
-    (void) close(fd); /* only read */
     if (error == 0) {
         buf_advance(out, got);
     }
@@ -70,14 +70,12 @@ int objects_get(const struct objects *self, const char *name, uint64_t position,
 
 int objects_cut(const struct objects *self, const char *name, uint64_t size)
 {
-    int fd =
-        is_valid(name) ? fs_open_file(self->ops, self->dir_fd, name, O_WRONLY) : ERR_BAD_REQUEST;
+    LOCAL_FD(fd, is_valid(name) ? fs_open_file(self->ops, self->dir_fd, name, O_WRONLY)
+                                : ERR_BAD_REQUEST);
     if (fd < 0) {
         return fd;
     }
-    int error = ftruncate(fd, (off_t) size) != 0 ? err_from_errno(errno) : 0;
-    (void) close(fd); /* nothing was written */
-    return error;
+    return ftruncate(fd, (off_t) size) != 0 ? err_from_errno(errno) : 0;
 }
 
 int objects_list(const struct objects *self, objects_visit_fn *visit, void *ud)

@@ -365,7 +365,7 @@ static void put_invalid(const struct company *self, const struct tls_certificate
 static bool company_read(struct company *self, time_t now)
 {
     struct buf chain = {0};
-    struct buf key = {0};
+    LOCAL_SECRET(key);
     LOCAL_BUF(flaw);
     uint8_t parts[3][SHA256_DIGEST_LENGTH];
     uint8_t hash[SHA256_DIGEST_LENGTH];
@@ -379,14 +379,12 @@ static bool company_read(struct company *self, time_t now)
     if (is_changed) {
         memcpy(self->hash, hash, sizeof(hash));
         certificate_free(&self->waiting);
-        buf_reset(&self->flaw);
-        buf_append(&self->flaw, buf_span(&flaw));
+        buf_set(&self->flaw, buf_span(&flaw));
     }
     if (is_changed && is_read) {
         company_parse(self, &chain, &key, now);
     }
     buf_erase(&chain); /* one file may have both */
-    buf_erase(&key);
     return is_changed;
 }
 

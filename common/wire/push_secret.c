@@ -27,7 +27,7 @@ int push_secret_read(struct span text, struct buf *key)
     if (text.size > PUSH_SECRET_TEXT_MAX || !span_begins_with(text, span_of(PREFIX))) {
         return ERR_BAD_FORMAT;
     }
-    struct buf quoted = {0}; /* the decoder reads a JSON string */
+    LOCAL_SECRET(quoted); /* the decoder reads a JSON string */
     json_string(&quoted, span_make(text.data + PREFIX_SIZE, text.size - PREFIX_SIZE));
     struct parser parser = {.at = quoted.data, .end = quoted.data + quoted.size};
     struct text bytes = parser_base64(&parser);
@@ -35,7 +35,6 @@ int push_secret_read(struct span text, struct buf *key)
     if (is_valid) {
         buf_append(key, span_make(bytes.data, bytes.size));
     }
-    buf_erase(&quoted);
     return is_valid ? 0 : ERR_BAD_FORMAT;
 }
 

@@ -48,8 +48,7 @@ void rosters_put(struct rosters *self, struct span change, uint64_t snapshot)
 void rosters_sweep(struct rosters *self, uint64_t snapshot,
                    void (*on_change)(void *ud, struct span change), void *ud)
 {
-    size_t cursor = 0;
-    for (const struct roster *each; (each = hash_next(self->by_key, &cursor)) != NULL;) {
+    HASH_EACH (const struct roster, each, self->by_key) {
         if (each->snapshot != snapshot) {
             LOCAL_BUF(change);
             pb_append_bytes(&change, CATALOG_ROSTER__KEY, each->key);

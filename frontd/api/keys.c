@@ -26,9 +26,8 @@ bool api_tag_parse(struct span text, struct api_tag *ret_tag)
 
 void api_add_etag(struct web_call *call, const struct api_tag *tag)
 {
-    char id[UUID_TEXT_SIZE];
     LOCAL_BUF(text);
-    uuid_format(&tag->stream_id, id);
+    const char *id = UUID_TEXT(&tag->stream_id);
     web_add_header(call, "Railgun-Stream-Id", span_of(id));
     buf_printf(&text, "\"%s:%" PRIu64 "\"", id, tag->offset);
     web_add_header(call, "ETag", buf_span(&text));

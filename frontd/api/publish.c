@@ -286,8 +286,7 @@ static bool read_line(struct publish *self)
                           "limits.record", headers, &record)) {
         return false;
     }
-    buf_reset(&self->scratch);
-    buf_append(&self->scratch, buf_span(&self->headers));
+    buf_set(&self->scratch, buf_span(&self->headers));
     for (size_t i = 0; i < record.header_count; i++) {
         batch_header_append(&self->scratch, headers[i].name, headers[i].value);
     }

@@ -95,7 +95,7 @@ static bool is_by_key(const struct reader *self)
 static void page_write(const struct read_ok_view *page, struct reader *reader, struct buf *out)
 {
     const struct uuid *events_of = reader->is_events ? &reader->at.stream_id : NULL;
-    struct span key = span_of(reader->key != NULL ? reader->key : "");
+    struct span key = span_or_empty(reader->key);
     struct view_list skips = page->skips;
     uint64_t offset = page->base_offset;
     struct view_list marks = page->times;
@@ -212,7 +212,6 @@ static void tail_done(struct request *request, enum bus_outcome outcome,
 {
     struct tail *self = request->ud;
     LOCAL_BUF(events);
-    struct list *node = NULL;
     bool is_read = outcome == BUS_OK && reply->status == 0;
     struct read_ok_view page =
         is_read ? page_of(reply->meta, reply->body.bytes) : (struct read_ok_view){0};
@@ -220,8 +219,7 @@ static void tail_done(struct request *request, enum bus_outcome outcome,
     tail_cut(self, &page);
     struct reader all = {.at = self->at, .left = UINT64_MAX, .end = UINT64_MAX, .is_events = true};
     page_write(&page, &all, &events);
-    while ((node = list_pop_front(&self->readers)) != NULL) {
-        struct reader *reader = LIST_ENTRY(node, struct reader, of_tail);
+    LIST_POP_EACH (struct reader, reader, &self->readers, of_tail) {
         /* Only logd knows the last records of keys, and only a reader's own Read takes turns. */
         if (page.count != 0 &&
             (reader->last_per_key || crowd_must_wait(reader->call->session, events.size))) {
@@ -475,7 +473,7 @@ static bool read_keys(struct reader *self)
 {
     const char *text = self->filter_text = web_param(self->call, "filter");
     self->key = web_param(self->call, "key");
-    self->filter = key_filter_new(span_of(text != NULL ? text : ""));
+    self->filter = key_filter_new(span_or_empty(text));
     return web_param_flag(self->call, "last_per_key", &self->last_per_key);
 }
 

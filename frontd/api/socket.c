@@ -108,7 +108,7 @@ static void socket_last(void *ud, int error, const char *detail)
 static void complete_hello(const struct socket *self, struct span frame, struct buf *out)
 {
     struct frame_view view;
-    struct buf hello = {0};
+    LOCAL_SECRET(hello);
     if (frame_parse(frame, &view) != 0 || view.field != BODY(HELLO)) {
         return;
     }
@@ -122,13 +122,12 @@ static void complete_hello(const struct socket *self, struct span frame, struct 
     buf_append(&hello, view.body);
     frame_append(out, view.channel, view.corr, view.field, buf_span(&hello));
     buf_consume(out, FRAME_PREFIX_SIZE);
-    buf_erase(&hello);
 }
 
 /* Return values: see conn_events.on_frame. */
 static int pass_frame(struct socket *self, struct span frame)
 {
-    struct buf hello = {0};
+    LOCAL_SECRET(hello);
     if (conn_state(self->session->conn) == CONN_CONNECTED) {
         complete_hello(self, frame, &hello);
         frame = hello.size != 0 ? buf_span(&hello) : frame;
@@ -140,7 +139,6 @@ static int pass_frame(struct socket *self, struct span frame)
         result = session_frame(self->session, payload_span(copy), copy);
     }
     payload_unref(&copy);
-    buf_erase(&hello);
     return result;
 }
 
@@ -270,7 +268,7 @@ static void upgrade(struct web_call *call)
     self->session = call->session;
     self->codec = websocket_new();
     buf_append(&self->token, call->token);
-    buf_append_text(&self->namespace_, namespace_ != NULL ? namespace_ : "");
+    buf_append_text(&self->namespace_, or_empty(namespace_));
     add_accept(call, key);
     if (web_upgrade(call, &protocol, &outlet, self) == NULL) {
         socket_closed(self);

@@ -109,13 +109,12 @@ static bool link_read(int dir_fd, const char *name, uint8_t ret_key[RANDOM_SIZE]
 static int link_write(struct tickets *self, struct span ticket, const uint8_t key[RANDOM_SIZE])
 {
     LOCAL_BUF(path);
-    struct buf text = {0};
+    LOCAL_SECRET(text);
     buf_printf(&path, "%s/", buf_text(&self->dir));
     buf_printf(&text, "%" PRIu64 " ", now_ms() + VALID_MS);
     hex_append(&text, span_make(key, RANDOM_SIZE));
     (void) mkdir(buf_text(&self->dir), 0700); /* if it is missing, symlink fails */
     int result = symlink(buf_text(&text), link_name(ticket, &path)) == 0 ? 0 : errno;
-    buf_erase(&text);
     return result == 0 ? 0 : result == ENOSPC ? ERR_STORAGE_FULL : ERR_INTERNAL;
 }
 
@@ -173,9 +172,7 @@ static void issue(struct web_call *call)
         buf_printf(&out, "{\"ticket\":\"%s\",\"expires_ms\":%d}\n", buf_text(&ticket), VALID_MS);
         web_respond(call, 200, WEB_JSON, buf_span(&out));
     }
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(self->loop, &self->timer, VALID_MS);
-    }
+    loop_timer_ensure(self->loop, &self->timer, VALID_MS);
 }
 
 /* Use up a ticket of this node, and append its token. Returns false if it is not valid. */
@@ -183,10 +180,9 @@ static bool use_up(struct tickets *self, struct span ticket, struct buf *token)
 {
     uint8_t key[RANDOM_SIZE];
     LOCAL_BUF(name);
-    int dir_fd = fs_open_dir(buf_text(&self->dir));
+    LOCAL_FD(dir_fd, fs_open_dir(buf_text(&self->dir)));
     bool is_valid = dir_fd >= 0 && link_read(dir_fd, link_name(ticket, &name), key) &&
                     unlinkat(dir_fd, buf_text(&name), 0) == 0;
-    fs_close(dir_fd);
     if (!is_valid) {
         return false;
     }
@@ -203,18 +199,15 @@ static bool use_up(struct tickets *self, struct span ticket, struct buf *token)
 
 void api_tickets_on_ask(struct frontd *frontd, const struct bus_message *message)
 {
-    struct buf token = {0};
-    struct buf meta = {0};
+    LOCAL_SECRET(token);
+    LOCAL_SECRET(meta);
     /* Replies fail only if the other frontd is gone. */
     if (use_up(frontd->tickets, ticket_use_view(message->meta).ticket, &token)) {
         pb_append_bytes(&meta, TICKET_USE__TOKEN, buf_span(&token));
-        struct bus_outgoing out = {.type = message->type, .meta = buf_span(&meta)};
-        (void) bus_reply(frontd->bus, message->ticket, &out);
+        bus_answer(frontd->bus, message->ticket, message->type, buf_span(&meta));
     } else {
         (void) bus_reply_error(frontd->bus, message->ticket, ERR_AUTH_FAILED, NULL);
     }
-    buf_erase(&token);
-    buf_erase(&meta);
 }
 
 static void conclude(struct web_call *call, bool is_valid, struct span token)
@@ -269,7 +262,7 @@ static void redeem(void *part, struct web_call *call, struct span ticket)
     static const struct web_events events = {.on_end = ask_abandoned};
     struct tickets *self = part;
     struct frontd *frontd = call->frontd;
-    struct buf bytes = {0};
+    LOCAL_SECRET(bytes);
     int giver = giver_of(frontd, ticket);
     if (giver < 0) {
         bool is_valid = use_up(self, ticket, &bytes);
@@ -288,7 +281,6 @@ static void redeem(void *part, struct web_call *call, struct span ticket)
         neighbours_ask(frontd->neighbours, (unsigned) giver, request, RAILGUN__BUS_TYPE__BUS_TICKET,
                        buf_span(&bytes), NULL, ASK_MS);
     }
-    buf_erase(&bytes);
 }
 
 static void *tickets_open(struct frontd *frontd)

@@ -25,9 +25,8 @@ void request_pool_destroy(struct request_pool **self)
     if (pool == NULL) {
         return;
     }
-    struct list *node = NULL;
-    while ((node = list_pop_front(&pool->spare)) != NULL) {
-        mem_free(LIST_ENTRY(node, struct request, of_queue));
+    LIST_POP_EACH (struct request, request, &pool->spare, of_queue) {
+        mem_free(request);
     }
     mem_free(pool);
 }

@@ -145,9 +145,7 @@ void upstream_destroy(struct upstream **self)
         upstream_unpark(upstream, request);
         upstream_end(upstream, request, BUS_FAILED, NULL);
     }
-    struct list *node = NULL;
-    while ((node = list_pop_front(&upstream->in_flight)) != NULL) {
-        struct request *request = LIST_ENTRY(node, struct request, of_queue);
+    LIST_POP_EACH (struct request, request, &upstream->in_flight, of_queue) {
         bus_request_cancel(upstream->options.bus, request->bus_id);
         upstream_end(upstream, request, BUS_UNKNOWN, NULL);
     }
@@ -376,16 +374,14 @@ void upstream_down(struct upstream *self)
     struct list due;
     self->link = NULL;
     list_init(&due);
-    LIST_FOREACH (&self->queue, node) {
-        struct request *request = LIST_ENTRY(node, struct request, of_queue);
+    LIST_EACH (struct request, request, &self->queue, of_queue) {
         if (request->is_session_bound) {
             upstream_unpark(self, request);
             list_push_back(&due, &request->of_queue);
         }
     }
-    struct list *node = NULL;
-    while ((node = list_pop_front(&due)) != NULL) {
-        upstream_end(self, LIST_ENTRY(node, struct request, of_queue), BUS_UNKNOWN, NULL);
+    LIST_POP_EACH (struct request, each, &due, of_queue) {
+        upstream_end(self, each, BUS_UNKNOWN, NULL);
     }
     upstream_watch_first(self);
 }

@@ -198,10 +198,8 @@ void catalog_destroy(struct catalog **self)
     if (catalog == NULL) {
         return;
     }
-    size_t cursor = 0;
-    struct stream *stream = NULL;
     MEM_FREE(catalog->sorted_streams);
-    while ((stream = hash64_next(catalog->by_log_group, &cursor)) != NULL) {
+    HASH64_EACH (struct stream, stream, catalog->by_log_group) {
         stream_remove(catalog, stream);
     }
     hash_destroy(&catalog->namesakes);
@@ -354,16 +352,12 @@ static int catalog_put_group(struct catalog *self, struct span message)
 /* The snapshot is complete: remove what it did not name. */
 static void catalog_sweep(struct catalog *self)
 {
-    size_t cursor = 0;
-    struct stream *stream = NULL;
-    while ((stream = hash64_next(self->by_log_group, &cursor)) != NULL) {
+    HASH64_EACH (struct stream, stream, self->by_log_group) {
         if (stream->generation != self->generation) {
             stream_remove(self, stream);
         }
     }
-    cursor = 0;
-    struct group *group = NULL;
-    while ((group = hash64_next(self->groups, &cursor)) != NULL) {
+    HASH64_EACH (struct group, group, self->groups) {
         if (group->generation != self->generation) {
             group_remove(self, group);
         }
@@ -673,14 +667,12 @@ const struct catalog_group **catalog_find_groups(const struct catalog *self, str
 
 static void catalog_sort(struct catalog *self)
 {
-    size_t cursor = 0;
     size_t count = 0;
     if (self->sorted_streams != NULL) {
         return;
     }
-    struct stream *stream = NULL;
     self->sorted_streams = MEM_NEW_ARRAY(hash_count(self->by_path), struct stream *);
-    while ((stream = hash_next(self->by_path, &cursor)) != NULL) {
+    HASH_EACH (struct stream, stream, self->by_path) {
         self->sorted_streams[count++] = stream;
     }
     qsort(self->sorted_streams, count, sizeof(struct stream *), stream_order);

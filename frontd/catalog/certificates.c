@@ -130,7 +130,7 @@ static int present(struct certificates *self, struct span answer)
 static void keep(const struct certificates *self, struct span answer)
 {
     LOCAL_BUF(key);
-    struct buf content = {0};
+    LOCAL_SECRET(content);
     buf_append(&content, answer);
     int result = tls_server_write_key(self->tls, &key);
     if (result == 0) {
@@ -143,7 +143,6 @@ static void keep(const struct certificates *self, struct span answer)
                  "raftd\"",
                  self->frontd->settings->daemon.run_dir, self->file, err_name(result));
     }
-    buf_erase(&content);
 }
 
 /* Use the certificates that the last process stored, until there are new ones. */

@@ -106,9 +106,7 @@ int catalog_exchanges_drop(struct catalog_exchanges *self, struct span message)
 
 void catalog_exchanges_sweep(struct catalog_exchanges *self, uint64_t generation)
 {
-    size_t cursor = 0;
-    struct exchange_entry *entry = NULL;
-    while ((entry = hash_next(self->by_key, &cursor)) != NULL) {
+    HASH_EACH (struct exchange_entry, entry, self->by_key) {
         if (entry->generation != generation) {
             exchange_entry_remove(self, entry);
         }
@@ -151,14 +149,12 @@ static int exchange_order(const void *a, const void *b)
 
 static void exchanges_sort(struct catalog_exchanges *self)
 {
-    size_t cursor = 0;
     size_t count = 0;
-    struct exchange_entry *entry = NULL;
     if (self->sorted != NULL) {
         return;
     }
     self->sorted = MEM_NEW_ARRAY(hash_count(self->by_key), struct exchange_entry *);
-    while ((entry = hash_next(self->by_key, &cursor)) != NULL) {
+    HASH_EACH (struct exchange_entry, entry, self->by_key) {
         self->sorted[count++] = entry;
     }
     qsort(self->sorted, count, sizeof(struct exchange_entry *), exchange_order);

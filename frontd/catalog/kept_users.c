@@ -34,7 +34,7 @@ static void file_write(const struct frontd *frontd, struct span table)
     bool is_level_3 = catalog_mode(frontd->catalog)->level > CLUSTER_LEVEL_OLDEST;
     LOCAL_BUF(content);
     char name[NAME_SIZE];
-    int dir_fd = fs_open_dir(dir);
+    LOCAL_FD(dir_fd, fs_open_dir(dir));
     int result = dir_fd < 0 ? dir_fd : 0;
     file_name(frontd, name);
     if (result == 0 && table.size == 0) {
@@ -52,7 +52,6 @@ static void file_write(const struct frontd *frontd, struct span table)
                  "users\"",
                  dir, name, err_name(result));
     }
-    fs_close(dir_fd);
 }
 
 void kept_users_write(const struct frontd *frontd)
@@ -115,7 +114,7 @@ void kept_users_take(const struct frontd *frontd)
     LOCAL_BUF(content);
     struct span table = {0};
     char name[NAME_SIZE];
-    int dir_fd = fs_open_dir(dir);
+    LOCAL_FD(dir_fd, fs_open_dir(dir));
     file_name(frontd, name);
     if (dir_fd >= 0 && fs_has_file(dir_fd, name)) {
         const char *problem = file_read(dir_fd, name, &content, &table);
@@ -130,5 +129,4 @@ void kept_users_take(const struct frontd *frontd)
                       dir, name, problem);
         }
     }
-    fs_close(dir_fd);
 }

@@ -126,17 +126,13 @@ static void waiting_resume(struct to_raftd *self, bool all)
     uint64_t revision = catalog_revision(self->frontd->catalog);
     struct list due;
     list_init(&due);
-    LIST_FOREACH (&self->waiting, node) {
-        const struct request *request = LIST_ENTRY(node, struct request, of_queue);
+    LIST_EACH (struct request, request, &self->waiting, of_queue) {
         bool is_late = loop_now_ms(self->frontd->loop) >= request->asked_ms + WHEN_MS_MAX;
         if (all || is_late || request->number <= revision) {
-            list_remove(node);
-            list_push_back(&due, node);
+            list_move_back(&due, &request->of_queue);
         }
     }
-    struct list *node = NULL;
-    while ((node = list_pop_front(&due)) != NULL) {
-        struct request *request = LIST_ENTRY(node, struct request, of_queue);
+    LIST_POP_EACH (struct request, request, &due, of_queue) {
         request->is_held = false;
         request->resume(request);
         if (!request->is_held) {

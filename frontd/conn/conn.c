@@ -69,7 +69,6 @@ struct conn *conn_new(struct conn_set *set, int fd, const struct conn_events *ev
     }
     sm_init(&self->sm, "conn", conn_states, CONN_CONNECTED);
     outq_init(&self->out, set->pool);
-    list_init(&self->of_all);
     list_init(&self->of_dead);
     list_init(&self->of_dirty);
     list_init(&self->of_stop);

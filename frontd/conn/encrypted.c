@@ -33,9 +33,7 @@ static void conn_shake_later(struct conn *self)
         list_push_front(&set->handshakes, &self->of_handshakes);
         conn_update_watch(self, (self->interest & LOOP_WRITE) != 0);
     }
-    if (!wheel_timer_is_running(&set->handshake_timer)) {
-        loop_timer_start(set->loop, &set->handshake_timer, 0);
-    }
+    loop_timer_ensure(set->loop, &set->handshake_timer, 0);
 }
 
 void conn_set_shake(struct wheel_timer *timer, void *ud)

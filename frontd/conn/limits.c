@@ -83,9 +83,7 @@ void limits_destroy(struct limits **self)
     if (limits == NULL) {
         return;
     }
-    size_t cursor = 0;
-    struct entry *entry = NULL;
-    while ((entry = hash_next(limits->by_address, &cursor)) != NULL) {
+    HASH_EACH (struct entry, entry, limits->by_address) {
         (void) hash_remove(limits->by_address, address_key(&entry->address));
         mem_free(entry);
     }

@@ -25,6 +25,7 @@
 #include "common/run/log.h"
 #include "common/run/networks.h"
 
+#include "common/store/fs.h"
 #include "frontd/base/answer.h"
 #include "frontd/conn/advertise.h"
 #include "frontd/conn/run_files.h"
@@ -79,13 +80,9 @@ static int socket_bind(const union address *address, socklen_t size, int *ret_fd
 static bool port_is_taken(const union address *address, socklen_t size)
 {
     int on = 1;
-    int fd = address_socket(address, 0);
-    bool is_taken = fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
-                    bind(fd, &address->any, size) < 0 && errno == EADDRINUSE;
-    if (fd >= 0) {
-        (void) close(fd); /* no data was written, so an error does no harm */
-    }
-    return is_taken;
+    LOCAL_FD(fd, address_socket(address, 0));
+    return fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
+           bind(fd, &address->any, size) < 0 && errno == EADDRINUSE;
 }
 
 /* Choose the address for connection strings. `local` is the one for clients on this host. */
@@ -378,7 +375,7 @@ static int listener_start(struct listener *self, struct frontd *frontd,
         log_error("the port is in use",
                   "address=%s port=%" PRIu64 " remedy=\"stop the other program, or choose another "
                   "port: adminctl up --%s%sport, or %s.port\"",
-                  settings->listen_address, self->wanted_port, name != NULL ? name : "",
+                  settings->listen_address, self->wanted_port, or_empty(name),
                   name != NULL ? "-" : "", name != NULL ? name : "listen");
         result = ERR_BAD_CONFIG;
         goto failed;
@@ -414,7 +411,7 @@ static int listener_start(struct listener *self, struct frontd *frontd,
         goto failed;
     }
     log_info("listening", "address=%s port=%u%s%s", settings->listen_address, self->port,
-             name != NULL ? " protocol=" : "", name != NULL ? name : "");
+             name != NULL ? " protocol=" : "", or_empty(name));
     *ret_listener = self;
     return 0;
 

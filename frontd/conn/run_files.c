@@ -83,17 +83,13 @@ static int run_file_write(const struct run_files *self, const char *kind, const 
 int run_files_write_address(const struct run_files *self, const union address *address)
 {
     char text[ADDRESS_TEXT_SIZE];
-    char line[ADDRESS_TEXT_SIZE + 1];
     address_format(address, text, sizeof(text));
-    (void) snprintf(line, sizeof(line), "%s\n", text);
-    return run_file_write(self, "address", line);
+    return run_file_write(self, "address", STR_FORMAT(ADDRESS_TEXT_SIZE + 1, "%s\n", text));
 }
 
 int run_files_write_port(const struct run_files *self, unsigned port)
 {
-    char line[16];
-    (void) snprintf(line, sizeof(line), "%u\n", port);
-    return run_file_write(self, "port", line);
+    return run_file_write(self, "port", STR_FORMAT(16, "%u\n", port));
 }
 
 void run_files_remove(const struct run_files *self)

@@ -11,18 +11,15 @@ static void set_turn_end(void *ud)
     struct list due;
     wheel_cancel(loop_wheel(self->loop), &self->write_timer);
     list_take_all(&due, &self->dirty);
-    struct list *node = NULL;
-    while ((node = list_pop_front(&due)) != NULL) {
-        conn_write(LIST_ENTRY(node, struct conn, of_dirty));
+    LIST_POP_EACH (struct conn, conn, &due, of_dirty) {
+        conn_write(conn);
     }
 }
 
 void conn_set_bury(void *ud)
 {
     struct conn_set *self = ud;
-    struct list *node = NULL;
-    while ((node = list_pop_front(&self->dead)) != NULL) {
-        struct conn *conn = LIST_ENTRY(node, struct conn, of_dead);
+    LIST_POP_EACH (struct conn, conn, &self->dead, of_dead) {
         list_remove(&conn->of_all);
         if (conn->protocol != NULL) {
             conn->protocol->on_closed(conn->protocol_ud);
@@ -39,9 +36,8 @@ static void set_resume_fire(struct wheel_timer *timer, void *ud)
     struct list due;
     (void) timer;
     list_take_all(&due, &self->resume);
-    struct list *node = NULL;
-    while ((node = list_pop_front(&due)) != NULL) {
-        conn_show_pending(LIST_ENTRY(node, struct conn, of_stop));
+    LIST_POP_EACH (struct conn, conn, &due, of_stop) {
+        conn_show_pending(conn);
     }
 }
 
@@ -81,8 +77,8 @@ void conn_set_destroy(struct conn_set **self)
     if (set == NULL) {
         return;
     }
-    LIST_FOREACH (&set->all, node) {
-        conn_close(LIST_ENTRY(node, struct conn, of_all));
+    LIST_EACH (struct conn, conn, &set->all, of_all) {
+        conn_close(conn);
     }
     loop_defer_cancel(set->loop, conn_set_bury, set);
     conn_set_bury(set);
@@ -132,8 +128,7 @@ size_t conn_set_blocked_count(const struct conn_set *self)
 
 void conn_set_each(struct conn_set *self, conn_visit_fn *visit, void *ud)
 {
-    LIST_FOREACH (&self->all, node) {
-        struct conn *conn = LIST_ENTRY(node, struct conn, of_all);
+    LIST_EACH (struct conn, conn, &self->all, of_all) {
         if (conn_is_open(conn)) {
             visit(ud, conn);
         }
@@ -142,12 +137,8 @@ void conn_set_each(struct conn_set *self, conn_visit_fn *visit, void *ud)
 
 void conn_resume_soon(struct conn *self)
 {
-    if (!list_is_linked(&self->of_stop)) {
-        list_push_back(&self->set->resume, &self->of_stop);
-    }
-    if (!wheel_timer_is_running(&self->set->resume_timer)) {
-        loop_timer_start(self->set->loop, &self->set->resume_timer, 0);
-    }
+    list_push_once(&self->set->resume, &self->of_stop);
+    loop_timer_ensure(self->set->loop, &self->set->resume_timer, 0);
 }
 
 void conn_unblock(struct conn *self)
@@ -189,8 +180,8 @@ void conn_wake(struct conn *self)
 
 void conn_set_retry(struct conn_set *self)
 {
-    LIST_FOREACH (&self->blocked, node) {
-        conn_retry(LIST_ENTRY(node, struct conn, of_stop));
+    LIST_EACH (struct conn, conn, &self->blocked, of_stop) {
+        conn_retry(conn);
     }
 }
 

@@ -101,8 +101,7 @@ static void ask_frame(void *ud, const struct gateway_answer *frame)
             struct buf *kept = &self->dashboard->events[self->dashboard->event_count % EVENTS_MAX];
             buf_reset(&json);
             if (operate_json_append(&json, &railgun__event__descriptor, event.encoded)) {
-                buf_reset(kept);
-                buf_append(kept, buf_span(&json));
+                buf_set(kept, buf_span(&json));
                 self->dashboard->event_count++;
             }
         }
@@ -297,7 +296,7 @@ static void handle_exchange(void *ud, struct http_request *request)
     const char *name = http_argument(request, "name");
     LOCAL_BUF(body);
     VIEW_WRITE(&body, describe, WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
-               WITH(name, span_of(name != NULL ? name : "")));
+               WITH(name, span_or_empty(name)));
     ask(ud, request, BODY(DESCRIBE), buf_span(&body));
 }
 
@@ -428,8 +427,8 @@ void dashboard_destroy(struct dashboard **self)
     if (*self == NULL) {
         return;
     }
-    LIST_FOREACH (&(*self)->asks, node) {
-        ask_fail(LIST_ENTRY(node, struct ask, link));
+    LIST_EACH (struct ask, each, &(*self)->asks, link) {
+        ask_fail(each);
     }
     for (size_t i = 0; i < EVENTS_MAX; i++) {
         buf_release(&(*self)->events[i]);

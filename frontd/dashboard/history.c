@@ -186,7 +186,6 @@ static void ask_frontds(struct frontd *frontd, struct sample *sample)
 
 static void sample_take(struct sample *self, struct frontd *frontd)
 {
-    struct upstream *logd = NULL;
     LOCAL_BUF(questions);
     size_t nodes = 0;
     for (size_t at = 0; to_logd_next(frontd->logd, &at) != NULL;) {
@@ -200,7 +199,7 @@ static void sample_take(struct sample *self, struct frontd *frontd)
     struct bus_outgoing counts = {.type = RAILGUN__BUS_TYPE__BUS_LOG_COUNTS,
                                   .meta = buf_span(&questions)};
     self->at_ms = loop_now_ms(frontd->loop);
-    for (size_t at = 0; (logd = to_logd_next(frontd->logd, &at)) != NULL;) {
+    WALK_EACH (struct upstream, logd, to_logd_next, frontd->logd) {
         uint32_t node = upstream_node(logd);
         if (nodes <= NODES_MAX && upstream_link(logd) != NULL) {
             upstream_ask(logd, part_new(frontd, self, node), &status, ASK_MS);
@@ -355,7 +354,7 @@ static void get_of_topics(struct web_call *call)
     const char *exchange = web_param(call, "exchange");
     LOCAL_BUF(name);
     buf_append(&name, call->session->namespace_);
-    buf_printf(&name, "/%s", exchange != NULL ? exchange : "");
+    buf_printf(&name, "/%s", or_empty(exchange));
     respond(call, &railgun__exchange_info__descriptor, put_exchange, buf_span(&name));
 }
 

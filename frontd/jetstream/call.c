@@ -182,8 +182,7 @@ void jet_info_done(struct jet_call *call)
     bool is_first = call->data.size != 0 && strchr("[,", call->data.data[call->data.size - 1]);
     if (name.size != 0) {
         struct buf *next = call->lists_groups ? &call->group : &call->stream;
-        buf_reset(next);
-        buf_append(next, name);
+        buf_set(next, name);
         buf_consume(&call->items, call->items.size - rest.size);
         buf_append_text(&call->data, is_first ? "" : ",");
         call->describe_item(call, (struct span){0});

@@ -58,9 +58,7 @@ static void acks_begin(struct jet_member *self)
     if (self->acks.size > ACKS_SIZE) {
         jet_acks_flush(self);
     }
-    if (!list_is_linked(&self->acking)) {
-        list_push_back(&self->jet->acking, &self->acking);
-    }
+    list_push_once(&self->jet->acking, &self->acking);
 }
 
 static void acknowledge(struct jet_member *self, uint64_t offset)
@@ -207,8 +205,7 @@ static bool message_send(struct jet_member *self, const struct nats_message *mes
             pull->has_got = true;
             pull->sent_ms = loop_now_ms(jet->frontd->loop);
             self->flow_bytes += pull->is_push ? size : 0;
-            list_remove(&pull->link);
-            list_push_back(&self->pulls, &pull->link);
+            list_move_back(&self->pulls, &pull->link);
             if (pull->messages == 0 || (has_limit && pull->bytes == 0)) {
                 jet_pull_end(self, pull, pull->bytes != 0 ? "409 Batch Completed" : NULL);
             }

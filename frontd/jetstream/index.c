@@ -20,8 +20,7 @@ struct entry {
 
 static struct span key_of(struct jetstream *self, struct span namespace_, struct span subject)
 {
-    buf_reset(&self->key);
-    buf_append(&self->key, namespace_);
+    buf_set(&self->key, namespace_);
     buf_append_byte(&self->key, ' ');
     buf_append(&self->key, subject);
     return buf_span(&self->key);
@@ -70,9 +69,7 @@ static void entries_remove(struct hash *table, struct span key, struct span stre
 
 static void table_destroy(struct hash **table)
 {
-    size_t cursor = 0;
-    struct entry *entry = NULL;
-    while ((entry = hash_next(*table, &cursor)) != NULL) {
+    HASH_EACH (struct entry, entry, *table) {
         for (struct entry *next = NULL; entry != NULL; entry = next) {
             next = entry->next;
             entry_free(entry);
@@ -133,8 +130,7 @@ static void group_add(struct jetstream *self, const struct hash *old, struct spa
     bool is_new = !has_push(old, key, group);
     entry_add(self->pushes, key, group->stream, group->name)->group_id = group->group_id;
     if (subject.size != 0 && is_new) { /* a client may have subscribed */
-        LIST_FOREACH (&self->connections, node) {
-            struct jet *jet = LIST_ENTRY(node, struct jet, link);
+        LIST_EACH (struct jet, jet, &self->connections, link) {
             if (span_equal(jet->session->namespace_, namespace_)) {
                 self->attach(jet, subject, group->stream, group->name);
             }

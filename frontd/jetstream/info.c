@@ -119,8 +119,7 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
         jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
         return;
     }
-    buf_reset(&call->info);
-    buf_append(&call->info, describe_ok_view(answer->body).group);
+    buf_set(&call->info, describe_ok_view(answer->body).group);
     struct group_spec_view spec = group_spec_view(spec_of(call));
     uint64_t next = group_info_view(buf_span(&call->info)).next_offset;
     uint64_t left = remaining(buf_span(&call->info));

@@ -114,9 +114,7 @@ bool jet_stores(struct jet *self, struct span subject)
 
 void jet_interest(struct jet *self, struct span subject)
 {
-    size_t cursor = 0;
-    struct jet_member *member = NULL;
-    while ((member = hash_next(self->members, &cursor)) != NULL) {
+    HASH_EACH (struct jet_member, member, self->members) {
         if (span_equal(buf_span(&member->deliver_subject), subject)) {
             jet_member_wake(member);
         }

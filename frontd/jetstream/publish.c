@@ -145,8 +145,7 @@ static struct jet_call *batch_new(struct jet *self, struct span stream, enum jet
 
 static struct jet_call *batch_find(struct list *batches, struct span stream)
 {
-    LIST_FOREACH (batches, node) {
-        struct jet_call *call = LIST_ENTRY(node, struct jet_call, link);
+    LIST_EACH (struct jet_call, call, batches, link) {
         if (span_equal(buf_span(&call->stream), stream)) {
             return call;
         }
@@ -192,8 +191,8 @@ static void batch_send(struct jet_call *call)
 
 static void batches_send(struct list *batches)
 {
-    LIST_FOREACH (batches, node) {
-        batch_send(LIST_ENTRY(node, struct jet_call, link));
+    LIST_EACH (struct jet_call, call, batches, link) {
+        batch_send(call);
     }
 }
 

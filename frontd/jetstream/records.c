@@ -74,8 +74,7 @@ struct span jet_headers_of(struct jet *jet, struct span stream, const struct bat
     if (record->headers == 0 && !lacks_id && !is_marker && more[0] == '\0') {
         return span_of("");
     }
-    buf_reset(out);
-    buf_append_text(out, "NATS/1.0\r\n");
+    buf_set(out, span_of("NATS/1.0\r\n"));
     while (batch_header_next(&rest, &name, &value) == 1) {
         lacks_id = lacks_id && !span_is(name, "Nats-Msg-Id");
         is_marker = is_marker && !span_is(name, "KV-Operation");
@@ -124,13 +123,11 @@ static uint64_t scan_memory(const struct jet_scan *scan)
 /* The memory of the connection's lists of offsets and subjects, except in the current call. */
 static uint64_t offsets_bytes(const struct jet *jet)
 {
-    const struct jet_member *member = NULL;
-    const struct gateway_frame *open = NULL;
     uint64_t bytes = 0;
-    for (size_t cursor = 0; (member = hash_next(jet->members, &cursor)) != NULL;) {
+    HASH_EACH (const struct jet_member, member, jet->members) {
         bytes += member->lasts.size;
     }
-    for (size_t cursor = 0; (open = hash64_next(jet->client->asked, &cursor)) != NULL;) {
+    HASH64_EACH (const struct gateway_frame, open, jet->client->asked) {
         bytes += scan_memory(&((const struct jet_call *) open->call)->scan);
     }
     return bytes;

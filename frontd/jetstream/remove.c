@@ -46,8 +46,7 @@ static void removed(struct jet_call *call, const struct gateway_answer *answer)
     if (answer->error == ERR_OVERLOADED && ++call->scan.retries < RETRIES_MAX) {
         jet_pause(call, RETRY_MS, remove_ask);
     } else if (ok.resume.size != 0) {
-        buf_reset(&call->scan.read);
-        buf_append(&call->scan.read, ok.resume);
+        buf_set(&call->scan.read, ok.resume);
         remove_ask(call, answer);
     } else if (answer->error == ERR_OUT_OF_RANGE || !jet_has_failed(call, answer)) {
         call->scan.done(call, answer);

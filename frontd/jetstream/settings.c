@@ -11,8 +11,7 @@ void jet_member_set_spec(struct jet_member *self, struct span spec)
 {
     LOCAL_OBJECT(config);
     LOCAL_BUF(json);
-    buf_reset(&self->spec);
-    buf_append(&self->spec, spec);
+    buf_set(&self->spec, spec);
     self->settings = group_spec_view(buf_span(&self->spec));
     jet_group_config(&json, buf_span(&self->group), spec);
     (void) jet_object_read(&config, buf_span(&json));
@@ -20,10 +19,8 @@ void jet_member_set_spec(struct jet_member *self, struct span spec)
     self->policy = span_is(policy, "none")  ? ACK_NONE
                    : span_is(policy, "all") ? ACK_ALL
                                             : ACK_EXPLICIT;
-    buf_reset(&self->deliver_subject);
-    buf_append(&self->deliver_subject, jet_text(&config, "deliver_subject"));
-    buf_reset(&self->deliver_group);
-    buf_append(&self->deliver_group, jet_text(&config, "deliver_group"));
+    buf_set(&self->deliver_subject, jet_text(&config, "deliver_subject"));
+    buf_set(&self->deliver_group, jet_text(&config, "deliver_group"));
     buf_reset(&self->backoff);
     if (self->settings.mode == RAILGUN__GROUP_SPEC__MODE__MODE_SHARED) {
         buf_append(&self->backoff, jet_json(&config, "backoff"));

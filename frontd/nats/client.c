@@ -140,7 +140,7 @@ static void send_info(struct nats_client *self)
 static void log_in(struct nats_client *self, struct span text)
 {
     struct nats_options options = self->options;
-    struct buf json = {0};
+    LOCAL_SECRET(json);
     struct buf hello = {0};
     self->has_connected = true;
     buf_append(&json, text);
@@ -160,7 +160,6 @@ static void log_in(struct nats_client *self, struct span text)
     options.token = options.name = options.language = (struct span){0};
     options.takes_no_responders &= options.takes_headers;
     self->options = options;
-    buf_erase(&json);
 }
 
 /* Without the catalogue, messages for streams would not be stored. So the login waits. If that

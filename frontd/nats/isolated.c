@@ -138,8 +138,7 @@ void nats_isolation_look(struct wheel_timer *timer, void *ud)
                  is_cut_off(self) ? "most nodes are out of reach" : "the catalogue is outdated");
         self->departures = hash64_new();
     }
-    LIST_FOREACH (&self->clients, node) {
-        struct nats_client *client = LIST_ENTRY(node, struct nats_client, link);
+    LIST_EACH (struct nats_client, client, &self->clients, link) {
         client->has_had_turn &= was_isolated;
         if (is_closed(self)) {
             conn_finish(client->gateway.conn);

@@ -227,8 +227,7 @@ static void read_receipt(struct nats_client *self, const struct batch *batch, st
 
 void nats_published(struct nats_client *self, const struct gateway_answer *frame)
 {
-    LIST_FOREACH (&self->batches, node) {
-        struct batch *batch = LIST_ENTRY(node, struct batch, of_client);
+    LIST_EACH (struct batch, batch, &self->batches, of_client) {
         if (batch->corr != frame->corr) {
             continue;
         }
@@ -254,7 +253,7 @@ void nats_batches_free(struct nats_client *self)
     if (self->batch != NULL) {
         batch_free(self->batch);
     }
-    LIST_FOREACH (&self->batches, node) {
-        batch_free(LIST_ENTRY(node, struct batch, of_client));
+    LIST_EACH (struct batch, batch, &self->batches, of_client) {
+        batch_free(batch);
     }
 }

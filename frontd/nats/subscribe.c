@@ -73,8 +73,7 @@ static void end(struct nats_client *self, struct nats_subscription *one)
             (void) hash_put(self->by_subject, next->key, next);
         }
     }
-    list_remove(&one->of_index);
-    list_push_back(&self->ended, &one->of_index);
+    list_move_back(&self->ended, &one->of_index);
     gateway_wake(&self->gateway);
     jet_interest(self->jet, one->subject);
 }
@@ -97,9 +96,7 @@ static void subscription_free(struct nats_subscription *self)
 
 void nats_subscriptions_sweep(struct nats_client *self)
 {
-    struct list *node = NULL;
-    while ((node = list_pop_front(&self->ended)) != NULL) {
-        struct nats_subscription *one = LIST_ENTRY(node, struct nats_subscription, of_index);
+    LIST_POP_EACH (struct nats_subscription, one, &self->ended, of_index) {
         gateway_send(&self->gateway, one->channel, 0, BODY(CANCEL), (struct span){0});
         if (one->unused.size != 0) {
             LOCAL_BUF(head);
@@ -115,8 +112,7 @@ void nats_subscriptions_sweep(struct nats_client *self)
 
 void nats_subscriptions_free(struct nats_client *self)
 {
-    struct nats_subscription *one = NULL;
-    for (size_t cursor = 0; (one = hash64_next(self->by_channel, &cursor)) != NULL;) {
+    HASH64_EACH (struct nats_subscription, one, self->by_channel) {
         subscription_free(one);
     }
     hash64_destroy(&self->by_channel);

@@ -79,9 +79,7 @@ static void failing_fire(struct wheel_timer *timer, void *ud)
     struct list due;
     (void) timer;
     list_take_all(&due, &self->failing);
-    struct list *node = NULL;
-    while ((node = list_pop_front(&due)) != NULL) {
-        struct request *request = LIST_ENTRY(node, struct request, of_queue);
+    LIST_POP_EACH (struct request, request, &due, of_queue) {
         request->done(request, BUS_FAILED, NULL);
         if (!request->is_held) {
             frontd_request_end(self->frontd, request);
@@ -361,7 +359,6 @@ static bool neighbour_put(struct neighbour *self, uint16_t type, struct span met
     buf_append(&unsent->meta, meta);
     unsent->body = *body;
     *body = (struct slice){0};
-    list_init(&unsent->of_neighbour);
     list_push_back(&self->unsent, &unsent->of_neighbour);
     self->unsent_count++;
     return true;
@@ -457,9 +454,7 @@ void neighbours_ask(struct neighbours *self, unsigned frontd, struct request *re
     struct neighbour *neighbour = neighbour_at(self, frontd);
     if (neighbour == NULL) {
         list_push_back(&self->failing, &request->of_queue);
-        if (!wheel_timer_is_running(&self->failing_timer)) {
-            loop_timer_start(self->frontd->loop, &self->failing_timer, 0);
-        }
+        loop_timer_ensure(self->frontd->loop, &self->failing_timer, 0);
         return;
     }
     struct bus_outgoing out = {.type = type, .meta = meta};

@@ -56,8 +56,8 @@ static void asked_set_end(void *ud)
 {
     struct asked_set *self = ud;
     INVARIANT(hash64_count(self->by_number) == 0);
-    LIST_FOREACH (&self->spare, node) {
-        asked_free(LIST_ENTRY(node, struct asked, of_session));
+    LIST_EACH (struct asked, asked, &self->spare, of_session) {
+        asked_free(asked);
     }
 }
 
@@ -295,8 +295,7 @@ void asked_session_closed(struct session *session)
 void asked_session_drained(struct session *session)
 {
     static const char detail[] = "this node drains";
-    LIST_FOREACH (&session->unsent, node) {
-        struct asked *asked = LIST_ENTRY(node, struct asked, of_session);
+    LIST_EACH (struct asked, asked, &session->unsent, of_session) {
         if (asked->sm.state != ASKED_ENDED) {
             asked_end(asked, ERR_RS_CANCELLED, detail); /* the request stays in the list */
         }
@@ -376,8 +375,7 @@ static void asked_end_if_alone(struct asked *self)
 void asked_sending(struct asked *self)
 {
     sm_move(&self->sm, ASKED_SENT);
-    list_remove(&self->of_session);
-    list_push_back(&self->session->asked, &self->of_session);
+    list_move_back(&self->session->asked, &self->of_session);
     self->is_sending = true;
 }
 
@@ -449,9 +447,7 @@ void asked_receivers_gone(struct asked *self, unsigned neighbour, uint32_t count
 
 void asked_neighbour_lost(struct asked_set *self, unsigned neighbour)
 {
-    size_t cursor = 0;
-    struct asked *asked = NULL;
-    while ((asked = hash64_next(self->by_number, &cursor)) != NULL) {
+    HASH64_EACH (struct asked, asked, self->by_number) {
         /* asked_receivers_gone may remove the current request */
         asked_receivers_gone(asked, neighbour, UINT32_MAX, false);
     }

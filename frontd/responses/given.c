@@ -45,11 +45,11 @@ static void given_set_end(void *ud)
 {
     struct given_set *self = ud;
     loop_defer_cancel(self->frontd->loop, tell_all, self);
-    LIST_FOREACH (&self->by_age, node) {
-        given_forget(LIST_ENTRY(node, struct given, of_age));
+    LIST_EACH (struct given, given, &self->by_age, of_age) {
+        given_forget(given);
     }
-    LIST_FOREACH (&self->spare, node) {
-        mem_free(LIST_ENTRY(node, struct given, of_age));
+    LIST_EACH (struct given, given, &self->spare, of_age) {
+        mem_free(given);
     }
     for (unsigned i = 0; i < self->tell_count; i++) {
         buf_release(&self->tells[i].lost);
@@ -254,9 +254,7 @@ void given_replied(struct given_set *self, const struct given_key *key, bool is_
 
 void given_session_closed(struct given_set *self, struct session *session)
 {
-    struct list *node = NULL;
-    while ((node = list_pop_front(&session->awaiting)) != NULL) {
-        struct given *given = LIST_ENTRY(node, struct given, of_session);
+    LIST_POP_EACH (struct given, given, &session->awaiting, of_session) {
         INVARIANT(given->key.origin != ROUTE_LOCAL);
         if (given->replying != 0) {
             given->session = NULL; /* the loss is reported after the reply has arrived */
@@ -269,8 +267,7 @@ void given_session_closed(struct given_set *self, struct session *session)
 
 void given_neighbour_lost(struct given_set *self, unsigned neighbour)
 {
-    LIST_FOREACH (&self->by_age, node) {
-        struct given *given = LIST_ENTRY(node, struct given, of_age);
+    LIST_EACH (struct given, given, &self->by_age, of_age) {
         if (given->key.origin == neighbour) {
             given_forget(given);
         }

@@ -53,8 +53,7 @@ static int reply_here(struct session *self, const struct frame_view *view, struc
 /* Keep the key of the `struct given` until the other frontd has answered (reply_done). */
 static void key_keep(struct request *request, const struct given_key *key)
 {
-    buf_reset(&request->keep);
-    buf_append(&request->keep, span_make(key, sizeof(*key)));
+    buf_set(&request->keep, span_make(key, sizeof(*key)));
 }
 
 static struct given_key key_kept(const struct request *request)

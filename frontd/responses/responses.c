@@ -24,9 +24,8 @@ static void wake(void *ud)
 static void responses_end(void *ud)
 {
     struct responses *self = ud;
-    struct request *request = NULL;
     loop_defer_cancel(self->frontd->loop, wake, self);
-    for (size_t cursor = 0; (request = hash64_next(self->resolving, &cursor)) != NULL;) {
+    HASH64_EACH (struct request, request, self->resolving) {
         frontd_request_end(self->frontd, request);
     }
 }
@@ -163,8 +162,7 @@ void responses_gone_from_here(struct responses *self, const struct run *run)
 /* The client will no longer answer the requests of this frontd that it has received. */
 static void given_lose_local(struct responses *self, struct session *session)
 {
-    LIST_FOREACH (&session->awaiting, node) {
-        struct given *given = LIST_ENTRY(node, struct given, of_session);
+    LIST_EACH (struct given, given, &session->awaiting, of_session) {
         if (given->key.origin != ROUTE_LOCAL) {
             continue;
         }

@@ -82,9 +82,7 @@ static int tell_who(struct session *self, const struct frame_view *view)
 static void put_quota(struct buf *out, const struct frontd *frontd, const Railgun__Quota *quota)
 {
     struct span namespace_ = span_of(quota->namespace_);
-    size_t part = pb_begin(out, ACCESS_OK__QUOTAS);
-    scan_pack(out, &quota->base);
-    pb_end(out, part);
+    scan_pack_field(out, ACCESS_OK__QUOTAS, &quota->base);
     struct quota_view used = stored_used(frontd->stored, namespace_);
     used.has_connections = true;
     used.connections = quotas_connections(frontd->quotas, namespace_);

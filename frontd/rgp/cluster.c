@@ -73,9 +73,7 @@ static void put_leads(struct frontd *frontd, struct buf *out)
 {
     struct cluster_leads_view counts[CLUSTER_NODES_MAX];
     size_t count = 0;
-    const struct catalog_stream *stream = NULL;
-    size_t cursor = 0;
-    while ((stream = catalog_walk_streams(frontd->catalog, &cursor)) != NULL) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_walk_streams, frontd->catalog) {
         const struct upstream *logd =
             stream->is_replicated ? leaders_find(frontd->leaders, stream->log_group) : NULL;
         uint32_t node = logd != NULL ? to_logd_node(frontd, logd) : 0;

@@ -8,6 +8,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/base/str.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
@@ -34,9 +35,9 @@ static void search_visit(void *ud, struct conn *conn)
     if (session->greeted_ms == 0) {
         return;
     }
-    char id[ID_SIZE];
-    (void) snprintf(id, sizeof(id), "%" PRIu64 "-%s-%" PRIx64 "-%" PRIu64, session->frontd->node,
-                    session->frontd->name, bus_epoch(session->frontd->bus), session->publisher);
+    const char *id =
+        STR_FORMAT(ID_SIZE, "%" PRIu64 "-%s-%" PRIx64 "-%" PRIu64, session->frontd->node,
+                   session->frontd->name, bus_epoch(session->frontd->bus), session->publisher);
     if (self->ask.close) {
         if (span_is(self->ask.text, id)) {
             self->count++;
@@ -81,8 +82,7 @@ void describe_connections_on_ask(struct frontd *frontd, const struct bus_message
 {
     LOCAL_BUF(meta);
     append_own(&meta, frontd, message->meta);
-    struct bus_outgoing out = {.type = message->type, .meta = buf_span(&meta)};
-    (void) bus_reply(frontd->bus, message->ticket, &out); /* the other frontd may be gone */
+    bus_answer(frontd->bus, message->ticket, message->type, buf_span(&meta));
 }
 
 /* `number` is the name of the frontd (common/bus/numbers.h). */
@@ -106,8 +106,7 @@ static void part_done(struct request *part, enum bus_outcome outcome,
 
 static void connections_answer(struct request *asker, struct span parts)
 {
-    session_send(asker->session, asker->channel, asker->corr, RAILGUN__FRAME__BODY_DESCRIBE_OK,
-                 parts);
+    session_answer(asker, RAILGUN__FRAME__BODY_DESCRIBE_OK, parts);
 }
 
 static void ask_all(struct gathering *gathering, struct span text, bool closes)
@@ -148,8 +147,7 @@ static void close_answer(struct request *asker, struct span parts)
     int error = ERR_NOT_FOUND;
     VIEW_EACH (frontd_connections, part, describe_ok_view(parts).frontds) {
         if (part.count != 0) {
-            session_send(asker->session, asker->channel, asker->corr,
-                         RAILGUN__FRAME__BODY_CLUSTER_OK, (struct span){0});
+            session_answer(asker, RAILGUN__FRAME__BODY_CLUSTER_OK, (struct span){0});
             return;
         }
         error = part.has_count ? error : ERR_TIMEOUT; /* that frontd has not answered */

@@ -78,11 +78,7 @@ void describe_exchange_on_info(struct frontd *frontd, const struct bus_message *
         (void) bus_reply_error(frontd->bus, message->ticket,
                                result == ERR_AGAIN ? ERR_NO_QUORUM : result, NULL);
     } else {
-        struct bus_outgoing out = {
-            .type = RAILGUN__BUS_TYPE__BUS_ES_INFO,
-            .meta = buf_span(&info),
-        };
-        (void) bus_reply(frontd->bus, message->ticket, &out);
+        bus_answer(frontd->bus, message->ticket, RAILGUN__BUS_TYPE__BUS_ES_INFO, buf_span(&info));
     }
 }
 
@@ -118,8 +114,7 @@ static void exchange_answer(struct request *asker, struct span parts)
     buf_append(&body, parts);
     VIEW_WRITE(&body, exchange_info, WITH(routerds, routers_ready_count(asker->frontd->routers)));
     pb_end(&body, info);
-    session_send(asker->session, asker->channel, asker->corr, RAILGUN__FRAME__BODY_DESCRIBE_OK,
-                 buf_span(&body));
+    session_answer(asker, RAILGUN__FRAME__BODY_DESCRIBE_OK, buf_span(&body));
 }
 
 /* --- the question --- */

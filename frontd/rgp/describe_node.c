@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/bus/dir.h"
 #include "common/bus/nodes.h"
 #include "common/bus/presence.h"
@@ -58,9 +59,8 @@ static void append_nodes(struct buf *out, uint32_t field, struct view_list repli
 
 static void append_moves(struct buf *out, const struct catalog *catalog)
 {
-    const struct catalog_stream *stream = NULL;
     uint64_t count = 0;
-    for (size_t cursor = 0; (stream = catalog_walk_streams(catalog, &cursor)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_walk_streams, catalog) {
         struct catalog_stream_view entry = catalog_stream_view(stream->message);
         if (entry.placement.count == 0 || entry.settled || count++ >= MOVES_MAX) {
             continue;
@@ -95,8 +95,7 @@ static void node_answer(struct request *asker, struct span parts)
         append_moves(&body, frontd->catalog);
     }
     pb_end(&body, node);
-    session_send(asker->session, asker->channel, asker->corr, RAILGUN__FRAME__BODY_DESCRIBE_OK,
-                 buf_span(&body));
+    session_answer(asker, RAILGUN__FRAME__BODY_DESCRIBE_OK, buf_span(&body));
 }
 
 /* --- the parts --- */
@@ -226,9 +225,7 @@ static void ask_routerds(struct gathering *gathering)
 /* Ask a daemon that not every node has, if it has run since the machine started. */
 static void ask_optional(struct gathering *gathering, const struct frontd *frontd, const char *name)
 {
-    char path[4096];
-    (void) snprintf(path, sizeof(path), "%s/%s.lock", frontd->settings->daemon.run_dir, name);
-    if (access(path, F_OK) == 0) {
+    if (access(STR_FORMAT(4096, "%s/%s.lock", frontd->settings->daemon.run_dir, name), F_OK) == 0) {
         ask_daemon(gathering, name);
     }
 }

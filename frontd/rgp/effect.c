@@ -125,8 +125,7 @@ static void accept_change(const struct effect *self)
             pb_append_varint(&answer, ENSURE_OK__UNCONFIRMED, node->number);
         }
     }
-    session_send(request->session, request->channel, request->corr, request->answer,
-                 buf_span(&answer));
+    session_answer(request, request->answer, buf_span(&answer));
 }
 
 /* Answer the client, and free the effect. The caller ends the request. */
@@ -296,7 +295,6 @@ static bool ask_leader(struct effect *self)
 static void begin(struct request *request)
 {
     struct frontd *frontd = request->frontd;
-    struct upstream *logd;
     if (request->session == NULL) {
         return; /* the logds announce their revision anyway */
     }
@@ -305,7 +303,7 @@ static void begin(struct request *request)
     self->is_connecting = true;
     self->connect_until_ms = to_raftd_nodes_ms(frontd->raftd) + EFFECT_CONNECT_MS;
     wheel_timer_init(&self->timer, on_timer, self);
-    for (size_t cursor = 0; (logd = to_logd_next(frontd->logd, &cursor)) != NULL;) {
+    WALK_EACH (struct upstream, logd, to_logd_next, frontd->logd) {
         uint32_t number = upstream_node(logd);
         if (number == 0 || bus_next_node(frontd->bus, number - 1) == number) {
             self->nodes = mem_resize(self->nodes, self->count + 1, sizeof(struct node));
@@ -328,8 +326,7 @@ void effect_answer(struct request *request, enum bus_outcome outcome,
         session_pass_change(request, outcome, reply);
         return;
     }
-    buf_reset(&request->meta);
-    buf_append(&request->meta, reply->meta);
+    buf_set(&request->meta, reply->meta);
     request->resume = begin;
     to_raftd_when(request->frontd->raftd, request,
                   answer_find_number(request->answer, reply->meta, "revision"));

@@ -118,13 +118,11 @@ static int ensure_push(struct session *self, const struct frame_view *view, Rail
     if (!pushes_allow_ensure(self, view, ensure)) {
         return 0;
     }
-    struct buf body = {0};
+    LOCAL_SECRET(body);
     struct frame_view with_maker = *view;
     pushes_pack_ensure(self, ensure, &body);
     with_maker.body = buf_span(&body);
-    int result = ensure_ask(self, &with_maker, ensure);
-    buf_erase(&body);
-    return result;
+    return ensure_ask(self, &with_maker, ensure);
 }
 
 int handle_ensure(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/es.h"
@@ -239,10 +240,9 @@ static int publish_refuse(const struct publish *self, int error, const char *det
 
 static int publish_refuse_bad(const struct publish *self)
 {
-    char detail[160];
     bool is_topic = self->bad_error == ERR_BAD_REQUEST && strchr(self->bad_reason, ':') == NULL;
-    (void) snprintf(detail, sizeof(detail), "message %" PRIu32 ": %s%s", self->bad_index,
-                    is_topic ? "topic: " : "", self->bad_reason);
+    const char *detail = STR_FORMAT(160, "message %" PRIu32 ": %s%s", self->bad_index,
+                                    is_topic ? "topic: " : "", self->bad_reason);
     return publish_refuse(self, self->bad_error, detail);
 }
 
@@ -395,8 +395,7 @@ static int publish_frame(struct publish *self)
     }
     int result = publish_walk(self);
     if (result == ERR_TOO_LARGE) {
-        char detail[64];
-        (void) snprintf(detail, sizeof(detail), "more than %" PRIu32 " messages", self->count);
+        const char *detail = STR_FORMAT(64, "more than %" PRIu32 " messages", self->count);
         return publish_refuse(self, result, detail);
     }
     if (result != 0) {

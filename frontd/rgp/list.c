@@ -72,8 +72,7 @@ static void list_deleted(const struct session *self, const Railgun__List *list, 
 {
     const struct catalog *catalog = self->frontd->catalog;
     struct span prefix = span_of_field(list->prefix);
-    const struct catalog_stream *stream = NULL;
-    for (size_t cursor = 0; (stream = catalog_next_deleted(catalog, &cursor)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_deleted, catalog) {
         if (!span_equal(stream->namespace_, namespace_of(self, list)) ||
             !span_begins_with(stream->name, prefix) || !auth_sees(self, stream->name)) {
             continue;
@@ -225,8 +224,7 @@ static void counts_answer(struct request *asker, struct span parts)
         pb_end(&body, item);
     }
     VIEW_WRITE(&body, list_ok, .more = page.more, .pushes = page.pushes);
-    session_send(asker->session, asker->channel, asker->corr, RAILGUN__FRAME__BODY_LIST_OK,
-                 buf_span(&body));
+    session_answer(asker, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));
 }
 
 static void counts_done(struct request *part, enum bus_outcome outcome,
@@ -244,7 +242,6 @@ static int counts_ask(struct session *self, const struct frame_view *view, struc
 {
     struct to_logd *logd = self->frontd->logd;
     struct gathering *gathering = NULL;
-    struct upstream *upstream;
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_COUNTS, .meta = counts};
     int result = to_logd_has_room(logd) && reach_all(to_logd_reach(logd))
                      ? gathering_begin(self, view, counts_answer, &gathering)
@@ -253,7 +250,7 @@ static int counts_ask(struct session *self, const struct frame_view *view, struc
         return result;
     }
     buf_append(&gathering->asker->keep, items);
-    for (size_t cursor = 0; (upstream = to_logd_next(logd, &cursor)) != NULL;) {
+    WALK_EACH (struct upstream, upstream, to_logd_next, logd) {
         if (upstream_link(upstream) != NULL) {
             upstream_ask(upstream, gathering_part(gathering, counts_done), &out, COUNTS_TIMEOUT_MS);
         }

@@ -38,22 +38,20 @@ static void count_all(struct finding *self)
 {
     const struct catalog *catalog = self->session->frontd->catalog;
     const struct users *users = catalog_users(catalog);
-    const struct catalog_stream *stream = NULL;
-    const struct catalog_exchange *exchange = NULL;
     bool is_operator = (self->session->who.verbs & ACCESS_OPERATE) != 0;
     /* is listed even if it is empty */
     (void) use_of(self, is_operator ? span_of(NAME_NAMESPACE) : self->session->namespace_);
-    for (size_t cursor = 0; (stream = catalog_walk_streams(catalog, &cursor)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_walk_streams, catalog) {
         struct list_item_view *use = use_of(self, stream->namespace_);
         bool is_seen = auth_sees(self->session, stream->name);
         use->streams += is_seen;
         use->groups += is_seen ? stream->group_count : 0;
         use->hides_streams = use->hides_streams || !is_seen;
     }
-    for (size_t cursor = 0; (stream = catalog_next_deleted(catalog, &cursor)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_deleted, catalog) {
         (void) use_of(self, stream->namespace_); /* is listed, but not counted */
     }
-    for (size_t cursor = 0; (exchange = catalog_walk_exchanges(catalog, &cursor)) != NULL;) {
+    WALK_EACH (const struct catalog_exchange, exchange, catalog_walk_exchanges, catalog) {
         use_of(self, exchange->namespace_)->exchanges++;
     }
     for (size_t i = 0; i < users_count(users); i++) {

@@ -74,8 +74,7 @@ int pass_to_leader(struct session *self, const struct frame_view *view, const st
 /* Returns the logd of this node; NULL if there is no session with it. */
 static struct upstream *find_logd(const struct frontd *frontd, uint64_t node)
 {
-    struct upstream *logd = NULL;
-    for (size_t cursor = 0; (logd = to_logd_next(frontd->logd, &cursor)) != NULL;) {
+    WALK_EACH (struct upstream, logd, to_logd_next, frontd->logd) {
         if (to_logd_node(frontd, logd) == node && upstream_link(logd) != NULL) {
             return logd;
         }

@@ -47,8 +47,7 @@ static void claim_end(struct routers *self, struct claim *claim, int result)
     }
     claim->is_done = true;
     claim->result = result;
-    list_remove(&claim->of_claims);
-    list_push_back(&self->claims_held, &claim->of_claims);
+    list_move_back(&self->claims_held, &claim->of_claims);
     claim->done(claim->ud, result);
 }
 
@@ -104,11 +103,9 @@ void routers_claims_go_on(struct routers *self)
 {
     uint64_t now_ms = loop_now_ms(self->frontd->loop);
     struct list open;
-    struct list *node = NULL;
     list_take_all(&open, &self->claims_open);
-    while ((node = list_pop_front(&open)) != NULL) {
-        struct claim *claim = LIST_ENTRY(node, struct claim, of_claims);
-        list_push_back(&self->claims_open, node);
+    LIST_POP_EACH (struct claim, claim, &open, of_claims) {
+        list_push_back(&self->claims_open, &claim->of_claims);
         claim_go_on(self, claim, now_ms);
     }
 }
@@ -144,8 +141,7 @@ static void claim_done(struct request *request, enum bus_outcome outcome,
 
 void router_renew_claims(struct router *self)
 {
-    LIST_FOREACH (&self->routers->claims_held, node) {
-        struct claim *claim = LIST_ENTRY(node, struct claim, of_claims);
+    LIST_EACH (struct claim, claim, &self->routers->claims_held, of_claims) {
         if (claim->result == 0) {
             claim_ask(claim, self);
         }
@@ -154,8 +150,7 @@ void router_renew_claims(struct router *self)
 
 static void claims_forget(struct list *claims, unsigned index)
 {
-    LIST_FOREACH (claims, node) {
-        struct claim *claim = LIST_ENTRY(node, struct claim, of_claims);
+    LIST_EACH (struct claim, claim, claims, of_claims) {
         bits_remove(&claim->asked, index);
         bits_remove(&claim->granted, index);
     }

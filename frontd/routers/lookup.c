@@ -97,11 +97,9 @@ void routers_resolves_go_on(struct routers *self)
 {
     uint64_t now_ms = loop_now_ms(self->frontd->loop);
     struct list all;
-    struct list *node = NULL;
     list_take_all(&all, &self->resolves);
-    while ((node = list_pop_front(&all)) != NULL) {
-        struct resolve *resolve = LIST_ENTRY(node, struct resolve, of_resolves);
-        list_push_back(&self->resolves, node);
+    LIST_POP_EACH (struct resolve, resolve, &all, of_resolves) {
+        list_push_back(&self->resolves, &resolve->of_resolves);
         struct router *router = resolve->is_asked ? NULL : routers_pick(self);
         if (now_ms >= resolve->deadline_ms) {
             resolve_end(self, resolve, ERR_NO_QUORUM, 0, 0);
@@ -131,10 +129,8 @@ void routers_ask(struct routers *self, struct request *request, uint16_t type, s
 void routers_fail_asked(struct routers *self)
 {
     struct list failed;
-    struct list *node = NULL;
     list_take_all(&failed, &self->failed);
-    while ((node = list_pop_front(&failed)) != NULL) {
-        struct request *request = LIST_ENTRY(node, struct request, of_queue);
+    LIST_POP_EACH (struct request, request, &failed, of_queue) {
         request->done(request, BUS_FAILED, NULL);
         if (!request->is_held) {
             frontd_request_end(self->frontd, request);

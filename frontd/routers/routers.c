@@ -273,8 +273,7 @@ void router_close_source(struct router *self)
 
 int router_send(struct router *self, uint16_t type, struct span meta)
 {
-    struct bus_outgoing out = {.type = type, .meta = meta};
-    int result = bus_event(self->link, &out);
+    int result = bus_tell(self->link, type, meta);
     self->is_starved = result == ERR_AGAIN;
     return result;
 }

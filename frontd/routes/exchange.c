@@ -205,9 +205,7 @@ void exchanges_unref(struct exchanges *self, struct exchange **exchange)
     if (node->exchange.references == 0) {
         node->idle_since_ms = loop_now_ms(self->frontd->loop);
         list_push_back(&self->idle, &node->of_idle);
-        if (!wheel_timer_is_running(&self->timer)) {
-            loop_timer_start(self->frontd->loop, &self->timer, EXCHANGE_LOOK_MS);
-        }
+        loop_timer_ensure(self->frontd->loop, &self->timer, EXCHANGE_LOOK_MS);
     }
 }
 
@@ -223,12 +221,11 @@ static bool exchange_node_is_over(const struct exchange_node *node, uint64_t now
 
 void exchanges_forget_idle(struct exchanges *self, uint64_t now_ms)
 {
-    LIST_FOREACH (&self->idle, link) {
-        struct exchange_node *node = LIST_ENTRY(link, struct exchange_node, of_idle);
+    LIST_EACH (struct exchange_node, node, &self->idle, of_idle) {
         if (exchange_node_is_over(node, now_ms)) {
             routes_forget(&node->exchange);
             exchanges_forget_counts(self, &node->exchange);
-            list_remove(link);
+            list_remove(&node->of_idle);
             mem_free(hash_remove(self->by_key, exchange_node_key(node)));
         }
     }
@@ -245,12 +242,10 @@ static void exchanges_look(struct wheel_timer *timer, void *ud)
 
 void exchanges_catalog_changed(struct exchanges *self)
 {
-    size_t cursor = 0;
-    struct exchange *exchange = NULL;
     if (!catalog_is_known(self->frontd->catalog)) {
         return;
     }
-    while ((exchange = exchanges_next(self, &cursor)) != NULL) {
+    WALK_EACH (struct exchange, exchange, exchanges_next, self) {
         struct exchange_node *node = exchange_node_of(exchange);
         struct span spec = {0};
         if (exchange->name.size == 0 || node->is_deleted) {

@@ -36,8 +36,7 @@ static struct lookup *lookup_gather(struct routes *self, struct route_table *tab
     while (!list_is_empty(&table->wanted) && count < LOOKUP_TOPICS_MAX &&
            topics->size < LOOKUP_BYTES_MAX) {
         struct route_entry *entry = LIST_ENTRY(table->wanted.next, struct route_entry, link);
-        list_remove(&entry->link);
-        list_push_back(&lookup->entries, &entry->link);
+        list_move_back(&lookup->entries, &entry->link);
         entry->state = ROUTE_ASKED;
         entry->lookup = lookup;
         pb_append_bytes(topics, ROUTE_LOOKUP__TOPICS, route_entry_topic(entry));
@@ -55,8 +54,8 @@ static void lookup_give_up(struct routes *self, struct lookup *lookup)
     struct list later;
     struct list *node = NULL;
     list_take_all(&later, &lookup->table->wanted);
-    while ((node = list_pop_front(&lookup->entries)) != NULL) {
-        routes_want(self, LIST_ENTRY(node, struct route_entry, link));
+    LIST_POP_EACH (struct route_entry, entry, &lookup->entries, link) {
+        routes_want(self, entry);
     }
     while ((node = list_pop_front(&later)) != NULL) {
         list_push_back(&lookup->table->wanted, node);
@@ -96,9 +95,7 @@ void routes_ask(struct routes *self)
 
 void routes_ask_others(struct routes *self, uint64_t source)
 {
-    size_t cursor = 0;
-    struct lookup *lookup = NULL;
-    while ((lookup = hash64_next(self->lookups, &cursor)) != NULL) {
+    HASH64_EACH (struct lookup, lookup, self->lookups) {
         if (lookup->source == source) {
             (void) hash64_remove(self->lookups, lookup->number);
             lookup_give_up(self, lookup);
@@ -108,11 +105,8 @@ void routes_ask_others(struct routes *self, uint64_t source)
 
 void routes_distrust_answers(struct routes *self)
 {
-    size_t cursor = 0;
-    const struct lookup *lookup = NULL;
-    while ((lookup = hash64_next(self->lookups, &cursor)) != NULL) {
-        LIST_FOREACH (&lookup->entries, node) {
-            struct route_entry *entry = LIST_ENTRY(node, struct route_entry, link);
+    HASH64_EACH (const struct lookup, lookup, self->lookups) {
+        LIST_EACH (struct route_entry, entry, &lookup->entries, link) {
             entry->is_overtaken = true;
             entry->again = 0;
         }

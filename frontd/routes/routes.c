@@ -184,9 +184,8 @@ void routes_forget(struct exchange *exchange)
 
 static void routes_free_garbage(struct routes *self)
 {
-    struct list *node = NULL;
-    while ((node = list_pop_front(&self->garbage)) != NULL) {
-        mem_free(LIST_ENTRY(node, struct route_entry, link));
+    LIST_POP_EACH (struct route_entry, entry, &self->garbage, link) {
+        mem_free(entry);
     }
 }
 
@@ -194,8 +193,8 @@ static void routes_end(void *ud)
 {
     struct routes *self = ud;
     loop_defer_cancel(self->frontd->loop, routes_end_turn, self);
-    LIST_FOREACH (&self->tables, node) {
-        routes_free_table(LIST_ENTRY(node, struct route_table, of_routes));
+    LIST_EACH (struct route_table, table, &self->tables, of_routes) {
+        routes_free_table(table);
     }
     routes_free_garbage(self);
 }
@@ -234,9 +233,7 @@ void routes_want(struct routes *self, struct route_entry *entry)
     entry->lookup = NULL;
     entry->is_overtaken = false;
     list_push_back(&table->wanted, &entry->link);
-    if (!list_is_linked(&table->of_wanted)) {
-        list_push_back(&self->tables_wanted, &table->of_wanted);
-    }
+    list_push_once(&self->tables_wanted, &table->of_wanted);
     if (!self->is_blocked) {
         routes_defer(self);
     }
@@ -262,9 +259,7 @@ static void routes_bring_in(struct routes *self, struct route_table *table, stru
     self->counts.entries++;
     routes_account(self, route_entry_cost(entry), 0);
     routes_want(self, entry);
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(self->frontd->loop, &self->timer, SWEEP_MS);
-    }
+    loop_timer_ensure(self->frontd->loop, &self->timer, SWEEP_MS);
 }
 
 void routes_drop(struct routes *self, struct route_entry *entry)
@@ -280,8 +275,7 @@ void routes_drop(struct routes *self, struct route_entry *entry)
     self->filled -= entry->state == ROUTE_FILLED ? 1 : 0;
     routes_account(self, 0, route_entry_cost(entry));
     entry->state = ROUTE_GONE;
-    list_remove(&entry->link);
-    list_push_back(&self->garbage, &entry->link);
+    list_move_back(&self->garbage, &entry->link);
     if (list_is_empty(&table->wanted)) {
         list_remove(&table->of_wanted);
     }
@@ -329,8 +323,7 @@ static bool route_entry_is_surplus(const struct route_entry *self)
 static void routes_hand_on(struct routes *self, struct route_entry *entry)
 {
     entry->age = (uint8_t) (entry->age < UINT8_MAX ? entry->age + 1 : entry->age);
-    list_remove(&entry->link);
-    list_push_back(&self->clock, &entry->link);
+    list_move_back(&self->clock, &entry->link);
 }
 
 void routes_sweep(struct routes *self)

@@ -51,9 +51,8 @@ struct audit {
 static void window_end(void *ud)
 {
     struct audit_log *self = ud;
-    struct writer *writer;
     uint64_t others[LINE_KINDS] = {0};
-    for (size_t at = 0; (writer = hash_next(self->writers, &at)) != NULL;) {
+    HASH_EACH (struct writer, writer, self->writers) {
         for (unsigned kind = 0; kind < LINE_KINDS; kind++) {
             if (writer->lines[kind] == 0) {
                 others[kind] += writer->suppressed[kind];
@@ -91,9 +90,7 @@ static bool has_room(struct audit_log *self, const char *user, enum line_kind ki
         writer->name = mem_strdup(user);
         (void) hash_put(self->writers, span_of(writer->name), writer); /* the key is new */
     }
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(self->frontd->loop, &self->timer, WINDOW_MS);
-    }
+    loop_timer_ensure(self->frontd->loop, &self->timer, WINDOW_MS);
     if (writer->lines[kind] >= limits[kind].of_user || self->lines[kind] >= limits[kind].of_all) {
         writer->suppressed[kind]++;
         return false;

@@ -110,8 +110,7 @@ bool mirrors_allow_ensure(struct session *session, const struct frame_view *view
 
 void mirrors_append(const struct catalog *catalog, struct buf *out)
 {
-    const struct catalog_stream *stream;
-    for (size_t at = 0; (stream = next_mirror(catalog, &at)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, next_mirror, catalog) {
         struct mirror_spec_view spec = mirror_spec_view(stream_spec_view(stream->spec).mirror);
         spec.secret = catalog_stream_view(stream->message).mirror_secret;
         if (!stream_spec_view(stream->spec).restoring) {

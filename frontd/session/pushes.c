@@ -8,6 +8,7 @@
 #include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/daemon/freshness.h"
 #include "common/run/address.h"
 #include "common/wire/catalog.view.h"
@@ -156,14 +157,13 @@ bool pushes_allow_member(const struct session *session, const struct catalog_str
                          const struct catalog_group *group, struct span consumer)
 {
     /* pushd names the group's ID. So it never joins, or creates, a later group of the same name. */
-    char name[40];
     if (!session->is_owner || !span_begins_with(consumer, span_of("pushd:"))) {
         return push_of(group).size == 0;
     }
     if (push_of(group).size == 0) {
         return false;
     }
-    (void) snprintf(name, sizeof(name), "pushd:group=%" PRIu64 "@", group->group_id);
+    const char *name = STR_FORMAT(40, "pushd:group=%" PRIu64 "@", group->group_id);
     return span_begins_with(consumer, span_of(name)) &&
            obstacle(session->frontd, stream->namespace_, group) == NULL;
 }
@@ -308,7 +308,7 @@ int pushes_answer_pushd(struct session *session, const struct frame_view *view,
     }
     union address listens = {0};
     socklen_t size = 0;
-    struct buf body = {0};
+    LOCAL_SECRET(body);
     /* URLs and makers may have changed: leave all pushes to the nodes that know it. */
     bool is_outdated = freshness_is_stuck(frontd->freshness);
     uint64_t revision = is_outdated ? 0 : catalog_revision(frontd->catalog);
@@ -325,6 +325,5 @@ int pushes_answer_pushd(struct session *session, const struct frame_view *view,
     }
     pb_end(&body, page);
     session_send(session, view->channel, view->corr, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));
-    buf_erase(&body);
     return 0;
 }

@@ -197,9 +197,7 @@ int quotas_check_publish(struct session *session, const struct frame_view *view)
             session, view, may_be_done(view) ? ERR_TIMEOUT : ERR_THROTTLED,
             "the namespace publishes more bytes a second than its quota allows");
     }
-    if (!wheel_timer_is_running(&quota->of->timer)) {
-        loop_timer_start(session->frontd->loop, &quota->of->timer, RETRY_MS);
-    }
+    loop_timer_ensure(session->frontd->loop, &quota->of->timer, RETRY_MS);
     return ERR_AGAIN;
 }
 

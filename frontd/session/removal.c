@@ -51,9 +51,7 @@ struct removal {
 
 static void file_put_prefix(const struct removal *self, struct buf *out)
 {
-    char cluster[UUID_TEXT_SIZE];
-    uuid_format(&self->frontd->cluster, cluster);
-    buf_printf(out, "1 %s %" PRIu64 " ", cluster, self->frontd->node);
+    buf_printf(out, "1 %s %" PRIu64 " ", UUID_TEXT(&self->frontd->cluster), self->frontd->node);
 }
 
 /* A file of another cluster or node is ignored: this folder was used before. */
@@ -79,7 +77,7 @@ static void witness_set(struct removal *self, uint32_t node)
     file_put_prefix(self, &text);
     buf_printf(&text, "%" PRIu32 "\n", node);
     int result = fs_make_dirs(dir);
-    int dir_fd = result < 0 ? result : fs_open_dir(dir);
+    LOCAL_FD(dir_fd, result < 0 ? result : fs_open_dir(dir));
     result = dir_fd < 0  ? dir_fd
              : node != 0 ? fs_write_file(NULL, dir_fd, file_name, buf_span(&text))
                          : fs_unlink(NULL, dir_fd, file_name);
@@ -88,15 +86,13 @@ static void witness_set(struct removal *self, uint32_t node)
                  "dir=%s error=%s action=\"the next start asks the other nodes again\"", dir,
                  err_name(result));
     }
-    fs_close(dir_fd);
 }
 
 /* --- what the other nodes say --- */
 
 static bool is_accepted_by(const struct removal *self, uint32_t node)
 {
-    const struct bus_link *link;
-    for (size_t at = 0; (link = bus_link_next(self->frontd->bus, &at)) != NULL;) {
+    WALK_EACH (const struct bus_link, link, bus_link_next, self->frontd->bus) {
         if (bus_link_node(link) == node) {
             return true;
         }

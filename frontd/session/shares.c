@@ -70,8 +70,7 @@ static void shares_on_timer(struct wheel_timer *timer, void *ud)
 {
     struct shares *self = ud;
     uint64_t now_ms = loop_now_ms(self->frontd->loop);
-    struct share *share;
-    for (size_t at = 0; (share = hash64_next(self->by_key, &at)) != NULL;) {
+    HASH64_EACH (struct share, share, self->by_key) {
         if (share->bytes == 0) {
             share_free(hash64_remove(self->by_key, share->key));
         } else if (now_ms >= share->waits_since_ms + STALLED_MS) {
@@ -126,9 +125,7 @@ void shares_take(struct shares *self, struct request *request, const struct cata
         share->name = mem_text(stream->name.data, stream->name.size);
         share->waits_since_ms = now_ms;
         (void) hash64_put(self->by_key, share->key, share); /* the key was not in the table */
-        if (!wheel_timer_is_running(&self->timer)) {
-            loop_timer_start(self->frontd->loop, &self->timer, LOOK_MS);
-        }
+        loop_timer_ensure(self->frontd->loop, &self->timer, LOOK_MS);
     }
     request->share = share;
     request->share_bytes = OVERHEAD + size;

@@ -290,11 +290,10 @@ void channel_attach(struct channel *self)
 
 void attach_check_pushes(struct frontd *frontd)
 {
-    struct channel *channel = NULL;
     if (!channels_users_have_changed(frontd->channels)) {
         return;
     }
-    for (size_t cursor = 0; (channel = channels_next(frontd->channels, &cursor)) != NULL;) {
+    WALK_EACH (struct channel, channel, channels_next, frontd->channels) {
         const struct catalog_stream *stream = NULL;
         const struct catalog_group *group = NULL;
         /* the others are checked when they are attached */

@@ -111,7 +111,6 @@ struct channel *channel_open(struct session *session, uint32_t number, uint64_t 
     self->consume = consume_view(buf_span(&self->consume_bytes));
     comeback_init(&self->comeback, consume);
     list_init(&self->of_dirty);
-    list_init(&self->of_session);
     list_push_back(&session->channels, &self->of_session);
     session->channel_count++;
     if (session->by_number == NULL) {
@@ -144,15 +143,13 @@ void channel_remove(struct channel *self)
 
 void channel_touch(struct channel *self)
 {
-    if (!list_is_linked(&self->of_dirty)) {
-        list_push_back(&self->session->frontd->channels->dirty, &self->of_dirty);
-    }
+    list_push_once(&self->session->frontd->channels->dirty, &self->of_dirty);
 }
 
 void channels_touch_session(struct session *session)
 {
-    LIST_FOREACH (&session->channels, node) {
-        channel_touch(LIST_ENTRY(node, struct channel, of_session));
+    LIST_EACH (struct channel, channel, &session->channels, of_session) {
+        channel_touch(channel);
     }
 }
 
@@ -209,9 +206,7 @@ void channels_flush(struct channels *self)
 {
     struct list due;
     list_take_all(&due, &self->dirty);
-    struct list *node = NULL;
-    while ((node = list_pop_front(&due)) != NULL) {
-        struct channel *channel = LIST_ENTRY(node, struct channel, of_dirty);
+    LIST_POP_EACH (struct channel, channel, &due, of_dirty) {
         struct bus_link *link = channel->logd != NULL ? upstream_link(channel->logd) : NULL;
         if (link != NULL && !channel_tell(channel, link)) {
             /* try again when the link has credit */
@@ -232,9 +227,7 @@ static void channels_turn_end(void *ud)
 
 void channels_retry_later(struct channels *self)
 {
-    if (!wheel_timer_is_running(&self->retry_timer)) {
-        loop_timer_start(self->frontd->loop, &self->retry_timer, RETRY_MS);
-    }
+    loop_timer_ensure(self->frontd->loop, &self->retry_timer, RETRY_MS);
 }
 
 static int consumer_compare(const void *a, const void *b)
@@ -268,10 +261,8 @@ static void channels_attach_lost(struct channels *self)
 
 void channels_logd_up(struct channels *self)
 {
-    size_t cursor = 0;
-    struct channel *channel = NULL;
     channels_attach_lost(self);
-    while ((channel = hash64_next(self->by_consumer, &cursor)) != NULL) {
+    HASH64_EACH (struct channel, channel, self->by_consumer) {
         channel_touch(channel);
     }
 }
@@ -309,9 +300,7 @@ void channel_follow_leader(struct channel *self)
 
 void channels_logd_down(struct channels *self, const struct upstream *logd)
 {
-    size_t cursor = 0;
-    struct channel *channel = NULL;
-    while ((channel = hash64_next(self->by_consumer, &cursor)) != NULL) {
+    HASH64_EACH (struct channel, channel, self->by_consumer) {
         if (channel->logd == logd) {
             channel_lose(channel); /* may remove this entry, which hash64_next allows */
         }
@@ -320,9 +309,7 @@ void channels_logd_down(struct channels *self, const struct upstream *logd)
 
 void channels_follow_leaders(struct channels *self)
 {
-    size_t cursor = 0;
-    struct channel *channel = NULL;
-    while ((channel = hash64_next(self->by_consumer, &cursor)) != NULL) {
+    HASH64_EACH (struct channel, channel, self->by_consumer) {
         bool has_leader =
             channel->is_replicated || leaders_know(self->frontd->leaders, channel->log_group);
         if (has_leader && channel->logd != NULL &&

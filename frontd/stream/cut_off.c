@@ -69,8 +69,7 @@ static bool missed_add(struct missed *missed, const struct session *session, str
 
 static void look_at_consumers(struct missed *missed, struct session *session, uint64_t now_ms)
 {
-    LIST_FOREACH (&session->channels, node) {
-        struct channel *channel = LIST_ENTRY(node, struct channel, of_session);
+    LIST_EACH (struct channel, channel, &session->channels, of_session) {
         if (channel->logd != NULL || now_ms < channel->since_ms + TELL_MS ||
             !missed_add(missed, session, channel->consume.stream)) {
             continue;
@@ -88,8 +87,7 @@ static void look_at_consumers(struct missed *missed, struct session *session, ui
 static void look_at_requests(struct missed *missed, struct session *session, uint64_t now_ms)
 {
     const struct share *last = NULL;
-    LIST_FOREACH (&session->requests, node) {
-        const struct request *request = LIST_ENTRY(node, struct request, of_session);
+    LIST_EACH (const struct request, request, &session->requests, of_session) {
         if (request->share == NULL || request->share == last) {
             continue;
         }
@@ -138,9 +136,7 @@ static void cut_off_on_timer(struct wheel_timer *timer, void *ud)
 
 void cut_off_watch(struct cut_off *self)
 {
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(self->frontd->loop, &self->timer, LOOK_MS);
-    }
+    loop_timer_ensure(self->frontd->loop, &self->timer, LOOK_MS);
 }
 
 struct cut_off *cut_off_new(struct frontd *frontd)

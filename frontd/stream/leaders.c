@@ -101,9 +101,9 @@ bool leaders_is_behind(const struct leaders *self, uint64_t log_group, uint32_t 
 uint64_t leaders_waiting_count(const struct leaders *self)
 {
     uint64_t count = 0;
-    LIST_FOREACH (&self->busy, busy) {
-        LIST_FOREACH (&LIST_ENTRY(busy, struct leader, of_busy)->requests, node) {
-            count += request_of(node)->upstream == NULL;
+    LIST_EACH (struct leader, leader, &self->busy, of_busy) {
+        LIST_EACH (struct request, request, &leader->requests, of_leader) {
+            count += request->upstream == NULL;
         }
     }
     return count;
@@ -186,9 +186,9 @@ static void request_send(struct leader *leader, struct request *request)
  * the leader may have forgotten that it stored such a publish, and would store it again. */
 static void leader_send(struct leader *leader)
 {
-    LIST_FOREACH (&leader->requests, node) {
-        if (request_of(node)->upstream == NULL && !is_late(request_of(node))) {
-            request_send(leader, request_of(node));
+    LIST_EACH (struct request, request, &leader->requests, of_leader) {
+        if (request->upstream == NULL && !is_late(request)) {
+            request_send(leader, request);
         }
     }
 }
@@ -199,8 +199,7 @@ static void leader_end(struct leader *leader)
 {
     struct upstream *logd = leader->logd;
     leader->logd = NULL;
-    LIST_FOREACH (&leader->requests, node) {
-        struct request *request = request_of(node);
+    LIST_EACH (struct request, request, &leader->requests, of_leader) {
         if (request->upstream != logd) {
             continue;
         }
@@ -229,13 +228,9 @@ static void leaders_add(struct leaders *self, struct request *request,
     request->body = slice_ref(&out->body);
     request->is_kept = true;
     list_push_back(&leader->requests, &request->of_leader);
-    if (!list_is_linked(&leader->of_busy)) {
-        list_push_back(&self->busy, &leader->of_busy);
-    }
+    list_push_once(&self->busy, &leader->of_busy);
     self->count++;
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(self->frontd->loop, &self->timer, LOOK_MS);
-    }
+    loop_timer_ensure(self->frontd->loop, &self->timer, LOOK_MS);
     if (leader->logd != NULL) {
         request_send(leader, request);
     } else {
@@ -253,9 +248,9 @@ void leaders_ask(struct leaders *self, struct request *request, const struct bus
 /* The number of the oldest unanswered publish, of those that this frontd has numbered. */
 static uint64_t leader_oldest(const struct leader *leader)
 {
-    LIST_FOREACH (&leader->requests, node) {
-        if (request_of(node)->publish != 0) {
-            return request_of(node)->publish;
+    LIST_EACH (struct request, request, &leader->requests, of_leader) {
+        if (request->publish != 0) {
+            return request->publish;
         }
     }
     return leader->last_publish;
@@ -293,12 +288,10 @@ static void leaders_on_timer(struct wheel_timer *timer, void *ud)
     struct leaders *self = ud;
     struct list late;
     list_init(&late);
-    LIST_FOREACH (&self->busy, busy) {
-        struct leader *leader = LIST_ENTRY(busy, struct leader, of_busy);
-        LIST_FOREACH (&leader->requests, node) {
-            if (request_of(node)->upstream == NULL && is_late(request_of(node))) {
-                list_remove(node);
-                list_push_back(&late, node);
+    LIST_EACH (struct leader, leader, &self->busy, of_busy) {
+        LIST_EACH (struct request, request, &leader->requests, of_leader) {
+            if (request->upstream == NULL && is_late(request)) {
+                list_move_back(&late, &request->of_leader);
             }
         }
         if (leader->logd != NULL) {
@@ -346,8 +339,7 @@ void leaders_learn(struct leaders *self, struct upstream *logd, struct span lead
             ends_forget(self->frontd, lead.log_group, true); /* the old leader may hang */
         }
         if (leader->logd == logd && leader->term == term) {
-            buf_reset(&leader->lead);
-            buf_append(&leader->lead, item);
+            buf_set(&leader->lead, item);
         }
     }
     channels_follow_leaders(self->frontd->channels);
@@ -355,8 +347,7 @@ void leaders_learn(struct leaders *self, struct upstream *logd, struct span lead
 
 void leaders_lose(struct leaders *self, const struct upstream *logd)
 {
-    struct leader *leader;
-    for (size_t at = 0; (leader = hash64_next(self->by_log_group, &at)) != NULL;) {
+    HASH64_EACH (struct leader, leader, self->by_log_group) {
         if (leader->logd == logd) {
             leader_change(leader, NULL, leader->term);
         }
@@ -367,11 +358,10 @@ void leaders_lose(struct leaders *self, const struct upstream *logd)
 void leaders_destroy(struct leaders **self)
 {
     struct leaders *leaders = *self;
-    struct leader *leader;
     if (leaders == NULL) {
         return;
     }
-    for (size_t at = 0; (leader = hash64_next(leaders->by_log_group, &at)) != NULL;) {
+    HASH64_EACH (struct leader, leader, leaders->by_log_group) {
         while (!list_is_empty(&leader->requests)) {
             struct request *request = request_of(leader->requests.next);
             if (request->upstream != NULL) {

@@ -58,8 +58,7 @@ static struct use *use_of(struct hash64 *table, uint64_t key)
 
 static void uses_destroy(struct hash64 **table)
 {
-    struct use *use;
-    for (size_t at = 0; (use = hash64_next(*table, &at)) != NULL;) {
+    HASH64_EACH (struct use, use, *table) {
         mem_free(use);
     }
     hash64_destroy(table);
@@ -148,9 +147,8 @@ static void note_consumers(void *ud, struct conn *conn)
     if (conn_state(conn) != CONN_READY) {
         return;
     }
-    LIST_FOREACH (&session->channels, at) {
-        struct use *use =
-            use_of(self->streams, LIST_ENTRY(at, struct channel, of_session)->log_group);
+    LIST_EACH (struct channel, channel, &session->channels, of_session) {
+        struct use *use = use_of(self->streams, channel->log_group);
         use->until_ms = max_u64(use->until_ms, now_ms(self) + idle_ms(self));
     }
 }

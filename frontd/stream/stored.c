@@ -172,8 +172,7 @@ static void ask_all(struct stored *self, struct span question)
 {
     struct frontd *frontd = self->frontd;
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_COUNTS, .meta = question};
-    struct upstream *logd = NULL;
-    for (size_t at = 0; (logd = to_logd_next(frontd->logd, &at)) != NULL;) {
+    WALK_EACH (struct upstream, logd, to_logd_next, frontd->logd) {
         uint64_t key = (uint64_t) upstream_node(logd) + 1;
         if (upstream_link(logd) != NULL && hash64_put(self->asked, key, self) == NULL) {
             struct request *request = frontd_request_new(frontd, on_answer);
@@ -201,25 +200,22 @@ static void look_at(struct stored *self, const struct catalog_stream *stream, st
 static void look(struct stored *self)
 {
     const struct catalog *catalog = self->frontd->catalog;
-    const struct catalog_stream *stream;
     LOCAL_BUF(question);
-    struct total *total;
-    struct size *size;
     bool is_counted = true;
     self->serial = users_quota_serial(users_of(self));
     self->looked_ms = now_ms(self);
     self->look++;
     self->walked = catalog_stream_count(catalog);
-    for (size_t at = 0; (total = hash_next(self->totals, &at)) != NULL;) {
+    HASH_EACH (struct total, total, self->totals) {
         total->groups = 0;
     }
-    for (size_t at = 0; (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_walk_streams, catalog) {
         look_at(self, stream, &question);
     }
-    for (size_t at = 0; (stream = catalog_next_deleted(catalog, &at)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_deleted, catalog) {
         look_at(self, stream, &question);
     }
-    for (size_t at = 0; (size = hash64_next(self->sizes, &at)) != NULL;) {
+    HASH64_EACH (struct size, size, self->sizes) {
         if (size->look != self->look) {
             size_remove(self, size);
         } else {

@@ -43,17 +43,12 @@ void watchers_destroy(struct watchers **self)
     MEM_FREE(*self);
 }
 
-static struct watcher *watcher_of(struct list *node)
-{
-    return LIST_ENTRY(node, struct watcher, node);
-}
-
 static struct watcher *watchers_find(const struct watchers *self, const struct session *session,
                                      uint32_t channel)
 {
-    LIST_FOREACH (&self->all, node) {
-        if (watcher_of(node)->session == session && watcher_of(node)->channel == channel) {
-            return watcher_of(node);
+    LIST_EACH (struct watcher, watcher, &self->all, node) {
+        if (watcher->session == session && watcher->channel == channel) {
+            return watcher;
         }
     }
     return NULL;
@@ -61,9 +56,9 @@ static struct watcher *watchers_find(const struct watchers *self, const struct s
 
 static struct watcher *watchers_find_number(const struct watchers *self, uint64_t number)
 {
-    LIST_FOREACH (&self->all, node) {
-        if (watcher_of(node)->number == number) {
-            return watcher_of(node);
+    LIST_EACH (struct watcher, watcher, &self->all, node) {
+        if (watcher->number == number) {
+            return watcher;
         }
     }
     return NULL;
@@ -81,8 +76,7 @@ bool watchers_is_empty(const struct watchers *self)
 
 static void watcher_remove(struct watchers *self, struct watcher *watcher)
 {
-    struct upstream *logd;
-    for (size_t cursor = 0; (logd = to_logd_next(self->frontd->logd, &cursor)) != NULL;) {
+    WALK_EACH (struct upstream, logd, to_logd_next, self->frontd->logd) {
         struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_UNWATCH,
                                    .subject = watcher->number};
         upstream_tell(logd, frontd_request_new(self->frontd, NULL), &out);
@@ -110,8 +104,8 @@ static void watch_done(struct request *request, enum bus_outcome outcome,
 static size_t watchers_count(const struct watchers *self, const struct session *session)
 {
     size_t count = 0;
-    LIST_FOREACH (&self->all, node) {
-        count += watcher_of(node)->session == session;
+    LIST_EACH (struct watcher, watcher, &self->all, node) {
+        count += watcher->session == session;
     }
     return count;
 }
@@ -174,9 +168,9 @@ bool watchers_cancel(struct watchers *self, struct session *session, uint32_t ch
 
 void watchers_session_closed(struct watchers *self, struct session *session)
 {
-    LIST_FOREACH (&self->all, node) {
-        if (watcher_of(node)->session == session) {
-            watcher_remove(self, watcher_of(node));
+    LIST_EACH (struct watcher, watcher, &self->all, node) {
+        if (watcher->session == session) {
+            watcher_remove(self, watcher);
         }
     }
 }
@@ -224,8 +218,7 @@ static void rewatch_done(struct request *request, enum bus_outcome outcome,
 
 void watchers_logd_up(struct watchers *self, struct upstream *logd)
 {
-    LIST_FOREACH (&self->all, node) {
-        struct watcher *watcher = watcher_of(node);
+    LIST_EACH (struct watcher, watcher, &self->all, node) {
         if (!watcher->is_open) {
             continue; /* the watcher's first request is still queued */
         }

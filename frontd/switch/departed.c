@@ -46,8 +46,7 @@ static void count_dropped(const struct leaver *leaver, uint32_t count)
 
 static void forget_until(struct departed *self, uint64_t now_ms)
 {
-    LIST_FOREACH (&self->all, node) {
-        struct leaver *leaver = LIST_ENTRY(node, struct leaver, of_all);
+    LIST_EACH (struct leaver, leaver, &self->all, of_all) {
         if (leaver->until_ms > now_ms) {
             return;
         }
@@ -58,7 +57,7 @@ static void forget_until(struct departed *self, uint64_t now_ms)
         self->waiting_bytes -= leaver->blocks.size;
         buf_release(&leaver->blocks);
         list_remove(&leaver->of_waiting);
-        list_remove(node);
+        list_remove(&leaver->of_all);
         (void) hash64_remove(self->by_id, leaver->id);
         exchanges_unref(self->frontd->exchanges, &leaver->exchange);
         mem_free(leaver);
@@ -92,8 +91,7 @@ static bool pass_on(struct frontd *frontd, const struct leaver *leaver,
 static void departed_fire(struct wheel_timer *timer, void *ud)
 {
     struct departed *self = ud;
-    LIST_FOREACH (&self->waiting, node) {
-        struct leaver *leaver = LIST_ENTRY(node, struct leaver, of_waiting);
+    LIST_EACH (struct leaver, leaver, &self->waiting, of_waiting) {
         struct span rest = buf_span(&leaver->blocks);
         size_t left = rest.size;
         struct es_block_view block;
@@ -104,7 +102,7 @@ static void departed_fire(struct wheel_timer *timer, void *ud)
         buf_consume(&leaver->blocks, leaver->blocks.size - left);
         if (left == 0) {
             buf_release(&leaver->blocks);
-            list_remove(node);
+            list_remove(&leaver->of_waiting);
         }
     }
     forget_until(self, loop_now_ms(self->frontd->loop));
@@ -144,13 +142,10 @@ void departed_add(struct departed *self, const struct registration *member)
     leaver->exchange->references++;
     leaver->group_size = member->group.size;
     memcpy(leaver->group, member->group.data, member->group.size);
-    list_init(&leaver->of_all);
     list_init(&leaver->of_waiting);
     list_push_back(&self->all, &leaver->of_all);
     (void) hash64_put(self->by_id, leaver->id, leaver); /* ids are not used again */
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(self->frontd->loop, &self->timer, KEEP_MS);
-    }
+    loop_timer_ensure(self->frontd->loop, &self->timer, KEEP_MS);
 }
 
 bool departed_take(struct departed *self, uint64_t id, const struct run *run)

@@ -147,16 +147,14 @@ void inlet_pause(struct session *session, uint64_t cause, uint64_t ms)
     if (end_ms > self->pause_end_ms) {
         self->pause_cause = cause;
         self->pause_end_ms = end_ms;
-        list_remove(&self->of_paused);
-        list_push_back(&session->frontd->inlets->paused, &self->of_paused);
+        list_move_back(&session->frontd->inlets->paused, &self->of_paused);
         loop_timer_start(session->frontd->loop, &self->pause_timer, ms);
     }
 }
 
 void inlets_resume(struct inlets *self, uint64_t cause)
 {
-    LIST_FOREACH (&self->paused, node) {
-        struct inlet *inlet = LIST_ENTRY(node, struct inlet, of_paused);
+    LIST_EACH (struct inlet, inlet, &self->paused, of_paused) {
         if (inlet->pause_cause == cause) {
             inlet_resume(&inlet->pause_timer, inlet);
         }
@@ -171,9 +169,7 @@ static bool inlet_is_spent(const struct inlet *self, const struct inlets *inlets
 /* Refuse a frame for now. The connection shows it again in a later turn. */
 static int inlet_block(struct inlet *self, struct inlets *inlets)
 {
-    if (!list_is_linked(&self->of_blocked)) {
-        list_push_back(&inlets->blocked, &self->of_blocked);
-    }
+    list_push_once(&inlets->blocked, &self->of_blocked);
     return ERR_AGAIN;
 }
 
@@ -214,7 +210,6 @@ static bool inlet_keep(struct inlet *self, struct inlets *inlets, const struct f
     }
     entry->memo.is_kept = true;
     entry->since_ms = loop_now_ms(inlets->frontd->loop);
-    list_init(&entry->of_inlet);
     list_push_back(&self->entries, &entry->of_inlet);
     self->bytes += view->body.size + ENTRY_OVERHEAD;
     inlets->bytes += view->body.size + ENTRY_OVERHEAD;
@@ -223,9 +218,7 @@ static bool inlet_keep(struct inlet *self, struct inlets *inlets, const struct f
         /* if the client disconnects now, its frames are still processed */
         conn_hold_end(self->session->conn, true);
     }
-    if (!wheel_timer_is_running(&inlets->late_timer)) {
-        loop_timer_start(inlets->frontd->loop, &inlets->late_timer, LATE_LOOK_MS);
-    }
+    loop_timer_ensure(inlets->frontd->loop, &inlets->late_timer, LATE_LOOK_MS);
     return true;
 }
 
@@ -334,11 +327,10 @@ static void inlets_unblock(struct inlets *self)
 {
     const struct settings *settings = self->frontd->settings;
     bool has_room = self->bytes < settings->es_waiting_total_bytes_max / 2;
-    LIST_FOREACH (&self->blocked, node) {
-        struct inlet *inlet = LIST_ENTRY(node, struct inlet, of_blocked);
+    LIST_EACH (struct inlet, inlet, &self->blocked, of_blocked) {
         bool is_behind = inlet->bytes >= settings->es_waiting_bytes_max / 2;
         if (!is_behind && (has_room || inlet->bytes == 0)) {
-            list_remove(node);
+            list_remove(&inlet->of_blocked);
             conn_retry(inlet->session->conn);
         }
     }
@@ -351,12 +343,10 @@ static void inlets_run_fire(struct wheel_timer *timer, void *ud)
     bool is_more = false;
     (void) timer;
     list_take_all(&due, &self->waiting);
-    struct list *node = NULL;
-    while ((node = list_pop_front(&due)) != NULL) {
-        struct inlet *inlet = LIST_ENTRY(node, struct inlet, of_waiting);
+    LIST_POP_EACH (struct inlet, inlet, &due, of_waiting) {
         is_more = inlet_run(inlet, self) || is_more;
         if (!list_is_empty(&inlet->entries)) {
-            list_push_back(&self->waiting, node);
+            list_push_back(&self->waiting, &inlet->of_waiting);
         }
     }
     /* Only a limited number of topics can be looked up at once, and most of them are from the first
@@ -397,8 +387,7 @@ static void inlets_late_fire(struct wheel_timer *timer, void *ud)
 {
     struct inlets *self = ud;
     bool is_progress = false;
-    LIST_FOREACH (&self->waiting, node) {
-        struct inlet *inlet = LIST_ENTRY(node, struct inlet, of_waiting);
+    LIST_EACH (struct inlet, inlet, &self->waiting, of_waiting) {
         while (!list_is_empty(&inlet->entries) && inlet_is_late(inlet, self)) {
             inlet_refuse_first(inlet, self);
             is_progress = true;

@@ -187,26 +187,22 @@ void switch_tell_loads(struct frontd *frontd)
 {
     struct switch_state *self = frontd->switching;
     struct telling telling = {.frontd = frontd, .neighbour = -1};
-    struct list *node = NULL;
     self->is_urgent = false;
     for (size_t at = 0; at + 8 <= self->gone.size; at += 8) {
         telling_add(&telling, bytes_get_u64(self->gone.data + at), 0, true);
     }
     buf_reset(&self->gone);
-    LIST_FOREACH (&self->told, told) {
-        struct member_load *load = LIST_ENTRY(told, struct member_load, of_told);
+    LIST_EACH (struct member_load, load, &self->told, of_told) {
         struct subscription *member = subscription_of_load(load);
         if (!list_is_linked(&load->of_changed) && load_is_old(member, load)) {
             telling_add_member(&telling, member, load);
         }
     }
-    while ((node = list_pop_front(&self->changed)) != NULL) {
-        struct member_load *load = LIST_ENTRY(node, struct member_load, of_changed);
+    LIST_POP_EACH (struct member_load, load, &self->changed, of_changed) {
         struct subscription *member = subscription_of_load(load);
         if (!subscription_is_idle(member)) {
             telling_add_member(&telling, member, load);
-            list_remove(&load->of_told);
-            list_push_back(&self->told, &load->of_told);
+            list_move_back(&self->told, &load->of_told);
         } else if (list_is_linked(&load->of_told)) {
             telling_add(&telling, subscription_id(member), 0, true);
             list_remove(&load->of_told);
@@ -222,9 +218,7 @@ void switch_load_changed(struct frontd *frontd, struct subscription *member)
 {
     struct switch_state *self = frontd->switching;
     struct member_load *load = subscription_load(member);
-    if (!list_is_linked(&load->of_changed)) {
-        list_push_back(&self->changed, &load->of_changed);
-    }
+    list_push_once(&self->changed, &load->of_changed);
     if ((subscription_id(member) & WAIT_ID_BIT) != 0 && !self->is_urgent) {
         self->is_urgent = true;
         loop_timer_start(frontd->loop, &self->timer, TELL_URGENT_MS);
@@ -251,8 +245,7 @@ void switch_neighbour_up(struct frontd *frontd, unsigned neighbour)
 {
     struct switch_state *self = frontd->switching;
     struct telling telling = {.frontd = frontd, .neighbour = (int) neighbour};
-    LIST_FOREACH (&self->told, node) {
-        struct member_load *load = LIST_ENTRY(node, struct member_load, of_told);
+    LIST_EACH (struct member_load, load, &self->told, of_told) {
         telling_add(&telling, subscription_id(subscription_of_load(load)), load->told_queued,
                     load->told_credit);
     }
@@ -265,8 +258,7 @@ void switch_neighbour_up(struct frontd *frontd, unsigned neighbour)
 void switch_neighbour_lost(struct frontd *frontd, unsigned neighbour)
 {
     struct hash64 *loads = frontd->switching->loads;
-    struct switch_load *load = NULL;
-    for (size_t cursor = 0; (load = hash64_next(loads, &cursor)) != NULL;) {
+    HASH64_EACH (struct switch_load, load, loads) {
         if (load->frontd == neighbour) {
             mem_free(hash64_remove(loads, load->id));
         }

@@ -8,6 +8,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
@@ -259,10 +260,9 @@ static void subscription_want_room(struct subscription *self)
 
 static void subscription_disconnect(struct subscription *self)
 {
-    char detail[96];
-    (void) snprintf(detail, sizeof(detail),
-                    "channel %" PRIu32 ": the queue of subscription %" PRIu64 " is full",
-                    self->number, self->registration.id);
+    const char *detail =
+        STR_FORMAT(96, "channel %" PRIu32 ": the queue of subscription %" PRIu64 " is full",
+                   self->number, self->registration.id);
     conn_fail(self->session->conn, ERR_OVERLOADED, detail);
 }
 
@@ -581,8 +581,8 @@ void subscriptions_session_room(struct session *session)
     list_init(&due);
     list_init(&stuck);
     if (slow_subscriber_has_caught_up(session)) {
-        LIST_FOREACH (&session->subscriptions, each) {
-            subscription_check_load(LIST_ENTRY(each, struct subscription, of_session));
+        LIST_EACH (struct subscription, subscription, &session->subscriptions, of_session) {
+            subscription_check_load(subscription);
         }
     }
     while (!list_is_empty(&session->subscriptions)) {
@@ -590,22 +590,20 @@ void subscriptions_session_room(struct session *session)
         if (LIST_ENTRY(node, struct subscription, of_session)->queue == NULL) {
             break;
         }
-        list_remove(node);
-        list_push_back(&due, node);
+        list_move_back(&due, node);
     }
     struct list *node = NULL;
-    while ((node = list_pop_front(&due)) != NULL) {
-        struct subscription *self = LIST_ENTRY(node, struct subscription, of_session);
+    LIST_POP_EACH (struct subscription, self, &due, of_session) {
         enum flush_result result = subscription_flush(self, QUANTUM_BYTES);
         if (result == FLUSH_DONE) {
-            list_push_back(&session->subscriptions, node);
+            list_push_back(&session->subscriptions, &self->of_session);
             subscription_queue_destroy(&self->queue);
         } else if (result == FLUSH_MORE) {
-            list_push_back(&due, node);
+            list_push_back(&due, &self->of_session);
         } else if (result == FLUSH_STUCK) {
-            list_push_back(&stuck, node);
+            list_push_back(&stuck, &self->of_session);
         } else {
-            list_push_front(&due, node); /* this node is the first one next time */
+            list_push_front(&due, &self->of_session); /* this node is the first one next time */
             last = self;
         }
         subscription_check_load(self);

@@ -360,7 +360,6 @@ static bool queue_push(struct subscription_queue *self, struct run *run, struct 
         .request = run->request,
         .origin = run->origin,
     };
-    list_init(&entry->of_queue);
     list_push_back(&self->entries, &entry->of_queue);
     self->bytes += messages.size;
     self->messages += count;

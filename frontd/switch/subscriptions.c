@@ -13,6 +13,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
+#include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
@@ -137,8 +138,7 @@ struct subscription *session_find_subscription(const struct session *session, ui
     if (session->subscription_count == 0) {
         return NULL;
     }
-    LIST_FOREACH (&session->subscriptions, node) {
-        struct subscription *self = LIST_ENTRY(node, struct subscription, of_session);
+    LIST_EACH (struct subscription, self, &session->subscriptions, of_session) {
         if (self->number == number) {
             return self;
         }
@@ -152,8 +152,7 @@ static void session_add(struct session *session, struct subscription *self)
     session->subscription_count++;
     if (session->subscription_by_number == NULL && session->subscription_count > LINEAR_MAX) {
         session->subscription_by_number = hash64_new();
-        LIST_FOREACH (&session->subscriptions, node) {
-            struct subscription *other = LIST_ENTRY(node, struct subscription, of_session);
+        LIST_EACH (struct subscription, other, &session->subscriptions, of_session) {
             /* the key was not in the table */
             (void) hash64_put(session->subscription_by_number, other->number, other);
         }
@@ -272,11 +271,10 @@ struct subscription *subscriptions_other_member(struct subscriptions *self, uint
     if (group == NULL) {
         return NULL;
     }
-    LIST_FOREACH (&group->members, node) {
-        struct subscription *other = LIST_ENTRY(node, struct member, of_group)->subscription;
+    LIST_EACH (struct member, member, &group->members, of_group) {
+        struct subscription *other = member->subscription;
         if (other->registration.id != id && subscription_has_credit(other)) {
-            list_remove(node);
-            list_push_back(&group->members, node);
+            list_move_back(&group->members, &member->of_group);
             return other;
         }
     }
@@ -510,9 +508,8 @@ void subscriptions_on_cut(void *subscriptions, uint32_t node, bool is_cut)
 {
     struct subscriptions *self = subscriptions;
     LOCAL_BUF(body);
-    char detail[64];
-    (void) snprintf(detail, sizeof(detail), "node %" PRIu32 " %s", node,
-                    is_cut ? "is cut off" : "was cut off and is back");
+    const char *detail = STR_FORMAT(64, "node %" PRIu32 " %s", node,
+                                    is_cut ? "is cut off" : "was cut off and is back");
     VIEW_WRITE(&body, group_event, WITH(type, RAILGUN__GROUP_EVENT__TYPE__EVENT_MISSED),
                WITH(detail, span_of(detail)));
     for (uint32_t i = 0; i < self->slot_count; i++) {

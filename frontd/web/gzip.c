@@ -40,8 +40,7 @@ void gzip_destroy(struct gzip **self)
 
 void gzip_add(struct gzip *self, struct span packed)
 {
-    buf_reset(&self->packed);
-    buf_append(&self->packed, packed);
+    buf_set(&self->packed, packed);
     self->stream.next_in = self->packed.data;
     self->stream.avail_in = (uInt) packed.size;
     self->allowed_bytes += packed.size * GZIP_FACTOR_MAX;

@@ -290,7 +290,7 @@ const char *web_header(const struct web_call *call, const char *name)
 bool web_header_has(const struct web_call *call, const char *name, const char *word)
 {
     const char *value = web_header(call, name);
-    for (struct span rest = span_of(value != NULL ? value : ""); rest.size != 0;) {
+    for (struct span rest = span_or_empty(value); rest.size != 0;) {
         struct span item = str_take(&rest, ',');
         item = text_trim(str_take(&item, ';'));
         if (item.size == strlen(word) &&
@@ -316,38 +316,34 @@ const char *web_param(const struct web_call *call, const char *name)
 
 bool web_param_number(struct web_call *call, const char *name, uint64_t max, uint64_t *value)
 {
-    char detail[128];
     const char *text = web_param(call, name);
     if (text == NULL || (str_to_u64(span_of(text), value) == 0 && *value <= max)) {
         return true;
     }
-    (void) snprintf(detail, sizeof(detail), "%s: must be a number up to %" PRIu64, name, max);
+    const char *detail = STR_FORMAT(128, "%s: must be a number up to %" PRIu64, name, max);
     web_fail(call, ERR_BAD_REQUEST, detail);
     return false;
 }
 
 bool web_param_duration(struct web_call *call, const char *name, uint64_t max_ms, uint64_t *ms)
 {
-    char detail[128];
     const char *text = web_param(call, name);
     if (text == NULL || (str_to_duration_ms(span_of(text), ms) == 0 && *ms <= max_ms)) {
         return true;
     }
-    (void) snprintf(detail, sizeof(detail), "%s: must be a time such as 5s, up to %" PRIu64 "s",
-                    name, max_ms / 1000);
+    const char *detail =
+        STR_FORMAT(128, "%s: must be a time such as 5s, up to %" PRIu64 "s", name, max_ms / 1000);
     web_fail(call, ERR_BAD_REQUEST, detail);
     return false;
 }
 
 bool web_param_flag(struct web_call *call, const char *name, bool *ret_is_set)
 {
-    char detail[128];
     const char *text = web_param(call, name);
     *ret_is_set = text != NULL;
     if (text == NULL || text[0] == 0 || str_to_bool(span_of(text), ret_is_set) == 0) {
         return true;
     }
-    (void) snprintf(detail, sizeof(detail), "%s: must be true or false", name);
-    web_fail(call, ERR_BAD_REQUEST, detail);
+    web_fail(call, ERR_BAD_REQUEST, STR_FORMAT(128, "%s: must be true or false", name));
     return false;
 }

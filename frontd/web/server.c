@@ -45,7 +45,7 @@ static int path_match(const char *pattern, struct span path, struct buf *params)
 
 static bool has_word(const char *words, struct span word)
 {
-    for (struct span rest = span_of(words != NULL ? words : ""); rest.size != 0;) {
+    for (struct span rest = span_or_empty(words); rest.size != 0;) {
         if (span_equal(str_take(&rest, ' '), word)) {
             return true;
         }
@@ -56,7 +56,6 @@ static bool has_word(const char *words, struct span word)
 static bool read_params(struct web_client *self, struct span path, struct span query)
 {
     const struct web_route *route = self->now.route;
-    char detail[256];
     char shown[64];
     bool is_good = path_match(route->path, path, &self->params) == 1;
     while (is_good && query.size != 0 && (route->flags & WEB_PUBLIC) == 0) {
@@ -64,9 +63,9 @@ static bool read_params(struct web_client *self, struct span path, struct span q
         struct span name = str_take(&value, '=');
         if (name.size != 0 && !has_word(route->query, name) &&
             !has_word("namespace ticket", name)) {
-            (void) snprintf(detail, sizeof(detail), "unknown parameter %s; known: %s",
-                            str_escape(name, shown, sizeof(shown)),
-                            route->query != NULL ? route->query : "namespace");
+            const char *detail = STR_FORMAT(256, "unknown parameter %s; known: %s",
+                                            str_escape(name, shown, sizeof(shown)),
+                                            route->query != NULL ? route->query : "namespace");
             web_fail(&self->call, ERR_BAD_REQUEST, detail);
             return false;
         }
@@ -90,14 +89,12 @@ static void answer_other(struct web_client *self, struct span methods)
     }
     web_add_header(call, "Allow", methods);
     if (self->parser.method != HTTP_OPTIONS) {
-        char detail[128];
-        (void) snprintf(detail, sizeof(detail), "this path has only the methods %.*s",
-                        (int) methods.size, methods.data);
+        const char *detail = STR_FORMAT(128, "this path has only the methods %.*s",
+                                        (int) methods.size, methods.data);
         web_refuse(self, HTTP_STATUS_METHOD_NOT_ALLOWED, ERR_BAD_REQUEST, detail);
     } else if (web_check_origin(self, true)) { /* a browser asks without the token */
         web_add_header(call, "Access-Control-Allow-Methods", methods);
-        web_add_header(call, "Access-Control-Allow-Headers",
-                       span_of(headers != NULL ? headers : ""));
+        web_add_header(call, "Access-Control-Allow-Headers", span_or_empty(headers));
         web_add_header(call, "Access-Control-Allow-Private-Network", span_of("true"));
         web_add_header(call, "Access-Control-Max-Age", span_of("600"));
         web_respond(call, HTTP_STATUS_NO_CONTENT, NULL, (struct span){0});

@@ -86,8 +86,7 @@ bool asks_take(struct asks *self, uint64_t index, uint64_t *ret_ticket)
 
 bool asks_take_any(struct asks *self, uint64_t first, uint64_t last, uint64_t *ret_ticket)
 {
-    LIST_FOREACH (&self->all, node) {
-        struct ask *ask = LIST_ENTRY(node, struct ask, link);
+    LIST_EACH (struct ask, ask, &self->all, link) {
         if (ask->index >= first && ask->index <= last) {
             *ret_ticket = ask->ticket;
             asks_drop(self, ask);
@@ -102,8 +101,8 @@ void asks_destroy(struct asks **self)
     if (*self == NULL) {
         return;
     }
-    LIST_FOREACH (&(*self)->all, node) {
-        asks_drop(*self, LIST_ENTRY(node, struct ask, link));
+    LIST_EACH (struct ask, ask, &(*self)->all, link) {
+        asks_drop(*self, ask);
     }
     hash_destroy(&(*self)->by_key);
     MEM_FREE(*self);

@@ -54,8 +54,7 @@ static void passed_end(struct passed *self)
 static void passed_wait(struct passed *self)
 {
     struct leader *leader = self->leader;
-    list_remove(&self->link);
-    list_push_back(&leader->waiting, &self->link);
+    list_move_back(&leader->waiting, &self->link);
     loop_timer_start(leader->loop, &leader->timer, LEADER_LOOK_MS);
 }
 
@@ -116,8 +115,7 @@ static bool passed_try(struct passed *self)
         passed_end(self);
         return true;
     }
-    list_remove(&self->link);
-    list_push_back(&leader->sent, &self->link);
+    list_move_back(&leader->sent, &self->link);
     self->node = leader->node;
     return true;
 }
@@ -183,8 +181,7 @@ bool link_is_other_raftd(const struct bus_link *link)
 
 struct bus_link *leader_link_to(const struct bus *bus, uint32_t node)
 {
-    struct bus_link *link;
-    for (size_t cursor = 0; (link = bus_link_next(bus, &cursor)) != NULL;) {
+    WALK_EACH (struct bus_link, link, bus_link_next, bus) {
         if (bus_link_node(link) == node && strcmp(bus_link_name(link), "raftd-0") == 0) {
             return link;
         }
@@ -195,8 +192,7 @@ struct bus_link *leader_link_to(const struct bus *bus, uint32_t node)
 static void leader_change(struct leader *self, uint32_t node, bool is_here)
 {
     /* The last leader answers only when its own disk has the change, which may take very long. */
-    LIST_FOREACH (&self->sent, at) {
-        struct passed *passed = LIST_ENTRY(at, struct passed, link);
+    LIST_EACH (struct passed, passed, &self->sent, link) {
         if (is_repeatable(passed) && (is_here || (node != 0 && node != passed->node))) {
             bus_request_cancel(self->bus, passed->request);
             passed_wait(passed);
@@ -247,12 +243,10 @@ struct bus_link *leader_link(const struct leader *self)
 
 void leader_tell(struct leader *self, uint16_t type, struct span meta)
 {
-    struct bus_outgoing out = {.type = type, .meta = meta};
-    struct bus_link *link;
-    for (size_t cursor = 0; (link = bus_link_next(self->bus, &cursor)) != NULL;) {
+    WALK_EACH (struct bus_link, link, bus_link_next, self->bus) {
         if (link_is_other_raftd(link)) {
             /* if this fails, the address is sent again until the catalogue has it */
-            (void) bus_event(link, &out);
+            (void) bus_tell(link, type, meta);
         }
     }
 }

@@ -63,7 +63,6 @@ static bool can_spare(const struct catalog *self, const struct catalog_stream *s
 bool catalog_needs_node(const struct catalog *self, uint32_t node, struct buf *reason)
 {
     const struct cluster_table *nodes = self->nodes; /* NULL: it has never been in a cluster */
-    const struct catalog_stream *stream;
     unsigned others = 0;
     uint64_t count = 0;
     if (nodes != NULL && cluster_table_find(nodes, node) == NULL) {
@@ -83,7 +82,7 @@ bool catalog_needs_node(const struct catalog *self, uint32_t node, struct buf *r
                         "are fewer than three other nodes: new streams are then stored on it");
         return true;
     }
-    for (size_t at = 0; (stream = catalog_next_stream(self, &at)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self) {
         if (!can_spare(self, stream, node) && ++count <= NAMED_MAX) {
             if (count == 1) {
                 buf_printf(reason, "streams need their replicas on node %" PRIu32, node);

@@ -42,8 +42,7 @@ void catalog_pack_all(const struct catalog *self, catalog_pack_fn *put, void *ud
         catalog_endpoint_pack(endpoint, &item);
         put(ud, CATALOG_CHANGES__ENDPOINTS, buf_span(&item));
     }
-    const struct roster *roster;
-    for (size_t at = 0; (roster = hash_next(self->rosters.by_key, &at)) != NULL;) {
+    HASH_EACH (const struct roster, roster, self->rosters.by_key) {
         put(ud, CATALOG_CHANGES__ROSTERS, buf_span(&roster->message));
     }
     /* Always sent, so that readers notice when there are no users. */

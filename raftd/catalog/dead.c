@@ -34,8 +34,7 @@ static bool is_dead_letter_stream(const struct catalog *self, struct span namesp
 /* Do groups of this stream have dead letters? */
 static bool has_dead_letters(const struct catalog_stream *stream)
 {
-    LIST_FOREACH (&stream->groups, node) {
-        const struct catalog_group *group = LIST_ENTRY(node, struct catalog_group, link);
+    LIST_EACH (const struct catalog_group, group, &stream->groups, link) {
         if (dlq_name(&group->spec).size > 0) {
             return true;
         }
@@ -141,8 +140,7 @@ void catalog_dead_create_missing(struct catalog *self, const struct ensure_reque
                                  const struct catalog_new *fresh,
                                  const struct catalog_stream *stream)
 {
-    LIST_FOREACH (&stream->groups, node) {
-        const struct catalog_group *group = LIST_ENTRY(node, struct catalog_group, link);
+    LIST_EACH (const struct catalog_group, group, &stream->groups, link) {
         struct catalog_new own = *fresh;
         for (unsigned i = 0; i < 6; i++) { /* the command has only one random ID */
             own.id.bytes[i] ^= (uint8_t) (group->id >> (8 * i));

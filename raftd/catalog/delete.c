@@ -48,8 +48,8 @@ void catalog_forget_group(struct catalog *self, struct catalog_group *group)
 
 void catalog_drop_stream(struct catalog *self, struct catalog_stream *stream)
 {
-    LIST_FOREACH (&stream->groups, node) {
-        catalog_drop_group(self, LIST_ENTRY(node, struct catalog_group, link));
+    LIST_EACH (struct catalog_group, group, &stream->groups, link) {
+        catalog_drop_group(self, group);
     }
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_GONE, .stream = stream});
     if (stream->deleted_us == 0) {
@@ -63,9 +63,8 @@ void catalog_drop_stream(struct catalog *self, struct catalog_stream *stream)
 
 void catalog_free_names(struct catalog *self, struct catalog_stream *stream)
 {
-    LIST_FOREACH (&stream->groups, node) {
-        (void) hash_remove(self->groups,
-                           span_of(LIST_ENTRY(node, struct catalog_group, link)->key));
+    LIST_EACH (struct catalog_group, group, &stream->groups, link) {
+        (void) hash_remove(self->groups, span_of(group->key));
     }
     /* cannot fail: the stream is in the table */
     (void) hash_remove(self->streams, span_of(stream->key));
@@ -86,8 +85,7 @@ static void catalog_undelete_stream(struct catalog *self, struct catalog_stream 
     stream->deleted_us = 0;
     void *old = hash_put(self->streams, span_of(stream->key), stream);
     INVARIANT(old == NULL);
-    LIST_FOREACH (&stream->groups, node) {
-        struct catalog_group *group = LIST_ENTRY(node, struct catalog_group, link);
+    LIST_EACH (struct catalog_group, group, &stream->groups, link) {
         old = hash_put(self->groups, span_of(group->key), group);
         INVARIANT(old == NULL);
     }
@@ -102,8 +100,7 @@ static unsigned catalog_find_deleted(const struct catalog *self, struct span key
                                      const struct uuid *id, struct catalog_stream **ret_stream)
 {
     unsigned count = 0;
-    void *object;
-    for (size_t cursor = 0; (object = hash64_next(self->streams_by_group, &cursor)) != NULL;) {
+    HASH64_EACH (void, object, self->streams_by_group) {
         struct catalog_stream *stream = (struct catalog_stream *) object;
         if (stream->deleted_us != 0 && span_equal(span_of(stream->key), key) &&
             (id == NULL || uuid_equal(id, catalog_stream_sender(stream)))) {
@@ -304,8 +301,7 @@ size_t catalog_reapable(const struct catalog *self, uint64_t steady_us, uint64_t
 {
     size_t count = 0;
     uint64_t next_us = UINT64_MAX;
-    const struct catalog_stream *stream;
-    for (size_t cursor = 0; (stream = catalog_next_stream(self, &cursor)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self) {
         if (stream->deleted_us == 0) {
             continue;
         }
@@ -323,8 +319,7 @@ size_t catalog_reapable(const struct catalog *self, uint64_t steady_us, uint64_t
 uint64_t catalog_first_deleted_us(const struct catalog *self)
 {
     uint64_t first_us = 0;
-    const struct catalog_stream *stream;
-    for (size_t cursor = 0; (stream = catalog_next_stream(self, &cursor)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self) {
         if (stream->deleted_us != 0 && (first_us == 0 || stream->deleted_steady_us < first_us)) {
             first_us = stream->deleted_steady_us;
         }

@@ -21,8 +21,7 @@ void catalog_become_follower(struct catalog *self, const struct uuid *cluster, u
 static void follow_name(struct catalog *self, struct catalog_stream *stream)
 {
     (void) hash_put(self->streams, span_of(stream->key), stream); /* the name is free */
-    LIST_FOREACH (&stream->groups, node) {
-        struct catalog_group *group = LIST_ENTRY(node, struct catalog_group, link);
+    LIST_EACH (struct catalog_group, group, &stream->groups, link) {
         /* the group's name is free, too */
         (void) hash_put(self->groups, span_of(group->key), group);
     }
@@ -108,8 +107,7 @@ static int follow_group(struct catalog *self, struct span bytes)
     if (stream == NULL) {
         return ERR_BAD_FORMAT; /* a stream always comes before its groups */
     }
-    LIST_FOREACH (&stream->groups, node) {
-        struct catalog_group *group = LIST_ENTRY(node, struct catalog_group, link);
+    LIST_EACH (struct catalog_group, group, &stream->groups, link) {
         if (group->id != id && span_equal(span_of(group->name), given.name)) {
             catalog_drop_group(self, group); /* the name belongs to a new group now */
         }
@@ -248,20 +246,19 @@ static void follow_deletions(struct catalog *self, struct catalog_changes_view *
 /* The snapshot is complete: remove what it did not name. */
 static void follow_sweep(struct catalog *self)
 {
-    void *object;
-    for (size_t cursor = 0; (object = hash64_next(self->streams_by_group, &cursor)) != NULL;) {
+    HASH64_EACH (void, object, self->streams_by_group) {
         struct catalog_stream *stream = (struct catalog_stream *) object;
         if (stream->snapshot != self->snapshot) {
             catalog_drop_stream(self, stream);
         }
     }
-    for (size_t cursor = 0; (object = hash64_next(self->groups_by_id, &cursor)) != NULL;) {
+    HASH64_EACH (void, object, self->groups_by_id) {
         struct catalog_group *group = (struct catalog_group *) object;
         if (group->snapshot != self->snapshot) {
             catalog_drop_group(self, group);
         }
     }
-    for (size_t cursor = 0; (object = hash_next(self->exchanges, &cursor)) != NULL;) {
+    HASH_EACH (void, object, self->exchanges) {
         struct catalog_exchange *exchange = (struct catalog_exchange *) object;
         if (exchange->snapshot != self->snapshot) {
             catalog_drop_exchange(self, exchange);

@@ -58,10 +58,8 @@ int identity_read(const char *data_dir, struct identity *ret_identity, struct bu
 
 int identity_write(const char *data_dir, const struct uuid *cluster, uint64_t node)
 {
-    char uuid[UUID_TEXT_SIZE];
     char text[IDENTITY_FILE_MAX];
-    uuid_format(cluster, uuid);
-    (void) snprintf(text, sizeof(text), "%s\n", uuid);
+    (void) snprintf(text, sizeof(text), "%s\n", UUID_TEXT(cluster));
     int error = small_file_save(data_dir, IDENTITY_CLUSTER_FILE, span_of(text));
     if (error == 0) {
         (void) snprintf(text, sizeof(text), "%" PRIu64 "\n", node);
@@ -74,12 +72,8 @@ int identity_check(const struct identity *self, const struct uuid *cluster, uint
                    struct buf *problem)
 {
     if (self->has_cluster && !uuid_equal(&self->cluster, cluster)) {
-        char ours[UUID_TEXT_SIZE];
-        char theirs[UUID_TEXT_SIZE];
-        uuid_format(&self->cluster, ours);
-        uuid_format(cluster, theirs);
         buf_printf(problem, "%s says %s but the log in journal/ belongs to %s",
-                   IDENTITY_CLUSTER_FILE, ours, theirs);
+                   IDENTITY_CLUSTER_FILE, UUID_TEXT(&self->cluster), UUID_TEXT(cluster));
         return ERR_WRONG_CLUSTER;
     }
     if (self->has_node && self->node != node) {

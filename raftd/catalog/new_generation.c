@@ -97,7 +97,6 @@ void catalog_preview_loss(const struct catalog *self, const struct catalog_loss 
                           struct buf *out)
 {
     struct damage damage = {0};
-    const struct catalog_stream *stream;
     VIEW_WRITE(out, cluster_recovery, WITH(node, (uint32_t) self->node),
                WITH(revision, self->applied), WITH(streams, (uint32_t) catalog_stream_count(self)),
                WITH(groups, (uint32_t) catalog_group_count(self)),
@@ -108,7 +107,7 @@ void catalog_preview_loss(const struct catalog *self, const struct catalog_loss 
             pb_append_varint(out, CLUSTER_RECOVERY__KEPT, self->nodes->nodes[i].node);
         }
     }
-    for (size_t at = 0; (stream = catalog_next_stream(self, &at)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self) {
         if (stream->deleted_us == 0) {
             preview_stream(self, loss, stream, &damage, out);
         }

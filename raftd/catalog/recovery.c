@@ -99,8 +99,7 @@ static void recovery_clear_mirror(struct recovery *self, const char *reason)
  * raftd runs without the database, and the result is 0. */
 static int recovery_open_mirror(struct recovery *self)
 {
-    char dir[RECOVERY_PATH_MAX];
-    (void) snprintf(dir, sizeof(dir), "%s/db", self->data_dir);
+    const char *dir = STR_FORMAT(RECOVERY_PATH_MAX, "%s/db", self->data_dir);
     bool rebuilt = false;
     int error = catalog_store_open(dir, self->cache_bytes, &rebuilt, &self->store);
     if (error == ERR_BAD_FORMAT || error == ERR_LOCKED || error == ERR_TIMEOUT) {
@@ -360,8 +359,7 @@ static int recovery_bootstrap(struct recovery *self)
                   err_name(error), err_reason(error));
         return error;
     }
-    char text[UUID_TEXT_SIZE];
-    uuid_format(catalog_cluster(self->catalog), text);
+    const char *text = UUID_TEXT(catalog_cluster(self->catalog));
     log_info("new cluster", "cluster=%s node=%" PRIu64, text, catalog_node(self->catalog));
     return 0;
 }
@@ -503,7 +501,7 @@ int recovery_run(struct recovery *self)
         return error;
     }
     struct identity identity;
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     error = identity_read(self->data_dir, &identity, &problem);
     if (error != 0) {
         recovery_log_problem("the identity cannot be read", error, &problem,
@@ -511,7 +509,6 @@ int recovery_run(struct recovery *self)
                                  ? "restore the file, or remove it: it is made again from the log"
                                  : "make it readable for this user");
     }
-    buf_release(&problem);
     if (error == 0) {
         error = replace_finish(self->data_dir, &self->journal);
     }

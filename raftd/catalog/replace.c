@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/run/log.h"
 #include "common/run/small_file.h"
 #include "common/store/fs.h"
@@ -28,14 +29,13 @@ static const char AWAITED_FILE[] = "recovery";
 /* Write a file; without content, remove it. */
 static int put_file(const char *data_dir, const char *name, struct span content)
 {
-    int dir_fd = fs_open_dir(data_dir);
+    LOCAL_FD(dir_fd, fs_open_dir(data_dir));
     int error = dir_fd < 0          ? dir_fd
                 : content.size != 0 ? fs_write_file(NULL, dir_fd, name, content)
                                     : fs_unlink(NULL, dir_fd, name);
     if (error == 0 && content.size == 0) {
         error = fs_sync_dir(NULL, dir_fd);
     }
-    fs_close(dir_fd);
     return error;
 }
 
@@ -64,26 +64,23 @@ static int remove_tree(int parent_fd, const char *name, unsigned depth)
 
 int replace_remove_folder(const char *data_dir, const char *name)
 {
-    char aside[64];
-    (void) snprintf(aside, sizeof(aside), "%s-old", name);
-    int dir_fd = fs_open_dir(data_dir);
+    const char *aside = STR_FORMAT(64, "%s-old", name);
+    LOCAL_FD(dir_fd, fs_open_dir(data_dir));
     int error = dir_fd < 0 ? dir_fd : remove_tree(dir_fd, aside, 0);
     if (error == 0 && fs_has_file(dir_fd, name)) {
         error = fs_rename(NULL, dir_fd, name, aside);
         error = error != 0 ? error : fs_sync_dir(NULL, dir_fd);
         error = error != 0 ? error : remove_tree(dir_fd, aside, 0);
     }
-    fs_close(dir_fd);
     return error;
 }
 
 int replace_put_log_aside(const char *data_dir)
 {
     int error = replace_remove_folder(data_dir, "journal.bad");
-    int dir_fd = error != 0 ? error : fs_open_dir(data_dir);
+    LOCAL_FD(dir_fd, error != 0 ? error : fs_open_dir(data_dir));
     error = dir_fd < 0 ? dir_fd : fs_rename(NULL, dir_fd, "journal", "journal.bad");
     error = error != 0 ? error : fs_sync_dir(NULL, dir_fd);
-    fs_close(dir_fd);
     return error;
 }
 

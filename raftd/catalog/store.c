@@ -202,8 +202,7 @@ static int catalog_store_begin(struct catalog_store *self)
 static struct span catalog_store_key(struct catalog_store *self, const char *key,
                                      uint64_t log_group, bool deleted)
 {
-    buf_reset(&self->key);
-    buf_append_text(&self->key, key);
+    buf_set(&self->key, span_of(key));
     if (deleted) {
         buf_printf(&self->key, "@%" PRIu64, log_group); /* names contain no '@' */
     }
@@ -251,8 +250,7 @@ static int catalog_store_move(struct catalog_store *self, const struct catalog_s
     if (error == 0) {
         error = catalog_store_put_stream(self, stream);
     }
-    LIST_FOREACH (&stream->groups, node) {
-        const struct catalog_group *group = LIST_ENTRY(node, struct catalog_group, link);
+    LIST_EACH (const struct catalog_group, group, &stream->groups, link) {
         if (error == 0) {
             error = catalog_store_remove_group(self, group, was_deleted);
         }

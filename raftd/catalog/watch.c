@@ -149,9 +149,9 @@ static void watch_give_snapshot(struct watch *self, struct watcher *watcher)
 /* A node that gets a replica of the stream has not been told about its groups before. */
 static void watch_put_groups(struct watch *self, const struct catalog_stream *stream)
 {
-    LIST_FOREACH (&stream->groups, node) {
+    LIST_EACH (struct catalog_group, group, &stream->groups, link) {
         buf_reset(&self->item);
-        catalog_group_pack(LIST_ENTRY(node, struct catalog_group, link), &self->item);
+        catalog_group_pack(group, &self->item);
         pb_append_bytes(&self->gathering.content, CATALOG_CHANGES__GROUPS, buf_span(&self->item));
     }
 }
@@ -275,8 +275,8 @@ void watch_seal_followed(struct watch *self, bool is_snapshot)
     self->gathering.deletes = false;
     self->revision = reached;
     self->latest = NULL; /* outdated, but kept until all watchers have received it */
-    LIST_FOREACH (&self->watchers, node) {
-        watch_give_snapshot(self, LIST_ENTRY(node, struct watcher, link));
+    LIST_EACH (struct watcher, watcher, &self->watchers, link) {
+        watch_give_snapshot(self, watcher);
     }
 }
 
@@ -284,8 +284,7 @@ void watch_seal_followed(struct watch *self, bool is_snapshot)
 
 static struct watcher *watch_find(const struct watch *self, const struct bus_link *link)
 {
-    LIST_FOREACH (&self->watchers, node) {
-        struct watcher *watcher = LIST_ENTRY(node, struct watcher, link);
+    LIST_EACH (struct watcher, watcher, &self->watchers, link) {
         if (watcher->peer == link) {
             return watcher;
         }
@@ -311,8 +310,8 @@ void watch_destroy(struct watch **self)
     if (watch == NULL) {
         return;
     }
-    LIST_FOREACH (&watch->watchers, node) {
-        watch_remove(watch, LIST_ENTRY(node, struct watcher, link)->peer);
+    LIST_EACH (struct watcher, watcher, &watch->watchers, link) {
+        watch_remove(watch, watcher->peer);
     }
     while (watch->count > 0) {
         watch_forget_oldest(watch);
@@ -409,8 +408,7 @@ static bool watch_step(struct watch *self, struct watcher *watcher)
 
 void watch_flush(struct watch *self)
 {
-    LIST_FOREACH (&self->watchers, node) {
-        struct watcher *watcher = LIST_ENTRY(node, struct watcher, link);
+    LIST_EACH (struct watcher, watcher, &self->watchers, link) {
         while (watch_step(self, watcher)) {
         }
     }

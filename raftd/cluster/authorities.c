@@ -153,10 +153,9 @@ static int entries_merge(struct authorities *self, struct span message, bool *re
 
 static int entries_save(const struct authorities *self)
 {
-    struct buf content = {0};
+    LOCAL_SECRET(content);
     entries_write(self, &content);
     int result = small_file_save(self->data_dir, FILE_NAME, buf_span(&content));
-    buf_erase(&content);
     if (result != 0) {
         log_error("the certificate authorities cannot be saved", "dir=\"%s\" error=%s",
                   self->data_dir, err_name(result));
@@ -166,24 +165,20 @@ static int entries_save(const struct authorities *self)
 
 static void tell(const struct authorities *self, struct bus_link *link)
 {
-    struct buf meta = {0};
+    LOCAL_SECRET(meta);
     if (link_is_other_raftd(link)) {
         entries_write(self, &meta);
     }
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_AUTHORITIES,
-                               .meta = buf_span(&meta)};
     if (link_is_other_raftd(link) || strncmp(bus_link_name(link), "frontd-", 7) == 0) {
         /* If this fails, a raftd gets the change in its next session, a frontd with its next
          * certificate. */
-        (void) bus_event(link, &out);
+        (void) bus_tell(link, RAILGUN__BUS_TYPE__BUS_CATALOG_AUTHORITIES, buf_span(&meta));
     }
-    buf_erase(&meta);
 }
 
 static void tell_all(const struct authorities *self)
 {
-    struct bus_link *link;
-    for (size_t cursor = 0; (link = bus_link_next(self->bus, &cursor)) != NULL;) {
+    WALK_EACH (struct bus_link, link, bus_link_next, self->bus) {
         tell(self, link);
     }
 }
@@ -197,7 +192,7 @@ void authorities_on_up(struct authorities *self, struct bus_link *link)
 
 void authorities_on_message(struct authorities *self, struct bus_link *link, struct span message)
 {
-    struct buf ours = {0};
+    LOCAL_SECRET(ours);
     bool is_changed = false;
     if (!link_is_other_raftd(link)) {
         return;
@@ -217,7 +212,6 @@ void authorities_on_message(struct authorities *self, struct bus_link *link, str
     if (result == 0 && !span_equal(buf_span(&ours), message)) {
         tell(self, link); /* the sender lacks an entry that this node has */
     }
-    buf_erase(&ours);
 }
 
 /* --- life --- */
@@ -235,7 +229,7 @@ static void on_end(void *ud)
 int authorities_open(struct owner *owner, struct bus *bus, const char *data_dir,
                      struct authorities **ret_authorities)
 {
-    struct buf content = {0};
+    LOCAL_SECRET(content);
     bool is_changed = false;
     struct authorities *self = OWNER_NEW(owner, struct authorities);
     owner_on_end(owner, on_end, self);
@@ -245,7 +239,6 @@ int authorities_open(struct owner *owner, struct bus *bus, const char *data_dir,
     if (result == 0) {
         result = entries_merge(self, buf_span(&content), &is_changed);
     }
-    buf_erase(&content);
     if (result != 0 && result != ERR_NOT_FOUND) {
         log_error("the certificate authorities cannot be read",
                   "file=\"%s/%s\" error=%s remedy=\"restore it from a copy or from another node; "
@@ -354,7 +347,7 @@ void authorities_list(const struct authorities *self, struct buf *out)
 {
     for (size_t i = 0; i < self->count; i++) {
         const struct entry *entry = &self->entries[i];
-        struct buf certificate = {0};
+        LOCAL_BUF(certificate);
         if (entry->authority != NULL &&
             authority_certificate(entry->authority, &certificate) == 0) {
             VIEW_WRITE(out, cluster_ok,
@@ -362,6 +355,5 @@ void authorities_list(const struct authorities *self, struct buf *out)
                                     WITH(created_us, entry->created_us),
                                     WITH(certificate, buf_span(&certificate))));
         }
-        buf_release(&certificate);
     }
 }

@@ -31,9 +31,8 @@ struct round {
 static void round_step(struct round *self)
 {
     if (--self->open == 0) {
-        struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CONFIRM,
-                                   .meta = buf_span(&self->nodes)};
-        (void) bus_reply(self->bus, self->ticket, &out); /* the sender may be gone */
+        bus_answer(self->bus, self->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_CONFIRM,
+                   buf_span(&self->nodes));
         buf_release(&self->nodes);
         mem_free(self);
     }
@@ -69,12 +68,11 @@ bool confirm_answer(struct raftd *raftd, const struct bus_message *message)
         .type = message->type, .subject = ONLY_HERE, .meta = message->meta};
     struct round *self = MEM_NEW(struct round);
     struct bits asked = {0};
-    struct bus_link *link;
     *self = (struct round){.bus = raftd_bus(raftd),
                            .ticket = message->ticket,
                            .own = (uint32_t) catalog_node(raftd_catalog(raftd)),
                            .open = 1};
-    for (size_t at = 0; (link = bus_link_next(self->bus, &at)) != NULL;) {
+    WALK_EACH (struct bus_link, link, bus_link_next, self->bus) {
         if (bus_link_node(link) == 0 && strcmp(bus_link_name(link), "logd-0") == 0) {
             self->open += bus_request(link, &to_logd, WAIT_MS, on_logd, self, NULL) == 0;
         } else if (message->subject != ONLY_HERE && link_is_other_raftd(link) &&

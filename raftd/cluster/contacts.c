@@ -15,8 +15,7 @@ enum {
 
 void contacts_linked(const struct bus *bus, struct bits *nodes)
 {
-    const struct bus_link *link;
-    for (size_t at = 0; (link = bus_link_next(bus, &at)) != NULL;) {
+    WALK_EACH (const struct bus_link, link, bus_link_next, bus) {
         if (link_is_other_raftd(link)) {
             bits_add(nodes, bus_link_node(link));
         }

@@ -115,8 +115,7 @@ static bool has_news(const struct feed *self, const struct waiter *waiter)
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
     struct feed *self = ud;
-    LIST_FOREACH (&self->waiting, at) {
-        struct waiter *waiter = LIST_ENTRY(at, struct waiter, link);
+    LIST_EACH (struct waiter, waiter, &self->waiting, link) {
         if (waiter->until_ms > loop_now_ms(self->loop)) {
             wheel_add(loop_wheel(self->loop), timer, waiter->until_ms);
             return;
@@ -134,9 +133,9 @@ void feed_turn(struct feed *self)
     }
     self->revision = revision;
     self->leader = leader;
-    LIST_FOREACH (&self->waiting, at) {
-        if (has_news(self, LIST_ENTRY(at, struct waiter, link))) {
-            answer(self, LIST_ENTRY(at, struct waiter, link));
+    LIST_EACH (struct waiter, waiter, &self->waiting, link) {
+        if (has_news(self, waiter)) {
+            answer(self, waiter);
         }
     }
 }
@@ -163,8 +162,8 @@ void feed_on_request(struct feed *self, const struct bus_link *link,
 static void on_end(void *ud)
 {
     struct feed *self = ud;
-    LIST_FOREACH (&self->waiting, at) {
-        mem_free(LIST_ENTRY(at, struct waiter, link));
+    LIST_EACH (struct waiter, waiter, &self->waiting, link) {
+        mem_free(waiter);
     }
 }
 

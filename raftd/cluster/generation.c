@@ -83,9 +83,8 @@ static void tell(struct generation *self, struct bus_link *link,
     VIEW_WRITE(&meta, recover_generation, WITH(generation, own->generation),
                WITH(began_at, own->began_at), WITH(has_left, own->has_left),
                WITH(leads, own->leads), WITH(is_new, own->is_new));
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_RECOVER_GENERATION,
-                               .meta = buf_span(&meta)};
-    if (bus_link_node(link) != 0 && bus_event(link, &out) == ERR_AGAIN) {
+    if (bus_link_node(link) != 0 &&
+        bus_tell(link, RAILGUN__BUS_TYPE__BUS_RECOVER_GENERATION, buf_span(&meta)) == ERR_AGAIN) {
         self->must_repeat = true;
     }
 }
@@ -106,8 +105,7 @@ void generation_announce(struct generation *self)
     }
     self->told = own;
     self->must_repeat = false;
-    struct bus_link *link;
-    for (size_t at = 0; (link = bus_link_next(raftd_bus(self->raftd), &at)) != NULL;) {
+    WALK_EACH (struct bus_link, link, bus_link_next, raftd_bus(self->raftd)) {
         tell(self, link, &own);
     }
 }

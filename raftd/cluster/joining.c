@@ -461,8 +461,7 @@ int joining_invite(struct joining *self, uint64_t ticket, uint64_t ttl_ms, uint3
 
 bool joining_token(struct joining *self, uint64_t ticket, struct buf *out)
 {
-    LIST_FOREACH (&self->invitations, node) {
-        struct opening *invitation = LIST_ENTRY(node, struct opening, link);
+    LIST_EACH (struct opening, invitation, &self->invitations, link) {
         if (invitation->asker == ticket) {
             buf_append(out, buf_span(&invitation->text));
             opening_end(invitation);

@@ -277,9 +277,8 @@ void membership_greet(struct membership *self, struct bus_link *link)
         cluster_table_write(table, false, &part);
         pb_append_varint(&changes, CATALOG_CHANGES__REVISION, catalog_revision(catalog_of(self)));
         pb_append_bytes(&changes, CATALOG_CHANGES__CLUSTER, buf_span(&part));
-        struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CHANGES,
-                                   .meta = buf_span(&changes)};
-        (void) bus_event(link, &out); /* cannot fail: a new session has credit */
+        (void) bus_tell(link, RAILGUN__BUS_TYPE__BUS_CATALOG_CHANGES,
+                        buf_span(&changes)); /* cannot fail: a new session has credit */
     }
 }
 

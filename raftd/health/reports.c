@@ -23,14 +23,10 @@ struct reports *reports_new(size_t count)
 
 void reports_destroy(struct reports **self)
 {
-    struct stream_state *state;
     if (*self == NULL) {
         return;
     }
-    for (size_t at = 0; (state = hash64_next((*self)->streams, &at)) != NULL;) {
-        mem_free(state);
-    }
-    hash64_destroy(&(*self)->streams);
+    hash64_destroy_all(&(*self)->streams);
     hash64_destroy(&(*self)->learners);
     for (size_t i = 0; i < (*self)->count; i++) {
         buf_release(&(*self)->nodes[i].message);

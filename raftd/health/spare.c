@@ -162,12 +162,11 @@ static void put_obstacle(const struct reports *reports, struct obstacle obstacle
 enum spare spare_node(const struct catalog *catalog, const struct reports *reports, uint32_t node,
                       bool for_good, struct buf *reason)
 {
-    const struct catalog_stream *stream;
     LOCAL_BUF(names);
     struct obstacle obstacle = {0};
     uint64_t count = 0;
     enum spare worst = SPARE_YES;
-    for (size_t at = 0; (stream = catalog_next_stream(catalog, &at)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, catalog) {
         struct obstacle other = {0};
         enum spare spare = for_good || stream->deleted_us == 0
                                ? spare_for_stream(reports, stream, node, &other)

@@ -151,17 +151,15 @@ static void take_verdict(struct survey *self, struct span verdict, bool is_remov
                          loop_now_ms(self->loop) >= self->started_ms + HEALTH_ELECTION_MS;
     bool has_caught_up =
         self->has_caught_up || (knows_leaders && !is_catching_up(verdict, own_node(self)));
-    struct bus_link *link;
     log_change(buf_span(&self->verdict), verdict);
-    buf_reset(&self->verdict);
-    buf_append(&self->verdict, verdict);
+    buf_set(&self->verdict, verdict);
     if (has_caught_up == self->has_caught_up && is_removed == self->is_removed) {
         return;
     }
     self->has_caught_up = has_caught_up;
     self->is_removed = is_removed;
     tell_readiness(self, NULL);
-    for (size_t at = 0; (link = bus_link_next(self->bus, &at)) != NULL;) {
+    WALK_EACH (struct bus_link, link, bus_link_next, self->bus) {
         if (bus_link_node(link) == 0) {
             tell_readiness(self, link);
         }
@@ -361,8 +359,7 @@ static void on_settle(struct wheel_timer *timer, void *ud)
 {
     struct survey *self = ud;
     (void) timer;
-    LIST_FOREACH (&self->rounds, at) {
-        struct round *round = LIST_ENTRY(at, struct round, link);
+    LIST_EACH (struct round, round, &self->rounds, link) {
         if (round->open == 0) {
             round_end(round);
         }
@@ -434,8 +431,7 @@ struct asker {
 static void answer_asker(void *ud, struct span report)
 {
     struct asker *asker = ud;
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_HEALTH_NODE, .meta = report};
-    (void) bus_reply(asker->bus, asker->ticket, &out); /* the sender may be gone */
+    bus_answer(asker->bus, asker->ticket, RAILGUN__BUS_TYPE__BUS_HEALTH_NODE, report);
     mem_free(asker);
 }
 
@@ -504,8 +500,8 @@ static void on_end(void *ud)
 {
     struct survey *self = ud;
     waiters_call(self, UINT64_MAX, NULL);
-    LIST_FOREACH (&self->rounds, at) {
-        round_free(LIST_ENTRY(at, struct round, link));
+    LIST_EACH (struct round, round, &self->rounds, link) {
+        round_free(round);
     }
     reports_destroy(&self->reports);
     health_memory_release(&self->memory);

@@ -26,10 +26,9 @@ static const char *remedy_for(int error)
 static int check_owner(const char *data_dir, const struct uuid *cluster)
 {
     char owner[UUID_TEXT_SIZE];
-    char wanted[UUID_TEXT_SIZE];
     struct cluster_identity identity;
     admission_owner(data_dir, owner);
-    uuid_format(cluster, wanted);
+    const char *wanted = UUID_TEXT(cluster);
     if (owner[0] == '\0') { /* an identity that cannot be read is reported later */
         return nodes_read_identity(data_dir, &identity) == ERR_NOT_FOUND ? 0 : ERR_ALREADY;
     }
@@ -49,13 +48,12 @@ void enter_remind(const char *reminder_dir)
     if (reminder_dir[0] == '\0') {
         return;
     }
-    int dir_fd = fs_open_dir(reminder_dir);
+    LOCAL_FD(dir_fd, fs_open_dir(reminder_dir));
     int error = dir_fd < 0 ? dir_fd : 0;
     if (error == 0 && !fs_has_file(dir_fd, REMINDER_FILE)) {
         error = fs_write_file(NULL, dir_fd, REMINDER_FILE,
                               span_of("While this file exists, raftd founds no new cluster.\n"));
     }
-    fs_close(dir_fd);
     if (error != 0) {
         log_warn("cluster.reminder_dir cannot be written",
                  "dir=\"%s\" error=%s remedy=\"create it, for this user\"", reminder_dir,

@@ -46,8 +46,7 @@ void finder_answer(const struct finder *self, uint64_t ticket)
                                     WITH(host, span_of(host)), WITH(port, port)));
         }
     }
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_ADDRESSES, .meta = buf_span(&meta)};
-    (void) bus_reply(self->bus, ticket, &out); /* the sender may be gone */
+    bus_answer(self->bus, ticket, RAILGUN__BUS_TYPE__BUS_ADDRESSES, buf_span(&meta));
 }
 
 static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)

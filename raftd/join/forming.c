@@ -34,7 +34,7 @@ struct forming {
 bool forming_is_needed(const char *data_dir)
 {
     static const char *const files[] = {"cluster-id", "node-id", "node-key", "journal", "db"};
-    int dir_fd = fs_open_dir(data_dir);
+    LOCAL_FD(dir_fd, fs_open_dir(data_dir));
     bool is_empty = true;
     if (dir_fd < 0) {
         return dir_fd == ERR_NOT_FOUND; /* other errors are reported when the folder is used */
@@ -42,7 +42,6 @@ bool forming_is_needed(const char *data_dir)
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
         is_empty = is_empty && !fs_has_file(dir_fd, files[i]);
     }
-    (void) close(dir_fd); /* a failed close loses nothing: the directory was only opened */
     return is_empty;
 }
 
@@ -73,8 +72,7 @@ static void on_question(void *ud, uint64_t asker, struct span question)
 static void tell(struct forming *self, struct buf *reason)
 {
     if (!span_equal(buf_span(reason), buf_span(&self->reason))) {
-        buf_reset(&self->reason);
-        buf_append(&self->reason, buf_span(reason));
+        buf_set(&self->reason, buf_span(reason));
         self->options.on_wait(self->options.ud, buf_text(reason));
     }
 }

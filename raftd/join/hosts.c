@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/run/address.h"
+#include "common/store/fs.h"
 
 void hosts_name(char ret_name[CLUSTER_NAME_SIZE])
 {
@@ -75,16 +76,13 @@ bool hosts_source(const char *to, char ret_source[CLUSTER_HOST_SIZE])
     if (address_parse(to, CLUSTER_PORT_DEFAULT, &address, &size) != 0) {
         return false;
     }
-    int fd = socket(address.any.sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    LOCAL_FD(fd, socket(address.any.sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0));
     if (fd < 0) {
         return false;
     }
-    bool is_found =
-        connect(fd, &address.any, size) == 0 && getsockname(fd, &address.any, &size) == 0 &&
-        getnameinfo(&address.any, size, ret_source, CLUSTER_HOST_SIZE, NULL, 0, NI_NUMERICHOST) ==
-            0;
-    (void) close(fd); /* a failed close loses nothing */
-    return is_found;
+    return connect(fd, &address.any, size) == 0 && getsockname(fd, &address.any, &size) == 0 &&
+           getnameinfo(&address.any, size, ret_source, CLUSTER_HOST_SIZE, NULL, 0,
+                       NI_NUMERICHOST) == 0;
 }
 
 bool hosts_is_own(const char *host)

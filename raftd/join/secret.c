@@ -12,6 +12,7 @@
 #include "common/base/text.h"
 #include "common/bus/keys.h"
 #include "common/run/log.h"
+#include "common/store/fs.h"
 
 /* At least 32 characters, because a secret that can be guessed would admit strangers. */
 enum { SECRET_SIZE_MIN = 32, SECRET_SIZE_MAX = 4096 };
@@ -21,12 +22,9 @@ enum { SECRET_SIZE_MIN = 32, SECRET_SIZE_MAX = 4096 };
 static int read_text(const char *path, struct buf *out)
 {
     uint8_t text[SECRET_SIZE_MAX];
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    LOCAL_FD(fd, open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK));
     ssize_t size = fd >= 0 ? read(fd, text, sizeof(text)) : -1;
     int error = size < 0 ? errno : 0;
-    if (fd >= 0) {
-        (void) close(fd); /* a failed close loses nothing: the file was only read */
-    }
     while (size > 0 && strchr(" \t\r\n", text[size - 1]) != NULL) {
         size--;
     }
@@ -39,11 +37,10 @@ static int read_text(const char *path, struct buf *out)
 
 static void derive(const char *purpose, struct span secret, uint8_t ret_key[CLUSTER_KEY_SIZE])
 {
-    struct buf text = {0};
+    LOCAL_SECRET(text);
     buf_append_text(&text, purpose);
     buf_append(&text, secret);
     token_hash(buf_span(&text), ret_key);
-    buf_erase(&text);
 }
 
 int secret_read(const char *path, struct secret *ret_secret)

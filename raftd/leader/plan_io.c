@@ -209,7 +209,6 @@ void plan_io_read(struct plan *plan, const struct catalog *catalog, const struct
     const struct cluster_table *table = catalog_nodes(catalog);
     bool is_alone = table == NULL || table->node_count == 0;
     struct reading self = {plan, is_alone ? &alone : table->nodes, reports, hash64_new(), now_us};
-    const struct catalog_stream *stream;
     plan->settings = catalog_mode(catalog)->settings;
     plan->is_old_level = catalog_level(catalog) < CLUSTER_LEVEL_PLAN;
     plan->is_on_hold = catalog_is_on_hold(catalog);
@@ -221,7 +220,7 @@ void plan_io_read(struct plan *plan, const struct catalog *catalog, const struct
     for (size_t i = 0; i < plan->node_count; i++) {
         read_cuts(&self, i);
     }
-    for (size_t at = 0; (stream = catalog_next_stream(catalog, &at)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, catalog) {
         read_stream(&self, stream, &plan->streams[plan->stream_count++]);
     }
     hash64_destroy(&self.by_number);

@@ -206,7 +206,6 @@ static void proceed(struct command *self)
 
 static void begin_command(struct raftd *raftd, const struct bus_message *message)
 {
-    const struct bus_link *link;
     struct command *self = MEM_NEW(struct command);
     self->raftd = raftd;
     self->ticket = message->ticket;
@@ -224,7 +223,7 @@ static void begin_command(struct raftd *raftd, const struct bus_message *message
                                        .node_count = self->request->n_lost,
                                        .generation = entropy_u64() | 1};
     add_node(self, own_node(self));
-    for (size_t at = 0; (link = bus_link_next(raftd_bus(raftd), &at)) != NULL;) {
+    WALK_EACH (const struct bus_link, link, bus_link_next, raftd_bus(raftd)) {
         add_node(self, bus_link_node(link));
     }
     self->answers.items = MEM_NEW_ARRAY(self->node_count, struct recover_answer);

@@ -23,13 +23,12 @@ static uint32_t own_node(const struct raftd *raftd)
 
 static int check_links(struct raftd *raftd, const struct catalog_loss *loss, struct buf *detail)
 {
-    const struct bus_link *link;
     if (catalog_loss_has(loss, own_node(raftd))) {
         buf_printf(detail, "node %" PRIu32 " is not lost: it runs. Stop it, or do not name it",
                    own_node(raftd));
         return ERR_DIFFERS;
     }
-    for (size_t at = 0; (link = bus_link_next(raftd_bus(raftd), &at)) != NULL;) {
+    WALK_EACH (const struct bus_link, link, bus_link_next, raftd_bus(raftd)) {
         uint32_t node = bus_link_node(link);
         if (node != 0 && catalog_loss_has(loss, node)) {
             buf_printf(detail,
@@ -177,7 +176,6 @@ void recover_on_step(struct raftd *raftd, const struct bus_message *message)
     if (error != 0) {
         handle_refuse(raftd, message->ticket, error, out.size != 0 ? buf_text(&out) : NULL);
     } else {
-        struct bus_outgoing reply = {.type = message->type, .meta = buf_span(&out)};
-        (void) bus_reply(raftd_bus(raftd), message->ticket, &reply); /* the sender may be gone */
+        bus_answer(raftd_bus(raftd), message->ticket, message->type, buf_span(&out));
     }
 }

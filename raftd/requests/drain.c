@@ -118,9 +118,8 @@ static int drain(struct raftd *self, const Railgun__Cluster *request, uint64_t t
 static uint64_t count_moving(const struct catalog *catalog, const struct reports *reports,
                              uint32_t node, bool *ret_is_needed)
 {
-    const struct catalog_stream *stream;
     uint64_t count = 0;
-    for (size_t at = 0; (stream = catalog_next_stream(catalog, &at)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, catalog) {
         const struct catalog_placement *placement = stream->placement;
         bool has_node = false;
         for (unsigned i = 0;

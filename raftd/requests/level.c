@@ -44,7 +44,6 @@ static Railgun__CatalogModeChange raise_to(uint32_t level)
 int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct buf *detail)
 {
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(raftd));
-    const struct bus_link *link;
     if (catalog_level(raftd_catalog(raftd)) >= level) {
         return 0;
     }
@@ -55,7 +54,7 @@ int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct 
                    feature, level);
         return ERR_UNSUPPORTED;
     }
-    for (size_t at = 0; (link = bus_link_next(raftd_bus(raftd), &at)) != NULL;) {
+    WALK_EACH (const struct bus_link, link, bus_link_next, raftd_bus(raftd)) {
         if (bus_link_level(link) < level) {
             buf_printf(detail, "%s needs level %" PRIu32 ", but %s has version %s%s", feature,
                        level, bus_link_name(link), bus_link_version(link), RESTART);

@@ -30,9 +30,8 @@ static void put_streams(struct buf *out, const struct catalog *catalog, uint64_t
 {
     size_t most = catalog_stream_count(catalog) + catalog_deleted_count(catalog) + 1;
     const struct catalog_stream **streams = MEM_NEW_ARRAY(most, const struct catalog_stream *);
-    const struct catalog_stream *stream;
     size_t count = 0;
-    for (size_t at = 0; (stream = catalog_next_stream(catalog, &at)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, catalog) {
         if (stream->log_group > after) {
             streams[count++] = stream;
         }

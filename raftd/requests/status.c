@@ -26,8 +26,7 @@ struct asker {
 
 static void asker_answer(struct asker *self, struct span meta)
 {
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, .meta = meta};
-    (void) bus_reply(self->bus, self->ticket, &out); /* the sender may be gone */
+    bus_answer(self->bus, self->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, meta);
 }
 
 static const char *state_of(struct raftd *raftd, const struct reports *reports,
@@ -72,8 +71,7 @@ static void put_node(struct raftd *raftd, const struct reports *reports,
 static void put_leads(const struct reports *reports, struct buf *out)
 {
     uint64_t *counts = MEM_NEW_ARRAY(reports->count, uint64_t);
-    const struct stream_state *state;
-    for (size_t at = 0; (state = hash64_next(reports->streams, &at)) != NULL;) {
+    HASH64_EACH (const struct stream_state, state, reports->streams) {
         const struct report *leader = reports_find(reports, state->leader);
         if (leader != NULL && state->voters.count > 1) {
             counts[leader - reports->nodes]++;

@@ -41,7 +41,7 @@ static void check_free(struct check *check)
 
 static void answer(struct raftd *self, uint64_t ticket, bool with_key)
 {
-    struct buf meta = {0};
+    LOCAL_SECRET(meta);
     LOCAL_BUF(nodes);
     struct object_store *store = claim_store(raftd_claim(self));
     if (object_store_has_old_keys(store)) {
@@ -53,7 +53,6 @@ static void answer(struct raftd *self, uint64_t ticket, bool with_key)
         pb_append_varint(&meta, CLUSTER_OK__NO_QUORUM, 1);
     }
     handle_cluster_answer(self, ticket, buf_span(&meta));
-    buf_erase(&meta);
 }
 
 static const char NOT_SET[] = "no store is set; `adminctl store set URL` does it";
@@ -217,7 +216,7 @@ static void on_checked(void *ud, enum bus_outcome outcome, const struct bus_mess
 static int begin_check(struct raftd *self, struct call *call, const Railgun__StoreAddress *address)
 {
     const Railgun__Cluster *request = call->cluster;
-    struct buf meta = {0};
+    LOCAL_SECRET(meta);
     struct check *check = MEM_NEW(struct check);
     int error = 0;
     check->raftd = self;
@@ -238,7 +237,6 @@ static int begin_check(struct raftd *self, struct call *call, const Railgun__Sto
     if (error != 0) {
         check_free(check);
     }
-    buf_erase(&meta);
     return error != 0 ? call_refuse(call, ERR_TIER_UNAVAILABLE, NO_TIERD) : 0;
 }
 
@@ -277,11 +275,11 @@ int handle_store_objects(struct raftd *self, struct call *call)
     LOCAL_BUF(meta);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_TIER_LIST};
     struct look *look = MEM_NEW(struct look);
-    struct span object = span_of(request->object != NULL ? request->object : "");
+    struct span object = span_or_empty(request->object);
     *look = (struct look){self, call->ticket};
     if (request->op == RAILGUN__CLUSTER__OP__STORE_LIST) {
         VIEW_WRITE(&meta, tier_list, WITH(prefix, object),
-                   WITH(after, span_of(request->after != NULL ? request->after : "")));
+                   WITH(after, span_or_empty(request->after)));
     } else {
         out.type = RAILGUN__BUS_TYPE__BUS_TIER_GET;
         VIEW_WRITE(&meta, tier_get, WITH(name, object), WITH(position, request->position),

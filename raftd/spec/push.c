@@ -60,11 +60,9 @@ static const char *url_problem(const char *url)
 
 static bool secret_is_valid(const struct spec *self, unsigned field)
 {
-    struct buf key = {0};
+    LOCAL_SECRET(key);
     const char *text = spec_text(self, field);
-    bool is_valid = text[0] == '\0' || push_secret_read(span_of(text), &key) == 0;
-    buf_erase(&key);
-    return is_valid;
+    return text[0] == '\0' || push_secret_read(span_of(text), &key) == 0;
 }
 
 int spec_push_check(const struct spec *wanted, struct buf *problem)
@@ -90,7 +88,7 @@ int spec_push_check(const struct spec *wanted, struct buf *problem)
     if (reason == NULL) {
         reason = push_headers_problem(span_of(spec_text(wanted, SPEC_GROUP_PUSH_HEADERS)));
     }
-    buf_append_text(problem, reason != NULL ? reason : "");
+    buf_append_text(problem, or_empty(reason));
     return reason != NULL ? ERR_BAD_CONFIG : 0;
 }
 

@@ -97,8 +97,8 @@ static void allow(struct claim *self)
     bool waits = why[0] == '\0' && !may_change(self) && self->ownership.has_seen;
     object_store_allow(self->store, may_change(self), waits, waits ? WAITS : why);
     if (is_bad != self->is_warned) {
-        char text[sizeof(ELSEWHERE) + sizeof(OTHER)];
-        (void) snprintf(text, sizeof(text), "the object store: %s", why);
+        const char *text =
+            STR_FORMAT(sizeof(ELSEWHERE) + sizeof(OTHER), "the object store: %s", why);
         daemon_warn(self->context, is_bad ? text : "");
         self->is_warned = is_bad;
     }

@@ -73,9 +73,9 @@ static void add_stream(const struct catalog_stream *stream, struct buf *out)
     if (stream->deleted_us != 0) {
         return;
     }
-    LIST_FOREACH (&stream->groups, node) {
+    LIST_EACH (struct catalog_group, group, &stream->groups, link) {
         begin = pb_begin(out, CATALOG_CHANGES__GROUPS);
-        catalog_group_pack(LIST_ENTRY(node, struct catalog_group, link), out);
+        catalog_group_pack(group, out);
         pb_end(out, begin);
     }
 }
@@ -83,8 +83,6 @@ static void add_stream(const struct catalog_stream *stream, struct buf *out)
 /* Append fields of a CatalogChanges. */
 static void collect(const struct catalog *catalog, struct buf *out)
 {
-    const struct catalog_exchange *exchange;
-    const struct catalog_stream *stream;
     struct span users = users_bytes(catalog_users(catalog));
     size_t begin = pb_begin(out, CATALOG_CHANGES__MODE);
     cluster_mode_write(catalog_mode(catalog), out);
@@ -92,12 +90,12 @@ static void collect(const struct catalog *catalog, struct buf *out)
     if (users.size != 0) {
         pb_append_bytes(out, CATALOG_CHANGES__USERS, users);
     }
-    for (size_t at = 0; (exchange = catalog_next_exchange(catalog, &at)) != NULL;) {
+    WALK_EACH (const struct catalog_exchange, exchange, catalog_next_exchange, catalog) {
         begin = pb_begin(out, CATALOG_CHANGES__EXCHANGES);
         catalog_exchange_pack(exchange, out);
         pb_end(out, begin);
     }
-    for (size_t at = 0; (stream = catalog_next_stream(catalog, &at)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, catalog) {
         add_stream(stream, out);
     }
 }
@@ -115,9 +113,7 @@ static void add_numbers(const struct store_copy *self, uint64_t saved_us, struct
     copy.lost = &lost;
     copy.restored = object_store_restored(self->store);
     copy.saved_us = saved_us;
-    size_t begin = pb_begin(out, CATALOG_CHANGES__STORE_COPY);
-    scan_pack(out, &copy.base);
-    pb_end(out, begin);
+    scan_pack_field(out, CATALOG_CHANGES__STORE_COPY, &copy.base);
 }
 
 static uint64_t hash_settings(const struct store_copy *self)

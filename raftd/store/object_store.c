@@ -171,32 +171,27 @@ static bool is_logd(const struct bus_link *link)
 
 static void tell(struct object_store *self, struct bus_link *link)
 {
-    struct buf meta = {0};
+    LOCAL_SECRET(meta);
     if (link_is_other_raftd(link)) {
         settings_write(self, &meta);
         pb_append_fixed64(&meta, STORE_SETTINGS__DONE_US, *find_done(self, 0));
     }
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_STORE,
-                               .meta = buf_span(&meta)};
     if ((link_is_other_raftd(link) || is_tierd(link) || is_logd(link)) &&
-        bus_event(link, &out) != 0) {
+        bus_tell(link, RAILGUN__BUS_TYPE__BUS_CATALOG_STORE, buf_span(&meta)) != 0) {
         bus_link_close(link); /* the next session begins with the settings */
     }
-    buf_erase(&meta);
 }
 
 static void tell_all(struct object_store *self)
 {
-    struct bus_link *link;
-    for (size_t cursor = 0; (link = bus_link_next(self->bus, &cursor)) != NULL;) {
+    WALK_EACH (struct bus_link, link, bus_link_next, self->bus) {
         tell(self, link);
     }
 }
 
 static void tell_raftds(struct object_store *self)
 {
-    struct bus_link *link;
-    for (size_t cursor = 0; (link = bus_link_next(self->bus, &cursor)) != NULL;) {
+    WALK_EACH (struct bus_link, link, bus_link_next, self->bus) {
         if (self->settings != NULL && link_is_other_raftd(link)) {
             tell(self, link);
         }
@@ -229,7 +224,7 @@ static void take_state(struct object_store *self, struct span state)
 static int join(struct object_store *self, uint32_t node, struct span message, struct buf *out)
 {
     LOCAL_MESSAGE(Railgun__StoreSettings, theirs);
-    struct buf old = {0};
+    LOCAL_SECRET(old);
     int error = SCAN_UNPACK(message, railgun__store_settings, &theirs);
     if (error != 0) {
         return error;
@@ -257,7 +252,6 @@ static int join(struct object_store *self, uint32_t node, struct span message, s
     }
     joined.has_done_us = 0;
     scan_pack(out, &joined.base);
-    buf_erase(&old);
     return 0;
 }
 
@@ -265,7 +259,7 @@ void object_store_on_event(struct object_store *self, struct bus_link *link,
                            const struct bus_message *message)
 {
     bool is_new = false;
-    struct buf content = {0};
+    LOCAL_SECRET(content);
     if (message->type == RAILGUN__BUS_TYPE__BUS_TIER_STATE && is_tierd(link)) {
         take_state(self, message->meta);
     }
@@ -289,7 +283,6 @@ void object_store_on_event(struct object_store *self, struct bus_link *link,
     } else if (theirs.changed_us < changed_us(self)) {
         tell(self, link);
     }
-    buf_erase(&content);
 }
 
 /* With this key, tierd sees whether what is in the cache comes from this cluster. */
@@ -304,7 +297,7 @@ static void make_cache_key(const ProtobufCBinaryData *master_key, uint8_t out[CA
 void object_store_give(struct object_store *self, const struct bus_link *link,
                        const struct bus_message *message)
 {
-    struct buf meta = {0};
+    LOCAL_SECRET(meta);
     uint64_t done_us = store_settings_view(message->meta).done_us;
     Railgun__StoreSettings given = RAILGUN__STORE_SETTINGS__INIT;
     Railgun__StoreAddress address = RAILGUN__STORE_ADDRESS__INIT;
@@ -337,10 +330,7 @@ void object_store_give(struct object_store *self, const struct bus_link *link,
         given.max_lag_ms = self->max_lag_ms;
     }
     scan_pack(&meta, &given.base);
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_STORE,
-                               .meta = buf_span(&meta)};
-    (void) bus_reply(self->bus, message->ticket, &out); /* the sender may be gone */
-    buf_erase(&meta);
+    bus_answer(self->bus, message->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_STORE, buf_span(&meta));
 }
 
 /* --- the operator --- */
@@ -359,12 +349,11 @@ static struct bus_link *find_tierd(const struct object_store *self)
 /* Save these settings and use them. */
 static int change(struct object_store *self, const Railgun__StoreSettings *wanted)
 {
-    struct buf content = {0};
+    LOCAL_SECRET(content);
     bool is_new = false;
     scan_pack(&content, &wanted->base);
     int error = settings_save(self, buf_span(&content));
     error = error != 0 ? error : settings_take(self, buf_span(&content), &is_new);
-    buf_erase(&content);
     if (error == 0) {
         tell_all(self);
     }
@@ -424,7 +413,7 @@ int object_store_set(struct object_store *self, const Railgun__StoreAddress *add
 {
     Railgun__StoreAddress store = RAILGUN__STORE_ADDRESS__INIT;
     uint8_t key[MASTER_KEY_BYTES];
-    struct buf old = {0};
+    LOCAL_SECRET(old);
     Railgun__StoreSettings wanted = RAILGUN__STORE_SETTINGS__INIT;
     uint64_t now_us = timesource_real_us(timesource_system());
     if (address != NULL && address->address == NULL && !object_store_is_set(self)) {
@@ -454,7 +443,6 @@ int object_store_set(struct object_store *self, const Railgun__StoreAddress *add
         wanted.mark = entropy_u64();
     }
     int error = change(self, &wanted);
-    buf_erase(&old);
     explicit_bzero(key, sizeof(key));
     if (error == 0) {
         self->is_known = true; /* a test has just succeeded */
@@ -469,14 +457,13 @@ int object_store_rotate_key(struct object_store *self, struct span key)
 {
     uint64_t now_us = timesource_real_us(timesource_system());
     Railgun__StoreSettings wanted = *self->settings;
-    struct buf old = {0};
+    LOCAL_SECRET(old);
     if (master_keys_has(self->settings, key)) {
         return 0; /* the request was sent again */
     }
     add_keys(&wanted, key, now_us, &old);
     wanted.changed_us = now_us > changed_us(self) ? now_us : changed_us(self) + 1;
     int error = change(self, &wanted);
-    buf_erase(&old);
     if (error == 0) {
         log_info("there is a new master key",
                  "action=\"the keys of all streams are encrypted with it\"");
@@ -621,9 +608,7 @@ void object_store_describe(const struct object_store *self, bool with_key, const
         info.has_master_key = with_key;
         info.master_key = self->settings->master_key;
     }
-    size_t begin = pb_begin(out, CLUSTER_OK__STORE);
-    scan_pack(out, &info.base);
-    pb_end(out, begin);
+    scan_pack_field(out, CLUSTER_OK__STORE, &info.base);
 }
 
 int object_store_check(struct object_store *self, struct span address, bus_done_fn *done, void *ud)
@@ -642,7 +627,7 @@ int object_store_ask(struct object_store *self, const struct bus_outgoing *out, 
 
 int object_store_open(struct bus *bus, const char *data_dir, struct object_store **ret_store)
 {
-    struct buf content = {0};
+    LOCAL_SECRET(content);
     bool is_new = false;
     struct object_store *self = MEM_NEW(struct object_store);
     self->bus = bus;
@@ -650,7 +635,6 @@ int object_store_open(struct bus *bus, const char *data_dir, struct object_store
     self->owner_problem = "";
     int error = small_file_load(data_dir, FILE_NAME, &content);
     error = error != 0 ? error : settings_take(self, buf_span(&content), &is_new);
-    buf_erase(&content);
     if (error != 0 && error != ERR_NOT_FOUND) {
         log_error("the address and keys of the object store cannot be read",
                   "file=\"%s/%s\" error=%s remedy=\"restore it from a copy or from another node\"",

@@ -14,9 +14,7 @@ enum {
 
 static void put_mark(const struct ownership_marks *marks, uint64_t mark, char ret_text[OWNER_TEXT])
 {
-    char cluster[UUID_TEXT_SIZE];
-    uuid_format(&marks->cluster, cluster);
-    (void) snprintf(ret_text, OWNER_TEXT, "%s %016" PRIx64 " ", cluster, mark);
+    (void) snprintf(ret_text, OWNER_TEXT, "%s %016" PRIx64 " ", UUID_TEXT(&marks->cluster), mark);
 }
 
 bool ownership_has_mark(const struct ownership_marks *marks, const char *text)

@@ -242,8 +242,7 @@ int cache_put(struct cache *self, const struct cache_part *part, struct span con
         if (!make_key(part->name, part->position + done, wanted, key)) {
             return 0;
         }
-        buf_reset(&self->value);
-        buf_append(&self->value, span_make(head, sizeof(head)));
+        buf_set(&self->value, span_make(head, sizeof(head)));
         buf_append(&self->value, span_make(content.data + done, rest < wanted ? rest : wanted));
         make_code(self, key, self->value.data);
         error = call(self, key, true, deadline_ms);

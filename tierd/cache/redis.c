@@ -97,8 +97,7 @@ static int redis_login(struct link *link, const struct cache_login *login, struc
 
 static int redis_put(struct link *link, const char *key, struct span value, struct buf *problem)
 {
-    char seconds[16];
-    (void) snprintf(seconds, sizeof(seconds), "%d", CACHE_TTL_S);
+    const char *seconds = STR_FORMAT(16, "%d", CACHE_TTL_S);
     const struct span command[] = {span_of("SET"), span_of(key), value, span_of("EX"),
                                    span_of(seconds)};
     return call(link, command, 5, NULL, problem);

@@ -7,6 +7,7 @@
 
 #include "common/base/err.h"
 #include "common/base/rand.h"
+#include "common/base/str.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -58,10 +59,8 @@ static int explain(struct store *store, const char *what, int error, struct buf 
 
 static int try_all(struct store *store, struct buf *problem)
 {
-    char name[64];
-    char content[64];
-    (void) snprintf(name, sizeof(name), "%s%016" PRIx64, FOLDER, entropy_u64());
-    (void) snprintf(content, sizeof(content), "a test by Railgun, %" PRIx64 "\n", entropy_u64());
+    const char *name = STR_FORMAT(64, "%s%016" PRIx64, FOLDER, entropy_u64());
+    const char *content = STR_FORMAT(64, "a test by Railgun, %" PRIx64 "\n", entropy_u64());
     int error = store_put(store, name, span_of(content));
     if (error != 0) {
         return explain(store, "store", error, problem);

@@ -12,6 +12,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/store/fs.h"
 #include "common/store/fs_list.h"
 #include "common/store/objects.h"
@@ -79,22 +80,20 @@ static int fail(struct folder *self, int error)
 static int open_parent(struct folder *self, const char *name, bool create, struct objects *objects,
                        const char **ret_file)
 {
-    char path[PATH_MAX];
     const char *slash = strrchr(name, '/');
     int error = 0;
-    int root_fd = fs_open_dir(self->path);
+    LOCAL_FD(root_fd, fs_open_dir(self->path));
     if (root_fd < 0) {
         return fail(self, root_fd);
     }
     *ret_file = slash != NULL ? slash + 1 : name;
-    (void) snprintf(path, sizeof(path), "%s/%.*s", self->path,
-                    (int) (slash != NULL ? slash - name : 0), name);
+    const char *path =
+        STR_FORMAT(PATH_MAX, "%s/%.*s", self->path, (int) (slash != NULL ? slash - name : 0), name);
     int dir_fd = fs_open_dir(path);
     if (dir_fd == ERR_NOT_FOUND && create) {
         error = fs_make_dirs(path);
         dir_fd = error == 0 ? fs_open_dir(path) : error;
     }
-    (void) close(root_fd); /* a folder: nothing was written */
     if (dir_fd == ERR_NOT_FOUND && !create) {
         return ERR_NOT_FOUND;
     }
@@ -253,9 +252,7 @@ static void clean(int dir_fd, const char *name)
 static int entries_read(struct entries *self, struct folder *folder, const char *name,
                         const char *after, bool cleans)
 {
-    char path[PATH_MAX];
-    (void) snprintf(path, sizeof(path), "%s/%s", folder->path, name);
-    struct fs_list list = fs_list_open(AT_FDCWD, path);
+    struct fs_list list = fs_list_open(AT_FDCWD, STR_FORMAT(PATH_MAX, "%s/%s", folder->path, name));
     if (list.error == ERR_NOT_FOUND && name[0] != '\0') {
         return 0;
     }
@@ -271,9 +268,8 @@ static int entries_read(struct entries *self, struct folder *folder, const char 
 
 static void visit_file(struct walk *self, const char *name)
 {
-    char path[PATH_MAX];
     struct stat info;
-    (void) snprintf(path, sizeof(path), "%s/%s", self->folder->path, name);
+    const char *path = STR_FORMAT(PATH_MAX, "%s/%s", self->folder->path, name);
     if (lstat(path, &info) != 0 || !S_ISREG(info.st_mode)) {
         return; /* it was deleted meanwhile, or is no object */
     }

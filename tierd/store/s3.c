@@ -155,7 +155,6 @@ static void tell_answer(struct s3 *self)
 
 static void tell_failure(struct s3 *self)
 {
-    char text[512];
     const char *remedy = "";
     if (self->answer.failure == S3_TRY_AGAIN && self->answer.proxy[0] != '\0') {
         remedy = ": does the proxy run and reach the store? To go without it, add the store's host "
@@ -165,8 +164,7 @@ static void tell_failure(struct s3 *self)
     } else if (self->answer.failure == S3_UNTRUSTED) {
         remedy = ": name the certificate of its authority with ca_file=PATH";
     }
-    (void) snprintf(text, sizeof(text), "%s%s", self->answer.reason, remedy);
-    tell(self, text);
+    tell(self, STR_FORMAT(512, "%s%s", self->answer.reason, remedy));
 }
 
 /* --- one request, repeated until it succeeds or is given up --- */
@@ -182,7 +180,7 @@ static void send_request(struct s3 *self, const struct request *request)
     LOCAL_BUF(host);
     LOCAL_BUF(path);
     LOCAL_BUF(url);
-    struct buf headers = {0};
+    LOCAL_SECRET(headers);
     char hash[S3_HASH_SIZE];
     s3_address_host(&self->address, self->region, &host);
     s3_address_path(&self->address, request->name, &path);
@@ -209,7 +207,6 @@ static void send_request(struct s3 *self, const struct request *request)
         .out_max = request->out_max,
     };
     s3_exchange_run(self->exchange, &call, &self->answer);
-    buf_erase(&headers);
 }
 
 /* Does the store name another region for the bucket? Then use that one. */

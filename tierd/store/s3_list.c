@@ -34,8 +34,7 @@ static int finish(struct object *object, const char *root, const struct store_qu
         return ERR_BAD_FORMAT;
     }
     object->was_new = true;
-    buf_reset(&page->last);
-    buf_append_text(&page->last, key);
+    buf_set(&page->last, span_of(key));
     if (strncmp(key, root, root_size) == 0 && store_name_is_valid(key + root_size) &&
         strncmp(key + root_size, query->prefix, strlen(query->prefix)) == 0 &&
         strcmp(key + root_size, query->after) > 0) {
