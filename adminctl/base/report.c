@@ -137,7 +137,5 @@ uint64_t field_number(const ProtobufCMessage *message, struct span name)
 {
     const ProtobufCFieldDescriptor *field = field_named(message->descriptor, name);
     INVARIANT(field->type < PROTOBUF_C_TYPE_STRING);
-    return field->type == PROTOBUF_C_TYPE_UINT64 || field->type == PROTOBUF_C_TYPE_FIXED64
-               ? MEMBER_AT(uint64_t, message, field->offset)
-               : MEMBER_AT(uint32_t, message, field->offset);
+    return field_value(message, field);
 }

@@ -32,9 +32,6 @@ void report_time(struct output *out, const char *name, uint64_t time_us);
 const ProtobufCFieldDescriptor *field_named(const ProtobufCMessageDescriptor *type,
                                             struct span name);
 uint64_t field_number(const ProtobufCMessage *message, struct span name);
-/* The member of a message at an offset that its descriptor names. */
-#define MEMBER_AT(type, message, offset)                                                           \
-    (*(type const *) (const void *) ((const char *) (message) + (offset)))
 
 /* Write the name of an enum's value into `word`, in lower case, and return `word`. */
 enum { REPORT_WORD_SIZE = 32 };

@@ -7,6 +7,7 @@
 
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 
 enum { BUF_CAPACITY_MIN = 64 };
 
@@ -20,12 +21,8 @@ uint8_t *buf_try_reserve(struct buf *self, size_t more)
     }
     size_t wanted = self->size + more;
     size_t capacity = self->capacity + self->capacity / 2;
-    if (capacity < BUF_CAPACITY_MIN) {
-        capacity = BUF_CAPACITY_MIN;
-    }
-    if (capacity < wanted) {
-        capacity = wanted;
-    }
+    capacity = max_u64(capacity, BUF_CAPACITY_MIN);
+    capacity = max_u64(capacity, wanted);
     uint8_t *data = mem_try_resize(self->data, capacity, 1);
     if (data == NULL) {
         return NULL;

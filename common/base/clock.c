@@ -34,3 +34,13 @@ const struct timesource *timesource_system(void)
                                              system_boot_us};
     return &source;
 }
+
+uint64_t clock_now_us(void)
+{
+    return timesource_monotonic_us(timesource_system());
+}
+
+uint64_t clock_real_us(void)
+{
+    return timesource_real_us(timesource_system());
+}

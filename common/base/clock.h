@@ -37,4 +37,8 @@ static inline uint64_t timesource_real_us(const struct timesource *self)
     return self->real_us(self->ud);
 }
 
+/* The times of timesource_system. */
+uint64_t clock_now_us(void); /* monotonic */
+uint64_t clock_real_us(void);
+
 #endif

@@ -227,7 +227,7 @@ void *hash_remove(struct hash *self, struct span key)
 
 void *hash_next(const struct hash *self, size_t *cursor)
 {
-    while (*cursor <= self->mask) {
+    while (self != NULL && *cursor <= self->mask) {
         void *value = self->slots[(*cursor)++].value;
         if (value != NULL) {
             return value;
@@ -386,7 +386,7 @@ void *hash64_remove(struct hash64 *self, uint64_t key)
 
 void *hash64_next(const struct hash64 *self, size_t *cursor)
 {
-    while (*cursor <= self->mask) {
+    while (self != NULL && *cursor <= self->mask) {
         void *value = self->slots[(*cursor)++].value;
         if (value != NULL) {
             return value;

@@ -24,7 +24,7 @@ void *hash_put(struct hash *self, struct span key, void *value);
 /* Returns the removed value, or NULL. */
 void *hash_remove(struct hash *self, struct span key);
 /* Walk: start with *cursor = 0. Returns NULL at the end. Do not add entries during the walk. The
- * current entry may be removed. The order is random. */
+ * current entry may be removed. The order is random. NULL is an empty table. */
 void *hash_next(const struct hash *self, size_t *cursor);
 /* Memory of the table itself. It grows with the number of entries and never shrinks. */
 size_t hash_memory(const struct hash *self);

@@ -34,6 +34,17 @@ static uint64_t word_at(const uint8_t *at)
     return word;
 }
 
+size_t utf8_put(uint8_t *out, uint32_t code)
+{
+    static const uint8_t firsts[] = {0, 0xc0, 0xe0, 0xf0};
+    unsigned more = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
+    out[0] = (uint8_t) (firsts[more] | code >> (6 * more));
+    for (unsigned i = 1; i <= more; i++) {
+        out[i] = (uint8_t) (0x80 | (code >> (6 * (more - i)) & 0x3f));
+    }
+    return more + 1;
+}
+
 bool utf8_is_valid(struct span text)
 {
     while (text.size > 0) {

@@ -20,4 +20,7 @@ void json_base64(struct buf *out, struct span bytes);
 size_t utf8_size(struct span text);
 bool utf8_is_valid(struct span text);
 
+/* Write a character as UTF-8, in at most four bytes. Returns their number. */
+size_t utf8_put(uint8_t *out, uint32_t code);
+
 #endif

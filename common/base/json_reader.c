@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "common/base/json.h"
+
 enum { BASE64_INVALID = 64 };
 
 static const char bad_json[] = "it is not a JSON object";
@@ -80,23 +82,7 @@ static uint8_t *take_character(struct parser *self, uint8_t *out)
         (void) parser_fail(self, "\\ud800 to \\udfff are valid only in pairs");
         return out;
     }
-    if (code < 0x80) {
-        *out++ = (uint8_t) code;
-        return out;
-    }
-    if (code < 0x800) {
-        *out++ = (uint8_t) (0xc0 | code >> 6);
-    } else {
-        if (code < 0x10000) {
-            *out++ = (uint8_t) (0xe0 | code >> 12);
-        } else {
-            *out++ = (uint8_t) (0xf0 | code >> 18);
-            *out++ = (uint8_t) (0x80 | (code >> 12 & 0x3f));
-        }
-        *out++ = (uint8_t) (0x80 | (code >> 6 & 0x3f));
-    }
-    *out++ = (uint8_t) (0x80 | (code & 0x3f));
-    return out;
+    return out + utf8_put(out, code);
 }
 
 static uint8_t *take_escape(struct parser *self, uint8_t *out)

@@ -30,3 +30,13 @@ void sort_by_number(void *items, size_t count, size_t size, size_t offset, size_
                 (void *) offset);
     }
 }
+
+bool search_u32(const uint32_t *numbers, size_t count, uint32_t wanted)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (numbers[i] == wanted) {
+            return true;
+        }
+    }
+    return false;
+}

@@ -2,6 +2,7 @@
 #ifndef COMMON_BASE_SEARCH_H
 #define COMMON_BASE_SEARCH_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -32,5 +33,8 @@
 #define SORT_NUMBERS(items, count)                                                                 \
     sort_by_number((items), (count), sizeof(*(items)), 0, sizeof(*(items)))
 void sort_by_number(void *items, size_t count, size_t size, size_t offset, size_t width);
+
+/* Is `wanted` one of these numbers? They need not be sorted. */
+bool search_u32(const uint32_t *numbers, size_t count, uint32_t wanted);
 
 #endif

@@ -4,6 +4,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "common/base/json.h"
+
 enum {
     HIGH_FIRST = 0xd800, /* in UTF-16, a character beyond 16 bits has a high and a low half */
     LOW_FIRST = 0xdc00,
@@ -45,12 +47,8 @@ static uint32_t unit_at(const struct text_encoding *encoding, const uint8_t *at)
 
 static void append_character(struct buf *out, uint32_t code)
 {
-    static const uint8_t firsts[] = {0, 0xc0, 0xe0, 0xf0};
-    unsigned more = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-    buf_append_byte(out, (uint8_t) (firsts[more] | code >> (6 * more)));
-    while (more-- > 0) {
-        buf_append_byte(out, (uint8_t) (0x80 | (code >> (6 * more) & 0x3f)));
-    }
+    uint8_t bytes[4];
+    buf_append(out, span_make(bytes, utf8_put(bytes, code)));
 }
 
 static void advance(struct span *rest, size_t size)

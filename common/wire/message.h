@@ -30,4 +30,34 @@ static inline struct span bytes_of(ProtobufCBinaryData bytes)
     return span_make(bytes.data, bytes.len);
 }
 
+/* The member of a message at an offset that its descriptor names, to read and to write. */
+#define MEMBER_AT(type, message, offset)                                                           \
+    (*(type const *) (const void *) ((const char *) (message) + (offset)))
+#define MEMBER_TO_SET(type, message, offset) (*(type *) (void *) ((char *) (message) + (offset)))
+
+/* Is the field present? A list is present if it has items. */
+static inline bool field_is_set(const ProtobufCMessage *message,
+                                const ProtobufCFieldDescriptor *field)
+{
+    if (field->label == PROTOBUF_C_LABEL_REPEATED) {
+        return MEMBER_AT(size_t, message, field->quantifier_offset) != 0;
+    }
+    if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0) {
+        return MEMBER_AT(uint32_t, message, field->quantifier_offset) == field->id;
+    }
+    if (field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_MESSAGE) {
+        return MEMBER_AT(void *, message, field->offset) != NULL;
+    }
+    return MEMBER_AT(protobuf_c_boolean, message, field->quantifier_offset);
+}
+
+/* The value of a field that is a number, a flag or an enum. */
+static inline uint64_t field_value(const ProtobufCMessage *message,
+                                   const ProtobufCFieldDescriptor *field)
+{
+    return field->type == PROTOBUF_C_TYPE_UINT64 || field->type == PROTOBUF_C_TYPE_FIXED64
+               ? MEMBER_AT(uint64_t, message, field->offset)
+               : MEMBER_AT(uint32_t, message, field->offset);
+}
+
 #endif

@@ -10,6 +10,7 @@
 #include "common/bus/bus.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.pb-c.h"
+#include "common/wire/message.h"
 #include "common/wire/view.h"
 #include "raftd/catalog/catalog.h"
 #include "raftd/catalog/watch.h"
@@ -41,13 +42,10 @@ bool raftd_reply(struct raftd *self, uint64_t ticket, Railgun__BusType type, str
 bool raftd_is_pending(const struct raftd *self, struct span key);
 
 /* A command with these fields. It lives until the end of the block. */
-#define RAFTD_COMMAND(...)                                                                         \
-    (&(Railgun__CatalogCommand){.base.descriptor = &railgun__catalog_command__descriptor,          \
-                                __VA_ARGS__})
+#define RAFTD_COMMAND(...) (&(Railgun__CatalogCommand){MESSAGE(catalog_command), __VA_ARGS__})
 /* The same for a command that changes the nodes or the tokens. */
 #define RAFTD_CLUSTER_COMMAND(...)                                                                 \
-    RAFTD_COMMAND(.cluster = &(Railgun__ClusterCommand){                                           \
-                      .base.descriptor = &railgun__cluster_command__descriptor, __VA_ARGS__})
+    RAFTD_COMMAND(.cluster = &(Railgun__ClusterCommand){MESSAGE(cluster_command), __VA_ARGS__})
 
 /* Propose the command; sets its time. When it is applied, handle_*_reply answers the request
  * `ticket`. If it cannot be proposed, the request is answered with an error here, and the
