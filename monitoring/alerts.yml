@@ -91,6 +91,13 @@ groups:
         annotations:
           summary: "Stored records of {{ $labels.instance }} are damaged"
 
+      - alert: RailgunTransactionHangs
+        expr: railgun_hanging_transactions > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A Kafka transaction holds readers back on {{ $labels.instance }}"
+
       - alert: RailgunStoreLostRecords
         expr: railgun_ship_missing_records > 0
         for: 5m

@@ -197,6 +197,9 @@ static int read_page(struct groups *self, struct hosted *hosted, bool is_whole, 
     if (is_copy && !group_is_reopened(hosted->group, first, first, &until)) {
         return ERR_AGAIN; /* it was trimmed after a seek: that counts when the seek is applied */
     }
+    if (first >= next) {
+        return ERR_AGAIN; /* a damaged journal has lost the end of its transaction */
+    }
     *ret_corrupt_last = first;
     until = next - 1;
     is_copy = is_copy || is_removed_replay(self, hosted->group, first, &until);

@@ -52,6 +52,7 @@ interface Stream {
   last_record: string; first_offset: number; next_offset: number; records: number; bytes: number;
   version: number; replicas: Replica[]; leaving?: Replica[]; copying: boolean; spec: Settings;
   corrupt: { first: number; last: number; detail: string }[];
+  transactions?: { id: string; age_ms: number; first_offset: number }[];
   outbox?: WaitingOutputs[]; outputs_dropped?: number; unmatched_offset?: number;
   copy_lag_ms?: number; copy_problem?: string;
   removed?: number; keys?: number;

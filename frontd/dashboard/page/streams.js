@@ -153,6 +153,9 @@ export function stream({ names, signal }) {
     patch(warning, info.copying && "Replicas are being copied to other nodes. ",
       ...info.corrupt.map((range) => `Offsets ${format.offsets(range)} are damaged. `),
       Boolean(info.copy_problem) && `The mirror has stopped: ${info.copy_problem}. `,
+      ...(info.transactions ?? []).filter((one) => one.first_offset && one.age_ms > 1000)
+        .slice(0, 3).map((one) => `The Kafka transaction "${one.id}" has been open for ` +
+          `${format.duration(one.age_ms)}. It holds readers back at offset ${one.first_offset}. `),
       Boolean(info.unmatched_offset) &&
         `Nothing is removed, because no group's filter matches offset ${info.unmatched_offset}. `,
       Boolean(info.outputs_dropped) && `${format.plural(info.outputs_dropped ?? 0, "output")} ` +

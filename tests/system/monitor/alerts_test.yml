@@ -154,6 +154,19 @@ tests:
             exp_annotations:
               summary: "Stored records of a:8471 are damaged"
 
+  - name: a transaction hangs if it stays open past its timeout
+    interval: 1m
+    input_series:
+      - series: 'railgun_hanging_transactions{instance="a:8471"}'
+        values: '0 1x5'
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: RailgunTransactionHangs
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "a:8471"}
+            exp_annotations:
+              summary: "A Kafka transaction holds readers back on a:8471"
+
   - name: lost objects are reported, also if they were uploaded again
     interval: 1m
     input_series:

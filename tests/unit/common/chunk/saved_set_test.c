@@ -1,6 +1,7 @@
 /* saved_set: which removed offsets a restore takes. */
 #include "common/chunk/saved_set.h"
 
+#include "common/wire/client.view.h"
 #include "common/wire/log.view.h"
 #include "tests/lib/test.h"
 
