@@ -331,6 +331,16 @@ bool rules_allow(const struct rules *self, uint32_t verbs, const struct rules_wi
     return is_allowed;
 }
 
+uint32_t rules_stream_verbs(const struct rules *self)
+{
+    uint32_t verbs = 0;
+    for (size_t i = 0; self != NULL && !self->is_unreadable && i < self->count; i++) {
+        const struct rule *rule = &self->items[i];
+        verbs |= rule->kind == RULES_STREAM && !rule->is_deny ? rule->verbs : 0;
+    }
+    return verbs;
+}
+
 uint32_t rules_verbs(const struct rules *self, uint32_t verbs, struct span stream)
 {
     uint32_t denied = 0;

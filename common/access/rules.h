@@ -48,6 +48,8 @@ bool rules_allow(const struct rules *self, uint32_t verbs, const struct rules_wi
                  const char **ret_reason);
 /* All verbs that are allowed for this stream, or for at least one of its groups. */
 uint32_t rules_verbs(const struct rules *self, uint32_t verbs, struct span stream);
+/* The verbs that any rule allows for any stream. `self` may be NULL. */
+uint32_t rules_stream_verbs(const struct rules *self);
 
 /* Why rule number `index` may not do what its author means, for people; NULL: it looks right. All
  * rules must be valid. */

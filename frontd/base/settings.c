@@ -53,6 +53,12 @@ static const struct conf_key keys[] = {
     {"kafka.session_timeout", CONF_DURATION, AT(kafka_session_ms), "45s", 1000, 1800000, true,
      "A consumer with group.protocol=consumer loses its partitions after so long without a "
      "heartbeat."},
+    {"kafka.transaction_timeout_max", CONF_DURATION, AT(kafka_transaction_ms_max), "1h", 1000,
+     INT32_MAX, true,
+     "Highest transaction.timeout.ms. A dead producer can hold readers back for this long."},
+    {"kafka.transactional_id_expiry", CONF_DURATION, AT(kafka_transactional_id_ms), "7d", 1000,
+     UINT64_C(365) * 86400000, true,
+     "A transactional.id is forgotten after so long without a transaction."},
     {"insecure_listen", CONF_BOOL, AT(insecure_listen), "false", 0, 0, false,
      "Clients on other machines need neither a token nor encryption."},
     {"tls.certificate", CONF_STRING, AT(tls_certificate), "", 0, 4096, false,

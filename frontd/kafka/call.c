@@ -20,15 +20,18 @@ struct note {
     struct uuid stream; /* whose leader the frame needs; else zero */
 };
 
-void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_answer_fn *answer,
-               void *ud)
+static void ask(struct kafka_call *call, uint64_t marks, uint32_t type, struct span body,
+                kafka_answer_fn *answer, void *ud)
 {
     struct open_call *self = open_call_of(call);
     struct note *note = mem_copy(&(struct note){answer, ud, .call = self}, sizeof(*note));
-    gateway_ask(&self->inner, 0, 0, type, body)->note = note;
-    static_assert(PUBLISH__STREAM == READ__STREAM && GROUP_CONTROL__STREAM == READ__STREAM, "");
+    gateway_ask(&self->inner, 0, marks, type, body)->note = note;
+    static_assert(PUBLISH__STREAM == READ__STREAM && GROUP_CONTROL__STREAM == READ__STREAM &&
+                      TRANSACT__STREAM == READ__STREAM,
+                  "");
     if (!kafka_is_in_cluster(call->frontd) ||
-        (type != BODY(PUBLISH) && type != BODY(READ) && type != BODY(GROUP_CONTROL))) {
+        (type != BODY(PUBLISH) && type != BODY(READ) && type != BODY(GROUP_CONTROL) &&
+         type != BODY(TRANSACT))) {
         return;
     }
     const struct catalog_stream *stream = catalog_find_stream(
@@ -39,6 +42,18 @@ void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_a
     if (!wheel_timer_is_running(&self->timer)) {
         loop_timer_start(call->frontd->loop, &self->timer, LOOK_MS);
     }
+}
+
+void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_answer_fn *answer,
+               void *ud)
+{
+    ask(call, 0, type, body, answer, ud);
+}
+
+void kafka_ask_as_server(struct kafka_call *call, uint32_t type, struct span body,
+                         kafka_answer_fn *answer, void *ud)
+{
+    ask(call, SESSION_CORR_OWN, type, body, answer, ud);
 }
 
 static void on_answer(struct gateway_call *inner, void *ud, const struct gateway_answer *answer)
@@ -127,6 +142,7 @@ struct open_call *kafka_call_new(struct kafka_client *client)
         .kafka = client->kafka,
         .frontd = client->kafka->frontd,
         .session = client->gateway.session,
+        .connection = client->connection,
         .in.rest = buf_span(&self->request),
     };
     KAFKA_READ(&self->call.in, SKIP(I32));

@@ -52,6 +52,7 @@ struct kafka_call {
     /* Has the user, the namespace and the client's address. A client that had to log in and did
      * not has no rights: auth_may refuses all, and kafka_ask is answered with DENIED. */
     struct session *session;
+    uint64_t connection; /* a random number for it */
     void *part;
     struct span client_id; /* like all spans of `in`, valid until the call ends */
     struct kafka_in in;
@@ -71,9 +72,12 @@ typedef void kafka_answer_fn(struct kafka_call *call, void *ud,
 /* Send a frame of client.proto as this connection's user. `type` is its number in Frame.body, and
  * `body` is copied. Frames are passed on in order. `answer` is called once, and never from inside
  * this function; it is not called after kafka_reply, or after the connection has closed. A Publish,
- * Read or GroupControl fails early if its stream has no leader: others wait behind it. */
+ * Read, Transact or GroupControl fails early if its stream has no leader: others wait behind it. */
 void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_answer_fn *answer,
                void *ud);
+/* The same for the server's own work, which needs none of the user's rights. */
+void kafka_ask_as_server(struct kafka_call *call, uint32_t type, struct span body,
+                         kafka_answer_fn *answer, void *ud);
 /* Call `next` once, as soon as all frames of this call have their answers, also if there were none.
  * It may ask again. */
 void kafka_then(struct kafka_call *call, kafka_step_fn *next);

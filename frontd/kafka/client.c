@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/base/rand.h"
 
 #include "frontd/kafka/producers.h"
 #include "frontd/session/auth.h"
@@ -114,6 +115,15 @@ static bool may_begin(struct kafka_client *self, int64_t key)
     return false;
 }
 
+/* A step of a transaction that was sent without the reply to the step before does not show that its
+ * client is alive: both may have been delayed. So it counts as coming on a new connection. */
+static bool is_blind_step(const struct kafka_client *self, int64_t key)
+{
+    return self->call_count != 0 && self->last_key >= KEY_ADD_PARTITIONS &&
+           self->last_key <= KEY_TXN_OFFSET_COMMIT &&
+           (key == KEY_END_TXN || (key == KEY_TXN_OFFSET_COMMIT && self->last_key == key));
+}
+
 static bool take_request(struct kafka_client *self, struct span *input)
 {
     struct header header = read_header(self);
@@ -127,8 +137,10 @@ static bool take_request(struct kafka_client *self, struct span *input)
         return take_input(self, input);
     }
     if (!may_begin(self, header.key)) {
+        self->connection += is_blind_step(self, header.key);
         return false;
     }
+    self->last_key = header.key;
     struct kafka_call *call = &kafka_call_new(self)->call;
     if (self->login == LOGIN_EXPECTS_BYTES) {
         kafka_take_password(call, call->in.rest);
@@ -305,6 +317,8 @@ void kafka_begin(void *kafka, struct session *session)
     struct kafka_client *self = MEM_NEW(struct kafka_client);
     self->kafka = kafka;
     self->kafka->connections++;
+    self->connection = entropy_u64();
+    session->has_marked_corrs = true;
     self->producers = hash64_new();
     self->beyond = hash64_new();
     self->seen = hash64_new();

@@ -25,6 +25,8 @@ enum kafka_error kafka_error_of(int error)
         return KAFKA_POLICY_VIOLATION;
     case ERR_UNSUPPORTED: /* the level is too low */
         return KAFKA_UNSUPPORTED_FOR_MESSAGE_FORMAT;
+    case ERR_STALE_DELIVERY:
+        return KAFKA_INVALID_TXN_STATE;
     case ERR_BAD_CONFIG:
         return KAFKA_INVALID_CONFIG;
     case ERR_CORRUPT:

@@ -28,18 +28,26 @@ static void write_page(struct kafka_call *call, struct kafka_partition *partitio
         partition->first_offset = partition->known->first_offset; /* its Read is too slow */
         partition->end_offset = partition->known->end_offset;
     }
+    const struct fetched *known = partition->end_offset >= 0 ? partition->known : NULL;
+    int64_t end = known != NULL ? known->true_end : -1;
+    int64_t stable = known != NULL ? known->stable_offset : -1;
+    /* Programs read until their position is the end, so they must pass removed records. kafkajs
+     * passes only a marker. An empty batch is no reason to reply early: some clients ask for the
+     * same offset again. The old formats have neither, and kafka-go, whose highest version is 10,
+     * may go back to offset 1 after an empty batch. These clients are told that they are at the end. */
+    if (partition->removed_end != 0 && partition->page.size == 0 && partition->error == KAFKA_OK) {
+        if (call->in.version >= 4 && call->in.version != 10) {
+            kafka_records_write_gap(partition->offset, partition->removed_end, partition->epoch,
+                                    call->in.version >= MARKERS_SINCE, &partition->page);
+        } else if (partition->removed_end == end) {
+            end = partition->offset;
+            stable = stable < end ? stable : end;
+        }
+    }
     KAFKA_WRITE(&call->out, PUT(I16, kafka_error_for(partition->error, call->in.version < 6)),
-                PUT(I64, partition->end_offset), PUT(I64, partition->end_offset, .since = 4),
+                PUT(I64, end), PUT(I64, stable, .since = 4),
                 PUT(I64, partition->first_offset, .since = 5), PUT(ARRAY, 0, .since = 4),
                 PUT(I32, -1, .since = 11));
-    /* Kafka Streams reads until its position is the end. This is no reason to reply early: some
-     * clients ask for the same offset again. The old formats have no empty batches. kafka-go,
-     * whose highest version is 10, may go back to offset 1 after one. */
-    if (partition->removed_end != 0 && partition->page.size == 0 && partition->error == KAFKA_OK &&
-        call->in.version >= 4 && call->in.version != 10) {
-        kafka_records_write_gap(partition->offset, partition->removed_end, partition->epoch,
-                                &partition->page);
-    }
     kafka_write_owned(call, &partition->page);
 }
 
@@ -195,13 +203,16 @@ static void list_unread(struct kafka_call *call)
 {
     struct fetch *self = call->state;
     struct kafka_client *client = open_call_of(call)->client;
-    if (hash64_count(client->fetched) > 2 * catalog_stream_count(call->frontd->catalog)) {
-        kafka_fetched_free(client); /* most of its topics were deleted */
+    if (hash64_count(client->fetched) > 2 * catalog_stream_count(call->frontd->catalog) ||
+        client->fetched_committed != (self->isolation != 0)) {
+        kafka_fetched_free(client); /* most of its topics were deleted, or they have other ends */
+        client->fetched_committed = self->isolation != 0;
         client->fetched = hash64_new();
     }
     for (size_t i = 0; i < self->partitions.count; i++) {
         struct kafka_partition *partition = &self->partitions.all[i];
         partition->known = hash64_get(client->fetched, kafka_partition_key(partition));
+        partition->is_committed = client->fetched_committed;
         partition->waiter = (struct end_waiter){.wake = fetch_wake, .ud = call};
         list_init(&partition->waiter.link);
         if (!fetch_needs_no_read(call, partition)) {
@@ -226,8 +237,8 @@ void kafka_fetch(struct kafka_call *call)
     int64_t bytes_max = INT32_MAX;
     int64_t session_epoch = 0;
     KAFKA_READ(&call->in, SKIP(I32, .before = 15), GET(I32, &wait_ms), GET(I32, &bytes_min),
-               GET(I32, &bytes_max, .since = 3), SKIP(I8, .since = 4), SKIP(I32, .since = 7),
-               GET(I32, &session_epoch, .since = 7));
+               GET(I32, &bytes_max, .since = 3), GET(I8, &self->isolation, .since = 4),
+               SKIP(I32, .since = 7), GET(I32, &session_epoch, .since = 7));
     if (session_epoch > 0) { /* it lists only the changes of a session */
         fetch_reply(call, KAFKA_FETCH_SESSION_ID_NOT_FOUND);
         return;

@@ -20,6 +20,7 @@ enum {
     SMALL_BYTES = 64 << 10,    /* a Fetch that expects less does not wait for the budget */
     MANY_PARTITIONS = 8,
     ROUND_READS = 256,
+    MARKERS_SINCE = 11, /* some clients of older versions show a marker as a record */
     WAIT_MS_MAX = 60000,
     RETRY_MS = 100, /* after the waiting has failed, or a large page has found no room */
     FRESH_MS = 500, /* so long, a partition that is left out is reported with its earlier offsets */
@@ -33,7 +34,9 @@ struct fetched {
     uint64_t revision; /* of the catalogue, when the client was last allowed to read it */
     int64_t epoch;
     int64_t first_offset;
-    int64_t end_offset;    /* -1: not known */
+    int64_t end_offset; /* by the isolation level, one of the next two; -1: not known */
+    int64_t stable_offset;
+    int64_t true_end;
     uint64_t record_bytes; /* the mean size in its last page */
     uint64_t read_ms;      /* when the offsets were read */
     uint64_t page_number;  /* of its last page, among those of the connection */
@@ -49,6 +52,7 @@ struct fetch {
     uint64_t bytes_max;
     uint64_t until_ms;
     uint64_t wake_ms; /* when to read the woken partitions, or to reply */
+    int64_t isolation;
     bool skips_idle;  /* it may rely on ends.h, whose news take a moment */
     bool takes_turns; /* our limit for a reply is lower than the client's */
     bool is_admitted; /* by the budget */
@@ -63,8 +67,8 @@ struct fetch {
 };
 
 /* --- fetch_known.c --- */
-/* Has the client all kept records below this end? */
-bool fetch_is_at_end(const struct kafka_partition *partition, int64_t end_offset);
+/* Has the client all kept records that it may get? */
+bool fetch_is_at_end(const struct kafka_partition *partition);
 void fetch_wake(struct end_waiter *waiter, bool has_moved);
 /* Use the offsets of an earlier Read, if the partition is idle, or if its records must wait for the
  * next Fetch anyway. */

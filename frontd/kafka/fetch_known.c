@@ -65,17 +65,25 @@ void fetch_wake(struct end_waiter *waiter, bool has_moved)
     }
 }
 
-bool fetch_is_at_end(const struct kafka_partition *partition, int64_t end_offset)
+bool fetch_is_at_end(const struct kafka_partition *partition)
 {
-    return (partition->removed_end != 0 ? partition->removed_end : partition->offset) == end_offset;
+    const struct fetched *known = partition->known;
+    int64_t offset = partition->removed_end != 0 ? partition->removed_end : partition->offset;
+    return known->end_offset >= 0 && known->end_offset <= offset && offset <= known->true_end;
+}
+
+static struct end_offsets offsets_of(const struct fetched *known)
+{
+    return (struct end_offsets){(uint64_t) known->first_offset + 1,
+                                (uint64_t) known->stable_offset + 1,
+                                (uint64_t) known->true_end + 1};
 }
 
 static bool waits_at_end(const struct kafka_call *call, struct kafka_partition *partition)
 {
     const struct fetched *known = partition->known;
-    return known->end_offset >= 0 && fetch_is_at_end(partition, known->end_offset) &&
-           ends_wait(call->frontd, known->log_group, (uint64_t) known->first_offset + 1,
-                     (uint64_t) known->end_offset + 1, &partition->waiter);
+    return fetch_is_at_end(partition) &&
+           ends_wait(call->frontd, known->log_group, offsets_of(known), &partition->waiter);
 }
 
 bool fetch_needs_no_read(struct kafka_call *call, struct kafka_partition *partition)
@@ -117,8 +125,9 @@ bool fetch_begin_read(struct kafka_call *call, struct kafka_partition *partition
         !auth_may(call->session,
                   &(struct rules_wish){ACCESS_SUB, RULES_STREAM, stream->name, {0}})) {
         /* by name, because a restore changes the topic's ID */
-        *known = (struct fetched){stream->log_group, hash_bytes(stream->name, 0),
-                                  .epoch = partition->epoch, .end_offset = -1};
+        *known = (struct fetched){stream->log_group,         hash_bytes(stream->name, 0),
+                                  .epoch = partition->epoch, .end_offset = -1,
+                                  .stable_offset = -1,       .true_end = -1};
     }
     known->revision = catalog_revision(call->frontd->catalog);
     if (partition->offset > kafka_epoch_end(call, stream, partition->client_epoch)) {
@@ -142,6 +151,9 @@ void fetch_note_offsets(struct kafka_call *call, struct kafka_partition *partiti
     partition->error = kafka_error_of(answer->error);
     partition->first_offset = known->first_offset = kafka_offset_in(answer, page.first_offset);
     partition->end_offset = known->end_offset = kafka_offset_in(answer, page.end_offset);
+    known->stable_offset =
+        kafka_offset_in(answer, page.has_stable_offset ? page.stable_offset : page.end_offset);
+    known->true_end = kafka_offset_in(answer, max_u64(page.uncommitted_end, page.end_offset));
     if (answer->error != 0) {
         self->has_news = true;
         return;
@@ -152,10 +164,9 @@ void fetch_note_offsets(struct kafka_call *call, struct kafka_partition *partiti
     }
     const struct catalog_stream *stream =
         catalog_find_stream_id(call->frontd->catalog, page.stream_id);
-    bool is_at_end = fetch_is_at_end(partition, known->end_offset);
+    bool is_at_end = fetch_is_at_end(partition);
     if (stream != NULL && (page.count != 0 ? page.next_offset == page.end_offset : is_at_end)) {
-        ends_watch(call->frontd, stream, (uint64_t) known->first_offset + 1,
-                   (uint64_t) known->end_offset + 1);
+        ends_watch(call->frontd, stream, offsets_of(known));
     }
     if (is_at_end && !waits_at_end(call, partition)) {
         fetch_wake(&partition->waiter, false);

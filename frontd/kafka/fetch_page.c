@@ -13,7 +13,7 @@
 static bool is_out_of_range(const struct kafka_partition *partition)
 {
     return partition->end_offset >= 0 && (partition->offset < partition->first_offset ||
-                                          partition->offset > partition->end_offset);
+                                          partition->offset > partition->known->true_end);
 }
 
 static void on_offsets(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
@@ -52,7 +52,8 @@ static void on_page(struct kafka_call *call, void *ud, const struct gateway_answ
         partition->removed_end = next > partition->offset ? next : 0;
     }
     fetch_note_offsets(call, partition, answer);
-    self->has_news |= !fetch_is_at_end(partition, partition->end_offset);
+    self->has_news |= !fetch_is_at_end(partition) ||
+                      (partition->removed_end != 0 && call->in.version >= MARKERS_SINCE);
     if (size == 0) {
         return;
     }

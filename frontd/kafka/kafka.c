@@ -19,7 +19,6 @@ static const struct kafka_api apis[] = {
     {KEY_METADATA, 0, 12, 9, kafka_metadata},
     {KEY_SASL_HANDSHAKE, 0, 1, NEVER, kafka_sasl_handshake},
     {KEY_API_VERSIONS, 0, 4, 3, api_versions},
-    {KEY_INIT_PRODUCER_ID, 0, 5, 2, kafka_init_producer_id},
     {KEY_OFFSET_FOR_LEADER_EPOCH, 0, 4, 4, kafka_offset_for_epoch},
     {KEY_SASL_AUTHENTICATE, 0, 2, 2, kafka_sasl_authenticate},
 };

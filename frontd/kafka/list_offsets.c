@@ -134,10 +134,12 @@ static void read_time(struct kafka_call *call, struct kafka_partition *partition
 
 void kafka_list_offsets(struct kafka_call *call)
 {
-    KAFKA_READ(&call->in, SKIP(I32), SKIP(I8, .since = 2));
+    int64_t isolation = 0;
+    KAFKA_READ(&call->in, SKIP(I32), GET(I8, &isolation, .since = 2));
     struct kafka_partitions *partitions = kafka_partitions_for(call, read_time);
     for (size_t i = 0; i < partitions->count && !call->in.is_bad; i++) {
         struct kafka_partition *partition = &partitions->all[i];
+        partition->is_committed = isolation != 0;
         if (partition->wanted_ms == TIME_LAST_TIERED && call->in.version >= 9) {
             (void) kafka_partition_begin(partitions, call, partition); /* sets the error */
         } else if (partition->wanted_ms < TIME_HIGHEST) {

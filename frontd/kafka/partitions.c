@@ -123,6 +123,7 @@ void kafka_partition_ask(struct kafka_call *call, struct kafka_partition *partit
     struct buf *body = &call->kafka->scratch;
     gateway_put_start(body, READ__START, at, from);
     pb_append_varint(body, READ__TAKES_SKIPS, 1);
+    pb_append_varint(body, READ__UNCOMMITTED, !partition->is_committed);
     pb_append_varint(body, READ__MAX_RECORDS, PAGE_RECORDS_MAX);
     pb_append_varint(body, READ__MAX_BYTES, max_u64(bytes_max, 1)); /* at least one record comes */
     kafka_ask(call, BODY(READ), buf_span(body), answer, partition);

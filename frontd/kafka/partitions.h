@@ -20,6 +20,7 @@ struct kafka_partition {
     struct span problem;  /* for people */
     bool has_append_time; /* see kafka_has_append_time */
     bool is_compacted;
+    bool is_committed;    /* read_committed: the partition ends at its stable offset */
     int64_t epoch;        /* see kafka_epoch */
     int64_t client_epoch; /* the one in the request */
     /* Produce */

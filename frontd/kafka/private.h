@@ -14,8 +14,10 @@ enum kafka_key {
     KEY_METADATA = 3,
     KEY_SASL_HANDSHAKE = 17,
     KEY_API_VERSIONS = 18,
-    KEY_INIT_PRODUCER_ID = 22,
     KEY_OFFSET_FOR_LEADER_EPOCH = 23,
+    KEY_ADD_PARTITIONS = 24,
+    KEY_END_TXN = 26,
+    KEY_TXN_OFFSET_COMMIT = 28,
     KEY_SASL_AUTHENTICATE = 36,
 };
 
@@ -50,7 +52,9 @@ struct kafka_client {
     struct gateway_client gateway; /* `partial` has the next request, with its length */
     struct kafka *kafka;
     enum login login;
-    struct list calls; /* struct open_call, in the order of the requests */
+    uint64_t connection; /* as in its calls */
+    int64_t last_key;    /* of its newest call */
+    struct list calls;   /* struct open_call, in the order of the requests */
     size_t call_count;
     struct hash64 *producers; /* see producers.h */
     struct hash64 *beyond;    /* log groups: see note_beyond */
@@ -62,8 +66,9 @@ struct kafka_client {
     uint64_t kept_bytes;      /* of open calls and producers */
     uint64_t arrived_bytes;   /* since the timer was started */
     struct wheel_timer timer;
-    bool is_ended;   /* the peer sends no more */
-    bool is_leaving; /* close after the open calls */
+    bool fetched_committed; /* the isolation level for which `fetched` holds */
+    bool is_ended;          /* the peer sends no more */
+    bool is_leaving;        /* close after the open calls */
 };
 
 enum reply { REPLY_NOT_YET, REPLY_READY, REPLY_NONE, REPLY_CLOSE };
@@ -138,7 +143,6 @@ void kafka_sasl_handshake(struct kafka_call *call);
 void kafka_sasl_authenticate(struct kafka_call *call);
 void kafka_metadata(struct kafka_call *call);
 void kafka_produce(struct kafka_call *call);
-void kafka_init_producer_id(struct kafka_call *call);
 void kafka_fetch(struct kafka_call *call);
 /* If the call is a Fetch that waits for records, let it reply soon. */
 void kafka_fetch_end_wait(struct kafka_call *call);

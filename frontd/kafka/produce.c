@@ -5,7 +5,6 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/base/rand.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/mirror.h"
@@ -36,20 +35,6 @@ struct produce {
 };
 
 /* --- idempotent producers --- */
-
-void kafka_init_producer_id(struct kafka_call *call)
-{
-    struct span transaction = {0};
-    KAFKA_READ(&call->in, GET_BYTES(NULLABLE, &transaction));
-    enum kafka_error error = transaction.size != 0 ? KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-                             : open_call_of(call)->client->login != LOGIN_ASKED
-                                 ? KAFKA_CLUSTER_AUTHORIZATION_FAILED
-                                 : KAFKA_OK;
-    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, error),
-                PUT(I64, error == KAFKA_OK ? (int64_t) (entropy_u64() >> 1) : -1),
-                PUT(I16, error == KAFKA_OK ? 0 : -1));
-    kafka_reply(call);
-}
 
 /* The number of a publish, from the sequence that follows it. Sequences wrap to 0, which is no
  * number. */
@@ -85,7 +70,8 @@ static void append_numbers(struct buf *body, const struct kafka_batch *batch, bo
     uint64_t number = number_of(batch->sequence + batch->count);
     VIEW_WRITE(body, publish, WITH(producer, (uint64_t) batch->producer | UINT64_C(1) << 63),
                WITH(number, (uint64_t) batch->epoch << HOT_EPOCH_SHIFT | number),
-               WITH(oldest, is_oldest ? number : after), WITH(after, after));
+               WITH(oldest, is_oldest ? number : after), WITH(after, after),
+               .transactional = batch->is_transactional);
 }
 
 /* --- Produce --- */

@@ -23,7 +23,8 @@ enum {
     HEADER_SIZE = 61,
     COMPRESSION_BITS = 7,
     APPEND_TIME_BIT = 8,
-    TRANSACTION_BITS = 3 << 4, /* records or markers of a transaction */
+    TRANSACTION_BIT = 16,
+    MARKER_BIT = 32,
 };
 
 /* --- from Kafka --- */
@@ -133,9 +134,12 @@ enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct b
         crc32c_extend(0, span_make(bytes.data + AT_ATTRIBUTES, bytes.size - AT_ATTRIBUTES))) {
         return refuse(ret_batch, KAFKA_CORRUPT_MESSAGE, "the checksum is wrong");
     }
-    if ((attributes & TRANSACTION_BITS) != 0) {
-        return refuse(ret_batch, KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-                      "Kafka's transactions are not supported by Railgun");
+    ret_batch->is_transactional = (attributes & TRANSACTION_BIT) != 0;
+    if ((attributes & MARKER_BIT) != 0 ||
+        (ret_batch->is_transactional &&
+         (ret_batch->producer | ret_batch->epoch | ret_batch->sequence) < 0)) {
+        return refuse(ret_batch, KAFKA_INVALID_RECORD,
+                      "a marker, or a transaction without a producer");
     }
     if ((attributes & COMPRESSION_BITS) != KAFKA_PLAIN) {
         enum kafka_error error =
@@ -268,7 +272,10 @@ static void write_batch(struct kafka_page *page, struct buf *out)
     kafka_put_number(at + AT_LENGTH, 4, (int64_t) size - AT_LENGTH - 4);
     kafka_put_number(at + AT_LENGTH + 4, 4, page->epoch);
     at[AT_CHECKSUM - 1] = FORMAT;
-    kafka_put_number(at + AT_ATTRIBUTES, 2, page->has_append_time ? APPEND_TIME_BIT : KAFKA_PLAIN);
+    kafka_put_number(at + AT_ATTRIBUTES, 2,
+                     page->is_marker         ? TRANSACTION_BIT | MARKER_BIT
+                     : page->has_append_time ? APPEND_TIME_BIT
+                                             : KAFKA_PLAIN);
     kafka_put_number(at + AT_LAST_DELTA, 4, page->offset - base);
     kafka_put_number(at + AT_FIRST_MS, 8, first_ms);
     kafka_put_number(at + AT_MAX_MS, 8, max_ms);
@@ -285,10 +292,19 @@ int64_t kafka_records_write(struct kafka_page page, struct buf *out)
     return page.count;
 }
 
-void kafka_records_write_gap(int64_t first, int64_t end, int64_t epoch, struct buf *out)
+void kafka_records_write_gap(int64_t first, int64_t end, int64_t epoch, bool has_marker,
+                             struct buf *out)
 {
+    LOCAL_BUF(marker);
     struct kafka_page page = {.next_offset = end - first > INT32_MAX ? end - INT32_MAX : first,
                               .offset = end - 1,
                               .epoch = epoch};
+    if (has_marker) { /* that of a commit, which clients only pass */
+        batch_append(&marker, span_make("\0\0\0\0\0\0", 6), span_of(""), span_make("\0\0\0\1", 4),
+                     span_of(""));
+        page.batch = buf_span(&marker);
+        page.next_offset = end - 1;
+        page.is_marker = true;
+    }
     write_batch(&page, out);
 }

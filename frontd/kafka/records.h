@@ -13,6 +13,7 @@ struct kafka_batch {
     int64_t epoch;
     int64_t sequence; /* of the first record */
     int64_t count;
+    bool is_transactional;
     const char *problem; /* after an error: the reason, for people */
 };
 
@@ -27,7 +28,8 @@ struct kafka_page {
     struct view_list skips;
     struct span batch;
     bool has_append_time; /* all records show the time of storing */
-    int64_t offset;       /* Kafka's offset of the record that was taken last */
+    bool is_marker;
+    int64_t offset; /* Kafka's offset of the record that was taken last */
     int64_t next_offset;
     int64_t epoch; /* for kafka_records_write */
     int64_t count; /* of those taken */
@@ -41,8 +43,10 @@ struct kafka_page kafka_page_make(struct span meta, struct span batch, bool has_
 bool kafka_page_next(struct kafka_page *self, struct batch_record *ret_record, int64_t *ret_ms);
 /* Append the records as Kafka's batches, without compression. Returns their number. */
 int64_t kafka_records_write(struct kafka_page page, struct buf *out);
-/* Append a batch without records, which moves a consumer from `first` to `end`. */
-void kafka_records_write_gap(int64_t first, int64_t end, int64_t epoch, struct buf *out);
+/* Append a batch that only moves a consumer from `first` to `end`. It is empty, or has the marker
+ * with which Kafka ends a transaction. */
+void kafka_records_write_gap(int64_t first, int64_t end, int64_t epoch, bool has_marker,
+                             struct buf *out);
 
 /* Like pb_begin and pb_end, with room for a length near `likely`. So the bytes seldom move. */
 size_t kafka_begin_sized(struct buf *out, uint32_t number, size_t likely);

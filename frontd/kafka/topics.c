@@ -3,6 +3,7 @@
 
 #include "common/base/str.h"
 #include "common/wire/client.view.h"
+#include "common/wire/kafka_txn.h"
 
 #include "frontd/session/auth.h"
 #include "common/base/label.h"
@@ -54,7 +55,8 @@ enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span
     if (!sees(call->session, topic)) {
         return KAFKA_TOPIC_AUTHORIZATION_FAILED;
     }
-    const struct catalog_stream *stream = catalog_find_stream(catalog, namespace_, topic);
+    const struct catalog_stream *stream =
+        span_is(topic, KAFKA_TXN_TABLE) ? NULL : catalog_find_stream(catalog, namespace_, topic);
     if (stream != NULL && partition != 0) {
         stream = partition > 0 && partition < kafka_partition_count(stream)
                      ? catalog_find_stream(catalog, namespace_,
@@ -67,8 +69,8 @@ enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span
 
 static bool is_topic(const struct session *session, const struct catalog_stream *stream)
 {
-    return kafka_topic_problem(stream->name) == NULL && !stream->is_mirror &&
-           sees(session, stream->name);
+    return kafka_topic_problem(stream->name) == NULL && !span_is(stream->name, KAFKA_TXN_TABLE) &&
+           !stream->is_mirror && sees(session, stream->name);
 }
 
 const struct catalog_stream *kafka_find_topic_id(const struct kafka_call *call, struct span id)

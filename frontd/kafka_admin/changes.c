@@ -88,7 +88,7 @@ static void change_check(struct kafka_call *call, struct change *change, enum ac
         struct span stream = kafka_partition_name(change->name, i, room);
         if (name_check(stream) != NULL) {
             change_fail(change, KAFKA_INVALID_TOPIC, "the name is too long for several partitions");
-        } else if (!admin_allows(call, verb, stream)) {
+        } else if (!admin_allows(call, verb, stream, span_of(""))) {
             change_refuse(call, change, KAFKA_TOPIC_AUTHORIZATION_FAILED, stream,
                           span_of("no role or rule allows this change"));
         }

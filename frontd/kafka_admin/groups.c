@@ -44,6 +44,11 @@ static const struct kafka_broker *coordinator_of(struct kafka_call *call, struct
     return best;
 }
 
+bool groups_is_coordinator(struct kafka_call *call, struct span key)
+{
+    return coordinator_of(call, key)->is_self;
+}
+
 static struct span native_name(struct kafka_call *call, struct span group)
 {
     LOCAL_BUF(name);
@@ -155,7 +160,6 @@ void admin_find_coordinator(struct kafka_call *call)
     KAFKA_READ(&call->in, GET_BYTES(STRING, &key, .before = 4), SKIP(I8, .since = 1),
                GET(ARRAY, &count, .since = 4));
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(ARRAY, count, .since = 4));
-    /* a transactional producer gets a broker, too: clients show the refusal of InitProducerId */
     for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
         KAFKA_READ(&call->in, GET_BYTES(STRING, &key, .since = 4));
         const struct kafka_broker *broker = coordinator_of(call, key);

@@ -26,6 +26,7 @@ struct kafka_admin {
     struct frontd *frontd;
     struct loop *loop;
     struct hash *namespaces;
+    struct txn_tables *txn_tables;
     struct wheel_timer timer;
     struct wheel_timer adopt_timer;
     bool was_cut_off;
@@ -97,6 +98,11 @@ struct handover *admin_handover(const struct kafka_call *call)
     return namespace_of(call->part, call->session->namespace_)->handover;
 }
 
+struct txn_tables *admin_txn_tables(const struct kafka_call *call)
+{
+    return ((const struct kafka_admin *) call->part)->txn_tables;
+}
+
 /* Take the groups that no gateway holds, so that members expire even if nobody asks for them. */
 static void adopt(struct wheel_timer *timer, void *ud)
 {
@@ -151,9 +157,10 @@ bool admin_may(const struct kafka_call *call, enum access_verb verb, struct span
     return auth_may(call->session, &wish);
 }
 
-bool admin_allows(const struct kafka_call *call, enum access_verb verb, struct span stream)
+bool admin_allows(const struct kafka_call *call, enum access_verb verb, struct span stream,
+                  struct span group)
 {
-    const struct rules_wish wish = {verb, RULES_STREAM, stream, {0}};
+    const struct rules_wish wish = {verb, RULES_STREAM, stream, group};
     bool may = auth_may(call->session, &wish);
     if (!may) {
         audit_denial(call->session, &wish, "no role or rule allows it");
@@ -231,6 +238,14 @@ static const struct kafka_api APIS[] = {
     {60, 0, 1, 0, describe_cluster},
     {68, 0, 1, 0, admin_consumer_heartbeat},
     {69, 0, 1, 0, admin_describe_consumers},
+    /* Later versions of 24 to 28 are for brokers, or for transaction.version 2. */
+    {22, 0, 5, 2, admin_init_producer_id},
+    {24, 0, 3, 3, admin_add_partitions},
+    {25, 0, 3, 3, admin_add_offsets},
+    {26, 0, 3, 3, admin_end_txn},
+    {28, 0, 3, 3, admin_txn_offset_commit},
+    {65, 0, 0, 0, admin_describe_transactions},
+    {66, 0, 1, 0, admin_list_transactions},
 };
 
 static void put_metrics(void *ud, const struct metrics_out *out)
@@ -247,6 +262,7 @@ struct kafka_part *kafka_admin_new(struct frontd *frontd)
     self->frontd = frontd;
     self->loop = frontd->loop;
     self->namespaces = hash_new();
+    self->txn_tables = txn_tables_new(frontd);
     wheel_timer_init(&self->timer, tick, self);
     wheel_timer_init(&self->adopt_timer, adopt, self);
     loop_timer_start(self->loop, &self->adopt_timer, ADOPT_MS);
@@ -263,6 +279,7 @@ void kafka_admin_free(void *state)
     }
     wheel_cancel(loop_wheel(admin->loop), &admin->timer);
     wheel_cancel(loop_wheel(admin->loop), &admin->adopt_timer);
+    txn_tables_free(admin->txn_tables);
     hash_destroy(&admin->namespaces);
     mem_free(admin);
 }

@@ -1,6 +1,6 @@
-/* offsets: OffsetCommit and OffsetFetch. A committed offset is the floor of the native group, and
- * its metadata is the group's note. Must never answer "no position" because of a failure: the
- * consumer would skip or repeat everything. */
+/* offsets: OffsetCommit, TxnOffsetCommit and OffsetFetch. A committed offset is the floor of the
+ * native group, and its metadata is the group's note. Must never answer "no position" because of a
+ * failure: the consumer would skip or repeat everything. */
 #include "frontd/kafka_admin/private.h"
 
 #include <inttypes.h>
@@ -68,7 +68,7 @@ static void position_read(const struct group_info_view *info, struct group_posit
 /* --- OffsetCommit --- */
 
 struct commit {
-    struct partitions list;
+    struct txn_request txn; /* an OffsetCommit uses only the list */
     struct group_caller who;
     int64_t keep_ms; /* Kafka's retention time */
     struct recheck *rechecks;
@@ -82,16 +82,28 @@ struct recheck {
     uint64_t floor;
 };
 
-static void commit_read(struct kafka_in *in, struct partition *partition)
+static bool is_in_txn(const struct kafka_call *call)
 {
-    KAFKA_READ(in, GET(I64, &partition->number), SKIP(I64, .since = 1, .before = 2),
-               SKIP(I32, .since = 6), GET_BYTES(NULLABLE, &partition->note), SKIP(TAGS));
+    return ((const struct txn_change *) call->state)->decide != NULL;
+}
+
+static void commit_read_note(struct kafka_in *in, struct partition *partition)
+{
+    KAFKA_READ(in, GET_BYTES(NULLABLE, &partition->note), SKIP(TAGS));
     if (partition->error == 0 && partition->note.size > METADATA_SIZE_MAX) {
         partition->error = KAFKA_OFFSET_METADATA_TOO_LARGE;
     }
 }
 
-/* The floor is only set if it is `floor` now. UNKNOWN: if that does not lower it. */
+static void commit_read(struct kafka_in *in, struct partition *partition)
+{
+    KAFKA_READ(in, GET(I64, &partition->number), SKIP(I64, .since = 1, .before = 2),
+               SKIP(I32, .since = 6));
+    commit_read_note(in, partition);
+}
+
+/* The floor is only set if it is `floor` now. UNKNOWN: if that does not lower it. A transaction
+ * has no such condition. */
 static void commit_ask(struct kafka_call *call, struct partition *partition, struct span note,
                        uint64_t floor, kafka_answer_fn *answer)
 {
@@ -100,6 +112,15 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
                WITH(op, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR));
     if (floor != KEEP_FLOOR) {
         pb_append_varint(&body, GROUP_CONTROL__FLOOR, (uint64_t) partition->number);
+    }
+    if (is_in_txn(call)) {
+        struct transaction_view transaction = txn_for_stream(call->state);
+        if (catalog_find_stream_id(call->frontd->catalog, uuid_span(&partition->id)) == NULL) {
+            partition->error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION; /* the row names no successor */
+            return;
+        }
+        VIEW_WRITE(&body, group_control, .transaction_view = &transaction);
+    } else if (floor != KEEP_FLOOR) {
         VIEW_WRITE(&body, group_control,
                    WITH_MESSAGE(
                        range, offset_range, WITH(first, floor == UNKNOWN ? 1 : floor + 1),
@@ -111,12 +132,19 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
     kafka_ask(call, BODY(GROUP_CONTROL), buf_span(&body), answer, partition);
 }
 
+/* A freeze waits for open transactions, so their producers must abort instead of retrying. */
+static int commit_error_of(const struct kafka_call *call, int error)
+{
+    return groups_error_of(error == ERR_READ_ONLY && is_in_txn(call) ? ERR_DENIED : error);
+}
+
 static void commit_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
     struct group_position *position = position_of(call, partition);
-    partition->error = groups_error_of(answer->error);
-    if (partition->error == 0 && position != NULL && position->floor != REPLACED) {
+    partition->error = commit_error_of(call, answer->error);
+    if (partition->error == 0 && position != NULL && position->floor != REPLACED &&
+        !is_in_txn(call)) {
         position->floor = group_control_ok_view(answer->body).floor;
         position->settled = UNKNOWN;
     }
@@ -128,7 +156,7 @@ static void commit_done(struct kafka_call *call, void *ud, const struct gateway_
 static void commit_outside(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
-    partition->error = groups_error_of(answer->error);
+    partition->error = commit_error_of(call, answer->error);
     if (partition->error == 0) {
         LOCAL_BUF(note);
         buf_printf(&note, "%" PRId64 " %" PRIu64 " ", partition->number,
@@ -149,6 +177,9 @@ static int commit_check(struct kafka_call *call, struct span *ret_native)
     }
     int refusal = coordinator_check_commit(admin_coordinator(call), &self->who,
                                            loop_now_ms(call->frontd->loop));
+    if (refusal == KAFKA_REBALANCE_IN_PROGRESS && is_in_txn(call)) {
+        return 0; /* the generation is right, and Java's producer would not survive this error */
+    }
     return refusal != 0 && self->is_borrowed ? KAFKA_NOT_COORDINATOR : refusal;
 }
 
@@ -194,7 +225,7 @@ static void commit_described(struct kafka_call *call, void *ud, const struct gat
     if (partition->error != 0 || (partition->error = commit_check_epoch(call, partition)) != 0) {
         return;
     }
-    const struct group_position *known = position_of(call, partition);
+    struct group_position *known = position_of(call, partition);
     struct group_position now;
     struct group_info_view info = info_of(answer);
     position_read(&info, &now);
@@ -203,6 +234,12 @@ static void commit_described(struct kafka_call *call, void *ud, const struct gat
     if (known != NULL && known->floor != UNREAD &&
         (known->floor == REPLACED || (!is_committed && now.settled != known->settled))) {
         commit_refuse(call, partition);
+    } else if (is_in_txn(call)) {
+        if (known != NULL && is_committed) { /* commit_done cannot know whether it will be */
+            known->floor = now.floor;
+            known->settled = UNKNOWN;
+        }
+        commit_try(call, partition, UNKNOWN);
     } else if (self->who.member.size != 0 && handover_is_on(call->frontd)) {
         struct recheck *recheck = KAFKA_NEW(call, 1, struct recheck);
         *recheck = (struct recheck){self->rechecks, partition, now.floor};
@@ -239,7 +276,8 @@ static void commit_tried(struct kafka_call *call, void *ud, const struct gateway
 {
     if (answer->error == ERR_OUT_OF_RANGE) {
         commit_beyond(call, ud);
-    } else if (answer->error == 0 && !group_control_ok_view(answer->body).changed) {
+    } else if (answer->error == 0 && !group_control_ok_view(answer->body).changed &&
+               !is_in_txn(call)) {
         commit_describe(call, ud);
     } else {
         commit_done(call, ud, answer);
@@ -259,6 +297,7 @@ static void commit_begin(struct kafka_call *call, struct partition *partition)
 }
 
 static kafka_step_fn commit_reply;
+static partition_write_fn txn_commit_write;
 
 static void commit_recheck(struct kafka_call *call)
 {
@@ -289,8 +328,9 @@ static void commit_reply(struct kafka_call *call)
         struct span native;
         (void) groups_check(call, self->who.group, &native); /* forgets what was borrowed */
     }
-    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 3));
-    partitions_write(&call->out, &self->list, partition_write_error);
+    KAFKA_WRITE(&call->out, PUT(I32, 0, .since = is_in_txn(call) ? 0 : 3));
+    partitions_write(&call->out, &self->txn.list,
+                     is_in_txn(call) ? txn_commit_write : partition_write_error);
     kafka_reply(call);
 }
 
@@ -300,7 +340,7 @@ static void commit_all(struct kafka_call *call)
     struct span native = {0};
     int error = groups_check_caller(call, &self->who, &native); /* later rosters are only newer */
     error = error != 0 && error != KAFKA_NOT_COORDINATOR ? error : commit_check(call, &native);
-    for (struct partition *each = self->list.first; each != NULL; each = each->next) {
+    for (struct partition *each = self->txn.list.first; each != NULL; each = each->next) {
         each->group = native;
         each->error = error != 0 ? error : each->error;
         if (each->error == 0 && (each->error = commit_check_epoch(call, each)) == 0) {
@@ -319,8 +359,98 @@ void admin_offset_commit(struct kafka_call *call)
                GET_BYTES(STRING, &who->member, .since = 1),
                GET_BYTES(NULLABLE, &who->instance, .since = 7),
                GET(I64, &self->keep_ms, .since = 2, .before = 5));
-    (void) partitions_read(call, &self->list, commit_read);
+    (void) partitions_read(call, &self->txn.list, commit_read);
     groups_await(call, who, commit_all);
+}
+
+/* --- TxnOffsetCommit --- */
+
+/* Producers know fewer errors than consumers. kafkajs, which has version 1, repeats the request only
+ * for an unknown partition. */
+static void txn_commit_write(struct kafka_out *out, const struct partition *partition)
+{
+    int error = partition->error;
+    if (error == KAFKA_STALE_MEMBER_EPOCH || error == KAFKA_OFFSET_OUT_OF_RANGE) {
+        error = KAFKA_ILLEGAL_GENERATION;
+    } else if (error == KAFKA_COORDINATOR_LOAD_IN_PROGRESS && out->version == 1) {
+        error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+    }
+    KAFKA_WRITE(out, PUT(I16, error));
+}
+
+static bool names_member(const struct commit *self)
+{
+    return self->who.member.size != 0 || self->who.generation >= 0;
+}
+
+/* A partition's next owner waits for a pending position. But it may have asked before this one was
+ * stored. Then the confirmed catalogue has its generation, whichever broker has admitted it. */
+static void txn_commit_recheck(struct kafka_call *call)
+{
+    const struct commit *self = call->state;
+    struct span native;
+    int error =
+        call->is_catalog_confirmed ? commit_check(call, &native) : KAFKA_COORDINATOR_NOT_AVAILABLE;
+    for (struct partition *each = self->txn.list.first; each != NULL; each = each->next) {
+        if (each->error == 0) {
+            each->error = error != 0 ? error : commit_check_epoch(call, each);
+        }
+    }
+    commit_reply(call);
+}
+
+static void txn_commit_stored(struct kafka_call *call)
+{
+    kafka_confirm_catalog(call, txn_commit_recheck);
+}
+
+/* A member is first checked in commit_described. */
+static void txn_commit_store(struct kafka_call *call)
+{
+    const struct commit *self = call->state;
+    for (struct partition *each = self->txn.list.first; each != NULL; each = each->next) {
+        each->error = self->txn.change.error != 0 ? self->txn.change.error : each->error;
+        if (each->error == 0 && names_member(self)) {
+            commit_describe(call, each);
+        } else if (each->error == 0) {
+            commit_try(call, each, UNKNOWN);
+        }
+    }
+    kafka_then(call, names_member(self) ? txn_commit_stored : commit_reply);
+}
+
+static void txn_commit_begin(struct kafka_call *call)
+{
+    struct commit *self = call->state;
+    struct span native = {0};
+    int error = groups_check_caller(call, &self->who, &native);
+    self->txn.change.error = error != KAFKA_NOT_COORDINATOR ? error : 0;
+    for (struct partition *each = self->txn.list.first; each != NULL; each = each->next) {
+        each->group = native;
+        if (each->error == 0 && !admin_allows(call, ACCESS_CONSUME, each->stream, native)) {
+            each->error = KAFKA_GROUP_AUTHORIZATION_FAILED;
+        }
+    }
+    txn_add_positions(call, txn_commit_store);
+}
+
+static void txn_commit_read(struct kafka_in *in, struct partition *partition)
+{
+    KAFKA_READ(in, GET(I64, &partition->number), SKIP(I32, .since = 2));
+    commit_read_note(in, partition);
+}
+
+void admin_txn_offset_commit(struct kafka_call *call)
+{
+    struct commit *self = call->state = KAFKA_NEW(call, 1, struct commit);
+    struct group_caller *who = &self->who;
+    who->generation = -1;
+    KAFKA_READ(&call->in, GET_BYTES(STRING, &self->txn.change.id), GET_BYTES(STRING, &who->group),
+               GET(I64, &self->txn.producer), GET(I16, &self->txn.epoch),
+               GET(I32, &who->generation, .since = 3), GET_BYTES(STRING, &who->member, .since = 3),
+               GET_BYTES(NULLABLE, &who->instance, .since = 3));
+    (void) partitions_read(call, &self->txn.list, txn_commit_read);
+    groups_await(call, who, txn_commit_begin);
 }
 
 /* --- OffsetFetch --- */
@@ -330,6 +460,7 @@ struct fetched_group {
     struct span name;
     struct partitions list;
     int error;
+    int64_t needs_stable; /* of the request; only in its first group */
 };
 
 static bool is_in_catalog(const struct kafka_call *call, const struct partition *partition)
@@ -348,6 +479,10 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct gateway_a
     uint64_t noted = info.has_note_floor ? info.note_floor : UINT64_MAX;
     uint64_t next = info.next_offset; /* 0 if the group has never been used */
     struct group_position *known = position_of(call, partition);
+    if (info.position_pending && ((const struct fetched_group *) call->state)->needs_stable != 0) {
+        partition->error = KAFKA_UNSTABLE_OFFSET_COMMIT;
+        return;
+    }
     /* Only the first answer counts: a later one may go to a console, not to a member. */
     if (known != NULL && known->floor == UNREAD &&
         (answer->error == 0 || answer->error == ERR_NOT_FOUND)) {
@@ -463,6 +598,7 @@ static void fetch_begin(struct kafka_call *call)
         }
         fetch_ask(call, group, native, &room);
     }
+    KAFKA_READ(&call->in, GET(I8, first != NULL ? &first->needs_stable : NULL, .since = 7));
     hash_destroy(&known.by_native);
     call->state = first;
     kafka_then(call, fetch_reply);

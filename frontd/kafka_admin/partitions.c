@@ -14,6 +14,7 @@ struct partition *partitions_add(struct kafka_call *call, struct partitions *sel
     partition->error = kafka_find_partition(call, topic, index, &stream);
     if (partition->error == 0) {
         partition->stream = kafka_keep(call, stream->name);
+        partition->id = stream->id;
     }
     *(self->last != NULL ? &self->last->next : &self->first) = partition;
     self->last = partition;

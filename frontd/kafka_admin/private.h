@@ -2,12 +2,16 @@
 #ifndef FRONTD_KAFKA_ADMIN_PRIVATE_H
 #define FRONTD_KAFKA_ADMIN_PRIVATE_H
 
+#include "common/wire/client.view.h"
+
 #include "frontd/kafka/topics.h"
 #include "frontd/kafka_admin/handover.h"
+#include "frontd/kafka_admin/txn_table.h"
 
 enum {
     ADMIN_REPLY_BYTES = 32 << 20, /* further items of a larger reply get an error */
     OPERATIONS_NOT_ASKED = INT32_MIN,
+    TXN_ID_SIZE_MAX = 1024,
 };
 
 /* --- kafka_admin.c --- */
@@ -15,6 +19,7 @@ enum {
 /* The coordinator of the client's namespace. Valid during this turn. */
 struct coordinator *admin_coordinator(const struct kafka_call *call);
 struct handover *admin_handover(const struct kafka_call *call);
+struct txn_tables *admin_txn_tables(const struct kafka_call *call);
 /* The client's address without its port. */
 struct span admin_client_host(const struct kafka_call *call);
 /* False for a client that had to log in and did not. */
@@ -22,7 +27,8 @@ bool admin_has_rights(const struct kafka_call *call);
 bool admin_may(const struct kafka_call *call, enum access_verb verb, struct span stream,
                struct span group);
 /* Like admin_may, and a refusal is written to the audit log. */
-bool admin_allows(const struct kafka_call *call, enum access_verb verb, struct span stream);
+bool admin_allows(const struct kafka_call *call, enum access_verb verb, struct span stream,
+                  struct span group);
 /* Send a Describe or Delete about a stream, or about its group if `group` is not empty. */
 void admin_ask_about(struct kafka_call *call, uint32_t type, struct span stream, struct span group,
                      kafka_answer_fn *answer, void *ud);
@@ -34,6 +40,7 @@ struct partition {
     struct span topic;
     int64_t index;
     struct span stream; /* empty if `error` was set from the start */
+    struct uuid id;     /* of that stream */
     struct span group;  /* the native name */
     int64_t number;     /* an offset or a size */
     struct span note;
@@ -78,6 +85,8 @@ struct known_groups {
  * before: a short request could name a large group again and again. */
 const struct known_group *groups_take(struct kafka_call *call, struct known_groups *known,
                                       struct span name, struct span native);
+/* Does FindCoordinator name this broker for the group or transactional ID? */
+bool groups_is_coordinator(struct kafka_call *call, struct span key);
 /* Can this broker answer about the group? Returns an error, or 0 and the native name. */
 int groups_check(struct kafka_call *call, struct span group, struct span *ret_native);
 /* Call `next`, now or later, when this broker can tell whether the caller is a member. */
@@ -89,6 +98,27 @@ int groups_check_caller(struct kafka_call *call, const struct group_caller *who,
 int groups_check_member(struct kafka_call *call, const struct group_caller *who);
 /* Like kafka_error_of, with the codes that clients expect from a coordinator. */
 int groups_error_of(int error);
+
+/* --- transactions.c --- */
+
+/* The first member of call->state, for the requests of a transactional producer. */
+struct txn_request {
+    struct txn_change change;
+    int64_t producer;
+    int64_t epoch;
+    struct partitions list;
+    int64_t timeout_ms; /* InitProducerId */
+    int64_t commits;    /* EndTxn */
+    bool knows_fenced;  /* the version has PRODUCER_FENCED */
+};
+
+/* The table of the client's namespace, or NULL. */
+const struct catalog_stream *txn_find_table(const struct kafka_call *call);
+/* Returns an error unless the user has one of these verbs for some streams. */
+int txn_check_rights(const struct kafka_call *call, uint32_t verbs);
+/* Add the partitions of a TxnOffsetCommit to the row, unless change.error is set. */
+void txn_add_positions(struct kafka_call *call, kafka_step_fn *next);
+struct transaction_view txn_for_stream(const struct txn_change *change);
 
 /* --- consumers.c --- */
 
@@ -121,6 +151,8 @@ kafka_step_fn admin_offset_commit, admin_offset_fetch, admin_offset_delete;
 kafka_step_fn admin_create_topics, admin_create_partitions, admin_delete_topics;
 kafka_step_fn admin_alter_configs, admin_change_configs, admin_describe_configs;
 kafka_step_fn admin_delete_records, admin_describe_log_dirs;
+kafka_step_fn admin_init_producer_id, admin_add_partitions, admin_add_offsets, admin_end_txn;
+kafka_step_fn admin_txn_offset_commit, admin_describe_transactions, admin_list_transactions;
 /* See kafka_part.create. */
 void admin_create_wanted(struct kafka_call *call, struct kafka_wanted *topics, int64_t count,
                          kafka_step_fn *next);

@@ -80,8 +80,8 @@ static int frame_wish(const struct frame_view *view, const struct frame_kind *ki
     return result != 0 ? result : what == RAILGUN__KIND__KIND_EXCHANGE;
 }
 
-/* May a client that has rules, or lacks the role, send this? Returns 0 if so, 1 if the frame was
- * refused and answered, or ERR_PROTOCOL. */
+/* May the client send this? Returns 0 if so, 1 if the frame was refused and answered, or
+ * ERR_PROTOCOL. */
 static int frame_check(struct session *self, const struct frame_view *view,
                        const struct frame_kind *kind)
 {
@@ -193,7 +193,8 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
         return 0;
     }
     if (kind->verb != ACCESS_FREE && !session_is_marked(self, view.corr, SESSION_CORR_OWN) &&
-        (self->who.rules != NULL || (self->who.verbs & kind->verb) == 0)) {
+        (self->who.rules != NULL || (self->who.verbs & kind->verb) == 0 ||
+         kind->verb == ACCESS_ENSURE || kind->verb == ACCESS_MANAGE)) {
         result = frame_check(self, &view, kind);
     }
     /* quotas limit only publishes, replies and transactions */

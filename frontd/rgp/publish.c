@@ -7,7 +7,9 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
+#include "common/wire/kafka_txn.h"
 
+#include "frontd/session/auth.h"
 #include "frontd/stream/stored.h"
 #include "frontd/stream/to_logd.h"
 #include "frontd/catalog/peers.h"
@@ -110,6 +112,9 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     const char *problem = publish_problem(self, &publish, &error);
     if (problem != NULL) {
         return session_refuse(self, view, error, problem);
+    }
+    if (span_is(publish.stream, KAFKA_TXN_TABLE) && !auth_allows(self, view, ACCESS_OPERATE)) {
+        return 0;
     }
     int result = session_find_stream(self, view, publish.stream, publish.stream_id,
                                      ERR_ENSURE_FIRST, &stream);

@@ -14,6 +14,7 @@
 #include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/daemon/freshness.h"
+#include "common/wire/kafka_txn.h"
 
 #include "frontd/catalog/kept_users.h"
 #include "frontd/conn/listener.h"
@@ -296,6 +297,11 @@ static const char *wish_problem(const struct session *session, const struct rule
 {
     struct auth *self = session->frontd->auth;
     const char *reason = NULL;
+    if (wish->kind == RULES_STREAM && span_is(wish->name, KAFKA_TXN_TABLE) &&
+        (wish->verb & (ACCESS_PUB | ACCESS_ENSURE | ACCESS_MANAGE)) != 0 &&
+        (session->who.verbs & ACCESS_OPERATE) == 0) {
+        return "only operators may change the state of Kafka's transactions";
+    }
     if (rules_allow(session->who.rules, session->who.verbs, wish, &reason)) {
         return NULL;
     }

@@ -16,8 +16,7 @@ enum {
 struct end {
     const struct frontd *frontd;
     uint64_t log_group;
-    uint64_t first;
-    uint64_t end;
+    struct end_offsets offsets;
     struct list waiters;
     struct wheel_timer timer;
 };
@@ -52,18 +51,19 @@ static void end_expire(struct wheel_timer *timer, void *ud)
     ends_forget(self->frontd, self->log_group, true); /* nothing has failed: read at once */
 }
 
-void ends_watch(struct frontd *frontd, const struct catalog_stream *stream, uint64_t first,
-                uint64_t end)
+void ends_watch(struct frontd *frontd, const struct catalog_stream *stream,
+                struct end_offsets offsets)
 {
     struct end *self = hash64_get(frontd->ends, stream->log_group);
-    if (self != NULL && self->first == first && self->end == end) {
+    if (self != NULL && memcmp(&self->offsets, &offsets, sizeof(offsets)) == 0) {
         return;
     }
     ends_forget(frontd, stream->log_group, true);
     const struct upstream *logd = to_logd_find(frontd->logd, stream);
     struct bus_link *link = logd != NULL ? upstream_link(logd) : NULL;
     LOCAL_BUF(meta);
-    VIEW_WRITE(&meta, read_ok, WITH(first_offset, first), WITH(end_offset, end));
+    VIEW_WRITE(&meta, read_ok, WITH(first_offset, offsets.first), WITH(end_offset, offsets.end),
+               .stable_offset = offsets.stable < offsets.end ? offsets.stable : 0);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_WATCH_END,
                                .subject = stream->log_group,
                                .meta = buf_span(&meta)};
@@ -71,7 +71,7 @@ void ends_watch(struct frontd *frontd, const struct catalog_stream *stream, uint
         link != NULL && bus_link_level(link) >= LEVEL_WITH_ENDS && bus_event(link, &out) == 0;
     if (is_sent) {
         self = MEM_NEW(struct end);
-        *self = (struct end){frontd, stream->log_group, .first = first, .end = end};
+        *self = (struct end){frontd, stream->log_group, .offsets = offsets};
         list_init(&self->waiters);
         wheel_timer_init(&self->timer, end_expire, self);
         loop_timer_start(frontd->loop, &self->timer, KEEP_MS);
@@ -79,11 +79,11 @@ void ends_watch(struct frontd *frontd, const struct catalog_stream *stream, uint
     }
 }
 
-bool ends_wait(const struct frontd *frontd, uint64_t log_group, uint64_t first, uint64_t end,
+bool ends_wait(const struct frontd *frontd, uint64_t log_group, struct end_offsets offsets,
                struct end_waiter *waiter)
 {
     struct end *self = hash64_get(frontd->ends, log_group);
-    if (self == NULL || self->first != first || self->end != end) {
+    if (self == NULL || memcmp(&self->offsets, &offsets, sizeof(offsets)) != 0) {
         return false;
     }
     list_push_back(&self->waiters, &waiter->link);

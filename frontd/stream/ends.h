@@ -8,6 +8,12 @@
 #include "frontd/base/frontd.h"
 #include "frontd/catalog/catalog.h"
 
+struct end_offsets {
+    uint64_t first;
+    uint64_t stable; /* below `end` while a transaction is open */
+    uint64_t end;
+};
+
 struct end_waiter {
     struct list link; /* list_remove ends the waiting */
     /* Called once, when the end is no longer known. Unless `has_moved`, something may have failed. */
@@ -16,10 +22,10 @@ struct end_waiter {
 };
 
 /* A Read has just found these offsets. Let logd watch them, if it can be told now. */
-void ends_watch(struct frontd *frontd, const struct catalog_stream *stream, uint64_t first,
-                uint64_t end);
+void ends_watch(struct frontd *frontd, const struct catalog_stream *stream,
+                struct end_offsets offsets);
 /* Wait if the stream is known to have these offsets. Otherwise returns false. */
-bool ends_wait(const struct frontd *frontd, uint64_t log_group, uint64_t first, uint64_t end,
+bool ends_wait(const struct frontd *frontd, uint64_t log_group, struct end_offsets offsets,
                struct end_waiter *waiter);
 
 /* Forget the end of one stream or of all streams, and wake the waiters. */

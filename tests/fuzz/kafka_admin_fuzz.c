@@ -1,11 +1,13 @@
 /* kafka_admin_fuzz: any bytes as Kafka's requests, other than those of the login. Each request
- * is a byte for its kind, one for its version, one for its size, and its body. The connection and
- * the session are fakes. Every request must get exactly one reply. */
+ * is a byte for its kind, one for its version, one for its size, and its body. The connection, the
+ * session and logd are fakes. Every request must get exactly one reply. */
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/run/loop.h"
 #include "common/run/metrics.h"
+#include "common/wire/batch.h"
+#include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -32,6 +34,7 @@ struct ask {
     kafka_answer_fn *answer;
     void *ud;
     bool is_read;
+    bool is_row;
 };
 
 struct fake_call {
@@ -45,6 +48,9 @@ struct fake_call {
 #define FAKE(call) ((struct fake_call *) (call))
 
 static struct metrics *metrics;
+static const struct uuid table_id = {{3}};
+static struct buf row;       /* a batch: all transactional IDs share it */
+static struct list for_logd; /* requests */
 
 struct metrics *daemon_metrics(struct daemon_context *context)
 {
@@ -55,9 +61,32 @@ struct metrics *daemon_metrics(struct daemon_context *context)
 void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_answer_fn *answer,
                void *ud)
 {
-    const struct ask ask = {answer, ud, type == RAILGUN__FRAME__BODY_READ};
+    const struct ask ask = {answer, ud, type == RAILGUN__FRAME__BODY_READ,
+                            span_is(read_view(body).stream, KAFKA_TXN_TABLE)};
     INVARIANT(type != 0 && body.size != 0 && !call->in.is_bad);
     buf_append(&FAKE(call)->asks, span_make(&ask, sizeof(ask)));
+}
+
+void kafka_ask_as_server(struct kafka_call *call, uint32_t type, struct span body,
+                         kafka_answer_fn *answer, void *ud)
+{
+    kafka_ask(call, type, body, answer, ud);
+}
+
+void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,
+                 const struct catalog_stream *stream, struct span meta, uint64_t wait_ms)
+{
+    INVARIANT(self == NULL && type != 0 && stream != NULL && meta.size != 0 && wait_ms == 0);
+    list_push_back(&for_logd, &request->of_queue);
+}
+
+void to_logd_publish(struct to_logd *self, struct request *request,
+                     const struct catalog_stream *stream, const struct publish_view *publish,
+                     const struct slice *batch)
+{
+    buf_reset(&row);
+    buf_append(&row, batch->bytes);
+    to_logd_ask(self, request, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, stream, publish->expect, 0);
 }
 
 void kafka_then(struct kafka_call *call, kafka_step_fn *next)
@@ -108,16 +137,16 @@ void kafka_replicas_write(struct kafka_call *call, const struct hash64 *states, 
     INVARIANT(call != NULL && states != NULL && index >= 0 && stream != NULL);
 }
 
-void ends_watch(struct frontd *frontd, const struct catalog_stream *stream, uint64_t first,
-                uint64_t end)
+void ends_watch(struct frontd *frontd, const struct catalog_stream *stream,
+                struct end_offsets offsets)
 {
-    INVARIANT(frontd != NULL && stream != NULL && first <= end);
+    INVARIANT(frontd != NULL && stream != NULL && offsets.first <= offsets.end);
 }
 
-bool ends_wait(const struct frontd *frontd, uint64_t log_group, uint64_t first, uint64_t end,
+bool ends_wait(const struct frontd *frontd, uint64_t log_group, struct end_offsets offsets,
                struct end_waiter *waiter)
 {
-    INVARIANT(frontd != NULL && first <= end && waiter->wake != NULL &&
+    INVARIANT(frontd != NULL && offsets.first <= offsets.end && waiter->wake != NULL &&
               !list_is_linked(&waiter->link));
     return log_group % 2 == 0;
 }
@@ -234,18 +263,22 @@ bool pushes_is_in_spec(struct span spec)
     return spec.size != 0;
 }
 
-/* The topic "t" has two partitions, and the group "g" has a position in both. */
+/* The topic "t" has two partitions, and the group "g" has a position in both. The third stream is
+ * the table of transactions. */
 static struct catalog *catalog_make(void)
 {
     struct catalog *catalog = catalog_new();
     struct buf changes = {0};
     pb_append_varint(&changes, CATALOG_CHANGES__REVISION, 1);
     pb_append_varint(&changes, CATALOG_CHANGES__RESET, 1);
-    for (uint8_t i = 1; i <= 2; i++) {
+    for (uint8_t i = 1; i <= 3; i++) {
         const struct uuid id = {{i}};
         size_t item = pb_begin(&changes, CATALOG_CHANGES__STREAMS);
         pb_append_bytes(&changes, CATALOG_STREAM__NAMESPACE, span_of("default"));
-        pb_append_bytes(&changes, CATALOG_STREAM__NAME, span_of(i == 1 ? "t" : "t._p1"));
+        pb_append_bytes(&changes, CATALOG_STREAM__NAME,
+                        span_of(i == 1   ? "t"
+                                : i == 2 ? "t._p1"
+                                         : KAFKA_TXN_TABLE));
         pb_append_bytes(&changes, CATALOG_STREAM__STREAM_ID, uuid_span(&id));
         pb_append_varint(&changes, CATALOG_STREAM__LOG_GROUP, 1024U + i);
         pb_append_varint(&changes, CATALOG_STREAM__VERSION, 1);
@@ -270,15 +303,25 @@ static struct catalog *catalog_make(void)
 static void call_run(struct fake_call *self, kafka_step_fn *step, int error)
 {
     static const uint8_t offsets[] = {READ_OK__FIRST_OFFSET << 3, 1, READ_OK__END_OFFSET << 3, 9};
+    LOCAL_BUF(page);
+    const struct span meta = VIEW_WRITE(&page, read_ok, .base_offset = 1, .next_offset = 2,
+                                        .end_offset = 2, .stream_id = uuid_span(&table_id));
     for (; step != NULL; step = self->next) {
         self->next = NULL;
         step(&self->open.call);
+        for (struct list *node; (node = list_pop_front(&for_logd)) != NULL;) {
+            struct request *request = LIST_ENTRY(node, struct request, of_queue);
+            const struct bus_message reply = {.meta = meta, .body.bytes = buf_span(&row)};
+            request->done(request, error == 0 ? BUS_OK : BUS_UNKNOWN, &reply);
+            request_give(request->frontd->requests, request);
+        }
         for (size_t at = 0; at < self->asks.size; at += sizeof(struct ask)) {
             struct ask ask;
             memcpy(&ask, self->asks.data + at, sizeof(ask));
             const struct gateway_answer answer = {
                 .error = error, .body = span_make(offsets, ask.is_read ? sizeof(offsets) : 0)};
-            ask.answer(&self->open.call, ask.ud, &answer);
+            const struct gateway_answer rows = {.body = meta, .batch = buf_span(&row)};
+            ask.answer(&self->open.call, ask.ud, ask.is_row && error == 0 ? &rows : &answer);
         }
         buf_release(&self->asks);
     }
@@ -328,16 +371,27 @@ static const struct kafka_api *api_of(const struct kafka_part *part, uint8_t kin
         {KEY_LIST_OFFSETS, 0, 9, 6, kafka_list_offsets},
         {KEY_OFFSET_FOR_LEADER_EPOCH, 0, 4, 4, kafka_offset_for_epoch},
         {KEY_METADATA, 0, 12, 9, kafka_metadata},
-        {KEY_INIT_PRODUCER_ID, 0, 5, 2, kafka_init_producer_id},
+        {22, 0, 5, 2, admin_init_producer_id},
     };
     return kind >= 128 ? &own[kind % (sizeof(own) / sizeof(own[0]))]
                        : &part->apis[kind % part->api_count];
+}
+
+/* A fuzzer would not guess a random producer ID, so the row begins with the ID 0. */
+static void logd_reset(void)
+{
+    LOCAL_BUF(bytes);
+    VIEW_WRITE(&bytes, kafka_txn, .producer = UINT64_C(1) << 63, .table_id = uuid_span(&table_id));
+    buf_reset(&row);
+    batch_append(&row, buf_span(&bytes), span_of(""), span_of("i"), span_of(""));
+    list_init(&for_logd);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct settings settings = {.kafka_partitions = 2,
                                        .kafka_creates_topics = true,
+                                       .kafka_transaction_ms_max = 1 << 30,
                                        .batch_bytes_max = 1 << 16,
                                        .inbound_total_bytes_max = 1 << 30,
                                        .outbound_bytes_max = 1 << 20};
@@ -345,9 +399,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (frontd.loop == NULL) {
         frontd.loop = loop_new();
         frontd.catalog = catalog_make();
+        frontd.requests = request_pool_new();
     }
-    struct session session = {.namespace_ = span_of("default"), .who.verbs = ACCESS_CONSUME};
+    struct session session = {.namespace_ = span_of("default"),
+                              .who.verbs = ACCESS_CONSUME | ACCESS_PUB};
     struct fake_call calls[CALLS_MAX] = {0};
+    logd_reset();
     metrics = metrics_new();
     const struct kafka_part *part = kafka_admin_new(&frontd);
     uint64_t counter = 0;
@@ -378,6 +435,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             .kafka = &kafka,
             .frontd = &frontd,
             .session = &session,
+            .connection = 1U + (head[1] & 64),
             .part = part->state,
             .in = {.version = version, .is_flexible = is_flexible},
             .out = {.version = version, .is_flexible = is_flexible},

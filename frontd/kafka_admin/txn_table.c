@@ -1,0 +1,539 @@
+/* txn_table: see the header. Asks logd without a session, because the work outlives its client.
+ * Must never end a stream before the decision is stored, nor drop a stream that has not ended. */
+#include "frontd/kafka_admin/txn_table.h"
+
+#include <inttypes.h>
+
+#include "common/base/clock.h"
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/base/rand.h"
+#include "common/run/log.h"
+#include "common/run/metrics.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/client.view.h"
+#include "common/wire/fields.h"
+
+#include "frontd/kafka/records.h"
+#include "frontd/stream/ends.h"
+#include "frontd/stream/to_logd.h"
+
+enum {
+    TICK_MS = 1000,
+    OTHERS_MS = 2000, /* other gateways leave a row to its last user for once or twice as long */
+    PAGE_BYTES = 256 << 10,
+    JOBS_MAX = 1024, /* of a table; with more, its due rows wait */
+    TRIES_MAX = 8,
+};
+
+struct txn_tables {
+    struct frontd *frontd;
+    struct hash *by_id; /* struct table */
+    uint64_t streams_serial;
+    struct wheel_timer timer;
+    uint64_t *commits;
+    uint64_t *aborts;
+    uint64_t *timeouts;
+    struct log_limit log;
+};
+
+struct table {
+    struct txn_tables *tables; /* NULL once the table is deleted, or the gateway stops */
+    struct frontd *frontd;
+    struct uuid id;
+    size_t users; /* `tables`, the watch and the jobs */
+    struct hash *unfinished;
+    uint64_t watched; /* the next offset to read; 0: the first one */
+    struct end_waiter waiter;
+    bool is_watching; /* it reads, or waits for a change */
+    bool has_caught_up;
+};
+
+/* A row that is open, or has streams. */
+struct unfinished {
+    struct buf id;
+    uint64_t offset; /* the table had the row when this was its last offset */
+    uint64_t number;
+    uint64_t due_ms;
+    /* This number has ended in all streams. A busy producer's next transaction drops them from the
+     * row, which saves a write. */
+    uint64_t ended;
+    bool is_open;
+};
+
+struct txn_job {
+    struct table *table;
+    struct kafka_call *call; /* NULL: it has ended, or the job is for a due row */
+    uint64_t due_number;     /* of the transaction that is due; 0: the job is for a call */
+    struct buf id;
+    struct buf bytes; /* of the row */
+    struct kafka_txn_view row;
+    uint64_t offset;
+    size_t ends; /* without an answer */
+    int failure; /* of one of them */
+    int verdict;
+    int tries;
+    bool was_open;
+    bool is_written;
+};
+
+/* --- tables --- */
+
+static void unfinished_remove(struct table *self, struct unfinished *entry)
+{
+    (void) hash_remove(self->unfinished, buf_span(&entry->id)); /* returns `entry` */
+    buf_release(&entry->id);
+    mem_free(entry);
+}
+
+static void table_wake(struct end_waiter *waiter, bool has_moved)
+{
+    (void) has_moved;
+    ((struct table *) waiter->ud)->is_watching = false;
+}
+
+static struct table *table_of(struct txn_tables *tables, const struct catalog_stream *stream)
+{
+    struct table *self = hash_get(tables->by_id, uuid_span(&stream->id));
+    if (self == NULL) {
+        self = MEM_NEW(struct table);
+        *self = (struct table){tables, tables->frontd, stream->id, 1, .unfinished = hash_new()};
+        self->waiter = (struct end_waiter){.wake = table_wake, .ud = self};
+        list_init(&self->waiter.link);
+        (void) hash_put(tables->by_id, uuid_span(&self->id), self); /* the key is new */
+    }
+    return self;
+}
+
+static void table_release(struct table *self)
+{
+    struct unfinished *each = NULL;
+    if (--self->users != 0) {
+        return;
+    }
+    for (size_t at = 0; (each = hash_next(self->unfinished, &at)) != NULL;) {
+        unfinished_remove(self, each);
+    }
+    hash_destroy(&self->unfinished);
+    mem_free(self);
+}
+
+static void table_close(struct table *self)
+{
+    (void) hash_remove(self->tables->by_id, uuid_span(&self->id)); /* returns `self` */
+    self->tables = NULL;
+    list_remove(&self->waiter.link);
+    table_release(self);
+}
+
+static const struct catalog_stream *table_stream(const struct table *self)
+{
+    return self->tables != NULL
+               ? catalog_find_stream_id(self->frontd->catalog, uuid_span(&self->id))
+               : NULL;
+}
+
+/* A timeout counts from the first sight of its transaction, so that the clocks of the nodes may
+ * differ. Only a gateway that has just started must trust the row's time. */
+static void table_note(struct table *self, struct span id, const struct kafka_txn_view *row,
+                       uint64_t offset, uint64_t delay_ms)
+{
+    struct unfinished *entry = hash_get(self->unfinished, id);
+    bool is_open = row->state == KAFKA_TXN(OPEN);
+    if (entry == NULL) {
+        entry = MEM_NEW(struct unfinished);
+        buf_append(&entry->id, id);
+        (void) hash_put(self->unfinished, buf_span(&entry->id), entry); /* the key is new */
+    }
+    if (offset < entry->offset) {
+        return;
+    }
+    entry->offset = offset;
+    if (!is_open && row->streams.size == 0) {
+        unfinished_remove(self, entry);
+    } else if (entry->number != row->number || entry->is_open != is_open) {
+        uint64_t real_ms = self->has_caught_up ? 0 : timesource_real_us(timesource_system()) / 1000;
+        uint64_t used_ms = min_u64(real_ms - min_u64(real_ms, row->began_ms), row->timeout_ms);
+        entry->due_ms = loop_now_ms(self->frontd->loop) + delay_ms +
+                        (is_open ? row->timeout_ms - used_ms : TICK_MS);
+        entry->number = row->number;
+        entry->is_open = is_open;
+    }
+}
+
+bool txn_tables_has_ended(const struct txn_tables *self, struct span id,
+                          const struct kafka_txn_view *row)
+{
+    const struct table *table = hash_get(self->by_id, row->table_id);
+    const struct unfinished *entry = table != NULL ? hash_get(table->unfinished, id) : NULL;
+    return entry != NULL && entry->ended == row->number;
+}
+
+static struct request *request_for(const struct table *table, request_done_fn *done, void *ud)
+{
+    struct request *request = frontd_request_new(table->frontd, done);
+    request->ud = ud;
+    return request;
+}
+
+static int error_of(const struct table *table, enum bus_outcome outcome,
+                    const struct bus_message *reply)
+{
+    return table_stream(table) == NULL ? ERR_STREAM_DELETED
+           : outcome == BUS_OK         ? reply->status
+                                       : ERR_NO_QUORUM;
+}
+
+void txn_table_put_read(struct buf *out, const struct catalog_stream *table, struct span id,
+                        uint64_t offset)
+{
+    VIEW_WRITE(out, read, .stream = table->name, .stream_id = uuid_span(&table->id), .key = id,
+               .last_per_key = id.size != 0, .takes_skips = true, .max_bytes = PAGE_BYTES);
+    gateway_put_start(out, READ__START,
+                      offset != 0 ? RAILGUN__START__AT__AT_OFFSET : RAILGUN__START__AT__AT_FIRST,
+                      offset);
+}
+
+/* --- one change of a row --- */
+
+static request_done_fn job_on_row, job_on_written, job_on_ended;
+
+static void job_end(struct txn_job *self, int failure)
+{
+    struct txn_tables *tables = self->table->tables;
+    uint64_t suppressed = 0;
+    if (failure != 0 && tables != NULL &&
+        log_limit_pass(&tables->log, loop_now_ms(tables->frontd->loop), 1, &suppressed)) {
+        log_warn("a step of a Kafka transaction has failed",
+                 "in=%s error=\"%s\" suppressed=%" PRIu64 " action=\"it is repeated\"",
+                 self->failure != 0 ? "partition" : KAFKA_TXN_TABLE, err_text(failure), suppressed);
+    }
+    if (self->call != NULL) {
+        struct txn_change *change = self->call->state;
+        change->error = failure != 0 ? KAFKA_COORDINATOR_NOT_AVAILABLE : self->verdict;
+        change->row = self->row;
+        self->call->on_end = NULL;
+        kafka_then(self->call, change->next);
+    }
+    table_release(self->table);
+    buf_release(&self->id);
+    buf_release(&self->bytes);
+    mem_free(self);
+}
+
+static void job_read(struct txn_job *self)
+{
+    const struct catalog_stream *stream = table_stream(self->table);
+    LOCAL_BUF(read);
+    txn_table_put_read(&read, stream, buf_span(&self->id), 0);
+    to_logd_ask(self->table->frontd->logd, request_for(self->table, job_on_row, self),
+                RAILGUN__BUS_TYPE__BUS_LOG_READ, stream, buf_span(&read), 0);
+}
+
+static void job_set_row(struct txn_job *self, struct span bytes)
+{
+    buf_reset(&self->bytes);
+    buf_append(&self->bytes, bytes);
+    self->row = kafka_txn_view(buf_span(&self->bytes));
+}
+
+static void job_write(struct txn_job *self)
+{
+    const struct frontd *frontd = self->table->frontd;
+    bool is_finished = self->row.state != KAFKA_TXN(OPEN) && self->row.streams.size == 0;
+    struct buf batch = {0};
+    LOCAL_BUF(expect);
+    VIEW_WRITE(
+        &batch, record_batch,
+        WITH_MESSAGE(records, record, .payload = buf_span(&self->bytes), .key = buf_span(&self->id),
+                     WITH(ttl_ms, is_finished ? frontd->settings->kafka_transactional_id_ms : 0)));
+    pb_append_varint(&expect, EXPECT__KEY_OFFSET, self->offset);
+    struct slice body = {payload_wrap(batch.data, batch.size, mem_free, batch.data),
+                         buf_span(&batch)};
+    if (body.owner == NULL) {
+        buf_release(&batch);
+        job_end(self, ERR_OVERLOADED);
+        return;
+    }
+    const struct publish_view publish = {WITH(expect, buf_span(&expect)), .atomic = true};
+    to_logd_publish(frontd->logd, request_for(self->table, job_on_written, self),
+                    table_stream(self->table), &publish, &body);
+    slice_release(&body);
+}
+
+/* A row from before a restore or repair may be outdated: streams would refuse its numbers. */
+static bool is_restored(const struct txn_job *self)
+{
+    return !span_equal(self->row.table_id, uuid_span(&self->table->id));
+}
+
+static void job_decide(struct txn_job *self)
+{
+    struct kafka_txn_view *row = &self->row;
+    bool must_clear = self->due_number != 0 && self->offset != 0 &&
+                      (is_restored(self) || (!self->was_open && row->streams.size != 0));
+    LOCAL_BUF(before);
+    LOCAL_BUF(after);
+    if (is_restored(self)) {
+        *row = (struct kafka_txn_view){.table_id = uuid_span(&self->table->id)};
+    } else if (!self->was_open) {
+        row->streams.size = 0;
+    }
+    (void) kafka_txn_view_write(&before, row); /* returns `before` */
+    if (self->call != NULL) {
+        const struct txn_change *change = self->call->state;
+        self->verdict = change->decide(self->call, row, self->offset + 1);
+    } else if (self->was_open && row->number == self->due_number) {
+        kafka_txn_fence(row);
+    }
+    job_set_row(self, kafka_txn_view_write(&after, row));
+    if (must_clear || !span_equal(buf_span(&before), buf_span(&after))) {
+        job_write(self);
+    } else {
+        job_end(self, 0);
+    }
+}
+
+static void job_after_ends(struct txn_job *self)
+{
+    struct unfinished *entry = hash_get(self->table->unfinished, buf_span(&self->id));
+    if (entry != NULL && self->failure == 0 && self->row.state != KAFKA_TXN(OPEN)) {
+        entry->ended = self->row.number;
+    }
+    if (self->failure != 0 || self->is_written) {
+        job_end(self, self->failure);
+    } else {
+        job_decide(self);
+    }
+}
+
+/* Also a deleted one, because it may be undeleted. */
+static const struct catalog_stream *find_stream(const struct catalog *catalog, struct span id)
+{
+    const struct catalog_stream *stream = catalog_find_stream_id(catalog, id);
+    const struct catalog_stream *each = NULL;
+    for (size_t at = 0; stream == NULL && (each = catalog_next_deleted(catalog, &at)) != NULL;) {
+        stream = span_equal(uuid_span(&each->id), id) ? each : NULL;
+    }
+    return stream;
+}
+
+/* If the row is decided, tell all its streams at once. */
+static void job_end_streams(struct txn_job *self)
+{
+    const struct frontd *frontd = self->table->frontd;
+    const struct kafka_txn_view *row = &self->row;
+    bool is_needed = row->state != KAFKA_TXN(OPEN) &&
+                     !txn_tables_has_ended(self->table->tables, buf_span(&self->id), row);
+    for (size_t at = 0; is_needed && at + UUID_SIZE <= row->streams.size; at += UUID_SIZE) {
+        struct span id = span_make(row->streams.data + at, UUID_SIZE);
+        const struct catalog_stream *stream = find_stream(frontd->catalog, id);
+        LOCAL_BUF(meta);
+        if (stream != NULL) {
+            VIEW_WRITE(&meta, transact, .stream_id = id,
+                       .op = row->state == KAFKA_TXN(COMMIT) ? RAILGUN__TRANSACT__OP__COMMIT
+                                                             : RAILGUN__TRANSACT__OP__ABORT,
+                       WITH_MESSAGE(transaction, transaction, .producer = row->producer,
+                                    .epoch = row->epoch, .number = row->number));
+            self->ends++;
+            to_logd_ask(frontd->logd, request_for(self->table, job_on_ended, self),
+                        RAILGUN__BUS_TYPE__BUS_LOG_TRANSACT, stream, buf_span(&meta), 0);
+        } else if (catalog_revision(frontd->catalog) < row->revision) {
+            self->failure = ERR_NO_QUORUM; /* the stream may be new, and not gone */
+        }
+    }
+    if (self->ends == 0) {
+        job_after_ends(self);
+    }
+}
+
+static void job_on_ended(struct request *request, enum bus_outcome outcome,
+                         const struct bus_message *reply)
+{
+    struct txn_job *self = request->ud;
+    self->failure = self->failure != 0 ? self->failure : error_of(self->table, outcome, reply);
+    if (--self->ends == 0) {
+        job_after_ends(self);
+    }
+}
+
+static void job_on_row(struct request *request, enum bus_outcome outcome,
+                       const struct bus_message *reply)
+{
+    struct txn_job *self = request->ud;
+    struct batch_record record = {0};
+    int error = error_of(self->table, outcome, reply);
+    if (error != 0) {
+        job_end(self, error);
+        return;
+    }
+    struct read_ok_view page = read_ok_view(reply->meta);
+    struct span batch = reply->body.bytes;
+    self->offset = batch_next(&batch, &record) == 1 ? page.base_offset : 0;
+    job_set_row(self, record.payload);
+    if (is_restored(self)) {
+        self->row.state = self->row.state == KAFKA_TXN(OPEN) ? KAFKA_TXN(ABORT) : self->row.state;
+        self->row.revision = 0; /* it may be that of another catalogue */
+    }
+    self->was_open = self->row.state == KAFKA_TXN(OPEN);
+    table_note(self->table, buf_span(&self->id), &self->row, page.end_offset - 1, 0);
+    job_end_streams(self);
+}
+
+static void job_on_written(struct request *request, enum bus_outcome outcome,
+                           const struct bus_message *reply)
+{
+    struct txn_job *self = request->ud;
+    const struct txn_tables *tables = self->table->tables;
+    int error = error_of(self->table, outcome, reply);
+    if (error == ERR_WRONG_OFFSET && ++self->tries < TRIES_MAX) {
+        job_read(self);
+    } else if (error != 0) {
+        job_end(self, error);
+    } else {
+        if (self->was_open && self->row.state != KAFKA_TXN(OPEN)) {
+            ++*(self->row.state == KAFKA_TXN(COMMIT) ? tables->commits : tables->aborts);
+            *tables->timeouts += self->due_number != 0;
+        }
+        self->is_written = true;
+        table_note(self->table, buf_span(&self->id), &self->row,
+                   publish_ok_view(reply->meta).base_offset, 0);
+        job_end_streams(self);
+    }
+}
+
+static struct txn_job *job_begin(struct table *table, struct span id)
+{
+    struct txn_job *self = MEM_NEW(struct txn_job);
+    self->table = table;
+    table->users++;
+    buf_append(&self->id, id);
+    job_read(self);
+    return self;
+}
+
+static void job_lose_call(struct kafka_call *call)
+{
+    ((struct txn_change *) call->state)->job->call = NULL;
+}
+
+void txn_tables_change(struct txn_tables *self, const struct catalog_stream *table,
+                       struct kafka_call *call)
+{
+    struct txn_change *change = call->state;
+    change->job = job_begin(table_of(self, table), change->id);
+    change->job->call = call;
+    call->on_end = job_lose_call;
+}
+
+/* --- watching --- */
+
+static request_done_fn watch_on_page;
+
+static void watch(struct table *self)
+{
+    LOCAL_BUF(read);
+    txn_table_put_read(&read, table_stream(self), span_of(""), self->watched);
+    self->users++;
+    self->is_watching = true;
+    to_logd_ask(self->frontd->logd, request_for(self, watch_on_page, self),
+                RAILGUN__BUS_TYPE__BUS_LOG_READ, table_stream(self), buf_span(&read), 0);
+}
+
+/* At the end of the table, only the next tick reads on. So most rows of a busy producer are
+ * displaced unread. */
+static void watch_on_page(struct request *request, enum bus_outcome outcome,
+                          const struct bus_message *reply)
+{
+    struct table *self = request->ud;
+    int error = error_of(self, outcome, reply);
+    self->is_watching = false;
+    if (error == ERR_OUT_OF_RANGE) {
+        self->watched = 0;
+    } else if (error == 0) {
+        struct read_ok_view ok = read_ok_view(reply->meta);
+        struct kafka_page page = kafka_page_make(reply->meta, reply->body.bytes, false);
+        struct batch_record record;
+        uint64_t delay_ms = OTHERS_MS + entropy_u64() % OTHERS_MS;
+        for (int64_t time_ms = 0; kafka_page_next(&page, &record, &time_ms);) {
+            struct kafka_txn_view row = kafka_txn_view(record.payload);
+            if (record.key.size != 0) {
+                table_note(self, record.key, &row, (uint64_t) page.offset + 1, delay_ms);
+            }
+        }
+        self->watched = ok.next_offset;
+        if (ok.next_offset < ok.end_offset) {
+            watch(self);
+        } else {
+            const struct catalog_stream *stream = table_stream(self);
+            struct end_offsets offsets = {ok.first_offset, ok.end_offset, ok.end_offset};
+            ends_watch(self->frontd, stream, offsets);
+            self->is_watching = ends_wait(self->frontd, stream->log_group, offsets, &self->waiter);
+            self->has_caught_up = true;
+        }
+    }
+    table_release(self);
+}
+
+static void table_tick(struct table *self)
+{
+    uint64_t now_ms = loop_now_ms(self->frontd->loop);
+    struct unfinished *each = NULL;
+    if (!self->is_watching) {
+        watch(self);
+    }
+    for (size_t at = 0; (each = hash_next(self->unfinished, &at)) != NULL;) {
+        if (now_ms >= each->due_ms && self->users < JOBS_MAX) {
+            each->due_ms = now_ms + self->frontd->settings->request_timeout_ms; /* if it fails */
+            job_begin(self, buf_span(&each->id))->due_number = each->number;
+        }
+    }
+}
+
+static void tick(struct wheel_timer *timer, void *ud)
+{
+    struct txn_tables *self = ud;
+    const struct catalog *catalog = self->frontd->catalog;
+    const struct catalog_stream *stream = NULL;
+    struct table *each = NULL;
+    bool has_changed = self->streams_serial != catalog_streams_serial(catalog);
+    self->streams_serial = catalog_streams_serial(catalog);
+    for (size_t at = 0; has_changed && (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
+        if (span_is(stream->name, KAFKA_TXN_TABLE) && stream_spec_view(stream->spec).table) {
+            (void) table_of(self, stream); /* the next loop uses it */
+        }
+    }
+    for (size_t at = 0; (each = hash_next(self->by_id, &at)) != NULL;) {
+        (table_stream(each) != NULL ? table_tick : table_close)(each);
+    }
+    loop_timer_start(self->frontd->loop, timer, TICK_MS);
+}
+
+struct txn_tables *txn_tables_new(struct frontd *frontd)
+{
+    struct txn_tables *self = MEM_NEW(struct txn_tables);
+    struct metrics *metrics = daemon_metrics(frontd->context);
+    self->frontd = frontd;
+    self->by_id = hash_new();
+    self->commits = metrics_counter(metrics, "railgun_kafka_committed_transactions_total",
+                                    "Kafka transactions that this gateway has committed.");
+    self->aborts = metrics_counter(metrics, "railgun_kafka_aborted_transactions_total",
+                                   "Kafka transactions that this gateway has aborted.");
+    self->timeouts = metrics_counter(metrics, "railgun_kafka_expired_transactions_total",
+                                     "Aborted Kafka transactions whose timeout had passed.");
+    wheel_timer_init(&self->timer, tick, self);
+    loop_timer_start(frontd->loop, &self->timer, TICK_MS);
+    return self;
+}
+
+void txn_tables_free(struct txn_tables *self)
+{
+    struct table *each = NULL;
+    for (size_t at = 0; (each = hash_next(self->by_id, &at)) != NULL;) {
+        table_close(each);
+    }
+    wheel_cancel(loop_wheel(self->frontd->loop), &self->timer);
+    hash_destroy(&self->by_id);
+    mem_free(self);
+}
