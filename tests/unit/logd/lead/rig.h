@@ -11,6 +11,7 @@
 #include "common/bus/bus.h"
 #include "logd/base/core.h"
 #include "logd/stream/body.h"
+#include "tests/lib/manual_clock.h"
 
 enum {
     RIG_NODES = 3,
