@@ -55,7 +55,7 @@ static int look_at_named(struct round *self, const Railgun__ListItem *item)
     self->named++;
     output_object(self->out, NULL);
     output_text(self->out, "stream", span_of(item->name));
-    output_boolean(self->out, "frozen", !given_undo);
+    output_text(self->out, "state", span_of(given_undo ? "open" : "frozen"));
     output_number(self->out, "next_offset", item->next_offset);
     output_end(self->out);
     if (!has_step || item->waits_for != NULL) {
@@ -154,10 +154,10 @@ static int stream_freeze(struct ctl *ctl)
 const struct command freeze_commands[] = {
     {.usage = "adminctl stream freeze MATCHERS [--undo] [--wait TIME]",
      .summary = "stop all changes, before a switch to another site",
-     .help = "Freeze the streams whose names match, as in 'orders.#,bills'. Consumers finish the "
-             "messages that they hold, and then get READ_ONLY. So do publishers. Retention stops. "
-             "Reading still works.\nName all streams of a pipeline, including its dead-letter "
-             "streams.",
+     .help =
+         "Freeze the streams whose names match, as in 'orders.#,bills'. Consumers finish the "
+         "messages that they hold, and get no more. Publishers get READ_ONLY. Retention stops. "
+         "Reading still works.\nName all streams of a pipeline, including its dead-letter streams.",
      OPTIONS(freeze_specs),
      .run = stream_freeze},
     {0},

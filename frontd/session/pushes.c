@@ -77,9 +77,9 @@ static const char *obstacle(const struct frontd *frontd, struct span namespace_,
 {
     const struct catalog_stream *stream =
         catalog_find_stream(frontd->catalog, namespace_, group->stream);
-    if (group_spec_view(group->spec).copied ||
-        (stream != NULL &&
-         stream_spec_view(stream->spec).frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES)) {
+    struct stream_spec_view spec = stream_spec_view(stream != NULL ? stream->spec : span_of(""));
+    if (spec.frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES ||
+        (spec.copy_of.size != 0 && group_spec_view(group->spec).copied)) {
         return "paused";
     }
     if (catalog_group_view(group->message).push_secret.size == 0) {

@@ -38,8 +38,7 @@ void groups_freeze_turn(struct groups *self)
     /* A consumer that is cancelled would not get these answers. */
     bool is_answered = self->sync_count == 0 && self->txns.listeners->are_settled(self);
     self->freeze.since_ms = self->freeze.since_ms != 0 ? self->freeze.since_ms : now_ms;
-    LIST_FOREACH (&self->active, node) {
-        struct hosted *hosted = LIST_ENTRY(node, struct hosted, active);
+    LIST_EACH (struct hosted, hosted, &self->active, active) {
         uint64_t drain_ms = group_replicated(hosted->group)->limits.drain_timeout_ms;
         struct group_numbers numbers;
         if (hosted->is_in_memory) {
@@ -73,8 +72,7 @@ static bool has_open_entries(const struct groups *self)
 bool groups_freeze_waits(const struct groups *self, struct buf *reason)
 {
     const struct stream *stream = self->stream;
-    LIST_FOREACH (&self->active, node) {
-        struct hosted *hosted = LIST_ENTRY(node, struct hosted, active);
+    LIST_EACH (struct hosted, hosted, &self->active, active) {
         if (!hosted->is_in_memory) {
             buf_printf(reason, "the consumers of group '%s'",
                        group_replicated(hosted->group)->name);
@@ -85,6 +83,8 @@ bool groups_freeze_waits(const struct groups *self, struct buf *reason)
         buf_append_text(reason, "outputs of transactions");
     } else if (!list_is_empty(&self->dying)) {
         buf_append_text(reason, "dead letters");
+    } else if (producer_txns_any(stream)) {
+        buf_append_text(reason, "an open Kafka transaction");
     } else if (stream->wanted.size != 0 || has_open_entries(self)) {
         buf_append_text(reason, "its log");
     }
@@ -99,8 +99,7 @@ void groups_append_freeze(const struct groups *self, struct buf *item)
     if (stream->spec.frozen != 0 && groups_freeze_waits(self, &reason)) {
         pb_append_bytes(item, LIST_ITEM__WAITS_FOR, buf_span(&reason));
     }
-    LIST_FOREACH (&stream->outbox.targets, node) {
-        const struct outbox_target *target = LIST_ENTRY(node, struct outbox_target, node);
+    LIST_EACH (struct outbox_target, target, &stream->outbox.targets, node) {
         if (target->bytes != 0) {
             struct forward_target to = forward_find(stream->logd->forwarder, target->log_group);
             pb_append_bytes(item, LIST_ITEM__OWES, name_path_name(forward_path(to)));

@@ -19,8 +19,7 @@ static uint64_t safe_floor(const struct stream *stream, const struct hosted *hos
 {
     const struct group_state *state = group_replicated(hosted->group);
     uint64_t floor = min_u64(group_state_floor(state), groups_dying_first(hosted) - 1);
-    LIST_FOREACH (&stream->outbox.targets, node) {
-        const struct outbox_target *target = LIST_ENTRY(node, struct outbox_target, node);
+    LIST_EACH (struct outbox_target, target, &stream->outbox.targets, node) {
         const struct outbox_output *output =
             outbox_share_bytes(target, state->id) != 0 ? outbox_after(target, 0) : NULL;
         for (; output != NULL; output = outbox_next(target, output)) {
@@ -150,5 +149,6 @@ void groups_handle_read_state(const struct request *request)
     VIEW_WRITE(&self->meta, read_state_ok, .state = buf_span(&state), .next = buf_span(&next),
                .stream_id = uuid_span(stream_id(stream)), .version = stream->version,
                WITH(spec, stream->spec.encoded));
+    copy_append_info(stream, READ_STATE_OK__COPY, &self->meta);
     groups_answer(self, ticket, request->message->type, &self->meta);
 }

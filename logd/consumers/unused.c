@@ -2,9 +2,8 @@
  * only the catalogue has them, not the stream's log. */
 #include "logd/consumers/groups.h"
 
-#include <stdlib.h>
-
 #include "common/base/mem.h"
+#include "common/base/search.h"
 #include "common/wire/log.view.h"
 #include "logd/consumers/body.h"
 
@@ -70,22 +69,14 @@ bool groups_next_unused(const struct groups *self, size_t *cursor,
     return false;
 }
 
-static int known_compare(const void *a, const void *b)
-{
-    const struct known_group *left = a;
-    const struct known_group *right = b;
-    return left->id < right->id ? -1 : left->id > right->id;
-}
-
 struct known_group *groups_known(const struct groups *self)
 {
     size_t most =
         hash64_count(self->hosted) + (self->unused != NULL ? hash64_count(self->unused) : 0);
     struct known_group *all = MEM_NEW_ARRAY(most + 1, struct known_group);
     size_t count = 0;
-    const struct hosted *hosted;
     const struct unused *unused;
-    for (size_t at = 0; (hosted = hash64_next(self->hosted, &at)) != NULL;) {
+    HASH64_EACH (const struct hosted, hosted, self->hosted) {
         const struct group_state *state = group_replicated(hosted->group);
         if (!hosted->is_in_memory && !groups_is_dropped(self, state->id)) {
             all[count++] =
@@ -99,7 +90,7 @@ struct known_group *groups_known(const struct groups *self)
             all[count++] = (struct known_group){unused->group_id, state.name, state.spec};
         }
     }
-    qsort(all, count, sizeof(*all), known_compare);
+    SORT_BY(all, count, id);
     return all;
 }
 

@@ -38,6 +38,11 @@ static int open_problem(struct stream *stream, struct transact_request *self,
         *ret_detail = "too many transactions are open in the stream";
         return ERR_OVERLOADED;
     }
+    if (stream->spec.frozen != 0 &&
+        (known.open == NULL || known.open->is.number != self->is.number)) {
+        *ret_detail = STREAM_IS_FROZEN;
+        return ERR_READ_ONLY;
+    }
     if (known.open == NULL && position.size == 0 && stream_why_read_only(stream) != NULL) {
         *ret_detail = stream_why_read_only(stream);
         return ERR_READ_ONLY;

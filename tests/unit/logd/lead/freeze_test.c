@@ -17,19 +17,10 @@ enum { CONSUMER = 5, OPEN = 0, CLOSING = 1, FROZEN = 2, HOUR_MS = 3600000 };
 #define COPY        .copy_of = span_of("east")
 #define NAME        .name = span_of("group-70")
 
-static struct buf spec_bytes;
-
-void test_begin(void)
+static void publish_four(void)
 {
-    rig_begin(span_of(""));
     (void) talk_publish(0, 1, 4, 0);
     rig_settle();
-}
-
-void test_end(void)
-{
-    buf_release(&spec_bytes);
-    rig_end();
 }
 
 static unsigned leader(void)
@@ -63,6 +54,7 @@ static void configure(struct stream_spec_view spec)
 
 static struct span spec_of(struct group_spec_view spec)
 {
+    static struct buf spec_bytes;
     buf_reset(&spec_bytes);
     group_spec_view_write(&spec_bytes, &spec);
     return buf_span(&spec_bytes);
@@ -183,6 +175,7 @@ static uint64_t publish_keyed(void)
 
 TEST(freeze_lets_consumers_finish_and_counts_no_failure)
 {
+    publish_four();
     join(PLAIN, 0);
     STREAM(.frozen = CLOSING);
     ends(talk_publish(0, 5, 1, 0), 0);
@@ -202,6 +195,7 @@ TEST(freeze_lets_consumers_finish_and_counts_no_failure)
 
 TEST(freeze_refuses_changes_but_answers_a_stored_publish)
 {
+    publish_four();
     ends(publish_keyed(), 0);
     join(PLAIN, 0);
     ends(talk_ack(0, CONSUMER, 1, 5), 0);
@@ -223,6 +217,7 @@ TEST(freeze_refuses_changes_but_answers_a_stored_publish)
 
 TEST(freeze_stops_the_expiry_of_keys)
 {
+    publish_four();
     ends(publish_keyed(), 0);
     STREAM(.frozen = FROZEN, .table = true, .per_key = 1, .max_age_ms = 1000, .tombstone_ms = 1000);
     pass_ms(HOUR_MS);
@@ -232,6 +227,7 @@ TEST(freeze_stops_the_expiry_of_keys)
 
 TEST(freeze_waits_for_entries_after_its_own)
 {
+    publish_four();
     join(PLAIN, 0);
     ends(talk_ack(0, CONSUMER, 1, 4), 0);
     for (int i = 0; i < 2; i++) {
@@ -252,6 +248,7 @@ TEST(freeze_waits_for_entries_after_its_own)
 
 TEST(freeze_waits_for_dead_letters)
 {
+    publish_four();
     join(GROUP(WITH_MESSAGE(dlq, dlq_spec, .stream = span_of("missing"))), 0);
     ends(talk_ack(0, CONSUMER, 1, 2), 0);
     ends(talk_nack(0, CONSUMER, 3, 4, 0, true), 0);
@@ -262,6 +259,7 @@ TEST(freeze_waits_for_dead_letters)
 
 TEST(freeze_waits_for_outputs)
 {
+    publish_four();
     LOCAL_BUF(meta);
     LOCAL_BUF(txn);
     LOCAL_BUF(batch);
@@ -280,8 +278,29 @@ TEST(freeze_waits_for_outputs)
     ck_assert(group()->floor == 4 && group_in(read_state()).floor == 0);
 }
 
+static void transact(uint32_t op, uint64_t producer, int error)
+{
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, transact, .op = op,
+               WITH_MESSAGE(transaction, transaction, .producer = producer, .number = 1));
+    ends(rig_ask(0, RAILGUN__BUS_TYPE__BUS_LOG_TRANSACT, RIG_STREAM, buf_span(&meta), NULL), error);
+}
+
+TEST(freeze_waits_for_kafka_transactions_and_opens_none)
+{
+    publish_four();
+    transact(RAILGUN__TRANSACT__OP__OPEN, 1, 0);
+    STREAM(.frozen = CLOSING);
+    transact(RAILGUN__TRANSACT__OP__OPEN, 2, ERR_READ_ONLY);
+    STREAM(.frozen = FROZEN);
+    ck_assert_uint_eq(read_state().frozen, 0);
+    transact(RAILGUN__TRANSACT__OP__COMMIT, 1, 0);
+    ck_assert_uint_ne(read_state().frozen, 0);
+}
+
 TEST(freeze_keeps_its_number_until_it_is_undone)
 {
+    publish_four();
     STREAM(.frozen = FROZEN);
     uint64_t number = read_state().frozen;
     STREAM(.frozen = FROZEN);
@@ -298,6 +317,7 @@ TEST(freeze_keeps_its_number_until_it_is_undone)
 
 TEST(copied_group_continues_with_acks_delays_and_dead_letters)
 {
+    publish_four();
     join(WITH_DLQ, 0);
     ends(talk_nack(0, CONSUMER, 1, 1, HOUR_MS, false), 0);
     ends(talk_nack(0, CONSUMER, 2, 2, 0, true), 0);
@@ -326,6 +346,7 @@ TEST(copied_group_continues_with_acks_delays_and_dead_letters)
 
 TEST(copied_group_finds_dead_letter_streams_by_name)
 {
+    publish_four();
     become_copy(WITH_DLQ);
     for (int i = 0; i < 2; i++) {
         struct buried_view letter = {
@@ -342,6 +363,7 @@ TEST(copied_group_finds_dead_letter_streams_by_name)
 
 TEST(copied_group_finds_the_keys_that_were_passed_over)
 {
+    publish_four();
     LOCAL_BUF(meta);
     struct span spec = GROUP(.mode = RAILGUN__GROUP_SPEC__MODE__MODE_KEYED);
     struct group_state_view state = {
@@ -363,6 +385,7 @@ TEST(copied_group_finds_the_keys_that_were_passed_over)
 
 TEST(copied_group_fences_old_owners_and_doubts_the_receiver_of_a_push)
 {
+    publish_four();
     become_copy(GROUP(.mode = RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE,
                       WITH_MESSAGE(push, push_spec, .url = span_of("http://localhost"))));
     struct group_state_view state = {
@@ -377,6 +400,7 @@ TEST(copied_group_fences_old_owners_and_doubts_the_receiver_of_a_push)
 
 TEST(copied_group_takes_a_floor_but_a_local_one_does_not)
 {
+    publish_four();
     become_copy(PLAIN);
     join(PLAIN, ERR_READ_ONLY);
     ck_assert_int_eq(copy_group((struct source_group_view){NAME}), 0);
@@ -392,6 +416,7 @@ TEST(copied_group_takes_a_floor_but_a_local_one_does_not)
 
 TEST(copied_group_changes_only_with_its_last_part)
 {
+    publish_four();
     enum { RECORDS = 40000, BATCH = 1000 };
     join(PLAIN, 0);
     ends(talk_ack(0, CONSUMER, 1, 4), 0);
