@@ -140,8 +140,7 @@ static struct entry *entry_get(struct source_list *self, struct span name)
 bool source_list_wants(const struct source_list *list, const char *name)
 {
     const struct entry *entry = hash_get(list->entries, span_of(name));
-    return (entry != NULL && entry->item.has_name) ||
-           key_filter_matches(list->filter, span_of(name));
+    return (entry != NULL && entry->item.has_name) || mirror_matches(list->filter, span_of(name));
 }
 
 void source_list_add(struct source_list *list, const struct source_item *item)
@@ -196,7 +195,8 @@ static bool entry_is_due(const struct entry *entry)
     if (sight->change != copy->sight.change || copy->failures != 0) {
         return sight->change != copy->sight.change || sight->since_us >= entry->retry_us;
     }
-    return sight->end != copy->next || sight->since_us >= copy->sight.since_us + IDLE_US;
+    return sight->end != copy->next ||
+           sight->since_us >= min_u64(copy->sight.since_us + IDLE_US, copy->attempt.state_due_us);
 }
 
 static void entry_plan(struct source_list *self, struct round *round, struct entry *entry)
@@ -254,7 +254,7 @@ static bool list_home(struct source_list *self, struct round *round, struct buf 
         if (span_equal(mirror_name(item.name), self->mirror.name)) {
             round->own = leads ? item : round->own;
         } else if (span_equal(copy_info_view(item.copy).mirror, self->mirror.name) ||
-                   key_filter_matches(self->filter, item.name)) {
+                   mirror_matches(self->filter, item.name)) {
             entry_get(self, item.name)->item = item;
         }
         has_work |= leads;

@@ -77,6 +77,7 @@ static void attempt_end(struct copy *self)
     source_state_release(&attempt->state);
     hash64_destroy(&attempt->groups);
     buf_release(&attempt->taken);
+    buf_release(&attempt->state_why);
     page_release(&attempt->sample);
     *attempt = (struct attempt){0};
     set_behind(self, false);
@@ -112,7 +113,8 @@ static size_t page_bytes_max(const struct copy *self)
 
 static bool is_verifying(const struct copy *self)
 {
-    return self->info.verified != 0 && self->info.verified < MIRROR_VERIFIED;
+    return self->info.verified != 0 && self->info.verified < MIRROR_VERIFIED &&
+           self->attempt.state_failures == 0;
 }
 
 /* A reader of its own leaves alone what the other one has fetched ahead. */
@@ -131,25 +133,31 @@ static int read_sample(struct copy *self)
     return result;
 }
 
-static int read_state(struct copy *self)
+/* If the state cannot be read, the records are still copied. */
+static void read_state(struct copy *self)
 {
+    const struct source_type *type = self->mirror->type;
     struct attempt *attempt = &self->attempt;
     struct source_state *state = &attempt->state;
-    uint64_t since_us = self->sight.since_us;
-    int result = is_verifying(self) && attempt->has_agreed ? read_sample(self) : 0;
-    if (result == 0) {
-        result = self->mirror->type->state(
-            attempt->reader, is_verifying(self) ? client_now_us() : since_us, state, &self->why);
-    }
+    uint64_t began_us = client_now_us();
+    uint64_t since_us = attempt->sample.from != 0 ? began_us : self->sight.since_us;
     attempt->state_sight = self->sight;
+    buf_reset(&attempt->state_why);
+    if (type->state(attempt->reader, since_us, state, &attempt->state_why) != 0) {
+        source_state_release(state);
+        attempt->state_failures++;
+        attempt->state_due_us = began_us + FROZEN_STATE_US + 3 * (client_now_us() - began_us);
+        return;
+    }
+    attempt->state_failures = 0;
     attempt->state_due_us = since_us + (state->frozen != 0 ? FROZEN_STATE_US : STATE_US);
-    if (!self->mirror->type->is_railgun) {
+    if (!type->is_railgun) {
         uint64_t still = hash_bytes(buf_span(&state->groups), state->end);
         attempt->still_us = still == attempt->still ? attempt->still_us : client_now_us();
         attempt->still = still;
         state->frozen = since_us >= attempt->still_us + STILL_US;
+        attempt->state_due_us -= since_us % STATE_US; /* so the readers can share their answers */
     }
-    return result;
 }
 
 static int read_page(struct copy *self, struct page *page)
@@ -172,6 +180,19 @@ static int read_page(struct copy *self, struct page *page)
 
 /* --- storing --- */
 
+/* Remove what retention has removed at the source, below `end`. That may pass the copy. */
+static int store_first(struct copy *self, uint64_t end)
+{
+    struct attempt *attempt = &self->attempt;
+    uint64_t first = min_u64(attempt->info.first, end);
+    if (first <= max_u64(attempt->first, 1) || (settings_are_keyed(self) && self->next > 1)) {
+        return 0;
+    }
+    attempt->first = first;
+    return tell(self, (struct copy_view){.source_id = buf_span(&attempt->info.id),
+                                         WITH_MESSAGE(state, source_state, .first_offset = first)});
+}
+
 /* logd may take only a part of a request. A record that it refuses is found by halving. */
 static int store_page(struct copy *self, const struct page *page)
 {
@@ -182,7 +203,6 @@ static int store_page(struct copy *self, const struct page *page)
     for (uint32_t most = PIECE_RECORDS_MAX; self->next < page->next;) {
         LOCAL_BUF(piece);
         uint64_t before = self->next;
-        uint64_t start = min_u64(attempt->info.first, page_offset(page, 0));
         uint32_t first = page_find(page, before);
         uint32_t count = (uint32_t) min_u64(page->count - first, most);
         if (count == 0 && page_offset(page, first) == before) {
@@ -192,7 +212,7 @@ static int store_page(struct copy *self, const struct page *page)
                        before);
             return ERR_TOO_LARGE;
         }
-        page_write(page, before == 1 ? max_u64(start, 1) : before, first + count, &piece);
+        page_write(page, before, first + count, &piece);
         int result = piece.size + FRAME_EXTRA_BYTES > limits.frame_bytes_max
                          ? ERR_TOO_LARGE
                          : tell(self, (struct copy_view){.source_id = buf_span(&attempt->info.id),
@@ -264,10 +284,14 @@ static int advance(struct copy *self, bool wants_state)
 {
     struct attempt *attempt = &self->attempt;
     LOCAL_PAGE(page, self->next);
-    int result = wants_state ? read_state(self) : 0;
-    page.is_at_end = wants_state && attempt->state.end <= self->next;
+    int result = wants_state && is_verifying(self) && attempt->has_agreed ? read_sample(self) : 0;
+    if (result == 0 && wants_state) {
+        read_state(self);
+        page.is_at_end = attempt->state.end != 0 && attempt->state.end <= self->next;
+    }
     result = result == 0 ? read_page(self, &page) : result;
     result = result == 0 ? settings_apply(self) : result;
+    result = result == 0 ? store_first(self, page_offset(&page, 0)) : result;
     result = result == 0 ? store_page(self, &page) : result;
     if (result == 0 && attempt->state.end != 0 && attempt->state.end <= self->next) {
         /* Before the end, a key's newer record may have been displaced before we came to it. */
@@ -279,33 +303,29 @@ static int advance(struct copy *self, bool wants_state)
     return result;
 }
 
-/* Tell logd when the copy was last complete, and what retention has removed. */
+/* Tell logd when the copy was last complete. */
 static int report(struct copy *self, bool has_compared)
 {
     struct attempt *attempt = &self->attempt;
-    uint64_t first = settings_are_keyed(self) ? 0 : min_u64(attempt->info.first, self->next);
-    struct source_state_view trim = {.first_offset = first, .end_offset = first};
     struct copy_view request = {.agreed_us =
                                     has_compared && !attempt->is_passed ? self->sight.stamp_us : 0,
-                                .state_view = first > max_u64(attempt->first, 1) ? &trim : NULL,
                                 .source_end = attempt->info.end};
     LOCAL_BUF(problem);
-    attempt->first = first;
     if (self->sight.end != 0 && (attempt->goal.end == 0 || self->sight.end <= self->next)) {
         attempt->goal = self->sight;
     }
-    if (attempt->goal.end != 0 && attempt->goal.end <= self->next) {
+    if (attempt->goal.end != 0 && attempt->goal.end <= self->next && attempt->state_failures == 0) {
         request.source_end = attempt->goal.end;
         request.complete_us = attempt->goal.stamp_us;
         attempt->goal = self->sight;
     }
     if (attempt->taken.size != 0) {
-        buf_printf(&problem,
-                   "delete the groups of this site whose names the source also has:%.300s",
+        buf_printf(&problem, "delete the groups of this site whose names the source also has:%s",
                    buf_text(&attempt->taken));
     }
     request.has_problem = true;
-    request.problem = buf_span(&problem);
+    request.problem =
+        copy_problem(attempt->state_failures > FAILURES_QUIET ? &attempt->state_why : &problem);
     return tell(self, request);
 }
 
@@ -355,8 +375,8 @@ void copy_turn(struct copy *self)
         return;
     }
     attempt_end(self);
-    if (self->epoch != 0 &&
-        (self->has_diverged || result == ERR_TOO_LARGE || self->failures > FAILURES_QUIET)) {
+    if (self->epoch != 0 && (self->has_diverged || result == ERR_TOO_LARGE ||
+                             result == ERR_CORRUPT || self->failures > FAILURES_QUIET)) {
         /* If this fails, too, the next turn tries again. */
         (void) tell(self, (struct copy_view){.problem = copy_problem(&self->why),
                                              .diverged = self->has_diverged});

@@ -45,6 +45,8 @@ struct attempt {
     struct source_state state; /* waits for its records, unless its end is 0 */
     struct sight state_sight;  /* before it was read */
     uint64_t state_due_us;
+    unsigned state_failures; /* in a row */
+    struct buf state_why;
     struct hash64 *groups; /* hashes of the groups that the copy has, with their settings */
     struct buf taken;      /* names of groups that cannot be copied, each after a space */
     uint64_t still;        /* hash of the end and the positions, */

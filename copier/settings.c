@@ -137,10 +137,12 @@ static int groups_change(struct copy *self, struct view_list groups, const struc
         (void) hash_put(unseen, list_item_view(*item).group, item);
     }
     buf_reset(&self->attempt.taken);
+    struct span previous = {0}; /* a large group has several parts */
     VIEW_EACH (source_group, group, groups) {
-        if (result != 0 || !group.has_spec) {
+        if (result != 0 || span_equal(group.name, previous)) {
             continue;
         }
+        previous = group.name;
         const struct span *item = hash_remove(unseen, group.name);
         struct list_item_view ours = list_item_view(item != NULL ? *item : span_of(""));
         if (item != NULL && !ours.copied) {
@@ -168,10 +170,8 @@ int settings_apply_groups(struct copy *self)
     bool is_same = known != NULL && attempt->taken.size == 0;
     attempt->groups = hash64_new();
     VIEW_EACH (source_group, group, groups) {
-        if (group.has_spec) { /* not in the later parts of a large group */
-            (void) hash64_put(attempt->groups, group_hash(&group), self);
-            is_same = is_same && hash64_get(known, group_hash(&group)) != NULL;
-        }
+        (void) hash64_put(attempt->groups, group_hash(&group), self);
+        is_same = is_same && hash64_get(known, group_hash(&group)) != NULL;
     }
     is_same = is_same && hash64_count(known) == hash64_count(attempt->groups);
     int result = is_same ? 0 : groups_change(self, groups, known);

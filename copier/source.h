@@ -4,7 +4,7 @@
  *
  * All calls block, for at most about SOURCE_TIMEOUT_MS. Many threads call at once, but only one for
  * each reader, and only one lists. A call that fails returns an error, and appends a sentence for
- * the operator to `why`, without secrets. The engine then closes the reader, and tries again later.
+ * the operator to `why`, without secrets. The engine tries again later, usually with a new reader.
  * ERR_NOT_FOUND means that the source has no such stream. Results are zeroed before each call, and
  * the engine releases them. */
 #ifndef COPIER_SOURCE_H

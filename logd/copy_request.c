@@ -39,7 +39,8 @@ static struct answer_error check(const struct stream *stream, const struct copy_
         bool watches = info.has_fork && changes == 0 && !ask->begins && ask->epoch == 0;
         return refuse(watches ? 0 : ERR_FENCED, "the stream is no copy, or it was promoted");
     }
-    if (!ask->begins && !ask->has_skip && !stream->spec.has_mirror &&
+    bool is_operator = ask->has_skip || (ask->verified == 1 && ask->epoch == 0 && changes == 0);
+    if (!ask->begins && !is_operator && !stream->spec.has_mirror &&
         (ask->epoch != info.epoch || ask->epoch == 0 || info.has_fork)) {
         return refuse(ERR_FENCED, "another copier has begun");
     }
@@ -93,6 +94,7 @@ static int propose_report(struct stream *stream, const struct copy_view *ask)
     uint64_t source_end = max_u64(info.source_end, max_u64(ask->source_end, state.end_offset));
     info.frozen = source_end == info.source_end ? info.frozen : 0;
     info.source_end = source_end;
+    info.verified = ask->verified != 0 ? ask->verified : info.verified;
     if (!stream->is_copy || info.diverged) {
         return copy_propose(stream, &info);
     }

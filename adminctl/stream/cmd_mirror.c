@@ -398,6 +398,61 @@ static int mirror_promote(struct ctl *ctl)
                                              : show_copies(report_list(ctl), &survey, "fork");
 }
 
+/* --- verify --- */
+
+static bool check_verified(struct survey *self, struct buf *why)
+{
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
+        struct copy_info_view copy = copy_info_view(item.copy);
+        bool differs = copy.verified > MIRROR_VERIFIED;
+        if (item.copy_of.size == 0 || (item.has_copy && copy.verified % MIRROR_VERIFIED == 0)) {
+            continue;
+        }
+        blame(why, item.name, copy.problem);
+        if (copy.problem.size == 0) {
+            buf_printf(why, "it %s offset %" PRIu64,
+                       differs ? "differs from its source at" : "is equal below",
+                       copy.verified % MIRROR_VERIFIED);
+        }
+        if (differs || copy.problem.size != 0) {
+            return false;
+        }
+    }
+    /* Otherwise the command would wait for ever. */
+    struct copy_info_view report = copy_info_view(list_item_view(buf_span(&self->mirror)).copy);
+    if (why->size != 0 && (self->mirror.size == 0 || report.lag_ms > MIRROR_SILENCE_MS)) {
+        buf_reset(why);
+        buf_append(why, report.problem.size != 0 ? report.problem : span_of(NO_REPORT));
+        return false;
+    }
+    return true;
+}
+
+/* The copiers compare, because only they have the secret. */
+static int mirror_verify(struct ctl *ctl)
+{
+    LOCAL_SURVEY(survey);
+    int result = look(ctl, &survey);
+    size_t count = 0;
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&survey.copies)).items) {
+        LOCAL_BUF(name);
+        buf_append(&name, item.name);
+        Railgun__Copy request = {MESSAGE(copy), .stream = borrowed(buf_text(&name)),
+                                 WITH(verified, 1)};
+        result =
+            result == 0 && item.copy_of.size != 0 ? ASK(ctl, &request, ctl->what, NULL) : result;
+        count += item.copy_of.size != 0;
+    }
+    if (result == 0 && count == 0) {
+        return ctl_refuse(ERR_NOT_FOUND, "cannot %s: it has no copies", ctl->what);
+    }
+    given_timeout_ms = UINT64_MAX;
+    result = result != 0 ? result
+                         : wait_for(ctl, &survey, check_verified,
+                                    "To copy a stream anew, delete its copy.");
+    return result != 0 ? result : report_result(ctl, "mirror", survey.name, "verified");
+}
+
 /* --- skip and delete --- */
 
 static int mirror_skip(struct ctl *ctl)
@@ -462,6 +517,12 @@ const struct command mirror_commands[] = {
      OPTIONS(promote_specs),
      .what = "promote the copies of mirror '$1'",
      .run = mirror_promote},
+    {.usage = "adminctl mirror verify MIRROR",
+     .summary = "compare all records with the source",
+     .help = "Read all records of the source again, and compare them with the copies. Copying goes "
+             "on meanwhile.",
+     .what = "verify mirror '$1'",
+     .run = mirror_verify},
     {.usage = "adminctl mirror skip MIRROR STREAM [--accept-loss]",
      .summary = "leave out the record that stops a copy",
      .help =

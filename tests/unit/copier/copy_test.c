@@ -17,7 +17,7 @@ static struct {
     const char *id;
     uint64_t first, floor, per_key, lag_max_ms, connection;
     uint64_t page_max; /* offsets */
-    bool shows_removals;
+    bool shows_removals, lacks_state;
 } far;
 
 static struct {
@@ -75,7 +75,11 @@ static int far_describe(struct reader *reader, struct source_info *info, struct 
 static int far_state(struct reader *reader, uint64_t since_us, struct source_state *state,
                      struct buf *why)
 {
-    (void) reader, (void) since_us, (void) why;
+    (void) reader, (void) since_us;
+    if (far.lacks_state) {
+        buf_append_text(why, "no coordinator");
+        return ERR_TIMEOUT;
+    }
     *state = (struct source_state){.first = far.first, .end = end_of(far.text)};
     VIEW_WRITE(&state->groups, source_state,
                WITH_MESSAGE(groups, source_group, .name = span_of("g"), .floor = far.floor));
@@ -146,7 +150,7 @@ static int home_copy(struct copy_view ask, struct buf *out)
     LOCAL_OFFSET_SET(removed);
     int result = ask.has_page ? home_store(restore_view(ask.page)) : 0;
     ck_assert_int_eq(offset_set_read(&removed, state.removed), 0);
-    for (uint64_t offset = 1; offset < end_of(home.text); offset++) {
+    for (uint64_t offset = 1; offset < max_u64(end_of(home.text), state.first_offset); offset++) {
         if (offset < state.first_offset || offset_set_has(&removed, offset)) {
             home.text[offset - 1] = '.';
         }
@@ -191,7 +195,7 @@ int call_ask_locked(struct rg_client *client, struct call *call, uint32_t ok_fie
     int result = call->field == RAILGUN__FRAME__BODY_COPY ? home_copy(copy_view(body), &out) : 0;
     if (call->field == RAILGUN__FRAME__BODY_READ) {
         home_read(read_view(body), &out);
-    } else if (call->field == RAILGUN__FRAME__BODY_ENSURE) {
+    } else if (call->field == RAILGUN__FRAME__BODY_ENSURE && ensure_view(body).has_stream) {
         home.per_key = stream_spec_view(ensure_view(body).stream).per_key;
     }
     if (out.size != 0) {
@@ -313,6 +317,18 @@ TEST(positions_and_lag_wait_for_their_records)
     far.floor = 6;
     turn(9, "abcdef", "abcd");
     ck_assert(home.floor == 3 && home.info.complete_us == asked_us);
+}
+
+TEST(without_a_state_records_are_copied_but_the_copy_is_not_complete)
+{
+    far.lacks_state = true;
+    for (int i = 0; i < 9; i++) {
+        turn(1, "ab", "ab");
+    }
+    ck_assert(home.has_problem && home.info.complete_us == 0);
+    far.lacks_state = false;
+    turn(1, "ab", "ab");
+    ck_assert(!home.has_problem && home.info.complete_us == now_us);
 }
 
 TEST(a_busy_key_never_vanishes)
