@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/bus/mesh.h"
+#include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -181,6 +182,9 @@ static void info_put_count(struct buf *item, struct logd *logd,
         VIEW_WRITE(item, list_item, WITH(records, info_records(stream)),
                    WITH(bytes, is_any ? trim_live_bytes(stream) : info_bytes(stream)));
         copy_append_info(stream, LIST_ITEM__COPY, item);
+        if (stream->copy.applied.size != 0) {
+            pb_append_varint(item, LIST_ITEM__LEADER, bus_own_node(logd->bus));
+        }
     }
 }
 
