@@ -169,8 +169,7 @@ static uint64_t put_transactions(const struct logd *logd, bool only_late, struct
     enum { LATE_MS = 10000, NAMED_MAX = 5, ID_SHOWN_BYTES = 100 };
     uint64_t count = 0;
     STREAM_EACH (logd, stream) {
-        LIST_FOREACH (&stream->txns.open, node) {
-            const struct producer_txn *each = LIST_ENTRY(node, struct producer_txn, node);
+        LIST_EACH (struct producer_txn, each, &stream->txns.open, node) {
             bool is_late =
                 stream_age_us(stream, each->ts_us) / 1000 > each->is.timeout_ms + LATE_MS;
             if (stream_leads(stream) && !stream_is_gone(stream) && (is_late || !only_late) &&

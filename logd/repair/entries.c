@@ -126,10 +126,9 @@ static bool store_knows_more(const struct stream *stream, const struct stored_st
  * that it does not show as committed. The others stay. */
 static void add_ends(struct repair_entries *self, const struct stream *stream, bool knows_more)
 {
-    LIST_FOREACH (&stream->txns.open, node) {
+    LIST_EACH (struct producer_txn, each, &stream->txns.open, node) {
         struct buf *out = add(self, LOG_KIND_END, 0);
-        VIEW_WRITE(out, entry_end, .commit = knows_more,
-                   .transaction = buf_span(&LIST_ENTRY(node, struct producer_txn, node)->bytes));
+        VIEW_WRITE(out, entry_end, .commit = knows_more, .transaction = buf_span(&each->bytes));
     }
 }
 

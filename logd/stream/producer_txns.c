@@ -18,11 +18,6 @@
 
 enum { INFO_COUNT_MAX = 100, INFO_BYTES_MAX = 16 << 10 };
 
-static struct producer_txn *txn_of(struct list *node)
-{
-    return LIST_ENTRY(node, struct producer_txn, node);
-}
-
 /* The offset of its oldest record; 0: it has none. */
 static uint64_t first_of(const struct producer_txn *self)
 {
@@ -42,8 +37,8 @@ struct producer_txn *producer_txns_find(const struct stream *stream, uint64_t pr
 
 bool producer_txns_has_position(const struct stream *stream, uint64_t group_id)
 {
-    LIST_FOREACH (&stream->txns.open, node) {
-        struct entry_open_view all = entry_open_view(buf_span(&txn_of(node)->positions));
+    LIST_EACH (struct producer_txn, each, &stream->txns.open, node) {
+        struct entry_open_view all = entry_open_view(buf_span(&each->positions));
         VIEW_EACH (log_group_control, position, all.positions) {
             if (position.group_id == group_id) {
                 return true;
@@ -77,8 +72,7 @@ void producer_txns_append_info(const struct stream *stream, struct buf *info)
     size_t size_max = info->size + INFO_BYTES_MAX;
     unsigned count = 0;
     VIEW_WRITE(info, stream_info, .stable_offset = stream->txns.hidden_from);
-    LIST_FOREACH (&stream->txns.open, node) {
-        const struct producer_txn *each = txn_of(node);
+    LIST_EACH (struct producer_txn, each, &stream->txns.open, node) {
         struct transaction_view shown = each->is;
         shown.age_ms = stream_age_us(stream, each->ts_us) / 1000;
         shown.first_offset = first_of(each);
@@ -96,9 +90,9 @@ void producer_txns_append_info(const struct stream *stream, struct buf *info)
 void producer_txns_update(struct stream *stream)
 {
     uint64_t lowest = 0;
-    LIST_FOREACH (&stream->txns.open, node) {
-        offset_set_drop_below(&txn_of(node)->offsets, stream->first_offset);
-        uint64_t first = first_of(txn_of(node));
+    LIST_EACH (struct producer_txn, each, &stream->txns.open, node) {
+        offset_set_drop_below(&each->offsets, stream->first_offset);
+        uint64_t first = first_of(each);
         lowest = first != 0 && (lowest == 0 || first < lowest) ? first : lowest;
     }
     if (lowest != stream->txns.hidden_from && stream->replica != NULL) {
@@ -217,8 +211,7 @@ void producer_txns_free_request(struct stream *stream, struct transact_request *
 
 void producer_txns_refuse(struct stream *stream, int error)
 {
-    LIST_FOREACH (&stream->txns.requests, node) {
-        struct transact_request *request = LIST_ENTRY(node, struct transact_request, node);
+    LIST_EACH (struct transact_request, request, &stream->txns.requests, node) {
         if (error != 0) {
             answer_status(stream->logd, request->ticket, error);
         }
@@ -230,8 +223,8 @@ void producer_txns_refuse(struct stream *stream, int error)
 void producer_txns_release(struct stream *stream)
 {
     producer_txns_refuse(stream, 0);
-    LIST_FOREACH (&stream->txns.open, node) {
-        txn_free(stream, txn_of(node));
+    LIST_EACH (struct producer_txn, each, &stream->txns.open, node) {
+        txn_free(stream, each);
     }
     stream->txns.hidden_from = 0;
 }
@@ -241,8 +234,7 @@ void producer_txns_release(struct stream *stream)
 void producer_txns_save(const struct stream *stream, struct buf *out)
 {
     VIEW_WRITE(out, stream_state, .first_open_index = stream->txns.first_index);
-    LIST_FOREACH (&stream->txns.open, node) {
-        const struct producer_txn *each = txn_of(node);
+    LIST_EACH (struct producer_txn, each, &stream->txns.open, node) {
         LOCAL_BUF(offsets);
         offset_set_write(&each->offsets, 0, UINT64_MAX, SIZE_MAX, &offsets);
         size_t field = pb_begin(out, STREAM_STATE__TRANSACTIONS);

@@ -110,8 +110,8 @@ static void go_on(struct stream *stream, struct transact_request *self)
 
 void transact_turn(struct stream *stream)
 {
-    LIST_FOREACH (&stream->txns.requests, node) {
-        go_on(stream, LIST_ENTRY(node, struct transact_request, node));
+    LIST_EACH (struct transact_request, request, &stream->txns.requests, node) {
+        go_on(stream, request);
     }
 }
 

@@ -1,0 +1,113 @@
+"""What operators see of Kafka's transactions, and what backups, restores and repairs keep."""
+
+import json
+import shutil
+import subprocess
+from urllib.request import urlopen
+
+from gateway_node import Node, main, wait_for
+from kafka_txn_test import TABLE, begin, change_row
+
+
+def words(node: Node, *command: str) -> str:
+    return " ".join(node.adminctl(*command).split())
+
+
+def attempt(node: Node, *command: str) -> "subprocess.CompletedProcess[str]":
+    return subprocess.run(node.command(*command), capture_output=True, text=True, check=False)
+
+
+def metrics(node: Node, path: str = "") -> str:
+    address = (node.dir / "run/logd-0.http").read_text().strip()
+    with urlopen(f"http://{address}/metrics{path}") as answer:
+        return str(answer.read().decode())
+
+
+def repair(node: Node) -> None:
+    """Start the stopped node as an old copy, and repair the stream s."""
+    node.adminctl("node", "restored", str(node.dir))
+    node.up()
+    wait_for(lambda: attempt(node, "stream", "repair", "s").returncode == 4)
+    node.adminctl("stream", "repair", "s", "--accept-loss")
+
+
+def test_the_command_aborts_in_all_streams_and_fences(node: Node) -> None:
+    producer = begin(node, "left")
+    begin(node, "right")
+    for topic in "left", "right":
+        node.adminctl("pub", topic, "1")
+        producer.write(b"2", topic)
+        node.adminctl("pub", topic, "3")
+    info = json.loads(node.adminctl("stream", "info", "right", "-o", "json"))
+    assert (info["stable_offset"], info["transactions"][0]["id"]) == (2, "left")
+    assert 'railgun_stream_hidden_records{stream="right"} 2' in metrics(node, "/detailed")
+    assert words(node, "stream", "export", "right", "--format", "raw") == "1"
+    node.adminctl("stream", "backup", "right", f"{node.dir}/right.tar")
+    assert "aborted" in node.adminctl("stream", "end-transaction", "right", "left")
+    assert words(node, "read", "left") == words(node, "read", "right") == "1 3"
+    assert (producer.produce("left", b"4"), producer.end()) == (47, 90)
+    assert attempt(node, "stream", "end-transaction", "right", "left").returncode == 3
+    node.adminctl("stream", "delete", "right", "--yes", "right")
+    node.adminctl("stream", "restore", f"{node.dir}/right.tar")
+    assert words(node, "read", "right") == "1"
+
+
+def test_without_a_gateway_a_transaction_is_named_and_ended_as_decided(_: Node) -> None:
+    with Node() as node:
+        for name in "decided", "open":
+            begin(node, name).write(b"1")
+        begin(node, "orphan", 10_000).write(b"1")
+        node.adminctl("del", TABLE, "orphan")
+        with node.hang_gateway():
+            change_row(node, "decided", b"\x28\x02")  # state: COMMIT
+            for name in "decided", "open":
+                node.adminctl("stream", "end-transaction", name, name)
+                node.adminctl("pub", name, "2")
+            assert (words(node, "read", "decided"), words(node, "read", "open")) == ("1 2", "2")
+        wait_for(lambda: "\nrailgun_hanging_transactions 1\n" in metrics(node))
+        wait_for(lambda: "transaction 'orphan'" in attempt(node, "cluster", "status").stdout)
+        assert "aborted" in node.adminctl("stream", "end-transaction", "orphan", "orphan")
+        assert "\nrailgun_open_transactions 0\n" in metrics(node)
+
+
+def test_a_restore_and_a_repair_keep_only_committed_records(_: Node) -> None:
+    with Node() as node, Node() as other:
+        (node.dir / "store").mkdir()
+        node.adminctl("store", "set", f"dir:{node.dir}/store")
+        (node.dir / "key").write_text(node.adminctl("store", "key"))
+        good, bad, late = (begin(node, name) for name in ("s", "bad", "late"))
+        for producer in good, bad, late:
+            producer.write(producer.name.encode(), "s")
+        node.adminctl("down")
+        shutil.copytree(node.dir / "data", node.dir / "old")
+        node.up()
+        for producer in good.twin(), bad.twin():
+            wait_for(lambda each=producer: each.end(each.name == "s") == 0)  # type: ignore[misc]
+        late.twin().write(b"late", "s")
+        node.adminctl("pub", "s", "plain")
+        node.adminctl("store", "take-over", "--yes")
+        node.adminctl("store", "ship", "--wait")
+        node.adminctl("down")
+        other.adminctl("restore", "--from", f"dir:{node.dir}/store", "--key", f"{node.dir}/key")
+        assert words(other, "read", "s") == "s plain"
+        again = begin(other, "late")
+        again.write(b"new", "s")
+        assert (again.epoch, again.end(), words(other, "read", "s")) == (0, 0, "s plain new")
+        # In the old copy, all three are open.
+        shutil.rmtree(node.dir / "data")
+        (node.dir / "old").rename(node.dir / "data")
+        repair(node)
+        assert words(node, "read", "s") == "s plain"
+
+
+def test_a_repair_without_a_store_aborts_what_is_open(_: Node) -> None:
+    with Node() as node:
+        begin(node, "s").write(b"open")
+        node.adminctl("pub", "s", "plain")
+        node.adminctl("down")
+        repair(node)
+        assert words(node, "read", "s") == "plain"
+
+
+if __name__ == "__main__":
+    main(globals())
