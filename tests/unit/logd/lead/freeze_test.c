@@ -93,6 +93,8 @@ static void end_drain(void)
 static void fail_over(bool is_killed)
 {
     unsigned next = (leader() + 1) % RIG_NODES;
+    /* A copy follows the median of the wall clocks, which the rig's nodes do not exchange. */
+    rig.node[next].hands.real_us = rig.node[leader()].hands.real_us;
     rig_restart(next, is_killed, 0);
     rig_step_down(RIG_STREAM, 0, true);
     rig_elect(RIG_STREAM, next);
