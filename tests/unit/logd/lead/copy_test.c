@@ -27,18 +27,7 @@ enum { HOUR_MS = 3600000 };
 #define PROBLEM(kind) problem(RAILGUN__DAEMON_PROBLEM__KIND__MIRROR_##kind)
 
 static uint64_t epoch;
-static uint64_t page_us; /* the time of the next page */
-
-void test_begin(void)
-{
-    rig_begin(span_of(""));
-    page_us = RIG_REAL_US + 1000000;
-}
-
-void test_end(void)
-{
-    rig_end();
-}
+static uint64_t page_us = RIG_REAL_US + 1000000; /* the time of the next page */
 
 static uint64_t send_copy(struct copy_view copy)
 {
@@ -209,8 +198,10 @@ TEST(copy_goes_on_after_a_gap_and_after_a_skipped_record)
 {
     STREAM(EAST, .table = true);
     talk_expect(page(1, "a b"), 0);
+    talk_expect(settled(talk_attach(LEADER, 1, TALK_GROUP, span_of(""))), 0);
     talk_expect(COPY(STATE(.first_offset = 5000000000)), 0);
     talk_expect(page(5000000000, "c"), 0);
+    ck_assert_uint_eq(rig.deliveries[rig.delivery_count - 1].first, 5000000000);
     talk_expect(SEND(.skip = 5000000001), ERR_WRONG_OFFSET); /* the source has no such record */
     talk_expect(COPY(.source_end = 5000000003, .problem = span_of("too large")), 0);
     talk_expect(settled(SEND(.skip = 5000000001)), 0);
