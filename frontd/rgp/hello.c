@@ -49,6 +49,9 @@ static int hello_login(struct session *self, const Railgun__Hello *hello, const 
         *ret_detail = "namespace: no valid name";
         return ERR_BAD_REQUEST;
     }
+    if (hello->mirror != NULL && uuid_is_nil(&self->frontd->cluster)) {
+        return ERR_NO_QUORUM; /* a copier needs the number of its node */
+    }
     int result = auth_greet(self, hello, ret_detail);
     if (result == 0 && (*ret_detail = away_refusal(self->frontd->away, self)) != NULL) {
         result = ERR_GOING_AWAY;

@@ -3,11 +3,13 @@
 
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/bus/mesh.h"
 #include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
+#include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
@@ -183,7 +185,8 @@ static void info_put_count(struct buf *item, struct logd *logd,
                    WITH(bytes, is_any ? trim_live_bytes(stream) : info_bytes(stream)));
         copy_append_info(stream, LIST_ITEM__COPY, item);
         if (stream->copy.applied.size != 0) {
-            pb_append_varint(item, LIST_ITEM__LEADER, bus_own_node(logd->bus));
+            pb_append_varint(item, LIST_ITEM__LEADER,
+                             max_u64(bus_own_node(logd->bus), CLUSTER_FOUNDER));
         }
     }
 }
