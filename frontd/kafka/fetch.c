@@ -34,7 +34,7 @@ static void write_page(struct kafka_call *call, struct kafka_partition *partitio
     /* Programs read until their position is the end, so they must pass removed records. kafkajs
      * passes only a marker. An empty batch is no reason to reply early: some clients ask for the
      * same offset again. The old formats have neither, and kafka-go, whose highest version is 10,
-     * may go back to offset 1 after an empty batch. These clients are told that they are at the end. */
+     * may go back to offset 1 after an empty batch. Their offset is reported as the end. */
     if (partition->removed_end != 0 && partition->page.size == 0 && partition->error == KAFKA_OK) {
         if (call->in.version >= 4 && call->in.version != 10) {
             kafka_records_write_gap(partition->offset, partition->removed_end, partition->epoch,

@@ -73,10 +73,8 @@ static void visit(struct kafka_room *self, const struct catalog_stream *stream,
         !to_logd_has_room(frontd->logd)) {
         return;
     }
-    struct request *request = request_take(frontd->requests);
+    struct request *request = frontd_request_new(frontd, on_answer);
     LOCAL_BUF(meta);
-    request->frontd = frontd;
-    request->done = on_answer;
     VIEW_WRITE(&meta, log_group_control, WITH(group_id, group->group_id),
                WITH(kafka, has_members ? RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS
                                        : RAILGUN__LOG_GROUP_CONTROL__KAFKA__MAY_GO));

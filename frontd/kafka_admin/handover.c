@@ -218,10 +218,8 @@ static void held_look(struct held *held)
     } else if (is_writing && is_needed && now_ms >= held->write_ms + GIVE_UP_MS) {
         held_drop(held);
     } else if (is_writing && held->request == NULL && to_raftd_has_room(frontd->raftd)) {
-        held->request = request_take(frontd->requests);
-        held->request->frontd = frontd;
+        held->request = frontd_request_new(frontd, write_answered);
         held->request->ud = held;
-        held->request->done = write_answered;
         to_raftd_ask(frontd->raftd, held->request, RAILGUN__BUS_TYPE__BUS_CATALOG_ROSTER,
                      buf_span(&held->write));
     }

@@ -365,8 +365,8 @@ void admin_offset_commit(struct kafka_call *call)
 
 /* --- TxnOffsetCommit --- */
 
-/* Producers know fewer errors than consumers. kafkajs, which has version 1, repeats the request only
- * for an unknown partition. */
+/* Producers know fewer errors than consumers. kafkajs, which has version 1, repeats the request
+ * only for an unknown partition. */
 static void txn_commit_write(struct kafka_out *out, const struct partition *partition)
 {
     int error = partition->error;

@@ -4,7 +4,7 @@
  *
  * A request does not name its transaction, so a delayed one could end the next transaction. But a
  * client that gives up a request also gives up its connection. So the row names a connection, and a
- * request on another one only enters its own and must be repeated, which only a live client does. */
+ * request on another one only enters its own. It must be repeated, as only a live client does. */
 #include "frontd/kafka_admin/private.h"
 
 #include <stdlib.h>
@@ -127,11 +127,10 @@ static int check_producer(const struct txn_request *self, const struct kafka_txn
 
 /* --- InitProducerId --- */
 
-static int init_decide(struct kafka_call *call, struct kafka_txn_view *row, uint64_t number)
+static int init_decide(struct kafka_call *call, struct kafka_txn_view *row)
 {
     const struct txn_request *self = call->state;
     bool is_named = self->producer >= 0;
-    (void) number;
     if (!is_previous(self, row)) { /* else it is repeated, or resumes after a timeout */
         if (is_named && row->producer != 0 && check_producer(self, row) != 0) {
             return fenced(self);
@@ -219,7 +218,7 @@ static int add_streams(struct kafka_call *call, struct kafka_txn_view *row)
     return 0;
 }
 
-static int add_decide(struct kafka_call *call, struct kafka_txn_view *row, uint64_t number)
+static int add_decide(struct kafka_call *call, struct kafka_txn_view *row)
 {
     int error = check_producer(call->state, row);
     if (error != 0) {
@@ -227,7 +226,7 @@ static int add_decide(struct kafka_call *call, struct kafka_txn_view *row, uint6
     }
     if (row->state != KAFKA_TXN(OPEN)) {
         row->state = KAFKA_TXN(OPEN);
-        row->number = number;
+        row->number = ((const struct txn_change *) call->state)->number;
         row->revision = 0;
         row->began_ms = timesource_real_us(timesource_system()) / 1000;
     }
@@ -298,11 +297,10 @@ void admin_add_offsets(struct kafka_call *call)
     txn_begin(call, add_decide, txn_reply);
 }
 
-static int positions_decide(struct kafka_call *call, struct kafka_txn_view *row, uint64_t number)
+static int positions_decide(struct kafka_call *call, struct kafka_txn_view *row)
 {
     int error = check_producer(call->state, row);
     bool is_confirmed = row->committer == 0 || row->committer == call->connection;
-    (void) number;
     if (error != 0 || row->state != KAFKA_TXN(OPEN)) {
         return error != 0 ? KAFKA_INVALID_PRODUCER_EPOCH : KAFKA_INVALID_TXN_STATE;
     }
@@ -317,12 +315,11 @@ void txn_add_positions(struct kafka_call *call, kafka_step_fn *next)
 
 /* --- EndTxn --- */
 
-static int end_decide(struct kafka_call *call, struct kafka_txn_view *row, uint64_t number)
+static int end_decide(struct kafka_call *call, struct kafka_txn_view *row)
 {
     const struct txn_request *self = call->state;
     uint32_t wanted = self->commits != 0 ? KAFKA_TXN(COMMIT) : KAFKA_TXN(ABORT);
     int error = check_producer(self, row);
-    (void) number;
     if (error != 0) { /* after a timeout, Java aborts before it asks for the new epoch */
         return is_previous(self, row) && self->commits == 0 && row->state == wanted ? 0 : error;
     }

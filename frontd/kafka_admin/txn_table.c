@@ -282,8 +282,9 @@ static void job_decide(struct txn_job *self)
     }
     (void) kafka_txn_view_write(&before, row); /* returns `before` */
     if (self->call != NULL) {
-        const struct txn_change *change = self->call->state;
-        self->verdict = change->decide(self->call, row, self->offset + 1);
+        struct txn_change *change = self->call->state;
+        change->number = self->offset + 1;
+        self->verdict = change->decide(self->call, row);
     } else if (self->was_open && row->number == self->due_number) {
         kafka_txn_fence(row);
     }

@@ -1,4 +1,4 @@
-/* txn_table: the rows of Kafka's transactions (KafkaTxn), in one table for each namespace. A gateway
+/* txn_table: the rows of Kafka's transactions (KafkaTxn), in a table for each namespace. A gateway
  * keeps nothing that matters, so any number of them may work on a row. Each change has these steps:
  *
  *   read the row --> end its streams --> decide --> write, if the row --> end its streams --> done
@@ -18,8 +18,8 @@ enum { UUID_SIZE = sizeof(struct uuid) };
 
 /* Change the row or leave it, and return the error for the client. A changed row is written even
  * with an error. It may be called several times. Only an open row has streams, and a missing row
- * has no producer. `number` is for a new transaction. */
-typedef int txn_decide_fn(struct kafka_call *call, struct kafka_txn_view *row, uint64_t number);
+ * has no producer. */
+typedef int txn_decide_fn(struct kafka_call *call, struct kafka_txn_view *row);
 
 /* The first member of call->state. */
 struct txn_change {
@@ -27,6 +27,7 @@ struct txn_change {
     txn_decide_fn *decide;
     kafka_step_fn *next;
     struct txn_job *job;
+    uint64_t number; /* for `decide`: that of a new transaction */
     /* for `next`: */
     int error;                 /* of `decide`; COORDINATOR_NOT_AVAILABLE: the outcome is unknown */
     struct kafka_txn_view row; /* its spans are not valid */
