@@ -35,7 +35,7 @@ def main() -> None:
         assert error.args[0].name() == "_FENCED", error
     settings = {"group.id": NAME, "auto.offset.reset": "earliest", "enable.auto.commit": "false"}
     settings |= {"group.protocol": NAME} if NAME != "classic" else {}
-    consumer = Consumer({**BROKER, **settings, "fetch.wait.max.ms": 50})
+    consumer = Consumer({**BROKER, **settings, "fetch.wait.max.ms": "50"})
     consumer.subscribe([NAME])
     assert consumer.poll().value() == b"first"
     positions = consumer.position(consumer.assignment())

@@ -30,7 +30,7 @@ TEST(a_long_gap_ends_a_batch)
     }
     struct kafka_page page = kafka_page_make(buf_span(&meta), buf_span(&batch), false);
     ck_assert_int_eq(kafka_records_write(page, &out), 3);
-    kafka_records_write_gap(far + 1, 2 * far, 0, &out);
+    kafka_records_write_gap(far + 1, 2 * far, 0, false, &out);
     struct kafka_in in = {.rest = buf_span(&out)};
     expect_batch(&in, 0, 5);
     expect_batch(&in, far, far);
