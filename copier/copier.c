@@ -234,9 +234,8 @@ static bool list_home(struct source_list *self, struct round *round, struct buf 
 {
     struct rg_client *home = self->mirror.home;
     bool has_work = false;
-    struct entry *entry = NULL;
     lock_take(&self->lock);
-    for (size_t cursor = 0; (entry = hash_next(self->entries, &cursor)) != NULL;) {
+    HASH_EACH (struct entry, entry, self->entries) {
         entry->item = (struct list_item_view){0};
         entry->source = (struct source_item){0};
         has_work |= entry->sight.job != JOB_NONE;
@@ -275,8 +274,7 @@ static void report(struct source_list *self, struct round *round)
         log_warn("a mirror has a problem", "mirror=%s problem=\"%s\" action=\"it tries again\"",
                  (const char *) self->mirror.name.data, buf_text(&round->why));
     }
-    buf_reset(&self->problem);
-    buf_append(&self->problem, buf_span(&round->why));
+    buf_set(&self->problem, buf_span(&round->why));
     if (round->own.has_name && round->missing == round->refused) {
         uint64_t stamp_us = copy_info_view(round->own.copy).now_us;
         VIEW_WRITE(&body, copy, .stream = round->own.name, .stream_id = round->own.stream_id,
@@ -298,9 +296,8 @@ static void round_run(struct source_list *self, struct round *round)
     if ((mirror->source != NULL ||
          mirror->type->connect(self->spec->from, secret, &mirror->source, &round->why) == 0) &&
         mirror->type->list(mirror->source, self, &round->why) == 0) {
-        struct entry *entry = NULL;
         lock_take(&self->lock);
-        for (size_t cursor = 0; (entry = hash_next(self->entries, &cursor)) != NULL;) {
+        HASH_EACH (struct entry, entry, self->entries) {
             entry_plan(self, round, entry);
         }
         lock_give(&self->lock);

@@ -40,8 +40,7 @@ static int tell(struct copy *self, struct copy_view request)
         copy_view_write(&body, &request);
         result = SITE_ASK(self->mirror->home, COPY, &body);
         if (result == 0) {
-            buf_reset(&self->answer);
-            buf_append(&self->answer, buf_span(&body));
+            buf_set(&self->answer, buf_span(&body));
             struct copy_ok_view answer = copy_ok_view(buf_span(&self->answer));
             self->next = answer.next_offset;
             self->info = copy_info_view(answer.copy);

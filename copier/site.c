@@ -5,15 +5,14 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
-#include "common/wire/scan.h"
 
 enum { LIST_ITEMS_MAX = 2000 };
 
-int site_ask(struct rg_client *client, uint32_t field, struct buf *body)
+int site_ask(struct rg_client *client, uint32_t field, uint32_t ok_field, struct buf *body)
 {
     struct call call = {.field = field, .body = *body};
     client_lock(client);
-    int result = call_ask_locked(client, &call, field + 1); /* each answer has the next number */
+    int result = call_ask_locked(client, &call, ok_field);
     if (result == ERR_CLOSED && client->last_detail[0] != 0) {
         (void) error_note(result, "%s", client->last_detail);
     }
@@ -40,8 +39,7 @@ int site_list(struct rg_client *client, struct span stream, struct buf *out)
         struct list_ok_view page = list_ok_view(buf_span(&body));
         struct list_item_view last = list_item_view(view_last_bytes(page.items));
         buf_append(out, page.encoded);
-        buf_reset(&after);
-        buf_append(&after, last.name);
+        buf_set(&after, last.name);
         buf_append_text(&after, stream.size != 0 ? "/" : "");
         buf_append(&after, last.group);
         has_more = page.more && last.name.size != 0;
@@ -93,17 +91,9 @@ int site_state(struct rg_client *client, struct span stream, struct span id,
             pb_append_without(ret_head, part.encoded, READ_STATE_OK__STATE);
             id = read_state_ok_view(buf_span(ret_head)).stream_id;
         }
-        buf_reset(&after);
-        buf_append(&after, part.next);
+        buf_set(&after, part.next);
     } while (after.size != 0);
     return 0;
-}
-
-void source_state_add(struct source_state *self, const Railgun__SourceGroup *group)
-{
-    size_t begin = pb_begin(&self->groups, SOURCE_STATE__GROUPS);
-    scan_pack(&self->groups, &group->base);
-    pb_end(&self->groups, begin);
 }
 
 void source_state_release(struct source_state *self)

@@ -8,8 +8,9 @@
 #include "copier/page.h"
 
 /* Send the request in `body` once, and replace it by the answer, or by the Error. */
-int site_ask(struct rg_client *client, uint32_t field, struct buf *body);
-#define SITE_ASK(client, NAME, body) site_ask((client), RAILGUN__FRAME__BODY_##NAME, (body))
+int site_ask(struct rg_client *client, uint32_t field, uint32_t ok_field, struct buf *body);
+#define SITE_ASK(client, NAME, body)                                                               \
+    site_ask((client), RAILGUN__FRAME__BODY_##NAME, RAILGUN__FRAME__BODY_##NAME##_OK, (body))
 
 /* Append a ListOk with all groups of the stream. Without a stream: all streams, with counts. */
 int site_list(struct rg_client *client, struct span stream, struct buf *out);

@@ -60,13 +60,12 @@ struct source_state {
     uint64_t end; /* as in source_info; no floor may reach it, so read it after the groups */
     /* Offsets that the source has removed. It may omit those that this reader has shown as gaps. */
     struct offset_set removed;
-    struct buf groups;     /* belongs to source_state_add */
+    /* A SourceState with only groups, always in the same order. Each has `name`, `spec`, `floor`
+     * (its last finished offset) and perhaps `note`. */
+    struct buf groups;
     uint64_t frozen;       /* only Railgun: as in SourceState */
     uint64_t epochs_above; /* the same */
 };
-/* Add a group with `name`, `spec`, `floor` (its last finished offset) and perhaps `note`. Keep the
- * order from state to state. */
-void source_state_add(struct source_state *self, const Railgun__SourceGroup *group);
 
 struct source_type {
     /* Only Railgun: it can be frozen, and while it stays connected, its ID proves its history. */

@@ -276,8 +276,7 @@ static int railgun_state(struct reader *self, uint64_t since_us, struct source_s
     if (result == 0) {
         note_top(self, ret_state->first, ret_state->end, 0);
         client_lock(self->source->client); /* fetches use the ID */
-        buf_reset(&self->head);
-        buf_append(&self->head, buf_span(&head));
+        buf_set(&self->head, buf_span(&head));
         client_unlock(self->source->client);
     }
     return explain(result, why);

@@ -137,6 +137,9 @@ def find_in_system(bug: Bug, build_dir: Path, folder: Path, names: str) -> str:
         objects = [build_dir / source.with_suffix(".o") for source in sources]
         build(bug, [*filter(Path.exists, objects), *libraries], tests)
         (folder / "bin").mkdir()
+    elif program == "copier":
+        program = "railgun-copier"
+        build(bug, [build_dir / "copier/railgun/railgun.o", *libraries], folder / "bin" / program)
     else:
         build(bug, [build_dir / program / f"{program}.o", *libraries], folder / "bin" / program)
         tests.parent.mkdir(parents=True)
