@@ -242,7 +242,7 @@ static bool list_home(struct source_list *self, struct round *round, struct buf 
         round->is_hung |= entry->began_us != 0 && round->since_us > entry->began_us + HUNG_US;
     }
     lock_give(&self->lock);
-    if (site_list(home, span_of(""), listed) != 0) {
+    if (site_explain(site_list(home, span_of(""), listed), "at this site", &round->why) != 0) {
         return false;
     }
     client_lock(home);
@@ -288,12 +288,11 @@ static void round_run(struct source_list *self, struct round *round)
 {
     struct mirror *mirror = &self->mirror;
     LOCAL_BUF(listed);
-    if (!list_home(self, round, &listed)) {
-        return;
-    }
+    bool has_work = list_home(self, round, &listed);
     round->since_us = client_now_us();
     const char *secret = self->spec->secret != NULL ? self->spec->secret : "";
-    if ((mirror->source != NULL ||
+    if (has_work &&
+        (mirror->source != NULL ||
          mirror->type->connect(self->spec->from, secret, &mirror->source, &round->why) == 0) &&
         mirror->type->list(mirror->source, self, &round->why) == 0) {
         lock_take(&self->lock);
@@ -360,7 +359,8 @@ int copier_main(int argc, char **argv, const struct source_type *type)
         if (!round.is_hung && write(STDOUT_FILENO, ".", 1) != 1) {
             break;
         }
-        pause_us = max_u64(round.has_source ? ROUND_US : 4 * ROUND_US, round.streams * STREAM_US);
+        pause_us = max_u64(round.has_source || self.problem.size == 0 ? ROUND_US : 4 * ROUND_US,
+                           round.streams * STREAM_US);
         pause_us = min_u64(pause_us - min_u64(pause_us, client_now_us() - began_us), RETRY_US_MAX);
     }
     _exit(0); /* the other threads still use everything */

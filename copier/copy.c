@@ -378,6 +378,7 @@ void copy_turn(struct copy *self)
                              result == ERR_CORRUPT || self->failures > FAILURES_QUIET)) {
         /* If this fails, too, the next turn tries again. */
         (void) tell(self, (struct copy_view){.problem = copy_problem(&self->why),
+                                             .source_end = self->has_diverged ? 0 : self->sight.end,
                                              .diverged = self->has_diverged});
     }
 }
