@@ -37,12 +37,17 @@ static bool is_copied(const rd_kafka_ConfigEntry_t *entry)
             (strcmp(rd_kafka_ConfigEntry_name(entry), "retention.ms") == 0 && *value != '-'));
 }
 
-int admin_settings(const struct reader *reader, struct buf *settings, struct buf *why)
+int admin_settings(const struct reader *reader, int32_t leader, struct buf *settings,
+                   struct buf *why)
 {
     rd_kafka_queue_t *queue = rd_kafka_queue_new(reader->source->admin);
     rd_kafka_ConfigResource_t *topic =
         rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, reader->topic);
-    rd_kafka_DescribeConfigs(reader->source->admin, &topic, 1, NULL, queue);
+    rd_kafka_AdminOptions_t *options =
+        rd_kafka_AdminOptions_new(reader->source->admin, RD_KAFKA_ADMIN_OP_DESCRIBECONFIGS);
+    (void) rd_kafka_AdminOptions_set_broker(options, leader, NULL, 0); /* else the controller */
+    rd_kafka_DescribeConfigs(reader->source->admin, &topic, 1, options, queue);
+    rd_kafka_AdminOptions_destroy(options);
     rd_kafka_ConfigResource_destroy(topic);
     rd_kafka_event_t *answer = answer_from(queue);
     rd_kafka_resp_err_t error = rd_kafka_event_error(answer);

@@ -234,7 +234,7 @@ static int reader_describe(struct reader *self, struct source_info *ret_info, st
 {
     LOCAL_BUF(lines);
     int result = reader_range(self, &ret_info->first, &ret_info->end, why);
-    result = result != 0 ? result : admin_settings(self, &lines, why);
+    result = result != 0 ? result : admin_settings(self, reader_find(self).leader, &lines, why);
     struct span settings = buf_span(&lines);
     kafka_settings_to_limits(settings, &ret_info->spec);
     if ((kafka_policy_of(settings) & 1) != 0) {

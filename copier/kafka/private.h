@@ -46,7 +46,8 @@ static inline int kafka_check(rd_kafka_resp_err_t error, const char *what, struc
 rd_kafka_conf_t *login_conf(const char *secret, struct buf *why);
 
 /* admin.c: append a topic's settings as lines, or a partition's groups as a SourceState. */
-int admin_settings(const struct reader *reader, struct buf *settings, struct buf *why);
+int admin_settings(const struct reader *reader, int32_t leader, struct buf *settings,
+                   struct buf *why);
 int admin_groups(const struct reader *reader, uint64_t since_us, struct buf *groups,
                  struct buf *why);
 

@@ -1,0 +1,134 @@
+"""Mirrors from Kafka's protocol. The source is our own gateway, or librdkafka's mock cluster."""
+
+import re
+import shlex
+import subprocess
+from typing import Any
+
+import confluent_kafka as rd  # type: ignore[import]
+from confluent_kafka import admin
+from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
+from kafka_test import token_of
+
+
+def at(node: Node) -> dict[str, Any]:
+    return {"bootstrap.servers": node.address("kafka"), "log_level": 0}
+
+
+def records(address: str, topic: str, *options: str) -> list[str]:
+    form = "%p %o %T %K %k %S %s %h\n"
+    command = ["kcat", "-Cqe", "-b", address, "-t", topic, "-f", form, *options]
+    return sorted(run(*command, "-Xfetch.wait.max.ms=10").splitlines())
+
+
+def attempt(node: Node, *words: str) -> str:
+    done = subprocess.run(node.command(*words), capture_output=True, text=True, check=False)
+    return f"{done.returncode} {done.stdout}{done.stderr}"
+
+
+def mirror(new: Node, name: str, address: str, *options: str) -> str:
+    source = "--from", f"kafka://{address}", "--streams", name
+    return attempt(new, "mirror", "ensure", name, *source, *options)
+
+
+def settings_of(node: Node, topic: str) -> dict[str, str]:
+    client, resource = admin.AdminClient(at(node)), admin.ConfigResource("topic", topic)
+    found = client.describe_configs([resource])[resource].result()
+    return {name: entry.value for name, entry in found.items()}
+
+
+def follow_the_manual(old: Node, new: Node) -> None:
+    page = (HERE.parents[1] / "docs/use/kafka.md").read_text()
+    token = token_of(old, "user", "add", "mover", "--role", "read,consume")
+    authority = new.dir / "ca.pem"
+    authority.write_text(old.adminctl("cert", "ca"))
+    secret = "\ufeff" + "\r\n".join(re.findall(r"(?m)^ +(?:security|sasl|ssl)\.\S+=.*$", page)[:5])
+    secret = secret.replace("PASSWORD", token)
+    (new.dir / "secret").write_text(secret.replace("/etc/railgun/kafka-ca.pem", str(authority)))
+    commands = re.findall(r"(?m)^ +adminctl (mirror .*)$", page)
+    assert len(commands) == 4
+    for command in commands:
+        words = command.replace("kafka1:9092", old.address("kafka"))
+        new.adminctl(*shlex.split(words.replace("kafka.properties", str(new.dir / "secret"))))
+
+
+def test_a_group_continues_in_a_compacted_topic_with_aborts(old: Node) -> None:
+    config = {"cleanup.policy": "compact", "segment.bytes": "99999"}
+    client = admin.AdminClient(at(old))
+    client.create_topics([admin.NewTopic("t", 2, 1, config=config)])["t"].result()
+    producer = rd.Producer(at(old) | {"transactional.id": "writer"})
+    producer.init_transactions()
+    for number, value in enumerate(["a", "no", "", "no", None, "no", "b", "no"]):
+        producer.begin_transaction()
+        for i in 0, 1:
+            headers = [("h", value), ("h", "again")]
+            producer.produce("t", value, f"k{number}", i, timestamp=9000 - number, headers=headers)
+        producer.flush()
+        (producer.abort_transaction if value == "no" else producer.commit_transaction)()
+    group = {"group.id": "the readers", "auto.offset.reset": "error"}
+    reader = rd.Consumer(at(old) | group)
+    positions = [rd.TopicPartition("t", 0, 5), rd.TopicPartition("t", 1, 8)]
+    reader.commit(offsets=positions, asynchronous=False)
+    reader.close()
+    with Node() as new:
+        follow_the_manual(old, new)
+        copied = records(new.address("kafka"), "t")
+        assert len(copied) == 8 and copied == records(old.address("kafka"), "t")
+        assert settings_of(new, "t") == settings_of(old, "t")
+        run("kcat", "-P", "-b", new.address("kafka"), "-tt", "-p1", "-kk", stdin="new")
+        reader = rd.Consumer(at(new) | group)
+        reader.subscribe(["t"])
+        got = {(r.partition(), r.offset(), r.value()) for r in reader.consume(2, PATIENCE)}
+        reader.commit(asynchronous=False)
+        reader.close()
+        assert got == {(0, 6, b"b"), (1, 8, b"new")}, got
+
+
+def test_the_mock_cluster_is_copied_from_its_first_offset_on(new: Node) -> None:
+    own = {"test.mock.num.brokers": 3, "log_level": 0, "batch.num.messages": 100}
+    producer = rd.Producer(own)
+    address = ",".join(f"{b.host}:{b.port}" for b in producer.list_topics().brokers.values())
+    for i in range(8000):  # the mock keeps 5 MiB of a partition
+        producer.produce("mock", f"{i:1000}", partition=0 if i > 20 else i % 4)
+    producer.flush()
+    new.adminctl("mirror", "ensure", "mock", "--from", f"kafka://{address}")
+    producer.produce("mock", "later", partition=3)
+    producer.flush()
+    wanted = records(address, "mock")
+    assert 4000 < len(wanted) < 8000
+    wait_for(lambda: "later" in new.adminctl("read", "mock._p3"))
+    new.adminctl("mirror", "verify", "mock")
+    assert records(new.address("kafka"), "mock") == wanted
+    new.adminctl("mirror", "delete", "mock", "--yes", "mock")
+
+
+def test_a_new_topic_of_the_same_name_is_not_joined_to_the_copy(old: Node) -> None:
+    old.adminctl("stream", "ensure", "again")
+    old.adminctl("pub", "again", stdin="a\nb\n")
+    with Node() as new:
+        assert mirror(new, "again", old.address("kafka")).startswith("0 ")
+        wait_for(lambda: len(records(new.address("kafka"), "again")) == 2)
+        with old.hang_gateway():
+            old.adminctl("stream", "delete", "again", "--yes", "again")
+            old.adminctl("stream", "ensure", "again")
+            old.adminctl("pub", "again", stdin="x\ny\nz\n")
+        wait_for(lambda: "diverged" in attempt(new, "mirror", "info", "again"))
+        assert len(records(new.address("kafka"), "again")) == 2
+
+
+def test_a_wrong_secret_is_explained(node: Node) -> None:
+    login = 'sasl.jaas.config=Plain required \\\n\tusername="a" password="hidden";'
+    for secret, reason in {
+        "# first\nplugin.library.paths=hidden": "line 2: only security.protocol",
+        "sasl.mechanism=GSSAPI": "line 1: the mechanism must be",
+        f"security.protocol=SASL_PLAINTEXT\n{login}": "SASL authentication error",
+        "security.protocol=ssl": "certificate verify failed",
+    }.items():
+        file = node.dir / "secret"
+        file.write_text(secret)
+        said = mirror(node, "wrong", node.address("kafka"), "--secret-file", str(file))
+        assert not said.startswith("0 ") and reason in said and "hidden" not in said, said
+
+
+if __name__ == "__main__":
+    main(globals())
