@@ -43,6 +43,7 @@ ONE_NODE: Plan = {
     "tables": ("Tables and key-value stores", key_value.on_one_node),
     "keyed": ("Keyed groups and filters", keyed_groups.on_one_node),
     "transactions": ("Transactions", transactions.on_one_node),
+    "kafka-transactions": ("Kafka's transactions", gateways.kafka_transactions),
     "topics": ("Topics", topics.messages),
     "requests": ("Requests", topics.requests),
     "tls": ("Encrypted connections", batches.encrypted),

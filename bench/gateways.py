@@ -84,3 +84,14 @@ def on_one_node(settings: Settings) -> Section:
                    + report.latencies(single) + "With librdkafka:\n\n" + report.rates(kafka)
                    + report.processor_times(kafka),
                    Results(runs=many.runs | single.runs | kafka.runs))
+
+
+def kafka_transactions(settings: Settings) -> Section:
+    many: Options = {"count": settings.records(4_000_000), "size": 100}
+    few: Options = {"count": settings.records(2000), "size": 100}
+    steps = [Step("batches, idempotent", "publish", "a", many),
+             Step("batches, a commit every 100 ms", "txn-publish", "b", many),
+             Step("one publish at a time", "single", "c", few),
+             Step("one record and one position in each transaction", "txn-single", "d", few)]
+    results = compare(settings, gateway_sides(settings, "kafka", steps), list)
+    return Section(report.rates(results) + report.processor_times(results), results)

@@ -1,10 +1,15 @@
 /* kafka: does the work of `adminctl bench publish` and `read` with librdkafka.
- * Usage: kafka publish|read HOST:PORT TOPIC COUNT SIZE PARTITIONS. The address `mock` stands for
- * librdkafka's own broker in memory. Records go to the partitions in turn. Prints `begin` and `end`
- * around the work, and then one line of JSON. Payloads contain a counter, to check that all come,
- * in order. */
+ * Usage: kafka WORK HOST:PORT TOPIC COUNT SIZE PARTITIONS. WORK is one of these:
+ *   publish, read   in batches
+ *   single          publish one record at a time
+ *   txn-publish     publish in batches, with a commit every 100 ms
+ *   txn-single      commit one record and one position at a time
+ * The address `mock` stands for librdkafka's own broker in memory. Records go to the partitions in
+ * turn. Prints `begin` and `end` around the work, and then one line of JSON. Payloads contain a
+ * counter, to check that all come, in order. */
 #include <librdkafka/rdkafka.h>
 #include <librdkafka/rdkafka_mock.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,7 +18,11 @@
 
 enum { PATIENCE_MS = 30000, AT_ONCE = 1000, PARTITIONS_MAX = 1000 };
 
+static const double COMMIT_EVERY_S = 0.1;
+
 static int partitions;
+static bool is_transactional;
+static bool is_single;
 
 static double now_s(void)
 {
@@ -32,6 +41,13 @@ static void must(rd_kafka_resp_err_t error)
 {
     if (error != RD_KAFKA_RESP_ERR_NO_ERROR) {
         fail(rd_kafka_err2str(error));
+    }
+}
+
+static void must_succeed(const rd_kafka_error_t *error)
+{
+    if (error != NULL) {
+        fail(rd_kafka_error_string(error));
     }
 }
 
@@ -62,6 +78,13 @@ static rd_kafka_t *client_new(rd_kafka_type_t type, const char *address)
     }
     if (type == RD_KAFKA_PRODUCER) {
         set(conf, "enable.idempotence", "true");
+        if (is_transactional) {
+            set(conf, "transactional.id", "bench");
+        }
+        if (is_single) {
+            set(conf, "linger.ms", "0");
+            set(conf, "socket.nagle.disable", "true");
+        }
         rd_kafka_conf_set_dr_msg_cb(conf, delivered);
     } else { /* by default it pauses for a second whenever 100,000 records wait */
         set(conf, "queued.min.messages", "10000000");
@@ -89,6 +112,28 @@ static void create_topic(rd_kafka_t *client, rd_kafka_queue_t *answers, const ch
     must(rd_kafka_topic_result_error(*rd_kafka_CreateTopics_result_topics(answer, &count)));
 }
 
+static void send_position(rd_kafka_t *client, const rd_kafka_topic_t *topic, uint64_t offset)
+{
+    rd_kafka_consumer_group_metadata_t *group = rd_kafka_consumer_group_metadata_new("bench");
+    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
+    rd_kafka_topic_partition_list_add(list, rd_kafka_topic_name(topic), 0)->offset =
+        (int64_t) offset;
+    must_succeed(rd_kafka_send_offsets_to_transaction(client, list, group, PATIENCE_MS));
+    rd_kafka_topic_partition_list_destroy(list);
+    rd_kafka_consumer_group_metadata_destroy(group);
+}
+
+/* Wait until readers can see all that was published. */
+static void complete(rd_kafka_t *client)
+{
+    if (is_transactional) {
+        must_succeed(rd_kafka_commit_transaction(client, PATIENCE_MS));
+        must_succeed(rd_kafka_begin_transaction(client));
+    } else {
+        must(rd_kafka_flush(client, PATIENCE_MS));
+    }
+}
+
 static void publish(rd_kafka_t *client, rd_kafka_topic_t *topic, uint64_t from, uint64_t to,
                     size_t size)
 {
@@ -96,6 +141,7 @@ static void publish(rd_kafka_t *client, rd_kafka_topic_t *topic, uint64_t from, 
     if (payload == NULL) {
         fail("no memory");
     }
+    double due = now_s() + COMMIT_EVERY_S;
     for (uint64_t number = from; number < to; number++) {
         memcpy(payload, &number, sizeof(number));
         while (rd_kafka_produce(topic, (int) (number % partitions), RD_KAFKA_MSG_F_COPY, payload,
@@ -105,8 +151,15 @@ static void publish(rd_kafka_t *client, rd_kafka_topic_t *topic, uint64_t from, 
             }
             (void) rd_kafka_poll(client, 1);
         }
+        if (is_single && is_transactional) {
+            send_position(client, topic, number / partitions);
+        }
+        if (is_single || (is_transactional && number % AT_ONCE == 0 && now_s() >= due)) {
+            complete(client);
+            due = now_s() + COMMIT_EVERY_S;
+        }
     }
-    must(rd_kafka_flush(client, PATIENCE_MS));
+    complete(client);
     free(payload);
 }
 
@@ -137,9 +190,11 @@ int main(int argc, char **argv)
 {
     partitions = argc == 7 ? (int) strtol(argv[6], NULL, 10) : 0;
     if (partitions < 1 || partitions > PARTITIONS_MAX) {
-        fail("usage: kafka publish|read HOST:PORT TOPIC COUNT SIZE PARTITIONS");
+        fail("usage: kafka WORK HOST:PORT TOPIC COUNT SIZE PARTITIONS");
     }
-    int is_producer = strcmp(argv[1], "publish") == 0;
+    bool is_producer = strcmp(argv[1], "read") != 0;
+    is_transactional = strstr(argv[1], "txn") != NULL;
+    is_single = strstr(argv[1], "single") != NULL;
     unsigned long count = strtoul(argv[4], NULL, 10);
     size_t size = strtoul(argv[5], NULL, 10);
     unsigned long wrong = 0;
@@ -147,6 +202,10 @@ int main(int argc, char **argv)
     rd_kafka_queue_t *queue = rd_kafka_queue_new(client);
     if (is_producer) {
         create_topic(client, queue, argv[3]);
+    }
+    if (is_transactional) {
+        must_succeed(rd_kafka_init_transactions(client, PATIENCE_MS));
+        must_succeed(rd_kafka_begin_transaction(client));
     }
     rd_kafka_topic_t *topic = rd_kafka_topic_new(client, argv[3], NULL);
     /* The first records are not measured: librdkafka waits up to a second before it begins. */
