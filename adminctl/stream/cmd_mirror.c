@@ -10,6 +10,7 @@
 #include "common/base/name.h"
 #include "common/wire/client.view.h"
 #include "common/wire/mirror.h"
+#include "common/wire/settings.h"
 
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/base/command.h"
@@ -118,8 +119,8 @@ static int wait_for(struct ctl *ctl, struct survey *self, check_fn *check, const
             return result;
         }
         if (!may_come || ctl_now_ms() - began_ms >= given_timeout_ms) {
-            return ctl_refuse(may_come ? ERR_TIMEOUT : ERR_BAD_CONFIG, "cannot %s: %s\n%s",
-                              ctl->what, buf_text(&why), remedy);
+            return ctl_refuse(may_come ? ERR_TIMEOUT : ERR_IO, "cannot %s: %s\n%s", ctl->what,
+                              buf_text(&why), remedy);
         }
         if (ctl_now_ms() - noted_ms >= NOTE_MS) {
             noted_ms = ctl_now_ms();
@@ -130,6 +131,8 @@ static int wait_for(struct ctl *ctl, struct survey *self, check_fn *check, const
 
 /* --- showing --- */
 
+static uint64_t max_lag_ms = SPEC_STREAM_MIRROR_MAX_LAG_DEFAULT; /* of the mirror that is shown */
+
 static const char *state_of(const struct copy_info_view *copy)
 {
     if (copy->has_fork) {
@@ -138,7 +141,10 @@ static const char *state_of(const struct copy_info_view *copy)
     if (copy->problem.size != 0) {
         return copy->diverged ? "diverged" : "stopped";
     }
-    return copy->now_us == 0 ? "unknown" : copy->frozen != 0 ? "frozen" : "copying";
+    return copy->now_us == 0           ? "unknown"
+           : copy->lag_ms > max_lag_ms ? "behind"
+           : copy->frozen != 0         ? "frozen"
+                                       : "copying";
 }
 
 static void put_state(struct output *out, const struct copy_info_view *copy)
@@ -184,6 +190,7 @@ static int put_mirror(struct ctl *ctl, struct output *out, struct survey *self)
         all.lag_ms = max_u64(all.lag_ms, copy.lag_ms);
         all.problem = all.problem.size != 0 || copy.has_fork ? all.problem : copy.problem;
     }
+    max_lag_ms = is_known ? answer->stream->spec->mirror->max_lag_ms : max_lag_ms;
     output_text(out, "mirror", span_of(self->name));
     report_columns(out, is_known ? &answer->stream->spec->mirror->base : &given.base,
                    "from streams max_lag_ms:duration");
@@ -254,7 +261,7 @@ static int mirror_ensure(struct ctl *ctl)
         return ctl_usage("mirror ensure: --from is needed");
     }
     LOCAL_SURVEY(survey);
-    struct buf secret __attribute__((cleanup(buf_erase))) = {0};
+    LOCAL_SECRET(secret);
     LOCAL_MESSAGE(Railgun__EnsureOk, stored);
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     int result = given_secret_file != NULL
@@ -334,6 +341,10 @@ static bool check_equal(struct survey *self, struct buf *why)
 static bool check_open(struct survey *self, struct buf *why)
 {
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
+        if (item.frozen != 0) { /* it was promoted earlier, and has not become a copy again */
+            blame(why, item.name, span_of("it is frozen: see `adminctl stream freeze --undo`"));
+            return false;
+        }
         if (!copy_info_view(item.copy).has_fork) {
             blame(why, item.name, span_of("it is not open yet"));
         }
