@@ -100,7 +100,7 @@ struct readers *readers_new(struct logd *logd)
 
 /* --- the answer --- */
 
-/* Is there nothing to read for now? A reader may begin among the records that a transaction hides. */
+/* Is there nothing to read for now? A reader may begin beyond the stable offset. */
 static bool is_at_end(const struct reader *reader)
 {
     return reader->offset >= search_end(&reader->search, reader->stream) &&
