@@ -8,6 +8,7 @@
 #include "adminctl/base/request.h"
 #include "common/base/err.h"
 #include "common/base/key_filter.h"
+#include "common/wire/kafka_txn.h"
 #include "common/wire/mirror.h"
 
 enum { LOOK_MS = 20, TELL_MS = 2000, OTHERS_MS = 5000 };
@@ -83,7 +84,8 @@ static void look_at_other(struct round *self, const Railgun__ListItem *item)
 static int look(void *ud, const Railgun__ListItem *item)
 {
     struct round *self = ud;
-    if (item->copy_of == NULL && mirror_matches(self->filter, span_of(item->name))) {
+    if (item->copy_of == NULL && strcmp(item->name, KAFKA_TXN_TABLE) != 0 &&
+        mirror_matches(self->filter, span_of(item->name))) {
         return look_at_named(self, item);
     }
     if (!given_undo) {

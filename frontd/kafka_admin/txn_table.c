@@ -108,11 +108,10 @@ static struct table *table_of(struct txn_tables *tables, const struct catalog_st
 
 static void table_release(struct table *self)
 {
-    struct unfinished *each = NULL;
     if (--self->users != 0) {
         return;
     }
-    for (size_t at = 0; (each = hash_next(self->unfinished, &at)) != NULL;) {
+    HASH_EACH (struct unfinished, each, self->unfinished) {
         unfinished_remove(self, each);
     }
     hash_destroy(&self->unfinished);
@@ -233,8 +232,7 @@ static void job_read(struct txn_job *self)
 
 static void job_set_row(struct txn_job *self, struct span bytes)
 {
-    buf_reset(&self->bytes);
-    buf_append(&self->bytes, bytes);
+    buf_set(&self->bytes, bytes);
     self->row = kafka_txn_view(buf_span(&self->bytes));
 }
 
@@ -480,11 +478,10 @@ static void watch_on_page(struct request *request, enum bus_outcome outcome,
 static void table_tick(struct table *self)
 {
     uint64_t now_ms = loop_now_ms(self->frontd->loop);
-    struct unfinished *each = NULL;
     if (!self->is_watching) {
         watch(self);
     }
-    for (size_t at = 0; (each = hash_next(self->unfinished, &at)) != NULL;) {
+    HASH_EACH (struct unfinished, each, self->unfinished) {
         if (now_ms >= each->due_ms && self->users < JOBS_MAX) {
             each->due_ms = now_ms + self->frontd->settings->request_timeout_ms; /* if it fails */
             job_begin(self, buf_span(&each->id))->due_number = each->number;
@@ -497,7 +494,6 @@ static void tick(struct wheel_timer *timer, void *ud)
     struct txn_tables *self = ud;
     const struct catalog *catalog = self->frontd->catalog;
     const struct catalog_stream *stream = NULL;
-    struct table *each = NULL;
     bool has_changed = self->streams_serial != catalog_streams_serial(catalog);
     self->streams_serial = catalog_streams_serial(catalog);
     for (size_t at = 0; has_changed && (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
@@ -505,7 +501,7 @@ static void tick(struct wheel_timer *timer, void *ud)
             (void) table_of(self, stream); /* the next loop uses it */
         }
     }
-    for (size_t at = 0; (each = hash_next(self->by_id, &at)) != NULL;) {
+    HASH_EACH (struct table, each, self->by_id) {
         (table_stream(each) != NULL ? table_tick : table_close)(each);
     }
     loop_timer_start(self->frontd->loop, timer, TICK_MS);
@@ -530,8 +526,7 @@ struct txn_tables *txn_tables_new(struct frontd *frontd)
 
 void txn_tables_free(struct txn_tables *self)
 {
-    struct table *each = NULL;
-    for (size_t at = 0; (each = hash_next(self->by_id, &at)) != NULL;) {
+    HASH_EACH (struct table, each, self->by_id) {
         table_close(each);
     }
     wheel_cancel(loop_wheel(self->frontd->loop), &self->timer);

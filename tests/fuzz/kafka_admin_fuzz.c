@@ -302,7 +302,8 @@ static struct catalog *catalog_make(void)
 
 static void call_run(struct fake_call *self, kafka_step_fn *step, int error)
 {
-    static const uint8_t offsets[] = {READ_OK__FIRST_OFFSET << 3, 1, READ_OK__END_OFFSET << 3, 9};
+    static const uint8_t offsets[] = {READ_OK__FIRST_OFFSET << 3, 1, READ_OK__END_OFFSET << 3, 9,
+                                      READ_OK__NEXT_OFFSET << 3,  9};
     LOCAL_BUF(page);
     const struct span meta = VIEW_WRITE(&page, read_ok, .base_offset = 1, .next_offset = 2,
                                         .end_offset = 2, .stream_id = uuid_span(&table_id));

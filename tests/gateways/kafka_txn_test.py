@@ -422,6 +422,13 @@ def test_only_writers_have_transactions_and_only_operators_change_their_table(no
         assert b"operator" in done.stderr, done
 
 
+def test_a_frozen_topic_makes_its_producer_abort(node: Node) -> None:
+    producer = begin(node, "frozen")
+    assert (producer.add_offsets(), producer.offset(0), producer.end()) == (0, 0, 0)
+    assert TABLE not in node.adminctl("stream", "freeze", f"frozen,{TABLE}")
+    assert (producer.add("frozen"), producer.offset(0), producer.end(False)) == (29, 30, 0)
+
+
 def test_librdkafka(node: Node) -> None:
     run(sys.executable, "-B", HERE / "kafka_txn_client.py", node.address("kafka"), "classic")
 
