@@ -1,17 +1,21 @@
 /* stream freeze: stops all changes of some streams, before their copies are promoted. Must never
  * open a stream unless asked to: its copy may be promoted already. */
 #include <poll.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
 #include "common/base/err.h"
-#include "common/base/key_filter.h"
+#include "common/base/mem.h"
+#include "common/base/name.h"
+#include "common/base/str.h"
 #include "common/wire/kafka_txn.h"
 #include "common/wire/mirror.h"
 
-enum { LOOK_MS = 20, TELL_MS = 2000, OTHERS_MS = 5000 };
+enum { LOOK_MS = 20, TELL_MS = 2000, OTHERS_MS = 5000, THREADS_MAX = 32 };
 
 static bool given_undo;
 static uint64_t given_wait_ms = 60000;
@@ -32,23 +36,46 @@ struct round {
     uint64_t unknown; /* other streams whose leaders do not answer */
     int error;        /* why the step is not complete; 0: it is */
     char detail[1000];
+    char (*names)[NAME_SIZE_MAX + 1]; /* of the streams that lack the step */
+    size_t count, capacity;
+    _Atomic size_t taken;
+    _Atomic int result; /* an exit code */
 };
 
-static int set_step(const struct round *self, const Railgun__ListItem *item)
+/* A thread: give the step to streams of `names`, until none is left or one fails. */
+static void *set_some(void *ud)
 {
+    struct round *self = ud;
     Railgun__StreamSpec spec = {MESSAGE(stream_spec), WITH(frozen, self->step)};
-    Railgun__Ensure request = {MESSAGE(ensure),
-                               WITH(kind, RAILGUN__KIND__KIND_STREAM),
-                               .name = item->name,
-                               WITH(version, item->version),
-                               WITH(mode, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY),
-                               .stream = &spec};
-    char what[NAMESPACES_WHAT_SIZE];
-    const char *verb = given_undo ? "open" : "freeze";
-    return ASK(self->ctl, &request, namespaces_what(self->ctl, verb, item->name, what), NULL);
+    for (size_t i; self->result == 0 && (i = self->taken++) < self->count;) {
+        Railgun__Ensure request = {
+            MESSAGE(ensure), WITH(kind, RAILGUN__KIND__KIND_STREAM), .name = self->names[i],
+            WITH(mode, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY), .stream = &spec};
+        int result =
+            ASK(self->ctl, &request, STR_FORMAT(300, "change stream '%s'", request.name), NULL);
+        (void) atomic_compare_exchange_strong(&self->result, &(int){0}, result);
+    }
+    return NULL;
 }
 
-static int look_at_named(struct round *self, const Railgun__ListItem *item)
+/* Many requests at once share the syncs of the catalogue. Consumers wait meanwhile. */
+static int set_all(struct round *self)
+{
+    pthread_t threads[THREADS_MAX];
+    size_t count = 0;
+    while (count < THREADS_MAX && count < self->count / 4 &&
+           pthread_create(&threads[count], NULL, set_some, self) == 0) {
+        count++;
+    }
+    (void) set_some(self);
+    while (count > 0) {
+        (void) pthread_join(threads[--count], NULL);
+    }
+    mem_free(self->names);
+    return self->result;
+}
+
+static void look_at_named(struct round *self, const Railgun__ListItem *item)
 {
     /* At first, the catalogue may have another step than the leader. */
     bool has_step = !self->is_first && item->has_next_offset &&
@@ -64,7 +91,10 @@ static int look_at_named(struct round *self, const Railgun__ListItem *item)
         (void) snprintf(self->detail, sizeof(self->detail), "stream '%s' waits for %s", item->name,
                         has_step ? item->waits_for : "its leader");
     }
-    return !has_step ? set_step(self, item) : 0;
+    if (!has_step) {
+        MEM_GROW(self->names, self->count, self->capacity, 16);
+        (void) snprintf(self->names[self->count++], sizeof(*self->names), "%s", item->name);
+    }
 }
 
 static void look_at_other(struct round *self, const Railgun__ListItem *item)
@@ -86,9 +116,8 @@ static int look(void *ud, const Railgun__ListItem *item)
     struct round *self = ud;
     if (item->copy_of == NULL && strcmp(item->name, KAFKA_TXN_TABLE) != 0 &&
         mirror_matches(self->filter, span_of(item->name))) {
-        return look_at_named(self, item);
-    }
-    if (!given_undo) {
+        look_at_named(self, item);
+    } else if (!given_undo) {
         look_at_other(self, item);
     }
     return 0;
@@ -103,7 +132,8 @@ static int take_step(struct ctl *ctl, const struct key_filter *filter,
         struct round round = {ctl, filter, step, began_ms == 0, .out = report_list(ctl)};
         Railgun__List list = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM,
                               WITH(counts, true)};
-        int result = namespaces_walk(ctl, &list, "list the streams", look, &round);
+        round.result = namespaces_walk(ctl, &list, "list the streams", look, &round);
+        int result = set_all(&round);
         if (result == 0 && round.named == 0) {
             result = ctl_refuse(ERR_NOT_FOUND, "no stream matches '%s', other than copies",
                                 ctl->arguments[0]);

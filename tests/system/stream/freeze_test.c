@@ -5,8 +5,8 @@
 TEST_WITHIN(freezing_stops_a_busy_pipeline_until_it_is_undone, 90)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();
-    node_expect(node, "$A stream ensure p.in && $A stream ensure p.out && $A group ensure p.in g",
-                OK);
+    node_expect(
+        node, "$A stream ensure p.in -V 3 && $A stream ensure p.out && $A group ensure p.in g", OK);
     node_expect(node, "$A stream freeze 'q.#'", NOT_FOUND);
     node_expect(node,
                 "set -e; seq 50 | $A pub p.in\n"
