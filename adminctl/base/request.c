@@ -2,11 +2,13 @@
 #include "adminctl/base/request.h"
 
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
+#include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -43,7 +45,9 @@ static void note_unconfirmed(const ProtobufCMessage *answer)
         buf_printf(&nodes, "%snode %" PRIu32, i != 0 ? ", " : "",
                    MEMBER_AT(uint32_t *, answer, list->offset)[i]);
     }
-    if (nodes.size != 0) {
+    static _Atomic uint64_t noted; /* a command may make thousands of changes */
+    uint64_t hash = hash_bytes(buf_span(&nodes), 0);
+    if (nodes.size != 0 && atomic_exchange(&noted, hash) != hash) {
         ctl_note("not confirmed by %s: a node that hangs or is cut off may act as before until it "
                  "hears of the change. See `adminctl cluster status`",
                  buf_text(&nodes));

@@ -2,6 +2,8 @@
  * never open a copy before all chosen ones are known to equal their frozen sources. */
 #include <inttypes.h>
 #include <poll.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 
 #include "common/base/err.h"
@@ -19,7 +21,7 @@
 #include "adminctl/base/request.h"
 #include "adminctl/spec/ensure.h"
 
-enum { POLL_MS = 100, NOTE_MS = 5000 };
+enum { POLL_MS = 100, NOTE_MS = 5000, COPIER_RETRY_MS = 6000, PROMOTERS = 16 };
 
 static Railgun__MirrorSpec given = RAILGUN__MIRROR_SPEC__INIT;
 static const char *given_secret_file;
@@ -39,6 +41,7 @@ struct survey {
     bool wants_all;            /* it has wildcards, so a stream without a copy would go unnoticed */
     struct buf mirror;         /* a ListItem; empty: the mirror does not exist */
     struct buf copies;         /* a ListOk, with the promoted ones */
+    uint64_t retried_ms;       /* until then, a copier may report a problem that is over */
     struct hash64 *began;      /* see is_fresh */
 };
 
@@ -147,6 +150,13 @@ static const char *state_of(const struct copy_info_view *copy)
                                        : "copying";
 }
 
+static struct span problem_of(const struct copy_info_view *copy)
+{
+    const char *split =
+        copy->source_end > copy->fork ? "the source has records beyond the fork" : "";
+    return copy->has_fork ? span_of(split) : copy->problem;
+}
+
 static void put_state(struct output *out, const struct copy_info_view *copy)
 {
     char human[32];
@@ -156,7 +166,7 @@ static void put_state(struct output *out, const struct copy_info_view *copy)
     } else {
         output_number_as(out, "lag_ms", copy->lag_ms, output_duration(copy->lag_ms, human));
     }
-    output_text(out, "problem", copy->has_fork ? span_of("") : copy->problem);
+    output_text(out, "problem", problem_of(copy));
 }
 
 /* Fill the open list, and print everything. `end` names the first offset that was not copied. */
@@ -188,7 +198,7 @@ static int put_mirror(struct ctl *ctl, struct output *out, struct survey *self)
         struct copy_info_view copy = copy_info_view(item.copy);
         all.now_us = item.has_copy ? all.now_us : 0;
         all.lag_ms = max_u64(all.lag_ms, copy.lag_ms);
-        all.problem = all.problem.size != 0 || copy.has_fork ? all.problem : copy.problem;
+        all.problem = all.problem.size != 0 ? all.problem : problem_of(&copy);
     }
     max_lag_ms = is_known ? answer->stream->spec->mirror->max_lag_ms : max_lag_ms;
     output_text(out, "mirror", span_of(self->name));
@@ -240,7 +250,7 @@ static bool check_report(struct survey *self, struct buf *why)
     struct copy_info_view report = copy_info_view(item.copy);
     bool has_come = is_fresh(self, &item, report.state_us);
     buf_append(why, has_come ? report.problem : span_of(NO_REPORT));
-    return !has_come;
+    return !has_come || ctl_now_ms() < self->retried_ms;
 }
 
 static const struct option_spec ensure_specs[] = {
@@ -285,6 +295,8 @@ static int mirror_ensure(struct ctl *ctl)
         request.has_version = true;
         request.version = stored->version + 1;
         result = ASK(ctl, &request, ctl->what, &answer);
+    } else if (result == 0 && stored->result != RAILGUN__ENSURE_OK__RESULT__CREATED) {
+        survey.retried_ms = ctl_now_ms() + COPIER_RETRY_MS;
     }
     result =
         result != 0
@@ -367,6 +379,45 @@ static int promote_copy(struct ctl *ctl, const struct list_item_view *item)
     return item->copy_of.size != 0 && item->has_copy ? ASK(ctl, &request, ctl->what, NULL) : 0;
 }
 
+struct promotion {
+    struct ctl *ctl;
+    struct view_list copies;
+    atomic_size_t next; /* the first copy that no thread has taken */
+    atomic_int result;
+};
+
+static void *promote_some(void *ud)
+{
+    struct promotion *self = ud;
+    size_t at = 0;
+    size_t taken = self->next++;
+    VIEW_EACH (list_item, item, self->copies) {
+        if (at++ == taken && self->result == 0) {
+            int result = promote_copy(self->ctl, &item);
+            (void) atomic_compare_exchange_strong(&self->result, &(int){0}, result);
+            taken = self->next++;
+        }
+    }
+    return NULL;
+}
+
+/* Several at a time, because each waits for disks while no site takes records. */
+static int promote_all(struct ctl *ctl, struct view_list copies)
+{
+    struct promotion self = {.ctl = ctl, .copies = copies};
+    pthread_t threads[PROMOTERS];
+    size_t count = 0;
+    while (count < min_u64(PROMOTERS, copies.count / 4) &&
+           pthread_create(&threads[count], NULL, promote_some, &self) == 0) {
+        count++;
+    }
+    (void) promote_some(&self);
+    while (count != 0) {
+        (void) pthread_join(threads[--count], NULL); /* cannot fail */
+    }
+    return self.result;
+}
+
 static const struct option_spec promote_specs[] = {
     {"accept-loss", 0, OPTION_FLAG, &given_accepts_loss, NULL, "give up what was not copied"},
     TIMEOUT_OPTION,
@@ -395,9 +446,7 @@ static int mirror_promote(struct ctl *ctl)
         int shown = show_copies(report_list(ctl), &survey, "lost_from");
         result = result != 0 ? result : shown;
     }
-    VIEW_EACH (list_item, item, list_ok_view(buf_span(&survey.copies)).items) {
-        result = result != 0 ? result : promote_copy(ctl, &item);
-    }
+    result = result != 0 ? result : promote_all(ctl, list_ok_view(buf_span(&survey.copies)).items);
     result = result != 0 ? result
                          : wait_for(ctl, &survey, check_open,
                                     "Other streams may be open. See `adminctl cluster status`, and "

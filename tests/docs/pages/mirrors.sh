@@ -9,6 +9,7 @@ start 2
 at() { export RAILGUN_SERVER="unix:$PWD/$1/run/clients-0.sock"; }
 at run
 fill orders.eu
+for name in a b c; do adminctl stream ensure "orders.$name"; done
 
 # before: adminctl mirror ensure east
 at node2
