@@ -236,7 +236,7 @@ bool groups_is_copied(const struct groups *self, struct span spec)
 const char *groups_why_closed(const struct groups *self, const struct hosted *hosted,
                               struct span spec)
 {
-    if (hosted != NULL && hosted->is_in_memory) {
+    if ((hosted != NULL && hosted->is_in_memory) || stream_settings(self->stream)->restoring) {
         return NULL;
     }
     if (stream_settings(self->stream)->frozen != 0) {

@@ -139,3 +139,16 @@ TEST(the_matchers_of_a_mirror_take_a_topic_with_its_partitions)
     ck_assert(!mirror_matches(matchers, span_of("a._p")));
     ck_assert(!mirror_matches(matchers, span_of("7")));
 }
+
+TEST(the_switches_of_one_version_are_counted_for_logd)
+{
+    catalog = catalog_bootstrapped();
+    STREAM(0, 1, .max_records = 1);
+    STREAM(0, 2, .max_records = 2);
+    HAS(EPOCHS_ABOVE, 0);
+    STREAM(0, 2, .frozen = FROZEN);
+    STREAM(0, 2, OF("west"), WITH(frozen, 0));
+    STREAM(0, 2, OF(""), .epochs_above = 1);
+    HAS(EPOCHS_ABOVE, 3);
+    catalog_destroy(&catalog);
+}
