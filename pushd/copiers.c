@@ -117,8 +117,7 @@ static void copier_watch(struct copier *self, uint64_t now_ms)
 
 void copiers_look(struct copiers *self, uint64_t now_ms)
 {
-    struct copier *copier;
-    for (size_t at = 0; (copier = hash_next(self->all, &at)) != NULL;) {
+    HASH_EACH (struct copier, copier, self->all) {
         if (copier->pid != 0) {
             copier_watch(copier, now_ms);
         }
@@ -139,8 +138,7 @@ void copiers_look(struct copiers *self, uint64_t now_ms)
 
 void copiers_report(struct copiers *self, struct clients *clients)
 {
-    struct copier *copier;
-    for (size_t at = 0; (copier = hash_next(self->all, &at)) != NULL;) {
+    HASH_EACH (struct copier, copier, self->all) {
         struct rg_client *client = NULL;
         void *answer = NULL;
         size_t size = 0;
@@ -162,11 +160,10 @@ void copiers_report(struct copiers *self, struct clients *clients)
 void copiers_set(struct copiers *self, struct view_list entries)
 {
     struct hash *before = self->all;
-    struct copier *copier;
     self->all = hash_new();
     VIEW_EACH (mirror_entry, entry, entries) {
         const char *program = mirror_copier(mirror_spec_view(entry.spec).from);
-        copier = hash_remove(before, entry.encoded);
+        struct copier *copier = hash_remove(before, entry.encoded);
         if (copier == NULL) {
             copier = MEM_NEW(struct copier);
             copier->program = program != NULL ? program : "the copier of a newer release";
@@ -177,7 +174,7 @@ void copiers_set(struct copiers *self, struct view_list entries)
         }
         (void) hash_put(self->all, buf_span(&copier->entry), copier); /* each comes once */
     }
-    for (size_t at = 0; (copier = hash_next(before, &at)) != NULL;) {
+    HASH_EACH (struct copier, copier, before) {
         (void) copier_kill(copier);
         buf_erase(&copier->entry);
         buf_release(&copier->namespace_);

@@ -298,12 +298,9 @@ static int mirror_ensure(struct ctl *ctl)
     } else if (result == 0 && stored->result != RAILGUN__ENSURE_OK__RESULT__CREATED) {
         survey.retried_ms = ctl_now_ms() + COPIER_RETRY_MS;
     }
-    result =
-        result != 0
-            ? result
-            : wait_for(
-                  ctl, &survey, check_report,
-                  "The mirror is stored, and keeps trying. To correct it, run this command again.");
+    const char *remedy =
+        "The mirror is stored, and keeps trying. To correct it, run this command again.";
+    result = result != 0 ? result : wait_for(ctl, &survey, check_report, remedy);
     if (result != 0) {
         return result;
     }
@@ -353,8 +350,11 @@ static bool check_equal(struct survey *self, struct buf *why)
 static bool check_open(struct survey *self, struct buf *why)
 {
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
-        if (item.frozen != 0) { /* it was promoted earlier, and has not become a copy again */
-            blame(why, item.name, span_of("it is frozen: see `adminctl stream freeze --undo`"));
+        /* A frozen one was promoted earlier, and has not become a copy again. */
+        if (item.frozen != 0 || item.copy_of.size != 0) {
+            blame(why, item.name,
+                  span_of(item.frozen != 0 ? "it is frozen: see `adminctl stream freeze --undo`"
+                                           : "it had no leader, or is new"));
             return false;
         }
         if (!copy_info_view(item.copy).has_fork) {
@@ -433,11 +433,9 @@ static int mirror_promote(struct ctl *ctl)
     LOCAL_SURVEY(survey);
     survey.filter = key_filter_new(span_of(matchers));
     survey.wants_all = strpbrk(matchers, "#*") != NULL;
+    const char *remedy = "Nothing was changed. If the source is lost for good, add --accept-loss.";
     int result =
-        given_accepts_loss
-            ? look(ctl, &survey)
-            : wait_for(ctl, &survey, check_equal,
-                       "Nothing was changed. If the source is lost for good, add --accept-loss.");
+        given_accepts_loss ? look(ctl, &survey) : wait_for(ctl, &survey, check_equal, remedy);
     if (survey.copies.size == 0) {
         return result != 0 ? result
                            : ctl_refuse(ERR_NOT_FOUND, "cannot %s: no copy matches", ctl->what);
@@ -447,10 +445,8 @@ static int mirror_promote(struct ctl *ctl)
         result = result != 0 ? result : shown;
     }
     result = result != 0 ? result : promote_all(ctl, list_ok_view(buf_span(&survey.copies)).items);
-    result = result != 0 ? result
-                         : wait_for(ctl, &survey, check_open,
-                                    "Other streams may be open. See `adminctl cluster status`, and "
-                                    "run this command again.");
+    remedy = "Other streams may be open. See `adminctl cluster status`, and run this again.";
+    result = result != 0 ? result : wait_for(ctl, &survey, check_open, remedy);
     if (result == 0 && given_accepts_loss) {
         ctl_note("promoted. The source's records from lost_from on are not here");
     }
