@@ -40,7 +40,11 @@ LIBS := -lczmq -lzmq -lprotobuf-c -ldb -lconfig -lpthread -lm -Wl,--as-needed -l
 DAEMONS  := frontd routerd logd raftd tierd pushd
 PROGRAMS := $(DAEMONS) adminctl
 # Each folder in copier/ is a program: railgun-copier, or railgun-copier-FOLDER.
-SOURCES  := $(notdir $(patsubst %/.,%,$(wildcard copier/*/.)))
+# One whose library is not installed is left out.
+LIBS_kafka := -lrdkafka
+LIBS_nats := -lnats
+lacks     = $(filter-out /%,$(foreach l,$(1:-l%=lib%.so),$(shell $(CC) -print-file-name=$(l) 2> /dev/null || echo $(l))))
+SOURCES  := $(foreach s,$(notdir $(patsubst %/.,%,$(wildcard copier/*/.))),$(if $(call lacks,$(LIBS_$(s))),,$(s)))
 copier    = $(patsubst %-railgun,%,$(1:%=railgun-copier-%))
 ARCHIVES := common/base common/wire common/access common/show common/chunk common/store common/tls common/run common/http common/mesh common/bus common/replica common/daemon common/raft client copier examples/raft
 
@@ -148,8 +152,6 @@ $(B)/bin/$(1): $(call archive,$(1)) $(call stand_on,$(1))
 endef
 $(foreach p,$(PROGRAMS),$(eval $(call program_rule,$(p))))
 
-LIBS_kafka := -lrdkafka
-LIBS_nats := -lnats
 define copier_rule
 $(B)/bin/$(call copier,$(1)): $(call objects,copier/$(1)) $(call archive,copier) $(COMMON_LIBS)
 	@mkdir -p $$(@D)

@@ -5,7 +5,7 @@ ARG DEBIAN=docker.io/library/debian:bookworm-slim
 FROM $DEBIAN AS build
 WORKDIR /src
 COPY tests/lib/deps.sh tests/lib/
-RUN apt-get update && apt-get install -y --no-install-recommends make && sh tests/lib/deps.sh build
+RUN apt-get update && apt-get install -y --no-install-recommends make librdkafka-dev libnats-dev && sh tests/lib/deps.sh build
 COPY . .
 RUN make -j2 BUILD=release programs
 
@@ -35,8 +35,13 @@ FROM base AS routerd
 COPY --from=build /src/build/release/bin/routerd /usr/bin/
 ENTRYPOINT ["routerd"]
 
+# pushd starts the copiers of mirrors.
 FROM base AS pushd
-COPY --from=build /src/build/release/bin/pushd /usr/bin/
+USER 0:0
+RUN apt-get update && apt-get install -y --no-install-recommends librdkafka1 '^libnats[0-9.]+(t64)?$' \
+    && rm -rf /var/lib/apt/lists/* /var/cache/apt /var/log/*.log /var/log/apt
+USER 7470:7470
+COPY --from=build /src/build/release/bin/pushd /src/build/release/bin/railgun-copier* /usr/bin/
 ENTRYPOINT ["pushd"]
 
 # adminctl drains or removes the node before Kubernetes stops it, and adds users.

@@ -48,7 +48,7 @@ uninstall: ## remove what install put there; configuration and data stay
 	@[ -n "$(DESTDIR)" ] || [ "$$(id -u)" -ne 0 ] || PATH="$$PATH:/usr/sbin:/sbin" ldconfig
 	@echo 'left in place: $(DESTDIR)$(sysconfdir)/railgun'
 
-deb: ## build Debian packages of the node, the library and its development files, in build/deb
+deb: ## build Debian packages of the node, its copiers, the library and its development files, in build/deb
 	@sh tests/lib/deps.sh deb
 	@$(BUILD_NOW) BUILD=release programs lib
 	@rm -rf build/deb && mkdir -p build/deb/source/build

@@ -87,6 +87,8 @@ $(foreach t,copied_group txn,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(c
 $(B)/tests/fuzz/raft_packet_fuzz $(B)/fuzz/raft_packet_fuzz: $(call objects,examples/raft)
 $(B)/tests/fuzz/kafka_login_fuzz $(B)/fuzz/kafka_login_fuzz: $(B)/copier/kafka/login.o
 $(B)/tests/fuzz/kafka_login_fuzz $(B)/fuzz/kafka_login_fuzz: LIBS += -lrdkafka
+$(B)/tests/fuzz/nats_source_fuzz $(B)/fuzz/nats_source_fuzz: $(B)/copier/nats/login.o $(B)/copier/nats/api.o
+$(B)/tests/fuzz/nats_source_fuzz $(B)/fuzz/nats_source_fuzz: LIBS += -lnats
 $(B)/tests/fuzz/push_fuzz $(B)/fuzz/push_fuzz: $(call archive,pushd)
 $(foreach t,body http kafka_admin kafka nats receipts websocket,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call archive,frontd)
 $(B)/tests/fuzz/%: $(B)/tests/fuzz/%.o $(B)/tests/fuzz/lib/replay.o $(COMMON_LIBS)

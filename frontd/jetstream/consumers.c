@@ -162,7 +162,8 @@ void jet_consumer_create(struct jet_call *call, struct span json)
         if (call->group.size == 0) {
             buf_printf(&call->group, "nats-%016" PRIx64, entropy_u64());
         }
-        if (jet_retention_needs_dead(call, &config) && may_consume(call) && call->count++ == 0) {
+        if (jet_retention_is_acked(call) && jet_may_give_up(&config) && may_consume(call) &&
+            call->count++ == 0) {
             buf_append(&call->spec, json);
             jet_dead_ensure(call, false, dead_ensured);
         } else {

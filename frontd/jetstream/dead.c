@@ -31,14 +31,6 @@ static void name_append(struct buf *out, uint32_t field, struct span queue)
     pb_end(out, begin);
 }
 
-void jet_dead_append(struct buf *spec, struct span queue)
-{
-    size_t dlq = pb_begin(spec, GROUP_SPEC__DLQ);
-    name_append(spec, DLQ_SPEC__STREAM, queue);
-    pb_append_varint(spec, DLQ_SPEC__MAX_FAILED, 0); /* the member counts the attempts */
-    pb_end(spec, dlq);
-}
-
 /* Has JetStream given this group its dead letters? */
 static bool uses_dead(struct span queue, struct span spec)
 {

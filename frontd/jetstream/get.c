@@ -96,7 +96,8 @@ void jet_get(struct jet_call *call, struct span json, struct span subject)
         if (subject.size == 0 && next.size == 0 && offset != 0) {
             call->offset = offset;
             jet_scan(call, offset, span_of(""), false, got_at);
-        } else if (jet_matcher_append(&filter, subject.size != 0 ? subject : next)) {
+        } else if ((subject.size == 0 && span_is(next, ">")) || /* also records without a key */
+                   jet_matcher_append(&filter, subject.size != 0 ? subject : next)) {
             jet_scan(call, offset, buf_span(&filter), subject.size != 0, get_found);
         } else {
             jet_refuse(call, JET_BAD_REQUEST, "a sequence or a valid subject is needed");

@@ -3,36 +3,6 @@
 
 #include "frontd/catalog/peers.h"
 
-static void append_replacing(struct buf *out, struct span name, uint8_t from, uint8_t to)
-{
-    for (size_t i = 0; i < name.size; i++) {
-        buf_append_byte(out, name.data[i] == from ? to : name.data[i]);
-    }
-}
-
-void jet_stream_name(struct buf *out, struct span shown)
-{
-    append_replacing(out, shown, '~', '.');
-}
-
-void jet_group_name(struct buf *out, struct span shown)
-{
-    LOCAL_BUF(name);
-    append_replacing(&name, shown, '~', '.');
-    if (name.size != 0) {
-        foreign_name_encode(out, buf_span(&name));
-    }
-}
-
-void jet_show_name(struct buf *out, struct span name, bool is_group)
-{
-    LOCAL_BUF(given);
-    if (is_group) {
-        foreign_name_decode(&given, name);
-    }
-    append_replacing(out, is_group ? buf_span(&given) : name, '.', '~');
-}
-
 const struct catalog_stream *jet_find_stream(const struct jet *self, struct span name)
 {
     return catalog_find_stream(self->frontd->catalog, self->session->namespace_, name);

@@ -3,18 +3,16 @@
  *
  * A file calls only the files that come before it in this list:
  *
- *   config names call index wishes publish records dead retention get       this header
+ *   names call index wishes publish records dead retention get              this header
  *   remove subjects advisory                                                this header
  *   settings info copies deliver channel member acks                        member.h
  *   consumers streams api jetstream                                         the requests */
 #ifndef FRONTD_JETSTREAM_PRIVATE_H
 #define FRONTD_JETSTREAM_PRIVATE_H
 
-#include "common/wire/batch.h"
-#include "common/wire/client.view.h"
+#include "common/show/jet_message.h"
 #include "common/wire/fields.h"
 
-#include "frontd/jetstream/config.h"
 #include "frontd/jetstream/jetstream.h"
 
 #define JET_DELETED   "409 Consumer Deleted"
@@ -23,37 +21,6 @@
 #define JET_IS_SEALED "invalid operation on sealed stream"
 
 enum { JET_NS_PER_US = 1000 };
-
-/* Values of err_code that clients know. */
-enum jet_code {
-    JET_BAD_REQUEST = 10003,
-    JET_UNAVAILABLE = 10008,
-    JET_NAME_IN_USE = 10013,
-    JET_NO_CONSUMER = 10014,
-    JET_TOO_MANY_CONSUMERS = 10026,
-    JET_NO_MESSAGE = 10037,
-    JET_REFUSED = 10052,
-    JET_TOO_LARGE = 10054,
-    JET_NOT_DELETED = 10057,
-    JET_STREAM_EXISTS = 10058,
-    JET_NO_STREAM = 10059,
-    JET_WRONG_STREAM = 10060,
-    JET_OVERLAP = 10065,
-    JET_WRONG_LAST_ID = 10070,
-    JET_WRONG_SEQUENCE = 10071,
-    JET_NOT_STORED = 10077,
-    JET_QUEUE_NEEDS_ACKS = 10098,
-    JET_QUEUE_UNFILTERED = 10099,
-    JET_QUEUE_OVERLAP = 10100,
-    JET_QUEUE_NEEDS_ALL = 10101,
-    JET_SEALED = 10109,
-    JET_NOT_PURGED = 10110,
-    JET_NO_ROLLUP = 10111,
-    JET_CONSUMER_EXISTS = 10148,
-    JET_NOTHING_TO_UPDATE = 10149,
-    JET_BAD_TTL = 10165,
-    JET_NO_TTL = 10166,
-};
 
 /* A subscription of this connection may want the messages of this push consumer. */
 typedef void jet_attach_fn(struct jet *jet, struct span subject, struct span stream,
@@ -195,10 +162,6 @@ void jet_consumer_describe(struct jet_call *call, jet_done_fn *done);
 /* Append "STREAM.CONSUMER", as shown. */
 void jet_key_append(struct buf *out, struct span stream, struct span group);
 struct jet_member *jet_member_find(struct jet *jet, struct span stream, struct span group);
-void jet_stream_name(struct buf *out, struct span shown);
-void jet_group_name(struct buf *out, struct span shown);
-/* Append the name of a stream or group as it is shown. */
-void jet_show_name(struct buf *out, struct span name, bool is_group);
 const struct catalog_stream *jet_find_stream(const struct jet *self, struct span name);
 const struct catalog_group *jet_find_group(const struct jet *self, struct span stream,
                                            struct span name);
@@ -215,17 +178,6 @@ struct span jet_index_stream(struct jet *jet, struct span subject, bool is_match
 void jet_index_attach(struct jet *jet, struct span subject);
 
 /* --- wishes.c --- */
-/* What the headers of a publish ask for. */
-struct jet_wishes {
-    struct span id;
-    uint8_t hashes[2][32]; /* of IDs that are too long: its own, and the expected one */
-    struct expect_view expect;
-    unsigned conditions;
-    bool needs_new_subject; /* the condition comes from discard_new_per_subject */
-    struct batch_record extras;
-    enum jet_code code; /* not 0: the message is refused */
-    struct buf problem; /* the caller releases it */
-};
 /* Also fills jet->headers, for batch_append. `self` is zeroed. */
 void jet_wishes_read(struct jet_wishes *self, struct jet *jet, struct span stream,
                      const struct nats_message *message);
@@ -293,8 +245,6 @@ void jet_consumer_delete(struct jet_call *call, struct span json);
 void jet_stream_settings(const struct jet_call *call, struct jet_object *ret_config);
 /* Does the call's stream remove what is acknowledged? */
 bool jet_retention_is_acked(const struct jet_call *call);
-/* Would it remove a message that a consumer with these settings gives up? */
-bool jet_retention_needs_dead(const struct jet_call *call, const struct jet_object *config);
 /* May the call's stream have a consumer with this GroupSpec? `old` is its stored one, or empty.
  * May add dead letters to it. Returns false after a refusal. */
 bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span old);
@@ -302,8 +252,6 @@ bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span o
 bool jet_matchers_overlap(struct span one, struct span other);
 
 /* --- dead.c: NAME-dead, for the call's stream --- */
-/* Append the dead letters of a GroupSpec. */
-void jet_dead_append(struct buf *spec, struct span queue);
 bool jet_dead_exists(const struct jet *jet, struct span queue);
 bool jet_dead_is_hidden(const struct jet *jet, const struct catalog_stream *stream);
 /* Create it with the queue's limits. With `updates`, an existing one gets these limits, too. That

@@ -57,13 +57,6 @@ bool jet_retention_is_acked(const struct jet_call *call)
     return stream_spec_view(jet_spec_of(call->jet, buf_span(&call->stream))).retention != 0;
 }
 
-bool jet_retention_needs_dead(const struct jet_call *call, const struct jet_object *config)
-{
-    struct span policy = jet_text(config, "ack_policy"); /* ordered consumers may set both */
-    return jet_retention_is_acked(call) && jet_number(config, "max_deliver") != 0 &&
-           policy.size != 0 && !span_is(policy, "none");
-}
-
 bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span old)
 {
     if (!jet_retention_is_acked(call)) {
@@ -87,7 +80,7 @@ bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span o
     } else {
         is_allowed = true;
     }
-    if (dead_letters.size == 0 && jet_retention_needs_dead(call, &config)) {
+    if (dead_letters.size == 0 && jet_retention_is_acked(call) && jet_may_give_up(&config)) {
         jet_dead_append(spec, buf_span(&call->stream));
     }
     return is_allowed;

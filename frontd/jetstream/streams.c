@@ -130,6 +130,16 @@ static bool fit_to_level(const struct jet *jet, struct buf *spec, struct buf *pr
            jet_stream_spec_lower(spec, problem) || jet_has_tables(jet);
 }
 
+/* A mirror's copy has the replicas of this site, but programs still ask for those of its source. */
+static void keep_replicas(struct buf *spec, struct span old)
+{
+    LOCAL_OBJECT(stored);
+    jet_settings_read(&stored, stream_spec_view(old).labels);
+    if (jet_number(&stored, "num_replicas") == stream_spec_view(buf_span(spec)).replicas) {
+        VIEW_WRITE(spec, stream_spec, .replicas = stream_spec_view(old).replicas);
+    }
+}
+
 static void ensure(struct jet_call *call, struct span json, bool is_update)
 {
     const struct catalog_stream *old = jet_find_stream(call->jet, buf_span(&call->stream));
@@ -148,6 +158,11 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
                          &problem) ||
         !fit_to_level(call->jet, &spec, &problem)) {
         jet_refuse(call, JET_REFUSED, buf_text(&problem));
+        return;
+    }
+    keep_replicas(&spec, jet_spec_of(call->jet, buf_span(&call->stream)));
+    if (!is_update && jet_traits_of(buf_span(&spec)).is_sealed) {
+        jet_refuse(call, JET_REFUSED, "a new stream cannot be sealed");
     } else if (old != NULL && !(is_update && renews_queue(call, buf_span(&spec), old)) &&
                jet_config_equal(jet_stream_config, buf_span(&name), buf_span(&spec), old->spec)) {
         jet_stream_info(call, (struct span){0});

@@ -7,6 +7,7 @@
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/base/topic.h"
+#include "common/show/jet_config.h"
 #include "common/wire/es.h"
 
 enum { WORDS_MAX = 5, LOWER_CASE_BIT = 0x20 };
@@ -260,11 +261,6 @@ void nats_headers_write(struct span message, struct buf *block)
 }
 
 /* --- subjects --- */
-
-bool nats_has_room_for_word(size_t words, size_t size)
-{
-    return words < TOPIC_WORDS_MAX && size + 2 <= TOPIC_SIZE_MAX;
-}
 
 const char *nats_matcher(struct span subject, struct buf *matcher)
 {

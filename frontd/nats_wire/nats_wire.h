@@ -51,8 +51,6 @@ void nats_headers_write(struct span message, struct buf *block);
 /* Append a header's name or value, with percent-encoding for what it must not contain. */
 void nats_header_encode(struct buf *out, struct span text, bool is_name);
 
-/* Can a longer subject than this one be valid? If not, `>` at its end is the same as `*`. */
-bool nats_has_room_for_word(size_t words, size_t size);
 /* Append the matcher for the subject of a SUB. Returns NULL, or the reason for refusing it. */
 const char *nats_matcher(struct span subject, struct buf *matcher);
 /* Does the subject of a SUB match this one? */

@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 
+#include "common/show/jet_config.h"
 #include "common/wire/client.pb-c.h"
 
 #include "frontd/session/session.h"
@@ -32,8 +33,7 @@ bool spec_rights_allow_subjects(struct session *session, const struct frame_view
 
 /* JetStream keeps the jobs that a queue gives up in a stream whose name has this suffix, and whose
  * labels begin with this line. */
-#define DEAD_SUFFIX "-dead"
-#define DEAD_LABEL  "nats.dead_letters=true"
+#define DEAD_LABEL "nats.dead_letters=true"
 bool spec_names_dead_of(struct span name, struct span queue);
 bool spec_is_dead_of_queue(const struct catalog_stream *stream); /* accepts NULL */
 /* Has the cluster this level, or can raftd raise it by itself? */

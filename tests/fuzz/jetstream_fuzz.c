@@ -2,7 +2,7 @@
  * must be JSON, and must be accepted when they send it back. */
 #include "common/base/invariant.h"
 
-#include "frontd/jetstream/config.h"
+#include "common/show/jet_config.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

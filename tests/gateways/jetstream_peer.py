@@ -22,15 +22,15 @@ NATS_SERVER = os.environ.get("NATS_SERVER", "/usr/sbin/nats-server")
 
 
 @contextmanager
-def nats_server() -> Iterator[str]:
+def nats_server(*more: str) -> Iterator[str]:
     """Run Debian's nats-server on a free port, and give its address."""
     with tempfile.TemporaryDirectory(prefix="rg-") as folder:
         options = ["-js", "-sd", folder, "-a", "127.0.0.1", "-p", "-1", "--ports_file_dir", folder]
-        with subprocess.Popen([NATS_SERVER, *options], stderr=subprocess.DEVNULL) as server:
+        with subprocess.Popen([NATS_SERVER, *options, *more], stderr=subprocess.DEVNULL) as server:
             try:
                 wait_for(lambda: any(file.read_text() for file in Path(folder).glob("*.ports")))
                 ports = json.loads(next(Path(folder).glob("*.ports")).read_text())
-                yield ports["nats"][0].removeprefix("nats://")
+                yield ports["nats"][0].partition("://")[2]
             finally:
                 server.kill()
 

@@ -101,6 +101,15 @@ login=$(inside "adminctl user add shop --role write,consume,admin" 2> /dev/null)
 if inside "adminctl cert ca" | ip netns exec "$name" bash tests/pods/clients.sh "$login" 198.51.100.1 198.51.100.1; then
     passed=$((passed + 1)); else failed=$((failed + 1)) && echo "FAILED NATS and Kafka clients on another machine"
 fi
+try "the node needs no library for Kafka or NATS, and a mirror names the package that it lacks" \
+    "test -z \"\$(dpkg-query -W -f '\${Depends}' railgun | grep -E 'rdkafka|libnats')\"
+     adminctl mirror ensure old --from nats://127.0.0.1:4222 --streams none 2>&1 | grep railgun-copier-nats
+     adminctl mirror delete old --yes old"
+try "all three copiers run under systemd, and reach their source" \
+    "dpkg -i /deb/railgun-copier-*.deb
+     for from in railgun://127.0.0.1:7470 kafka://127.0.0.1:9092 nats://127.0.0.1:4222; do
+         adminctl mirror ensure old --from \$from --streams none; adminctl mirror delete old --yes old
+     done; dpkg -r railgun-copier-kafka railgun-copier-nats"
 try "a killed gateway starts again" \
     "systemctl kill -s KILL railgun-gateway; sleep 1; $wait_for adminctl status | grep 'frontd-15 *ready'"
 try "an upgrade keeps data and changed configuration, and runs the node again" \

@@ -1,6 +1,6 @@
-/* config: see the header. Settings are written again from their values before they are stored, so
- * a label never holds a client's malformed JSON. */
-#include "frontd/jetstream/config.h"
+/* jet_config: see the header. Settings are written again from their values before they are stored,
+ * so a label never holds a client's malformed JSON. */
+#include "common/show/jet_config.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -17,8 +17,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-#include "frontd/nats_wire/nats_wire.h"
-
 #define AT(name)        RAILGUN__START__AT__AT_##name
 #define RETENTION(name) RAILGUN__STREAM_SPEC__RETENTION__##name
 
@@ -27,13 +25,13 @@ enum { LABEL_SUBJECTS_SIZE_MAX = 4096 }; /* a longer list is kept only as matche
 
 /* --- objects --- */
 
-bool jet_object_read(struct jet_object *self, struct span json)
+bool jet_answer_read(struct jet_object *self, struct span json)
 {
     struct text name;
     self->bytes = (struct buf){0};
     self->count = 0;
-    if (json.size == 0 || json.size > JET_JSON_SIZE_MAX || span_is(json, "null")) {
-        return json.size <= JET_JSON_SIZE_MAX;
+    if (json.size == 0 || span_is(json, "null")) {
+        return true;
     }
     buf_append(&self->bytes, json);
     buf_append(&self->bytes, json);
@@ -56,6 +54,12 @@ bool jet_object_read(struct jet_object *self, struct span json)
     }
     parser_space(&parser);
     return parser.problem == NULL && parser.at == parser.end;
+}
+
+bool jet_object_read(struct jet_object *self, struct span json)
+{
+    bool fits = json.size <= JET_JSON_SIZE_MAX;
+    return jet_answer_read(self, fits ? json : span_of("")) && fits;
 }
 
 static const struct jet_field *member_of(const struct jet_object *self, const char *name)
@@ -160,6 +164,11 @@ static void labels_append(struct buf *spec, uint32_t field, struct span config, 
     buf_append_text(spec, JET_LABEL_CONFIG "=");
     buf_append(spec, config);
     pb_end(spec, begin);
+}
+
+bool nats_has_room_for_word(size_t words, size_t size)
+{
+    return words < TOPIC_WORDS_MAX && size + 2 <= TOPIC_SIZE_MAX;
 }
 
 bool jet_matcher_append(struct buf *out, struct span subject)
@@ -622,9 +631,6 @@ static bool stream_check(const struct jet_object *config, struct span old, struc
             return refuse(problem, span_of(limits[i]), " of a sealed stream cannot be updated");
         }
     }
-    if (old.size == 0 && jet_flag(config, "sealed")) {
-        return refuse(problem, span_of("a new stream"), " cannot be sealed");
-    }
     if (jet_flag(config, "deny_purge") && jet_flag(config, "allow_rollup_hdrs")) {
         return refuse(problem, span_of("deny_purge"), " excludes rollups and delete markers");
     }
@@ -837,6 +843,21 @@ void jet_group_config(struct buf *out, struct span name, struct span spec)
         subjects_append(&all, "filter_subjects", filter, ',');
     }
     (void) object_end(out, group_settings, &all, NULL);
+}
+
+bool jet_may_give_up(const struct jet_object *config)
+{
+    struct span policy = jet_text(config, "ack_policy"); /* ordered consumers may set both */
+    return jet_number(config, "max_deliver") != 0 && policy.size != 0 && !span_is(policy, "none");
+}
+
+void jet_dead_append(struct buf *spec, struct span queue)
+{
+    LOCAL_BUF(name);
+    buf_append(&name, queue);
+    buf_append_text(&name, DEAD_SUFFIX);
+    VIEW_WRITE(spec, group_spec, /* the member counts the attempts */
+               WITH_MESSAGE(dlq, dlq_spec, .stream = buf_span(&name), WITH(max_failed, 0)));
 }
 
 void jet_group_pause(struct buf *spec, struct span name, struct span old, struct span until)

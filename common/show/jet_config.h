@@ -1,6 +1,6 @@
-/* config: the JSON of the JetStream API, and how its settings map to specifications. No I/O. */
-#ifndef FRONTD_JETSTREAM_CONFIG_H
-#define FRONTD_JETSTREAM_CONFIG_H
+/* jet_config: JetStream's JSON, and how its settings map to specifications. No I/O. */
+#ifndef COMMON_SHOW_JET_CONFIG_H
+#define COMMON_SHOW_JET_CONFIG_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -40,6 +40,8 @@ static inline void jet_object_release(struct jet_object *self)
 
 /* An empty text is an empty object. Returns false if it is malformed. */
 bool jet_object_read(struct jet_object *self, struct span json);
+/* The same without a limit of size. */
+bool jet_answer_read(struct jet_object *self, struct span json);
 /* These return an empty text, 0 or false if the member is absent. Negative numbers are 0. */
 struct span jet_json(const struct jet_object *self, const char *name);
 struct span jet_text(const struct jet_object *self, const char *name);
@@ -54,6 +56,8 @@ bool jet_object_has_only(const struct jet_object *self, const char *names, struc
 void jet_settings_read(struct jet_object *self, struct span labels);
 /* Append a specification in which one field has other bytes. */
 void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct span bytes);
+/* Can a longer subject than this one be valid? If not, `>` at its end is the same as `*`. */
+bool nats_has_room_for_word(size_t words, size_t size);
 /* Append the native matcher for a subject with wildcards. Returns false if there is none. */
 bool jet_matcher_append(struct buf *out, struct span subject);
 /* Append a time as in RFC 3339, without quotes. */
@@ -74,6 +78,11 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
 /* Below level 4: take the fields of that level out of a StreamSpec of jet_stream_spec. Returns
  * false, and appends the reason, if its settings need them. */
 bool jet_stream_spec_lower(struct buf *spec, struct buf *problem);
+/* Does this consumer need dead letters, if its stream removes what is acknowledged? */
+bool jet_may_give_up(const struct jet_object *config);
+/* Append them to a GroupSpec. */
+void jet_dead_append(struct buf *spec, struct span queue);
+#define DEAD_SUFFIX "-dead"
 /* Append the GroupSpec `old` with another `pause_until`; empty: none. */
 void jet_group_pause(struct buf *spec, struct span name, struct span old, struct span until);
 /* Append the settings of a stream or group as JSON. Native fields come before labels. */

@@ -1,0 +1,148 @@
+/* jet_message: see the header. */
+#include "common/show/jet_message.h"
+
+#include <openssl/sha.h>
+
+#include "common/base/foreign_name.h"
+#include "common/base/minmax.h"
+
+#define TTL_MS_MAX (UINT64_C(100) * 365 * 24 * 3600 * 1000)
+
+enum { ID_SIZE_MAX = 128, TTL_MS_MIN = 1000 };
+
+static void append_replacing(struct buf *out, struct span name, uint8_t from, uint8_t to)
+{
+    for (size_t i = 0; i < name.size; i++) {
+        buf_append_byte(out, name.data[i] == from ? to : name.data[i]);
+    }
+}
+
+void jet_stream_name(struct buf *out, struct span shown)
+{
+    append_replacing(out, shown, '~', '.');
+}
+
+void jet_group_name(struct buf *out, struct span shown)
+{
+    LOCAL_BUF(name);
+    append_replacing(&name, shown, '~', '.');
+    if (name.size != 0) {
+        foreign_name_encode(out, buf_span(&name));
+    }
+}
+
+void jet_show_name(struct buf *out, struct span name, bool is_group)
+{
+    LOCAL_BUF(given);
+    if (is_group) {
+        foreign_name_decode(&given, name);
+    }
+    append_replacing(out, is_group ? buf_span(&given) : name, '.', '~');
+}
+
+static struct span id_of(struct span value, uint8_t hash[SHA256_DIGEST_LENGTH])
+{
+    return value.size <= ID_SIZE_MAX
+               ? value
+               : span_make(SHA256(value.data, value.size, hash), SHA256_DIGEST_LENGTH);
+}
+
+void jet_wish_refuse(struct jet_wishes *self, enum jet_code code, struct span name,
+                     const char *text)
+{
+    self->code = code;
+    buf_reset(&self->problem);
+    buf_append(&self->problem, name);
+    buf_append_text(&self->problem, text);
+}
+
+static void condition_read(struct jet_wishes *self, struct span name, struct span value)
+{
+    uint64_t last = 0;
+    if (self->conditions++ != 0) {
+        jet_wish_refuse(self, JET_REFUSED, name, " with another condition" JET_UNSUPPORTED);
+    } else if (span_is(name, JET_EXPECTED "Last-Msg-Id")) {
+        self->expect.has_last_id = true;
+        self->expect.last_id = id_of(value, self->hashes[1]);
+    } else if (str_to_u64(value, &last) != 0) {
+        jet_wish_refuse(self, JET_BAD_REQUEST, name, " is not a number");
+    } else if (span_is(name, JET_OF_SUBJECT)) {
+        self->expect.has_key_offset = true;
+        self->expect.key_offset = last;
+    } else {
+        self->expect.has_next_offset = true;
+        self->expect.next_offset = last + 1;
+    }
+}
+
+static void ttl_read(struct jet_wishes *self, const struct jet_traits *traits, struct span value)
+{
+    uint64_t seconds = 0;
+    uint64_t ms = str_to_u64(value, &seconds) == 0 ? min_u64(seconds, TTL_MS_MAX) * 1000
+                                                   : jet_duration_ms(value);
+    if (!traits->allows_ttl) {
+        jet_wish_refuse(self, JET_NO_TTL, span_of("per-message TTL"), " is disabled");
+    } else if (ms < TTL_MS_MIN && !span_is(value, "never")) {
+        jet_wish_refuse(self, JET_BAD_TTL, span_of("invalid per-message TTL"), "");
+    }
+    self->extras.has_ttl_ms = true;
+    /* Only "never", which is 0, outlasts max_age. */
+    self->extras.ttl_ms = min_u64(ms, traits->max_age_ms != 0 ? traits->max_age_ms : TTL_MS_MAX);
+}
+
+static void wish_read(struct jet_wishes *self, const struct jet_traits *traits, struct span stream,
+                      struct span name, struct span value)
+{
+    if (span_is(name, "Nats-Msg-Id")) {
+        self->id = id_of(value, self->hashes[0]);
+    } else if (span_is(name, JET_EXPECTED "Stream")) {
+        LOCAL_BUF(expected);
+        jet_stream_name(&expected, value);
+        if (!span_equal(buf_span(&expected), stream)) {
+            jet_wish_refuse(self, JET_WRONG_STREAM, span_of("expected stream"), " does not match");
+        }
+    } else if (span_is(name, JET_OF_SUBJECT) || span_is(name, JET_EXPECTED "Last-Msg-Id") ||
+               span_is(name, JET_EXPECTED "Last-Sequence")) {
+        condition_read(self, name, value);
+    } else if (span_is(name, JET_OF_SUBJECT "-Subject")) {
+        self->expect.key = value;
+    } else if (span_is(name, "KV-Operation")) {
+        self->extras.is_null = span_is(value, "DEL") || span_is(value, "PURGE");
+    } else if (span_is(name, "Nats-Marker-Reason")) {
+        self->extras.is_null = true;
+    } else if (span_is(name, "Nats-TTL") && value.size != 0) {
+        ttl_read(self, traits, value);
+    } else if (span_is(name, "Nats-Rollup")) {
+        self->extras.replaces = span_is(value, "sub");
+        if (!traits->allows_rollup) {
+            jet_wish_refuse(self, JET_NO_ROLLUP, span_of("rollup"), " not permitted");
+        } else if (!span_is(value, "sub")) {
+            jet_wish_refuse(self, JET_REFUSED, name, " other than sub" JET_UNSUPPORTED);
+        }
+    } else if (span_begins_with(name, span_of(JET_EXPECTED)) ||
+               span_begins_with(name, span_of("Nats-Batch-")) ||
+               span_begins_with(name, span_of("Nats-Schedule")) || span_is(name, "Nats-Incr")) {
+        jet_wish_refuse(self, JET_REFUSED, name, JET_UNSUPPORTED);
+    }
+}
+
+void jet_headers_read(struct jet_wishes *self, const struct jet_traits *traits, struct span stream,
+                      struct span lines, struct span payload, struct buf *headers)
+{
+    for ((void) str_take(&lines, '\n'); lines.size != 0;) {
+        struct span value = str_take(&lines, '\n');
+        value.size -= value.size != 0 && value.data[value.size - 1] == '\r';
+        struct span name = str_take(&value, ':');
+        if (!pb_is_text(name)) {
+            jet_wish_refuse(self, JET_BAD_REQUEST, span_of("a header's name"), " is not UTF-8");
+        } else if (name.size != 0) {
+            wish_read(self, traits, stream, name, str_trim(value));
+            batch_header_append(headers, name, str_trim(value));
+        }
+    }
+    self->extras.is_null &= traits->is_table && payload.size == 0;
+    if (self->extras.is_null && traits->has_markers && !self->extras.has_ttl_ms) {
+        self->extras.has_ttl_ms = true; /* an earlier expiry would take the key's history along */
+        self->extras.ttl_ms = traits->max_age_ms;
+    }
+}

@@ -1,0 +1,65 @@
+/* jet_message: how JetStream's names and headers map to native ones. No I/O. */
+#ifndef COMMON_SHOW_JET_MESSAGE_H
+#define COMMON_SHOW_JET_MESSAGE_H
+
+#include "common/show/jet_config.h"
+#include "common/wire/batch.h"
+#include "common/wire/client.view.h"
+
+#define JET_EXPECTED   "Nats-Expected-"
+#define JET_OF_SUBJECT JET_EXPECTED "Last-Subject-Sequence"
+
+/* Values of err_code that clients know. */
+enum jet_code {
+    JET_BAD_REQUEST = 10003,
+    JET_UNAVAILABLE = 10008,
+    JET_NAME_IN_USE = 10013,
+    JET_NO_CONSUMER = 10014,
+    JET_TOO_MANY_CONSUMERS = 10026,
+    JET_NO_MESSAGE = 10037,
+    JET_REFUSED = 10052,
+    JET_TOO_LARGE = 10054,
+    JET_NOT_DELETED = 10057,
+    JET_STREAM_EXISTS = 10058,
+    JET_NO_STREAM = 10059,
+    JET_WRONG_STREAM = 10060,
+    JET_OVERLAP = 10065,
+    JET_WRONG_LAST_ID = 10070,
+    JET_WRONG_SEQUENCE = 10071,
+    JET_NOT_STORED = 10077,
+    JET_QUEUE_NEEDS_ACKS = 10098,
+    JET_QUEUE_UNFILTERED = 10099,
+    JET_QUEUE_OVERLAP = 10100,
+    JET_QUEUE_NEEDS_ALL = 10101,
+    JET_SEALED = 10109,
+    JET_NOT_PURGED = 10110,
+    JET_NO_ROLLUP = 10111,
+    JET_CONSUMER_EXISTS = 10148,
+    JET_NOTHING_TO_UPDATE = 10149,
+    JET_BAD_TTL = 10165,
+    JET_NO_TTL = 10166,
+};
+
+void jet_stream_name(struct buf *out, struct span shown);
+void jet_group_name(struct buf *out, struct span shown);
+/* Append the name of a stream or group as it is shown. */
+void jet_show_name(struct buf *out, struct span name, bool is_group);
+
+/* What the headers of a publish ask for. */
+struct jet_wishes {
+    struct span id;
+    uint8_t hashes[2][32]; /* of IDs that are too long: its own, and the expected one */
+    struct expect_view expect;
+    unsigned conditions;
+    bool needs_new_subject; /* the condition comes from discard_new_per_subject */
+    struct batch_record extras;
+    enum jet_code code; /* not 0: the message is refused */
+    struct buf problem; /* the caller releases it */
+};
+void jet_wish_refuse(struct jet_wishes *self, enum jet_code code, struct span name,
+                     const char *text);
+/* Read a whole block of headers, also after a refusal, and append them for batch_append. */
+void jet_headers_read(struct jet_wishes *self, const struct jet_traits *traits, struct span stream,
+                      struct span lines, struct span payload, struct buf *headers);
+
+#endif

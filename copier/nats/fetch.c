@@ -1,0 +1,302 @@
+/* fetch: reads messages as records. A consumer of our own reads many of them fast. Requests for
+ * single messages read the rest: they work in all streams, and the stream's leader answers them.
+ * Must never make the source remove a message. */
+#include "client/base/to_wire.h"
+#include "common/base/rand.h"
+#include "copier/nats/private.h"
+
+enum {
+    PULL_MIN = 64,
+    PULL_MAX = 32768,
+    PULL_BYTES_MAX = 8 << 20,
+    WINDOW_MAX = 256,
+    PAGE_US = 200000,
+};
+
+/* The offsets before a page's record that have none. It is empty if `last` is below `first`. */
+static struct range gap_before(const struct page *page, uint32_t index)
+{
+    return (struct range){index != 0 ? page_offset(page, index - 1) + 1 : page->from,
+                          page_offset(page, index) - 1, 0};
+}
+
+/* The source has stored the message, so what the gateway would refuse does not matter. */
+static void record_append(const struct reader *self, struct span subject, struct span lines,
+                          struct span payload, struct buf *batch)
+{
+    struct jet_wishes wishes = {0};
+    LOCAL_BUF(headers);
+    jet_headers_read(&wishes, &self->traits, span_of(""), lines, payload, &headers);
+    wishes.extras.has_ttl_ms &= self->traits.allows_ttl;
+    wishes.extras.replaces &= self->traits.is_table;
+    batch_extras_append(&headers, &wishes.extras);
+    batch_append(batch, payload, wishes.id, subject, buf_span(&headers));
+    buf_release(&wishes.problem);
+}
+
+/* Subscribe to the subjects `inbox`.NUMBER. */
+static natsStatus inbox_open(struct reader *self, struct buf *inbox, natsSubscription **ret_answers)
+{
+    buf_printf(inbox, "_INBOX.%016" PRIx64 ".*", entropy_u64());
+    natsStatus status =
+        natsConnection_SubscribeSync(ret_answers, self->connection, buf_text(inbox));
+    inbox->size--;
+    return status;
+}
+
+static natsStatus request(struct reader *self, const char *what, struct buf *name,
+                          struct buf *inbox, uint64_t number, struct buf *body)
+{
+    LOCAL_BUF(subject);
+    LOCAL_BUF(reply);
+    buf_printf(&subject, "$JS.API.%s%s", what, buf_text(name));
+    buf_printf(&reply, "%s%" PRIu64, buf_text(inbox), number);
+    return natsConnection_PublishRequestString(self->connection, buf_text(&subject),
+                                               buf_text(&reply), buf_text(body));
+}
+
+/* --- single messages --- */
+
+static bool base64_read(struct span json, struct buf *out)
+{
+    buf_append(out, json.size != 0 ? json : span_of("\"\""));
+    struct parser parser = {out->data, out->data + out->size, NULL};
+    struct text text = parser_base64(&parser);
+    out->size = text.size;
+    memmove(out->data, text.size != 0 ? text.data : out->data, text.size);
+    return parser.problem == NULL;
+}
+
+static int got(struct reader *self, const natsMsg *reply, uint64_t below, struct page *page,
+               struct buf *why)
+{
+    LOCAL_OBJECT(answer);
+    LOCAL_OBJECT(message);
+    LOCAL_BUF(lines);
+    LOCAL_BUF(payload);
+    int result = api_read(reply, &answer, why);
+    page->is_at_end = jet_json(&answer, "error").size != 0;
+    if (result != 0 || page->is_at_end) {
+        return result;
+    }
+    bool is_good = jet_answer_read(&message, jet_json(&answer, "message"));
+    uint64_t offset = jet_number(&message, "seq");
+    if (!is_good || offset < page->next || !base64_read(jet_json(&message, "hdrs"), &lines) ||
+        !base64_read(jet_json(&message, "data"), &payload)) {
+        return api_fail(self->connection, NATS_PROTOCOL_ERROR, why);
+    }
+    if (offset < below) {
+        record_append(self, jet_text(&message, "subject"), buf_span(&lines), buf_span(&payload),
+                      &page->batch);
+        page_add(page, offset, jet_time_read(jet_text(&message, "time")) / 1000 * 1000);
+    }
+    return 0;
+}
+
+/* Add the first message of each range. `is_at_end`: the last request has found no message. */
+static int get(struct reader *self, const struct range *ranges, size_t count, struct page *page,
+               struct buf *why)
+{
+    natsMsg *replies[WINDOW_MAX] = {0};
+    natsSubscription *answers = NULL;
+    LOCAL_BUF(inbox);
+    natsStatus status = inbox_open(self, &inbox, &answers);
+    for (uint64_t i = 0; status == NATS_OK && i < count; i++) {
+        LOCAL_BUF(body);
+        buf_printf(&body, "{\"seq\":%" PRIu64 "%s}", ranges[i].first,
+                   ranges[i].last != ranges[i].first || count == 1 ? ",\"next_by_subj\":\">\""
+                                                                   : "");
+        status = request(self, "STREAM.MSG.GET.", &self->name, &inbox, i, &body);
+    }
+    for (uint64_t i = 0, at = 0; status == NATS_OK && i < count; i++) {
+        natsMsg *reply = NULL;
+        status = natsSubscription_NextMsg(&reply, answers, SOURCE_TIMEOUT_MS);
+        const char *dot = status == NATS_OK ? strrchr(natsMsg_GetSubject(reply), '.') : NULL;
+        if (dot != NULL && str_to_u64(span_of(dot + 1), &at) == 0 && at < count &&
+            replies[at] == NULL) {
+            replies[at] = reply;
+        } else {
+            natsMsg_Destroy(reply); /* then one is missing, and that is an error */
+        }
+    }
+    natsSubscription_Destroy(answers);
+    int result = status == NATS_OK ? 0 : api_fail(self->connection, status, why);
+    for (uint64_t i = 0; i < count; i++) {
+        result = result == 0 ? got(self, replies[i], ranges[i].last + 1, page, why) : result;
+        natsMsg_Destroy(replies[i]);
+    }
+    return result;
+}
+
+int fetch_one(struct reader *self, uint64_t below, struct page *page, struct buf *why)
+{
+    return get(self, &(struct range){page->next, below - 1, 0}, 1, page, why);
+}
+
+/* Ask for each of the next sequences below the end, and for the first message after them. */
+static int get_window(struct reader *self, size_t bytes_max, struct page *page, struct buf *why)
+{
+    struct range ranges[WINDOW_MAX];
+    size_t last = min_u64(self->window, self->end - page->next);
+    size_t before = page->batch.size;
+    for (size_t i = 0; i <= last; i++) {
+        ranges[i] = (struct range){page->next + i, i < last ? page->next + i : INT64_MAX - 1, 0};
+    }
+    int result = get(self, ranges, last + 1, page, why);
+    page->next = max_u64(page->next, page->is_at_end ? self->end : 0);
+    bool has_room = page->batch.size - before < bytes_max / 2;
+    self->window = has_room ? min_u64(2 * self->window + 1, WINDOW_MAX - 1) : self->window / 2;
+    return result;
+}
+
+/* --- the consumer --- */
+
+void fetch_end(struct reader *self)
+{
+    LOCAL_OBJECT(answer);
+    LOCAL_BUF(ignored); /* it also ends by itself */
+    if (self->consumer.size != 0) {
+        (void) api_ask(self->connection, "CONSUMER.DELETE.", buf_text(&self->consumer), "", &answer,
+                       &ignored);
+    }
+    buf_release(&self->consumer);
+    self->consumer_next = self->delivered = 0;
+}
+
+static bool consumer_create(struct reader *self, uint64_t from)
+{
+    LOCAL_OBJECT(info);
+    LOCAL_BUF(body);
+    LOCAL_BUF(ignored);
+    const char *name = buf_text(&self->name);
+    fetch_end(self);
+    buf_printf(&body,
+               "{\"stream_name\":\"%s\",\"config\":{\"deliver_policy\":\"by_start_sequence\","
+               "\"opt_start_seq\":%" PRIu64 ",\"ack_policy\":\"none\",\"num_replicas\":1,"
+               "\"mem_storage\":true,\"inactive_threshold\":30000000000}}",
+               name, from);
+    if (api_ask(self->connection, "CONSUMER.CREATE.", name, buf_text(&body), &info, &ignored) ==
+        0) {
+        buf_printf(&self->consumer, "%s.", name);
+        buf_append(&self->consumer, jet_text(&info, "name"));
+    }
+    return self->consumer.size != 0;
+}
+
+/* libnats's functions for headers lose their order, and misread empty values. So take the block
+ * from where it keeps it, between the reply subject and the payload. Without a payload, it has
+ * already put a NUL after each name and value. Returns false if the block is not there. */
+static bool lines_read(const natsMsg *message, struct buf *lines)
+{
+    const char *start = strchr(natsMsg_GetReply(message), '\0') + 1;
+    uintptr_t size = (uintptr_t) natsMsg_GetData(message) - (uintptr_t) start;
+    if (size == 0 || size > JET_JSON_SIZE_MAX || strncmp(start, "NATS/1.0", 8) != 0) {
+        return size == 0;
+    }
+    buf_append(lines, span_make(start, size - 1));
+    bool is_name = false;
+    for (size_t i = 0; natsMsg_GetDataLength(message) == 0 && i < lines->size; i++) {
+        if (start[i] == '\0') {
+            lines->data[i] = start[i + 1] == '\n' ? '\r' : is_name ? ':' : ' ';
+        }
+        is_name = start[i] == '\n' || (is_name && lines->data[i] != ':');
+    }
+    return true;
+}
+
+/* Returns false unless it is the consumer's next message. */
+static bool pulled(struct reader *self, natsMsg *message, struct page *page)
+{
+    jsMsgMetaData *about = NULL;
+    LOCAL_BUF(lines);
+    bool is_next = natsMsg_GetMetaData(&about, message) == NATS_OK &&
+                   about->Sequence.Consumer == ++self->delivered &&
+                   about->Sequence.Stream >= page->next && about->Sequence.Stream < INT64_MAX &&
+                   lines_read(message, &lines);
+    if (is_next) {
+        record_append(self, span_of(natsMsg_GetSubject(message)), buf_span(&lines),
+                      api_payload(message), &page->batch);
+        page_add(page, about->Sequence.Stream, (uint64_t) about->Timestamp / JET_NS_PER_MS * 1000);
+    }
+    jsMsgMetaData_Destroy(about);
+    return is_next;
+}
+
+/* After a failure, the page has the messages before it, and the next page gets a new consumer. */
+static void pull(struct reader *self, uint64_t count, struct page *page)
+{
+    natsSubscription *answers = NULL;
+    LOCAL_BUF(inbox);
+    LOCAL_BUF(body);
+    buf_printf(&body, "{\"batch\":%" PRIu64 ",\"max_bytes\":%d,\"no_wait\":true}", count,
+               PULL_BYTES_MAX);
+    bool is_good =
+        (self->consumer_next == page->next || consumer_create(self, page->next)) &&
+        inbox_open(self, &inbox, &answers) == NATS_OK &&
+        request(self, "CONSUMER.MSG.NEXT.", &self->consumer, &inbox, 0, &body) == NATS_OK;
+    for (const char *status = NULL; is_good && page->count < count;) {
+        natsMsg *message = NULL;
+        is_good = natsSubscription_NextMsg(&message, answers, SOURCE_TIMEOUT_MS) == NATS_OK;
+        if (is_good && span_of_text(natsMsg_GetReply(message)).size != 0) {
+            is_good = pulled(self, message, page);
+        } else if (is_good) {
+            is_good = natsMsgHeader_Get(message, "Status", &status) == NATS_OK;
+            page->is_at_end = is_good && page->next >= self->end &&
+                              (strcmp(status, "404") == 0 || strcmp(status, "408") == 0);
+            count = 0;
+        }
+        natsMsg_Destroy(message);
+    }
+    natsSubscription_Destroy(answers);
+    self->consumer_next = is_good ? page->next : 0;
+}
+
+/* When nats-server 2.9 purges a subject, its consumers may skip messages of other subjects. */
+static bool gaps_are_real(struct reader *self, const struct page *page)
+{
+    struct range gaps[WINDOW_MAX];
+    LOCAL_PAGE(found, 1);
+    LOCAL_BUF(ignored);
+    for (uint32_t i = 0, count = 0; i < page->count; count = 0) {
+        for (; i < page->count && count < WINDOW_MAX; i++) {
+            struct range gap = gaps[count] = gap_before(page, i);
+            count +=
+                gap.first <= gap.last && offset_set_skip(&self->removed, gap.first) <= gap.last;
+        }
+        if (get(self, gaps, count, &found, &ignored) != 0 || found.count != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+int fetch_page(struct reader *self, size_t bytes_max, struct page *page, struct buf *why)
+{
+    int result = stream_ask(self, false, why);
+    bool has_consumer = self->consumer_next == page->next;
+    page->next = max_u64(page->next, self->first);
+    page->is_at_end = page->next >= self->end;
+    if (result == 0 && self->takes_consumer &&
+        page->next + (has_consumer ? 0 : PULL_MIN) < self->end) {
+        uint64_t size = self->bytes / max_u64(self->messages, 1) + 1;
+        self->consumer_next = has_consumer ? page->next : 0;
+        pull(self, min_u64(bytes_max / size + 1, PULL_MAX), page);
+    }
+    if (!gaps_are_real(self, page)) {
+        page_release(page);
+        *page = (struct page){.from = page->from, .next = max_u64(page->from, self->first)};
+        self->consumer_next = 0;
+    }
+    uint64_t until_us = page->count == 0 ? client_now_us() + PAGE_US : 0;
+    while (result == 0 && !page->is_at_end && page->next <= self->end &&
+           page->batch.size < bytes_max && client_now_us() < until_us) {
+        result = get_window(self, bytes_max, page, why);
+    }
+    for (uint32_t i = 0; result == 0 && i <= page->count; i++) {
+        struct range gap = gap_before(page, i);
+        if (gap.first <= gap.last) {
+            (void) offset_set_add(&self->removed, gap.first, gap.last);
+        }
+    }
+    return result;
+}

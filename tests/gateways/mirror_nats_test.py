@@ -1,0 +1,211 @@
+"""Mirrors from JetStream. The source is nats-server, or our own gateway."""
+
+import base64
+import binascii
+import json
+import re
+import shlex
+import subprocess
+from typing import Any
+
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
+from jetstream_peer import Peer, nats_server
+
+
+def attempt(node: Node, *words: str) -> str:
+    command = node.command(*words)
+    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=PATIENCE)
+    return f"{done.returncode} {done.stdout}{done.stderr}"
+
+
+def mirror(new: Node, name: str, address: str, secret: str = "# none") -> str:
+    (new.dir / "secret").write_text(secret)
+    source = "--from", f"nats://{address}", "--secret-file", str(new.dir / "secret")
+    return attempt(new, "mirror", "ensure", name, *source, "--streams", name)
+
+
+def messages(peer: Peer, stream: str) -> list[Any]:
+    found: list[Any] = [(0,)]
+    while True:
+        answer = peer.api(f"STREAM.MSG.GET.{stream}", {"seq": found[-1][0] + 1, "next_by_subj": ">"})
+        if "error" in answer:
+            return found[1:]
+        got = answer["message"]
+        time = (got["time"][:-1].replace(".", "") + "000")[:22]
+        headers = base64.b64decode(got.get("hdrs", "")).split(b"\r\n")[1:-2]
+        found.append((got["seq"], got["subject"], time, headers, got.get("data", "")))
+
+
+def state(peer: Peer, stream: str) -> tuple[int, int]:
+    found = peer.api(f"STREAM.INFO.{stream}").get("state", {})
+    return found.get("messages"), found.get("last_seq")
+
+
+def catch_up(old: Peer, new: Peer, stream: str) -> None:
+    wait_for(lambda: state(new, stream) == state(old, stream))
+    assert messages(new, stream) == messages(old, stream), stream
+
+
+def test_a_program_continues_after_the_steps_of_the_manual(new: Node) -> None:
+    page = (HERE.parents[1] / "docs/use/jetstream.md").read_text()
+    (new.dir / "secret").write_text("user=mover\npassword=word\n")
+    with nats_server() as old:
+        page = page.replace("nats1:4222", old).replace("nats.secret", str(new.dir / "secret"))
+        first, *others = map(shlex.split, re.findall(r"(?m)^ +adminctl (mirror .*)$", page))
+        peers = Peer(old), Peer(new.address("nats"))
+        new.javascript("mirror_nats.mjs", old, "before")
+        streams = peers[0].api("STREAM.NAMES")["streams"]
+        new.adminctl(*first)
+        for stream in streams:
+            catch_up(*peers, stream)
+        new.javascript("mirror_nats.mjs", old, "during")
+        for command in others:
+            new.adminctl(*command)
+        for stream in streams:
+            assert messages(peers[1], stream) == messages(peers[0], stream), stream
+    new.javascript("mirror_nats.mjs", new.address("nats"), "after")
+
+
+def copy_odd_messages(address: str, new: Node, name: str) -> None:
+    old = Peer(address)
+    config = {"name": name, "subjects": [f"{name}.*"]}
+    old.api(f"STREAM.CREATE.{name}", config)
+    odd = ["", "Z: 1\r\nEmpty: \r\nA: b: c\r\nZ: 2\r\n", "Last: \r\n", "Status: 404\r\n", ""]
+    for i in range(200):
+        old.request(f"{name}.a", "x" * (i % 2), "Status: 503\r\n" if i == 50 else odd[i % 5])
+    old.request(f"{name}.big", "x" * 900_000)
+    old.request(f"{name}.a", "last")
+    for seq in 1, 2, 77, 202:
+        old.api(f"STREAM.MSG.DELETE.{name}", {"seq": seq, "no_erase": True})
+    old.api(f"STREAM.UPDATE.{name}", config | {"sealed": True})
+    assert mirror(new, name, address).startswith("0 ")
+    catch_up(old, Peer(new.address("nats")), name)
+    old.api(f"STREAM.DELETE.{name}")
+    old.api(f"STREAM.CREATE.{name}", config)
+    wait_for(lambda: "replaced" in attempt(new, "mirror", "info", name))
+    new.adminctl("mirror", "delete", name, "--yes", name)
+
+
+def test_odd_messages_are_copied_but_no_new_stream_of_that_name(new: Node) -> None:
+    with nats_server() as address:
+        copy_odd_messages(address, new, "theirs")
+    with Node() as old:
+        copy_odd_messages(old.address("nats"), new, "ours")
+
+
+def test_a_rollup_hides_no_message_of_another_subject(new: Node) -> None:
+    with nats_server() as address:
+        old, copy = Peer(address), Peer(new.address("nats"))
+        config = {"name": "roll", "subjects": ["roll.*"], "allow_rollup_hdrs": True}
+        old.api("STREAM.CREATE.roll", config)
+        for i in range(70):
+            old.request(f"roll.{i}", "old")
+        mirror(new, "roll", address)
+        for i in range(1, 4):
+            wait_for(lambda: state(copy, "roll")[1] == state(old, "roll")[1])
+            old.request(f"roll.new{i}", "kept")
+            old.request(f"roll.{i}", "new", "Nats-Rollup: sub\r\n")
+        catch_up(old, copy, "roll")
+    new.adminctl("mirror", "delete", "roll", "--yes", "roll")
+
+
+def test_a_damaged_message_is_no_gap(new: Node) -> None:
+    store = new.dir / "nats"
+    with nats_server("-sd", str(store)) as address:
+        old = Peer(address)
+        old.api("STREAM.CREATE.hurt", {"name": "hurt", "max_bytes": 100_000})
+        for word in "first", "second", "third":
+            old.request("hurt", word * 4000)
+        wait_for(lambda: len(list(store.rglob("*.blk"))) == 3)
+        block = next(store.rglob("2.blk"))
+        block.write_bytes(block.read_bytes().replace(b"second", b"broken"))
+        mirror(new, "hurt", address)
+        wait_for(lambda: "damaged" in attempt(new, "mirror", "info", "hurt"))
+        assert "third" not in attempt(new, "read", "hurt")
+    new.adminctl("mirror", "delete", "hurt", "--yes", "hurt")
+
+
+def test_a_refused_setting_is_named(new: Node) -> None:
+    with nats_server() as address:
+        config = {"name": "loud", "republish": {"src": ">", "dest": "again.>"}}
+        Peer(address).api("STREAM.CREATE.loud", config)
+        assert "republish is not supported" in mirror(new, "loud", address)
+    new.adminctl("mirror", "delete", "loud", "--yes", "loud")
+
+
+class NKey:
+    """The key of an operator (O), an account (A) or a user (U)."""
+
+    def __init__(self, kind: str, serial: int = 0) -> None:
+        def encode(*parts: int) -> str:
+            checked = bytes(parts) + binascii.crc_hqx(bytes(parts), 0).to_bytes(2, "little")
+            return base64.b32encode(checked).decode().rstrip("=")
+
+        number, secret = ord(kind) - ord("A"), f"{kind}{serial}".encode() * 16
+        self.key = Ed25519PrivateKey.from_private_bytes(secret)
+        public = self.key.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
+        self.name = encode(number << 3, *public)
+        self.seed = encode(18 << 3 | number >> 2, number << 6 & 255, *secret)
+
+    def jwt(self, subject: str, **claims: object) -> str:
+        def encode(data: bytes) -> str:
+            return base64.urlsafe_b64encode(data).decode().rstrip("=")
+
+        body = {"iss": self.name, "sub": subject, "nats": {"version": 2, **claims}}
+        parts = {"typ": "JWT", "alg": "ed25519-nkey"}, body
+        text = ".".join(encode(json.dumps(part).encode()) for part in parts)
+        return f"{text}.{encode(self.key.sign(text.encode()))}"
+
+
+def try_logins(new: Node, config: str, secrets: dict[str, str], host: str = "127.0.0.1") -> None:
+    (new.dir / "nats.conf").write_text(config)
+    with nats_server("-c", str(new.dir / "nats.conf")) as address:
+        for secret, reason in secrets.items():
+            said = mirror(new, "login", address.replace("127.0.0.1", host), secret)
+            assert said.startswith("0 ") == (not reason) and reason in said, (secret, said)
+            assert "hidden" not in said
+    new.adminctl("mirror", "delete", "login", "--yes", "login")
+
+
+def test_logins_work_or_are_explained(new: Node) -> None:
+    operator, account, user = map(NKey, "OAU")
+    refused = "Authorization Violation"
+    secrets = {"\ufeffuser = a\r\npassword = b=c\r\n": "", "user=a\npassword=hidden": refused}
+    try_logins(new, 'authorization {user: a, password: "b=c"}', secrets)
+    try_logins(new, "authorization {token: word}", {"word": "", "pass=hidden": "must have"})
+    try_logins(new, f"authorization {{users: [{{nkey: {user.name}}}]}}", {user.seed: ""})
+    free = dict.fromkeys(["subs", "data", "payload", "conn"], -1)
+    system = NKey("A", 1).name
+    accounts = {
+        account.name: operator.jwt(account.name, type="account", limits=free | {"disk_storage": -1}),
+        system: operator.jwt(system, type="account", limits=free),
+    }
+    config = f"operator: {operator.jwt(operator.name, type='operator')}\nresolver: MEMORY\n"
+    config += f"system_account: {system}\nresolver_preload: {json.dumps(accounts)}"
+    creds = f"-----BEGIN NATS USER JWT-----\n{account.jwt(user.name, type='user', **free)}\n"
+    creds += f"------END NATS USER JWT------\n\nKeep it secret.\n\n{user.seed}\n"
+    try_logins(new, config, {creds: ""})
+
+
+def test_certificates_work_or_are_explained(new: Node) -> None:
+    key, cert = new.dir / "key.pem", new.dir / "cert.pem"
+    make = "openssl req -x509 -newkey ed25519 -nodes -subj /CN=a -addext subjectAltName=DNS:localhost"
+    run(*make.split(), "-keyout", key, "-out", cert)
+    config = f'tls {{cert_file: "{cert}", key_file: "{key}", ca_file: "{cert}", verify: true}}'
+    ca, own = cert.read_text(), key.read_text()
+    secrets = {ca + own + ca: "", own + ca: "self-signed", ca: "certificate", ca + own: "after it"}
+    try_logins(new, config, secrets, "localhost")
+    try_logins(new, config, {ca + own + ca: "mismatch"})
+    try_logins(new, "", {"tls=true": "ecure"})
+    with Node(env={"RAILGUN_FRONTD_NATS_TLS": "true"}) as old:
+        token = re.findall(r"//(.*)@", old.adminctl("user", "add", "mover", "--role", "read"))[0]
+        said = mirror(new, "login", old.address("nats"), f"{token}\n{old.adminctl('cert', 'ca')}")
+        assert said.startswith("0 "), said
+    assert "cannot connect to" in mirror(new, "login", new.address("kafka"))
+    new.adminctl("mirror", "delete", "login", "--yes", "login")
+
+
+if __name__ == "__main__":
+    main(globals())
