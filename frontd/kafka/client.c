@@ -8,6 +8,7 @@
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
 
+#include "frontd/kafka/brokers.h"
 #include "frontd/kafka/producers.h"
 #include "frontd/session/auth.h"
 
@@ -16,6 +17,7 @@ enum {
     STRANGER_BYTES_MAX = 16 << 10, /* of a request before the login */
     CALLS_MAX = 256,
     STEPS_PER_TURN = 1024,
+    STUCK_MS = 3000,
     RATE_MIN = 1024, /* bytes a second, while a request is incomplete */
 };
 
@@ -146,6 +148,7 @@ static bool take_request(struct kafka_client *self, struct span *input)
         kafka_take_password(call, call->in.rest);
     } else {
         kafka_dispatch(call);
+        self->repeats_end |= header.key == KEY_API_VERSIONS && call->out.version >= 3;
     }
     return true;
 }
@@ -213,11 +216,23 @@ static bool client_step(void *ud, struct span *input)
     return false;
 }
 
+/* From 2.10 on, librdkafka can wait for ever for a group's coordinator that has failed (its issue
+ * 5511). It looks for the new one only when some connection changes. So close this connection if
+ * nothing follows an AddOffsetsToTxn. */
+static bool may_be_stuck(const struct kafka_client *self)
+{
+    return self->last_key == KEY_ADD_OFFSETS && self->repeats_end && self->call_count == 0 &&
+           self->gateway.partial.size == 0 && kafka_is_in_cluster(self->kafka->frontd);
+}
+
 static void client_input(void *ud, struct span *input, struct payload *owner)
 {
     struct kafka_client *self = ud;
     struct conn *conn = self->gateway.conn;
     (void) owner;
+    if (may_be_stuck(self)) {
+        wheel_cancel(loop_wheel(self->kafka->frontd->loop), &self->timer);
+    }
     (void) gateway_work(&self->gateway, input);
     /* take_input enforces the limit */
     (void) conn_keep_input(conn, kept_bytes(self));
@@ -226,7 +241,9 @@ static void client_input(void *ud, struct span *input, struct payload *owner)
         loop_timer_start(self->kafka->frontd->loop, &self->timer,
                          settings_of(self)->frame_grace_ms);
     }
-    if (self->gateway.partial.size == 0 && conn_state(conn) != CONN_CONNECTED) {
+    if (may_be_stuck(self)) {
+        loop_timer_start(self->kafka->frontd->loop, &self->timer, STUCK_MS);
+    } else if (self->gateway.partial.size == 0 && conn_state(conn) != CONN_CONNECTED) {
         wheel_cancel(loop_wheel(self->kafka->frontd->loop), &self->timer);
     }
 }
@@ -295,6 +312,8 @@ static void client_tick(struct wheel_timer *timer, void *ud)
     }
     if (self->login != LOGIN_ASKED) {
         conn_fail(conn, ERR_HELLO_REQUIRED, NULL);
+    } else if (may_be_stuck(self)) {
+        conn_finish(conn);
     } else if (conn_state(conn) != CONN_CONNECTED && self->gateway.partial.size != 0 &&
                !is_complete(self) && self->gateway.queued_bytes == 0 &&
                self->arrived_bytes < grace_ms * RATE_MIN / 1000) {

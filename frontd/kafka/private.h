@@ -16,6 +16,7 @@ enum kafka_key {
     KEY_API_VERSIONS = 18,
     KEY_OFFSET_FOR_LEADER_EPOCH = 23,
     KEY_ADD_PARTITIONS = 24,
+    KEY_ADD_OFFSETS = 25,
     KEY_END_TXN = 26,
     KEY_TXN_OFFSET_COMMIT = 28,
     KEY_SASL_AUTHENTICATE = 36,
@@ -67,6 +68,7 @@ struct kafka_client {
     uint64_t arrived_bytes;   /* since the timer was started */
     struct wheel_timer timer;
     bool fetched_committed; /* the isolation level for which `fetched` holds */
+    bool repeats_end;       /* a modern client: it repeats EndTxn on a new connection */
     bool is_ended;          /* the peer sends no more */
     bool is_leaving;        /* close after the open calls */
 };

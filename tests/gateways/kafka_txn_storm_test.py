@@ -111,9 +111,14 @@ class Storm:
     def wait_for_progress(self) -> None:
         goal, until = self.inputs + 5, time.monotonic() + PATIENCE
         while not self.has_copied(goal):
-            assert time.monotonic() < until, f"no progress; last reports: {self.reported()[-9:]}"
+            assert time.monotonic() < until, f"input {goal} is not copied: {self.describe()}"
             self.feed()
             self.watch()
+
+    def describe(self) -> str:
+        outputs = {where: values[-1:] for where, values in self.seen.items()}
+        reports = {each.split()[1].split("-")[0]: each for each in self.reported()}
+        return f"last outputs {outputs}, last report of each worker {[*reports.values()]}"
 
     def reported(self) -> list[str]:
         return Path(self.reports.name).read_text().splitlines()
