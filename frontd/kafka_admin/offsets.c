@@ -23,6 +23,9 @@
 #define UNREAD   (UNKNOWN + 1) /* the members have not asked for it */
 #define REPLACED (UNKNOWN + 2) /* they know it of a deleted stream */
 
+/* Ends the note of a transaction's offset that came with a leader epoch. It is not UTF-8. */
+#define HAD_EPOCH "\377epoch"
+
 enum { METADATA_SIZE_MAX = 4096, TRIES_MAX = 4, KEEP_MS = 7 * 86400000 };
 
 /* --- what the members know --- */
@@ -126,7 +129,10 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
                        range, offset_range, WITH(first, floor == UNKNOWN ? 1 : floor + 1),
                        WITH(last, (floor == UNKNOWN ? (uint64_t) partition->number : floor) + 1)));
     }
-    pb_append_bytes(&body, GROUP_CONTROL__NOTE, note);
+    size_t begin = pb_begin(&body, GROUP_CONTROL__NOTE);
+    buf_append(&body, note);
+    buf_append_text(&body, partition->epoch > 0 && floor != KEEP_FLOOR ? HAD_EPOCH : "");
+    pb_end(&body, begin);
     int64_t keep_ms = ((const struct commit *) call->state)->keep_ms;
     pb_append_varint(&body, GROUP_CONTROL__KEEP_MS, keep_ms > 0 ? (uint64_t) keep_ms : KEEP_MS);
     kafka_ask(call, BODY(GROUP_CONTROL), buf_span(&body), answer, partition);
@@ -436,7 +442,7 @@ static void txn_commit_begin(struct kafka_call *call)
 
 static void txn_commit_read(struct kafka_in *in, struct partition *partition)
 {
-    KAFKA_READ(in, GET(I64, &partition->number), SKIP(I32, .since = 2));
+    KAFKA_READ(in, GET(I64, &partition->number), GET(I32, &partition->epoch, .since = 2));
     commit_read_note(in, partition);
 }
 
@@ -501,6 +507,13 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct gateway_a
     uint64_t floor = info.note_holds ? noted : info.floor;
     partition->number = floor != 0 || noted != UINT64_MAX || next != 0 ? (int64_t) floor : -1;
     if (noted == floor) {
+        const struct catalog_stream *stream =
+            catalog_find_stream_id(call->frontd->catalog, uuid_span(&partition->id));
+        size_t rest = note.size - strlen(HAD_EPOCH);
+        if (rest < note.size && span_is(span_make(note.data + rest, note.size - rest), HAD_EPOCH)) {
+            note.size = rest;
+            partition->epoch = stream != NULL ? kafka_epoch(call, stream) : -1;
+        }
         partition->note = kafka_keep(call, note);
     } else if (noted == UINT64_MAX) {
         struct span number = str_take(&note, ' ');
@@ -514,7 +527,8 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct gateway_a
 
 static void fetch_write(struct kafka_out *out, const struct partition *partition)
 {
-    KAFKA_WRITE(out, PUT(I64, partition->number), PUT(I32, -1, .since = 5),
+    KAFKA_WRITE(out, PUT(I64, partition->number),
+                PUT(I32, partition->epoch > 0 ? partition->epoch : -1, .since = 5),
                 PUT_BYTES(STRING, partition->note), PUT(I16, partition->error));
 }
 

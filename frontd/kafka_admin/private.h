@@ -43,6 +43,7 @@ struct partition {
     struct uuid id;     /* of that stream */
     struct span group;  /* the native name */
     int64_t number;     /* an offset or a size */
+    int64_t epoch;      /* the leader epoch of a committed offset; 0 or less: none */
     struct span note;
     int error;
     int tries; /* of a commit */

@@ -44,6 +44,9 @@ def main() -> None:
         producer.send_offsets_to_transaction(positions, consumer.consumer_group_metadata())
         end()
         assert consumer.committed(positions)[0].offset == offset
+    if NAME != "classic":  # the old library knows no leader epochs
+        found = consumer.committed(positions)[0]
+        assert found.leader_epoch == positions[0].leader_epoch > 0 and not found.metadata
     assert consumer.poll().offset() == 3
     write(producer, b"last")
     producer.abort_transaction()
