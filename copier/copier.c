@@ -1,5 +1,6 @@
 /* copier: the main loop. Each round lists the streams at home and at the source, and gives those
  * with work to a pool of threads. It stores nothing, so it may end at any moment. */
+#include <malloc.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -24,6 +25,7 @@ enum {
     RETRY_US_MAX = 4000000,
     HUNG_US = 300000000,
     ENTRY_BYTES_MAX = 1 << 20,
+    KEPT_BYTES = 32 << 20,
     HOME_RECONNECT_MS = 250,
 };
 
@@ -86,7 +88,7 @@ static void entry_turn(struct source_list *self, struct entry *entry)
     if (sight.job != JOB_NONE) {
         copy_turn(copy);
     }
-    if (copy->failures == 1) {
+    if (copy->failures == 3) {
         (void) copy_problem(&copy->why);
         log_info("a copy is interrupted", "stream=%s reason=\"%s\"", copy->name,
                  buf_text(&copy->why));
@@ -341,6 +343,10 @@ int copier_main(int argc, char **argv, const struct source_type *type)
                                        .reconnect_max_ms = HOME_RECONNECT_MS};
     buf_printf(&address, "unix:%s/clients-0.sock", argv[1]);
     log_setup("copier", LOG_LEVEL_INFO);
+    /* Pages come and go quickly, and fresh memory is slow. */
+    (void) mallopt(M_MMAP_THRESHOLD, KEPT_BYTES);
+    (void) mallopt(M_TRIM_THRESHOLD, KEPT_BYTES);
+    (void) mallopt(M_ARENA_MAX, 1);
     (void) signal(SIGPIPE, SIG_IGN);
     self.mirror = (struct mirror){.type = type, .name = span_of(order->name)};
     self.spec = order->spec;

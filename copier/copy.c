@@ -66,12 +66,19 @@ static void set_behind(struct copy *self, bool is_behind)
     self->is_behind = is_behind;
 }
 
+static void reader_close(const struct copy *self, struct reader **reader)
+{
+    if (*reader != NULL) {
+        self->mirror->type->close(*reader);
+    }
+    *reader = NULL;
+}
+
 static void attempt_end(struct copy *self)
 {
     struct attempt *attempt = &self->attempt;
-    if (attempt->reader != NULL) {
-        self->mirror->type->close(attempt->reader);
-    }
+    reader_close(self, &attempt->reader);
+    reader_close(self, &attempt->sampler);
     info_release(&attempt->info);
     source_state_release(&attempt->state);
     hash64_destroy(&attempt->groups);
@@ -120,16 +127,15 @@ static bool is_verifying(const struct copy *self)
 static int read_sample(struct copy *self)
 {
     const struct source_type *type = self->mirror->type;
-    struct page *sample = &self->attempt.sample;
-    struct reader *reader = NULL;
-    page_release(sample);
-    *sample = (struct page){.from = self->info.verified, .next = self->info.verified};
-    int result = type->open(self->mirror->source, self->name, &reader, &self->why);
-    if (result == 0) {
-        result = type->read(reader, page_bytes_max(self), sample, &self->why);
-        type->close(reader);
-    }
-    return result;
+    struct attempt *attempt = &self->attempt;
+    page_release(&attempt->sample);
+    attempt->sample = (struct page){.from = self->info.verified, .next = self->info.verified};
+    int result = attempt->sampler == NULL
+                     ? type->open(self->mirror->source, self->name, &attempt->sampler, &self->why)
+                     : 0;
+    return result == 0
+               ? type->read(attempt->sampler, page_bytes_max(self), &attempt->sample, &self->why)
+               : result;
 }
 
 /* If the state cannot be read, the records are still copied. */
@@ -272,6 +278,9 @@ static int verify_sample(struct copy *self)
     uint64_t verified = wrong != 0 || sample->is_at_end ? MIRROR_VERIFIED + wrong : sample->next;
     if (result == 0 && self->info.verified == sample->from) {
         result = tell(self, (struct copy_view){.verified = verified});
+    }
+    if (verified >= MIRROR_VERIFIED) {
+        reader_close(self, &self->attempt.sampler);
     }
     page_release(sample);
     sample->from = 0;

@@ -320,8 +320,11 @@ static int take_fetch(struct reader *self, const struct fetch *fetch, struct pag
         uint64_t fitting =
             min_u64(page->next - from, UINT32_MAX) * FETCH_BYTES / fetch->answers.size;
         self->offsets = min_u64(fitting + 1, 2 * self->offsets);
-        self->window =
-            fetch->is_slow ? self->window / 2 : (unsigned) min_u64(self->window + 3, FETCHES_MAX);
+        self->window = fetch->is_slow
+                           ? self->window / 2
+                           : (unsigned) min_u64(self->window + 3,
+                                                HELD_BYTES_MAX / 2 /
+                                                    max_u64(fetch->answers.size, FETCH_BYTES));
     }
     /* The records before damage are copied. The next call then fails. */
     return fetch->call.result != 0 && page->next == page->from
