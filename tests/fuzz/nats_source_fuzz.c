@@ -1,4 +1,4 @@
-/* nats_source_fuzz: any text as the secret of a mirror from NATS, and as an answer of its source. */
+/* nats_source_fuzz: any text as the secret of a mirror from NATS, and as its source's answer. */
 #include "copier/nats/private.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

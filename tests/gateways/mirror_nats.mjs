@@ -37,7 +37,11 @@ if (step === "before") {
     await Promise.all(ids.map((msgID) => js.publish(`${name}.a`, msgID, { msgID })));
     await (await take(name)).ackAck();
   }
-  await jsm.consumers.add("limits", { durable_name: "late", deliver_policy: "new", ack_policy: "all" });
+  await jsm.consumers.add("limits", {
+    durable_name: "late",
+    deliver_policy: "new",
+    ack_policy: "all",
+  });
   await bucket.put("old", "kept");
   await bucket.put("gone", "soon");
   await files.putBlob({ name: "picture" }, picture.subarray(9));

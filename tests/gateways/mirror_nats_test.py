@@ -29,7 +29,8 @@ def mirror(new: Node, name: str, address: str, secret: str = "# none") -> str:
 def messages(peer: Peer, stream: str) -> list[Any]:
     found: list[Any] = [(0,)]
     while True:
-        answer = peer.api(f"STREAM.MSG.GET.{stream}", {"seq": found[-1][0] + 1, "next_by_subj": ">"})
+        wanted = {"seq": found[-1][0] + 1, "next_by_subj": ">"}
+        answer = peer.api(f"STREAM.MSG.GET.{stream}", wanted)
         if "error" in answer:
             return found[1:]
         got = answer["message"]
@@ -153,7 +154,7 @@ class NKey:
         def encode(data: bytes) -> str:
             return base64.urlsafe_b64encode(data).decode().rstrip("=")
 
-        body = {"iss": self.name, "sub": subject, "nats": {"version": 2, **claims}}
+        body = {"iss": self.name, "sub": subject, "nats": claims | {"version": 2}}
         parts = {"typ": "JWT", "alg": "ed25519-nkey"}, body
         text = ".".join(encode(json.dumps(part).encode()) for part in parts)
         return f"{text}.{encode(self.key.sign(text.encode()))}"
@@ -177,9 +178,10 @@ def test_logins_work_or_are_explained(new: Node) -> None:
     try_logins(new, "authorization {token: word}", {"word": "", "pass=hidden": "must have"})
     try_logins(new, f"authorization {{users: [{{nkey: {user.name}}}]}}", {user.seed: ""})
     free = dict.fromkeys(["subs", "data", "payload", "conn"], -1)
+    stores = free | {"disk_storage": -1}
     system = NKey("A", 1).name
     accounts = {
-        account.name: operator.jwt(account.name, type="account", limits=free | {"disk_storage": -1}),
+        account.name: operator.jwt(account.name, type="account", limits=stores),
         system: operator.jwt(system, type="account", limits=free),
     }
     config = f"operator: {operator.jwt(operator.name, type='operator')}\nresolver: MEMORY\n"
@@ -191,8 +193,8 @@ def test_logins_work_or_are_explained(new: Node) -> None:
 
 def test_certificates_work_or_are_explained(new: Node) -> None:
     key, cert = new.dir / "key.pem", new.dir / "cert.pem"
-    make = "openssl req -x509 -newkey ed25519 -nodes -subj /CN=a -addext subjectAltName=DNS:localhost"
-    run(*make.split(), "-keyout", key, "-out", cert)
+    make = "openssl req -x509 -newkey ed25519 -nodes -subj /CN=a"
+    run(*make.split(), "-addext", "subjectAltName=DNS:localhost", "-keyout", key, "-out", cert)
     config = f'tls {{cert_file: "{cert}", key_file: "{key}", ca_file: "{cert}", verify: true}}'
     ca, own = cert.read_text(), key.read_text()
     secrets = {ca + own + ca: "", own + ca: "self-signed", ca: "certificate", ca + own: "after it"}
