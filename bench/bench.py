@@ -21,6 +21,7 @@ import javascript
 import key_value
 import keyed_groups
 import machine
+import mirrors
 import over_http
 import pages
 import partitions
@@ -54,6 +55,7 @@ ONE_NODE: Plan = {
     "python": ("Python", from_python.on_one_node),
     "javascript": ("JavaScript", javascript.on_one_node),
     "history": ("Old records", history.old_records),
+    "mirrors": ("Mirrors", mirrors.on_two_nodes),
     "idle": ("Without traffic", idle.on_one_node),
 }
 CLUSTER: Plan = {
