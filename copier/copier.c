@@ -23,7 +23,7 @@ enum {
     IDLE_US = 400000, /* a copy without news reports only so often */
     RETRY_US_MIN = 100000,
     RETRY_US_MAX = 4000000,
-    HUNG_US = 300000000,
+    HUNG_US = 600000000,
     ENTRY_BYTES_MAX = 1 << 20,
     KEPT_BYTES = 32 << 20,
     HOME_RECONNECT_MS = 250,
@@ -204,6 +204,9 @@ static bool entry_is_due(const struct entry *entry)
 static void entry_plan(struct source_list *self, struct round *round, struct entry *entry)
 {
     enum job job = job_of(self, round, entry);
+    if (job != entry->sight.job) {
+        buf_reset(&entry->problem);
+    }
     entry->sight = (struct sight){.job = job,
                                   .version = entry->item.version,
                                   .stamp_us = copy_info_view(entry->item.copy).now_us,

@@ -130,6 +130,7 @@ static int read_sample(struct copy *self)
     struct attempt *attempt = &self->attempt;
     page_release(&attempt->sample);
     attempt->sample = (struct page){.from = self->info.verified, .next = self->info.verified};
+    attempt->verify_end = attempt->sampler == NULL ? self->next : attempt->verify_end;
     int result = attempt->sampler == NULL
                      ? type->open(self->mirror->source, self->name, &attempt->sampler, &self->why)
                      : 0;
@@ -275,11 +276,12 @@ static int verify_sample(struct copy *self)
     struct page *sample = &self->attempt.sample;
     uint64_t wrong = 0;
     int result = history_verify(self, &wrong);
-    uint64_t verified = wrong != 0 || sample->is_at_end ? MIRROR_VERIFIED + wrong : sample->next;
+    bool is_over = wrong != 0 || sample->next >= self->attempt.verify_end;
+    uint64_t verified = is_over ? MIRROR_VERIFIED + wrong : sample->next;
     if (result == 0 && self->info.verified == sample->from) {
         result = tell(self, (struct copy_view){.verified = verified});
     }
-    if (verified >= MIRROR_VERIFIED) {
+    if (is_over) {
         reader_close(self, &self->attempt.sampler);
     }
     page_release(sample);

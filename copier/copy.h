@@ -52,7 +52,8 @@ struct attempt {
     uint64_t still;        /* hash of the end and the positions, */
     uint64_t still_us;     /* and since when they have it */
 
-    struct sight goal; /* the copy was complete then, once it reaches that end */
+    struct sight goal;   /* the copy was complete then, once it reaches that end */
+    uint64_t verify_end; /* the copy's end when `sampler` was opened */
     struct reader *sampler;
     struct page sample; /* records that wait to be verified, unless `from` is 0 */
 };

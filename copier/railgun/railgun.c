@@ -14,21 +14,28 @@ enum {
     FETCH_BYTES = 96 << 10,      /* what a range should have */
     FETCH_BYTES_MAX = 256 << 10, /* it ends early with so much */
     FETCH_OFFSETS_FIRST = 1024,
-    FETCHES_MAX = 192,         /* of all readers, besides one for each */
+    FETCHES_FEW = 4,
+    FETCHES_MAX = 192,         /* of a link, besides one for each reader */
     HELD_BYTES_MAX = 64 << 20, /* the same for their answers */
     FETCH_SLOW_US = 1000000,   /* a longer wait shows that the link is full */
     FILL_US = 200000,
-    SLOW_LINK_MS = 30000,
+    SLOW_LINK_MS = 180000, /* the server and the heartbeats end a request that hangs */
     HEARTBEAT_MS = 2000,
     RECONNECT_MS = 500,
 };
 
-/* The lock of `client` guards the numbers, and all fetches. */
-struct source {
+/* A connection. The lock of `client` guards the numbers, and its fetches. */
+struct link {
     struct rg_client *client;
-    struct rg_client *lister; /* a list must not wait behind records */
     unsigned fetches;
     size_t held_bytes;
+};
+
+/* Many reads that are slow or hang delay all others on their connection. */
+struct source {
+    struct rg_client *lister;
+    struct link usual;
+    struct link bulk; /* for the fetches of readers that are far behind */
 };
 
 /* A range of offsets that is being read. */
@@ -45,6 +52,7 @@ struct fetch {
 
 struct reader {
     struct source *source;
+    struct link *link; /* of its fetches */
     struct buf name;
     struct buf head;         /* of the last state */
     struct read_ok_view top; /* the highest first offset, end and version in the answers */
@@ -99,9 +107,11 @@ static int railgun_connect(const char *from, const char *secret, struct source *
                                  .heartbeat_ms = HEARTBEAT_MS};
     int result = rg_connect(buf_text(&server), &options, &self.lister);
     options.request_timeout_ms = SLOW_LINK_MS;
-    result = result == 0 ? rg_connect(buf_text(&server), &options, &self.client) : result;
+    result = result == 0 ? rg_connect(buf_text(&server), &options, &self.usual.client) : result;
+    result = result == 0 ? rg_connect(buf_text(&server), &options, &self.bulk.client) : result;
     if (explain(result, why) != 0) {
         rg_close(&self.lister);
+        rg_close(&self.usual.client);
         return result;
     }
     *ret_source = mem_copy(&self, sizeof(self));
@@ -139,7 +149,7 @@ static struct read_view read_of(const struct reader *self, uint64_t records_max)
 
 static void fetch_ask(struct fetch *self, Railgun__Start__At at)
 {
-    struct rg_client *client = self->reader->source->client;
+    struct rg_client *client = self->reader->link->client;
     struct read_view read = read_of(self->reader, self->end - self->next);
     read.start_view = &(struct start_view){.at = at, .offset = self->next};
     buf_reset(&self->call.body);
@@ -151,18 +161,17 @@ static void fetch_ask(struct fetch *self, Railgun__Start__At at)
 static void fetch_on_answer(struct call *call)
 {
     struct fetch *self = call->ud;
-    struct source *source = self->reader->source;
-    bool has_room =
-        source->held_bytes < HELD_BYTES_MAX || self->reader->fetches.next == &self->node;
+    struct link *link = self->reader->link;
+    bool has_room = link->held_bytes < HELD_BYTES_MAX || self->reader->fetches.next == &self->node;
     self->is_slow |= client_now_us() - self->asked_us > FETCH_SLOW_US;
     if (call->result == ERR_OUT_OF_RANGE &&
         error_view(call->ret_body.bytes).first_offset > self->next) {
         fetch_ask(self, RAILGUN__START__AT__AT_FIRST);
     } else if (call->result == 0 && has_room) {
         struct read_ok_view page = read_ok_view(call->ret_body.bytes);
-        source->held_bytes -= self->answers.size;
+        link->held_bytes -= self->answers.size;
         pb_append_bytes(&self->answers, 1, page.encoded);
-        source->held_bytes += self->answers.size;
+        link->held_bytes += self->answers.size;
         self->next = max_u64(self->next, page.next_offset);
         if (self->next < min_u64(self->end, page.end_offset) &&
             self->answers.size < FETCH_BYTES_MAX) {
@@ -179,11 +188,11 @@ static void fetch_on_answer(struct call *call)
 
 static void fetch_free(struct fetch *self)
 {
-    struct source *source = self->reader->source;
+    struct link *link = self->reader->link;
     self->reader->count--;
-    source->fetches--;
-    source->held_bytes -= self->answers.size;
-    call_cancel(source->client, &self->call);
+    link->fetches--;
+    link->held_bytes -= self->answers.size;
+    call_cancel(link->client, &self->call);
     call_release(&self->call);
     list_remove(&self->node);
     buf_release(&self->answers);
@@ -197,15 +206,22 @@ static void fetches_drop(struct reader *self)
     }
 }
 
-/* Ask for as much as is allowed. Returns the fetch at `from`, when it has ended. */
+/* Ask for as much as is allowed. Returns the fetch at `from`, when it has ended. Takes the lock. */
 static struct fetch *fetches_await(struct reader *self, uint64_t from)
 {
-    if (from != self->next) {
+    bool is_far = self->top.end_offset > from + FETCHES_FEW * self->offsets;
+    client_lock(self->link->client);
+    if (from != self->next || (is_far && self->link == &self->source->usual)) {
         fetches_drop(self);
     }
+    client_unlock(self->link->client);
+    if (self->count == 0) {
+        self->link = is_far ? &self->source->bulk : &self->source->usual;
+    }
+    client_lock(self->link->client);
     self->ahead = self->count != 0 ? max_u64(self->ahead, from) : from;
     while (self->count == 0 || (self->count < self->window && self->ahead < self->top.end_offset &&
-                                self->source->fetches < FETCHES_MAX)) {
+                                self->link->fetches < FETCHES_MAX)) {
         struct fetch *fetch = MEM_NEW(struct fetch);
         *fetch = (struct fetch){
             .reader = self,
@@ -215,13 +231,14 @@ static struct fetch *fetches_await(struct reader *self, uint64_t from)
         list_push_back(&self->fetches, &fetch->node);
         self->ahead = fetch->end;
         self->count++;
-        self->source->fetches++;
+        self->link->fetches++;
         fetch_ask(fetch, RAILGUN__START__AT__AT_OFFSET);
     }
     struct fetch *first = LIST_ENTRY(self->fetches.next, struct fetch, node);
     while (first->call.is_open) {
-        (void) pthread_cond_wait(&self->answered, &self->source->client->lock);
+        (void) pthread_cond_wait(&self->answered, &self->link->client->lock);
     }
+    client_unlock(self->link->client);
     return first;
 }
 
@@ -232,7 +249,8 @@ static int railgun_open(struct source *source, const char *name, struct reader *
 {
     (void) why;
     struct reader *self = MEM_NEW(struct reader);
-    *self = (struct reader){.source = source, .offsets = FETCH_OFFSETS_FIRST};
+    *self =
+        (struct reader){.source = source, .link = &source->usual, .offsets = FETCH_OFFSETS_FIRST};
     buf_append_text(&self->name, name);
     list_init(&self->fetches);
     cond_init(&self->answered);
@@ -242,21 +260,26 @@ static int railgun_open(struct source *source, const char *name, struct reader *
 
 static void railgun_close(struct reader *self)
 {
-    client_lock(self->source->client);
+    client_lock(self->link->client);
     fetches_drop(self);
-    client_unlock(self->source->client);
+    client_unlock(self->link->client);
     (void) pthread_cond_destroy(&self->answered);
     buf_release(&self->name);
     buf_release(&self->head);
     mem_free(self);
 }
 
+static uint64_t up_since_us(struct rg_client *client)
+{
+    client_lock(client);
+    uint64_t since_us = client->up_since_us;
+    client_unlock(client);
+    return since_us;
+}
+
 static uint64_t railgun_connection(struct reader *self)
 {
-    client_lock(self->source->client);
-    uint64_t since_us = self->source->client->up_since_us;
-    client_unlock(self->source->client);
-    return since_us;
+    return up_since_us(self->source->usual.client) + up_since_us(self->source->bulk.client);
 }
 
 static void note_top(struct reader *self, uint64_t first, uint64_t end, uint64_t version)
@@ -272,12 +295,13 @@ static int railgun_state(struct reader *self, uint64_t since_us, struct source_s
     (void) since_us;
     LOCAL_BUF(head);
     struct read_view read = read_of(self, 0);
-    int result = site_state(self->source->client, read.stream, read.stream_id, ret_state, &head);
+    int result =
+        site_state(self->source->usual.client, read.stream, read.stream_id, ret_state, &head);
     if (result == 0) {
         note_top(self, ret_state->first, ret_state->end, 0);
-        client_lock(self->source->client); /* fetches use the ID */
+        client_lock(self->link->client); /* fetches use the ID */
         buf_set(&self->head, buf_span(&head));
-        client_unlock(self->source->client);
+        client_unlock(self->link->client);
     }
     return explain(result, why);
 }
@@ -334,15 +358,12 @@ static int take_fetch(struct reader *self, const struct fetch *fetch, struct pag
 
 static int railgun_read(struct reader *self, size_t bytes_max, struct page *page, struct buf *why)
 {
-    struct rg_client *client = self->source->client;
     uint64_t until_us = client_now_us() + FILL_US;
     int result = 0;
-    client_lock(client);
     for (bool goes_on = true; goes_on;) {
         struct fetch *fetch = fetches_await(self, page->next);
-        client_unlock(client);
         result = take_fetch(self, fetch, page);
-        client_lock(client);
+        client_lock(self->link->client);
         bool has_hole = page->next < fetch->end;
         goes_on = result == 0 && fetch->call.result == 0 && !page->is_at_end &&
                   page->batch.size + page->records.size < bytes_max && client_now_us() < until_us;
@@ -351,15 +372,15 @@ static int railgun_read(struct reader *self, size_t bytes_max, struct page *page
             self->window /= self->count != 0 ? 2 : 1;
             fetches_drop(self);
         }
+        client_unlock(self->link->client);
         self->next = page->next;
     }
-    client_unlock(client);
     return explain(result, why);
 }
 
 static int railgun_peek(struct reader *self, uint64_t below, struct page *page, struct buf *why)
 {
-    return explain(site_read(self->source->client, read_of(self, 1), below, page), why);
+    return explain(site_read(self->source->usual.client, read_of(self, 1), below, page), why);
 }
 
 int main(int argc, char **argv)

@@ -46,6 +46,12 @@ def test_records_settings_groups_and_new_streams_follow(node: Node) -> None:
     assert west.ask("group info log stays")["floor"] == 109
     west.do("group ensure log returns --group-mode keyed --mode check")
     west.do("stream ensure log --max-age 0 --version 2 --mode check")
+    east.do("group ensure log local")
+    east.do("stream freeze log")
+    assert "also has: local" in west.wait("log", state="stopped")["problem"]
+    assert west.ask("group info log local")["floor"] == 100
+    west.do("group delete log local --yes local")
+    west.do("mirror promote m log")
     west.do("mirror delete m --yes m")
 
 
