@@ -163,7 +163,8 @@ def test_a_source_with_another_past_or_with_damage_stops_only_its_copy(node: Nod
         west.wait("healthy", end=4, state="copying")
         west.wait("replaced", end=2, state="diverged")
         west.wait("set-back", end=3, state="diverged")
-        assert "CORRUPT" in west.wait("damaged", end=2, state="stopped")["problem"]
+        stopped = west.wait("damaged", source_end=5)
+        assert stopped["end"] == 2 and "CORRUPT" in stopped["problem"]
         west.do("mirror skip m damaged --accept-loss")
         west.wait("damaged", end=5, state="copying")
         west.do("mirror delete m --yes m")
