@@ -199,7 +199,7 @@ int exchanges_make(struct exchanges *self, struct span namespace_, struct span n
 {
     uint8_t bytes[NAME_KEY_MAX];
     struct span key = name_key(namespace_, name, bytes);
-    struct exchange *exchange = (struct exchange *) hash_get(self->by_key, key);
+    struct exchange *exchange = hash_get(self->by_key, key);
     if (exchange == NULL) {
         if (self->counts.exchanges >= self->limits->exchanges_max) {
             return ERR_QUOTA;
@@ -252,14 +252,8 @@ void exchanges_destroy(struct exchanges **self)
         return;
     }
     table_each((*self)->table, exchange_free_matchers);
-    size_t cursor = 0;
-    struct exchange *exchange;
-    while ((exchange = (struct exchange *) hash_next((*self)->by_key, &cursor)) != NULL) {
-        size_t at = 0;
-        struct group *group;
-        while (exchange->groups != NULL && (group = hash_next(exchange->groups, &at)) != NULL) {
-            mem_free(group);
-        }
+    HASH_EACH (struct exchange, exchange, (*self)->by_key) {
+        hash_destroy_all(&exchange->groups);
         exchange_free(exchange);
     }
     hash_destroy(&(*self)->by_key);

@@ -24,9 +24,7 @@ static int info_compare(const void *a, const void *b)
 {
     const struct group *left = *(const struct group *const *) a;
     const struct group *right = *(const struct group *const *) b;
-    size_t size = left->size < right->size ? left->size : right->size;
-    int order = memcmp(left->name, right->name, size);
-    return order != 0 ? order : (int) left->size - (int) right->size;
+    return span_compare(span_make(left->name, left->size), span_make(right->name, right->size));
 }
 
 static void info_put_groups(const struct exchange *exchange, struct buf *out)
@@ -39,7 +37,7 @@ static void info_put_groups(const struct exchange *exchange, struct buf *out)
     }
     size_t cursor = 0;
     for (size_t i = 0; i < count; i++) {
-        groups[i] = (const struct group *) hash_next(exchange->groups, &cursor);
+        groups[i] = hash_next(exchange->groups, &cursor);
     }
     qsort(groups, count, sizeof(*groups), info_compare);
     for (size_t i = 0; i < count && i < INFO_GROUPS_MAX; i++) {

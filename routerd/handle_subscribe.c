@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/base/topic.h"
 #include "common/wire/route.h"
 #include "common/wire/router.view.h"
@@ -87,9 +88,7 @@ static void subscribe_one(struct router *self, struct frontd *frontd, struct one
     int result = one->is_too_large ? ERR_QUOTA : 0;
     one->spec.frontd = frontd->instance;
     one->spec.generation = frontd->generation;
-    if (one->serial > frontd->serial_last) {
-        frontd->serial_last = one->serial;
-    }
+    frontd->serial_last = max_u64(frontd->serial_last, one->serial);
     frontd->has_serial = true;
     if (known != NULL && result == 0 && subscription_frontd(known) == frontd->instance &&
         !table_is_dead(self->table, known) &&

@@ -1,6 +1,7 @@
 /* handle_synced: handles RouteSynced and RouteApplied, which say what a frontd has sent and
  * applied. */
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
@@ -41,8 +42,6 @@ int handle_applied(struct frontd *frontd, struct span meta)
     if (route_applied_view_read(meta, &applied) != 0 || applied.seq > frontd->sent) {
         return ERR_PROTOCOL; /* the frontd confirms a change that was never sent */
     }
-    if (applied.seq > frontd->applied) {
-        frontd->applied = applied.seq;
-    }
+    frontd->applied = max_u64(frontd->applied, applied.seq);
     return 0;
 }

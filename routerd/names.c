@@ -84,7 +84,7 @@ int names_claim(struct names *self, struct span namespace_, struct span name,
 {
     uint8_t bytes[NAME_KEY_MAX];
     struct span key = name_key(namespace_, name, bytes);
-    struct name *found = (struct name *) hash_get(self->by_key, key);
+    struct name *found = hash_get(self->by_key, key);
     if (found != NULL && !name_is_dead(self, found) && !name_is_of(found, owner)) {
         return ERR_RS_IN_USE;
     }
@@ -114,7 +114,7 @@ void names_release(struct names *self, struct span namespace_, struct span name,
                    const struct name_owner *owner)
 {
     uint8_t bytes[NAME_KEY_MAX];
-    struct name *found = (struct name *) hash_get(self->by_key, name_key(namespace_, name, bytes));
+    struct name *found = hash_get(self->by_key, name_key(namespace_, name, bytes));
     if (found != NULL && name_is_of(found, owner)) {
         name_remove(self, found);
     }
@@ -124,8 +124,7 @@ int names_resolve(const struct names *self, struct span namespace_, struct span 
                   struct name_owner *ret_owner)
 {
     uint8_t bytes[NAME_KEY_MAX];
-    const struct name *found =
-        (const struct name *) hash_get(self->by_key, name_key(namespace_, name, bytes));
+    const struct name *found = hash_get(self->by_key, name_key(namespace_, name, bytes));
     if (found == NULL || name_is_dead(self, found)) {
         return ERR_NOT_FOUND;
     }

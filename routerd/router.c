@@ -438,20 +438,3 @@ void router_count(const struct router *self, struct router_counts *ret_counts)
         ret_counts->outbound_bytes += frontd->outbox_bytes;
     }
 }
-
-bool router_invariant(const struct router *self)
-{
-    uint64_t held = 0;
-    for (unsigned i = 0; i < self->frontd_count; i++) {
-        const struct frontd *frontd = &self->frontds[i];
-        held += frontd->held_count;
-        if (!frontd->is_up && (frontd->is_synced || frontd->waiting.size > 0 ||
-                               !list_is_empty(&frontd->outbox) || !list_is_empty(&frontd->held))) {
-            return false;
-        }
-        if (frontd->is_up && (frontd->applied > frontd->sent || frontd->sent > self->changes.seq)) {
-            return false;
-        }
-    }
-    return held == self->counts.held && table_invariant(self->table);
-}

@@ -100,7 +100,5 @@ struct router_counts {
     uint64_t subscribed, unsubscribed, rejected, changes, malformed, resets, given_up;
 };
 void router_count(const struct router *self, struct router_counts *ret_counts);
-/* Is everything consistent? Slow, for tests. */
-bool router_invariant(const struct router *self);
 
 #endif

@@ -103,9 +103,8 @@ static void say(int error, const struct buf *message, const char *remedy)
     (void) fwrite(line.data, 1, line.size, stderr);
 }
 
-static void append_formatted(struct buf *out, const char *format, va_list arguments)
-    __attribute__((format(printf, 2, 0)));
-static void append_formatted(struct buf *out, const char *format, va_list arguments)
+__attribute__((format(printf, 2, 0))) static void
+append_formatted(struct buf *out, const char *format, va_list arguments)
 {
     char text[2048];
     (void) vsnprintf(text, sizeof(text), format, arguments);

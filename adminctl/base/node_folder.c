@@ -14,6 +14,7 @@
 #include "common/base/err.h"
 #include "common/base/span.h"
 #include "common/base/str.h"
+#include "common/store/fs.h"
 #include "common/store/fs_list.h"
 
 #include "adminctl/base/scale.h"
@@ -119,15 +120,13 @@ pid_t node_owner(const char *dir)
     if (node_path(dir, "lock", path) < 0) {
         return 0;
     }
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    LOCAL_FD(fd, open(path, O_RDONLY | O_CLOEXEC));
     if (fd < 0) {
         return 0;
     }
     if (flock(fd, LOCK_SH | LOCK_NB) == 0) { /* the lock is free, so the pid in the file is old */
-        (void) close(fd);
         return 0;
     }
-    (void) close(fd);
     return node_read_number(path, &pid) == 0 ? (pid_t) pid : 0;
 }
 

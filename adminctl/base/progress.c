@@ -10,17 +10,12 @@
 
 enum { SHOW_EVERY_US = 200000 };
 
-static uint64_t now_us(void)
-{
-    return timesource_monotonic_us(timesource_system());
-}
-
 void progress_start(struct progress *self, const char *what, uint64_t total, uint64_t rate)
 {
     *self = (struct progress){.what = what,
                               .total = total,
                               .rate = rate,
-                              .started_us = now_us(),
+                              .started_us = clock_now_us(),
                               .on_terminal = isatty(STDERR_FILENO) == 1};
     self->shown_us = self->started_us;
 }
@@ -47,12 +42,12 @@ void progress_step(struct progress *self, uint64_t more)
     if (self->rate == 0 && !self->on_terminal) {
         return;
     }
-    uint64_t now = now_us();
+    uint64_t now = clock_now_us();
     if (self->rate > 0) {
         uint64_t due = self->started_us + self->count * 1000000 / self->rate;
         if (due > now + 1000) { /* avoids many short waits */
             (void) poll(NULL, 0, (int) ((due - now) / 1000));
-            now = now_us();
+            now = clock_now_us();
         }
     }
     if (self->on_terminal && now - self->shown_us >= SHOW_EVERY_US) {
@@ -65,5 +60,5 @@ uint64_t progress_stop(struct progress *self)
     if (self->on_terminal && self->shown_us != self->started_us) {
         (void) fprintf(stderr, "\r\033[K");
     }
-    return now_us() - self->started_us;
+    return clock_now_us() - self->started_us;
 }

@@ -97,14 +97,6 @@ static bool set_add(struct hash *set, struct span key)
     return true;
 }
 
-static void set_destroy(struct hash **set)
-{
-    HASH_EACH (char, copy, *set) {
-        mem_free(copy);
-    }
-    hash_destroy(set);
-}
-
 /* Returns the set of the streams that the catalogue or a replica has, by ID and by name. */
 static struct hash *list_known(const struct census *census)
 {
@@ -162,7 +154,7 @@ static void tell_streams(struct ctl *ctl, struct span master_key)
     if (is_read) {
         struct hash *known = list_known(&census);
         is_read = name_unknown(ctl, master_key, &folders, known);
-        set_destroy(&known);
+        hash_destroy_all(&known);
     }
     if (!is_read) {
         ctl_note("not all of the object store can be read: it may have streams that the catalogue "

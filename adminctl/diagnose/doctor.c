@@ -18,6 +18,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/run/address.h"
 #include "common/show/output.h"
@@ -222,13 +223,6 @@ static void check_file_system(struct doctor *self, const char *path, int fd)
     }
 }
 
-static int compare_times(const void *a, const void *b)
-{
-    const uint64_t *one = a;
-    const uint64_t *other = b;
-    return (*one > *other) - (*one < *other);
-}
-
 /* Measure with a file that has no name, so that no file is left behind. */
 static void check_sync(struct doctor *self, const char *path)
 {
@@ -250,7 +244,7 @@ static void check_sync(struct doctor *self, const char *path)
         }
         times[i] = timesource_monotonic_ms(timesource_system()) - begun_ms;
     }
-    qsort(times, SYNC_TRIES, sizeof(times[0]), compare_times);
+    SORT_NUMBERS(times, SYNC_TRIES);
     if (times[SYNC_TRIES / 2] >= SYNC_SLOW_MS) {
         doctor_add(self, "disk", "use a faster disk, or find out what else writes to it",
                    "a sync in %s takes %" PRIu64 " ms, and publishing waits for it", path,

@@ -202,13 +202,6 @@ static int open_journal(const struct fsck *self, const struct journal_visitor *v
     return error;
 }
 
-static int compare_places(const void *a, const void *b)
-{
-    uint64_t left = ((const struct place *) a)->position;
-    uint64_t right = ((const struct place *) b)->position;
-    return left < right ? -1 : left > right;
-}
-
 static int read_journal(struct fsck *self)
 {
     const struct journal_visitor visitor = {
@@ -424,9 +417,7 @@ static int check_records(struct fsck *self)
     }
     take_removed(self);
     read_chunks(self);
-    if (self->count != 0) {
-        qsort(self->places, self->count, sizeof(*self->places), compare_places);
-    }
+    SORT_BY(self->places, self->count, position);
     for (size_t i = 0; i < self->count; i++) {
         has_unknown = has_unknown || self->places[i].log_group == 0;
         if (self->places[i].log_group != 0) {

@@ -631,11 +631,9 @@ static int run(struct ctl *ctl, const char *dir, const struct up_options *up,
         return result;
     }
     unsigned others = wish.frontd + wish.routerd - 2;
-    struct buf problem = {0};
+    LOCAL_BUF(problem);
     if (!descriptors_take(DESCRIPTORS_DAEMON + others * DESCRIPTORS_PEER, &problem)) {
-        result = ctl_refuse(ERR_IO, "%s", buf_text(&problem));
-        buf_release(&problem);
-        return result;
+        return ctl_refuse(ERR_IO, "%s", buf_text(&problem));
     }
     choose_port(dir, up->port, &wish, &port);
     if (up->cluster_port != NULL) {

@@ -96,8 +96,7 @@ static bool is_same_replica(const Railgun__RepairOk *before, const Railgun__Repa
     }
     const Railgun__ReplicaReport *a = before->replicas[0];
     const Railgun__ReplicaReport *b = now->replicas[0];
-    return span_equal(span_make(before->disk.data, before->disk.len),
-                      span_make(now->disk.data, now->disk.len)) &&
+    return span_equal(bytes_of(before->disk), bytes_of(now->disk)) &&
            a->incarnation == b->incarnation && a->last_term == b->last_term &&
            a->last_index == b->last_index && (b->was_paused || !diagnosis_is_replica(b));
 }
@@ -405,8 +404,8 @@ static void choose(struct repair *self, struct census *census,
 {
     ProtobufCBinaryData known = id_of(self, census);
     struct uuid id = uuid_random();
-    (void) uuid_from_bytes(span_make(known.data, known.len), &id); /* else it stays random */
-    struct uuid sender_id = relatives_new(&id); /* `adminctl restore` still knows the stream */
+    (void) uuid_from_bytes(bytes_of(known), &id); /* else it stays random */
+    struct uuid sender_id = relatives_new(&id);   /* `adminctl restore` still knows the stream */
     Railgun__CatalogReplica survivor = {MESSAGE(catalog_replica), WITH(node, choice->node),
                                         WITH(incarnation, choice->incarnation), WITH(disk, disk)};
     Railgun__CatalogRepair repair = {
@@ -453,15 +452,13 @@ static int send_groups(const struct census_stream *stream, struct census *census
     if (replica == NULL) {
         return ERR_NO_QUORUM;
     }
-    Railgun__Repair request = RAILGUN__REPAIR__INIT;
-    Railgun__CatalogReplicas message = RAILGUN__CATALOG_REPLICAS__INIT;
+    Railgun__CatalogReplicas message = {MESSAGE(catalog_replicas),
+                                        WITH(log_group, stream->log_group)};
     Railgun__CatalogGroup *groups = list_groups(replica->replicas[0], &message);
     LOCAL_MESSAGE(Railgun__RepairOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
-    message.has_log_group = 1;
-    message.log_group = request.log_group = stream->log_group;
-    request.step = step;
-    request.choice = &message;
+    Railgun__Repair request = {MESSAGE(repair), .step = step, .log_group = stream->log_group,
+                               .choice = &message};
     int error = message.n_groups != 0 ? census_ask(census, &request, &answer, &refusal) : 0;
     *ret_lost = answer != NULL ? answer->n_lost_groups : 0;
     mem_free((void *) message.groups);

@@ -92,15 +92,6 @@ static int add_group(struct lost_copy *self, struct span message)
     return group->name != NULL && (self->list == NULL || group->spec != NULL) ? 0 : ERR_CORRUPT;
 }
 
-static struct span last_of(struct view_list list)
-{
-    struct span last = {0};
-    for (struct span item; view_next_bytes(&list, &item);) {
-        last = item;
-    }
-    return last;
-}
-
 static int parse(struct lost_copy *self)
 {
     struct catalog_changes_view copy = catalog_changes_view(buf_span(&self->content));
@@ -108,11 +99,11 @@ static int parse(struct lost_copy *self)
         copy.has_store_copy ? SCAN_UNPACK(copy.store_copy, railgun__store_copy, &self->list) : 0;
     if (error != 0 ||
         (self->list != NULL && (self->list->next == NULL || self->list->lost == NULL)) ||
-        cluster_mode_read(last_of(copy.mode), &self->mode) != 0) {
+        cluster_mode_read(view_last_bytes(copy.mode), &self->mode) != 0) {
         return ERR_CORRUPT;
     }
     self->revision = copy.revision;
-    self->users = last_of(copy.users);
+    self->users = view_last_bytes(copy.users);
     self->entries = MEM_NEW_ARRAY((size_t) copy.streams.count + 1, struct lost_entry);
     self->paths = hash_new();
     self->relatives = hash_new();

@@ -27,8 +27,6 @@ static int show_deleted(const struct ctl *ctl, const char *name, const Railgun__
     show_stream_deleted(out, name, answer);
     if (is_shredded) {
         output_boolean(out, "shredded", true);
-    }
-    if (is_shredded) {
         ctl_note("the nodes' journals, backups and copies of the store still have its records. "
                  "Those of the store cannot be read any more once you have changed the master key "
                  "(`adminctl store key --rotate`) and destroyed the old one");

@@ -9,6 +9,7 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
@@ -54,9 +55,7 @@ static void channel_refused(struct channel *self, int code, struct span detail)
     }
     channel_end(self, CHANNEL_DOWN, code, detail);
     self->retry_at_us = reconnect_back_off(client, &self->backoff_ms);
-    if (self->retry_at_us < client->channels.retry_us) {
-        client->channels.retry_us = self->retry_at_us;
-    }
+    client->channels.retry_us = min_u64(client->channels.retry_us, self->retry_at_us);
 }
 
 void channel_cancelled(struct rg_client *client, uint32_t number, int code, struct span detail)

@@ -327,9 +327,7 @@ static void acks_schedule(struct rg_consumer *self)
     client_lock(client);
     if (self->channel.state == CHANNEL_UP && !list_is_linked(&self->of_acks)) {
         uint64_t now_us = client_now_us();
-        if (self->acks_due_us < now_us) {
-            self->acks_due_us = now_us;
-        }
+        self->acks_due_us = max_u64(self->acks_due_us, now_us);
         list_push_back(&client->acks, &self->of_acks);
         if (self->is_starved) {
             acks_hurry(self);

@@ -10,6 +10,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/base/search.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -331,13 +332,6 @@ void commits_call_back(struct rg_client *client)
 
 /* --- sending --- */
 
-static int range_compare(const void *a, const void *b)
-{
-    const struct hot_range *left = a;
-    const struct hot_range *right = b;
-    return left->first < right->first ? -1 : left->first > right->first;
-}
-
 /* Returns false if a message is named twice, because it was delivered twice. */
 static bool encode_ranges(const struct commit_frame *frame, struct buf *out)
 {
@@ -348,7 +342,7 @@ static bool encode_ranges(const struct commit_frame *frame, struct buf *out)
     for (uint32_t i = 1; i < count && sorted.size == 0; i++) {
         if (ranges[i].first < ranges[i - 1].first) {
             buf_append(&sorted, buf_span(&frame->ranges));
-            qsort(sorted.data, count, sizeof(*ranges), range_compare);
+            SORT_BY(COMMIT_ITEMS(sorted, struct hot_range), count, first);
             ranges = COMMIT_ITEMS(sorted, const struct hot_range);
         }
     }

@@ -326,11 +326,10 @@ static int reader_refused(struct rg_reader *self, const struct call *call)
 /* Start to use the next page. Lock held. Returns false if there is none. */
 static bool reader_take_page(struct rg_reader *self)
 {
-    struct list *node = list_pop_front(&self->pages);
-    if (node == NULL) {
+    struct page *page = LIST_POP(&self->pages, struct page, of_pages);
+    if (page == NULL) {
         return false;
     }
-    struct page *page = LIST_ENTRY(node, struct page, of_pages);
     self->page_count--;
     self->page_bytes -= page->body.bytes.size;
     self->offset = page->head.base_offset;

@@ -67,11 +67,10 @@ void subscription_set_wakeup(struct rg_subscription *subscription, void (*wake)(
 
 static struct arrival *subscription_unqueue(struct rg_subscription *self)
 {
-    struct list *node = list_pop_front(&self->queue);
-    if (node == NULL) {
+    struct arrival *arrival = LIST_POP(&self->queue, struct arrival, of_arrivals);
+    if (arrival == NULL) {
         return NULL;
     }
-    struct arrival *arrival = LIST_ENTRY(node, struct arrival, of_arrivals);
     self->queued_messages -= arrival->count;
     self->queued_bytes -= arrival->body.bytes.size;
     if (self->queued_messages <= self->options.pull_messages / 2 &&

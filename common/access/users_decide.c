@@ -56,11 +56,6 @@ static int check_size(const struct users *self, const struct room *room,
     return fits ? 0 : ERR_QUOTA;
 }
 
-static void put_message(struct buf *out, uint32_t field, const ProtobufCMessage *message)
-{
-    scan_pack_field(out, field, message);
-}
-
 /* What is needed to change a user. */
 struct draft {
     Railgun__User user;
@@ -226,7 +221,7 @@ static int set_quota(const struct users *self, const struct room *room, const Ra
     int result = check_size(self, room, before != NULL ? &before->base : NULL,
                             stays ? &quota->base : NULL, ret_detail);
     if (result == 0) {
-        put_message(out, USER_CHANGE__QUOTA, &quota->base);
+        scan_pack_field(out, USER_CHANGE__QUOTA, &quota->base);
     }
     return result;
 }
@@ -266,7 +261,7 @@ int users_decide(const struct users *self, const Railgun__Access *request, uint6
     result =
         check_size(self, room, before != NULL ? &before->base : NULL, &draft.user.base, ret_detail);
     if (result == 0) {
-        put_message(out, USER_CHANGE__USER, &draft.user.base);
+        scan_pack_field(out, USER_CHANGE__USER, &draft.user.base);
     }
     return result;
 }

@@ -99,12 +99,9 @@ void bus_require_level(struct bus *self, uint32_t level)
 static void bus_sweep(void *ud)
 {
     struct bus *self = ud;
-    struct bus_link *link;
-    size_t cursor = 0;
-
     bus_flush(self);
     self->swept_later = false;
-    while ((link = hash64_next(self->links, &cursor)) != NULL) {
+    HASH64_EACH (struct bus_link, link, self->links) {
         if (link->credit_due && !link->dying) {
             link->credit_due = false;
             if (link->told.bytes != link->released.bytes ||
@@ -116,8 +113,7 @@ static void bus_sweep(void *ud)
         }
     }
     while (!list_is_empty(&self->ending)) {
-        link = LIST_ENTRY(self->ending.next, struct bus_link, ending);
-        bus_link_end(link);
+        bus_link_end(LIST_ENTRY(self->ending.next, struct bus_link, ending));
     }
     LIST_EACH (struct bus_peer, peer, &self->peers, node) {
         if (peer->restart) {

@@ -142,12 +142,9 @@ void recents_destroy(struct recents **self)
         buf_release(&parts->places);
         mem_free(parts);
     }
-    HASH_EACH (char, name, (*self)->names) {
-        mem_free(name);
-    }
     fs_close((*self)->fd);
     hash_destroy(&(*self)->streams);
-    hash_destroy(&(*self)->names);
+    hash_destroy_all(&(*self)->names);
     hash_destroy(&(*self)->damaged);
     buf_release(&(*self)->problems);
     buf_release(&(*self)->text);

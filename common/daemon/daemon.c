@@ -160,12 +160,8 @@ static void daemon_log_lines(enum log_level level, const char *event, const char
     char shown[1024];
     struct span rest = buf_span(text);
     while (rest.size != 0) {
-        const uint8_t *end = memchr(rest.data, '\n', rest.size);
-        size_t size = end != NULL ? (size_t) (end - rest.data) : rest.size;
         log_line(level, event, "%s=\"%s\"", key,
-                 str_escape(span_make(rest.data, size), shown, sizeof(shown)));
-        size_t taken = end != NULL ? size + 1 : size;
-        rest = span_make(rest.data + taken, rest.size - taken);
+                 str_escape(str_take(&rest, '\n'), shown, sizeof(shown)));
     }
 }
 
@@ -508,13 +504,6 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Messages that were dropped, because their session had ended.");
 }
 
-static void daemon_add_gauges(struct daemon_context *self)
-{
-    struct metrics *metrics = self->metrics;
-    metrics_source(metrics, put_metrics, self);
-    mesh_metrics_add(metrics, self->bus, self->name);
-}
-
 /* --- from start to end --- */
 
 void daemon_ignore_signals(void)
@@ -604,7 +593,8 @@ static int daemon_run(struct daemon_context *self)
     sd_open(&self->sd);
     int rc = daemon_open_bus(self);
     if (rc == 0) {
-        daemon_add_gauges(self);
+        metrics_source(self->metrics, put_metrics, self);
+        mesh_metrics_add(self->metrics, self->bus, self->name);
         rc = loop_on_signals(self->loop, daemon_on_signal, self);
     }
     if (rc == 0) {
@@ -671,13 +661,13 @@ static int daemon_configure(struct daemon_context *self)
     int rc = daemon_read_conf(self->program, &self->args, self->values, &problem);
     if (rc < 0) {
         (void) fprintf(stderr, "%s\n", buf_text(&problem));
-    } else if (self->args.action == DAEMON_CHECK_CONFIG) {
-        (void) printf("%s: configuration ok\n", self->program->name);
-    }
-    if (rc < 0) {
         return DAEMON_EXIT_USAGE;
     }
-    return self->args.action == DAEMON_CHECK_CONFIG ? DAEMON_EXIT_OK : -1;
+    if (self->args.action == DAEMON_CHECK_CONFIG) {
+        (void) printf("%s: configuration ok\n", self->program->name);
+        return DAEMON_EXIT_OK;
+    }
+    return -1;
 }
 
 int daemon_main(int argc, char **argv, const struct daemon_program *program)

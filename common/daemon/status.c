@@ -11,6 +11,7 @@
 #include "common/store/fs.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -20,22 +21,16 @@ enum { STATUS_COUNTERS_MAX = 256 };
 
 struct status_counters {
     size_t count;
-    Railgun__Counter values[STATUS_COUNTERS_MAX];
-    Railgun__Counter *pointers[STATUS_COUNTERS_MAX];
+    struct buf *out;
 };
 
 static void status_visit(void *ud, const char *name, uint64_t value, const char *help)
 {
     (void) help;
     struct status_counters *counters = ud;
-    if (counters->count < STATUS_COUNTERS_MAX) {
-        Railgun__Counter *counter = &counters->values[counters->count];
-        railgun__counter__init(counter);
-        /* the field is not const, but packing a message does not change it */
-        memcpy(&counter->name, &name, sizeof(counter->name));
-        counter->has_value = true;
-        counter->value = value;
-        counters->pointers[counters->count++] = counter;
+    if (counters->count++ < STATUS_COUNTERS_MAX) {
+        VIEW_WRITE(counters->out, daemon_info,
+                   WITH_MESSAGE(counters, counter, WITH(name, span_of(name)), WITH(value, value)));
     }
 }
 
@@ -75,35 +70,11 @@ uint64_t daemon_rss_bytes(void)
 
 void daemon_status_write(const struct daemon_status *status, struct buf *out)
 {
-    char version[] = RAILGUN_VERSION;
-    struct status_counters *counters = MEM_NEW(struct status_counters);
-    Railgun__DaemonInfo info = RAILGUN__DAEMON_INFO__INIT;
-
-    metrics_list(status->metrics, status_visit, counters);
-    /* These pointers are const, but those in `info` are not. So copy them with memcpy. */
-    memcpy(&info.daemon, &status->daemon, sizeof(info.daemon));
-    memcpy(&info.state, &status->state, sizeof(info.state));
-    if (status->detail[0] != '\0') {
-        memcpy(&info.detail, &status->detail, sizeof(info.detail));
-    }
-    if (status->http[0] != '\0') {
-        memcpy(&info.http, &status->http, sizeof(info.http));
-    }
-    info.version = version;
-    info.has_pid = true;
-    info.pid = (uint32_t) getpid();
-    info.has_uptime_ms = true;
-    info.uptime_ms = status->uptime_ms;
-    info.has_rss_bytes = true;
-    info.rss_bytes = daemon_rss_bytes();
-    info.has_epoch = true;
-    info.epoch = status->epoch;
-    info.n_counters = counters->count;
-    info.counters = counters->pointers;
-    size_t size = railgun__daemon_info__get_packed_size(&info);
-    size_t written = railgun__daemon_info__pack(&info, buf_reserve(out, size));
-    INVARIANT(written == size);
-    buf_advance(out, size);
+    VIEW_WRITE(out, daemon_info, WITH(daemon, span_of(status->daemon)),
+               WITH(pid, (uint32_t) getpid()), WITH(version, span_of(RAILGUN_VERSION)),
+               WITH(state, span_of(status->state)), WITH(uptime_ms, status->uptime_ms),
+               WITH(rss_bytes, daemon_rss_bytes()), WITH(epoch, status->epoch));
+    metrics_list(status->metrics, status_visit, &(struct status_counters){.out = out});
+    VIEW_WRITE(out, daemon_info, .detail = span_of(status->detail), .http = span_of(status->http));
     metrics_list_histograms(status->metrics, status_append_histogram, out);
-    mem_free(counters);
 }

@@ -176,7 +176,7 @@ static void replica_set_on_done(void *ud, const struct journal_done *done)
     if (self->poisoned) {
         return;
     }
-    struct replica *replica = (struct replica *) hash64_get(self->groups, done->group);
+    struct replica *replica = hash64_get(self->groups, done->group);
     struct core *core = replica != NULL ? replica->core : NULL;
     if (core != NULL && (!core->grows || done->wseq >= core->first_wseq)) {
         core_done(core, done);

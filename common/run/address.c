@@ -17,10 +17,7 @@ enum { LOOPBACK_NET = 127 };
 static bool system_lacks_ipv6(void)
 {
     LOCAL_FD(fd, socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0));
-    if (fd < 0) {
-        return errno == EAFNOSUPPORT;
-    }
-    return false;
+    return fd < 0 && errno == EAFNOSUPPORT;
 }
 
 int address_parse(const char *text, uint16_t port, union address *ret_address, socklen_t *ret_size)

@@ -57,7 +57,7 @@ static const struct conf_key *conf_find(const struct conf_table *table, struct s
 
 /* Begin the line that reports a problem: write where the value was set. The caller appends the
  * rest, without a line end. */
-static void conf_problem(struct conf_reader *reader, unsigned line, const char *name)
+static struct buf *conf_problem(struct conf_reader *reader, unsigned line, const char *name)
 {
     char shown[CONF_SHOWN];
     if (reader->problem->size != 0) {
@@ -72,6 +72,7 @@ static void conf_problem(struct conf_reader *reader, unsigned line, const char *
         buf_printf(reader->problem, ": %s", str_escape(span_of(name), shown, sizeof(shown)));
     }
     buf_append_text(reader->problem, ": ");
+    return reader->problem;
 }
 
 static const char *conf_type_text(enum conf_type type)
@@ -93,8 +94,7 @@ static const char *conf_type_text(enum conf_type type)
 
 static void conf_problem_type(struct conf_reader *reader, unsigned line, const struct conf_key *key)
 {
-    conf_problem(reader, line, key->name);
-    buf_printf(reader->problem, "must be %s", conf_type_text(key->type));
+    buf_printf(conf_problem(reader, line, key->name), "must be %s", conf_type_text(key->type));
 }
 
 /* The number of letters that differ, counted up to 3: enough to tell a typo from another word. */
@@ -132,8 +132,7 @@ static void conf_problem_unknown(struct conf_reader *reader, unsigned line, cons
             nearest = &reader->table->keys[i];
         }
     }
-    conf_problem(reader, line, name);
-    buf_append_text(reader->problem, "unknown key");
+    buf_append_text(conf_problem(reader, line, name), "unknown key");
     if (nearest != NULL) {
         buf_printf(reader->problem, "; did you mean %s?", nearest->name);
     } else {
@@ -147,9 +146,9 @@ static void conf_take_number(struct conf_reader *reader, unsigned line, const st
                              uint64_t value)
 {
     if (value < key->min || value > key->max) {
-        conf_problem(reader, line, key->name);
-        buf_printf(reader->problem, "%" PRIu64 " is out of limits: %" PRIu64 " to %" PRIu64, value,
-                   key->min, key->max);
+        buf_printf(conf_problem(reader, line, key->name),
+                   "%" PRIu64 " is out of limits: %" PRIu64 " to %" PRIu64, value, key->min,
+                   key->max);
         if (key->type == CONF_SIZE) {
             buf_append_text(reader->problem, " bytes");
         } else if (key->type == CONF_DURATION) {
@@ -178,8 +177,7 @@ static char *conf_node_dir(const char *path)
     } else {
         buf_printf(&above, "%.*s", begin != 0 ? begin : 1, begin != 0 ? path : ".");
     }
-    char *folder = realpath(buf_text(&above), NULL);
-    return folder;
+    return realpath(buf_text(&above), NULL);
 }
 
 /* Replace $NODE_DIR at the start of a path, so that a node can be copied or moved as a whole.
@@ -208,15 +206,15 @@ static void conf_take_string(struct conf_reader *reader, unsigned line, const st
     enum log_level level; /* used to check log.level, a key of every daemon */
     int error = conf_expand(reader, text, &expanded);
     if (error != 0) {
-        conf_problem(reader, line, key->name);
-        buf_printf(reader->problem, "the folder of this file: %s", strerror(error));
+        buf_printf(conf_problem(reader, line, key->name), "the folder of this file: %s",
+                   strerror(error));
     } else if (expanded.size < key->min || expanded.size > key->max) {
-        conf_problem(reader, line, key->name);
-        buf_printf(reader->problem, "%zu characters are out of limits: %" PRIu64 " to %" PRIu64,
-                   expanded.size, key->min, key->max);
+        buf_printf(conf_problem(reader, line, key->name),
+                   "%zu characters are out of limits: %" PRIu64 " to %" PRIu64, expanded.size,
+                   key->min, key->max);
     } else if (strcmp(key->name, "log_level") == 0 && log_level_parse(text, &level) < 0) {
-        conf_problem(reader, line, key->name);
-        buf_append_text(reader->problem, "must be debug, info, warn or error");
+        buf_append_text(conf_problem(reader, line, key->name),
+                        "must be debug, info, warn or error");
     } else {
         char **string = conf_at(reader->values, key);
         mem_free(*string);
@@ -258,12 +256,10 @@ static void conf_take_text(struct conf_reader *reader, unsigned line, const stru
     if (rc == 0) {
         conf_take_number(reader, line, key, value);
     } else if (text[0] == '-') {
-        conf_problem(reader, line, key->name);
-        buf_append_text(reader->problem, "must not be negative");
+        buf_append_text(conf_problem(reader, line, key->name), "must not be negative");
     } else if (conf_is_huge(text)) {
-        conf_problem(reader, line, key->name);
-        buf_printf(reader->problem, "%.40s is out of limits: %" PRIu64 " to %" PRIu64, text,
-                   key->min, key->max);
+        buf_printf(conf_problem(reader, line, key->name),
+                   "%.40s is out of limits: %" PRIu64 " to %" PRIu64, text, key->min, key->max);
     } else {
         conf_problem_type(reader, line, key);
     }
@@ -336,8 +332,7 @@ static int conf_read(struct conf_reader *reader, struct span text)
     LOCAL_BUF(reason);
 
     if (conf_text_parse(text, &config, &line, &reason) < 0) {
-        conf_problem(reader, line, NULL);
-        buf_append(reader->problem, buf_span(&reason));
+        buf_append(conf_problem(reader, line, NULL), buf_span(&reason));
     } else {
         conf_take_group(reader, config_root_setting(&config), "", 0);
         config_destroy(&config);
@@ -359,15 +354,11 @@ int conf_read_file(const struct conf_table *table, const char *path, void *value
     LOCAL_BUF(text);
     LOCAL_FD(fd, open(path, O_RDONLY | O_CLOEXEC));
     int error = fd < 0 ? errno : conf_text_load(fd, CONF_FILE_MAX, &text);
-    int rc = ERR_IO;
-    if (error == 0) {
-        rc = conf_read(&reader, buf_span(&text));
-    } else {
-        conf_problem(&reader, 0, NULL);
-        buf_append_text(problem, strerror(error));
-        rc = error == ENOENT ? ERR_NOT_FOUND : ERR_IO;
+    if (error != 0) {
+        buf_append_text(conf_problem(&reader, 0, NULL), strerror(error));
+        return error == ENOENT ? ERR_NOT_FOUND : ERR_IO;
     }
-    return rc;
+    return conf_read(&reader, buf_span(&text));
 }
 
 /* --- environment and command line --- */
@@ -434,8 +425,7 @@ int conf_set(const struct conf_table *table, const char *assignment, void *value
     const char *equals = strchr(assignment, '=');
 
     if (equals == NULL) {
-        conf_problem(&reader, 0, assignment);
-        buf_append_text(problem, "must be key=value");
+        buf_append_text(conf_problem(&reader, 0, assignment), "must be key=value");
         return ERR_BAD_CONFIG;
     }
     const char *name = STR_FORMAT(CONF_PATH_MAX, "%.*s", (int) (equals - assignment), assignment);

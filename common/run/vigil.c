@@ -14,11 +14,6 @@ enum {
     TRUST_LOST = 4, /* how much `trust` falls after a window without an event */
 };
 
-static uint64_t now_us(void)
-{
-    return timesource_monotonic_us(timesource_system());
-}
-
 static void vigil_trust(struct vigil *self, int change)
 {
     self->trust += change;
@@ -32,7 +27,7 @@ int vigil_wait(struct vigil *self, int epoll_fd, struct epoll_event *events, int
     if (timeout_ms == 0 || self->window_us == 0) {
         return epoll_wait(epoll_fd, events, events_max, timeout_ms);
     }
-    uint64_t began_us = now_us();
+    uint64_t began_us = clock_now_us();
     if (self->trust >= TRUST_NEEDED) {
         do {
             int count = epoll_wait(epoll_fd, events, events_max, 0);
@@ -41,13 +36,13 @@ int vigil_wait(struct vigil *self, int epoll_fd, struct epoll_event *events, int
                 return count;
             }
             (void) sched_yield(); /* cannot fail */
-        } while (now_us() - began_us < self->window_us);
+        } while (clock_now_us() - began_us < self->window_us);
         vigil_trust(self, -TRUST_LOST);
-        began_us = now_us();
+        began_us = clock_now_us();
     }
     int count = epoll_wait(epoll_fd, events, events_max, timeout_ms);
     if (count > 0) {
-        vigil_trust(self, now_us() - began_us < self->window_us ? 1 : -1);
+        vigil_trust(self, clock_now_us() - began_us < self->window_us ? 1 : -1);
     }
     return count;
 }

@@ -14,6 +14,7 @@
 #include "common/base/str.h"
 
 #include "common/show/suggest.h"
+#include "common/wire/message.h"
 #include "common/wire/settings.h"
 
 enum { SETTING_LIST_MAX = 64 };
@@ -219,12 +220,6 @@ static int value_refuse(const ProtobufCFieldDescriptor *field, const char *value
     return ERR_USAGE;
 }
 
-static void flag_set(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field)
-{
-    protobuf_c_boolean yes = 1;
-    memcpy((char *) message + field->quantifier_offset, &yes, sizeof(yes));
-}
-
 static int number_put(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field,
                       const char *value, struct buf *problem)
 {
@@ -255,7 +250,7 @@ static int number_put(ProtobufCMessage *message, const ProtobufCFieldDescriptor 
     } else {
         memcpy(at, &small, sizeof(small));
     }
-    flag_set(message, field);
+    MEMBER_TO_SET(protobuf_c_boolean, message, field->quantifier_offset) = true;
     return 0;
 }
 
@@ -275,13 +270,9 @@ static int list_put(ProtobufCMessage *message, const ProtobufCFieldDescriptor *f
         count++;
         at = comma != NULL ? comma + 1 : NULL;
     } while (at != NULL);
-    void *old;
-    memcpy(&old, (char *) message + field->offset, sizeof(old));
-    mem_free(old);
-    uint64_t *list = MEM_NEW_ARRAY(count, uint64_t);
-    memcpy(list, numbers, count * sizeof(*list));
-    memcpy((char *) message + field->offset, &list, sizeof(list));
-    memcpy((char *) message + field->quantifier_offset, &count, sizeof(count));
+    mem_free(MEMBER_AT(uint64_t *, message, field->offset));
+    MEMBER_TO_SET(uint64_t *, message, field->offset) = mem_copy(numbers, count * sizeof(*numbers));
+    MEMBER_TO_SET(size_t, message, field->quantifier_offset) = count;
     return 0;
 }
 
@@ -294,11 +285,9 @@ static int value_put(ProtobufCMessage *message, const ProtobufCFieldDescriptor *
     if (field->type != PROTOBUF_C_TYPE_STRING) {
         return number_put(message, field, value, problem);
     }
-    char *old;
     char *copy = mem_strdup(value);
-    memcpy(&old, (char *) message + field->offset, sizeof(old));
-    mem_free(old);
-    memcpy((char *) message + field->offset, &copy, sizeof(copy));
+    mem_free(MEMBER_AT(char *, message, field->offset));
+    MEMBER_TO_SET(char *, message, field->offset) = copy;
     return 0;
 }
 
@@ -366,76 +355,31 @@ static void number_show(struct output *out, const char *path, uint64_t value)
     }
 }
 
-static void enum_show(struct output *out, const char *path, const ProtobufCEnumDescriptor *type,
-                      uint32_t value)
+bool setting_text(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field,
+                  struct buf *out)
 {
-    char name[SETTING_WORD_MAX];
-    for (unsigned i = 0; i < type->n_values; i++) {
-        if (type->values[i].value == (int) value) {
-            output_text(out, path, span_of(setting_enum_name(type, i, name)));
-        }
-    }
-}
-
-static void plain_show(struct output *out, const char *path, const ProtobufCFieldDescriptor *field,
-                       const char *at)
-{
-    uint32_t small;
-    uint64_t big;
-    if (field->type == PROTOBUF_C_TYPE_UINT64 || field->type == PROTOBUF_C_TYPE_FIXED64) {
-        memcpy(&big, at, sizeof(big));
-        number_show(out, path, big);
-        return;
-    }
-    memcpy(&small, at, sizeof(small));
-    if (field->type == PROTOBUF_C_TYPE_BOOL) {
-        output_text(out, path, span_of(small != 0 ? "true" : "false"));
-    } else if (field->type == PROTOBUF_C_TYPE_ENUM) {
-        enum_show(out, path, (const ProtobufCEnumDescriptor *) field->descriptor, small);
-    } else {
-        number_show(out, path, small);
-    }
-}
-
-static void list_show(struct output *out, const char *path, const ProtobufCFieldDescriptor *field,
-                      const ProtobufCMessage *message)
-{
-    const uint64_t *values;
-    size_t count;
-    LOCAL_BUF(text);
-    memcpy(&values, (const char *) message + field->offset, sizeof(values));
-    memcpy(&count, (const char *) message + field->quantifier_offset, sizeof(count));
-    for (size_t i = 0; i < count; i++) {
-        buf_printf(&text, "%s%" PRIu64, i == 0 ? "" : ",", values[i]);
-    }
-    if (count > 0) {
-        output_text(out, path, buf_span(&text));
-    }
-}
-
-static void level_show(struct output *out, const ProtobufCMessage *message, const char *prefix);
-
-static void field_show(struct output *out, const char *path, const ProtobufCFieldDescriptor *field,
-                       const ProtobufCMessage *message)
-{
-    const char *at = (const char *) message + field->offset;
-    protobuf_c_boolean has = 0;
-    const void *pointer;
     if (field->label == PROTOBUF_C_LABEL_REPEATED) {
-        list_show(out, path, field, message);
-    } else if (field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_MESSAGE) {
-        memcpy(&pointer, at, sizeof(pointer));
-        if (pointer != NULL && field->type == PROTOBUF_C_TYPE_STRING) {
-            output_text(out, path, span_of((const char *) pointer));
-        } else if (pointer != NULL) {
-            level_show(out, (const ProtobufCMessage *) pointer, path);
+        const uint64_t *values = MEMBER_AT(uint64_t *, message, field->offset);
+        for (size_t i = 0; i < MEMBER_AT(size_t, message, field->quantifier_offset); i++) {
+            buf_printf(out, "%s%" PRIu64, i == 0 ? "" : ",", values[i]);
         }
+    } else if (field->type == PROTOBUF_C_TYPE_STRING) {
+        buf_append_text(out, or_empty(MEMBER_AT(char *, message, field->offset)));
+    } else if (field->type == PROTOBUF_C_TYPE_BOOL) {
+        buf_append_text(out, field_value(message, field) != 0 ? "true" : "false");
     } else {
-        memcpy(&has, (const char *) message + field->quantifier_offset, sizeof(has));
-        if (has) {
-            plain_show(out, path, field, at);
+        char name[SETTING_WORD_MAX];
+        const ProtobufCEnumDescriptor *type = field->descriptor;
+        for (unsigned i = 0; field->type == PROTOBUF_C_TYPE_ENUM && i < type->n_values; i++) {
+            if (type->values[i].value == (int) field_value(message, field)) {
+                buf_append_text(out, setting_enum_name(type, i, name));
+                return true;
+            }
         }
+        buf_printf(out, "%" PRIu64, field_value(message, field));
+        return false;
     }
+    return true;
 }
 
 static void level_show(struct output *out, const ProtobufCMessage *message, const char *prefix)
@@ -444,8 +388,17 @@ static void level_show(struct output *out, const ProtobufCMessage *message, cons
         const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
         LOCAL_BUF(path);
         buf_printf(&path, "%s%s%s", prefix, prefix[0] != '\0' ? "." : "", field->name);
-        if (!field_is_in(field, (const char *const[]){SPEC_NAMES_HIDDEN NULL})) {
-            field_show(out, buf_text(&path), field, message);
+        if (field_is_in(field, (const char *const[]){SPEC_NAMES_HIDDEN NULL}) ||
+            !field_is_set(message, field)) {
+            continue;
+        }
+        LOCAL_BUF(text);
+        if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
+            level_show(out, MEMBER_AT(ProtobufCMessage *, message, field->offset), buf_text(&path));
+        } else if (setting_text(message, field, &text)) {
+            output_text(out, buf_text(&path), buf_span(&text));
+        } else if (field->type != PROTOBUF_C_TYPE_ENUM) {
+            number_show(out, buf_text(&path), field_value(message, field));
         }
     }
 }

@@ -37,4 +37,9 @@ ProtobufCMessage *setting_new(const ProtobufCMessageDescriptor *type);
 /* Print the fields that are set, with their paths, into the open object. */
 void setting_show(struct output *out, const ProtobufCMessage *message);
 
+/* Append the value of a field that is no message. Returns false if the value is a number, as it is
+ * also for an unknown value of an enum. */
+bool setting_text(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field,
+                  struct buf *out);
+
 #endif

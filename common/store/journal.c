@@ -156,8 +156,7 @@ int journal_open(const struct journal_options *options, const struct journal_vis
 
 static void free_blocks(struct list *blocks)
 {
-    for (struct list *node = list_pop_front(blocks); node != NULL; node = list_pop_front(blocks)) {
-        struct journal_block *block = LIST_ENTRY(node, struct journal_block, node);
+    LIST_POP_EACH (struct journal_block, block, blocks, node) {
         for (unsigned i = 0; i < block->count; i++) {
             slice_release(&block->slots[i].entry.payload);
         }
@@ -177,9 +176,7 @@ static void journal_free(struct journal *self)
     journal_writer_release(&self->writer);
     journal_readers_release(self);
     fs_close(self->next.fd);
-    if (self->event_fd >= 0) {
-        (void) close(self->event_fd); /* the descriptor has no data to lose */
-    }
+    fs_close(self->event_fd); /* the descriptor has no data to lose */
     fs_close(self->dir_fd);
     (void) pthread_cond_destroy(&self->next_change);
     (void) pthread_cond_destroy(&self->preparer_wake);
@@ -221,10 +218,8 @@ static struct journal_block *pending_block(struct journal *self)
             return last;
         }
     }
-    struct list *node = list_pop_front(&self->free_blocks);
-    struct journal_block *block;
-    if (node != NULL) {
-        block = LIST_ENTRY(node, struct journal_block, node);
+    struct journal_block *block = LIST_POP(&self->free_blocks, struct journal_block, node);
+    if (block != NULL) {
         self->free_count--;
     } else {
         block = MEM_NEW(struct journal_block);
@@ -470,9 +465,7 @@ unsigned journal_poll(struct journal *self, journal_done_fn *done, void *ud)
     pthread_mutex_lock(&self->lock);
     list_take_all(&blocks, &self->done);
     pthread_mutex_unlock(&self->lock);
-    for (struct list *node = list_pop_front(&blocks); node != NULL;
-         node = list_pop_front(&blocks)) {
-        struct journal_block *block = LIST_ENTRY(node, struct journal_block, node);
+    LIST_POP_EACH (struct journal_block, block, &blocks, node) {
         total += block->count;
         block_done(self, block, done, ud);
     }

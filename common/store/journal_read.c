@@ -10,6 +10,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/search.h"
 
 enum {
@@ -180,9 +181,7 @@ static int read_step(struct journal *journal, struct reading *self, uint64_t *ne
         return ERR_CORRUPT; /* the frame does not end inside the range that was asked for */
     }
     uint64_t size = *needed > READ_STEP_BYTES ? *needed : READ_STEP_BYTES;
-    if (size > left) {
-        size = left;
-    }
+    size = min_u64(size, left);
     self->payload = payload_new((size_t) size);
     if (self->payload == NULL) {
         return ERR_NO_MEMORY;

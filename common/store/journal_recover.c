@@ -10,6 +10,8 @@
  *
  * If the last file ends cleanly, new entries are appended to it. Otherwise it gets an end mark, and
  * a new file begins. Every step may be interrupted and repeated with the same result. */
+#include "common/base/minmax.h"
+#include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/store/fs.h"
 #include "common/store/fs_list.h"
@@ -70,13 +72,6 @@ static void report_flaw(const struct recovery *self, const char *name, const cha
 
 /* --- 1. which files are there --- */
 
-static int compare_recovered(const void *a, const void *b)
-{
-    const struct recovered *left = a;
-    const struct recovered *right = b;
-    return left->header.seq < right->header.seq ? -1 : left->header.seq > right->header.seq;
-}
-
 static void add_file(struct recovery *self, const struct recovered *file)
 {
     MEM_GROW(self->files, self->count, self->capacity, 64);
@@ -86,9 +81,7 @@ static void add_file(struct recovery *self, const struct recovered *file)
 
 static void sort_files(struct recovery *self)
 {
-    if (self->count > 1) {
-        qsort(self->files, self->count, sizeof(*self->files), compare_recovered);
-    }
+    SORT_BY(self->files, self->count, header.seq);
     for (size_t i = 1; i < self->count; i++) {
         self->files[i].missing = self->files[i].header.seq - self->files[i - 1].header.seq - 1;
     }
@@ -497,9 +490,8 @@ static int put_end_mark(struct recovery *self, struct recovered *file, int fd)
     if (error == 0) {
         scan->end = (uint32_t) at + JOURNAL_FRAME_BYTES;
         scan->has_end_mark = true;
-        if (journal_position(file->header.seq, scan->end) > self->durable_upto) {
-            self->durable_upto = journal_position(file->header.seq, scan->end);
-        }
+        self->durable_upto =
+            max_u64(self->durable_upto, journal_position(file->header.seq, scan->end));
     }
     return error;
 }
@@ -673,9 +665,7 @@ static int recover_files(struct recovery *self)
         uint64_t durable_upto = has_lost_its_end(file)
                                     ? journal_position(file->header.seq, file->header.file_bytes)
                                     : file->scan.durable_upto;
-        if (durable_upto > self->durable_upto) {
-            self->durable_upto = durable_upto;
-        }
+        self->durable_upto = max_u64(self->durable_upto, durable_upto);
     }
     for (size_t i = 0; i < self->count; i++) {
         judge_one(self, &self->files[i]);

@@ -12,6 +12,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 
 enum {
     WINDOW_BYTES = 1 << 20,
@@ -213,9 +214,7 @@ static uint64_t scan_frame(struct journal_scan *self, struct window *window, uin
     bool is_control =
         frame->entry.type == JOURNAL_HARD_STATE || frame->entry.type == JOURNAL_TRUNCATE;
 
-    if (frame->durable_upto > self->durable_upto) {
-        self->durable_upto = frame->durable_upto;
-    }
+    self->durable_upto = max_u64(self->durable_upto, frame->durable_upto);
     buf_reset(payload);
     if (!payload_is_intact(window, frame, at, is_control ? payload : NULL)) {
         struct journal_bad bad = {position, size, true, window->unreadable_end > at, frame->entry};

@@ -42,11 +42,6 @@ void journal_writer_release(struct journal_writer *self)
     }
 }
 
-static uint64_t now_us(void)
-{
-    return timesource_monotonic_us(timesource_system());
-}
-
 static uint64_t writer_position(const struct journal_writer *self)
 {
     return journal_position(self->file.header.seq, self->end);
@@ -114,13 +109,13 @@ static void writer_flush(struct journal *journal)
     if (self->part_count == 0 || atomic_load(&journal->is_poisoned)) {
         return;
     }
-    uint64_t begin = now_us();
+    uint64_t begin = clock_now_us();
     int error = fs_pwritev_all(journal->ops, self->file.fd, self->parts, self->part_count,
                                self->end - self->gathered);
     if (error != 0) {
         atomic_store(&journal->system_errno, errno);
     }
-    uint64_t took = now_us() - begin;
+    uint64_t took = clock_now_us() - begin;
     pthread_mutex_lock(&journal->lock);
     journal->stats.write_us_total += took;
     journal->stats.bytes += self->gathered;
@@ -161,7 +156,7 @@ static void writer_sync(struct journal *journal)
     if (atomic_load(&journal->is_poisoned)) {
         return;
     }
-    uint64_t begin = now_us();
+    uint64_t begin = clock_now_us();
     int error = fs_datasync(journal->ops, self->file.fd);
     if (error != 0) {
         atomic_store(&journal->system_errno, errno);
@@ -169,7 +164,7 @@ static void writer_sync(struct journal *journal)
         journal_poison(journal);
         return;
     }
-    uint64_t took = now_us() - begin;
+    uint64_t took = clock_now_us() - begin;
     if (!writer_has_file(journal, self->file.header.seq)) {
         return;
     }
@@ -179,9 +174,7 @@ static void writer_sync(struct journal *journal)
     journal->stats.rounds++;
     journal->stats.sync_us_total += took;
     histogram_add(&journal->stats.sync_times, took);
-    if (took > journal->stats.sync_us_max) {
-        journal->stats.sync_us_max = took;
-    }
+    journal->stats.sync_us_max = max_u64(journal->stats.sync_us_max, took);
     pthread_mutex_unlock(&journal->lock);
 }
 

@@ -9,6 +9,7 @@
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -30,7 +31,7 @@ static bool text_read(const char *text, char *out, size_t capacity)
 int cluster_node_from(const struct Railgun__ClusterNode *message, struct cluster_node *ret_node)
 {
     struct cluster_node node = {0};
-    struct span first = span_make(message->first_disk.data, message->first_disk.len);
+    struct span first = bytes_of(message->first_disk);
     if (!key_read(message->has_public_key, message->public_key, node.public_key) ||
         !text_read(message->name, node.name, sizeof(node.name)) ||
         !text_read(message->host, node.host, sizeof(node.host)) || node.host[0] == '\0' ||
@@ -40,8 +41,7 @@ int cluster_node_from(const struct Railgun__ClusterNode *message, struct cluster
         (message->nats != NULL && !text_read(message->nats, node.nats, sizeof(node.nats))) ||
         (message->kafka != NULL && !text_read(message->kafka, node.kafka, sizeof(node.kafka))) ||
         message->cluster_port == 0 || message->cluster_port > UINT16_MAX - CLUSTER_PORTS ||
-        (message->has_disk &&
-         uuid_from_bytes(span_make(message->disk.data, message->disk.len), &node.disk) != 0) ||
+        (message->has_disk && uuid_from_bytes(bytes_of(message->disk), &node.disk) != 0) ||
         (message->has_first_disk && uuid_from_bytes(first, &node.first_disk) != 0)) {
         return ERR_BAD_FORMAT;
     }
@@ -208,8 +208,7 @@ int cluster_identity_read(struct span bytes, struct cluster_identity *ret_identi
     }
     bool is_valid =
         message->has_cluster &&
-        uuid_from_bytes(span_make(message->cluster.data, message->cluster.len),
-                        &identity.cluster) == 0 &&
+        uuid_from_bytes(bytes_of(message->cluster), &identity.cluster) == 0 &&
         message->self != NULL && cluster_node_from(message->self, &identity.self) == 0 &&
         key_read(message->has_secret_key, message->secret_key, identity.secret_key) &&
         (message->contact == NULL || cluster_node_from(message->contact, &identity.contact) == 0);

@@ -11,6 +11,7 @@
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -78,8 +79,7 @@ static int invitation_from(const Railgun__ClusterInvitation *message,
 {
     struct invitation invitation = {.host_count = message->n_hosts, .is_open = message->open};
     if (!message->has_cluster ||
-        uuid_from_bytes(span_make(message->cluster.data, message->cluster.len),
-                        &invitation.cluster) != 0 ||
+        uuid_from_bytes(bytes_of(message->cluster), &invitation.cluster) != 0 ||
         message->public_key.len != CLUSTER_KEY_SIZE || message->secret.len != CLUSTER_KEY_SIZE ||
         message->n_hosts == 0 || message->n_hosts > INVITATION_HOSTS_MAX ||
         message->n_ports != message->n_hosts) {

@@ -5,7 +5,9 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "common/base/hex.h"
 #include "common/base/json.h"
+#include "common/wire/message.h"
 
 /* One value of any type. */
 union value {
@@ -51,9 +53,7 @@ static void put_bytes(struct buf *out, struct span bytes)
         return;
     }
     buf_append_byte(out, '"');
-    for (size_t i = 0; i < bytes.size; i++) {
-        buf_printf(out, "%02x", bytes.data[i]);
-    }
+    hex_append(out, bytes);
     buf_append_byte(out, '"');
 }
 
@@ -66,7 +66,7 @@ static void put_value(struct buf *out, const ProtobufCFieldDescriptor *field, co
     } else if (field->type == PROTOBUF_C_TYPE_STRING) {
         json_string(out, span_of(value.text));
     } else if (field->type == PROTOBUF_C_TYPE_BYTES) {
-        put_bytes(out, span_make(value.bytes.data, value.bytes.len));
+        put_bytes(out, bytes_of(value.bytes));
     } else if (field->type == PROTOBUF_C_TYPE_BOOL) {
         buf_append_text(out, value.boolean ? "true" : "false");
     } else if (field->type == PROTOBUF_C_TYPE_ENUM) {
@@ -80,33 +80,14 @@ static void put_value(struct buf *out, const ProtobufCFieldDescriptor *field, co
 
 static void put_list(struct buf *out, const ProtobufCFieldDescriptor *field, const uint8_t *message)
 {
-    size_t count = 0;
-    const uint8_t *items = NULL;
-    memcpy(&count, message + field->quantifier_offset, sizeof(count));
-    memcpy(&items, message + field->offset, sizeof(items));
+    size_t count = MEMBER_AT(size_t, message, field->quantifier_offset);
+    const uint8_t *items = MEMBER_AT(void *, message, field->offset);
     buf_append_byte(out, '[');
     for (size_t i = 0; i < count; i++) {
         buf_append_text(out, i > 0 ? ", " : "");
         put_value(out, field, items + i * value_size(field->type));
     }
     buf_append_byte(out, ']');
-}
-
-static bool is_set(const ProtobufCFieldDescriptor *field, const uint8_t *message)
-{
-    const void *pointer = NULL;
-    uint32_t chosen = 0;
-    if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0) {
-        memcpy(&chosen, message + field->quantifier_offset, sizeof(chosen));
-        return chosen == field->id;
-    }
-    if (field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_MESSAGE) {
-        memcpy(&pointer, message + field->offset, sizeof(pointer));
-        return pointer != NULL;
-    }
-    protobuf_c_boolean has = 0;
-    memcpy(&has, message + field->quantifier_offset, sizeof(has));
-    return has != 0;
 }
 
 void message_json(struct buf *out, const ProtobufCMessage *message)
@@ -117,7 +98,7 @@ void message_json(struct buf *out, const ProtobufCMessage *message)
     for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
         bool is_list = field->label == PROTOBUF_C_LABEL_REPEATED;
-        if (value_size(field->type) == 0 || (!is_list && !is_set(field, bytes))) {
+        if (value_size(field->type) == 0 || (!is_list && !field_is_set(message, field))) {
             continue;
         }
         buf_printf(out, "%s\"%s\": ", separator, field->name);

@@ -8,6 +8,7 @@
 #include "common/show/info.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/push_secret.h"
 #include "common/wire/scan.h"
@@ -103,12 +104,8 @@ static void refuse_differing(struct web_call *call, const Railgun__EnsureOk *ok)
     char detail[] = "the stored configuration differs: use it, or give a higher ?version= to "
                     "change it";
     LOCAL_BUF(message);
-    Railgun__Error error = RAILGUN__ERROR__INIT;
-    error.has_code = true;
-    error.code = -ERR_DIFFERS;
-    error.detail = detail;
-    error.n_diff = ok->n_diff;
-    error.diff = ok->diff;
+    Railgun__Error error = {MESSAGE(error), WITH(code, -ERR_DIFFERS), .detail = detail,
+                            .n_diff = ok->n_diff, .diff = ok->diff};
     scan_pack(&message, &error.base);
     web_fail_with(call, buf_span(&message));
 }

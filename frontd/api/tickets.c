@@ -67,12 +67,7 @@ static uint32_t *unused_of(struct tickets *self, struct span token)
 static void unused_destroy(void *ud)
 {
     struct tickets *self = ud;
-    size_t cursor = 0;
-    uint32_t *count = NULL;
-    while (self->unused != NULL && (count = hash64_next(self->unused, &cursor)) != NULL) {
-        mem_free(count);
-    }
-    hash64_destroy(&self->unused);
+    hash64_destroy_all(&self->unused);
 }
 
 /* Encrypt or decrypt a token. Each key is used once. */

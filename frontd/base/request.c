@@ -33,11 +33,9 @@ void request_pool_destroy(struct request_pool **self)
 
 struct request *request_take(struct request_pool *self)
 {
-    struct list *node = list_pop_front(&self->spare);
-    struct request *request = NULL;
-    if (node != NULL) {
+    struct request *request = LIST_POP(&self->spare, struct request, of_queue);
+    if (request != NULL) {
         self->spare_count--;
-        request = LIST_ENTRY(node, struct request, of_queue);
         *request = (struct request){0};
     } else {
         request = MEM_NEW(struct request);

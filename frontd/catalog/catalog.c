@@ -179,9 +179,7 @@ static void stream_name(struct catalog *self, struct stream *stream)
 
 static void stream_remove(struct catalog *self, struct stream *stream)
 {
-    size_t cursor = 0;
-    struct group *group = NULL;
-    while (stream->groups != NULL && (group = hash_next(stream->groups, &cursor)) != NULL) {
+    HASH_EACH (struct group, group, stream->groups) {
         group_remove(self, group);
     }
     hash_destroy(&stream->groups);
@@ -284,9 +282,7 @@ static int catalog_put_stream(struct catalog *self, struct span message)
     stream->generation = self->generation;
     mem_free(old);
     stream_name(self, stream);
-    size_t cursor = 0;
-    struct group *group = NULL;
-    while (stream->groups != NULL && (group = hash_next(stream->groups, &cursor)) != NULL) {
+    HASH_EACH (struct group, group, stream->groups) {
         group->view.stream = stream->view.name;
     }
     return 0;

@@ -48,11 +48,6 @@ struct certificates {
     bool is_outdated; /* the request in flight is outdated: ask again after its answer */
 };
 
-static uint64_t wall_us(void)
-{
-    return timesource_real_us(timesource_system());
-}
-
 /* --- the operator's own certificate --- */
 
 static void own_announce(const struct certificates *self)
@@ -71,7 +66,7 @@ static void own_announce(const struct certificates *self)
 
 static void own_look(struct certificates *self)
 {
-    uint64_t now_s = wall_us() / 1000000;
+    uint64_t now_s = clock_real_us() / 1000000;
     uint64_t now_ms = loop_now_ms(self->frontd->loop);
     bool is_changed = company_look(self->company, (time_t) now_s);
     const char *problem = company_problem(self->company);
@@ -169,7 +164,7 @@ static void on_signed(struct request *request, enum bus_outcome outcome,
     }
     if (result == 0) {
         keep(self, reply->meta);
-        self->signed_us = wall_us();
+        self->signed_us = clock_real_us();
         next_ms = 0; /* renew_fire waits until they are due */
         conn_set_certified(self->frontd->conns);
     } else if (result != ERR_CLOSED) {
@@ -262,7 +257,7 @@ static void renew_fire(struct wheel_timer *timer, void *ud)
 {
     struct certificates *self = ud;
     /* huge if no certificate was ever signed, or if the clock was set back */
-    uint64_t age_ms = (wall_us() - self->signed_us) / 1000;
+    uint64_t age_ms = (clock_real_us() - self->signed_us) / 1000;
     uint64_t due_ms = self->frontd->settings->tls_life_ms / 3;
     if (age_ms >= due_ms) {
         certificates_renew(self);

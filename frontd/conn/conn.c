@@ -358,9 +358,7 @@ uint64_t conn_sent_ms(const struct conn *self)
 
 void conn_want_room_below(struct conn *self, uint64_t bytes)
 {
-    if (bytes > self->room_below) {
-        self->room_below = bytes;
-    }
+    self->room_below = max_u64(self->room_below, bytes);
     if (self->out.bytes < self->room_below) {
         /* There is room already: call on_room at the end of this turn, even if nothing is
          * written. */

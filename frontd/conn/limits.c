@@ -83,11 +83,7 @@ void limits_destroy(struct limits **self)
     if (limits == NULL) {
         return;
     }
-    HASH_EACH (struct entry, entry, limits->by_address) {
-        (void) hash_remove(limits->by_address, address_key(&entry->address));
-        mem_free(entry);
-    }
-    hash_destroy(&limits->by_address);
+    hash_destroy_all(&limits->by_address);
     mem_free(limits);
 }
 

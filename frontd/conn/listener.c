@@ -241,9 +241,7 @@ static void listener_stop(struct listener *self)
     listener_close(&self->twin);
     wheel_cancel(loop_wheel(self->frontd->loop), &self->pause_timer);
     loop_fd_remove(&self->watch);
-    if (self->fd >= 0) {
-        (void) close(self->fd); /* no data was written, so an error does no harm */
-    }
+    fs_close(self->fd); /* no data was written, so an error does no harm */
     self->fd = -1;
 }
 

@@ -54,12 +54,7 @@ void jet_call_leave(struct jet_call *call)
     for (size_t i = 0; i < sizeof(bufs) / sizeof(bufs[0]); i++) {
         buf_release(bufs[i]);
     }
-    void *subject = NULL;
-    for (size_t at = 0;
-         call->scan.subjects != NULL && (subject = hash_next(call->scan.subjects, &at)) != NULL;) {
-        mem_free(subject);
-    }
-    hash_destroy(&call->scan.subjects);
+    hash_destroy_all(&call->scan.subjects);
     list_remove(&call->link);
     wheel_cancel(loop_wheel(call->jet->frontd->loop), &call->timer);
     gateway_call_end(&call->inner);

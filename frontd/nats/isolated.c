@@ -111,12 +111,7 @@ static void send_away_once(struct nats *self, struct nats_client *client)
 void nats_departures_free(void *nats)
 {
     struct nats *self = nats;
-    uint64_t *left_ms = NULL;
-    size_t cursor = 0;
-    while (self->departures != NULL && (left_ms = hash64_next(self->departures, &cursor)) != NULL) {
-        mem_free(left_ms);
-    }
-    hash64_destroy(&self->departures);
+    hash64_destroy_all(&self->departures);
 }
 
 void nats_isolation_look(struct wheel_timer *timer, void *ud)

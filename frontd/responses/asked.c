@@ -203,11 +203,9 @@ static void asked_late(struct wheel_timer *timer, void *ud)
 
 static struct asked *asked_take(struct asked_set *self)
 {
-    struct list *node = list_pop_front(&self->spare);
-    struct asked *asked = NULL;
-    if (node != NULL) {
+    struct asked *asked = LIST_POP(&self->spare, struct asked, of_session);
+    if (asked != NULL) {
         self->spare_count--;
-        asked = LIST_ENTRY(node, struct asked, of_session);
         *asked =
             (struct asked){.remotes = asked->remotes, .remote_capacity = asked->remote_capacity};
     } else {
@@ -252,9 +250,7 @@ struct asked *asked_open(struct asked_set *self, struct session *session,
 
 struct asked *asked_first_unsent(const struct session *session)
 {
-    return list_is_empty(&session->unsent)
-               ? NULL
-               : LIST_ENTRY(session->unsent.next, struct asked, of_session);
+    return LIST_PEEK(&session->unsent, struct asked, of_session);
 }
 
 void asked_forget(struct asked *self)

@@ -6,6 +6,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -58,10 +59,8 @@ int wrap_dead_letters(struct session *self, const struct frame_view *view,
                                    "the receiver of this push takes records only in order: publish "
                                    "the dead letter again");
     }
-    Railgun__LogDeadLetters message = RAILGUN__LOG_DEAD_LETTERS__INIT;
-    message.has_group_id = true;
-    message.group_id = group->group_id;
-    message.ask = ask;
+    Railgun__LogDeadLetters message = {MESSAGE(log_dead_letters), WITH(group_id, group->group_id),
+                                       .ask = ask};
     scan_pack(meta, &message.base);
     return 0;
 }

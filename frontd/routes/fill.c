@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/search.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/router.view.h"
@@ -162,13 +163,6 @@ struct route_builder {
     uint8_t *names;
 };
 
-static int id_order(const void *a, const void *b)
-{
-    uint64_t one = *(const uint64_t *) a;
-    uint64_t other = *(const uint64_t *) b;
-    return (one > other) - (one < other);
-}
-
 static void build_members(struct route_builder *builder, const struct route_members_view *view)
 {
     struct view_list ids = view->ids;
@@ -186,7 +180,7 @@ static void build_members(struct route_builder *builder, const struct route_memb
     }
     if (tagged > 1 && name_instance(view->frontd) < NUMBERS_OWN_MAX) {
         members->tagged = tagged;
-        qsort(builder->ids - ids.count, ids.count, sizeof(uint64_t), id_order);
+        SORT_NUMBERS(builder->ids - ids.count, ids.count);
     }
 }
 
@@ -303,11 +297,10 @@ static bool lookup_is_overtaken(const struct lookup *lookup, const struct route_
 
 static void lookup_take_one(struct routes *self, struct lookup *lookup, struct span bytes)
 {
-    struct list *node = list_pop_front(&lookup->entries);
-    if (node == NULL) {
+    struct route_entry *entry = LIST_POP(&lookup->entries, struct route_entry, link);
+    if (entry == NULL) {
         return; /* no lookup waits for this answer */
     }
-    struct route_entry *entry = LIST_ENTRY(node, struct route_entry, link);
     if (entry->again < AGAIN_MAX && lookup_is_overtaken(lookup, entry)) {
         entry->again++;
         self->counts.stale++;

@@ -7,6 +7,7 @@
 
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/base/search.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -230,13 +231,6 @@ void channels_retry_later(struct channels *self)
     loop_timer_ensure(self->frontd->loop, &self->retry_timer, RETRY_MS);
 }
 
-static int consumer_compare(const void *a, const void *b)
-{
-    const uint64_t *left = a;
-    const uint64_t *right = b;
-    return *left < *right ? -1 : *left > *right;
-}
-
 /* Attach channels again after a new session to logd began. Do it in the order in which the
  * consumers first came, so that those of an exclusive group keep their place. */
 static void channels_attach_lost(struct channels *self)
@@ -249,7 +243,7 @@ static void channels_attach_lost(struct channels *self)
             consumers[count++] = channel->consumer;
         }
     }
-    qsort(consumers, count, sizeof *consumers, consumer_compare);
+    SORT_NUMBERS(consumers, count);
     for (size_t i = 0; i < count; i++) {
         channel = channels_find(self, consumers[i]);
         if (channel != NULL && channel->sm.state == CHANNEL_LOST) {

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
@@ -71,9 +72,8 @@ static void deliver_batch(struct frontd *frontd, struct channel *channel,
     session_send_batch(channel->session, channel->number, 0, RAILGUN__FRAME__BODY_DELIVER,
                        message->meta, &message->body);
     credit_delivered(&channel->credit, delivery.count, message->body.bytes.size);
-    if (delivery.last_offset > channel->comeback.delivered_last) {
-        channel->comeback.delivered_last = delivery.last_offset;
-    }
+    channel->comeback.delivered_last =
+        max_u64(channel->comeback.delivered_last, delivery.last_offset);
     ++*frontd->counters.deliveries;
     *frontd->counters.delivered_records += delivery.count;
     if (credit_is_held_back(&channel->credit)) {

@@ -56,14 +56,6 @@ static struct use *use_of(struct hash64 *table, uint64_t key)
     return use;
 }
 
-static void uses_destroy(struct hash64 **table)
-{
-    HASH64_EACH (struct use, use, *table) {
-        mem_free(use);
-    }
-    hash64_destroy(table);
-}
-
 /* Keep a session with this node until then. Returns false while it may still begin. */
 static bool keep(struct reach *self, uint64_t node, uint64_t until_ms)
 {
@@ -168,7 +160,7 @@ static void look_at_streams(struct reach *self)
             keep_stream(self, stream, use->until_ms);
         }
     }
-    uses_destroy(&before);
+    hash64_destroy_all(&before);
 }
 
 static void on_look(struct wheel_timer *timer, void *ud)
@@ -222,7 +214,7 @@ static void learn_nodes(struct reach *self, const struct cluster_table *table)
         }
     }
     self->node_count = table->node_count;
-    uses_destroy(&before);
+    hash64_destroy_all(&before);
 }
 
 void reach_learn(struct reach *self, const struct cluster_table *table)
@@ -258,8 +250,8 @@ bool reach_is_partial(const struct reach *self)
 static void reach_end(void *ud)
 {
     struct reach *self = ud;
-    uses_destroy(&self->nodes);
-    uses_destroy(&self->streams);
+    hash64_destroy_all(&self->nodes);
+    hash64_destroy_all(&self->streams);
 }
 
 struct reach *reach_new(struct frontd *frontd)

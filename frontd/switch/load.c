@@ -65,7 +65,7 @@ struct switch_state *switch_new(struct owner *owner, struct frontd *frontd)
 
 bool switch_load_of(const struct switch_state *self, uint64_t id, uint64_t *ret_queued)
 {
-    const struct switch_load *load = (const struct switch_load *) hash64_get(self->loads, id);
+    const struct switch_load *load = hash64_get(self->loads, id);
     *ret_queued = load != NULL ? load->queued : 0;
     return load == NULL || load->has_credit;
 }
@@ -73,7 +73,7 @@ bool switch_load_of(const struct switch_state *self, uint64_t id, uint64_t *ret_
 static void load_put(struct switch_state *self, unsigned from, uint64_t id, uint64_t queued,
                      bool has_credit)
 {
-    struct switch_load *load = (struct switch_load *) hash64_get(self->loads, id);
+    struct switch_load *load = hash64_get(self->loads, id);
     if (queued == 0 && has_credit) {
         if (load != NULL) {
             (void) hash64_remove(self->loads, id);

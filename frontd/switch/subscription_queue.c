@@ -215,8 +215,7 @@ static uint64_t entry_cost_in(const struct subscription_queue *self)
 
 static struct entry *queue_first(const struct subscription_queue *self)
 {
-    return list_is_empty(&self->entries) ? NULL
-                                         : LIST_ENTRY(self->entries.next, struct entry, of_queue);
+    return LIST_PEEK(&self->entries, struct entry, of_queue);
 }
 
 static void entry_remove(struct subscription_queue *self, struct entry *entry)
@@ -467,7 +466,7 @@ static uint32_t offer_conflate_one(struct subscription_queue *self,
         .origin = run->origin,
         .timeout_ms = run->timeout_ms,
     };
-    struct entry *older = (struct entry *) hash_get(self->by_topic, messages_topic(message));
+    struct entry *older = hash_get(self->by_topic, messages_topic(message));
     if (older != NULL) {
         gap_add(self, older->messages, 1, 0);
         gap_last(self, older->messages);

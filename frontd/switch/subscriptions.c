@@ -199,8 +199,7 @@ static void group_join(struct subscription *self)
     struct span name = self->registration.group;
     memcpy(mempcpy(key, head, sizeof(head)), name.data, name.size);
     size_t key_size = sizeof(head) + name.size;
-    struct member_group *group =
-        (struct member_group *) hash_get(table->groups, span_make(key, key_size));
+    struct member_group *group = hash_get(table->groups, span_make(key, key_size));
     if (group == NULL) {
         group = (struct member_group *) mem_new(sizeof(*group) + key_size);
         memcpy(group + 1, key, key_size);

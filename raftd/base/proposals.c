@@ -41,7 +41,7 @@ void asks_add(struct asks *self, uint64_t index, uint64_t ticket, struct span ke
     ask->ticket = ticket;
     ask->key = mem_text(key.data, key.size);
     list_init(&ask->same_key);
-    struct ask *first = (struct ask *) hash_get(self->by_key, key);
+    struct ask *first = hash_get(self->by_key, key);
     if (first != NULL) {
         list_push_back(&first->same_key, &ask->same_key);
     } else {

@@ -8,6 +8,7 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -81,8 +82,7 @@ int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_b
     if (error == 0 &&
         (state->next_log_group < CATALOG_LOG_GROUP_FIRST ||
          state->next_group_id < CATALOG_GROUP_ID_FIRST || state->node == NULL ||
-         uuid_from_bytes(span_make(state->node->cluster.data, state->node->cluster.len),
-                         &cluster) != 0 ||
+         uuid_from_bytes(bytes_of(state->node->cluster), &cluster) != 0 ||
          (state->cluster != NULL && (nodes = cluster_table_from(state->cluster)) == NULL))) {
         error = ERR_BAD_FORMAT;
     }

@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
+#include "common/wire/message.h"
 #include "raftd/spec/mirror.h"
 
 static const char DELETE_IN_USE[] = "the name is in use by another stream: delete that one first";
@@ -100,8 +101,7 @@ static unsigned catalog_find_deleted(const struct catalog *self, struct span key
                                      const struct uuid *id, struct catalog_stream **ret_stream)
 {
     unsigned count = 0;
-    HASH64_EACH (void, object, self->streams_by_group) {
-        struct catalog_stream *stream = (struct catalog_stream *) object;
+    HASH64_EACH (struct catalog_stream, stream, self->streams_by_group) {
         if (stream->deleted_us != 0 && span_equal(span_of(stream->key), key) &&
             (id == NULL || uuid_equal(id, catalog_stream_sender(stream)))) {
             *ret_stream = stream;
@@ -138,7 +138,7 @@ static int catalog_choose_deleted(const struct catalog *self, struct span key,
 /* Read the ID of a message. Returns false if it is missing or malformed. */
 static bool catalog_read_id(protobuf_c_boolean has, ProtobufCBinaryData bytes, struct uuid *ret_id)
 {
-    return has && uuid_from_bytes(span_make(bytes.data, bytes.len), ret_id) == 0;
+    return has && uuid_from_bytes(bytes_of(bytes), ret_id) == 0;
 }
 
 /* --- commands --- */
@@ -287,8 +287,7 @@ void catalog_apply_reap(struct catalog *self, const Railgun__CatalogReap *messag
                         uint64_t steady_us)
 {
     for (size_t i = 0; i < message->n_log_groups; i++) {
-        struct catalog_stream *stream =
-            (struct catalog_stream *) hash64_get(self->streams_by_group, message->log_groups[i]);
+        struct catalog_stream *stream = hash64_get(self->streams_by_group, message->log_groups[i]);
         if (stream != NULL && stream->deleted_us != 0 &&
             catalog_grace_end_us(stream, stream->deleted_steady_us) <= steady_us) {
             catalog_drop_stream(self, stream);

@@ -7,6 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/message.h"
 #include "common/wire/scan.h"
 
 void catalog_become_follower(struct catalog *self, const struct uuid *cluster, uint64_t node)
@@ -68,10 +69,8 @@ static int follow_stream(struct catalog *self, struct span bytes)
     if (SCAN_UNPACK(bytes, railgun__catalog_stream, &message) != 0) {
         return ERR_BAD_FORMAT;
     }
-    struct catalog_stream *stream =
-        (struct catalog_stream *) hash64_get(self->streams_by_group, message->log_group);
-    if (stream != NULL && !span_equal(span_make(message->stream_id.data, message->stream_id.len),
-                                      uuid_span(&stream->id))) {
+    struct catalog_stream *stream = hash64_get(self->streams_by_group, message->log_group);
+    if (stream != NULL && !span_equal(bytes_of(message->stream_id), uuid_span(&stream->id))) {
         /* The founder's data were restored from an older copy. After that, the same log group was
          * assigned again, to a new stream. */
         catalog_drop_stream(self, stream);
@@ -88,7 +87,7 @@ static int follow_stream(struct catalog *self, struct span bytes)
     if (stream != NULL) {
         error = follow_known_stream(self, stream, message);
     } else if ((error = catalog_restore_stream(self, bytes)) == 0) {
-        stream = (struct catalog_stream *) hash64_get(self->streams_by_group, message->log_group);
+        stream = hash64_get(self->streams_by_group, message->log_group);
         catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_PUT, .stream = stream});
     }
     if (error == 0) {
@@ -112,13 +111,13 @@ static int follow_group(struct catalog *self, struct span bytes)
             catalog_drop_group(self, group); /* the name belongs to a new group now */
         }
     }
-    struct catalog_group *group = (struct catalog_group *) hash64_get(self->groups_by_id, id);
+    struct catalog_group *group = hash64_get(self->groups_by_id, id);
     if (group != NULL) {
         catalog_forget_group(self, group);
     }
     int error = catalog_restore_group(self, bytes);
     if (error == 0) {
-        group = (struct catalog_group *) hash64_get(self->groups_by_id, id);
+        group = hash64_get(self->groups_by_id, id);
         group->snapshot = self->snapshot;
         catalog_tell(self, &(struct catalog_change){.kind = CATALOG_GROUP_PUT, .group = group});
     }
@@ -246,20 +245,17 @@ static void follow_deletions(struct catalog *self, struct catalog_changes_view *
 /* The snapshot is complete: remove what it did not name. */
 static void follow_sweep(struct catalog *self)
 {
-    HASH64_EACH (void, object, self->streams_by_group) {
-        struct catalog_stream *stream = (struct catalog_stream *) object;
+    HASH64_EACH (struct catalog_stream, stream, self->streams_by_group) {
         if (stream->snapshot != self->snapshot) {
             catalog_drop_stream(self, stream);
         }
     }
-    HASH64_EACH (void, object, self->groups_by_id) {
-        struct catalog_group *group = (struct catalog_group *) object;
+    HASH64_EACH (struct catalog_group, group, self->groups_by_id) {
         if (group->snapshot != self->snapshot) {
             catalog_drop_group(self, group);
         }
     }
-    HASH_EACH (void, object, self->exchanges) {
-        struct catalog_exchange *exchange = (struct catalog_exchange *) object;
+    HASH_EACH (struct catalog_exchange, exchange, self->exchanges) {
         if (exchange->snapshot != self->snapshot) {
             catalog_drop_exchange(self, exchange);
         }

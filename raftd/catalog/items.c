@@ -11,6 +11,7 @@
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "raftd/catalog/catalog.h"
@@ -134,15 +135,11 @@ void catalog_replicas_pack(struct catalog_replicas *self,
 {
     for (unsigned i = 0; i < self->count; i++) {
         struct catalog_replica *replica = &self->items[i];
-        Railgun__CatalogReplica *message = &ret_messages->items[i];
-        railgun__catalog_replica__init(message);
-        message->has_node = 1;
-        message->node = replica->node;
-        message->has_incarnation = 1;
-        message->incarnation = replica->incarnation;
-        message->has_disk = 1;
-        message->disk = (ProtobufCBinaryData){sizeof(replica->disk.bytes), replica->disk.bytes};
-        ret_messages->pointers[i] = message;
+        ret_messages->items[i] =
+            (Railgun__CatalogReplica){MESSAGE(catalog_replica), WITH(node, replica->node),
+                                      WITH(incarnation, replica->incarnation),
+                                      WITH(disk, binary_of(&replica->disk, sizeof(replica->disk)))};
+        ret_messages->pointers[i] = &ret_messages->items[i];
     }
 }
 
@@ -159,8 +156,7 @@ static int replicas_from(Railgun__CatalogReplica *const *messages, size_t count,
         replica->node = message->node;
         replica->incarnation = message->incarnation;
         if (replica->node == 0 || replica->incarnation == 0 || !message->has_disk ||
-            uuid_from_bytes(span_make(message->disk.data, message->disk.len), &replica->disk) !=
-                0) {
+            uuid_from_bytes(bytes_of(message->disk), &replica->disk) != 0) {
             return ERR_BAD_FORMAT;
         }
     }
@@ -258,21 +254,17 @@ void catalog_group_pack(const struct catalog_group *self, struct buf *out)
 {
     struct spec_message spec;
     spec_to_message(&self->spec, &spec);
-    Railgun__CatalogGroup message = RAILGUN__CATALOG_GROUP__INIT;
-    message.has_group_id = 1;
-    message.group_id = self->id;
-    message.has_log_group = 1;
-    message.log_group = self->stream->log_group;
-    message.name = (char *) (uintptr_t) self->name;
-    message.has_version = 1;
-    message.version = self->version;
-    message.spec = &spec.group;
-    spec_push_move_secrets(&message);
-    message.has_created_us = 1;
-    message.created_us = self->created_us;
     char *locked[SPEC_FIELDS_MAX];
-    message.n_locked = lock_paths(SPEC_GROUP, self->locked, locked);
-    message.locked = locked;
+    Railgun__CatalogGroup message = {MESSAGE(catalog_group),
+                                     WITH(group_id, self->id),
+                                     WITH(log_group, self->stream->log_group),
+                                     .name = borrowed(self->name),
+                                     WITH(version, self->version),
+                                     .spec = &spec.group,
+                                     WITH(created_us, self->created_us),
+                                     .n_locked = lock_paths(SPEC_GROUP, self->locked, locked),
+                                     .locked = locked};
+    spec_push_move_secrets(&message);
     scan_pack(out, &message.base);
 }
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/minmax.h"
+#include "common/base/search.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -31,12 +32,7 @@ struct catalog_known catalog_known_of(const struct catalog *self)
 
 bool catalog_loss_has(const struct catalog_loss *self, uint32_t node)
 {
-    for (size_t i = 0; i < self->node_count; i++) {
-        if (self->nodes[i] == node) {
-            return true;
-        }
-    }
-    return false;
+    return search_u32(self->nodes, self->node_count, node);
 }
 
 struct catalog *catalog_clone(const struct catalog *self)

@@ -17,6 +17,7 @@
 #include "common/store/lock.h"
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/message.h"
 #include "common/wire/scan.h"
 #include "raftd/catalog/identity.h"
 #include "raftd/catalog/replace.h"
@@ -271,8 +272,7 @@ static int recovery_read_owner(struct recovery *self, struct recovery_owner *ret
     }
     const Railgun__CatalogNode *node = command->bootstrap;
     if (node == NULL || !node->has_node || !node->has_cluster ||
-        uuid_from_bytes(span_make(node->cluster.data, node->cluster.len), &ret_owner->cluster) !=
-            0) {
+        uuid_from_bytes(bytes_of(node->cluster), &ret_owner->cluster) != 0) {
         error = ERR_CORRUPT;
     } else {
         ret_owner->node = node->node;

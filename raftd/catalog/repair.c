@@ -12,6 +12,7 @@
 #include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/message.h"
 #include "raftd/catalog/private.h"
 
 /* --- as a message --- */
@@ -43,8 +44,7 @@ int catalog_repair_from(const Railgun__CatalogRepair *message, struct catalog_re
                                           .is_pending = message->pending,
                                           .is_fresh = message->fresh,
                                           .with_store = message->with_store};
-    return uuid_from_bytes(span_make(message->sender_id.data, message->sender_id.len),
-                           &ret_repair->sender_id) == 0
+    return uuid_from_bytes(bytes_of(message->sender_id), &ret_repair->sender_id) == 0
                ? 0
                : ERR_BAD_FORMAT;
 }
@@ -103,7 +103,7 @@ static struct catalog_stream *make_stream(const struct catalog *self, uint64_t l
     if (message->namespace_ == NULL || message->name == NULL || message->spec == NULL ||
         ensure_name_problem(message->namespace_) != NULL ||
         ensure_name_problem(message->name) != NULL ||
-        uuid_from_bytes(span_make(message->stream_id.data, message->stream_id.len), &id) != 0) {
+        uuid_from_bytes(bytes_of(message->stream_id), &id) != 0) {
         outcome->error = ERR_BAD_REQUEST;
         return NULL;
     }
@@ -175,8 +175,7 @@ static void enter_group(struct catalog *self, struct catalog_stream *stream,
 void catalog_apply_lost_groups(struct catalog *self, const Railgun__CatalogReplicas *message,
                                struct catalog_outcome *outcome)
 {
-    struct catalog_stream *stream =
-        (struct catalog_stream *) hash64_get(self->streams_by_group, message->log_group);
+    struct catalog_stream *stream = hash64_get(self->streams_by_group, message->log_group);
     if (stream == NULL) {
         outcome->error = ERR_NOT_FOUND;
         outcome->detail = "the stream was deleted";
@@ -211,8 +210,7 @@ void catalog_apply_repair(struct catalog *self, const Railgun__CatalogReplicas *
                           struct catalog_outcome *outcome)
 {
     struct catalog_placement next = {.member_count = 1};
-    struct catalog_stream *known =
-        (struct catalog_stream *) hash64_get(self->streams_by_group, message->log_group);
+    struct catalog_stream *known = hash64_get(self->streams_by_group, message->log_group);
     if (message->survivor == NULL || catalog_repair_from(message->repair, &next.repair) != 0 ||
         catalog_replicas_from(&message->survivor, 1, &next.wanted) != 0) {
         outcome->error = ERR_BAD_REQUEST;

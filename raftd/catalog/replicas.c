@@ -250,8 +250,7 @@ int catalog_apply_replicas(struct catalog *self, const Railgun__CatalogReplicas 
     if (parts != 1) {
         return ERR_BAD_FORMAT;
     }
-    struct catalog_stream *stream =
-        (struct catalog_stream *) hash64_get(self->streams_by_group, message->log_group);
+    struct catalog_stream *stream = hash64_get(self->streams_by_group, message->log_group);
     if (stream == NULL || (stream->placement == NULL && message->n_nodes == 0)) {
         outcome->error = ERR_NOT_FOUND;
     } else if (message->n_nodes != 0) {

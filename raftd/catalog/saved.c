@@ -9,6 +9,7 @@
 #include "common/base/invariant.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "raftd/spec/push.h"
@@ -35,8 +36,7 @@ int catalog_restore_stream(struct catalog *self, struct span bytes)
     }
     if (message->namespace_ == NULL || ensure_name_problem(message->namespace_) != NULL ||
         ensure_name_problem(message->name) != NULL || !message->has_log_group ||
-        !message->has_stream_id ||
-        uuid_from_bytes(span_make(message->stream_id.data, message->stream_id.len), &id) != 0 ||
+        !message->has_stream_id || uuid_from_bytes(bytes_of(message->stream_id), &id) != 0 ||
         hash64_get(self->streams_by_group, message->log_group) != NULL ||
         lock_read(SPEC_STREAM, message->locked, message->n_locked, &locked, &unknown) != 0 ||
         catalog_replicas_from(message->founders, message->n_founders, &founders) != 0 ||
@@ -87,8 +87,7 @@ int catalog_restore_group(struct catalog *self, struct span bytes)
     if (SCAN_UNPACK(bytes, railgun__catalog_group, &message) != 0) {
         return ERR_BAD_FORMAT;
     }
-    struct catalog_stream *stream =
-        (struct catalog_stream *) hash64_get(self->streams_by_group, message->log_group);
+    struct catalog_stream *stream = hash64_get(self->streams_by_group, message->log_group);
     if (stream == NULL || ensure_name_problem(message->name) != NULL || !message->has_group_id ||
         hash64_get(self->groups_by_id, message->group_id) != NULL ||
         lock_read(SPEC_GROUP, message->locked, message->n_locked, &locked, &unknown) != 0 ||
@@ -161,10 +160,10 @@ int catalog_restore_state(struct catalog *self, struct span bytes)
         error = catalog_apply_bootstrap(self, message->node);
     }
     if (error == 0) {
-        error = cluster_mode_read(span_make(message->mode.data, message->mode.len), &self->mode);
+        error = cluster_mode_read(bytes_of(message->mode), &self->mode);
     }
     if (error == 0 && message->users.len != 0) { /* at level 3, they were restored before */
-        error = users_set(self->users, span_make(message->users.data, message->users.len));
+        error = users_set(self->users, bytes_of(message->users));
     }
     if (error == 0 && message->cluster != NULL) {
         catalog_set_nodes(self, cluster_table_from(message->cluster));

@@ -17,6 +17,7 @@
 #include "common/wire/client_address.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "raftd/join/hosts.h"
@@ -59,11 +60,6 @@ struct joining {
     struct wheel_timer timer;          /* closes the port when the last token expires */
     uint8_t new_key[CLUSTER_KEY_SIZE]; /* key for the ports, until the catalogue has one */
 };
-
-static uint64_t now_us(void)
-{
-    return timesource_real_us(timesource_system());
-}
 
 static const struct cluster_table *table_of(const struct joining *self)
 {
@@ -161,7 +157,8 @@ static uint64_t find_token(const struct joining *self, struct span secret)
     keys_derive(secret.data, public_key);
     for (size_t i = 0; i < table->token_count; i++) {
         const struct cluster_token *token = &table->tokens[i];
-        if (memcmp(token->public_key, public_key, KEYS_SIZE) == 0 && now_us() < token->expires_us) {
+        if (memcmp(token->public_key, public_key, KEYS_SIZE) == 0 &&
+            clock_real_us() < token->expires_us) {
             return token->id;
         }
     }
@@ -179,22 +176,17 @@ static void token_command(struct joining *self, const uint8_t *public_key, uint6
                           uint32_t uses, Railgun__ClusterToken *token,
                           Railgun__ClusterCommand *change)
 {
-    *token = (Railgun__ClusterToken) RAILGUN__CLUSTER_TOKEN__INIT;
-    token->has_token_id = 1;
+    uint64_t created_us = clock_real_us();
+    *token = (Railgun__ClusterToken){MESSAGE(cluster_token),
+                                     .has_token_id = true,
+                                     WITH(public_key, binary_of(public_key, KEYS_SIZE)),
+                                     WITH(created_us, created_us),
+                                     WITH(expires_us, created_us + ttl_us),
+                                     UNLESS_0(uses_left, uses)};
     memcpy(&token->token_id, public_key, sizeof(token->token_id));
-    token->has_public_key = 1;
-    token->public_key = (ProtobufCBinaryData){KEYS_SIZE, (uint8_t *) (uintptr_t) public_key};
-    token->has_created_us = 1;
-    token->created_us = now_us();
-    token->has_expires_us = 1;
-    token->expires_us = token->created_us + ttl_us;
-    token->has_uses_left = uses != 0;
-    token->uses_left = uses;
-    *change = (Railgun__ClusterCommand) RAILGUN__CLUSTER_COMMAND__INIT;
-    change->add_token = token;
-    change->has_joining_key = 1;
-    change->joining_key =
-        (ProtobufCBinaryData){CLUSTER_KEY_SIZE, (uint8_t *) (uintptr_t) shared_key(self)};
+    *change =
+        (Railgun__ClusterCommand){MESSAGE(cluster_command), .add_token = token,
+                                  WITH(joining_key, binary_of(shared_key(self), CLUSTER_KEY_SIZE))};
 }
 
 /* Put the secret's token into the catalogue, so that the next command can admit the node. The token
@@ -215,10 +207,9 @@ static void decide(struct joining *self, uint64_t asker, bool is_passed, struct 
     struct cluster_node node;
     uint64_t token = 0;
     if (SCAN_UNPACK(question, railgun__cluster_join, &join) == 0) {
-        token = find_token(self, span_make(join->secret.data, join->secret.len));
+        token = find_token(self, bytes_of(join->secret));
     }
-    bool has_secret =
-        join != NULL && is_secret(self, span_make(join->secret.data, join->secret.len));
+    bool has_secret = join != NULL && is_secret(self, bytes_of(join->secret));
     int error = token != 0 || has_secret ? 0 : ERR_DENIED;
     if (error == 0 && (join->node == NULL || cluster_node_from(join->node, &node) != 0)) {
         error = ERR_BAD_REQUEST;
@@ -363,7 +354,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
         uint64_t expires_us = table->tokens[i].expires_us;
         last_us = expires_us > last_us ? expires_us : last_us;
     }
-    uint64_t now = now_us();
+    uint64_t now = clock_real_us();
     uint64_t wait_ms = JOINING_LOOK_MS_MAX;
     int error = 0;
     if (last_us > now) {

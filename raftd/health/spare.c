@@ -1,4 +1,5 @@
 /* spare: see the header. Computes values, and changes nothing. */
+#include "common/base/search.h"
 #include "raftd/health/spare.h"
 #include "common/wire/report.view.h"
 
@@ -18,16 +19,6 @@ struct tally {
     unsigned caught_up; /* of these, the most that one of them is connected with, and itself */
     struct obstacle obstacle;
 };
-
-static bool has_node(const uint32_t *nodes, unsigned count, uint32_t node)
-{
-    for (unsigned i = 0; i < count; i++) {
-        if (nodes[i] == node) {
-            return true;
-        }
-    }
-    return false;
-}
 
 static bool is_up(const struct report *report, bool is_catalog)
 {
@@ -64,7 +55,7 @@ static unsigned most_votes(const struct reports *reports, const uint32_t *nodes,
 static struct tally tally_of(const struct reports *reports, const struct replica_voters *voters,
                              uint32_t node, bool is_catalog)
 {
-    struct tally tally = {.has_node = has_node(voters->nodes, voters->count, node)};
+    struct tally tally = {.has_node = search_u32(voters->nodes, voters->count, node)};
     uint32_t caught_up[RAFT_MEMBERS_MAX] = {0};
     unsigned count = 0;
     for (unsigned i = 0; i < voters->count; i++) {

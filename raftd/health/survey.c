@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
+#include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/replica/replica.h"
 #include "common/run/log.h"
@@ -252,13 +253,6 @@ static void question_ask(struct question *self, struct span ask)
     }
 }
 
-static int compare_nodes(const void *a, const void *b)
-{
-    uint32_t one = ((const struct report *) a)->node;
-    uint32_t other = ((const struct report *) b)->node;
-    return (one > other) - (one < other);
-}
-
 static struct reports *reports_for(const struct survey *self)
 {
     const struct cluster_table *table = catalog_nodes(raftd_catalog(self->raftd));
@@ -272,7 +266,7 @@ static struct reports *reports_for(const struct survey *self)
         reports->nodes[i].node = table->nodes[i].node;
         reports->nodes[i].is_drained = table->nodes[i].drained != 0;
     }
-    qsort(reports->nodes, reports->count, sizeof(reports->nodes[0]), compare_nodes);
+    SORT_BY(reports->nodes, reports->count, node);
     return reports;
 }
 

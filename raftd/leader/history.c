@@ -13,19 +13,10 @@ struct copy {
     uint64_t idle_ms;
 };
 
-static void table_free(struct hash64 **table)
-{
-    void *entry;
-    for (size_t at = 0; *table != NULL && (entry = hash64_next(*table, &at)) != NULL;) {
-        mem_free(entry);
-    }
-    hash64_destroy(table);
-}
-
 void history_release(struct history *self)
 {
-    table_free(&self->nodes);
-    table_free(&self->copies);
+    hash64_destroy_all(&self->nodes);
+    hash64_destroy_all(&self->copies);
     *self = (struct history){0};
 }
 
@@ -49,8 +40,8 @@ void history_begin(struct history *self, uint64_t now_ms)
 
 void history_end(struct history *self)
 {
-    table_free(&self->old_nodes);
-    table_free(&self->old_copies);
+    hash64_destroy_all(&self->old_nodes);
+    hash64_destroy_all(&self->old_copies);
 }
 
 struct node_history *history_node(struct history *self, uint32_t number, uint32_t saved_down_s,

@@ -10,6 +10,7 @@
 #include "common/http/prometheus.h"
 #include "common/run/log.h"
 #include "common/run/metrics.h"
+#include "common/wire/message.h"
 #include "raftd/base/raftd.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/cluster/quorum.h"
@@ -70,7 +71,6 @@ static void propose_change(struct reconciler *self, const struct plan_stream *st
     const struct plan *plan = &self->plan;
     uint32_t nodes[CATALOG_REPLICAS_MAX];
     uint32_t before[CATALOG_REPLICAS_MAX];
-    Railgun__CatalogReplicas replicas = RAILGUN__CATALOG_REPLICAS__INIT;
     LOCAL_BUF(text);
     const struct catalog_stream *known =
         catalog_find_log_group(raftd_catalog(self->raftd), stream->log_group);
@@ -78,12 +78,10 @@ static void propose_change(struct reconciler *self, const struct plan_stream *st
         nodes[i] = plan->nodes[stream->nodes[i]].number;
         buf_printf(&text, "%s%" PRIu32, i != 0 ? "," : "", nodes[i]);
     }
-    replicas.has_log_group = 1;
-    replicas.log_group = stream->log_group;
-    replicas.n_nodes = stream->count;
-    replicas.nodes = nodes;
+    Railgun__CatalogReplicas replicas = {
+        MESSAGE(catalog_replicas), WITH(log_group, stream->log_group), .n_nodes = stream->count,
+        .nodes = nodes, .before = before};
     replicas.n_before = plan->is_old_level ? 0 : stream_wanted_nodes(known, before);
-    replicas.before = before;
     if (propose(self, RAFTD_COMMAND(.replicas = &replicas), KEY)) {
         self->changes++;
         log_info("a stream gets another placement", "stream=%s nodes=%s why=%s", known->key,

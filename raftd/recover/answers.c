@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
+#include "common/base/search.h"
 #include "common/wire/recover.view.h"
 
 int answer_read(struct span message, uint32_t node, struct recover_answer *ret_answer)
@@ -39,12 +40,7 @@ int answer_read(struct span message, uint32_t node, struct recover_answer *ret_a
 
 bool answer_lists(const struct recover_answer *self, uint32_t node)
 {
-    for (size_t i = 0; i < self->node_count; i++) {
-        if (self->nodes[i] == node) {
-            return true;
-        }
-    }
-    return false;
+    return search_u32(self->nodes, self->node_count, node);
 }
 
 /* --- the newest catalogue --- */

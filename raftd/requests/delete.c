@@ -70,18 +70,15 @@ int handle_delete(struct raftd *self, struct call *call)
     catalog_stream_key(&key, span_of(namespace_), span_of(request->delete_->name));
     if (handle_delete_exists(self, kind, request->delete_, buf_span(&key)) ||
         raftd_is_pending(self, buf_span(&key))) {
-        Railgun__CatalogDelete delete_ = RAILGUN__CATALOG_DELETE__INIT;
-        delete_.namespace_ = (char *) (uintptr_t) namespace_; /* protobuf-c has no const */
-        delete_.delete_ = request->delete_;
-        delete_.has_grace = 1;
-        delete_.grace = 1;
-        delete_.has_group_id = request->has_group_id;
-        delete_.group_id = request->group_id;
-        delete_.has_deleted_us = request->has_deleted_us;
-        delete_.deleted_us = request->deleted_us;
-        Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-        command.delete_ = &delete_;
-        raftd_propose(self, &command, call->ticket, buf_span(&key));
+        Railgun__CatalogDelete delete_ = {MESSAGE(catalog_delete),
+                                          .namespace_ = borrowed(namespace_),
+                                          .delete_ = request->delete_,
+                                          WITH(grace, true),
+                                          .has_group_id = request->has_group_id,
+                                          .group_id = request->group_id,
+                                          .has_deleted_us = request->has_deleted_us,
+                                          .deleted_us = request->deleted_us};
+        raftd_propose(self, RAFTD_COMMAND(.delete_ = &delete_), call->ticket, buf_span(&key));
         return 0;
     }
     bool is_streamless =

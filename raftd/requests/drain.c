@@ -89,7 +89,7 @@ static uint64_t epoch_of(struct raftd *self, uint32_t node)
 static int drain(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
                  struct buf *detail)
 {
-    Railgun__ClusterCommand change = RAILGUN__CLUSTER_COMMAND__INIT;
+    Railgun__ClusterCommand change = {MESSAGE(cluster_command), WITH(drain_node, request->node)};
     bool is_drain = request->op == RAILGUN__CLUSTER__OP__DRAIN_NODE;
     if (catalog_nodes(raftd_catalog(self)) == NULL) {
         LOCAL_BUF(meta); /* this node is alone, so it has nothing to hand over */
@@ -99,8 +99,6 @@ static int drain(struct raftd *self, const Railgun__Cluster *request, uint64_t t
         handle_cluster_answer(self, ticket, buf_span(&meta));
         return 0;
     }
-    change.has_drain_node = 1;
-    change.drain_node = request->node;
     change.has_drained = is_drain;
     change.drained = request->until_start ? epoch_of(self, request->node) : CLUSTER_DRAINED;
     if (is_drain && change.drained == 0) {
@@ -153,11 +151,9 @@ static bool moves_first(struct raftd *self, const struct reports *reports, uint3
         left = daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING);
     }
     if (left != 0 && (is_saved ? !is_removing(self, node) : !report->is_drained)) {
-        Railgun__ClusterCommand change = RAILGUN__CLUSTER_COMMAND__INIT;
-        change.has_drain_node = change.has_drained = 1;
-        change.drain_node = node;
-        change.drained = CLUSTER_DRAINED;
-        change.has_removing = change.removing = is_saved;
+        Railgun__ClusterCommand change = {MESSAGE(cluster_command), WITH(drain_node, node),
+                                          WITH(drained, CLUSTER_DRAINED),
+                                          UNLESS_0(removing, is_saved)};
         /* Nobody has ticket 0: it only makes other requests wait for this command. If that cannot
          * be proposed, the client asks again. */
         raftd_propose(self, RAFTD_COMMAND(.cluster = &change), 0, span_of(KEY));

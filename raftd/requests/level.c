@@ -33,14 +33,6 @@ void level_enforce(struct raftd *raftd, struct catalog_log *log)
     }
 }
 
-static Railgun__CatalogModeChange raise_to(uint32_t level)
-{
-    Railgun__CatalogModeChange change = RAILGUN__CATALOG_MODE_CHANGE__INIT;
-    change.has_level = 1;
-    change.level = level;
-    return change;
-}
-
 int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct buf *detail)
 {
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(raftd));
@@ -62,7 +54,7 @@ int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct 
         }
     }
     log_info("the level is raised", "level=%" PRIu32 " for=\"%s\"", level, feature);
-    Railgun__CatalogModeChange change = raise_to(level);
+    Railgun__CatalogModeChange change = {MESSAGE(catalog_mode_change), WITH(level, level)};
     return raftd_propose_own(raftd, RAFTD_COMMAND(.mode = &change)) == 0 ? 0 : ERR_OVERLOADED;
 }
 
@@ -129,7 +121,8 @@ static void on_reports(void *ud, const struct reports *reports)
     if (error != 0) {
         handle_refuse(upgrade->raftd, upgrade->ticket, error, buf_text(&detail));
     } else if (reports != NULL) {
-        Railgun__CatalogModeChange change = raise_to(CLUSTER_LEVEL_NEWEST);
+        Railgun__CatalogModeChange change = {MESSAGE(catalog_mode_change),
+                                             WITH(level, CLUSTER_LEVEL_NEWEST)};
         raftd_propose(upgrade->raftd, RAFTD_COMMAND(.mode = &change), upgrade->ticket,
                       span_of("cluster"));
     }
@@ -150,8 +143,7 @@ int handle_upgrade(struct raftd *self, struct call *call)
 
 int handle_resume(struct raftd *self, struct call *call)
 {
-    Railgun__CatalogModeChange change = RAILGUN__CATALOG_MODE_CHANGE__INIT;
-    change.has_resume = change.resume = 1;
+    Railgun__CatalogModeChange change = {MESSAGE(catalog_mode_change), WITH(resume, true)};
     if (catalog_is_on_hold(raftd_catalog(self))) {
         raftd_propose(self, RAFTD_COMMAND(.mode = &change), call->ticket, span_of("cluster"));
     } else {

@@ -10,11 +10,9 @@ void handle_lock_reply(struct raftd *self, uint64_t ticket, const struct catalog
 {
     LOCAL_BUF(meta);
     char *paths[SPEC_FIELDS_MAX];
-    Railgun__LockOk ok = RAILGUN__LOCK_OK__INIT;
-    ok.n_locked = lock_paths(outcome->kind, outcome->locked, paths);
-    ok.locked = paths;
-    ok.has_revision = 1;
-    ok.revision = catalog_revision(raftd_catalog(self));
+    Railgun__LockOk ok = {MESSAGE(lock_ok),
+                          .n_locked = lock_paths(outcome->kind, outcome->locked, paths),
+                          .locked = paths, WITH(revision, catalog_revision(raftd_catalog(self)))};
     scan_pack(&meta, &ok.base);
     raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_LOCK, buf_span(&meta));
 }
@@ -91,12 +89,9 @@ int handle_lock(struct raftd *self, struct call *call)
     catalog_stream_key(&key, span_of(namespace_), span_of(what->name));
     handle_lock_look(self, what, kind, namespace_, buf_span(&key), &now);
     if ((now.error == 0 && what->n_paths > 0) || raftd_is_pending(self, buf_span(&key))) {
-        Railgun__CatalogLock lock = RAILGUN__CATALOG_LOCK__INIT;
-        lock.namespace_ = (char *) (uintptr_t) namespace_; /* protobuf-c has no const */
-        lock.lock = what;
-        Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-        command.lock = &lock;
-        raftd_propose(self, &command, call->ticket, buf_span(&key));
+        Railgun__CatalogLock lock = {MESSAGE(catalog_lock), .namespace_ = borrowed(namespace_),
+                                     .lock = what};
+        raftd_propose(self, RAFTD_COMMAND(.lock = &lock), call->ticket, buf_span(&key));
     } else {
         handle_outcome(self, call->ticket, &now);
     }

@@ -31,11 +31,9 @@ int handle_register(struct raftd *self, struct call *call)
         strlen(request->endpoint) > REGISTER_ENDPOINT_MAX) {
         return call_refuse(call, ERR_BAD_REQUEST, "endpoint: must have 1 to 512 bytes");
     }
-    Railgun__CatalogEndpoint wanted = RAILGUN__CATALOG_ENDPOINT__INIT;
-    wanted.has_node = 1;
-    wanted.node = catalog_node(raftd_catalog(self));
-    wanted.daemon = request->daemon;
-    wanted.endpoint = request->endpoint;
+    Railgun__CatalogEndpoint wanted = {MESSAGE(catalog_endpoint),
+                                       WITH(node, catalog_node(raftd_catalog(self))),
+                                       .daemon = request->daemon, .endpoint = request->endpoint};
     LOCAL_BUF(key);
     catalog_endpoint_key(&key, wanted.node, wanted.daemon);
     const struct catalog_endpoint *known =

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
+#include "common/base/search.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "raftd/base/to_leader.h"
@@ -91,12 +92,8 @@ static int check_space(const struct reports *reports, const struct catalog_strea
         return 0;
     }
     reports_stream(reports, stream, &state);
-    for (unsigned i = 0; i < state.voters.count; i++) {
-        if (state.voters.nodes[i] == number) {
-            return 0;
-        }
-    }
-    if (reports_lacks_space(reports, number, state.bytes)) {
+    if (!search_u32(state.voters.nodes, state.voters.count, number) &&
+        reports_lacks_space(reports, number, state.bytes)) {
         buf_printf(detail, "the disk of node %" PRIu32 " is too full for it", number);
         return ERR_NO_QUORUM;
     }
@@ -111,9 +108,7 @@ static int check_nodes(struct raftd *self, const struct catalog_stream *stream,
     bool is_valid = count % 2 == 1 && count <= CATALOG_REPLICAS_MAX &&
                     (count > 1 || catalog_stream_replicas_due(stream) == 1);
     for (size_t i = 0; is_valid && i < count; i++) {
-        for (size_t k = 0; k < i; k++) {
-            is_valid = is_valid && request->nodes[i] != request->nodes[k];
-        }
+        is_valid = !search_u32(request->nodes, i, request->nodes[i]);
     }
     if (!is_valid) {
         buf_printf(detail, "nodes: give three different ones, or five; one only for a stream that "
@@ -135,7 +130,6 @@ static int check_nodes(struct raftd *self, const struct catalog_stream *stream,
 int handle_move(struct raftd *self, struct call *call)
 {
     const Railgun__Cluster *request = call->cluster;
-    Railgun__CatalogReplicas replicas = RAILGUN__CATALOG_REPLICAS__INIT;
     const struct catalog *catalog = raftd_catalog(self);
     const struct catalog_stream *stream = catalog_find_log_group(catalog, request->log_group);
     uint32_t now[CATALOG_REPLICAS_MAX];
@@ -151,10 +145,9 @@ int handle_move(struct raftd *self, struct call *call)
         handle_cluster_answer(self, call->ticket, buf_span(&meta));
         return 0;
     }
-    replicas.has_log_group = 1;
-    replicas.log_group = request->log_group;
-    replicas.n_nodes = request->n_nodes;
-    replicas.nodes = request->nodes;
+    Railgun__CatalogReplicas replicas = {MESSAGE(catalog_replicas),
+                                         WITH(log_group, request->log_group),
+                                         .n_nodes = request->n_nodes, .nodes = request->nodes};
     if (request->automatic) {
         replicas.n_before = replicas.n_nodes = stream_wanted_nodes(stream, now);
         replicas.before = replicas.nodes = now;

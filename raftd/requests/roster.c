@@ -13,8 +13,7 @@ int handle_roster(struct raftd *self, struct call *call)
         catalog_roster_view(roster).key.size == 0) {
         return ERR_BAD_REQUEST;
     }
-    /* protobuf-c has no const */
-    ProtobufCBinaryData bytes = {roster.size, (uint8_t *) (uintptr_t) roster.data};
+    ProtobufCBinaryData bytes = binary_of(roster.data, roster.size);
     raftd_propose(self, RAFTD_COMMAND(WITH(roster, bytes)), call->ticket, span_of("/roster"));
     return 0;
 }

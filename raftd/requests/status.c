@@ -24,11 +24,6 @@ struct asker {
     uint64_t ticket;
 };
 
-static void asker_answer(struct asker *self, struct span meta)
-{
-    bus_answer(self->bus, self->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, meta);
-}
-
 static const char *state_of(struct raftd *raftd, const struct reports *reports,
                             const struct report *report)
 {
@@ -100,7 +95,8 @@ static void on_reports(void *ud, const struct reports *reports)
                    WITH(level, catalog_level(raftd_catalog(self->raftd))));
         pb_append_bytes(&meta, CLUSTER_OK__HEALTH,
                         verdict_view(survey_verdict(raftd_survey(self->raftd))).health);
-        asker_answer(self, buf_span(&meta));
+        bus_answer(self->bus, self->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER,
+                   buf_span(&meta));
     }
     mem_free(self);
 }
@@ -109,7 +105,7 @@ static void on_leader(void *ud, enum bus_outcome outcome, const struct bus_messa
 {
     struct asker *self = ud;
     if (outcome == BUS_OK && reply->status == 0 && cluster_ok_view(reply->meta).health.size != 0) {
-        asker_answer(self, reply->meta);
+        bus_answer(self->bus, self->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER, reply->meta);
         mem_free(self);
     } else {
         survey_ask(raftd_survey(self->raftd), on_reports, self);

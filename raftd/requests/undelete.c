@@ -31,11 +31,8 @@ int handle_undelete(struct raftd *self, struct call *call)
     }
     LOCAL_BUF(key);
     catalog_stream_key(&key, span_of(namespace_), span_of(what->name));
-    Railgun__CatalogUndelete undelete = RAILGUN__CATALOG_UNDELETE__INIT;
-    undelete.namespace_ = (char *) (uintptr_t) namespace_; /* protobuf-c has no const */
-    undelete.undelete = what;
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-    command.undelete = &undelete;
-    raftd_propose(self, &command, call->ticket, buf_span(&key));
+    Railgun__CatalogUndelete undelete = {MESSAGE(catalog_undelete),
+                                         .namespace_ = borrowed(namespace_), .undelete = what};
+    raftd_propose(self, RAFTD_COMMAND(.undelete = &undelete), call->ticket, buf_span(&key));
     return 0;
 }

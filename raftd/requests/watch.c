@@ -15,7 +15,7 @@
 /* Does the watcher belong to another cluster? */
 static bool handle_watch_is_foreign(const struct raftd *self, const Railgun__CatalogWatch *request)
 {
-    struct span theirs = span_make(request->cluster.data, request->cluster.len);
+    struct span theirs = bytes_of(request->cluster);
     const struct uuid *ours = catalog_cluster(raftd_catalog(self));
     return request->has_cluster && theirs.size > 0 && !span_equal(theirs, uuid_span(ours));
 }
@@ -53,7 +53,7 @@ void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_me
     }
     struct uuid disk;
     if (error == 0 && request->has_disk) {
-        error = uuid_from_bytes(span_make(request->disk.data, request->disk.len), &disk);
+        error = uuid_from_bytes(bytes_of(request->disk), &disk);
     }
     if (error == 0 && request->has_disk) {
         membership_set_disk(raftd_membership(self), &disk);
@@ -73,15 +73,11 @@ void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_me
         return;
     }
     struct uuid cluster = *catalog_cluster(raftd_catalog(self));
-    Railgun__CatalogWatchOk ok = RAILGUN__CATALOG_WATCH_OK__INIT;
-    ok.has_cluster = 1;
-    ok.cluster = (ProtobufCBinaryData){sizeof(cluster.bytes), cluster.bytes};
-    ok.has_node = 1;
-    ok.node = catalog_node(raftd_catalog(self));
-    ok.has_revision = 1;
-    ok.revision = catalog_revision(raftd_catalog(self));
     Railgun__CatalogNumbers lost = catalog_lost(raftd_catalog(self));
-    ok.lost = &lost;
+    Railgun__CatalogWatchOk ok = {
+        MESSAGE(catalog_watch_ok), WITH(cluster, binary_of(&cluster, sizeof(cluster))),
+        WITH(node, catalog_node(raftd_catalog(self))),
+        WITH(revision, catalog_revision(raftd_catalog(self))), .lost = &lost};
     ok.disks = logd_disks_note(raftd_data_dir(self), raftd_catalog(self), request);
     LOCAL_BUF(meta);
     scan_pack(&meta, &ok.base);

@@ -18,6 +18,7 @@
 #include "common/run/loop.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "common/wire/tier.view.h"
@@ -104,15 +105,12 @@ static void add_numbers(const struct store_copy *self, uint64_t saved_us, struct
 {
     const struct catalog *catalog = raftd_catalog(self->raftd);
     Railgun__CatalogNumbers lost = catalog_lost(catalog);
-    Railgun__CatalogNumbers next = RAILGUN__CATALOG_NUMBERS__INIT;
-    Railgun__StoreCopy copy = RAILGUN__STORE_COPY__INIT;
-    next.has_log_group = next.has_group_id = copy.has_saved_us = 1;
-    next.log_group = catalog_next_log_group(catalog);
-    next.group_id = catalog_next_group_id(catalog);
-    copy.next = &next;
-    copy.lost = &lost;
-    copy.restored = object_store_restored(self->store);
-    copy.saved_us = saved_us;
+    Railgun__CatalogNumbers next = {MESSAGE(catalog_numbers),
+                                    WITH(log_group, catalog_next_log_group(catalog)),
+                                    WITH(group_id, catalog_next_group_id(catalog))};
+    Railgun__StoreCopy copy = {MESSAGE(store_copy), .next = &next, .lost = &lost,
+                               .restored = object_store_restored(self->store),
+                               WITH(saved_us, saved_us)};
     scan_pack_field(out, CATALOG_CHANGES__STORE_COPY, &copy.base);
 }
 

@@ -20,6 +20,7 @@
 #include "common/run/small_file.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "common/wire/tier.pb-c.h"
@@ -372,8 +373,7 @@ bool object_store_has_key(const struct object_store *self)
 
 bool object_store_is_key(const struct object_store *self, struct span key)
 {
-    const ProtobufCBinaryData *own = self->settings != NULL ? &self->settings->master_key : NULL;
-    return own != NULL && span_equal(key, span_make(own->data, own->len));
+    return self->settings != NULL && span_equal(key, bytes_of(self->settings->master_key));
 }
 
 /* If only the store or only its cache is to be set, keep the other one. */
@@ -559,8 +559,7 @@ int object_store_ask_owner(struct object_store *self, const char *text, bus_done
 
 struct span object_store_master_key(const struct object_store *self)
 {
-    const ProtobufCBinaryData *key = self->settings != NULL ? &self->settings->master_key : NULL;
-    return key != NULL ? span_make(key->data, key->len) : (struct span){0};
+    return self->settings != NULL ? bytes_of(self->settings->master_key) : (struct span){0};
 }
 
 const Railgun__StoreAddress *object_store_address(const struct object_store *self)
@@ -572,9 +571,6 @@ void object_store_describe(const struct object_store *self, bool with_key, const
                            uint64_t copy_lag_ms, struct buf *out)
 {
     Railgun__StoreInfo info = RAILGUN__STORE_INFO__INIT;
-    char state[16];
-    char problem[sizeof(self->problem)];
-    char cache_problem[sizeof(self->cache_problem)];
     if (object_store_is_set(self)) {
         bool is_known = self->is_known && find_tierd(self) != NULL;
         const char *why = self->problem[0] != '\0' ? self->problem : self->owner_problem;
@@ -582,26 +578,23 @@ void object_store_describe(const struct object_store *self, bool with_key, const
                            : why[0] == '\0'                          ? "works"
                            : self->problem[0] == '\0' && self->waits ? "waits"
                                                                      : "fails";
-        (void) snprintf(state, sizeof(state), "%s", word);
-        (void) snprintf(problem, sizeof(problem), "%s", why);
         info.address = self->settings->store->address;
         info.access_key = self->settings->store->access_key;
         info.has_changed_us = 1;
         info.changed_us = self->settings->changed_us;
         info.has_max_lag_ms = 1;
         info.max_lag_ms = self->max_lag_ms;
-        info.state = state;
-        info.problem = problem[0] != '\0' ? problem : NULL;
+        info.state = borrowed(word);
+        info.problem = why[0] != '\0' ? borrowed(why) : NULL;
         info.cache = self->settings->store->cache;
-        (void) snprintf(cache_problem, sizeof(cache_problem), "%s", self->cache_problem);
-        info.cache_problem = cache_problem[0] != '\0' ? cache_problem : NULL;
+        info.cache_problem = self->cache_problem[0] != '\0' ? borrowed(self->cache_problem) : NULL;
     }
     if (self->settings != NULL) {
         info.has_key_made_us = self->settings->has_key_made_us;
         info.key_made_us = self->settings->key_made_us;
         info.has_old_keys = 1;
         info.old_keys = (uint32_t) (self->settings->old_keys.len / MASTER_KEY_BYTES);
-        info.old_keys_for = (char *) (uintptr_t) old_keys_for; /* protobuf-c has no const */
+        info.old_keys_for = borrowed(old_keys_for);
         info.restored = self->settings->restored;
         info.has_copy_lag_ms = copy_lag_ms != 0;
         info.copy_lag_ms = copy_lag_ms;

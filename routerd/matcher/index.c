@@ -78,9 +78,7 @@ struct matcher_index *matcher_index_new(uint64_t seed)
 /* Frees the buckets, not the matchers. */
 static void anchors_clear(struct matcher_index *self)
 {
-    size_t cursor = 0;
-    for (struct matcher_entry *entry = hash64_next(self->anchors, &cursor); entry != NULL;
-         entry = hash64_next(self->anchors, &cursor)) {
+    HASH64_EACH (struct matcher_entry, entry, self->anchors) {
         if (entry->is_bucket) {
             struct matcher_bucket *bucket = (struct matcher_bucket *) entry;
             matcher_bucket_destroy(&bucket);
@@ -137,9 +135,7 @@ static void sketch_fit(struct matcher_index *self)
     }
     matcher_sketch_destroy(&self->sketch);
     self->sketch = matcher_sketch_new(SKETCH_LARGE);
-    size_t cursor = 0;
-    for (struct matcher_entry *entry = hash64_next(self->anchors, &cursor); entry != NULL;
-         entry = hash64_next(self->anchors, &cursor)) {
+    HASH64_EACH (struct matcher_entry, entry, self->anchors) {
         if (!entry->is_bucket) {
             sketch_change_text(self, (struct matcher_text *) entry);
             continue;
@@ -305,9 +301,7 @@ static void anchors_shrink(struct matcher_index *self)
         return;
     }
     struct hash64 *fresh = hash64_new();
-    size_t cursor = 0;
-    for (struct matcher_entry *entry = hash64_next(self->anchors, &cursor); entry != NULL;
-         entry = hash64_next(self->anchors, &cursor)) {
+    HASH64_EACH (struct matcher_entry, entry, self->anchors) {
         const struct matcher_text *text = entry->is_bucket
                                               ? ((struct matcher_bucket *) entry)->texts[0]
                                               : (struct matcher_text *) entry;

@@ -45,9 +45,7 @@ void matcher_destroy(struct matcher **self)
         return;
     }
     matcher_index_destroy(&(*self)->index); /* destroy the index before the texts, which it reads */
-    size_t cursor = 0;
-    for (struct matcher_text *text = hash_next((*self)->texts, &cursor); text != NULL;
-         text = hash_next((*self)->texts, &cursor)) {
+    HASH_EACH (struct matcher_text, text, (*self)->texts) {
         matcher_text_destroy(&text);
     }
     hash_destroy(&(*self)->texts);
@@ -87,9 +85,7 @@ static void texts_shrink(struct matcher *self)
         return;
     }
     struct hash *fresh = hash_new();
-    size_t cursor = 0;
-    for (struct matcher_text *text = hash_next(self->texts, &cursor); text != NULL;
-         text = hash_next(self->texts, &cursor)) {
+    HASH_EACH (struct matcher_text, text, self->texts) {
         (void) hash_put(fresh, matcher_text_span(text), text);
     }
     hash_destroy(&self->texts);

@@ -14,10 +14,28 @@
 #include "common/wire/pb.h"
 #include "common/wire/router.pb-c.h"
 
+#include "routerd/router_private.h"
 #include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
 
 /* --- the router's functions --- */
+
+static bool router_invariant(const struct router *self)
+{
+    uint64_t held = 0;
+    for (unsigned i = 0; i < self->frontd_count; i++) {
+        const struct frontd *frontd = &self->frontds[i];
+        held += frontd->held_count;
+        if (!frontd->is_up && (frontd->is_synced || frontd->waiting.size > 0 ||
+                               !list_is_empty(&frontd->outbox) || !list_is_empty(&frontd->held))) {
+            return false;
+        }
+        if (frontd->is_up && (frontd->applied > frontd->sent || frontd->sent > self->changes.seq)) {
+            return false;
+        }
+    }
+    return held == self->counts.held && table_invariant(self->table);
+}
 
 static int rig_on_send(void *ud, unsigned frontd, uint16_t type, struct span meta)
 {
