@@ -1,7 +1,6 @@
 /* completion: the scripts for bash and zsh, and the candidates that they ask for. The scripts know
  * no commands: they ask this program, which has the tables and asks the node for names. If the
  * node does not answer quickly, no names are offered. */
-#include <stdio.h>
 #include <string.h>
 
 #include "common/base/buf.h"

@@ -4,7 +4,6 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
-#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
@@ -17,11 +16,9 @@
 #include "client/conn/conn.h"
 #include "client/conn/deadlines.h"
 #include "client/conn/outbox.h"
-#include "client/consume/consume.h"
 #include "client/io/io.h"
 #include "client/publish/publish.h"
 #include "client/topics/arrival.h"
-#include "client/topics/replies.h"
 #include "client/topics/subscription.h"
 
 enum { US_OF_MS = 1000, NAME_BYTES_MAX = 255 };

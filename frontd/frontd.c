@@ -49,7 +49,6 @@
 #include "frontd/conn/limits.h"
 #include "frontd/conn/listener.h"
 #include "frontd/responses/asked.h"
-#include "frontd/responses/responses.h"
 #include "frontd/rgp/frames.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"

@@ -8,7 +8,6 @@
 #include "common/base/rand.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
 

@@ -1,12 +1,10 @@
 /* handle_info: answers with the subscriptions and counters of an exchange, for people. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/wire/client.view.h"
-#include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
 

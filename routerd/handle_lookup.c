@@ -6,7 +6,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/route.h"
-#include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
 

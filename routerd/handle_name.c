@@ -1,7 +1,5 @@
 /* handle_name: RouteClaim, RouteRelease and RouteResolve: the names of response streams. */
 #include "common/base/err.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
 

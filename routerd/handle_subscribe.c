@@ -1,13 +1,11 @@
 /* handle_subscribe: handles RouteSubscribe and RouteUnsubscribe. Registering an unchanged
  * subscription again in a new session changes nothing. A refusal is sent at once, so it arrives
  * before the confirmation of the same serial. */
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/topic.h"
 #include "common/wire/route.h"
-#include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
 

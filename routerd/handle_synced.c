@@ -2,7 +2,6 @@
  * applied. */
 #include "common/base/err.h"
 #include "common/base/minmax.h"
-#include "common/wire/router.view.h"
 
 #include "routerd/router_private.h"
 

@@ -369,7 +369,8 @@ static bool router_work_off_held(struct router *self)
     return is_left;
 }
 
-void router_confirm(struct router *self)
+/* Send each frontd the last serial that all frontds have applied. */
+static void router_confirm(struct router *self)
 {
     if (!self->is_ready) {
         return;

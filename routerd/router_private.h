@@ -82,7 +82,5 @@ int handle_info(struct router *self, const struct router_message *message);
 
 /* Read namespace and name. Returns 0 or ERR_PROTOCOL. */
 int handle_read_exchange(struct span bytes, struct route_exchange_view *ret_exchange);
-/* Send each frontd the last serial that all frontds have applied. */
-void router_confirm(struct router *self);
 
 #endif

@@ -10,7 +10,6 @@
 #include "common/base/str.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/tier.view.h"

@@ -12,7 +12,6 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"

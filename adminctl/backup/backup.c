@@ -10,6 +10,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/base/str.h"
 #include "common/chunk/writer.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -49,9 +50,8 @@ struct writing {
 
 static int describe_group(struct writing *self, const char *name)
 {
-    char what[320];
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    (void) snprintf(what, sizeof(what), "back up group '%.255s'", name);
+    const char *what = STR_FORMAT(320, "back up group '%.255s'", name);
     int result = ask_describe(self->ctl, self->backup.name, name, what, &answer);
     if (result != 0) {
         return result;
@@ -103,10 +103,9 @@ static int describe_groups(struct writing *self)
 static int describe(struct writing *self)
 {
     struct backup *backup = &self->backup;
-    char what[320];
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     int result = describe_groups(self);
-    (void) snprintf(what, sizeof(what), "back up stream '%.255s'", backup->name);
+    const char *what = STR_FORMAT(320, "back up stream '%.255s'", backup->name);
     result = result == 0 ? ask_describe(self->ctl, backup->name, NULL, what, &answer) : result;
     if (result != 0) {
         return result;
@@ -146,13 +145,13 @@ static int fail_writing(int error)
 static int write_chunk(struct writing *self)
 {
     LOCAL_BUF(chunk);
-    char name[ARCHIVE_NAME_SIZE];
     if (self->chunk == NULL) {
         return 0;
     }
     int error = chunk_writer_finish(self->chunk, &chunk);
     chunk_writer_destroy(&self->chunk);
-    (void) snprintf(name, sizeof(name), "%020" PRIu64 BACKUP_CHUNK_END, self->chunk_first);
+    const char *name =
+        STR_FORMAT(ARCHIVE_NAME_SIZE, "%020" PRIu64 BACKUP_CHUNK_END, self->chunk_first);
     error = error == 0 ? archive_write(&self->archive, name, buf_span(&chunk)) : error;
     return error == 0 ? 0 : fail_writing(error);
 }

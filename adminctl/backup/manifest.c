@@ -59,9 +59,8 @@ static void put_note(struct output *out, const struct backup_group *group)
 
 void backup_write(const struct backup *self, struct buf *json)
 {
-    char id[UUID_TEXT_SIZE];
     struct output *out = output_new(OUTPUT_JSON);
-    uuid_format(&self->stream_id, id);
+    const char *id = UUID_TEXT(&self->stream_id);
     output_object(out, NULL);
     output_text(out, "name", span_of(self->name));
     output_text(out, "stream_id", span_of(id));

@@ -2,7 +2,6 @@
  * complete. The server says after each piece where to continue. So nothing is stored twice, and an
  * interrupted restore continues when the command is repeated. */
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "common/base/clock.h"
@@ -174,7 +173,6 @@ static int choose_max_age(struct restoring *self)
     Railgun__StreamSpec *spec = self->backup.spec;
     uint64_t times_us[2] = {0}; /* of the oldest and the newest record */
     char limit[32];
-    char time[32];
     if (self->max_age_ms != UINT64_MAX) {
         spec->has_max_age_ms = true;
         spec->max_age_ms = self->max_age_ms;
@@ -197,7 +195,7 @@ static int choose_max_age(struct restoring *self)
     } else if (result == 0 && times_us[0] / 1000 <= kept_ms) {
         ctl_note("warning: the records before %s are older than max_age (%s), and expire at once. "
                  "To keep them, restore with --max-age 0",
-                 output_time_us(kept_ms * 1000, time), limit);
+                 TIME_TEXT(kept_ms * 1000), limit);
     }
     return result;
 }
@@ -205,10 +203,9 @@ static int choose_max_age(struct restoring *self)
 /* The stream exists. Continue if it is an unfinished restore of the same records. */
 static int continue_stream(struct restoring *self)
 {
-    char what[320];
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     uint64_t ts_us = 0;
-    (void) snprintf(what, sizeof(what), "restore stream '%.255s'", self->stream);
+    const char *what = STR_FORMAT(320, "restore stream '%.255s'", self->stream);
     int result = ask_describe(self->ctl, self->stream, NULL, what, &answer);
     if (result != 0) {
         return result;

@@ -2,7 +2,6 @@
  * catalogue's leader answers. */
 #include <inttypes.h>
 #include <poll.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

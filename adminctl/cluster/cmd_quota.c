@@ -1,5 +1,4 @@
 /* quota: shows and sets the limits of namespaces. */
-#include <stdio.h>
 
 #include "common/base/name.h"
 #include "common/base/str.h"

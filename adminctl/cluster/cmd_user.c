@@ -16,7 +16,6 @@
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
-#include "adminctl/base/request.h"
 
 enum { ROLES_MAX = 8 };
 

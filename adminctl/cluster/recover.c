@@ -3,7 +3,6 @@
  * it only asks until all nodes have the new catalogue. */
 #include <inttypes.h>
 #include <poll.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "common/base/err.h"

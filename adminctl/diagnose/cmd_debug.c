@@ -2,7 +2,6 @@
  * system commands and of other adminctl commands. */
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>

@@ -1,5 +1,4 @@
 /* doctor: finds the node of this machine and checks what it needs. Works without a running node. */
-#include <stdio.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>

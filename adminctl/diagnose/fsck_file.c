@@ -1,7 +1,6 @@
 /* fsck_file: see the header. */
 #include "adminctl/diagnose/fsck_file.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,6 @@
 /* member: a consumer of a group for `consume` and `pipe`. Owns the consumer; never acknowledges. */
 #include "adminctl/messages/member.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "common/base/backoff.h"

@@ -4,7 +4,6 @@
 #include <poll.h>
 #include <stdlib.h>
 
-#include "adminctl/base/ctl.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/scan.h"

@@ -12,7 +12,6 @@
 #include "common/chunk/relatives.h"
 #include "common/wire/scan.h"
 
-#include "adminctl/base/request.h"
 #include "adminctl/repair/histories.h"
 
 enum { LOOK_MS = 20, BUSY_MS = 15000, FINISH_MS = 60000 };

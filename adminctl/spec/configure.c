@@ -3,13 +3,10 @@
 #include "adminctl/spec/configure.h"
 
 #include "common/base/err.h"
-#include "common/show/fields.h"
-#include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 #include "common/wire/table_spec.h"
 
 #include "adminctl/base/command.h"
-#include "adminctl/base/request.h"
 #include "adminctl/spec/ensure.h"
 #include "adminctl/spec/plan.h"
 

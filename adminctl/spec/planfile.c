@@ -2,7 +2,6 @@
  * error, because it may be a typing mistake. */
 #include "adminctl/spec/planfile.h"
 
-#include <errno.h>
 #include <libconfig.h>
 #include <stdlib.h>
 #include <string.h>

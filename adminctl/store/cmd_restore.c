@@ -303,11 +303,7 @@ static int look(struct restore_all *self, struct ctl *ctl, size_t first, size_t 
             self->existing += stream->is_open;
         }
     }
-    char *name;
-    for (size_t at = 0; (name = hash_next(names, &at)) != NULL;) {
-        mem_free(name);
-    }
-    hash_destroy(&names);
+    hash_destroy_all(&names);
     return result;
 }
 
@@ -326,12 +322,11 @@ static void note_doubts(struct restore_all *self, const struct lost_stream *stre
             stream->path);
     }
     if (stream->is_forked) {
-        char time[32];
         ctl_note(
             "stream '%s' has changes up to %s that a later state in the store lacks. Unless a "
             "clock was wrong, they are of a copy of the cluster, or from before its disks were "
             "set back. Check its newest records and its groups",
-            stream->path, output_time_us(stream->time_us, time));
+            stream->path, TIME_TEXT(stream->time_us));
     }
     self->doubts += stream->is_older || stream->is_forked || stream->time_us == 0;
 }
@@ -393,7 +388,6 @@ static int open_stream(struct ctl *ctl, const struct lost_stream *stream)
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     uint64_t now_ms = timesource_real_us(timesource_system()) / 1000;
     uint64_t max_age_ms = backup->spec->max_age_ms;
-    char time[32];
     int result =
         max_age_ms != 0 ? ask_describe(ctl, backup->name, NULL, "restore a stream", &answer) : 0;
     if (answer != NULL && answer->stream->records != 0 &&
@@ -402,7 +396,7 @@ static int open_stream(struct ctl *ctl, const struct lost_stream *stream)
             "stream '%s': the records before %s are older than its max_age, and expire at once. "
             "To keep them, delete the stream before `store take-over`, and repeat the command "
             "with --no-max-age",
-            stream->path, output_time_us((now_ms - max_age_ms) * 1000, time));
+            stream->path, TIME_TEXT((now_ms - max_age_ms) * 1000));
     }
     return result == 0 ? rebuild_open(ctl, backup->name, backup) : result;
 }

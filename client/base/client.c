@@ -10,7 +10,6 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 
 enum { US_OF_MS = 1000 };
 

@@ -1,5 +1,4 @@
 /* to_wire: see the header. */
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/key_filter.h"

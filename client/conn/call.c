@@ -10,7 +10,6 @@
 #include "common/wire/client.view.h"
 #include "common/wire/scan.h"
 
-#include "client/base/client.h"
 #include "client/base/to_wire.h"
 #include "client/conn/call.h"
 #include "client/conn/conn.h"

@@ -16,7 +16,6 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 
-#include "client/base/client.h"
 #include "client/conn/conn.h"
 #include "client/queue/pack.h"
 #include "client/queue/parcel.h"

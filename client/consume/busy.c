@@ -9,7 +9,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-#include "client/conn/call.h"
 #include "client/conn/conn.h"
 #include "client/consume/consume.h"
 #include "client/consume/wakeup.h"

@@ -3,7 +3,6 @@
 #include "client/consume/commit.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/err.h"

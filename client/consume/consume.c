@@ -12,8 +12,6 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/batch.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"

@@ -13,8 +13,6 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 
-#include "client/base/client.h"
-#include "client/conn/call.h"
 #include "client/conn/conn.h"
 #include "client/conn/deadlines.h"
 #include "client/conn/outbox.h"
@@ -22,8 +20,6 @@
 #include "client/io/io.h"
 #include "client/publish/publish.h"
 #include "client/topics/arrival.h"
-#include "client/topics/replies.h"
-#include "client/topics/subscription.h"
 
 enum { IO_SLEEP_US_MAX = 60 * 1000 * 1000, IO_DRAIN_LOOK_US = 200 * 1000, IO_EVENTS = 2 };
 

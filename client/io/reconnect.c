@@ -16,7 +16,6 @@
 #include "client/conn/call.h"
 #include "client/conn/channel.h"
 #include "client/conn/conn.h"
-#include "client/conn/outbox.h"
 #include "client/io/io.h"
 #include "client/publish/publish.h"
 #include "client/topics/replies.h"

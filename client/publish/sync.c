@@ -2,7 +2,6 @@
  * frame and reads the answer itself (conn/direct_read.c), which is the fastest way. */
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/wire/batch.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 

@@ -10,7 +10,6 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"

@@ -9,7 +9,6 @@
 #include "common/access/rules.h"
 #include "common/access/scram.h"
 #include "common/access/token.h"
-#include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/base/name.h"
 #include "common/wire/fields.h"

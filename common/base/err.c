@@ -2,7 +2,6 @@
 #include "common/base/err.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 

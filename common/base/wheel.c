@@ -8,7 +8,6 @@
 
 #include <stddef.h>
 
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 
 enum {

@@ -3,7 +3,6 @@
  * socket stays, and a machine that was disconnected asks again. */
 #include "common/bus/join.h"
 
-#include <czmq.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
@@ -11,11 +10,9 @@
 #include <unistd.h>
 
 #include "common/base/bytes.h"
-#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/bus/keys.h"
-#include "common/bus/monitor.h"
 #include "common/bus/private.h"
 #include "common/run/descriptors.h"
 

@@ -93,7 +93,9 @@ static bool listener_set_keys(const struct bus_listener *self)
                0;
 }
 
-int bus_listener_open(struct bus_listener *self, int fd, const char *endpoint)
+/* Listen on this descriptor, which ZeroMQ then owns. Returns 0; or ERR_IO, and the descriptor is
+ * closed. */
+static int bus_listener_open(struct bus_listener *self, int fd, const char *endpoint)
 {
     struct bus *bus = self->bus;
     bool is_tcp = self == &bus->tcp;

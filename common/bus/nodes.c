@@ -2,7 +2,6 @@
  * the sessions that it concerns. */
 #include "common/bus/nodes.h"
 
-#include <stdio.h>
 #include <string.h>
 #include <zmq.h>
 

@@ -296,9 +296,6 @@ void bus_peer_free(struct bus_peer *peer);
 /* --- listen.c --- */
 
 void bus_listener_init(struct bus_listener *self, struct bus *bus);
-/* Listen on this descriptor, which ZeroMQ then owns. Returns 0; or ERR_IO, and the descriptor is
- * closed. */
-int bus_listener_open(struct bus_listener *self, int fd, const char *endpoint);
 /* Wait until peers have read our last answers and disconnected, but no longer than a second. */
 void bus_listener_close(struct bus_listener *self, unsigned accepted);
 void bus_listener_release(struct bus_listener *self);

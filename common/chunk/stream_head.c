@@ -28,9 +28,7 @@ void stream_head_name(const struct uuid *stream, uint64_t now_us,
 void stream_head_copy_name(const struct uuid *cluster, unsigned number,
                            char ret_name[CHUNK_OBJECT_NAME_BYTES])
 {
-    char id[UUID_TEXT_SIZE];
-    uuid_format(cluster, id);
-    (void) snprintf(ret_name, CHUNK_OBJECT_NAME_BYTES, "catalogue/%s%s", id,
+    (void) snprintf(ret_name, CHUNK_OBJECT_NAME_BYTES, "catalogue/%s%s", UUID_TEXT(cluster),
                     number != 0 ? ".2" : "");
 }
 

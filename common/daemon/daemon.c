@@ -14,7 +14,6 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/sm.h"
 #include "common/base/str.h"

@@ -5,12 +5,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/invariant.h"
-#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/store/fs.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"

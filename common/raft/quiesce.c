@@ -4,8 +4,6 @@
  * sends heartbeats. */
 #include "common/raft/state.h"
 
-#include "common/base/err.h"
-
 void raft_wake(struct raft *self)
 {
     if (self->state != RAFT_LEADER) {

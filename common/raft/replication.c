@@ -4,8 +4,6 @@
 
 #include <string.h>
 
-#include "common/base/err.h"
-
 void raft_become_leader(struct raft *self)
 {
     raft_reads_fail(self);

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 

@@ -2,8 +2,6 @@
  * writes. Must never report a write before all its frames are on disk. */
 #include "common/replica/private.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 

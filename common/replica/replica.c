@@ -5,7 +5,6 @@
 #include "common/replica/private.h"
 
 #include "common/base/err.h"
-#include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 

@@ -11,19 +11,17 @@
 /* An absent text is shown as empty. */
 static void put_text(struct output *out, const char *name, const char *text)
 {
-    output_text(out, name, span_of(text != NULL ? text : ""));
+    output_text(out, name, span_or_empty(text));
 }
 
 static void put_bytes(struct output *out, const char *name, uint64_t bytes)
 {
-    char human[32];
-    output_number_as(out, name, bytes, output_bytes(bytes, human));
+    output_number_as(out, name, bytes, BYTES_TEXT(bytes));
 }
 
 static void put_time(struct output *out, const char *name, uint64_t time_us)
 {
-    char human[32];
-    put_text(out, name, output_time_us(time_us, human));
+    put_text(out, name, TIME_TEXT(time_us));
 }
 
 /* --- specifications --- */
@@ -38,7 +36,8 @@ void ensure_put_stream_id(struct output *out, ProtobufCBinaryData id)
     output_text(out, "stream_id", span_of(text));
 }
 
-void ensure_put_locked(struct output *out, char *const *paths, size_t count)
+/* Print the field "locked": the paths, separated by spaces. */
+static void ensure_put_locked(struct output *out, char *const *paths, size_t count)
 {
     LOCAL_BUF(text);
     for (size_t i = 0; i < count; i++) {
@@ -265,8 +264,7 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
     put_transactions(out, info);
     if (info->copy != NULL && info->copy->has_lag_ms) {
         output_number(out, "copy_lag_ms", info->copy->lag_ms);
-        output_text(out, "copy_problem",
-                    span_of(info->copy->problem != NULL ? info->copy->problem : ""));
+        output_text(out, "copy_problem", span_or_empty(info->copy->problem));
     }
     if (info->unmatched_offset != 0) {
         output_number(out, "unmatched_offset", info->unmatched_offset);
@@ -285,14 +283,11 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
 
 void show_stream_deleted(struct output *out, const char *name, const Railgun__DeleteOk *answer)
 {
-    char human[32];
     output_text(out, "stream", span_of(name));
     output_text(out, "result", span_of("deleted"));
     ensure_put_stream_id(out, answer->stream_id);
     output_text(out, "undelete_until",
-                span_of(answer->has_undelete_until_us
-                            ? output_time_us(answer->undelete_until_us, human)
-                            : ""));
+                span_of(answer->has_undelete_until_us ? TIME_TEXT(answer->undelete_until_us) : ""));
     if (answer->n_unconfirmed != 0) {
         LOCAL_BUF(nodes);
         for (size_t i = 0; i < answer->n_unconfirmed; i++) {
@@ -330,8 +325,7 @@ void show_group_item(struct output *out, const Railgun__ListItem *item)
     }
     if (item->push_state != NULL) {
         output_json_text(out, "push_state", span_of(item->push_state));
-        output_json_text(out, "push_error",
-                         span_of(item->push_error != NULL ? item->push_error : ""));
+        output_json_text(out, "push_error", span_or_empty(item->push_error));
     }
 }
 
@@ -386,7 +380,6 @@ static void put_keys(struct output *out, const Railgun__GroupInfo *info)
 
 void show_group(struct output *out, const Railgun__GroupInfo *info)
 {
-    char human[32];
     output_object(out, NULL);
     put_text(out, "stream", info->stream);
     put_text(out, "group", info->name);
@@ -394,9 +387,8 @@ void show_group(struct output *out, const Railgun__GroupInfo *info)
     if (info->push_state != NULL) {
         output_text(out, "push_state", span_of(info->push_state));
         put_text(out, "push_error", info->push_error);
-        output_text(
-            out, "push_error_time",
-            span_of(info->push_error_us != 0 ? output_time_us(info->push_error_us, human) : ""));
+        output_text(out, "push_error_time",
+                    span_of(info->push_error_us != 0 ? TIME_TEXT(info->push_error_us) : ""));
         output_number(out, "push_secrets", info->push_secrets);
         put_text(out, "push_headers", info->push_headers);
         output_number(out, "push_lost", info->push_lost);
@@ -414,7 +406,7 @@ void show_group(struct output *out, const Railgun__GroupInfo *info)
     output_number(out, "redelivered_total", info->redelivered_total);
     output_number(out, "delayed", info->delayed);
     output_text(out, "next_due",
-                span_of(info->next_due_us != 0 ? output_time_us(info->next_due_us, human) : ""));
+                span_of(info->next_due_us != 0 ? TIME_TEXT(info->next_due_us) : ""));
     output_text(
         out, "paused",
         span_of(info->paused ? info->pause_reason != NULL ? info->pause_reason : "yes" : "no"));

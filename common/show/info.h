@@ -17,8 +17,6 @@ void show_stream_deleted(struct output *out, const char *name, const Railgun__De
 void ensure_put_stream_id(struct output *out, ProtobufCBinaryData id);
 /* Print the list "differences". */
 void ensure_put_differences(struct output *out, Railgun__Diff *const *diffs, size_t count);
-/* Print the field "locked": the paths, separated by spaces. */
-void ensure_put_locked(struct output *out, char *const *paths, size_t count);
 /* The number of differences in locked fields, which an ensure does not change. */
 size_t ensure_count_locked(const Railgun__EnsureOk *answer);
 /* Call this for the answer to a request without a version. Such a request cannot be stale, so the

@@ -7,7 +7,6 @@
 #include <string.h>
 #include <time.h>
 
-#include "common/base/buf.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"

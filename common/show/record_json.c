@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "common/base/json.h"
-#include "common/base/json_reader.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
 

@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <linux/fs.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,7 +17,6 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/base/mem.h"
 
 enum { FS_NAME_MAX = 255, FS_FILE_MODE = 0600, FS_DIR_MODE = 0700, FS_READ_STEP = 64 << 10 };
 

@@ -10,7 +10,6 @@
 
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 
 enum { WALK_STEP_BYTES = 1 << 20, SECTOR_BYTES = 4096, INDEX_BYTES_MAX = 512 << 20 };
 

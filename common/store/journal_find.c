@@ -4,7 +4,6 @@
 #include "common/store/journal_private.h"
 
 #include <fcntl.h>
-#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"

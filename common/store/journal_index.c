@@ -4,8 +4,6 @@
  * decoding. */
 #include "common/store/journal_private.h"
 
-#include <stdint.h>
-
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
 #include "common/base/err.h"

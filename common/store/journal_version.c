@@ -3,7 +3,6 @@
 #include "common/store/journal_private.h"
 
 #include <fcntl.h>
-#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"

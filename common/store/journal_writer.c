@@ -20,7 +20,6 @@
 #include "common/base/clock.h"
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 

@@ -9,7 +9,6 @@
 
 #include "common/base/err.h"
 #include "common/base/str.h"
-#include "common/store/fs.h"
 #include "common/store/fs_list.h"
 
 #define SCHEME     "dir:"

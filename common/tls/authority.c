@@ -3,7 +3,6 @@
 #include "common/tls/authority.h"
 
 #include <arpa/inet.h>
-#include <stdio.h>
 #include <time.h>
 
 #include <openssl/evp.h>

@@ -5,7 +5,6 @@
 #include "frontd/api/records.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <strings.h>
 
 #include "common/base/err.h"

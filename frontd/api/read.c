@@ -13,7 +13,6 @@
 #include "common/base/key_filter.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/base/str.h"
 #include "common/show/position.h"
 #include "common/show/record_json.h"
 #include "common/wire/bus.pb-c.h"

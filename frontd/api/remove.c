@@ -5,7 +5,6 @@
 
 #include "common/base/err.h"
 #include "common/base/str.h"
-#include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"

@@ -4,7 +4,6 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/base/str.h"
 #include "common/show/info.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"

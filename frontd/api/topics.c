@@ -7,7 +7,6 @@
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
-#include "common/base/text.h"
 #include "common/show/record_json.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"

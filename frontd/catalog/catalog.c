@@ -9,7 +9,6 @@
 
 #include "common/access/users.h"
 #include "common/base/err.h"
-#include "common/base/hash.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
@@ -18,7 +17,6 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
-#include "common/wire/fields.h"
 
 #include "frontd/catalog/exchanges.h"
 

@@ -3,7 +3,6 @@
 #include "frontd/catalog/exchanges.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/buf.h"
 #include "common/base/err.h"

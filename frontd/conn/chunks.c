@@ -2,8 +2,6 @@
  * reused once nothing refers to them. Must never hand out bytes that a slice refers to. */
 #include "frontd/conn/chunks.h"
 
-#include <string.h>
-
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 

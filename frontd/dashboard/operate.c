@@ -2,10 +2,7 @@
  * JSON. Must never decide about rights: the session does, as for adminctl. */
 #include "frontd/dashboard/operate.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
-#include "common/base/str.h"
 #include "common/base/uuid.h"
 #include "common/show/position.h"
 #include "common/wire/client.pb-c.h"

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/str.h"
 #include "common/wire/client.view.h"
 
 void gateway_error_text(struct buf *out, int error, struct span detail)

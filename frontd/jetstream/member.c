@@ -193,8 +193,7 @@ static uint64_t pulls_check(struct jet_member *self)
     const struct jet *jet = self->jet;
     bool is_attached = jet_member_is_attached(self);
     uint64_t due_ms = UINT64_MAX;
-    LIST_FOREACH (&self->pulls, node) {
-        struct jet_pull *pull = LIST_ENTRY(node, struct jet_pull, link);
+    LIST_EACH (struct jet_pull, pull, &self->pulls, link) {
         uint64_t end_ms = max_u64(pull->expires_ms, pull == self->served ? pull->grace_ms : 0);
         struct span to = buf_span(&pull->to);
         bool beats =

@@ -9,9 +9,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
-#include "common/bus/presence.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 

@@ -8,7 +8,6 @@
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
-#include "common/bus/presence.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"

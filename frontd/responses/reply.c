@@ -1,6 +1,5 @@
 /* reply: passes a client's reply to its request: directly if this frontd keeps the request,
  * otherwise over the bus. Replies that come too late are refused with RS_CLOSED. */
-#include "frontd/responses/responses.h"
 
 #include <string.h>
 

@@ -10,7 +10,6 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/router.view.h"
 
-#include "frontd/responses/reply_to.h"
 #include "frontd/responses/private.h"
 #include "frontd/switch/switch.h"
 

@@ -3,7 +3,6 @@
 #include "frontd/rgp/handle.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -11,7 +10,6 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
 #include "common/wire/pb.h"
 #include "common/wire/repair.pb-c.h"

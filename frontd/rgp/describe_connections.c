@@ -3,7 +3,6 @@
 #include "frontd/rgp/describe_connections.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "common/base/err.h"

@@ -2,7 +2,6 @@
  * time is "down", or "waiting" if it waits for other nodes. */
 #include "frontd/rgp/describe_node.h"
 
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 

@@ -8,7 +8,6 @@
 #include "frontd/rgp/handle.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "common/base/err.h"

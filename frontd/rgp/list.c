@@ -7,7 +7,6 @@
 #include "common/base/str.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"

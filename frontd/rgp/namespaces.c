@@ -8,7 +8,6 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
-#include "common/wire/client.view.h"
 
 #include "frontd/catalog/catalog.h"
 #include "frontd/session/auth.h"

@@ -3,7 +3,6 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
 
 #include "frontd/stream/comeback.h"
 

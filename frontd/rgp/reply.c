@@ -3,7 +3,6 @@
 
 #include "common/base/err.h"
 #include "common/base/topic.h"
-#include "common/wire/client.view.h"
 #include "common/wire/es.h"
 
 #include "frontd/responses/reply_to.h"

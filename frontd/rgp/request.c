@@ -6,8 +6,6 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/name.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"

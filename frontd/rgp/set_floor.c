@@ -5,7 +5,6 @@
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/log.view.h"
 #include "common/wire/scan.h"
 

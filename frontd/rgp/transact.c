@@ -4,9 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
 
-#include "frontd/rgp/pass.h"
 #include "frontd/session/auth.h"
 
 int transact_admit(struct session *self, const struct frame_view *view)

@@ -1,12 +1,10 @@
 /* register: tells routerds our subscriptions. One list holds all registrations in order of
  * `serial`, and each session has a cursor in it, so no session needs a queue. Only routerds that
  * know a registration are told of its removal. Everything waits for credit. */
-#include <inttypes.h>
 
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/run/log.h"
 #include "common/run/loop.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"

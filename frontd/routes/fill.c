@@ -3,8 +3,6 @@
  * memory: the topic, then its route. */
 #include "frontd/routes/private.h"
 
-#include <stdlib.h>
-
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"

@@ -3,7 +3,6 @@
 #include "frontd/session/session.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"

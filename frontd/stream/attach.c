@@ -16,7 +16,6 @@
 #include "frontd/stream/memory_group.h"
 #include "frontd/stream/spec_diff.h"
 #include "frontd/stream/to_logd.h"
-#include "frontd/base/upstream.h"
 
 static const char PUSH_REFUSAL[] =
     "this group is a push: only pushd consumes it, while its maker may read the stream";

@@ -1,7 +1,6 @@
 /* spec_diff: see the header. Walks protobuf-c's descriptors, so that it covers every field. */
 #include "frontd/stream/spec_diff.h"
 
-#include <inttypes.h>
 #include <string.h>
 
 #include "common/show/fields.h"

@@ -7,7 +7,6 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/log.view.h"
 
 #include "frontd/base/upstream.h"

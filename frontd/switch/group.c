@@ -1,6 +1,5 @@
 /* group: decides which member of a group gets which messages of a run. Must never give a message to
  * two members, nor to one without credit. */
-#include "common/base/hash.h"
 
 #include "frontd/switch/messages.h"
 #include "frontd/neighbours/neighbours.h"

@@ -4,7 +4,6 @@
 #include "frontd/switch/subscription.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
@@ -12,7 +11,6 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
-#include "frontd/routes/exchange.h"
 #include "frontd/switch/messages.h"
 #include "frontd/switch/slow_subscriber.h"
 #include "frontd/switch/subscription_private.h"

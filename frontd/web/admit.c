@@ -10,7 +10,6 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
-#include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 

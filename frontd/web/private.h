@@ -153,8 +153,6 @@ void web_allow_origin(struct web_client *self);
 
 /* --- response.c, problem.c --- */
 
-/* Send the status line and the headers. `length` is a header line, or "". */
-void web_send_head(struct web_client *self, unsigned status, const char *type, const char *length);
 /* Like web_fail, with a status of its own, which is also the title. */
 void web_refuse(struct web_client *self, unsigned status, int error, const char *detail);
 /* The response has ended. */

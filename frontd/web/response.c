@@ -55,7 +55,9 @@ static bool request_can_end(const struct web_client *self)
            (self->now.is_continued || web_header(&self->call, "Expect") == NULL);
 }
 
-void web_send_head(struct web_client *self, unsigned status, const char *type, const char *length)
+/* Send the status line and the headers. `length` is a header line, or "". */
+static void web_send_head(struct web_client *self, unsigned status, const char *type,
+                          const char *length)
 {
     struct buf *out = &self->web->scratch;
     self->is_last |= !request_can_end(self) || self->call.frontd->is_draining;

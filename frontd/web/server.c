@@ -2,8 +2,6 @@
  * composes the OpenAPI description. */
 #include "frontd/web/private.h"
 
-#include <stdio.h>
-
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/json_reader.h"

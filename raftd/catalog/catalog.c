@@ -2,9 +2,7 @@
  * or a setting: commands contain all of these, so that all replicas do the same. */
 #include "raftd/catalog/private.h"
 
-#include "common/base/bytes.h"
 #include "common/base/err.h"
-#include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/scan.h"
@@ -38,20 +36,19 @@ void catalog_destroy(struct catalog **self)
     if (catalog == NULL) {
         return;
     }
-    void *object;
-    for (size_t cursor = 0; (object = hash64_next(catalog->groups_by_id, &cursor)) != NULL;) {
+    HASH64_EACH (void, object, catalog->groups_by_id) {
         struct catalog_group *group = (struct catalog_group *) object;
         catalog_group_destroy(&group);
     }
-    for (size_t cursor = 0; (object = hash64_next(catalog->streams_by_group, &cursor)) != NULL;) {
+    HASH64_EACH (void, object, catalog->streams_by_group) {
         struct catalog_stream *stream = (struct catalog_stream *) object;
         catalog_stream_destroy(&stream);
     }
-    for (size_t cursor = 0; (object = hash_next(catalog->exchanges, &cursor)) != NULL;) {
+    HASH_EACH (void, object, catalog->exchanges) {
         struct catalog_exchange *exchange = (struct catalog_exchange *) object;
         catalog_exchange_destroy(&exchange);
     }
-    for (size_t cursor = 0; (object = hash_next(catalog->endpoints, &cursor)) != NULL;) {
+    HASH_EACH (void, object, catalog->endpoints) {
         struct catalog_endpoint *endpoint = (struct catalog_endpoint *) object;
         catalog_endpoint_destroy(&endpoint);
     }
@@ -212,8 +209,7 @@ const char *catalog_streams_problem(const struct catalog *self,
         return NULL;
     }
     uint64_t count = 0;
-    const struct catalog_stream *stream;
-    for (size_t cursor = 0; (stream = hash64_next(self->streams_by_group, &cursor)) != NULL;) {
+    HASH64_EACH (const struct catalog_stream, stream, self->streams_by_group) {
         count += span_equal(catalog_stream_namespace(stream), request->namespace_);
     }
     return count >= quota->streams
@@ -233,8 +229,7 @@ static const char *groups_problem(const struct catalog *self, const struct ensur
         return NULL;
     }
     uint64_t count = 0;
-    const struct catalog_group *group;
-    for (size_t cursor = 0; (group = catalog_next_group(self, &cursor)) != NULL;) {
+    WALK_EACH (const struct catalog_group, group, catalog_next_group, self) {
         count += span_equal(catalog_stream_namespace(group->stream), request->namespace_);
     }
     return count >= quota->groups ? "the namespace has as many groups as its quota allows, those "
@@ -386,8 +381,7 @@ static void take_decision(const struct ensure_decision *decision, uint64_t *vers
 /* The stream becomes a copy, or is promoted: so are its groups. */
 static void set_groups_copied(struct catalog *self, struct catalog_stream *stream, bool are_copied)
 {
-    LIST_FOREACH (&stream->groups, node) {
-        struct catalog_group *group = LIST_ENTRY(node, struct catalog_group, link);
+    LIST_EACH (struct catalog_group, group, &stream->groups, link) {
         spec_set(&group->spec, SPEC_GROUP_COPIED, are_copied);
         catalog_tell(self, &(struct catalog_change){.kind = CATALOG_GROUP_PUT, .group = group});
     }

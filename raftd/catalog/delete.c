@@ -4,7 +4,6 @@
 #include "raftd/catalog/private.h"
 
 #include "common/base/err.h"
-#include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/wire/message.h"
 #include "raftd/spec/mirror.h"

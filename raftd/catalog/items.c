@@ -8,7 +8,6 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
-#include "common/wire/catalog.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/message.h"
@@ -184,7 +183,8 @@ static void pack_replicas(struct buf *out, uint32_t field, const struct catalog_
     }
 }
 
-void catalog_placement_pack(const struct catalog_placement *self, struct buf *out)
+/* Append the fields of a CatalogStream. `self` may be NULL. */
+static void catalog_placement_pack(const struct catalog_placement *self, struct buf *out)
 {
     if (self != NULL) {
         pack_replicas(out, CATALOG_STREAM__PLACEMENT, self->wanted.items, self->wanted.count);

@@ -119,8 +119,6 @@ void catalog_replicas_pack(struct catalog_replicas *self,
 int catalog_replicas_from(Railgun__CatalogReplica *const *messages, size_t count,
                           struct catalog_replicas *ret_replicas);
 
-/* Append the fields of a CatalogStream. `self` may be NULL. */
-void catalog_placement_pack(const struct catalog_placement *self, struct buf *out);
 /* Returns 0 or ERR_BAD_FORMAT. *ret_placement is owned, or NULL. */
 int catalog_placement_from(const Railgun__CatalogStream *message,
                            struct catalog_placement **ret_placement);

@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/str.h"
 #include "common/daemon/witness.h"
 #include "common/run/log.h"

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"

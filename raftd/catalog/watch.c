@@ -3,10 +3,7 @@
  * time. Must never exceed the limits in the header or skip a revision. */
 #include "raftd/catalog/watch.h"
 
-#include <string.h>
-
 #include "common/access/users.h"
-#include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"

@@ -3,7 +3,6 @@
 #include "raftd/cluster/follower.h"
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/wire/bus.pb-c.h"

@@ -6,7 +6,6 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"

@@ -3,7 +3,6 @@
  * read. */
 #include "raftd/cluster/membership.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -7,8 +7,6 @@
 #include <inttypes.h>
 
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/raft/message.h"
 #include "common/run/log.h"

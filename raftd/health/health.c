@@ -409,14 +409,13 @@ static void check_node(struct decision *self, const struct report *report)
 static void check_pushes(struct decision *self)
 {
     struct daemon_report_view pushd;
-    const struct catalog_group *group;
     for (size_t i = 0; i < self->reports->count; i++) {
         const struct report *report = &self->reports->nodes[i];
         if (report->message.size == 0 || report_find_daemon(report, span_of("pushd-0"), &pushd)) {
             return;
         }
     }
-    for (size_t at = 0; (group = catalog_next_group(self->input->catalog, &at)) != NULL;) {
+    WALK_EACH (const struct catalog_group, group, catalog_next_group, self->input->catalog) {
         if (group->stream->deleted_us == 0 && spec_is_push(&group->spec)) {
             struct reason reason = about(REASON_DAEMON_DOWN, 0);
             reason.remedy = "start pushd on the nodes, or delete the pushes: adminctl push ls";
@@ -611,7 +610,6 @@ static void check_stream(struct decision *self, const struct catalog_stream *str
 
 static void check_all(struct decision *self)
 {
-    const struct catalog_stream *stream;
     if (health_is_removed(self->input)) {
         reasons_add(self->reasons,
                     (struct reason){REASON_REMOVED, HEALTH_NO_QUORUM, self->reports->own, NULL},
@@ -642,7 +640,7 @@ static void check_all(struct decision *self)
     if (catalog_level(self->input->catalog) == CLUSTER_LEVEL_OLDEST) {
         check_level(self);
     }
-    for (size_t at = 0; (stream = catalog_next_stream(self->input->catalog, &at)) != NULL;) {
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self->input->catalog) {
         if (stream->deleted_us == 0) {
             check_stream(self, stream);
         }

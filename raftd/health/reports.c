@@ -7,7 +7,6 @@
 #include "common/base/minmax.h"
 #include "common/wire/cluster.h"
 #include "common/wire/near.h"
-#include "common/wire/report.view.h"
 
 static const char LOGD[] = "logd-0";
 

@@ -3,7 +3,6 @@
 #include "raftd/health/resign.h"
 
 #include "common/base/backoff.h"
-#include "common/base/mem.h"
 #include "common/replica/disk_watch.h"
 #include "common/replica/replica.h"
 #include "common/run/log.h"

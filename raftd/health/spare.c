@@ -1,6 +1,6 @@
 /* spare: see the header. Computes values, and changes nothing. */
-#include "common/base/search.h"
 #include "raftd/health/spare.h"
+#include "common/base/search.h"
 #include "common/wire/report.view.h"
 
 #include <inttypes.h>

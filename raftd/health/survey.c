@@ -3,15 +3,11 @@
  * that began later. */
 #include "raftd/health/survey.h"
 
-#include <inttypes.h>
-#include <stdlib.h>
-
 #include "common/base/clock.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/search.h"
 #include "common/base/str.h"
-#include "common/replica/replica.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"

@@ -2,10 +2,8 @@
  * node's key. */
 #include "raftd/join/finder.h"
 
-#include <stdio.h>
 #include <string.h>
 
-#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/wire/addresses.view.h"
 #include "common/wire/bus.pb-c.h"

@@ -4,7 +4,6 @@
 #include "raftd/join/forming.h"
 
 #include <string.h>
-#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"

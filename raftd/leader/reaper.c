@@ -2,7 +2,6 @@
  * when the command is applied, by the time in it. */
 #include "raftd/leader/reaper.h"
 
-#include "common/base/mem.h"
 #include "common/store/steady.h"
 #include "raftd/base/raftd.h"
 

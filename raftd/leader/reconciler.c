@@ -9,7 +9,6 @@
 #include "common/base/minmax.h"
 #include "common/http/prometheus.h"
 #include "common/run/log.h"
-#include "common/run/metrics.h"
 #include "common/wire/message.h"
 #include "raftd/base/raftd.h"
 #include "raftd/base/to_leader.h"

@@ -38,7 +38,7 @@ int answer_read(struct span message, uint32_t node, struct recover_answer *ret_a
     return 0;
 }
 
-bool answer_lists(const struct recover_answer *self, uint32_t node)
+static bool answer_lists(const struct recover_answer *self, uint32_t node)
 {
     return search_u32(self->nodes, self->node_count, node);
 }

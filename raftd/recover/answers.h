@@ -20,7 +20,6 @@ struct recover_answer {
 
 /* Read a RecoverStepOk. Returns 0 or ERR_BAD_FORMAT. */
 int answer_read(struct span message, uint32_t node, struct recover_answer *ret_answer);
-bool answer_lists(const struct recover_answer *self, uint32_t node);
 
 struct recover_answers {
     struct recover_answer *items; /* borrowed */

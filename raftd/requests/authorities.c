@@ -4,8 +4,6 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "raftd/cluster/authorities.h"

@@ -2,12 +2,8 @@
  * answers. See also status.c and drain.c. */
 #include "raftd/requests/handle.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"

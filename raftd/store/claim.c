@@ -4,7 +4,6 @@
 #include "raftd/store/claim.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <unistd.h>
 
 #include "common/base/err.h"

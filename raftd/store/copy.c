@@ -9,9 +9,7 @@
 
 #include "common/access/users.h"
 #include "common/base/clock.h"
-#include "common/base/err.h"
 #include "common/base/hash.h"
-#include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/chunk/key.h"
 #include "common/chunk/stream_head.h"

@@ -125,7 +125,7 @@ size_t matcher_sketch_counters(const struct matcher_sketch *self)
     return self->count;
 }
 
-uint32_t matcher_sketch_get(const struct matcher_sketch *self, uint64_t sign)
+static uint32_t matcher_sketch_get(const struct matcher_sketch *self, uint64_t sign)
 {
     return self->counters[sign >> self->shift];
 }

@@ -56,7 +56,6 @@ uint64_t matcher_sign_free(void); /* sign: the first word does not begin with `$
 struct matcher_sketch;
 struct matcher_sketch *matcher_sketch_new(size_t counters); /* `counters`: a power of two */
 void matcher_sketch_destroy(struct matcher_sketch **self);
-uint32_t matcher_sketch_get(const struct matcher_sketch *self, uint64_t sign);
 /* Add 1 or -1 to all signs of a matcher. */
 void matcher_sketch_change(struct matcher_sketch *self, const struct matcher_pattern *pattern,
                            int by);

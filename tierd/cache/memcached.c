@@ -1,7 +1,5 @@
 /* memcached: the two commands of Memcached that we need, in its text protocol. libmemcached is not
  * used: it cannot limit the time for a whole answer, and brings SASL and the C++ library along. */
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "common/base/err.h"

@@ -1,5 +1,4 @@
 /* redis: commands for Redis and servers like it. hiredis writes and reads the protocol. */
-#include <stdlib.h>
 #include <string.h>
 
 #include <hiredis/hiredis.h>

@@ -10,7 +10,6 @@
 #include <string.h>
 #include <strings.h>
 
-#include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
