@@ -4,7 +4,6 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <string.h>
-#include <openssl/crypto.h>
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
@@ -687,8 +686,7 @@ static int cmd_restore(struct ctl *ctl)
     }
     int result = key_file_open(given_key, &self.keys);
     result = result == 0 ? run(&self, given_url) : result;
-    OPENSSL_cleanse(self.keys.data, self.keys.size);
-    buf_release(&self.keys);
+    buf_erase(&self.keys);
     lost_live_release(&self.live);
     return result;
 }

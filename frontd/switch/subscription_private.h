@@ -110,5 +110,7 @@ void subscription_check_load(struct subscription *self);
 
 /* Give the subscription a `member`, unless it has one. */
 void subscription_track_load(struct subscription *self);
+/* Remove a subscription, and send the removal to routerds. */
+void subscription_remove(struct subscription *self);
 
 #endif

@@ -6,6 +6,7 @@
 
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/wire/fields.h"
@@ -38,12 +39,7 @@ struct decision {
 
 void health_memory_release(struct health_memory *self)
 {
-    uint64_t *since_ms;
-    for (size_t at = 0;
-         self->since_ms != NULL && (since_ms = hash64_next(self->since_ms, &at)) != NULL;) {
-        mem_free(since_ms);
-    }
-    hash64_destroy(&self->since_ms);
+    hash64_destroy_all(&self->since_ms);
 }
 
 /* Remember that this group has no leader. Returns the state that follows from how long it lasts. */
@@ -480,16 +476,6 @@ static void add_replica(struct decision *self, const struct catalog_stream *stre
     }
 }
 
-static bool has_voter(const struct replica_voters *voters, uint32_t node)
-{
-    for (unsigned i = 0; i < voters->count; i++) {
-        if (voters->nodes[i] == node) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* A stream that moves is healthy while it has enough voters, and all of them are caught up. */
 static void check_replicas(struct decision *self, const struct catalog_stream *stream,
                            const struct replica_voters *voters)
@@ -504,7 +490,7 @@ static void check_replicas(struct decision *self, const struct catalog_stream *s
         }
     }
     for (unsigned i = 0; i < wanted_count && voters->count < wanted_count; i++) {
-        if (!has_voter(voters, wanted[i])) {
+        if (!search_u32(voters->nodes, voters->count, wanted[i])) {
             add_replica(self, stream, wanted[i]);
             lacking++;
         }

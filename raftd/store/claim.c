@@ -78,7 +78,7 @@ static bool is_on_hold(const struct claim *self)
     return catalog_is_on_hold(raftd_catalog(self->raftd));
 }
 
-static bool may_change(const struct claim *self)
+bool claim_may_change(const struct claim *self)
 {
     return self->ownership.state != OWNER_OTHER && !is_on_hold(self) &&
            !object_store_doubts_key(self->store) && loop_now_ms(self->loop) < self->until_ms;
@@ -93,8 +93,8 @@ static void allow(struct claim *self)
                       : self->misses >= MISSES_MAX           ? ELSEWHERE
                                                              : "";
     bool is_bad = why[0] != '\0' && !is_on_hold(self);
-    bool waits = why[0] == '\0' && !may_change(self) && self->ownership.has_seen;
-    object_store_allow(self->store, may_change(self), waits, waits ? WAITS : why);
+    bool waits = why[0] == '\0' && !claim_may_change(self) && self->ownership.has_seen;
+    object_store_allow(self->store, claim_may_change(self), waits, waits ? WAITS : why);
     if (is_bad != self->is_warned) {
         const char *text =
             STR_FORMAT(sizeof(ELSEWHERE) + sizeof(OTHER), "the object store: %s", why);
@@ -118,7 +118,7 @@ static void tell_others(const struct claim *self)
 {
     LOCAL_BUF(meta);
     VIEW_WRITE(&meta, store_owner, WITH(text, span_of(self->ownership.written)),
-               WITH(may_change, may_change(self)));
+               WITH(may_change, claim_may_change(self)));
     leader_tell(raftd_leader(self->raftd), RAILGUN__BUS_TYPE__BUS_TIER_OWNER, buf_span(&meta));
 }
 
@@ -350,7 +350,7 @@ void claim_on_event(struct claim *self, struct bus_link *link, const struct bus_
     if (self->is_new) {
         look(self);
     }
-    if (!raftd_leads(self->raftd) && self->told_ms != 0 && !may_change(self)) {
+    if (!raftd_leads(self->raftd) && self->told_ms != 0 && !claim_may_change(self)) {
         look_too(self);
     }
 }
@@ -359,11 +359,6 @@ void claim_give(struct claim *self, const struct bus_link *link, const struct bu
 {
     object_store_give(self->store, link, message);
     claim_drop_old_keys(self);
-}
-
-bool claim_may_change(const struct claim *self)
-{
-    return may_change(self);
 }
 
 struct store_copy *claim_copy(const struct claim *self)
