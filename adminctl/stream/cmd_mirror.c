@@ -2,8 +2,6 @@
  * never open a copy before all chosen ones are known to equal their frozen sources. */
 #include <inttypes.h>
 #include <poll.h>
-#include <pthread.h>
-#include <stdatomic.h>
 #include <stdio.h>
 
 #include "common/base/err.h"
@@ -18,10 +16,10 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/node_conf.h"
-#include "adminctl/base/request.h"
+#include "adminctl/base/parallel.h"
 #include "adminctl/spec/ensure.h"
 
-enum { POLL_MS = 100, NOTE_MS = 5000, COPIER_RETRY_MS = 6000, PROMOTERS = 16 };
+enum { POLL_MS = 100, NOTE_MS = 5000, COPIER_RETRY_MS = 6000 };
 
 static Railgun__MirrorSpec given = RAILGUN__MIRROR_SPEC__INIT;
 static const char *given_secret_file;
@@ -364,8 +362,9 @@ static bool check_open(struct survey *self, struct buf *why)
     return true;
 }
 
-static int promote_copy(struct ctl *ctl, const struct list_item_view *item)
+static int promote_copy(struct ctl *ctl, const struct list_item_view *item, void *ud)
 {
+    (void) ud;
     LOCAL_BUF(name);
     buf_append(&name, item->name);
     Railgun__StreamSpec spec = {
@@ -377,45 +376,6 @@ static int promote_copy(struct ctl *ctl, const struct list_item_view *item)
                                WITH(mode, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY)};
     /* Without a leader, its end and its epochs are not known. */
     return item->copy_of.size != 0 && item->has_copy ? ASK(ctl, &request, ctl->what, NULL) : 0;
-}
-
-struct promotion {
-    struct ctl *ctl;
-    struct view_list copies;
-    atomic_size_t next; /* the first copy that no thread has taken */
-    atomic_int result;
-};
-
-static void *promote_some(void *ud)
-{
-    struct promotion *self = ud;
-    size_t at = 0;
-    size_t taken = self->next++;
-    VIEW_EACH (list_item, item, self->copies) {
-        if (at++ == taken && self->result == 0) {
-            int result = promote_copy(self->ctl, &item);
-            (void) atomic_compare_exchange_strong(&self->result, &(int){0}, result);
-            taken = self->next++;
-        }
-    }
-    return NULL;
-}
-
-/* Several at a time, because each waits for disks while no site takes records. */
-static int promote_all(struct ctl *ctl, struct view_list copies)
-{
-    struct promotion self = {.ctl = ctl, .copies = copies};
-    pthread_t threads[PROMOTERS];
-    size_t count = 0;
-    while (count < min_u64(PROMOTERS, copies.count / 4) &&
-           pthread_create(&threads[count], NULL, promote_some, &self) == 0) {
-        count++;
-    }
-    (void) promote_some(&self);
-    while (count != 0) {
-        (void) pthread_join(threads[--count], NULL); /* cannot fail */
-    }
-    return self.result;
 }
 
 static const struct option_spec promote_specs[] = {
@@ -444,7 +404,8 @@ static int mirror_promote(struct ctl *ctl)
         int shown = show_copies(report_list(ctl), &survey, "lost_from");
         result = result != 0 ? result : shown;
     }
-    result = result != 0 ? result : promote_all(ctl, list_ok_view(buf_span(&survey.copies)).items);
+    result =
+        result != 0 ? result : parallel_each(ctl, buf_span(&survey.copies), promote_copy, NULL);
     remedy = "Other streams may be open. See `adminctl cluster status`, and run this again.";
     result = result != 0 ? result : wait_for(ctl, &survey, check_open, remedy);
     if (result == 0 && given_accepts_loss) {

@@ -1,21 +1,17 @@
 /* stream freeze: stops all changes of some streams, before their copies are promoted. Must never
  * open a stream unless asked to: its copy may be promoted already. */
 #include <poll.h>
-#include <pthread.h>
-#include <stdatomic.h>
 #include <stdio.h>
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/namespaces.h"
-#include "adminctl/base/request.h"
+#include "adminctl/base/parallel.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/name.h"
 #include "common/base/str.h"
 #include "common/wire/kafka_txn.h"
 #include "common/wire/mirror.h"
 
-enum { LOOK_MS = 20, TELL_MS = 2000, OTHERS_MS = 5000, THREADS_MAX = 32 };
+enum { LOOK_MS = 20, TELL_MS = 2000, OTHERS_MS = 5000 };
 
 static bool given_undo;
 static uint64_t given_wait_ms = 60000;
@@ -27,7 +23,6 @@ static const struct option_spec freeze_specs[] = {
 
 /* One look at all streams of the namespace. */
 struct round {
-    struct ctl *ctl;
     const struct key_filter *filter;
     Railgun__StreamSpec__Frozen step;
     bool is_first;
@@ -36,43 +31,18 @@ struct round {
     uint64_t unknown; /* other streams whose leaders do not answer */
     int error;        /* why the step is not complete; 0: it is */
     char detail[1000];
-    char (*names)[NAME_SIZE_MAX + 1]; /* of the streams that lack the step */
-    size_t count, capacity;
-    _Atomic size_t taken;
-    _Atomic int result; /* an exit code */
+    struct buf lacking; /* a ListOk: the streams that lack the step */
 };
 
-/* A thread: give the step to streams of `names`, until none is left or one fails. */
-static void *set_some(void *ud)
+static int set_step(struct ctl *ctl, const struct list_item_view *item, void *ud)
 {
-    struct round *self = ud;
-    Railgun__StreamSpec spec = {MESSAGE(stream_spec), WITH(frozen, self->step)};
-    for (size_t i; self->result == 0 && (i = self->taken++) < self->count;) {
-        Railgun__Ensure request = {
-            MESSAGE(ensure), WITH(kind, RAILGUN__KIND__KIND_STREAM), .name = self->names[i],
-            WITH(mode, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY), .stream = &spec};
-        int result =
-            ASK(self->ctl, &request, STR_FORMAT(300, "change stream '%s'", request.name), NULL);
-        (void) atomic_compare_exchange_strong(&self->result, &(int){0}, result);
-    }
-    return NULL;
-}
-
-/* Many requests at once share the syncs of the catalogue. Consumers wait meanwhile. */
-static int set_all(struct round *self)
-{
-    pthread_t threads[THREADS_MAX];
-    size_t count = 0;
-    while (count < THREADS_MAX && count < self->count / 4 &&
-           pthread_create(&threads[count], NULL, set_some, self) == 0) {
-        count++;
-    }
-    (void) set_some(self);
-    while (count > 0) {
-        (void) pthread_join(threads[--count], NULL);
-    }
-    mem_free(self->names);
-    return self->result;
+    LOCAL_BUF(name);
+    buf_append(&name, item->name);
+    Railgun__StreamSpec spec = {MESSAGE(stream_spec), WITH(frozen, ((struct round *) ud)->step)};
+    Railgun__Ensure request = {
+        MESSAGE(ensure), WITH(kind, RAILGUN__KIND__KIND_STREAM), .name = borrowed(buf_text(&name)),
+        WITH(mode, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY), .stream = &spec};
+    return ASK(ctl, &request, STR_FORMAT(300, "change stream '%s'", request.name), NULL);
 }
 
 static void look_at_named(struct round *self, const Railgun__ListItem *item)
@@ -92,8 +62,8 @@ static void look_at_named(struct round *self, const Railgun__ListItem *item)
                         has_step ? item->waits_for : "its leader");
     }
     if (!has_step) {
-        MEM_GROW(self->names, self->count, self->capacity, 16);
-        (void) snprintf(self->names[self->count++], sizeof(*self->names), "%s", item->name);
+        VIEW_WRITE(&self->lacking, list_ok,
+                   WITH_MESSAGE(items, list_item, .name = span_of(item->name)));
     }
 }
 
@@ -129,11 +99,13 @@ static int take_step(struct ctl *ctl, const struct key_filter *filter,
 {
     uint64_t began_ms = 0;
     for (bool has_told = false;; (void) poll(NULL, 0, LOOK_MS)) {
-        struct round round = {ctl, filter, step, began_ms == 0, .out = report_list(ctl)};
+        struct round round = {filter, step, began_ms == 0, .out = report_list(ctl)};
         Railgun__List list = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM,
                               WITH(counts, true)};
-        round.result = namespaces_walk(ctl, &list, "list the streams", look, &round);
-        int result = set_all(&round);
+        int result = namespaces_walk(ctl, &list, "list the streams", look, &round);
+        result =
+            result != 0 ? result : parallel_each(ctl, buf_span(&round.lacking), set_step, &round);
+        buf_release(&round.lacking);
         if (result == 0 && round.named == 0) {
             result = ctl_refuse(ERR_NOT_FOUND, "no stream matches '%s', other than copies",
                                 ctl->arguments[0]);

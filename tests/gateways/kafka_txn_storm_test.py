@@ -201,7 +201,7 @@ class Storm:
         reports = self.reported()
         print(dict(Counter(each.split()[0] for each in reports)), dict(self.proxy.delayed))
         found = violations(self.seen, self.inputs, reports)
-        assert not found, f"{len(found)} violations: {found[:20]}"
+        assert not found, (Counter(each.split()[0] for each in found), found[:20])
         native: Outputs = defaultdict(list)
         for topic, i in self.seen:
             stream = f"{topic}._p{i}" if i else topic
