@@ -251,7 +251,12 @@ static void put_item(struct buf *out, const struct sample *sample, struct span w
     struct span item;
     while (view_next_bytes(&rest, &question) && view_next_bytes(&rest, &item)) {
         if (span_equal(question, wanted)) {
-            buf_append(out, item);
+            /* What mirrors need is no history, and it names streams that the user may not see. */
+            struct list_item_view all = list_item_view(item);
+            all.has_copy = all.has_leader = all.has_frozen = all.has_waits_for = false;
+            all.copy.size = all.waits_for.size = all.leader = all.frozen = 0;
+            all.owes = (struct view_list){0};
+            (void) list_item_view_write(out, &all);
             return;
         }
     }
