@@ -47,7 +47,6 @@ struct entry {
 struct source_list {
     struct mirror mirror;
     const Railgun__MirrorSpec *spec;
-    struct key_filter *filter;
     struct hash *entries; /* by name */
     struct buf problem;   /* of the last round */
     pthread_mutex_t lock;
@@ -142,7 +141,8 @@ static struct entry *entry_get(struct source_list *self, struct span name)
 bool source_list_wants(const struct source_list *list, const char *name)
 {
     const struct entry *entry = hash_get(list->entries, span_of(name));
-    return (entry != NULL && entry->item.has_name) || mirror_matches(list->filter, span_of(name));
+    return (entry != NULL && entry->item.has_name) ||
+           mirror_matches(list->mirror.filter, span_of(name));
 }
 
 void source_list_add(struct source_list *list, const struct source_item *item)
@@ -258,7 +258,7 @@ static bool list_home(struct source_list *self, struct round *round, struct buf 
         if (span_equal(mirror_name(item.name), self->mirror.name)) {
             round->own = leads ? item : round->own;
         } else if (span_equal(copy_info_view(item.copy).mirror, self->mirror.name) ||
-                   mirror_matches(self->filter, item.name)) {
+                   mirror_matches(self->mirror.filter, item.name)) {
             entry_get(self, item.name)->item = item;
         }
         has_work |= leads;
@@ -353,7 +353,7 @@ int copier_main(int argc, char **argv, const struct source_type *type)
     (void) signal(SIGPIPE, SIG_IGN);
     self.mirror = (struct mirror){.type = type, .name = span_of(order->name)};
     self.spec = order->spec;
-    self.filter = key_filter_new(span_of_text(order->spec->streams));
+    self.mirror.filter = key_filter_new(span_of_text(order->spec->streams));
     self.entries = hash_new();
     list_init(&self.queue);
     list_init(&self.doubtful);

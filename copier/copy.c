@@ -83,6 +83,7 @@ static void attempt_end(struct copy *self)
     source_state_release(&attempt->state);
     hash64_destroy(&attempt->groups);
     buf_release(&attempt->taken);
+    buf_release(&attempt->left_out);
     buf_release(&attempt->state_why);
     page_release(&attempt->sample);
     *attempt = (struct attempt){0};
@@ -265,7 +266,8 @@ static int store_state(struct copy *self, bool removes)
         VIEW_WRITE(&part, source_state, .removed = buf_span(&removed));
         result = at < state->end ? store_part(self, &part, 0) : 0;
     }
-    bool is_whole = removes && attempt->taken.size == 0 && attempt->info.end == state->end;
+    bool is_whole = removes && attempt->taken.size == 0 && attempt->left_out.size == 0 &&
+                    attempt->info.end == state->end;
     VIEW_WRITE(&part, source_state, .first_offset = removes ? state->first : 0,
                .frozen = is_whole ? state->frozen : 0, .epochs_above = state->epochs_above);
     return result == 0 ? store_part(self, &part, attempt->state_sight.stamp_us) : result;
@@ -332,6 +334,9 @@ static int report(struct copy *self, bool has_compared)
     if (attempt->taken.size != 0) {
         buf_printf(&problem, "delete the groups of this site whose names the source also has:%s",
                    buf_text(&attempt->taken));
+    } else if (attempt->left_out.size != 0) {
+        buf_printf(&problem, "its dead letters are not copied: add '%s' to the mirror's --streams",
+                   buf_text(&attempt->left_out));
     }
     request.has_problem = true;
     request.problem =

@@ -10,6 +10,7 @@ struct mirror {
     struct source *source;
     struct rg_client *home; /* the site of the copies */
     struct span name;
+    struct key_filter *filter;
     atomic_uint behind; /* how many copies have more to read */
 };
 
@@ -49,6 +50,7 @@ struct attempt {
     struct buf state_why;
     struct hash64 *groups; /* hashes of the groups that the copy has, with their settings */
     struct buf taken;      /* names of groups that cannot be copied, each after a space */
+    struct buf left_out;   /* a dead-letter stream that the mirror does not copy */
     uint64_t still;        /* hash of the end and the positions, */
     uint64_t still_us;     /* and since when they have it */
 

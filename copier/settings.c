@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/wire/mirror.h"
 #include "copier/copy.h"
 
 bool settings_are_keyed(const struct copy *self)
@@ -169,7 +170,12 @@ int settings_apply_groups(struct copy *self)
     struct hash64 *known = attempt->groups;
     bool is_same = known != NULL && attempt->taken.size == 0;
     attempt->groups = hash64_new();
+    buf_reset(&attempt->left_out);
     VIEW_EACH (source_group, group, groups) {
+        struct span dead = dlq_spec_view(group_spec_view(group.spec).dlq).stream;
+        if (dead.size != 0 && !mirror_matches(self->mirror->filter, dead)) {
+            buf_set(&attempt->left_out, dead);
+        }
         (void) hash64_put(attempt->groups, group_hash(&group), self);
         is_same = is_same && hash64_get(known, group_hash(&group)) != NULL;
     }

@@ -74,6 +74,22 @@ def test_switches_there_and_back_lose_and_repeat_nothing(node: Node) -> None:
         site.do("mirror delete m --yes m")
 
 
+def test_a_switch_leaves_no_dead_letters_behind(node: Node) -> None:
+    east, west = sites(node, "letters")
+    east.do("stream ensure orders")
+    east.do("group ensure orders g --dlq dead")
+    east.do("pub dead letter")
+    ensure = f"mirror ensure m --from {east.url} --secret-file - --streams"
+    west.do(f"{ensure} orders", east.secret)
+    east.do("stream freeze #")
+    west.wait("orders", state="stopped")
+    assert "add 'dead'" in west.error("mirror promote m --timeout 1s")
+    west.do(f"{ensure} orders,dead", east.secret)
+    west.do("mirror promote m")
+    assert west.records("dead") == east.records("dead")
+    west.do("mirror delete m --yes m")
+
+
 def test_a_stream_that_was_thawed_does_not_go_back(node: Node) -> None:
     east, west = sites(node, "thawed")
     east.do("stream ensure s")
