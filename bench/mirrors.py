@@ -32,7 +32,7 @@ async def relay(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
     later = functools.partial(asyncio.get_running_loop().call_later, ROUND_TRIP_SECONDS / 2)
     with contextlib.suppress(OSError):
         while data := await reader.read(1 << 20):
-            later(lambda part: writer.is_closing() or writer.write(part), data)
+            later(lambda part: None if writer.is_closing() else writer.write(part), data)
     later(writer.close)
 
 
