@@ -1,5 +1,5 @@
 # The packages for Python and JavaScript (sdk/), and what their tests need (tests/sdk).
-.PHONY: sdk sdk-packages sdk-bins worker-storms table-storms
+.PHONY: sdk sdk-packages sdk-bins worker-storms table-storms mirror-storms
 
 # Debian's Python has the headers and pytest, also where another one comes first in PATH.
 PYTHON ?= $(firstword $(wildcard /usr/bin/python3) python3)
@@ -59,3 +59,7 @@ table-storms: ## let four nodes fail under tables, compaction and a work queue, 
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
 	    echo "seed $$seed"; PYTHONPATH=$(B)/sdk/python \
 	        $(PYTHON) -B tests/gateways/table_storm.py $(B) $$seed $(or $(FAULTS),21) || exit 1; done
+mirror-storms: ## switch between two sites of NODES (3) under load: SWITCHES (100) times, FAULTS (24) of them with a fault, by SEED (1)
+	@$(BUILD_NOW) all $(B)/sdk/python
+	@PYTHONPATH=$(B)/sdk/python $(PYTHON) -B tests/gateways/mirror_storm.py $(B) \
+	    $(or $(SEED),1) $(or $(SWITCHES),100) $(or $(FAULTS),24) $(or $(NODES),3)

@@ -31,38 +31,40 @@ def enter_network() -> bool:
 
 
 class Cluster:
-    """Three nodes, each with a network of its own. Node i has the address 10.9.0.(i + 1)."""
+    """Three nodes, each with a network of its own. Node i has the address 10.9.SITE.(i + 1)."""
 
-    def __init__(self, stack: ExitStack, *options: str) -> None:
+    def __init__(self, stack: ExitStack, *options: str, site: int = 0, size: int = 3) -> None:
         self.nodes: list[Node] = []
-        bridge = "ip link add br0 type bridge; ip addr add 10.9.0.9/24 dev br0; ip link set br0 up"
+        self.net, self.bridge = f"10.9.{site}", f"br{site}"
+        bridge = f"ip link add br{site} up type bridge; ip addr add {self.net}.9/24 dev br{site}"
         run("sh", "-ec", f"ip link set lo up; {bridge}")
         self.options = options
         self.networks = [self.make_network(stack, number) for number in (1, 2, 3, 4)]
         joining: list[str] = []
-        for number in 1, 2, 3:
+        for number in range(1, size + 1):
             self.nodes.append(stack.enter_context(self.make_node(number, *joining)))
-            joining = joining or ["--join", self.nodes[0].adminctl("cluster", "token").strip()]
+            if number == 1 < size:
+                joining = ["--join", self.nodes[0].adminctl("cluster", "token").strip()]
         self.wait_until_healthy()
 
     def make_node(self, number: int, *joining: str) -> Node:
         env = {"RAILGUN_FRONTD_INSECURE_LISTEN": "true"}
         env["RAILGUN_FRONTD_TIMEOUTS_REQUEST"] = "2s"
-        env["RAILGUN_FRONTD_LISTEN_ADVERTISE"] = f"10.9.0.{number}"
+        env["RAILGUN_FRONTD_LISTEN_ADVERTISE"] = f"{self.net}.{number}"
         node = Node(*self.options, "--listen", "0.0.0.0", *joining, env=env)
         node.prefix = self.networks[number - 1]
         return node
 
-    @staticmethod
-    def make_network(stack: ExitStack, number: int) -> list[str]:
+    def make_network(self, stack: ExitStack, number: int) -> list[str]:
         """Return the words that run a command in the new network."""
         command = ["unshare", "--net", "sh", "-c", "echo; exec cat"]
         holder = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert stack.enter_context(holder).stdout and holder.stdout and holder.stdout.read(1)
         prefix = ["nsenter", f"--net=/proc/{holder.pid}/ns/net"]
-        link = f"ip link add v{number} type veth peer name eth0 netns {holder.pid}"
-        run("sh", "-ec", f"{link}; ip link set v{number} master br0 up")
-        address = f"ip addr add 10.9.0.{number}/24 dev eth0"
+        port = f"{self.bridge}v{number}"
+        link = f"ip link add {port} type veth peer name eth0 netns {holder.pid}"
+        run("sh", "-ec", f"{link}; ip link set {port} master {self.bridge} up")
+        address = f"ip addr add {self.net}.{number}/24 dev eth0"
         run(*prefix, "sh", "-ec", f"ip link set lo up; {address}; ip link set eth0 up")
         return prefix
 
@@ -124,10 +126,11 @@ class Cluster:
         """Lose all packets between a node and these others. Clients still reach it."""
         pairs = [pair for i in others for pair in ((i, victim), (victim, i))]
         for one, other in pairs:
-            wrong = f"ip neigh replace 10.9.0.{other + 1} lladdr 02:00:00:00:00:00 dev eth0"
+            wrong = f"ip neigh replace {self.net}.{other + 1} lladdr 02:00:00:00:00:00 dev eth0"
             run(*self.nodes[one].prefix, *wrong.split())
         try:
             yield
         finally:
             for one, other in pairs:
-                run(*self.nodes[one].prefix, *f"ip neigh del 10.9.0.{other + 1} dev eth0".split())
+                right = f"ip neigh del {self.net}.{other + 1} dev eth0"
+                run(*self.nodes[one].prefix, *right.split())

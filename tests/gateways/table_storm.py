@@ -75,58 +75,41 @@ def verify(node: Node) -> None:
     wait_for(is_complete)
 
 
-class Storm:
-    """The nodes, the programs and the faults."""
+def stop_and_check(node: Node) -> None:
+    node.adminctl("down")
+    run(node.program, "fsck", node.dir)
+    logs = "".join(file.read_text(errors="replace") for file in node.dir.glob("log/*"))
+    crashes = re.findall(r'event="daemon ended"(?!.* signal=9).*', logs)
+    assert not crashes, crashes
 
-    def __init__(self, stack: ExitStack, seed: int, *, is_long: bool) -> None:
+
+class Clients:
+    """Runs the programs of some loads."""
+
+    USUAL: tuple[str, ...] = ()  # more errors that are no failure
+
+    def __init__(self, seed: int, pause: float) -> None:
         self.dice = random.Random(seed)
-        self.pause = 0.03 if is_long else 0.1
-        lag = self.dice.choice(["2s", "10s"])
-        os.environ.update(SETTINGS, RAILGUN_RAFTD_STORE_MAX_LAG=lag)
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="rg-")))
-        self.cluster = Cluster(stack, *PORT)
-        self.nodes = self.cluster.nodes
-        first = self.nodes[0]
-        if is_long:
-            token = first.adminctl("cluster", "token").strip()
-            self.nodes.append(stack.enter_context(self.cluster.make_node(4, "--join", token)))
-        stack.push(self.keep_logs)
-        (folder / "store").mkdir()
-        self.store, self.key = f"dir:{folder}/store", folder / "key"
-        insist(first, "store", "set", self.store)
-        self.key.write_text(first.adminctl("store", "key"))
-        with connect("10.9.0.1") as client:
-            self.tables = [Table(client, "one", 1), Table(client, "three", 3)]
-            self.tables += [Table(client, "forgetful", 3, 0.3)] if is_long else []
-            self.batches = [Batches(client, "compacted", table=False)]
-            self.batches += [Batches(client, "bulk", table=True)] if is_long else []
-            self.loads: list[Load] = [*self.tables, *self.batches, Queue(client, "jobs")]
-        insist(first, "store", "ship", "--wait")
+        self.pause = pause
+        self.hosts: list[str] = []
+        self.loads: list[Load] = []
         self.steps: Counter[str] = Counter()
         self.errors: Counter[str] = Counter()
         self.running: list[Future[None]] = []
-
-    def keep_logs(self, failure: object, *_: object) -> None:
-        for number, node in enumerate(self.nodes if failure else [], 1):
-            copy = build_dir() / f"table-storm/{number}"
-            shutil.copytree(node.dir / "log", copy, dirs_exist_ok=True)
-
-    # --- programs ---
 
     def repeat(self, name: str, program: Program, seed: float, stop: threading.Event) -> None:
         """Run a program. After an error that faults can cause, it starts again on some node."""
         dice = random.Random(seed)
         while not stop.wait(0.1):
-            host = f"10.9.0.{dice.randint(1, len(self.nodes))}"
             try:
-                with connect(host, dice.choice([1, 3, 10])) as client:
+                with connect(dice.choice(self.hosts), dice.choice([1, 3, 10])) as client:
                     for is_progress in program(client.stream(name), dice):
                         self.steps[name] += is_progress
                         if stop.wait(self.pause - now() % self.pause):  # all at once, so they race
                             break
             except railgun.Error as error:
                 self.errors[error.name] += 1
-                if not error.retryable and not isinstance(error, OSError):
+                if not (error.retryable or isinstance(error, OSError) or error.name in self.USUAL):
                     raise
 
     @contextmanager
@@ -155,6 +138,40 @@ class Storm:
                 self.raise_failures()
                 assert now() < until, f"{load.name} does not go on: {self.errors}"
                 time.sleep(0.1)
+
+
+class Storm(Clients):
+    """The nodes, the programs and the faults."""
+
+    def __init__(self, stack: ExitStack, seed: int, *, is_long: bool) -> None:
+        super().__init__(seed, 0.03 if is_long else 0.1)
+        lag = self.dice.choice(["2s", "10s"])
+        os.environ.update(SETTINGS, RAILGUN_RAFTD_STORE_MAX_LAG=lag)
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="rg-")))
+        self.cluster = Cluster(stack, *PORT)
+        self.nodes = self.cluster.nodes
+        first = self.nodes[0]
+        if is_long:
+            token = first.adminctl("cluster", "token").strip()
+            self.nodes.append(stack.enter_context(self.cluster.make_node(4, "--join", token)))
+        stack.push(self.keep_logs)
+        (folder / "store").mkdir()
+        self.store, self.key = f"dir:{folder}/store", folder / "key"
+        insist(first, "store", "set", self.store)
+        self.key.write_text(first.adminctl("store", "key"))
+        with connect("10.9.0.1") as client:
+            self.tables = [Table(client, "one", 1), Table(client, "three", 3)]
+            self.tables += [Table(client, "forgetful", 3, 0.3)] if is_long else []
+            self.batches = [Batches(client, "compacted", table=False)]
+            self.batches += [Batches(client, "bulk", table=True)] if is_long else []
+            self.loads = [*self.tables, *self.batches, Queue(client, "jobs")]
+        insist(first, "store", "ship", "--wait")
+        self.hosts = [f"10.9.0.{i + 1}" for i in range(len(self.nodes))]
+
+    def keep_logs(self, failure: object, *_: object) -> None:
+        for number, node in enumerate(self.nodes if failure else [], 1):
+            copy = build_dir() / f"table-storm/{number}"
+            shutil.copytree(node.dir / "log", copy, dirs_exist_ok=True)
 
     # --- faults ---
 
@@ -290,11 +307,7 @@ class Storm:
         verify(self.nodes[0])
         insist(self.nodes[0], "store", "ship", "--wait")
         for node in self.nodes:
-            node.adminctl("down")
-            run(node.program, "fsck", node.dir)
-            logs = "".join(file.read_text(errors="replace") for file in node.dir.glob("log/*"))
-            crashes = re.findall(r'event="daemon ended"(?!.* signal=9).*', logs)
-            assert not crashes, crashes
+            stop_and_check(node)
         tell("restore")
         with self.restored() as client:
             for load in self.loads:
