@@ -2,14 +2,10 @@
 #include "adminctl/manual.h"
 
 #include <stdio.h>
-#include <string.h>
 #include <strings.h>
 
-#include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/show/suggest.h"
-
-#include "adminctl/base/command.h"
 
 const char manual_exit_codes[] = "Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 conflict, "
                                  "5 unavailable, 6 denied";

@@ -2,7 +2,6 @@
 #include "copier/page.h"
 
 #include "client/base/batch_reader.h"
-#include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/minmax.h"
 #include "common/base/search.h"

@@ -2,9 +2,6 @@
  * needs a copy. Passes each change to the database, the watchers and the waiting request. */
 #include "raftd/private.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
 #include "common/base/err.h"
 #include "common/bus/bundle.h"
 #include "common/run/log.h"

@@ -3,8 +3,6 @@
 #include "raftd/private.h"
 
 #include "common/base/err.h"
-#include "common/bus/nodes.h"
-#include "common/wire/bus.pb-c.h"
 #include "raftd/base/barrier.h"
 #include "raftd/store/claim.h"
 #include "raftd/cluster/authorities.h"

@@ -1,20 +1,13 @@
 /* raftd: the main function of the coordinator: starts and stops its parts, and orders the work of
  * one turn. requests/ decides requests, the catalogue keeps the state, its log makes it durable,
  * and watch sends changes to other daemons. Nothing is answered before it is durable. */
-#include "raftd/base/raftd.h"
 
-#include <unistd.h>
-
-#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/daemon/daemon.h"
 #include "common/daemon/nodes.h"
 #include "common/run/log.h"
 #include "common/run/owner.h"
-#include "common/store/fs.h"
 #include "common/store/steady.h"
-#include "common/wire/bus.pb-c.h"
 #include "raftd/base/proposals.h"
 #include "raftd/base/barrier.h"
 #include "raftd/cluster/quorum.h"
@@ -34,7 +27,6 @@
 #include "raftd/private.h"
 #include "raftd/leader/reaper.h"
 #include "raftd/leader/reconciler.h"
-#include "raftd/catalog/recovery.h"
 #include "raftd/health/resign.h"
 #include "raftd/settings.h"
 #include "raftd/health/survey.h"

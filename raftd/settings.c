@@ -1,8 +1,6 @@
 /* settings: see the header. */
 #include "raftd/settings.h"
 
-#include <stddef.h>
-
 #include "common/base/err.h"
 #include "common/wire/cluster.h"
 #include "common/wire/invitation.h"

@@ -2,7 +2,6 @@
  * to an archive. Keeps at most one chunk in memory. */
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 

@@ -2,8 +2,6 @@
  * `stream set` takes. */
 #include "adminctl/backup/manifest.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/json_reader.h"

@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "common/access/roles.h"
@@ -12,7 +11,6 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/client_address.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
 

@@ -1,8 +1,6 @@
 /* command: see the header. Knows no particular command. */
 #include "adminctl/base/command.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"

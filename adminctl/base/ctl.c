@@ -7,17 +7,13 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "client/base/url.h"
-#include "common/base/buf.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/json.h"
-#include "common/base/span.h"
 #include "common/base/str.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/login.h"
 #include "adminctl/base/node_folder.h"

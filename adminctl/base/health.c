@@ -2,9 +2,6 @@
 #include "adminctl/base/health.h"
 
 #include <poll.h>
-#include <string.h>
-
-#include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
 

@@ -3,13 +3,11 @@
 #include "adminctl/base/namespaces.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/wire/mirror.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/request.h"

@@ -4,15 +4,10 @@
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
-#include <string.h>
 
-#include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/scan.h"
 
 /* Less strict than the usual limits: the answer may be a page of a long list, and comes from our
  * own server. */

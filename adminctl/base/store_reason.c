@@ -1,11 +1,8 @@
 /* store_reason: see the header. */
 #include "adminctl/base/store_reason.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
 

@@ -2,11 +2,7 @@
 #include "adminctl/base/verbs.h"
 
 #include <stdio.h>
-#include <string.h>
 
-#include "common/base/buf.h"
-
-#include "adminctl/base/options.h"
 #include "common/base/invariant.h"
 #include "common/base/str.h"
 #include "common/show/suggest.h"

@@ -2,8 +2,6 @@
 #include "adminctl/diagnose/bundle.h"
 
 #include <libconfig.h>
-#include <stdbool.h>
-#include <string.h>
 
 #include "adminctl/backup/archive.h"
 #include "common/run/conf_text.h"

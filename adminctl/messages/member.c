@@ -1,12 +1,9 @@
 /* member: a consumer of a group for `consume` and `pipe`. Owns the consumer; never acknowledges. */
 #include "adminctl/messages/member.h"
 
-#include <string.h>
-
 #include "common/base/backoff.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
 #include "adminctl/records/exec.h"

@@ -2,7 +2,6 @@
 #include "adminctl/node/certificate.h"
 
 #include <errno.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "common/tls/company.h"

@@ -2,7 +2,6 @@
 #include "adminctl/node/locate.h"
 
 #include <stdio.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

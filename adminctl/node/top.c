@@ -2,7 +2,6 @@
 #include "adminctl/node/top.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "adminctl/base/report.h"
 #include "common/base/mem.h"

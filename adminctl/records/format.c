@@ -3,10 +3,8 @@
 #include "adminctl/records/format.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 #include "common/show/record_json.h"
-#include "common/base/span.h"
 
 static const char *check(const char *format, const char *directives, const char *problem)
 {

@@ -1,8 +1,6 @@
 /* record_json: see the header. Never allocates. */
 #include "adminctl/records/record_json.h"
 
-#include <string.h>
-
 static struct rg_bytes to_bytes(struct span bytes)
 {
     return (struct rg_bytes){bytes.data, bytes.size};

@@ -6,7 +6,6 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
 

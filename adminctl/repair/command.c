@@ -4,12 +4,10 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/request.h"

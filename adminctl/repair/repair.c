@@ -6,11 +6,9 @@
 #include <poll.h>
 #include <stdio.h>
 
-#include "adminctl/base/ctl.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/chunk/relatives.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/repair/histories.h"
 

@@ -3,7 +3,6 @@
 #include "adminctl/spec/configure.h"
 
 #include "common/base/err.h"
-#include "common/wire/scan.h"
 #include "common/wire/table_spec.h"
 
 #include "adminctl/base/command.h"

@@ -3,10 +3,8 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "common/base/err.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
 

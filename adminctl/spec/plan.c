@@ -5,14 +5,11 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/show/fields.h"
 #include "common/show/info.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/request.h"
 

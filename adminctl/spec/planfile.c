@@ -4,7 +4,6 @@
 
 #include <libconfig.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"

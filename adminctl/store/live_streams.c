@@ -3,7 +3,6 @@
 #include "adminctl/store/live_streams.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/hash.h"

@@ -7,7 +7,6 @@
 
 #include "common/base/backoff.h"
 #include "common/base/err.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"

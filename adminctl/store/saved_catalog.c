@@ -2,7 +2,6 @@
 #include "adminctl/store/saved_catalog.h"
 
 #include <poll.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/hash.h"

@@ -2,7 +2,6 @@
 #include "adminctl/store/saved_streams.h"
 
 #include <stdlib.h>
-#include <string.h>
 #include <openssl/crypto.h>
 
 #include "common/base/err.h"

@@ -5,7 +5,6 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
-#include "common/wire/catalog.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"

@@ -2,7 +2,6 @@
 #include "adminctl/store/store.h"
 
 #include "common/base/err.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/request.h"

@@ -1,8 +1,6 @@
 /* admin: manages streams, groups and exchanges, with one request and one answer each. */
-#include <string.h>
 
 #include "common/base/mem.h"
-#include "common/base/uuid.h"
 #include "common/wire/client.view.h"
 
 #include "client/admin/admin.h"

@@ -3,7 +3,6 @@
 
 #include <string.h>
 
-#include "client/admin/admin.h"
 #include "client/base/to_wire.h"
 #include "common/wire/table_spec.h"
 

@@ -2,8 +2,6 @@
  * and not together with its batch. */
 #include "client/base/headers.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/topic.h"
 #include "common/wire/batch.h"

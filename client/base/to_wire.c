@@ -2,7 +2,6 @@
 
 #include "common/base/err.h"
 #include "common/base/key_filter.h"
-#include "common/wire/pb.h"
 
 #include "client/base/client.h"
 #include "client/base/to_wire.h"

@@ -5,7 +5,6 @@
 
 #include "common/base/backoff.h"
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/scan.h"

@@ -8,7 +8,6 @@
 #include <stdio.h>
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"

@@ -5,16 +5,12 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
-#include <string.h>
 #include <sys/epoll.h>
-#include <sys/socket.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 #include "common/base/backoff.h"
 #include "common/base/bytes.h"
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 
 #include "client/conn/conn.h"
 #include "client/queue/pack.h"

@@ -5,8 +5,6 @@
  * until a parcel is full. */
 #include "client/conn/outbox.h"
 
-#include <string.h>
-
 #include "client/conn/conn.h"
 #include "common/base/err.h"
 #include "common/wire/pb.h"

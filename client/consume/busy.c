@@ -7,7 +7,6 @@
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "client/conn/conn.h"
 #include "client/consume/consume.h"

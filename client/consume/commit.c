@@ -3,8 +3,6 @@
  * that the consumer does not hold: the outputs for it would be published twice. */
 #include "client/consume/commit.h"
 
-#include <string.h>
-
 #include "client/conn/conn.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"

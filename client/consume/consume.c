@@ -9,12 +9,9 @@
 #include "client/consume/consume.h"
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
-#include "common/wire/hot.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 enum { PREFETCH_MESSAGES = 4096, PREFETCH_BYTES = 4 << 20 };

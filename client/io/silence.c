@@ -14,7 +14,6 @@
 #include "client/base/client.h"
 #include "client/conn/conn.h"
 #include "client/io/io.h"
-#include "client/topics/subscription.h"
 
 enum {
     QUIET_US = 1000 * 1000,      /* ping after this time if a request is open */

@@ -3,7 +3,6 @@
 #include "client/queue/pack.h"
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 
 enum {

@@ -2,10 +2,7 @@
  * the system. */
 #include "client/queue/parcel.h"
 
-#include <string.h>
-
 #include "common/base/bytes.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"

@@ -1,8 +1,6 @@
 /* arrival: see the header. Owns the arrivals. */
 #include "client/topics/arrival.h"
 
-#include <string.h>
-
 #include "common/base/mem.h"
 
 #include "client/topics/subscription.h"

@@ -3,8 +3,6 @@
  * refuse are refused here, because nobody would get the server's error. */
 #include "client/topics/publish.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/es.h"

@@ -8,7 +8,6 @@
 #include "client/topics/replies.h"
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/es.h"
 

@@ -4,15 +4,11 @@
 #include "client/conn/conn.h"
 #include "client/topics/subscription.h"
 
-#include <string.h>
-
 #include "client/topics/publish.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 enum {

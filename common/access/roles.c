@@ -1,8 +1,6 @@
 /* roles: see the header. */
 #include "common/access/roles.h"
 
-#include <stddef.h>
-
 #include "common/base/err.h"
 
 static const struct role {

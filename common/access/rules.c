@@ -1,9 +1,6 @@
 /* rules: see the header. Patterns are split into words once, when the rules are read. */
 #include "common/access/rules.h"
 
-#include <string.h>
-
-#include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/topic.h"
 

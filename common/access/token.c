@@ -3,7 +3,6 @@
 
 #include <openssl/crypto.h>
 #include <openssl/sha.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/rand.h"

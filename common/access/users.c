@@ -2,8 +2,6 @@
  * order as older releases do, because daemons at level 2 compare checksums of the encoded table. */
 #include "common/access/users.h"
 
-#include <string.h>
-
 #include "common/access/roles.h"
 #include "common/access/token.h"
 #include "common/base/crc32c.h"

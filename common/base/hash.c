@@ -5,9 +5,6 @@
  * free. So no entry ever moves during a walk. Tombstones disappear when the table is rebuilt. */
 #include "common/base/hash.h"
 
-#include <stdbool.h>
-#include <string.h>
-
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"

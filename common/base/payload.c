@@ -2,7 +2,6 @@
 #include "common/base/payload.h"
 
 #include <stdatomic.h>
-#include <string.h>
 
 #include "common/base/invariant.h"
 #include "common/base/mem.h"

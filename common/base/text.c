@@ -1,9 +1,6 @@
 /* text: see the header. Does no I/O. */
 #include "common/base/text.h"
 
-#include <stdint.h>
-#include <string.h>
-
 #include "common/base/json.h"
 
 enum {

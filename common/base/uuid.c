@@ -1,8 +1,6 @@
 /* uuid: creates, prints and reads 128-bit ids. */
 #include "common/base/uuid.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/rand.h"
 

@@ -6,8 +6,6 @@
  * the lists. */
 #include "common/base/wheel.h"
 
-#include <stddef.h>
-
 #include "common/base/mem.h"
 
 enum {

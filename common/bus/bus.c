@@ -2,8 +2,6 @@
  * end only in bus_sweep, at the end of the turn, never inside a callback. */
 #include "common/bus/bus.h"
 
-#include <unistd.h>
-
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"

@@ -3,9 +3,6 @@
 #include "common/base/backoff.h"
 #include "common/bus/private.h"
 
-#include <stdio.h>
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"

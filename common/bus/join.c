@@ -4,12 +4,8 @@
 #include "common/bus/join.h"
 
 #include <netinet/in.h>
-#include <stdio.h>
-#include <string.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
-#include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/bus/keys.h"

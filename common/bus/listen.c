@@ -1,11 +1,8 @@
 /* listen: the listening side: a ROUTER for the daemons of this node, and one for other nodes. */
 #include "common/bus/private.h"
 
-#include <errno.h>
 #include <netinet/in.h>
-#include <stdio.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"

@@ -3,8 +3,6 @@
  * two nodes, or between a daemon and its node's relay. The daemon's handlers never see these. */
 #include "common/bus/mesh.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"

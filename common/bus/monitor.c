@@ -3,9 +3,6 @@
  * them. */
 #include "common/bus/monitor.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
 #include <zmq.h>
 
 #include "common/base/clock.h"

@@ -2,7 +2,6 @@
  * the sessions that it concerns. */
 #include "common/bus/nodes.h"
 
-#include <string.h>
 #include <zmq.h>
 
 #include "common/base/err.h"

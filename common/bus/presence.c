@@ -9,10 +9,7 @@
  * later. */
 #include "common/bus/presence.h"
 
-#include <stdio.h>
-#include <string.h>
 #include <sys/inotify.h>
-#include <unistd.h>
 
 #include "common/base/backoff.h"
 #include "common/base/mem.h"

@@ -3,8 +3,6 @@
  * a session are counted and dropped. A session that breaks a rule ends. */
 #include "common/bus/private.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"

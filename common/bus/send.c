@@ -2,9 +2,6 @@
  * to their head, because one frame is cheaper than two. Large ones are sent by reference. */
 #include "common/bus/private.h"
 
-#include <errno.h>
-#include <string.h>
-
 #include "common/base/err.h"
 
 /* An automatic routing id: a zero, then the connection's number. */

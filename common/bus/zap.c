@@ -3,8 +3,6 @@
  * connection. */
 #include "common/bus/private.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 
 enum {

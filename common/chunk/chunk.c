@@ -2,8 +2,6 @@
  * checked in chunk_open. */
 #include "common/chunk/chunk.h"
 
-#include <string.h>
-
 #include <openssl/crypto.h>
 
 #include "common/base/bytes.h"

@@ -4,7 +4,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include <openssl/crypto.h>
 #include <zstd.h>
@@ -18,7 +17,6 @@
 #include "common/chunk/stream_head.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 
 enum {
     ID_AT = 2, /* in a name */

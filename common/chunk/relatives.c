@@ -2,7 +2,6 @@
 #include "common/chunk/relatives.h"
 
 #include <stdio.h>
-#include <string.h>
 
 enum { DIGITS = 32 };
 

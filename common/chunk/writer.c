@@ -2,8 +2,6 @@
  * number twice: each chunk has a salt of its own, and so a key of its own. */
 #include "common/chunk/writer.h"
 
-#include <string.h>
-
 #include <openssl/crypto.h>
 #include <zstd.h>
 

@@ -1,10 +1,7 @@
 /* args: reads the command line of a daemon, and handles options that only print something. */
 #include "common/daemon/args.h"
 
-#include <errno.h>
 #include <getopt.h>
-#include <stdio.h>
-#include <string.h>
 
 #include "common/base/mem.h"
 #include "common/base/str.h"

@@ -2,12 +2,7 @@
  * catalogue's leader. Must be outdated before it tells anybody that it lacks a revision. */
 #include "common/daemon/freshness.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 #include "common/base/crc32c.h"
-#include "common/base/hash.h"
-#include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/bus/nodes.h"
 #include "common/run/log.h"

@@ -1,8 +1,6 @@
 /* mesh_metrics: see the header. Only reads. */
 #include "common/daemon/mesh_metrics.h"
 
-#include <inttypes.h>
-
 #include "common/bus/mesh.h"
 #include "common/bus/nodes.h"
 #include "common/http/prometheus.h"

@@ -2,9 +2,6 @@
  * another one must not be killed. */
 #include "common/daemon/monitor.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"

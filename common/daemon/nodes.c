@@ -2,9 +2,6 @@
  * changes nothing. */
 #include "common/daemon/nodes.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/bus/mesh.h"

@@ -2,8 +2,6 @@
  * copy would replace the evidence against itself. */
 #include "common/daemon/starts.h"
 
-#include <string.h>
-
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
 #include "common/base/err.h"

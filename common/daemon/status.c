@@ -2,7 +2,6 @@
 #include "common/daemon/status.h"
 
 #include <fcntl.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "common/base/str.h"

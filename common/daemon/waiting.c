@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "common/base/span.h"
 #include "common/store/fs.h"
 
 enum { REASON_MAX = 8192, NAME_SIZE = 80 };

@@ -3,14 +3,10 @@
  * copy. */
 #include "common/daemon/witness.h"
 
-#include <inttypes.h>
-#include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/run/log.h"

@@ -3,16 +3,11 @@
  * long. In one turn, each connection gets at most one read or write. */
 #include "common/http/http.h"
 
-#include <errno.h>
 #include <microhttpd.h>
-#include <stdio.h>
-#include <string.h>
 #include <strings.h>
-#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/run/address.h"

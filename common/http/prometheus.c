@@ -4,7 +4,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 enum { NAME_MAX_BYTES = 128, US_PER_S = 1000000 };
 

@@ -2,8 +2,6 @@
  * change. */
 #include "common/mesh/map.h"
 
-#include <string.h>
-
 #include "common/base/mem.h"
 
 void mesh_map_set_members(struct mesh_map *self, uint32_t own_node,

@@ -2,8 +2,6 @@
  * sends new ones on all its connections, and all that it knows on a new connection. */
 #include "common/mesh/relay.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"

@@ -1,6 +1,5 @@
 /* sender: cuts the messages of relayed sessions into frames, and sends them. Owns the frames that
  * are not acknowledged. Sessions that have written the same bytes share them. */
-#include "common/base/bytes.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"

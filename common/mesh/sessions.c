@@ -1,6 +1,5 @@
 /* mesh_sessions: see the header. Owns the sessions. Begins and ends them, and passes on the
  * messages in their frames. Must never pass on a frame twice, or after a gap. */
-#include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"

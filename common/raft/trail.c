@@ -2,8 +2,6 @@
  * that it keeps. Must never return an entry that was not put into it. */
 #include "common/raft/trail.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"

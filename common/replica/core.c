@@ -3,8 +3,6 @@
  * this disk, nor report leadership to the owner before everything of earlier leaders is applied. */
 #include "common/replica/private.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"

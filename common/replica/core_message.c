@@ -2,8 +2,6 @@
  * journal. Must never trust a length from outside. */
 #include "common/replica/private.h"
 
-#include <string.h>
-
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"

@@ -1,8 +1,6 @@
 /* found: see the header. An entry replaces everything from its index on, also in other extents. */
 #include "common/replica/found.h"
 
-#include <string.h>
-
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"

@@ -1,8 +1,6 @@
 /* credentials: see the header. Must never log a key. */
 #include "common/run/credentials.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/str.h"
 

@@ -13,18 +13,15 @@
 #include "common/run/loop.h"
 
 #include <czmq.h>
-#include <errno.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/signalfd.h>
-#include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/run/vigil.h"
 

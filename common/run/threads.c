@@ -3,7 +3,6 @@
 #include "common/run/threads.h"
 
 #include <pthread.h>
-#include <string.h>
 
 #include "common/base/invariant.h"
 

@@ -1,8 +1,6 @@
 /* info: see the header. */
 #include "common/show/info.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/uuid.h"
 #include "common/show/fields.h"

@@ -9,7 +9,6 @@
 #include "common/base/json.h"
 #include "common/base/json_reader.h"
 #include "common/base/minmax.h"
-#include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/show/position.h"
 #include "common/wire/client.pb-c.h"

@@ -1,8 +1,6 @@
 /* record_json: see the header. Reading never allocates. */
 #include "common/show/record_json.h"
 
-#include <string.h>
-
 #include "common/base/json.h"
 #include "common/base/str.h"
 #include "common/base/text.h"

@@ -2,8 +2,6 @@
  * without a change here. */
 #include "common/show/schema.h"
 
-#include <string.h>
-
 #include "common/base/str.h"
 
 #include "common/show/fields.h"

@@ -2,8 +2,6 @@
  * letter, or two letters in the wrong order. */
 #include "common/show/suggest.h"
 
-#include <string.h>
-
 #include "common/base/minmax.h"
 
 enum { WORD_MAX = 32 };

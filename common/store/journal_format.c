@@ -2,12 +2,9 @@
  * accept any bytes. */
 #include "common/store/journal_format.h"
 
-#include <string.h>
-
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
-#include "common/base/span.h"
 
 #define JOURNAL_FILE_MAGIC UINT64_C(0x314c4e4a4c494152) /* "RAILJNL1" */
 

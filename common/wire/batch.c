@@ -6,7 +6,6 @@
 #include "common/wire/batch.h"
 
 #include <assert.h>
-#include <string.h>
 
 #include "common/base/err.h"
 

@@ -1,8 +1,6 @@
 /* cluster: see the header. Checks every size: the messages may come from another machine. */
 #include "common/wire/cluster.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"

@@ -12,7 +12,6 @@
 
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 static_assert(ES_PUBLISH__MESSAGES == ES_DELIVER__MESSAGES, "one writer and one reader serve both");
 static_assert(ES_MESSAGE__HEADERS == RECORD__HEADERS, "batch_header_next reads both");

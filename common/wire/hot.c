@@ -5,7 +5,6 @@
 #include "common/base/err.h"
 
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 /* Check the skips, and find the last offset. */
 static int delivery_finish(struct hot_delivery *delivery, struct view_list skips)

@@ -2,9 +2,6 @@
  * without padding (RFC 4648), so it can be pasted anywhere. */
 #include "common/wire/invitation.h"
 
-#include <stdbool.h>
-#include <string.h>
-
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
 #include "common/base/str.h"

@@ -2,8 +2,6 @@
 #include "common/wire/message_json.h"
 
 #include <inttypes.h>
-#include <stdbool.h>
-#include <string.h>
 
 #include "common/base/hex.h"
 #include "common/base/json.h"

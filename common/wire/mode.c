@@ -1,8 +1,6 @@
 /* mode: see the header. Checks every number: the messages may come from another machine. */
 #include "common/wire/mode.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"

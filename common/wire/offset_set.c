@@ -3,8 +3,6 @@
  * kilobytes at most. */
 #include "common/wire/offset_set.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"

@@ -3,8 +3,6 @@
  * which reads the same bytes later. */
 #include "common/wire/pb.h"
 
-#include <string.h>
-
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 

@@ -2,7 +2,6 @@
 #include "frontd/api/streams.h"
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/show/info.h"
 #include "common/wire/client.view.h"
@@ -14,7 +13,6 @@
 #include "common/wire/table_spec.h"
 
 #include "frontd/api/spec.h"
-#include "frontd/catalog/catalog.h"
 
 WEB_FILE(streams_json, "frontd/api/streams.json");
 

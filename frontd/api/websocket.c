@@ -2,7 +2,6 @@
  * are those of the frames inside it, which socket.c enforces. */
 #include "frontd/api/websocket.h"
 
-#include <stdbool.h>
 #include <wslay/wslay.h>
 
 #include "common/base/invariant.h"

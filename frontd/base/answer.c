@@ -2,8 +2,6 @@
  * clients get INTERNAL instead. */
 #include "frontd/base/answer.h"
 
-#include <stddef.h>
-
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"

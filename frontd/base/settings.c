@@ -1,8 +1,6 @@
 /* settings: the table of frontd's configuration keys. */
 #include "frontd/base/settings.h"
 
-#include <stddef.h>
-
 #include "common/access/roles.h"
 #include "common/wire/frame.h"
 

@@ -5,7 +5,6 @@
 #include "frontd/catalog/catalog.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/access/users.h"
 #include "common/base/err.h"

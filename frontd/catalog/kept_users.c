@@ -2,9 +2,7 @@
 #include "frontd/catalog/kept_users.h"
 
 #include <fcntl.h>
-#include <stdio.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "common/access/users.h"
 #include "common/base/bytes.h"

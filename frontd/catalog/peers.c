@@ -1,8 +1,6 @@
 /* peers: see the header. */
 #include "frontd/catalog/peers.h"
 
-#include <string.h>
-
 #include "common/base/mem.h"
 #include "common/run/log.h"
 #include "common/wire/catalog.view.h"

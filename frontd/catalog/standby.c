@@ -3,7 +3,6 @@
  * about raftd. Must never choose a raftd that has not just answered for the leader. */
 #include "frontd/catalog/standby.h"
 
-#include "common/base/mem.h"
 #include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
 

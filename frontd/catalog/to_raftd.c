@@ -3,10 +3,7 @@
  * gateway turns to the raftd of another node (standby.h). */
 #include "frontd/catalog/to_raftd.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/daemon/freshness.h"
 #include "common/daemon/nodes.h"
 #include "common/run/log.h"

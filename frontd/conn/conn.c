@@ -5,10 +5,8 @@
 #include "frontd/conn/private.h"
 
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"

@@ -3,22 +3,13 @@
  * listen beyond loopback by accident, nor busy-loop when file descriptors run out. */
 #include "frontd/conn/listener.h"
 
-#include <errno.h>
-#include <inttypes.h>
 #include <limits.h>
 #include <linux/filter.h>
 #include <netinet/tcp.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
-#include <unistd.h>
 
-#include "common/base/buf.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/run/address.h"
 #include "common/run/descriptors.h"

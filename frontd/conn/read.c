@@ -3,10 +3,6 @@
  * announced length. */
 #include "frontd/conn/private.h"
 
-#include <errno.h>
-#include <string.h>
-#include <sys/uio.h>
-
 #include "common/base/err.h"
 #include "common/wire/frame.h"
 

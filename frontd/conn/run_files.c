@@ -1,14 +1,8 @@
 /* run_files: see the header. Must never let a reader see half of a file. */
 #include "frontd/conn/run_files.h"
 
-#include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
 
-#include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 

@@ -2,8 +2,6 @@
  * leader or the death of another node. Must never open a session with a daemon for a sample. */
 #include "frontd/dashboard/history.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
 #include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"

@@ -3,9 +3,7 @@
 #include "frontd/dashboard/operate.h"
 
 #include "common/base/err.h"
-#include "common/base/uuid.h"
 #include "common/show/position.h"
-#include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/message_json.h"

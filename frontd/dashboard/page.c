@@ -1,8 +1,6 @@
 /* page: see the header. The files are the same for everybody, and need no login. */
 #include "frontd/dashboard/page.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/json.h"
 

@@ -4,7 +4,6 @@
 #include <netinet/tcp.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/run/log.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"

@@ -1,8 +1,6 @@
 /* get: the requests for a single record. */
 #include "frontd/jetstream/private.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
 #include "common/base/json.h"
 

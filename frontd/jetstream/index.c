@@ -2,9 +2,7 @@
  * follows the catalogue. */
 #include "frontd/jetstream/private.h"
 
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/base/str.h"
 #include "common/base/topic.h"
 
 enum { CHECK_MS = 100 };

@@ -1,13 +1,9 @@
 /* member: makes members, takes pull requests, and does what is due. See member.h. */
 #include "frontd/jetstream/member.h"
 
-#include <inttypes.h>
-
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
-#include "common/base/str.h"
 #include "common/base/topic.h"
 
 #include "frontd/stream/channel.h"

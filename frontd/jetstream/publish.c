@@ -6,8 +6,6 @@
  * connection's later batches for that stream wait until the trial has its answer. */
 #include "frontd/jetstream/private.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
 #include "common/base/json.h"
 

@@ -1,8 +1,6 @@
 /* remove: the requests that purge a stream or some subjects, and that delete one message. */
 #include "frontd/jetstream/private.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
 #include "common/base/topic.h"
 

@@ -2,8 +2,6 @@
  * acknowledged. */
 #include "frontd/jetstream/private.h"
 
-#include "common/base/str.h"
-
 bool jet_matchers_overlap(struct span one, struct span other)
 {
     while (one.size != 0 || other.size != 0) {

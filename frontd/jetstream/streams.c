@@ -1,8 +1,6 @@
 /* streams: the requests of the JetStream API about one stream. */
 #include "frontd/jetstream/private.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"

@@ -1,9 +1,6 @@
 /* subjects: the number of messages for each subject, in the information about a stream. */
 #include "frontd/jetstream/private.h"
 
-#include <inttypes.h>
-#include <stdlib.h>
-
 #include "common/base/json.h"
 
 enum { PAGE = 100000 };

@@ -7,7 +7,6 @@
  * stay. Must never let a plain publish pass in silence that a new stream might have stored. */
 #include "frontd/nats/private.h"
 
-#include "common/base/mem.h"
 #include "common/base/topic.h"
 #include "common/daemon/freshness.h"
 #include "common/run/log.h"

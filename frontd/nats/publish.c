@@ -3,10 +3,7 @@
  * checked here first. Owns the batches until they are answered. */
 #include "frontd/nats/private.h"
 
-#include "common/base/mem.h"
 #include "common/base/topic.h"
-#include "common/wire/client.view.h"
-#include "common/wire/es.h"
 #include "common/wire/fields.h"
 
 #include "frontd/responses/reply_to.h"

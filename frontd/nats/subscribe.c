@@ -4,12 +4,9 @@
 #include "frontd/nats/private.h"
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
-#include "common/wire/client.view.h"
-#include "common/wire/es.h"
 #include "common/wire/fields.h"
 
 enum {

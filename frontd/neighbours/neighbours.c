@@ -3,12 +3,7 @@
  * grants no credit, at most one turn's messages may be kept for it: publishers wait instead. */
 #include "frontd/neighbours/neighbours.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
-
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/run/log.h"
 #include "common/bus/mesh.h"
 #include "common/bus/nodes.h"

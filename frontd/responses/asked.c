@@ -5,17 +5,13 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/hash.h"
 #include "common/base/invariant.h"
-#include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/switch/inlet.h"
 #include "frontd/responses/given.h"
-#include "frontd/routers/routers.h"
 #include "frontd/switch/switch.h"
 
 enum {

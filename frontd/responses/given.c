@@ -5,9 +5,7 @@
 
 #include "common/base/bits.h"
 #include "common/base/bytes.h"
-#include "common/base/hash.h"
 #include "common/base/invariant.h"
-#include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"

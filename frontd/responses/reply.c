@@ -1,19 +1,14 @@
 /* reply: passes a client's reply to its request: directly if this frontd keeps the request,
  * otherwise over the bus. Replies that come too late are refused with RS_CLOSED. */
 
-#include <string.h>
-
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/responses/private.h"
-#include "frontd/responses/reply_to.h"
-#include "frontd/routers/routers.h"
 #include "frontd/switch/switch.h"
 
 enum { NUMBER_SIZE = 8, META_SIZE_MAX = 2 * (2 + NUMBER_SIZE) };

@@ -2,8 +2,6 @@
  * text whose node is 0, and a short text whose last letter has unused bits that are not zero. */
 #include "frontd/responses/reply_to.h"
 
-#include <string.h>
-
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"

@@ -8,7 +8,6 @@
 #include "common/base/invariant.h"
 #include "common/bus/presence.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/router.view.h"
 
 #include "frontd/responses/private.h"
 #include "frontd/switch/switch.h"

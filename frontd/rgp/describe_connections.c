@@ -2,9 +2,6 @@
  * limited number of them. */
 #include "frontd/rgp/describe_connections.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"

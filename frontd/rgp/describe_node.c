@@ -2,9 +2,6 @@
  * time is "down", or "waiting" if it waits for other nodes. */
 #include "frontd/rgp/describe_node.h"
 
-#include <string.h>
-#include <unistd.h>
-
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/bus/dir.h"
@@ -19,7 +16,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-#include "frontd/catalog/catalog.h"
 #include "frontd/rgp/gathering.h"
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/routers/routers.h"

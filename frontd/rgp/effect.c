@@ -3,7 +3,6 @@
 #include "frontd/rgp/effect.h"
 
 #include <assert.h>
-#include <inttypes.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"

@@ -17,7 +17,6 @@
 
 #include "frontd/catalog/peers.h"
 #include "frontd/rgp/frames.h"
-#include "frontd/stream/channel.h"
 #include "frontd/stream/credit.h"
 #include "frontd/routes/exchange.h"
 #include "frontd/responses/reply_to.h"

@@ -5,7 +5,6 @@
 #include <assert.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"

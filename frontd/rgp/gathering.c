@@ -2,8 +2,6 @@
  * over. */
 #include "frontd/rgp/gathering.h"
 
-#include "common/base/mem.h"
-
 int gathering_begin(struct session *session, const struct frame_view *view,
                     void (*answer)(struct request *asker, struct span parts),
                     struct gathering **ret_gathering)

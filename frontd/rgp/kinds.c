@@ -2,7 +2,6 @@
 #include "frontd/rgp/kinds.h"
 
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 #define BUS(name)  RAILGUN__BUS_TYPE__BUS_##name

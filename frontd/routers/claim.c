@@ -3,8 +3,6 @@
  * the same name, it decides. Then all others are asked at once. Claims
  * that are held are repeated in every new session. */
 #include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/run/loop.h"
 #include "common/wire/router.view.h"
 
 #include "frontd/routers/private.h"

@@ -6,7 +6,6 @@
  * registered there again. After a restart of the routerd our clients miss nothing, because a new
  * routerd answers no frontd before it has our subscriptions. Only one routerd of each node is
  * watched, because all links to a node break together. */
-#include "common/run/loop.h"
 #include "common/wire/route_lease.h"
 
 #include "frontd/routers/private.h"

@@ -2,8 +2,6 @@
  * and status for users. routes/ keeps the route lookups and repeats them when a session ends; the
  * others are kept here. */
 #include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/run/loop.h"
 #include "common/wire/router.view.h"
 
 #include "frontd/routers/private.h"

@@ -5,7 +5,6 @@
 #include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/run/loop.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/router.view.h"

@@ -3,16 +3,11 @@
  * for each routerd. Acts only at the end of a turn, never inside a call from another part. */
 #include "frontd/routers/routers.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/base/mem.h"
 #include "common/bus/nodes.h"
 #include "common/run/log.h"
-#include "common/run/loop.h"
 #include "common/wire/router.view.h"
 
 #include "frontd/routers/private.h"

@@ -7,13 +7,11 @@
  * which lack our newest subscriptions. Each of these frontds notices the loss within
  * ROUTE_PAUSE_MS, or stops trusting its own routes. So we wait ROUTE_LEASE_MS before we confirm new
  * subscriptions without the lost routerd. */
-#include <inttypes.h>
 
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/bus/mesh.h"
 #include "common/run/log.h"
-#include "common/run/loop.h"
 #include "common/wire/route_lease.h"
 
 #include "frontd/routers/private.h"

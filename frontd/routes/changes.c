@@ -6,7 +6,6 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/base/mem.h"
 #include "common/base/topic.h"
 #include "common/wire/router.view.h"
 

@@ -4,12 +4,8 @@
 #include "frontd/routes/exchange.h"
 
 #include "common/base/err.h"
-#include "common/base/hash.h"
 #include "common/base/invariant.h"
-#include "common/base/list.h"
-#include "common/base/mem.h"
 #include "common/base/name.h"
-#include "common/run/loop.h"
 #include "common/wire/client.view.h"
 
 #include "frontd/catalog/catalog.h"

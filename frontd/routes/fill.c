@@ -5,7 +5,6 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/base/mem.h"
 #include "common/base/search.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"

@@ -10,10 +10,8 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/base/topic.h"
-#include "common/run/loop.h"
 #include "common/bus/presence.h"
 #include "common/wire/es.h"
 

@@ -2,10 +2,7 @@
  * client without escaping it. */
 #include "frontd/session/audit.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/run/log.h"
 #include "common/wire/client.pb-c.h"

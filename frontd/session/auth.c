@@ -2,14 +2,10 @@
  * credential expires. */
 #include "frontd/session/auth.h"
 
-#include <stdio.h>
-#include <string.h>
-
 #include "common/access/scram.h"
 #include "common/access/users.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"

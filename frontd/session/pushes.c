@@ -1,16 +1,10 @@
 /* pushes: see the header. Owns nothing. */
 #include "frontd/session/pushes.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-
 #include "common/access/users.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/daemon/freshness.h"
-#include "common/run/address.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"

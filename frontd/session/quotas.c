@@ -6,7 +6,6 @@
 
 #include "common/access/users.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 

@@ -2,10 +2,7 @@
  * a session, and consumers are detached. Must never touch the bytes of records. */
 #include "frontd/session/session.h"
 
-#include <stdio.h>
-
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/daemon/freshness.h"
 #include "common/wire/client.pb-c.h"

@@ -3,9 +3,7 @@
 #include "frontd/session/shares.h"
 
 #include "common/base/err.h"
-#include "common/base/hash.h"
 #include "common/base/invariant.h"
-#include "common/base/mem.h"
 
 enum {
     LOOK_MS = 250,

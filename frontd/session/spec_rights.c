@@ -2,8 +2,6 @@
  * because programs ensure the same at each start. */
 #include "frontd/session/spec_rights.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/topic.h"
 #include "common/wire/client.view.h"

@@ -5,10 +5,8 @@
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
 #include "frontd/base/answer.h"

@@ -3,16 +3,10 @@
  * may hold. */
 #include "frontd/stream/channel.h"
 
-#include <stdlib.h>
-
-#include "common/base/hash.h"
-#include "common/base/mem.h"
 #include "common/base/search.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 
 #include "frontd/stream/leaders.h"
 #include "frontd/stream/memory_group.h"

@@ -2,7 +2,6 @@
 #include "frontd/stream/cut_off.h"
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"

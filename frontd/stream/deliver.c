@@ -1,8 +1,6 @@
 /* deliver: turns logd's events into frames for clients. Must never copy the bytes of a batch. */
 #include "frontd/stream/deliver.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/run/log.h"

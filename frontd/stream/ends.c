@@ -2,7 +2,6 @@
  * watches the stream, or a message about that is under way. */
 #include "frontd/stream/ends.h"
 
-#include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
 

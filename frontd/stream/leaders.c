@@ -4,19 +4,12 @@
  * of the old leader, and leaders refuse other terms. */
 #include "frontd/stream/leaders.h"
 
-#include <inttypes.h>
-
 #include "common/base/bytes.h"
 #include "common/base/err.h"
-#include "common/base/hash.h"
-#include "common/base/mem.h"
 #include "common/base/rand.h"
-#include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 
 #include "frontd/stream/channel.h"
 #include "frontd/stream/ends.h"

@@ -2,7 +2,6 @@
 #include "frontd/stream/memory_group.h"
 
 #include "common/base/err.h"
-#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 

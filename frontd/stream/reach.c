@@ -2,8 +2,6 @@
  * that has consumers here. */
 #include "frontd/stream/reach.h"
 
-#include "common/base/hash.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/near.h"

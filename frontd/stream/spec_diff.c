@@ -1,8 +1,6 @@
 /* spec_diff: see the header. Walks protobuf-c's descriptors, so that it covers every field. */
 #include "frontd/stream/spec_diff.h"
 
-#include <string.h>
-
 #include "common/show/fields.h"
 #include "common/wire/client.view.h"
 #include "common/wire/message.h"

@@ -4,8 +4,6 @@
 
 #include "common/access/users.h"
 #include "common/base/err.h"
-#include "common/base/hash.h"
-#include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/log.view.h"
 

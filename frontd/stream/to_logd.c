@@ -1,18 +1,12 @@
 /* to_logd: builds messages to logd and follows the links to all logds. Must never copy a batch. */
 #include "frontd/stream/to_logd.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/bus/nodes.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 
 #include "frontd/catalog/peers.h"
 #include "frontd/stream/channel.h"

@@ -2,7 +2,6 @@
 #include "frontd/stream/watchers.h"
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"

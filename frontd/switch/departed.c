@@ -2,8 +2,6 @@
  * for their routes. */
 #include "frontd/switch/departed.h"
 
-#include "common/base/hash.h"
-#include "common/base/mem.h"
 #include "common/wire/es.h"
 #include "common/wire/route_lease.h"
 #include "common/wire/router.view.h"

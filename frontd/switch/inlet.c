@@ -4,7 +4,6 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 
 enum {

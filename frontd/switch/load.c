@@ -1,8 +1,6 @@
 /* load: exchanges the load of group members and of subscriptions with the policy WAIT with other
  * frontds. Idle ones are neither sent nor stored. Must never keep more than LOADS_MAX entries. */
 #include "common/base/bytes.h"
-#include "common/base/mem.h"
-#include "common/run/loop.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"

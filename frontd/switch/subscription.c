@@ -3,8 +3,6 @@
  * queue. Must never exceed the client's credit or reorder messages. */
 #include "frontd/switch/subscription.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"

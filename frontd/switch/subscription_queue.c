@@ -2,12 +2,7 @@
  * of memory exactly once. */
 #include "frontd/switch/subscription_queue.h"
 
-#include <string.h>
-
-#include "common/base/hash.h"
 #include "common/base/invariant.h"
-#include "common/base/list.h"
-#include "common/base/mem.h"
 
 #include "frontd/switch/messages.h"
 

@@ -3,28 +3,19 @@
  * bits for WAIT_ID_BIT and this process (its instance and a random part), 24 for the generation and
  * 24 for the slot, so it is found without a search. A slot is retired when it has used all its
  * generations. A tag (frontd/routes/tags.h) replaces the first 16 bits. */
-#include "frontd/switch/subscription.h"
-
-#include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/base/mem.h"
-#include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
 #include "frontd/neighbours/neighbours.h"
-#include "frontd/routes/exchange.h"
 #include "frontd/routes/tags.h"
 #include "frontd/switch/slow_subscriber.h"
 #include "frontd/switch/private.h"
 #include "frontd/switch/subscription_private.h"
-#include "frontd/switch/switch.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 

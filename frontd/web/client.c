@@ -4,7 +4,6 @@
 #include "frontd/web/private.h"
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 
 #include "frontd/base/answer.h"

@@ -2,8 +2,6 @@
  * to the route in pieces. Must never keep more of a body than its limit allows. */
 #include "frontd/web/private.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <strings.h>
 
 #include "common/base/err.h"

@@ -2,11 +2,8 @@
  * (RFC 9457). Must never let a response that broke off look complete. */
 #include "frontd/web/private.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
 #include "common/base/json.h"
-#include "common/wire/client.pb-c.h"
 #include "common/wire/message_json.h"
 #include "common/wire/scan.h"
 

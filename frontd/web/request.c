@@ -3,8 +3,6 @@
 #include "frontd/web/private.h"
 
 #include <ctype.h>
-#include <inttypes.h>
-#include <stdlib.h>
 #include <strings.h>
 
 #include "common/base/err.h"

@@ -2,7 +2,6 @@
  * outside end a line of the head. */
 #include "frontd/web/private.h"
 
-#include <stdio.h>
 #include <time.h>
 
 #include "common/base/clock.h"

@@ -7,7 +7,6 @@
 #include "common/base/json_reader.h"
 #include "common/base/str.h"
 #include "common/show/schema.h"
-#include "common/wire/client.pb-c.h"
 
 WEB_FILE(web_openapi, "frontd/web/openapi.json");
 

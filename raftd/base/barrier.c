@@ -2,9 +2,6 @@
  * limits their number. Must never confirm a request by a round that began before it came. */
 #include "raftd/base/barrier.h"
 
-#include "common/base/buf.h"
-#include "common/base/list.h"
-#include "common/base/mem.h"
 #include "common/replica/replica.h"
 #include "common/wire/bus.pb-c.h"
 

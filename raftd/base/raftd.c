@@ -6,7 +6,6 @@
 #include "common/base/err.h"
 #include "common/run/log.h"
 #include "common/store/steady.h"
-#include "common/wire/scan.h"
 #include "raftd/base/core.h"
 #include "raftd/base/proposals.h"
 #include "raftd/base/to_leader.h"

@@ -2,12 +2,7 @@
  * change of leader only if it is idempotent. */
 #include "raftd/base/to_leader.h"
 
-#include <string.h>
-
-#include "common/base/buf.h"
 #include "common/base/err.h"
-#include "common/base/list.h"
-#include "common/base/mem.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 

@@ -4,7 +4,6 @@
 #include "raftd/catalog/private.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"

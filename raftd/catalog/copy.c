@@ -6,7 +6,6 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/message.h"
 #include "common/wire/pb.h"

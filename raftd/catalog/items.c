@@ -3,7 +3,6 @@
 #include "raftd/catalog/items.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"

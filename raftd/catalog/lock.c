@@ -3,8 +3,6 @@
  * ensure.c. */
 #include "raftd/catalog/private.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 
 /* Is the row the path itself or below it ("dedup" covers "dedup.mode")? */

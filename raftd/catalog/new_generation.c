@@ -2,8 +2,6 @@
  * to `adminctl stream repair`, which asks the replicas first. */
 #include "raftd/catalog/new_generation.h"
 
-#include <string.h>
-
 #include "common/base/minmax.h"
 #include "common/base/search.h"
 #include "common/wire/client.view.h"

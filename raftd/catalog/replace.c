@@ -12,7 +12,6 @@
 #include "common/base/str.h"
 #include "common/run/log.h"
 #include "common/run/small_file.h"
-#include "common/store/fs.h"
 #include "common/store/fs_list.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"

@@ -6,8 +6,6 @@
  * never be listed again. And a replica that the leader may still add must stay in a list. */
 #include "raftd/catalog/private.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/incarnation.h"

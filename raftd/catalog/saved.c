@@ -2,8 +2,6 @@
  * saving. A message is restored completely or not at all. */
 #include "raftd/catalog/private.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/catalog.view.h"

@@ -5,7 +5,6 @@
 
 #include "common/access/users.h"
 #include "common/base/invariant.h"
-#include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"

@@ -1,12 +1,8 @@
 /* authorities: see the header. Must never send a key to anybody but the raftd of another node. */
 #include "raftd/cluster/authorities.h"
 
-#include <string.h>
-#include <unistd.h>
-
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/bus/nodes.h"

@@ -2,8 +2,6 @@
  * node whose logd has not confirmed the revision, for itself and its frontds. */
 #include "raftd/cluster/confirm.h"
 
-#include <string.h>
-
 #include "common/base/bits.h"
 #include "common/base/mem.h"
 #include "common/daemon/freshness.h"

@@ -2,8 +2,6 @@
  * applied, nor any while this node is an old copy or has left its generation. */
 #include "raftd/cluster/feed.h"
 
-#include "common/base/list.h"
-#include "common/base/mem.h"
 #include "common/replica/stop.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"

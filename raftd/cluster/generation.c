@@ -3,8 +3,6 @@
  * indexes. */
 #include "raftd/cluster/generation.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"

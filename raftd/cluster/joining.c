@@ -2,13 +2,8 @@
  * more than "refused". */
 #include "raftd/cluster/joining.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/list.h"
-#include "common/base/mem.h"
 #include "common/bus/join.h"
 #include "common/bus/keys.h"
 #include "common/raft/members.h"

@@ -3,12 +3,8 @@
  * read. */
 #include "raftd/cluster/membership.h"
 
-#include <stdio.h>
-#include <string.h>
-
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/bus/keys.h"
 #include "common/daemon/nodes.h"

@@ -4,8 +4,6 @@
  * is left, until the others have shown that they are a majority without it. */
 #include "raftd/cluster/quorum.h"
 
-#include <inttypes.h>
-
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
 #include "common/raft/message.h"

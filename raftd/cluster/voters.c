@@ -1,8 +1,6 @@
 /* voters: see the header. Computes values, and changes nothing. */
 #include "raftd/cluster/voters.h"
 
-#include <string.h>
-
 #include "common/wire/mode.h"
 
 /* A learner that has a priority keeps its log when it restarts (catalog/log.h), because the group

@@ -4,15 +4,12 @@
 
 #include <inttypes.h>
 
-#include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
-#include "common/wire/pb.h"
-#include "common/wire/report.view.h"
 #include "raftd/health/reasons.h"
 #include "raftd/spec/push.h"
 

@@ -2,8 +2,6 @@
  * the run directory say which daemons the node has. */
 #include "raftd/health/reporter.h"
 
-#include <stdio.h>
-
 #include "common/base/mem.h"
 #include "common/bus/dir.h"
 #include "common/bus/nodes.h"

@@ -1,7 +1,6 @@
 /* spare: see the header. Computes values, and changes nothing. */
 #include "raftd/health/spare.h"
 #include "common/base/search.h"
-#include "common/wire/report.view.h"
 
 #include <inttypes.h>
 

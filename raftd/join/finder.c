@@ -2,8 +2,6 @@
  * node's key. */
 #include "raftd/join/finder.h"
 
-#include <string.h>
-
 #include "common/base/str.h"
 #include "common/wire/addresses.view.h"
 #include "common/wire/bus.pb-c.h"

@@ -3,8 +3,6 @@
  * as empty. */
 #include "raftd/join/forming.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/bus/join.h"

@@ -3,11 +3,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "common/access/token.h"
-#include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/base/text.h"
 #include "common/bus/keys.h"

@@ -2,9 +2,6 @@
  * answer, be empty and see the same nodes before one of them founds a cluster. */
 #include "raftd/join/seeds.h"
 
-#include <stdlib.h>
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/str.h"
 

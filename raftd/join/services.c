@@ -5,8 +5,6 @@
 
 #include <ares.h>
 #include <poll.h>
-#include <stdbool.h>
-#include <stdio.h>
 
 #include "common/base/str.h"
 

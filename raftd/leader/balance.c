@@ -4,7 +4,6 @@
 #include "raftd/leader/private.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/mem.h"
 #include "common/base/minmax.h"

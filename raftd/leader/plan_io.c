@@ -1,12 +1,9 @@
 /* plan_io: see the header. Takes time in proportion to the number of streams. */
 #include "raftd/leader/plan_io.h"
 
-#include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
-#include "common/wire/report.view.h"
 
 enum {
     NEW_US = 10 * 1000 * 1000, /* a stream is in the reports after this time */

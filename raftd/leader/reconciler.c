@@ -2,10 +2,7 @@
  * reports from before this node led, or while its earlier changes are not applied. */
 #include "raftd/leader/reconciler.h"
 
-#include <inttypes.h>
-
 #include "common/base/clock.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/http/prometheus.h"
 #include "common/run/log.h"

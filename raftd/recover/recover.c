@@ -2,8 +2,6 @@
  * catalogue before all nodes have left: until then, their logs may still grow. */
 #include "raftd/recover/recover.h"
 
-#include <inttypes.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"

@@ -2,8 +2,6 @@
  * setting, because decisions are replayed. */
 #include "raftd/spec/ensure.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"

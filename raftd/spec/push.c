@@ -1,8 +1,6 @@
 /* spec_push: see the header. Must never put a secret or a URL into a message for people. */
 #include "raftd/spec/push.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/wire/push_secret.h"
 

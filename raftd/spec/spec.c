@@ -3,7 +3,6 @@
 #include "raftd/spec/spec.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"

@@ -2,8 +2,6 @@
  * must never change. */
 #include "raftd/spec/subjects.h"
 
-#include <string.h>
-
 #include "common/base/topic.h"
 
 struct matcher {

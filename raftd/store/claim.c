@@ -3,11 +3,7 @@
 #include "raftd/base/conf.h"
 #include "raftd/store/claim.h"
 
-#include <inttypes.h>
-#include <unistd.h>
-
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/store/fs.h"

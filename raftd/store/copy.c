@@ -3,17 +3,13 @@
  * stored before both names have it. */
 #include "raftd/store/copy.h"
 
-#include <string.h>
-
 #include <openssl/crypto.h>
 
 #include "common/access/users.h"
 #include "common/base/clock.h"
-#include "common/base/hash.h"
 #include "common/base/rand.h"
 #include "common/chunk/key.h"
 #include "common/chunk/stream_head.h"
-#include "common/run/loop.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/message.h"

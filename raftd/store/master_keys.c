@@ -1,8 +1,6 @@
 /* master_keys: see the header. Owns nothing. Must never drop a key that a stream may need. */
 #include "raftd/store/master_keys.h"
 
-#include <string.h>
-
 #include "common/chunk/key.h"
 
 static struct span newest(const Railgun__StoreSettings *settings)

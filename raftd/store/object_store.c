@@ -2,10 +2,6 @@
  * to logd. */
 #include "raftd/store/object_store.h"
 
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
-
 #include <openssl/hmac.h>
 
 #include "common/base/clock.h"
