@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include "client/base/to_wire.h"
+#include "common/base/json.h"
 #include "common/base/mem.h"
 #include "copier/nats/private.h"
 
@@ -11,7 +12,8 @@ enum {
     LISTED_MAX = 4000000, /* nats-server cuts off a client rather than send it 64 MiB */
     LISTED_PER_READ = 20, /* so many sequences in a list cost as much as reading a message */
     SEARCH_BYTES = 4 << 20,
-    SEARCH_PAUSE = 10, /* times as long as the search took */
+    SEARCH_PAUSE = 10,          /* times as long as the search took */
+    CLOCKS_DIFFER_US = 1000000, /* between the servers of a cluster */
 };
 
 static int source_connect(const char *from, const char *secret, struct source **ret_source,
@@ -173,8 +175,45 @@ static int search_removed(struct reader *self, struct buf *why)
     return result == 0 ? stream_ask(self, false, why) : result;
 }
 
-static int group_add(const struct reader *self, struct span json, struct buf *groups,
-                     struct buf *why)
+/* Until its first message is acknowledged, NATS does not tell where a consumer has begun. So search
+ * back for the time of its start. If that time does not fit the deliveries, `next` stays. */
+static int search_start(struct reader *self, const struct jet_object *info,
+                        const struct jet_object *config, uint64_t *next, struct buf *why)
+{
+    struct span policy = jet_text(config, "deliver_policy");
+    bool is_last = span_is(policy, "last") && jet_json(config, "filter_subjects").size == 0;
+    uint64_t us = jet_time_read(jet_text(info, "created"));
+    us -= min_u64(us, jet_json(info, "cluster").size != 0 ? CLOCKS_DIFFER_US : 0);
+    if (span_is(policy, "by_start_time")) {
+        us = min_u64(us, jet_time_read(jet_text(config, "opt_start_time")));
+    } else if (!is_last && !span_is(policy, "new")) {
+        return 0;
+    }
+    struct span filter = jet_text(config, "filter_subject");
+    uint64_t end = min_u64(api_number(info, "delivered", "stream_seq") + 1, self->end);
+    uint64_t latest = end - min_u64(end, jet_number(info, "num_ack_pending")) + is_last;
+    uint64_t low = self->first;
+    int result = 0;
+    for (uint64_t high = latest + 1; result == 0 && low < high;) {
+        uint64_t at = high - 1 - min_u64(latest + 1 - high, (high - low) / 2);
+        LOCAL_OBJECT(answer);
+        LOCAL_OBJECT(message);
+        LOCAL_BUF(body);
+        buf_printf(&body, "{\"seq\":%" PRIu64 ",\"next_by_subj\":", at);
+        json_string(&body, filter.size != 0 ? filter : span_of(">"));
+        buf_append_byte(&body, '}');
+        result = api_ask(self->connection, "STREAM.MSG.GET.", buf_text(&self->name),
+                         buf_text(&body), &answer, why);
+        bool is_older = jet_answer_read(&message, jet_json(&answer, "message")) &&
+                        message.count != 0 && jet_time_read(jet_text(&message, "time")) < us;
+        low = is_older ? at + 1 : low;
+        high = is_older ? high : at;
+    }
+    *next = low <= latest ? max_u64(low - is_last, 1) : *next;
+    return result;
+}
+
+static int group_add(struct reader *self, struct span json, struct buf *groups, struct buf *why)
 {
     LOCAL_OBJECT(info);
     LOCAL_OBJECT(config);
@@ -193,10 +232,10 @@ static int group_add(const struct reader *self, struct span json, struct buf *gr
         buf_append(why, jet_text(&info, "name"));
         return ERR_BAD_CONFIG;
     }
-    /* ack_floor may be 0 until the first acknowledgement, wherever the consumer has begun. */
     const char *part = jet_number(&info, "num_ack_pending") != 0 ? "ack_floor" : "delivered";
     uint64_t next =
         max_u64(api_number(&info, part, "stream_seq") + 1, jet_number(&config, "opt_start_seq"));
+    int result = next == 1 ? search_start(self, &info, &config, &next, why) : 0;
     uint64_t retention = stream_spec_view(buf_span(&self->spec)).retention;
     if (retention != 0 && jet_may_give_up(&config)) {
         jet_stream_name(&queue, buf_span(&self->name));
@@ -208,7 +247,7 @@ static int group_add(const struct reader *self, struct span json, struct buf *gr
     VIEW_WRITE(groups, source_state,
                WITH_MESSAGE(groups, source_group, .name = buf_span(&name), .spec = buf_span(&spec),
                             WITH(floor, min_u64(next, self->end) - 1)));
-    return 0;
+    return result;
 }
 
 static int reader_state(struct reader *self, uint64_t since_us, struct source_state *ret_state,

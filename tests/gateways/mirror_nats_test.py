@@ -112,6 +112,40 @@ def test_a_rollup_hides_no_message_of_another_subject(new: Node) -> None:
     new.adminctl("mirror", "delete", "roll", "--yes", "roll")
 
 
+def test_a_consumer_without_acknowledgements_keeps_its_start(new: Node) -> None:
+    with nats_server() as address:
+        old, copy = Peer(address), Peer(new.address("nats"))
+        old.api("STREAM.CREATE.late", {"name": "late", "subjects": ["late.*"]})
+        for i in range(1, 21):
+            old.request(f"late.{i % 4}", "old")
+        time = old.api("STREAM.MSG.GET.late", {"seq": 7})["message"]["time"]
+        starts: list[tuple[int, str, dict[str, Any]]] = [
+            (1, "all", {}),
+            (21, "new", {}),
+            (21, "new", {"filter_subject": "late.1"}),
+            (20, "last", {}),
+            (18, "last", {"filter_subject": "late.2"}),
+            (5, "by_start_sequence", {"opt_start_seq": 5}),
+            (7, "by_start_time", {"opt_start_time": time}),
+        ]
+        cases = {f"c{i}_{held}": (held, *one) for i, one in enumerate(starts) for held in (0, 3)}
+        for name, (_, _, policy, more) in cases.items():
+            config = {"durable_name": name, "ack_policy": "explicit", "deliver_policy": policy}
+            body = {"stream_name": "late", "config": config | more}
+            old.api(f"CONSUMER.DURABLE.CREATE.late.{name}", body)
+        for i in range(21, 41):
+            old.request(f"late.{i % 4}", "new")
+        for name, (held, *_) in cases.items():
+            for _ in range(held):
+                old.request(f"$JS.API.CONSUMER.MSG.NEXT.late.{name}", "1")
+        mirror(new, "late", address)
+        new.adminctl("mirror", "promote", "late")
+    new.adminctl("mirror", "delete", "late", "--yes", "late")
+    for name, (_, first, *_) in cases.items():
+        copy.request(f"$JS.API.CONSUMER.MSG.NEXT.late.{name}", "1")
+        assert copy.api(f"CONSUMER.INFO.late.{name}")["delivered"]["stream_seq"] == first, name
+
+
 def test_a_damaged_message_is_no_gap(new: Node) -> None:
     store = new.dir / "nats"
     with nats_server("-sd", str(store)) as address:
