@@ -179,6 +179,7 @@ static enum job job_of(const struct source_list *self, const struct round *round
     if (item->copy_of.size == 0 && span_equal(info.mirror, self->mirror.name) &&
         (item->frozen == 0 || !self->mirror.type->is_railgun)) {
         bool has_news = entry->source.end > max_u64(info.fork, info.source_end);
+        has_news |= entry->source.name == NULL && info.source_end > info.fork; /* a split is over */
         return leads && info.has_fork && has_news ? JOB_WATCH : JOB_NONE;
     }
     if (!round->own.has_name || entry->source.name == NULL) {

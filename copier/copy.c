@@ -382,9 +382,10 @@ void copy_turn(struct copy *self)
     enum job job = self->sight.job;
     buf_reset(&self->why);
     self->has_diverged = false;
-    int result = job == JOB_FILL    ? fill(self)
-                 : job == JOB_WATCH ? tell(self, (struct copy_view){.source_end = self->sight.end})
-                                    : declare(self);
+    int result = job == JOB_FILL ? fill(self)
+                 : job == JOB_WATCH
+                     ? tell(self, (struct copy_view){WITH(source_end, self->sight.end)})
+                     : declare(self);
     self->failures = result != 0 ? self->failures + 1 : 0;
     if (site_explain(result, "at this site", &self->why) == 0) {
         return;

@@ -93,7 +93,8 @@ static int propose_report(struct stream *stream, const struct copy_view *ask)
     struct source_state_view state = source_state_view(ask->state);
     uint64_t source_end = max_u64(info.source_end, max_u64(ask->source_end, state.end_offset));
     info.frozen = source_end == info.source_end ? info.frozen : 0;
-    info.source_end = source_end;
+    bool is_source_gone = !stream->is_copy && ask->has_source_end && ask->source_end == 0;
+    info.source_end = is_source_gone ? info.fork : source_end;
     info.verified = ask->verified != 0 ? ask->verified : info.verified;
     if (!stream->is_copy || info.diverged) {
         return copy_propose(stream, &info);

@@ -84,8 +84,8 @@ static const struct {
                               "wait while it catches up; otherwise check the source, the link to "
                               "it, and pushd of node #"},
     [REASON_MIRROR_SPLIT] = {"mirror_split", false,
-                             "stop the programs at the source, and read those records there; then: "
-                             "adminctl mirror delete"},
+                             "stop the programs at the site that you have left, and save its last "
+                             "records; then delete those streams there, or delete the mirror"},
     [REASON_CLOCK_WRONG] = {"clock_wrong", false,
                             "set the clock of node #, best with NTP; meanwhile no records are "
                             "removed because of their age"},

@@ -120,6 +120,7 @@ def test_a_forced_promotion_shows_the_split_and_needs_a_new_copy(node: Node) -> 
     assert "diverged" in east.error(back, west.secret)
     east.do("stream delete s --yes s")
     east.wait("s", end=3)
+    west.wait("s", state="promoted")
     assert east.records("s") == west.records("s")
     for site in east, west:
         site.do("mirror delete m --yes m")
