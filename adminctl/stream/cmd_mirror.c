@@ -151,7 +151,7 @@ static const char *state_of(const struct copy_info_view *copy)
 static struct span problem_of(const struct copy_info_view *copy)
 {
     const char *split =
-        copy->source_end > copy->fork ? "the source has records beyond the fork" : "";
+        copy->source_end > copy->fork ? "the source has records that were not copied" : "";
     return copy->has_fork ? span_of(split) : copy->problem;
 }
 
@@ -266,7 +266,7 @@ static const struct option_spec ensure_specs[] = {
 static int mirror_ensure(struct ctl *ctl)
 {
     if (given.from == NULL) {
-        return ctl_usage("mirror ensure: --from is needed");
+        return ctl_usage("mirror ensure: --from is needed, also for a change");
     }
     LOCAL_SURVEY(survey);
     LOCAL_SECRET(secret);
@@ -277,6 +277,9 @@ static int mirror_ensure(struct ctl *ctl)
                      : 0;
     if (result != 0) {
         return result;
+    }
+    if (given_secret_file != NULL && secret.size == 0) {
+        ctl_note("the secret file is empty, so the mirror has no login");
     }
     given.secret = given_secret_file != NULL ? borrowed(buf_text(&secret)) : NULL;
     given.has_max_lag_ms = given.max_lag_ms != 0;
@@ -302,6 +305,9 @@ static int mirror_ensure(struct ctl *ctl)
     if (result != 0) {
         return result;
     }
+    if (survey.copies.size == 0) {
+        ctl_note("no copies yet. If you expect some, check --streams and the login's rights");
+    }
     ensure_without_version(stored);
     return ensure_show(ctl, &(struct ensure_object){"mirror", NULL, survey.name},
                        answer != NULL ? answer : stored, false);
@@ -326,7 +332,8 @@ static bool check_equal(struct survey *self, struct buf *why)
         }
         const char *reason = !item.has_copy ? "it has no leader"
                              : item.next_offset < copy.source_end
-                                 ? "it lacks records of its source"
+                                 ? "it lacks records of its source. The source may be busy, or "
+                                   "have an open Kafka transaction"
                                  : "its source is not known to be frozen. Run `adminctl stream "
                                    "freeze` there, or stop all clients of Kafka or NATS";
         blame(why, item.name, copy.problem.size != 0 ? copy.problem : span_of(reason));
@@ -338,7 +345,8 @@ static bool check_equal(struct survey *self, struct buf *why)
     struct list_item_view item = list_item_view(buf_span(&self->mirror));
     struct copy_info_view report = copy_info_view(item.copy);
     bool is_complete = is_fresh(self, &item, report.complete_us) && report.problem.size == 0;
-    if (!is_complete && (report.problem.size != 0 ? self->wants_all : why->size == 0)) {
+    bool is_silent = why->size == 0 || report.lag_ms > COPIER_RETRY_MS;
+    if (!is_complete && (report.problem.size != 0 ? self->wants_all : is_silent)) {
         buf_reset(why);
         buf_append(why, report.problem.size != 0 ? report.problem : span_of(NO_REPORT));
     }
@@ -509,9 +517,9 @@ const struct command mirror_commands[] = {
      .summary = "copy streams from another site, Kafka or NATS"},
     {.usage = "adminctl mirror ensure MIRROR --from URL [options]",
      .summary = "create or change a mirror",
-     .help =
-         "Create or change a mirror, and wait until it has reached its source. It keeps a "
-         "read-only copy of each stream that matches. Options that are left out stay as they are.",
+     .help = "Create or change a mirror, and wait until it has reached its source. It keeps a "
+             "read-only copy of each stream that matches. A change needs --from again. Other "
+             "options that are left out stay as they are.",
      OPTIONS(ensure_specs),
      .what = "start mirror '$1'",
      .connect = ctl_connect,

@@ -58,7 +58,7 @@ int spec_mirror_check(const struct ensure_request *request, struct buf *problem)
         buf_append_text(problem,
                         "mirror.from: must be railgun://, kafka:// or nats://, and a host");
     } else if (strchr(from, '@') != NULL) {
-        buf_append_text(problem, "mirror.from: must have no user or password: others can see it");
+        buf_append_text(problem, "mirror.from: must have no user or password: use --secret-file");
     } else if (matchers != NULL) {
         buf_printf(problem, "mirror.streams: %s", matchers);
     } else {
