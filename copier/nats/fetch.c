@@ -247,6 +247,9 @@ static void pull(struct reader *self, uint64_t count, struct page *page)
         }
         natsMsg_Destroy(message);
     }
+    /* libnats 3.4 uses freed memory, and may hang, if a message arrives during Destroy. */
+    (void) natsSubscription_Unsubscribe(answers);
+    (void) natsConnection_FlushTimeout(self->connection, SOURCE_TIMEOUT_MS);
     natsSubscription_Destroy(answers);
     self->consumer_next = is_good ? page->next : 0;
 }
