@@ -275,11 +275,8 @@ static int mirror_ensure(struct ctl *ctl)
     int result = given_secret_file != NULL
                      ? node_conf_secret("--secret-file", given_secret_file, &secret)
                      : 0;
-    if (result != 0) {
-        return result;
-    }
-    if (given_secret_file != NULL && secret.size == 0) {
-        ctl_note("the secret file is empty, so the mirror has no login");
+    if (result != 0 || (given_secret_file != NULL && secret.size == 0)) {
+        return result != 0 ? result : ctl_usage("the file of --secret-file is empty");
     }
     given.secret = given_secret_file != NULL ? borrowed(buf_text(&secret)) : NULL;
     given.has_max_lag_ms = given.max_lag_ms != 0;
@@ -332,8 +329,7 @@ static bool check_equal(struct survey *self, struct buf *why)
         }
         const char *reason = !item.has_copy ? "it has no leader"
                              : item.next_offset < copy.source_end
-                                 ? "it lacks records of its source. The source may be busy, or "
-                                   "have an open Kafka transaction"
+                                 ? "it lacks records: the source is busy, or in a transaction"
                                  : "its source is not known to be frozen. Run `adminctl stream "
                                    "freeze` there, or stop all clients of Kafka or NATS";
         blame(why, item.name, copy.problem.size != 0 ? copy.problem : span_of(reason));

@@ -234,7 +234,7 @@ def test_certificates_work_or_are_explained(new: Node) -> None:
     secrets = {ca + own + ca: "", own + ca: "self-signed", ca: "certificate", ca + own: "after it"}
     try_logins(new, config, secrets, "localhost")
     try_logins(new, config, {ca + own + ca: "mismatch"})
-    try_logins(new, "", {"tls=true": "ecure"})
+    try_logins(new, "", {"tls=true": "ecure", "\r\n": "is empty"})
     with Node(env={"RAILGUN_FRONTD_NATS_TLS": "true"}) as old:
         token = re.findall(r"//(.*)@", old.adminctl("user", "add", "mover", "--role", "read"))[0]
         said = mirror(new, "login", old.address("nats"), f"{token}\n{old.adminctl('cert', 'ca')}")
