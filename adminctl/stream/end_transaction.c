@@ -6,19 +6,15 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 
-static bool has_stream(struct span all, struct span id)
-{
-    bool has = false;
-    for (size_t at = 0; at + sizeof(struct uuid) <= all.size; at += sizeof(struct uuid)) {
-        has |= span_equal(span_make(all.data + at, sizeof(struct uuid)), id);
-    }
-    return has;
-}
+static bool given_commit, given_abort;
+static const struct option_spec end_specs[] = {
+    {"commit-if-lost", 0, OPTION_FLAG, &given_commit, NULL, "commit if the outcome is lost"},
+    {"abort-if-lost", 0, OPTION_FLAG, &given_abort, NULL, "abort if the outcome is lost"},
+};
 
-/* If a row of the table is about this transaction and stream, let it abort unless it is decided,
+/* If a row of the table is about this transaction, let it abort unless it is decided,
  * and append the row to `out`. Returns 0 or an rg_err. */
-static int decide(struct ctl *ctl, const Railgun__Transaction *open, struct span stream_id,
-                  struct buf *out)
+static int decide(struct ctl *ctl, const Railgun__Transaction *open, struct buf *out)
 {
     struct rg_stream_info table;
     struct rg_record *record = NULL;
@@ -31,7 +27,8 @@ static int decide(struct ctl *ctl, const Railgun__Transaction *open, struct span
     struct kafka_txn_view row =
         kafka_txn_view(span_make(record->payload.data, record->payload.size));
     bool is_named = span_equal(row.table_id, span_make(table.stream_id, sizeof(table.stream_id))) &&
-                    row.number == open->number && has_stream(row.streams, stream_id);
+                    row.producer == open->producer && row.number == open->number &&
+                    (row.state != KAFKA_TXN(EMPTY) || row.streams.size != 0);
     if (is_named && row.state == KAFKA_TXN(OPEN)) {
         kafka_txn_fence(&row);
         struct span value = kafka_txn_view_write(out, &row);
@@ -52,14 +49,17 @@ static int end(struct ctl *ctl, Railgun__Transaction *open, struct span stream_i
     int error = RG_ERR_WRONG_OFFSET;
     for (unsigned tries = 0; error == RG_ERR_WRONG_OFFSET && tries < 10; tries++) {
         buf_reset(&bytes);
-        error = decide(ctl, open, stream_id, &bytes);
+        error = decide(ctl, open, &bytes);
     }
     if (error != 0) {
         return CTL_FAIL_CALL(ctl, error, "cannot use the table '%s'", KAFKA_TXN_TABLE);
     }
     struct kafka_txn_view row = kafka_txn_view(buf_span(&bytes));
-    struct span streams = bytes.size != 0 ? row.streams : stream_id;
-    bool commits = row.state == KAFKA_TXN(COMMIT);
+    struct span streams = row.streams.size != 0 ? row.streams : stream_id;
+    bool commits = bytes.size != 0 ? row.state == KAFKA_TXN(COMMIT) : given_commit;
+    if (bytes.size == 0 && given_commit == given_abort) {
+        return ctl_usage("the outcome is lost: give either --commit-if-lost or --abort-if-lost");
+    }
     int result = 0;
     open->has_epoch = true;
     open->epoch = row.epoch;
@@ -99,11 +99,12 @@ static int end_transaction(struct ctl *ctl)
 }
 
 const struct command end_transaction_commands[] = {
-    {.usage = "adminctl stream end-transaction NAME ID",
+    {.usage = "adminctl stream end-transaction NAME ID [--commit-if-lost] [--abort-if-lost]",
      .summary = "end a Kafka transaction that holds readers back",
      .help = "End an open Kafka transaction in all its streams, as its timeout would. It is "
              "aborted, unless its producer has asked for the commit.\nID is the transactional.id, "
              "which `stream info` shows. Needs the role operator.",
+     OPTIONS(end_specs),
      .run = end_transaction},
     {0},
 };

@@ -43,13 +43,14 @@ enum journal_type {
 
 /* These kinds mean something to the journal, too. */
 enum {
-    JOURNAL_KIND_DATA = 11,  /* has no records, but is refused like them when the disk is full */
-    JOURNAL_KIND_MIXED = 12, /* has records, but is also needed like a control entry */
-    JOURNAL_KIND_BLANK = 14, /* the same, with offsets that have no records */
+    JOURNAL_KIND_DATA = 11,   /* has no records, but is refused like them when the disk is full */
+    JOURNAL_KIND_MIXED = 12,  /* has records, but is also needed like a control entry */
+    JOURNAL_KIND_BLANK = 14,  /* the same, with offsets that have no records */
+    JOURNAL_KIND_URGENT = 22, /* has records, but may use the reserve like a control entry */
 };
 static inline bool journal_is_data(uint8_t kind, uint32_t count)
 {
-    return count != 0 || kind == JOURNAL_KIND_DATA;
+    return (count != 0 && kind != JOURNAL_KIND_URGENT) || kind == JOURNAL_KIND_DATA;
 }
 
 struct journal_entry {

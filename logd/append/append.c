@@ -10,12 +10,14 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "logd/append/private.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/kafka_txn.h"
 #include "logd/base/kinds.h"
 #include "logd/ids/ids.h"
 #include "logd/ids/origins.h"
@@ -95,9 +97,27 @@ uint64_t append_open_count(const struct append *self)
 
 /* --- proposing --- */
 
+/* Is it a row about a Kafka transaction that has begun earlier? A full disk must not keep that
+ * open. New transactions and epochs are refused, so that their rows do not use up the reserve. */
+static bool is_urgent(const struct publish *publish)
+{
+    struct span rest = publish->batch.bytes;
+    struct batch_record record;
+    if (!publish->stream->spec.table || publish->expect.key_offset == 0 ||
+        !span_is(stream_name(publish->stream), KAFKA_TXN_TABLE) ||
+        batch_next(&rest, &record) != 1) {
+        return false;
+    }
+    struct kafka_txn_view row = kafka_txn_view(record.payload);
+    return row.number <= publish->expect.key_offset &&
+           (row.state != KAFKA_TXN(EMPTY) || row.streams.size != 0);
+}
+
 static uint8_t publish_kind(const struct publish *publish)
 {
     return publish->forwarded.index != 0   ? LOG_KIND_FORWARDED
+           : publish->is_transactional     ? LOG_KIND_PENDING
+           : is_urgent(publish)            ? LOG_KIND_URGENT
            : publish->origin.producer != 0 ? LOG_KIND_PUBLISH
                                            : LOG_KIND_BATCH;
 }
@@ -110,7 +130,8 @@ static int publish_payload(const struct publish *publish, const struct slice *ba
         *ret_payload = slice_ref(batch);
         return 0;
     }
-    struct payload *payload = payload_new(ORIGIN_BYTES + batch->bytes.size);
+    size_t before = entry_bytes_before_batch(publish_kind(publish));
+    struct payload *payload = payload_new(before + batch->bytes.size);
     if (payload == NULL) {
         return ERR_OVERLOADED;
     }
@@ -119,7 +140,11 @@ static int publish_payload(const struct publish *publish, const struct slice *ba
     } else {
         origin_put(&publish->origin, payload_data(payload));
     }
-    memcpy(payload_data(payload) + ORIGIN_BYTES, batch->bytes.data, batch->bytes.size);
+    if (publish->is_transactional) { /* it was admitted, so its transaction is open */
+        bytes_put_u64(payload_data(payload) + ORIGIN_BYTES,
+                      producer_txns_find(publish->stream, publish->origin.producer)->is.number);
+    }
+    memcpy(payload_data(payload) + before, batch->bytes.data, batch->bytes.size);
     *ret_payload = (struct slice){payload, payload_span(payload)};
     return 0;
 }

@@ -17,6 +17,7 @@ void origin_put(const struct origin *self, uint8_t at[ORIGIN_BYTES])
 static_assert((int) LOG_KIND_TXN == (int) JOURNAL_KIND_DATA, "outputs need room like records");
 static_assert((int) LOG_KIND_FORWARDED == (int) JOURNAL_KIND_MIXED, "recovery must read it");
 static_assert((int) LOG_KIND_BLANK == (int) JOURNAL_KIND_BLANK, "recovery must read it");
+static_assert((int) LOG_KIND_URGENT == (int) JOURNAL_KIND_URGENT, "a full disk must take it");
 
 void forwarded_put(const struct forwarded *self, uint8_t at[ORIGIN_BYTES])
 {
@@ -39,14 +40,25 @@ struct forwarded entry_forwarded(const struct journal_entry *entry)
     return forwarded;
 }
 
+size_t entry_bytes_before_batch(uint8_t kind)
+{
+    return ORIGIN_BYTES + (kind == LOG_KIND_PENDING ? sizeof(uint64_t) : 0);
+}
+
+static bool is_publish(uint8_t kind)
+{
+    return kind == LOG_KIND_PUBLISH || kind == LOG_KIND_PENDING || kind == LOG_KIND_URGENT;
+}
+
 static bool has_origin(const struct journal_entry *entry)
 {
-    return entry->kind == LOG_KIND_PUBLISH && entry->payload.bytes.size >= ORIGIN_BYTES;
+    return is_publish(entry->kind) &&
+           entry->payload.bytes.size >= entry_bytes_before_batch(entry->kind);
 }
 
 bool entry_has_records(const struct journal_entry *entry)
 {
-    return entry->kind == LOG_KIND_BATCH || entry->kind == LOG_KIND_PUBLISH ||
+    return entry->kind == LOG_KIND_BATCH || is_publish(entry->kind) ||
            entry->kind == LOG_KIND_BLANK ||
            (entry->kind == LOG_KIND_FORWARDED && entry->count != 0);
 }
@@ -62,8 +74,9 @@ struct origin entry_origin(const struct journal_entry *entry)
 struct slice entry_batch(const struct journal_entry *entry)
 {
     struct slice batch = entry->payload;
+    size_t before = entry_bytes_before_batch(entry->kind);
     if (has_origin(entry) || has_sender(entry)) {
-        batch.bytes = span_make(batch.bytes.data + ORIGIN_BYTES, batch.bytes.size - ORIGIN_BYTES);
+        batch.bytes = span_make(batch.bytes.data + before, batch.bytes.size - before);
     }
     return batch;
 }

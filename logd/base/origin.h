@@ -27,6 +27,7 @@ void forwarded_put(const struct forwarded *self, uint8_t at[ORIGIN_BYTES]);
 /* Returns an index of 0 if the entry is of another kind. */
 struct forwarded entry_forwarded(const struct journal_entry *entry);
 
+size_t entry_bytes_before_batch(uint8_t kind); /* for a kind with an origin or a sender */
 /* Does the entry contain records? */
 bool entry_has_records(const struct journal_entry *entry);
 /* Returns the entry's origin; empty if it has none. */

@@ -450,6 +450,8 @@ int groups_apply(struct groups *self, uint8_t kind, uint64_t index, struct span 
     case LOG_KIND_BATCH:
     case LOG_KIND_BLANK:
     case LOG_KIND_PUBLISH:
+    case LOG_KIND_PENDING:
+    case LOG_KIND_URGENT:
     case LOG_KIND_CONFIG:
     case LOG_KIND_TRIM:
     case LOG_KIND_REMOVE:

@@ -349,7 +349,8 @@ static int recovery_replay(struct stream *stream, bool is_member, bool *ret_dama
         struct extent extent =
             stream->extents
                 .items[i++]; /* a copy, because deleting the stream releases the extents */
-        if (!extent.has_control && !is_member && stream->origins == NULL) {
+        bool may_lack_open = replay.has_missed || extent.first_index > replay.next;
+        if (!extent.has_control && !is_member && stream->origins == NULL && !may_lack_open) {
             replay_reach(&replay, extent.first_index, extent.last_index);
             continue;
         }

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 
+#include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
@@ -153,6 +154,28 @@ static void txn_end(struct stream *stream, struct producer_txn *self, bool commi
     }
 }
 
+/* If the producer has gone on to `number`, a damaged journal has lost the outcome. Keep the records
+ * hidden under a producer that nobody uses. Health reports them, and the operator decides. */
+static void set_older_aside(struct stream *stream, struct producer_txn *self, uint64_t number)
+{
+    if (self == NULL || self->is.number >= number) {
+        return;
+    }
+    uint64_t first = first_of(self);
+    if (first == 0) {
+        txn_free(stream, self);
+        return;
+    }
+    log_error("the end of a Kafka transaction is lost",
+              "log_group=%" PRIu64 " first=%" PRIu64 " remedy=\"adminctl stream end-transaction\"",
+              stream->log_group, first);
+    origins_edit_txn(stream->origins, self->is.producer)->open = NULL;
+    VIEW_WRITE(&self->bytes, transaction, .producer = ~first, .timeout_ms = 1);
+    self->is = transaction_view(buf_span(&self->bytes));
+    buf_reset(&self->positions);
+    origins_edit_txn(stream->origins, self->is.producer)->open = self;
+}
+
 int producer_txns_apply(struct stream *stream, const struct journal_entry *entry)
 {
     struct entry_open_view open = {0};
@@ -169,12 +192,7 @@ int producer_txns_apply(struct stream *stream, const struct journal_entry *entry
                   stream_before_us(stream, entry->ts_us, ORIGINS_SILENT_US));
     struct origins_txn *known = origins_edit_txn(stream->origins, is.producer);
     known->epoch = (uint32_t) max_u64(known->epoch, is.epoch);
-    if (known->open != NULL && known->open->is.number < is.number) {
-        log_warn("the end of a Kafka transaction is lost",
-                 "log_group=%" PRIu64 " first=%" PRIu64 " records=%" PRIu64 " action=\"aborted\"",
-                 stream->log_group, first_of(known->open), known->open->offsets.total);
-        txn_end(stream, known->open, false);
-    }
+    set_older_aside(stream, known->open, is.number);
     if (!is_end) {
         (void) txn_open(stream, known, &open, entry->ts_us);
         return 0;
@@ -191,6 +209,18 @@ void producer_txns_apply_batch(struct stream *stream, uint64_t producer,
 {
     struct producer_txns *self = &stream->txns;
     struct producer_txn *open = producer_txns_find(stream, producer);
+    uint64_t number = entry->kind == LOG_KIND_PENDING
+                          ? bytes_get_u64(entry->payload.bytes.data + ORIGIN_BYTES)
+                          : 0;
+    if (number > (open != NULL ? open->is.number : 0)) { /* a damaged journal has lost the OPEN */
+        set_older_aside(stream, open, number);
+        LOCAL_BUF(is);
+        VIEW_WRITE(&is, transaction, .producer = producer, .number = number,
+                   .epoch = (uint32_t) (entry_origin(entry).number >> HOT_EPOCH_SHIFT),
+                   .id = span_of("(lost)"));
+        open = txn_open(stream, origins_edit_txn(stream->origins, producer),
+                        &(struct entry_open_view){.transaction = buf_span(&is)}, entry->ts_us);
+    }
     if (open != NULL) {
         offset_set_add(&open->offsets, entry->base, entry->base + entry->count - 1);
         self->hidden_from = self->hidden_from != 0 ? self->hidden_from : entry->base;

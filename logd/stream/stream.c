@@ -383,6 +383,8 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
     case LOG_KIND_BATCH:
     case LOG_KIND_BLANK:
     case LOG_KIND_PUBLISH:
+    case LOG_KIND_PENDING:
+    case LOG_KIND_URGENT:
     default:
         error = ERR_BAD_FORMAT;
         break;

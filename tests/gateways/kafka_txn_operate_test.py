@@ -1,12 +1,14 @@
 """What operators see of Kafka's transactions, and what backups, restores and repairs keep."""
 
 import json
+import re
 import shutil
+import struct
 import subprocess
 from urllib.request import urlopen
 
-from gateway_node import Node, main, wait_for
-from kafka_txn_test import TABLE, begin, change_row
+from gateway_node import Node, Skipped, main, wait_for
+from kafka_txn_test import TABLE, Producer, begin, change_row
 
 
 def words(node: Node, *command: str) -> str:
@@ -66,7 +68,8 @@ def test_without_a_gateway_a_transaction_is_named_and_ended_as_decided(_: Node) 
             assert (words(node, "read", "decided"), words(node, "read", "open")) == ("1 2", "2")
         wait_for(lambda: "\nrailgun_hanging_transactions 1\n" in metrics(node))
         wait_for(lambda: "transaction 'orphan'" in attempt(node, "cluster", "status").stdout)
-        assert "aborted" in node.adminctl("stream", "end-transaction", "orphan", "orphan")
+        end = "stream", "end-transaction", "orphan", "orphan"
+        assert "aborted" in node.adminctl(*end, "--abort-if-lost")
         assert "\nrailgun_open_transactions 0\n" in metrics(node)
 
 
@@ -107,6 +110,64 @@ def test_a_repair_without_a_store_aborts_what_is_open(_: Node) -> None:
         node.adminctl("down")
         repair(node)
         assert words(node, "read", "s") == "plain"
+
+
+def test_on_a_full_disk_transactions_end_but_do_not_begin(_: Node) -> None:
+    with Node() as node:
+        producers = [begin(node, name) for name in ("s", "replaced", "ended", "expired")]
+        for producer in producers:
+            producer.write(producer.name.encode(), "s")
+        node.adminctl("pub", "s", "plain")
+        change_row(node, "expired", b"\x40\1")  # it began in 1970
+        node.adminctl("down")
+        if shutil.disk_usage(node.dir).free >= 1 << 40:
+            raise Skipped("the disk is too large to count as full")
+        node.env["RAILGUN_LOGD_JOURNAL_DISK_FREE"] = "1024G"
+        node.up()
+        node.adminctl("stream", "end-transaction", "s", "ended")
+        good = producers[0].twin()
+        assert (good.end(), good.end(), good.add("s")) == (14, 0, 15)
+        assert [Producer(node, name).init() for name in ("replaced", "s", "new")] == [0, 15, 15]
+        wait_for(lambda: words(node, "read", "s") == "s plain")
+
+
+def damage(node: Node, *numbers: int) -> None:
+    """Damage some OPEN and END entries, counted from 0, and remove the database."""
+    node.adminctl("down")
+    file = min(node.dir.glob("data/logd*/**/*.jnl"))
+    with file.open("r+b") as journal:
+        data = journal.read(1 << 20)
+        frames = [found.start() for found in re.finditer(b"RJRM.\1[\x0f\x10]", data)]
+        for number in numbers:
+            journal.seek(frames[number] + 80)
+            journal.write(bytes(struct.unpack_from("<I", data, frames[number] + 40)[0]))
+    shutil.rmtree(file.parent.parent / "db")
+    node.up()
+
+
+def test_a_damaged_journal_changes_no_outcome(_: Node) -> None:
+    with Node() as node:
+        outcomes = {"open": [False, True], "end": [True, False], "last": [True], "both": [False]}
+        outcomes["next"] = [False, True]
+        for name, commits in outcomes.items():
+            producer = begin(node, name)
+            for each in commits:
+                producer.write(b"good" if each else b"bad")
+                assert producer.end(each) == 0
+            change_row(node, name, b"\x32\0")  # no stream is left to end
+        damage(node, 0, 2, 5, 6, 9, 10, 11, 13)
+        assert [words(node, "read", name) for name in outcomes] == ["good", "", "", "", ""]
+        node.adminctl("down")
+        node.up()
+        wait_for(lambda: "is past its timeout" in attempt(node, "cluster", "status").stdout)
+        end = "stream", "end-transaction"
+        assert "outcome is lost" in attempt(node, *end, "end", "end").stderr
+        node.adminctl(*end, "end", "end", "--commit-if-lost")
+        node.adminctl(*end, "last", "last", "--abort-if-lost")
+        node.adminctl(*end, "both", "(lost)", "--abort-if-lost")
+        node.adminctl(*end, "next", "next", "--abort-if-lost")
+        assert [words(node, "read", name) for name in outcomes] == ["good"] * 3 + ["", "good"]
+        assert "\nrailgun_open_transactions 0\n" in metrics(node)
 
 
 if __name__ == "__main__":
