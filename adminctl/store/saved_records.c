@@ -8,6 +8,7 @@
 #include "common/chunk/writer.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/kafka_txn.h"
 #include "common/wire/pb.h"
 #include "common/wire/view.h"
 
@@ -274,7 +275,8 @@ static int send_removed(struct sending *self, struct lost_stream *stream, const 
                  "that their Kafka transactions were committed",
                  stream->path, aborted);
     }
-    if (set->may_lack_keys) {
+    /* Coordinators do not use restored rows. */
+    if (set->may_lack_keys && strcmp(stream->backup.name, KAFKA_TXN_TABLE) != 0) {
         self->counts->incomplete++;
         ctl_note("stream '%s': keys may be missing. Their old values were removed, and the store "
                  "lacks the new ones",
