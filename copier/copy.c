@@ -219,6 +219,16 @@ static int store_page(struct copy *self, const struct page *page)
                        before);
             return ERR_TOO_LARGE;
         }
+        if (page->refused == before) {
+            buf_printf(&self->why,
+                       "the message %" PRIu64 " has a subject that Railgun refuses: "
+                       "delete it at the source, or use `mirror skip`",
+                       before);
+            return ERR_TOO_LARGE;
+        }
+        if (page->refused > before) {
+            count = (uint32_t) min_u64(count, page_find(page, page->refused) - first);
+        }
         page_write(page, before, first + count, &piece);
         int result = piece.size + FRAME_EXTRA_BYTES > limits.frame_bytes_max
                          ? ERR_TOO_LARGE

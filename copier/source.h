@@ -45,7 +45,8 @@ struct source_info {
 struct page {
     uint64_t from; /* the engine sets both to the first offset that it wants */
     uint64_t next;
-    bool is_at_end; /* no record could be read beyond `next`, at some moment during the call */
+    bool is_at_end;   /* no record could be read beyond `next`, at some moment during the call */
+    uint64_t refused; /* the first record whose subject is not valid here; 0: none */
     struct buf batch;
     uint32_t count;
     struct buf records; /* belongs to page_add */

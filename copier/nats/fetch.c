@@ -2,6 +2,7 @@
  * single messages read the rest: they work in all streams, and the stream's leader answers them.
  * Must never make the source remove a message. */
 #include "client/base/to_wire.h"
+#include "common/base/topic.h"
 #include "common/base/rand.h"
 #include "copier/nats/private.h"
 
@@ -20,17 +21,21 @@ static struct range gap_before(const struct page *page, uint32_t index)
                           page_offset(page, index) - 1, 0};
 }
 
-/* The source has stored the message, so what the gateway would refuse does not matter. */
-static void record_append(const struct reader *self, struct span subject, struct span lines,
-                          struct span payload, struct buf *batch)
+/* The source has stored the message, so headers that the gateway would refuse do not matter. But
+ * consumers would get another subject than one that it refuses. */
+static void record_append(const struct reader *self, uint64_t offset, struct span subject,
+                          struct span lines, struct span payload, struct page *page)
 {
+    if (page->refused == 0 && topic_check(subject) != NULL) {
+        page->refused = offset;
+    }
     struct jet_wishes wishes = {0};
     LOCAL_BUF(headers);
     jet_headers_read(&wishes, &self->traits, span_of(""), lines, payload, &headers);
     wishes.extras.has_ttl_ms &= self->traits.allows_ttl;
     wishes.extras.replaces &= self->traits.is_table;
     batch_extras_append(&headers, &wishes.extras);
-    batch_append(batch, payload, wishes.id, subject, buf_span(&headers));
+    batch_append(&page->batch, payload, wishes.id, subject, buf_span(&headers));
     buf_release(&wishes.problem);
 }
 
@@ -86,8 +91,8 @@ static int got(struct reader *self, const natsMsg *reply, uint64_t below, struct
         return api_fail(self->connection, NATS_PROTOCOL_ERROR, why);
     }
     if (offset < below) {
-        record_append(self, jet_text(&message, "subject"), buf_span(&lines), buf_span(&payload),
-                      &page->batch);
+        record_append(self, offset, jet_text(&message, "subject"), buf_span(&lines),
+                      buf_span(&payload), page);
         page_add(page, offset, jet_time_read(jet_text(&message, "time")) / 1000 * 1000);
     }
     return 0;
@@ -214,8 +219,8 @@ static bool pulled(struct reader *self, natsMsg *message, struct page *page)
                    about->Sequence.Stream >= page->next && about->Sequence.Stream < INT64_MAX &&
                    lines_read(message, &lines);
     if (is_next) {
-        record_append(self, span_of(natsMsg_GetSubject(message)), buf_span(&lines),
-                      api_payload(message), &page->batch);
+        record_append(self, about->Sequence.Stream, span_of(natsMsg_GetSubject(message)),
+                      buf_span(&lines), api_payload(message), page);
         page_add(page, about->Sequence.Stream, (uint64_t) about->Timestamp / JET_NS_PER_MS * 1000);
     }
     jsMsgMetaData_Destroy(about);

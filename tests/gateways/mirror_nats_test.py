@@ -162,6 +162,21 @@ def test_a_damaged_message_is_no_gap(new: Node) -> None:
     new.adminctl("mirror", "delete", "hurt", "--yes", "hurt")
 
 
+def test_a_refused_subject_stops_the_copy(new: Node) -> None:
+    with nats_server() as address:
+        old = Peer(address)
+        old.api("STREAM.CREATE.long", {"name": "long", "subjects": ["long.>"]})
+        for rest in "a", "b" * 300, "c" + ".c" * 20, "d":
+            old.request(f"long.{rest}", rest[0])
+        mirror(new, "long", address)
+        wait_for(lambda: "message 2 has a subject" in attempt(new, "mirror", "info", "long"))
+        new.adminctl("mirror", "skip", "long", "long", "--accept-loss")
+        wait_for(lambda: "message 3 has a subject" in attempt(new, "mirror", "info", "long"))
+        old.api("STREAM.MSG.DELETE.long", {"seq": 3, "no_erase": True})
+        wait_for(lambda: new.adminctl("read", "long").split() == ["a", "d"])
+    new.adminctl("mirror", "delete", "long", "--yes", "long")
+
+
 def test_a_refused_setting_is_named(new: Node) -> None:
     with nats_server() as address:
         config = {"name": "loud", "republish": {"src": ">", "dest": "again.>"}}
