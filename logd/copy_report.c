@@ -12,6 +12,8 @@
 
 #define KIND(name) RAILGUN__DAEMON_PROBLEM__KIND__MIRROR_##name
 
+enum { FIRST_REPORT_MS = 15000 }; /* the time that a new leader gives its copier */
+
 /* Keep the problem if it is the largest of its mirror and kind. */
 static void keep(struct hash64 *all, const struct stream *stream, const struct copy_info_view *info,
                  uint32_t kind, uint64_t number)
@@ -45,6 +47,11 @@ uint64_t copy_report_write(const struct logd *logd, struct buf *out)
             info.lag_ms -= min_u64(info.lag_ms - 1, MIRROR_SILENCE_MS);
         }
         highest_ms = max_u64(highest_ms, info.lag_ms);
+        uint64_t led_ms = loop_now_ms(logd->loop) - stream->leads_since_ms;
+        bool is_inherited = info.complete_us != 0 && info.complete_us + led_ms * 1000 < info.now_us;
+        if (is_inherited && led_ms < FIRST_REPORT_MS) {
+            info.lag_ms -= min_u64(info.lag_ms - 1, COPY_TIMES_MS);
+        }
         if (stream->is_copy && info.problem.size != 0) { /* the mirror's own one comes first */
             keep(all, stream, &info, KIND(STOPPED), 1U + stream->spec.has_mirror);
         }

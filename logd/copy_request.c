@@ -81,7 +81,9 @@ static int propose_state(struct stream *stream, struct span bytes, const char **
     error = error == 0 ? restore_propose_removed(stream, state.removed) : error;
     if (error == 0 && state.first_offset > stream->first_offset) {
         struct entry_trim_view trim = {.first_offset = state.first_offset, .skips = true};
-        error = trim_propose(stream, &trim, &index);
+        bool wastes_reserve =
+            stream->first_offset == stream->next_offset && journal_is_full(stream->logd->journal);
+        error = wastes_reserve ? ERR_STORAGE_FULL : trim_propose(stream, &trim, &index);
     }
     return error;
 }

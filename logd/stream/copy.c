@@ -7,8 +7,6 @@
 #include "logd/base/kinds.h"
 #include "logd/stream/body.h"
 
-enum { LOG_TIMES_MS = 300000 }; /* a new leader's times are at most so much too old */
-
 struct copy_info_view copy_info(const struct stream *stream)
 {
     struct copy_info_view info = copy_info_view(buf_span(&stream->copy.applied));
@@ -60,9 +58,13 @@ int copy_propose(struct stream *stream, const struct copy_info_view *info)
     old.state_us = info->state_us;
     old.complete_us = info->complete_us;
     old.agreed_us = info->agreed_us;
+    /* No records come with these reports, so they could use up the reserve of a full disk. */
+    if (old.problem.size != 0 || (old.has_fork && old.source_end > old.fork)) {
+        old.source_end = info->source_end;
+    }
     if (span_equal(copy_info_view_write(&with_times, &old), buf_span(&bytes)) &&
         replica_last_index(stream->replica) == stream->applied_index &&
-        now_ms - self->logged_ms < LOG_TIMES_MS) {
+        (now_ms - self->logged_ms < COPY_TIMES_MS || journal_is_full(stream->logd->journal))) {
         copy_apply(stream, buf_span(&bytes));
         return 0;
     }

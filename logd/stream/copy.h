@@ -8,6 +8,8 @@
 
 struct stream;
 
+enum { COPY_TIMES_MS = 300000 }; /* a new leader's times can be so much too old */
+
 struct copy {
     struct buf applied;  /* empty: it was never a copy. The leader may have newer times in it */
     struct buf proposed; /* counts until the entry `index` is applied */

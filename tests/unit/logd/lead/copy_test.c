@@ -273,3 +273,30 @@ TEST(copy_clocks_ignore_a_source_whose_clock_is_ahead)
     pass_hours();
     KEEPS("1 2");
 }
+
+TEST(copy_that_was_idle_is_not_behind_after_an_election)
+{
+    STREAM(EAST);
+    for (unsigned i = 0; i < 2; i++) {
+        rig_wait_ms(100000);
+        talk_expect(COPY(.source_end = 1, .complete_us = copy_info(LED).now_us), 0);
+    }
+    rig.node[1].hands.real_us = rig.node[0].hands.real_us;
+    fail_over();
+    LED->leads_since_ms = loop_now_ms(LED->logd->loop); /* the machine may be slow */
+    ck_assert_uint_lt(PROBLEM(LAG), 60000);
+    LED->leads_since_ms -= 15000;
+    ck_assert_uint_gt(PROBLEM(LAG), 60000);
+}
+
+TEST(copy_that_has_stopped_writes_nothing_while_its_source_grows)
+{
+    STREAM(EAST);
+    talk_expect(COPY(.source_end = 2, .problem = span_of("full")), 0);
+    uint64_t index = LED->applied_index;
+    talk_expect(COPY(.source_end = 3, .problem = span_of("full")), 0);
+    ck_assert(LED->applied_index == index && copy_info(LED).source_end == 3);
+    STREAM(.epochs_above = 1);
+    fail_over();
+    ck_assert_uint_eq(PROBLEM(SPLIT), 2);
+}
