@@ -401,7 +401,9 @@ static void put_stream(struct catalog *self, const struct ensure_request *reques
         set_groups_copied(self, stream, true); /* before it thaws */
     }
     if (old != NULL) {
-        spec_mirror_count_switch(&old->spec, &decision->effective);
+        /* After a recovery, logd may have counted switches that the catalogue has lost. */
+        spec_mirror_count_switch(&old->spec, self->mode.recoveries != 0 ? fresh->now_us : 0,
+                                 &decision->effective);
     }
     take_decision(decision, &stream->version, &stream->spec);
     if (old == NULL) {

@@ -162,15 +162,18 @@ void spec_mirror_decide(const struct ensure_request *request, const struct spec 
             ret_decision->version = version;
         } else if (problem != NULL) {
             ensure_decision_release(ret_decision);
-            ensure_decide_error(ERR_READ_ONLY, problem, ret_decision);
+            /* Clients retry after READ_ONLY. That is of use only during a freeze. */
+            ensure_decide_error(spec_is_frozen(stream) ? ERR_READ_ONLY : ERR_BAD_CONFIG, problem,
+                                ret_decision);
         }
     }
 }
 
-void spec_mirror_count_switch(const struct spec *old, struct spec *changed)
+void spec_mirror_count_switch(const struct spec *old, uint64_t least, struct spec *changed)
 {
     const unsigned field = SPEC_STREAM_EPOCHS_ABOVE;
     if (spec_is_copied(old) || spec_field_differs(old, changed, SPEC_STREAM_FROZEN)) {
-        spec_set(changed, field, max_u64(changed->numbers[field], old->numbers[field] + 1));
+        least = max_u64(least, old->numbers[field] + 1);
+        spec_set(changed, field, max_u64(changed->numbers[field], least));
     }
 }

@@ -22,7 +22,7 @@ void spec_mirror_decide(const struct ensure_request *request, const struct spec 
                         struct ensure_decision *ret_decision);
 
 /* Raise `epochs_above` if a copy's or a frozen stream's settings change. So logd can tell which of
- * two configurations with the same version is newer. */
-void spec_mirror_count_switch(const struct spec *old, struct spec *changed);
+ * two configurations with the same version is newer. It becomes `least` or more. */
+void spec_mirror_count_switch(const struct spec *old, uint64_t least, struct spec *changed);
 
 #endif

@@ -6,6 +6,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/mirror.h"
 #include "raftd/catalog/items.h"
+#include "raftd/catalog/private.h"
 #include "raftd/spec/mirror.h"
 #include "tests/lib/test.h"
 #include "tests/unit/raftd/catalog_lib.h"
@@ -56,12 +57,12 @@ TEST(a_copy_has_the_settings_and_the_version_of_its_source)
     HAS(PER_KEY, 0);
     HAS(MAX_RECORDS, 5);
     STREAM(ERR_FENCED, 4, OF("other"));
-    STREAM(ERR_READ_ONLY, 4, .max_records = 6);
+    STREAM(ERR_BAD_CONFIG, 4, .max_records = 6);
     STREAM(0, 4, .max_records = 5);
     STREAM(ERR_BAD_CONFIG, 3, .frozen = FROZEN);
     ck_assert_uint_eq(find_stream(catalog, "s")->version, 3);
     GROUP(0, "g", 1, .copied = true);
-    GROUP(ERR_READ_ONLY, "g", 2, .max_holes = 7);
+    GROUP(ERR_BAD_CONFIG, "g", 2, .max_holes = 7);
     GROUP(0, "local", 1, .max_holes = 6);
     GROUP(0, "local", 2, .max_holes = 7);
     catalog_destroy(&catalog);
@@ -150,5 +151,8 @@ TEST(the_switches_of_one_version_are_counted_for_logd)
     STREAM(0, 2, OF("west"), WITH(frozen, 0));
     STREAM(0, 2, OF(""), .epochs_above = 1);
     HAS(EPOCHS_ABOVE, 3);
+    catalog->mode.recoveries = 1;
+    STREAM(0, 2, .frozen = FROZEN);
+    HAS(EPOCHS_ABOVE, 5); /* the time */
     catalog_destroy(&catalog);
 }
