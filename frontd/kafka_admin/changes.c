@@ -80,7 +80,13 @@ static const struct catalog_stream *stream_named(const struct kafka_call *call, 
     return catalog_find_stream(call->frontd->catalog, call->session->namespace_, name);
 }
 
-/* The user needs the right for all streams of the topic. Otherwise only a part would be done. */
+static bool is_read_only(const struct catalog_stream *stream)
+{
+    struct stream_spec_view spec = stream_spec_view(stream != NULL ? stream->spec : span_of(""));
+    return spec.copy_of.size != 0 || spec.frozen != 0;
+}
+
+/* The change must be allowed for all streams of the topic. Otherwise only a part would be done. */
 static void change_check(struct kafka_call *call, struct change *change, enum access_verb verb)
 {
     for (int64_t i = 0; i < change->count && change->error == 0; i++) {
@@ -91,6 +97,8 @@ static void change_check(struct kafka_call *call, struct change *change, enum ac
         } else if (!admin_allows(call, verb, stream, span_of(""))) {
             change_refuse(call, change, KAFKA_TOPIC_AUTHORIZATION_FAILED, stream,
                           span_of("no role or rule allows this change"));
+        } else if (verb == ACCESS_ENSURE && is_read_only(stream_named(call, stream))) {
+            change_fail(change, KAFKA_POLICY_VIOLATION, "the topic is frozen, or a mirror's copy");
         }
     }
 }

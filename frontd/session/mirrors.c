@@ -65,11 +65,26 @@ static bool is_own_change(const struct session *session, const struct frame_view
            head.kind == RAILGUN__KIND__KIND_GROUP && span_is(owner, session->mirror);
 }
 
+/* A promotion would then lack the position, and a consumer could take the name. */
+static bool deletes_copied_group(const struct session *session, const struct frame_view *view,
+                                 const struct catalog_stream *stream)
+{
+    const struct catalog_group *group =
+        view->field == FRAME__DELETE && stream != NULL
+            ? catalog_find_group(session->frontd->catalog, stream, delete_view(view->body).group)
+            : NULL;
+    return group != NULL && group_spec_view(group->spec).copied;
+}
+
 bool mirrors_allow_frame(struct session *session, const struct frame_view *view)
 {
     if (session->mirror == NULL) {
         struct span name = describe_view(view->body).name; /* they begin like a Describe */
         const struct catalog_stream *stream = stream_named(session, name);
+        if (deletes_copied_group(session, view, stream)) {
+            return auth_deny(session, view, NULL,
+                             "a mirror copies this group: delete the original");
+        }
         return stream == NULL || !stream->is_mirror || auth_allows(session, view, ACCESS_OPERATE);
     }
     bool is_current = is_current_copier(session);

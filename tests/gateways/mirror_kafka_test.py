@@ -116,6 +116,19 @@ def test_a_new_topic_of_the_same_name_is_not_joined_to_the_copy(old: Node) -> No
         assert len(records(new.address("kafka"), "again")) == 2
 
 
+def test_no_partition_is_added_to_a_copy_or_to_a_frozen_topic(old: Node) -> None:
+    old.adminctl("stream", "ensure", "fixed")
+    old.adminctl("stream", "freeze", "fixed")
+    with Node() as new:
+        assert mirror(new, "fixed", old.address("kafka")).startswith("0 ")
+        wait_for(lambda: '"fixed"' in run("kcat", "-L", "-b", new.address("kafka")))
+        for node in old, new:
+            client = admin.AdminClient(at(node))
+            answer = client.create_partitions([admin.NewPartitions("fixed", 2)])["fixed"]
+            assert "POLICY_VIOLATION" in str(answer.exception())
+            assert "fixed._p1" not in node.adminctl("stream", "ls")
+
+
 def test_a_wrong_secret_is_explained(node: Node) -> None:
     login = 'sasl.jaas.config=Plain required \\\n\tusername="a" password="hidden";'
     for secret, reason in {

@@ -43,6 +43,7 @@ def test_records_settings_groups_and_new_streams_follow(node: Node) -> None:
     for stream in "log", "table":
         assert west.records(stream) == east.records(stream)
     assert [each["group"] for each in west.ask("group ls log")] == ["local", "returns", "stays"]
+    assert "a mirror copies" in west.error("group delete log stays --yes stays")
     assert west.ask("group info log stays")["floor"] == 109
     west.do("group ensure log returns --group-mode keyed --mode check")
     west.do("stream ensure log --max-age 0 --version 2 --mode check")
