@@ -185,7 +185,7 @@ static enum job job_of(const struct source_list *self, const struct round *round
     if (!round->own.has_name || entry->source.name == NULL) {
         return JOB_NONE;
     }
-    return !item->has_name ? JOB_CREATE : item->has_next_offset ? JOB_ADOPT : JOB_NONE;
+    return !item->has_name ? JOB_CREATE : item->has_next_offset ? JOB_ADOPT : JOB_WAIT;
 }
 
 static bool entry_is_due(const struct entry *entry)
@@ -216,7 +216,7 @@ static void entry_plan(struct source_list *self, struct round *round, struct ent
                                   .change = entry->source.change};
     (void) uuid_from_bytes(entry->item.stream_id, &entry->sight.id); /* or it stays nil */
     round->jobs += job != JOB_NONE;
-    if (job == JOB_CREATE || job == JOB_ADOPT) {
+    if (job == JOB_CREATE || job == JOB_ADOPT || job == JOB_WAIT) {
         round->missing++;
         if (entry->problem.size != 0 && round->refused++ == 0) {
             buf_printf(&round->why, "stream '%s': %s", entry->name, buf_text(&entry->problem));

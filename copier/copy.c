@@ -395,7 +395,8 @@ void copy_turn(struct copy *self)
     int result = job == JOB_FILL ? fill(self)
                  : job == JOB_WATCH
                      ? tell(self, (struct copy_view){WITH(source_end, self->sight.end)})
-                     : declare(self);
+                 : job == JOB_WAIT ? error_note(ERR_NO_QUORUM, "the stream has no leader")
+                                   : declare(self);
     self->failures = result != 0 ? self->failures + 1 : 0;
     if (site_explain(result, "at this site", &self->why) == 0) {
         return;

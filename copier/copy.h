@@ -18,6 +18,7 @@ enum job {
     JOB_NONE,
     JOB_CREATE, /* the stream exists only at the source */
     JOB_ADOPT,  /* it also exists here, but is no copy of this mirror */
+    JOB_WAIT,   /* the same, and it has no leader here, so its past is not known */
     JOB_FILL,
     JOB_WATCH, /* it was promoted */
 };

@@ -42,6 +42,7 @@ class Site(Cluster):
         super().__init__(stack, *PORT, site=site, size=size)
         self.name = ("east", "west")[site]
         self.hosts = [f"{self.net}.{i + 1}" for i in range(size)]
+        self.url = "railgun://" + ",".join(f"{host}:{PORT[1]}" for host in self.hosts)
         self.victim: Node | None = None  # commands avoid it
         stack.push(self.keep_logs)
         for node in self.nodes:
@@ -70,8 +71,7 @@ class Site(Cluster):
         return self.ask(words, stdin)
 
     def mirror(self, source: "Site") -> None:
-        hosts = ",".join(f"{host}:{PORT[1]}" for host in source.hosts)
-        self.insist(f"mirror ensure m --from railgun://{hosts} --secret-file -", source.secret)
+        self.insist(f"mirror ensure m --from {source.url} --secret-file -", source.secret)
 
     def copies(self) -> dict[str, Any]:
         return {each["stream"]: each for each in self.ask("mirror info m")["copies"]}
@@ -164,6 +164,27 @@ def flap_link(seconds: float) -> Iterator[None]:
             goes_on = False
 
 
+def go_back_without_a_leader(east: Site, west: Site) -> None:
+    """A stream without a leader cannot become a copy again. A switch must not leave it behind."""
+    east.ask("stream ensure lone --replicas 1")
+    east.ask("stream ensure other")
+    west.mirror(east)
+    east.insist("stream freeze #")
+    west.insist("mirror promote m")
+    with east.faults(east.leader("lone"))["kill a leader"]():
+        west.insist("stream freeze #")
+        with suppress(AssertionError):
+            east.ask(f"mirror ensure m --from {west.url} --secret-file -", west.secret)
+        wait_for(lambda: "'lone': NO_QUORUM" in east.insist("mirror info m")["problem"])
+        with suppress(AssertionError):
+            east.ask("mirror promote m --timeout 3s")
+        assert east.copies()["other"]["state"] != "promoted"
+    assert len(east.insist("mirror promote m")) == 2
+    for kind, name in ("mirror", "m"), ("stream", "lone"), ("stream", "other"):
+        for site in east, west:
+            site.insist(f"{kind} delete {name} --yes {name}")
+
+
 class Storm(Clients):
     """Programs use the site `source`, and `standby` copies it."""
 
@@ -175,6 +196,8 @@ class Storm(Clients):
         self.source, self.standby = Site(stack, 0, size), Site(stack, 1, size)
         self.hosts = self.source.hosts
         ROUTING.write_text("1")
+        if size > 1:
+            go_back_without_a_leader(self.source, self.standby)
         with connect(self.hosts[0]) as client:
             self.pipeline = Pipeline(client)
             self.loads = [self.pipeline, Bills(), Table(client, "table", 1)]
@@ -223,6 +246,7 @@ class Storm(Clients):
                 wait(checks)
             if len(self.hosts) > 1 and name.endswith(SURVIVED):
                 assert self.has_switched.wait(PATIENCE), f"the switch waits for the end of: {name}"
+        tell("  the fault is over")
         for check in checks:
             check.result()
 
@@ -238,6 +262,8 @@ class Storm(Clients):
                 time.sleep(max(-after, 0))
             began = now()
             ends = self.source.insist("stream freeze # --wait 30s")
+            if fault:
+                tell("  frozen")
             forks = self.standby.insist("mirror promote m --timeout 30s")
             took = now() - began
             self.has_switched.set()
