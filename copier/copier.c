@@ -36,7 +36,7 @@ struct entry {
     struct list_item_view item; /* at home, in this round */
     struct source_item source;  /* in this round; no name: it is not listed */
     /* under the lock */
-    struct sight sight;
+    struct sight sight, period;
     struct list queued;
     uint64_t began_us; /* of the turn that now owns `copy`; 0: there is none */
     uint64_t retry_us;
@@ -78,6 +78,7 @@ static void entry_turn(struct source_list *self, struct entry *entry)
     struct copy *copy = &entry->copy;
     struct sight sight = entry->sight;
     bool is_new = entry_has_new_job(entry);
+    copy->period = entry->period;
     entry->began_us = client_now_us();
     lock_give(&self->lock);
     if (is_new) {
@@ -215,6 +216,9 @@ static void entry_plan(struct source_list *self, struct round *round, struct ent
                                   .end = entry->source.end,
                                   .change = entry->source.change};
     (void) uuid_from_bytes(entry->item.stream_id, &entry->sight.id); /* or it stays nil */
+    if (entry->period.since_us / STATE_US != round->since_us / STATE_US) {
+        entry->period = entry->sight;
+    }
     round->jobs += job != JOB_NONE;
     if (job == JOB_CREATE || job == JOB_ADOPT || job == JOB_WAIT) {
         round->missing++;
@@ -307,6 +311,7 @@ static void round_run(struct source_list *self, struct round *round)
         }
         lock_give(&self->lock);
         round->has_source = true;
+        mirror->jobs = round->jobs;
     }
     pthread_t thread;
     while (self->threads < min_u64(round->jobs, mirror->type->threads) &&

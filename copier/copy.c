@@ -11,9 +11,10 @@
 #include "common/wire/mirror.h"
 
 enum {
-    STATE_US = 5000000,
     FROZEN_STATE_US = 400000, /* a promotion waits for the next state */
     STILL_US = 10000000,
+    REST_US = 100000, /* for each copy of this node */
+    REST_US_MAX = 30000000,
     PAGE_BYTES_MIN = 128 << 10,
     PAGE_BYTES_MAX = 4 << 20,
     PAGES_BYTES = 16 << 20, /* shared by the copies that are behind */
@@ -147,8 +148,10 @@ static void read_state(struct copy *self)
     struct attempt *attempt = &self->attempt;
     struct source_state *state = &attempt->state;
     uint64_t began_us = client_now_us();
-    uint64_t since_us = attempt->sample.from != 0 ? began_us : self->sight.since_us;
-    attempt->state_sight = self->sight;
+    /* However long they have waited for a thread, the partitions share one scan of the groups. */
+    bool shares = attempt->still_us != 0 && self->period.since_us >= attempt->state_due_us;
+    attempt->state_sight = shares ? self->period : self->sight;
+    uint64_t since_us = attempt->sample.from != 0 ? began_us : attempt->state_sight.since_us;
     buf_reset(&attempt->state_why);
     if (type->state(attempt->reader, since_us, state, &attempt->state_why) != 0) {
         source_state_release(state);
@@ -171,6 +174,13 @@ static int read_page(struct copy *self, struct page *page)
 {
     const struct source_type *type = self->mirror->type;
     struct attempt *attempt = &self->attempt;
+    /* Kafka sends a whole batch for one record, so many idle partitions are compared seldom. */
+    if (page->is_at_end && attempt->info.id.size == 0 && attempt->still_us < attempt->agreed_us &&
+        attempt->info.end == attempt->state.end &&
+        client_now_us() - attempt->agreed_us <
+            min_u64((uint64_t) self->mirror->jobs * REST_US, REST_US_MAX)) {
+        return 0;
+    }
     int result =
         page->is_at_end ? 0 : type->read(attempt->reader, page_bytes_max(self), page, &self->why);
     result = result == 0 ? describe(self) : result;
@@ -306,7 +316,8 @@ static int advance(struct copy *self, bool wants_state)
 {
     struct attempt *attempt = &self->attempt;
     LOCAL_PAGE(page, self->next);
-    int result = wants_state && is_verifying(self) && attempt->has_agreed ? read_sample(self) : 0;
+    int result =
+        wants_state && is_verifying(self) && attempt->agreed_us != 0 ? read_sample(self) : 0;
     if (result == 0 && wants_state) {
         read_state(self);
         page.is_at_end = attempt->state.end != 0 && attempt->state.end <= self->next;
@@ -321,6 +332,7 @@ static int advance(struct copy *self, bool wants_state)
         result = result == 0 && attempt->sample.from != 0 ? verify_sample(self) : result;
         source_state_release(&attempt->state);
     }
+    self->read_all_us = result == 0 && page.is_at_end ? self->sight.stamp_us : self->read_all_us;
     set_behind(self, !page.is_at_end || (is_verifying(self) && attempt->state.end == 0));
     return result;
 }

@@ -4,6 +4,8 @@
 
 #include "copier/site.h"
 
+enum { STATE_US = 5000000 };
+
 /* What all copies of a mirror share. */
 struct mirror {
     const struct source_type *type;
@@ -12,6 +14,7 @@ struct mirror {
     struct span name;
     struct key_filter *filter;
     atomic_uint behind; /* how many copies have more to read */
+    atomic_uint jobs;   /* how many streams this node works on */
 };
 
 enum job {
@@ -39,7 +42,7 @@ struct attempt {
     struct reader *reader;
     uint64_t connection;
     struct source_info info; /* after the last page */
-    bool has_agreed;         /* the histories were compared on this connection */
+    uint64_t agreed_us;      /* when the histories were compared on this connection, or 0 */
     bool is_passed;          /* the source has removed records that the copy lacks */
     uint64_t settings;       /* hash of those that the copy has */
     uint64_t first;          /* the first offset that the copy was told */
@@ -65,11 +68,13 @@ struct copy {
     struct mirror *mirror;
     char *name;
     struct sight sight;
+    struct sight period;        /* the first sight since a multiple of STATE_US */
     uint64_t epoch;             /* 0: it must be raised */
     uint64_t next;              /* the copy's end */
     struct buf answer;          /* the last CopyOk */
     struct copy_info_view info; /* in it */
     struct attempt attempt;
+    uint64_t read_all_us; /* then it lacked at most positions and open transactions */
     bool is_behind;
     bool has_diverged;
     unsigned failures; /* turns in a row */

@@ -9,6 +9,8 @@ enum {
     TOMBSTONE_MS_MIN = 15000, /* Kafka's cleaner pauses so long, whatever the topic says */
 };
 
+static const char REPLACED[] = "the source was replaced, repaired or restored";
+
 static int diverge(struct copy *self, const char *reason)
 {
     self->has_diverged = true;
@@ -22,12 +24,6 @@ static int read_copy(const struct copy *self, struct read_view read, uint64_t be
     read.stream = span_of(self->name);
     read.stream_id = uuid_span(&self->sight.id);
     return site_read(self->mirror->home, read, below, page);
-}
-
-static bool begin_alike(const struct page *a, const struct page *b)
-{
-    return a->count != 0 && b->count != 0 && page_offset(a, 0) == page_offset(b, 0) &&
-           span_equal(page_bytes(a, 0, 1), page_bytes(b, 0, 1));
 }
 
 /* Find the source's last record below an offset: in growing steps back, then by halving. */
@@ -53,17 +49,22 @@ static int find_anchor(struct copy *self, uint64_t below, struct page *ret_ancho
     return 0;
 }
 
-static int check_anchor(struct copy *self, const struct page *anchor)
+/* After restarts, nats-server may show a new ID. An equal record and time overrule it. */
+static int check_anchor(struct copy *self, const struct page *anchor, bool has_new_id)
 {
     LOCAL_PAGE(ours, page_offset(anchor, 0));
     int result = read_copy(self, (struct read_view){.max_records = 1}, ours.from + 1, &ours);
     /* A compacted Railgun stream may remove a record before those that it has displaced. */
     bool may_lack = ours.from <= self->info.skipped ||
                     (self->mirror->type->is_railgun && settings_are_keyed(self));
-    if (result != 0 || begin_alike(anchor, &ours) || (ours.count == 0 && may_lack)) {
-        return result;
+    bool is_same =
+        ours.count != 0 ? span_equal(page_bytes(anchor, 0, 1), page_bytes(&ours, 0, 1)) : may_lack;
+    if (has_new_id) {
+        is_same &= span_equal(buf_span(&anchor->records), buf_span(&ours.records));
+        buf_set(&self->attempt.info.id, self->info.source_id);
     }
-    return diverge(self, "the source has other records than the copy");
+    const char *reason = has_new_id ? REPLACED : "the source has other records than the copy";
+    return result != 0 || is_same ? result : diverge(self, reason);
 }
 
 /* Without an anchor, the source must still have what the page has. */
@@ -89,26 +90,35 @@ int history_check(struct copy *self, const struct page *page)
     uint64_t now_us = max_u64(self->sight.stamp_us, self->info.now_us);
     uint64_t lag_ms = self->info.lag_ms + (now_us - self->info.now_us) / 1000;
     attempt->is_passed = self->next > 1 && info->first > self->next;
-    if (self->info.source_id.size != 0 && !span_equal(self->info.source_id, buf_span(&info->id))) {
-        return diverge(self, "the source was replaced, repaired or restored");
+    struct span id = self->info.source_id;
+    bool has_new_id = id.size != 0 && !span_equal(id, buf_span(&info->id));
+    if (has_new_id && (is_railgun || info->end < self->next)) {
+        return diverge(self, REPLACED);
     }
     if (info->end < self->next) {
         return diverge(self, "the source is shorter than the copy");
     }
+    if (!is_railgun && info->end < page->next) { /* else it would seem shorter next time */
+        buf_append_text(&self->why, "a former leader has answered at the source");
+        return ERR_AGAIN;
+    }
     if (attempt->is_passed && info->id.size == 0 && now_us > self->info.agreed_us + PASSED_US_MAX) {
         return diverge(self, "the source has no record of the copy any more, so it may be new");
     }
-    if (info->lag_max_ms != 0 && self->next > 1 && info->end > self->next &&
-        lag_ms > max_u64(info->lag_max_ms, TOMBSTONE_MS_MIN)) {
+    if (info->lag_max_ms != 0 && self->next > 1 && page->next - page->from > page->count &&
+        min_u64(lag_ms, (now_us - self->read_all_us) / 1000) >
+            max_u64(info->lag_max_ms, TOMBSTONE_MS_MIN)) {
         return diverge(self, "the copy lags beyond delete.retention.ms, so it may miss deletions");
     }
-    if (is_railgun && attempt->has_agreed) {
+    if (is_railgun && attempt->agreed_us != 0) {
         return 0;
     }
     LOCAL_PAGE(anchor, 0);
     int result = find_anchor(self, self->next, &anchor);
     if (result == 0 && anchor.count != 0) {
-        result = check_anchor(self, &anchor);
+        result = check_anchor(self, &anchor, has_new_id);
+    } else if (result == 0 && has_new_id) {
+        result = diverge(self, REPLACED);
     } else if (result == 0 && page->next > page->from) {
         result = check_page(self, page);
     }
@@ -116,7 +126,7 @@ int history_check(struct copy *self, const struct page *page)
         buf_reset(&self->why);
         result = 0;
     }
-    attempt->has_agreed = result == 0;
+    attempt->agreed_us = result == 0 ? client_now_us() : 0;
     return result;
 }
 

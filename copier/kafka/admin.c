@@ -114,8 +114,8 @@ positions_ask(struct source *self, const rd_kafka_ConsumerGroupListing_t **group
     for (size_t i = 0; i < count; i++) {
         rd_kafka_ListConsumerGroupOffsets_t *request = rd_kafka_ListConsumerGroupOffsets_new(
             rd_kafka_ConsumerGroupListing_group_id(groups[i]), NULL);
-        queues[i] = rd_kafka_queue_new(self->admin);
-        rd_kafka_ListConsumerGroupOffsets(self->admin, &request, 1, NULL, queues[i]);
+        queues[i] = rd_kafka_queue_new(self->groups);
+        rd_kafka_ListConsumerGroupOffsets(self->groups, &request, 1, NULL, queues[i]);
         rd_kafka_ListConsumerGroupOffsets_destroy(request);
     }
     for (size_t i = 0; i < count; i++) {
@@ -135,12 +135,18 @@ static int by_name(const void *a, const void *b)
 
 static rd_kafka_resp_err_t positions_read(struct source *self)
 {
-    struct positions *known = NULL;
-    for (size_t cursor = 0; (known = hash_next(self->positions, &cursor)) != NULL;) {
+    HASH_EACH (struct positions, known, self->positions) {
         buf_release(&known->groups);
     }
-    rd_kafka_queue_t *queue = rd_kafka_queue_new(self->admin);
-    rd_kafka_ListConsumerGroups(self->admin, NULL, queue);
+    /* It never joins. Without a group, librdkafka 2.0 crashes when a coordinator has moved. */
+    const rd_kafka_metadata_t *brokers = NULL;
+    if (!kafka_client(self->groups_conf, "group.id=railgun-copier", &self->groups) ||
+        rd_kafka_metadata(self->groups, false, NULL, &brokers, SOURCE_TIMEOUT_MS) != 0) {
+        return RD_KAFKA_RESP_ERR__TRANSPORT;
+    }
+    rd_kafka_metadata_destroy(brokers); /* the client now knows whom to ask */
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(self->groups);
+    rd_kafka_ListConsumerGroups(self->groups, NULL, queue);
     rd_kafka_event_t *answer = answer_from(queue);
     rd_kafka_resp_err_t error = rd_kafka_event_error(answer);
     if (error == 0) {
@@ -168,6 +174,11 @@ int admin_groups(const struct reader *reader, uint64_t since_us, struct buf *gro
     if (self->positions_us < since_us) {
         self->positions_us = client_now_us();
         self->positions_error = positions_read(self);
+    }
+    /* A client forgets neither a former coordinator nor a broker that has left. */
+    if (self->positions_error != 0 && self->groups != NULL) {
+        rd_kafka_destroy_flags(self->groups, RD_KAFKA_DESTROY_F_NO_CONSUMER_CLOSE);
+        self->groups = NULL;
     }
     const struct positions *known = hash_get(self->positions, span_of(reader->stream));
     buf_append(groups, known != NULL ? buf_span(&known->groups) : span_of(""));

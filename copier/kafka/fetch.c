@@ -54,13 +54,24 @@ static rd_kafka_resp_err_t add(struct page *page, const rd_kafka_message_t *mess
     return error == RD_KAFKA_RESP_ERR__NOENT ? RD_KAFKA_RESP_ERR_NO_ERROR : error;
 }
 
+/* librdkafka takes the empty batches of a compacted topic for too large, but goes on after them. */
+static rd_kafka_message_t *next_message(rd_kafka_queue_t *queue, int wait_ms)
+{
+    rd_kafka_message_t *message;
+    while ((message = rd_kafka_consume_queue(queue, wait_ms)) != NULL &&
+           message->err == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE) {
+        rd_kafka_message_destroy(message);
+    }
+    return message;
+}
+
 /* Wait for the first message, as long as the broker answers. */
 static rd_kafka_message_t *first_message(const struct reader *reader, rd_kafka_queue_t *queue)
 {
     LOCAL_BUF(why);
     uint64_t end = 0;
     for (int waits = 0;; waits++) {
-        rd_kafka_message_t *message = rd_kafka_consume_queue(queue, SOURCE_TIMEOUT_MS);
+        rd_kafka_message_t *message = next_message(queue, SOURCE_TIMEOUT_MS);
         if (message != NULL || waits == WAITS_MAX ||
             fetch_offset(reader, RD_KAFKA_OFFSET_END, &end, &why) != 0) {
             return message;
@@ -88,7 +99,7 @@ static rd_kafka_resp_err_t receive(const struct reader *reader, rd_kafka_queue_t
         rd_kafka_message_destroy(message);
         bool goes_on = error == 0 && !page->is_at_end && page->next < below &&
                        page->batch.size < bytes_max && client_now_us() < until_us;
-        message = goes_on ? rd_kafka_consume_queue(queue, FILL_MS) : NULL;
+        message = goes_on ? next_message(queue, FILL_MS) : NULL;
     }
     return error;
 }

@@ -15,7 +15,7 @@ enum { TOPICS_US = 2000000, THREADS = 16, TEXT_SIZE = 400 };
 /* --- connecting --- */
 
 /* A call only times out. The cause, such as a wrong password, is reported here. */
-static char cause[TEXT_SIZE];
+static _Thread_local char cause[TEXT_SIZE];
 
 static void on_error(rd_kafka_t *client, int error, const char *text, void *ud)
 {
@@ -32,8 +32,7 @@ static int on_close(int fd, void *ud)
     return close(fd);
 }
 
-/* `settings` has NAME=VALUE, separated by spaces. They stay in `conf` for the next client. */
-static bool client_make(rd_kafka_conf_t *conf, const char *settings, rd_kafka_t **client)
+bool kafka_client(rd_kafka_conf_t *conf, const char *settings, rd_kafka_t **client)
 {
     char name[TEXT_SIZE];
     char value[TEXT_SIZE];
@@ -65,11 +64,11 @@ static int connect_to(const char *from, const char *secret, struct source **ret_
     rd_kafka_conf_set_log_cb(conf, NULL);
     bool is_made =
         rd_kafka_conf_set(conf, "bootstrap.servers", from + strlen("kafka://"), NULL, 0) == 0 &&
-        client_make(conf,
-                    "client.id=railgun-copier socket.timeout.ms=10000 socket.nagle.disable=true "
-                    "topic.metadata.refresh.interval.ms=30000 isolation.level=read_uncommitted",
-                    &self.admin) &&
-        client_make(
+        kafka_client(conf,
+                     "client.id=railgun-copier socket.timeout.ms=10000 socket.nagle.disable=true "
+                     "topic.metadata.refresh.interval.ms=30000 isolation.level=read_uncommitted",
+                     &self.admin) &&
+        kafka_client(
             conf,
             "isolation.level=read_committed auto.offset.reset=error auto.commit.enable=false "
             "enable.auto.commit=false enable.partition.eof=true check.crcs=true "
@@ -77,15 +76,18 @@ static int connect_to(const char *from, const char *secret, struct source **ret_
             "fetch.queue.backoff.ms=10 max.partition.fetch.bytes=16384 queued.min.messages=100",
             &self.singles);
     rd_kafka_conf_set_closesocket_cb(conf, on_close);
-    is_made = is_made && client_make(conf,
-                                     "max.partition.fetch.bytes=1048576 queued.min.messages=100000 "
-                                     "queued.max.messages.kbytes=8192",
-                                     &self.pages);
-    rd_kafka_conf_destroy(conf);
+    is_made =
+        is_made && kafka_client(conf,
+                                "max.partition.fetch.bytes=1048576 queued.min.messages=100000 "
+                                "queued.max.messages.kbytes=8192",
+                                &self.pages);
     if (!is_made) {
+        rd_kafka_conf_destroy(conf);
         buf_append_text(why, cause);
         return ERR_BAD_CONFIG;
     }
+    rd_kafka_conf_set_closesocket_cb(conf, NULL);
+    self.groups_conf = conf;
     self.positions = hash_new();
     *ret_source = &self;
     return 0;

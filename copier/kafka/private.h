@@ -19,6 +19,8 @@ struct source {
     uint64_t topics_us;
 
     pthread_mutex_t positions_lock;
+    rd_kafka_conf_t *groups_conf;
+    rd_kafka_t *groups;     /* asks for the positions; NULL after a failure */
     struct hash *positions; /* by stream */
     rd_kafka_resp_err_t positions_error;
     uint64_t positions_us;
@@ -41,6 +43,10 @@ static inline int kafka_check(rd_kafka_resp_err_t error, const char *what, struc
     }
     return error != 0 ? ERR_AGAIN : 0;
 }
+
+/* kafka.c: make the client, unless it exists. `settings` has NAME=VALUE, separated by spaces. They
+ * stay in `conf` for the next client. */
+bool kafka_client(rd_kafka_conf_t *conf, const char *settings, rd_kafka_t **client);
 
 /* login.c: returns NULL if the properties in `secret` are wrong. */
 rd_kafka_conf_t *login_conf(const char *secret, struct buf *why);

@@ -244,6 +244,7 @@ static const struct kafka_api APIS[] = {
     {25, 0, 3, 3, admin_add_offsets},
     {26, 0, 3, 3, admin_end_txn},
     {28, 0, 3, 3, admin_txn_offset_commit},
+    {61, 0, 0, 0, admin_describe_producers},
     {65, 0, 0, 0, admin_describe_transactions},
     {66, 0, 1, 0, admin_list_transactions},
 };

@@ -154,6 +154,7 @@ kafka_step_fn admin_alter_configs, admin_change_configs, admin_describe_configs;
 kafka_step_fn admin_delete_records, admin_describe_log_dirs;
 kafka_step_fn admin_init_producer_id, admin_add_partitions, admin_add_offsets, admin_end_txn;
 kafka_step_fn admin_txn_offset_commit, admin_describe_transactions, admin_list_transactions;
+kafka_step_fn admin_describe_producers;
 /* See kafka_part.create. */
 void admin_create_wanted(struct kafka_call *call, struct kafka_wanted *topics, int64_t count,
                          kafka_step_fn *next);

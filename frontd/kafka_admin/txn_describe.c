@@ -155,6 +155,22 @@ void admin_describe_transactions(struct kafka_call *call)
     kafka_confirm_catalog(call, describe_next);
 }
 
+static void producers_write(struct kafka_out *out, const struct partition *partition)
+{
+    const struct span nothing = {0};
+    KAFKA_WRITE(out, PUT(I16, partition->error), PUT_BYTES(NULLABLE, nothing), PUT(ARRAY, 0));
+}
+
+/* Flink filters its ListTransactions by these producers. With none, it gets all transactions. */
+void admin_describe_producers(struct kafka_call *call)
+{
+    struct partitions list = {0};
+    (void) partitions_read(call, &list, NULL); /* null is like empty */
+    KAFKA_WRITE(&call->out, PUT(I32, 0));
+    partitions_write(&call->out, &list, producers_write);
+    kafka_reply(call);
+}
+
 /* --- ListTransactions --- */
 
 static bool list_wants(const struct query *self, const struct kafka_txn_view *row)

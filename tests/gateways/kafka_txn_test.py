@@ -393,6 +393,9 @@ def test_transactions_are_described_and_listed(node: Node) -> None:
     assert {producer.add("many", 2), *map(producer.add, ("shown", "many", "many"))} == {0}
     assert producer.describe() == ("Ongoing", ("many", 0, 2), ("shown", 0))
     assert listed("Ongoing", "odd") == (["odd"], [("shown", producer.id, "Ongoing")])
+    producers = Reply(producer.client, 61, 0, array([text("many") + array([i32(2)]) + b"\0"]))
+    nobody = i32(2) + bytes(2) + text(None) + array([]) + b"\0"
+    assert producers.read() == array([text("many") + array([nobody]) + b"\0"]) + b"\0"
     assert listed("Empty") == listed(older_ms=10**9) == ([], [])
     assert (producer.end(), listed()) == (0, ([], [("shown", producer.id, "CompleteCommit")]))
 

@@ -1,4 +1,4 @@
-"""Mirrors from Kafka's protocol. The source is our own gateway, or librdkafka's mock cluster."""
+"""Mirrors from Kafka's protocol. The source is our own gateway, or a mock cluster."""
 
 import re
 import shlex
@@ -8,6 +8,7 @@ from typing import Any
 import confluent_kafka as rd  # type: ignore[import]
 from confluent_kafka import admin
 from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
+from kafka_broker import IN_TRANSACTION, Brokers
 from kafka_test import token_of
 
 
@@ -29,6 +30,11 @@ def attempt(node: Node, *words: str) -> str:
 def mirror(new: Node, name: str, address: str, *options: str) -> str:
     source = "--from", f"kafka://{address}", "--streams", name
     return attempt(new, "mirror", "ensure", name, *source, *options)
+
+
+def forget(new: Node, name: str) -> None:
+    for kind in "mirror", "stream":
+        new.adminctl(kind, "delete", name, "--yes", name)
 
 
 def settings_of(node: Node, topic: str) -> dict[str, str]:
@@ -100,6 +106,45 @@ def test_the_mock_cluster_is_copied_from_its_first_offset_on(new: Node) -> None:
     new.adminctl("mirror", "verify", "mock")
     assert records(new.address("kafka"), "mock") == wanted
     new.adminctl("mirror", "delete", "mock", "--yes", "mock")
+
+
+def test_markers_and_empty_batches_are_gaps(new: Node) -> None:
+    old = Brokers()
+    for value in b"a", b"no", b"b":
+        old.append(value, IN_TRANSACTION)
+        old.end(value != b"no")
+    for _ in range(30):
+        old.append(None)
+    old.append(b"no", IN_TRANSACTION)
+    old.append(b"c")
+    assert mirror(new, "real", old.address).startswith("0 ")
+    wait_for(lambda: len(records(new.address("kafka"), "real")) == 2)
+    old.end(False)
+    wait_for(lambda: len(records(new.address("kafka"), "real")) == 3)
+    assert records(new.address("kafka"), "real", "-f", "%s%o\n") == ["a0", "b4", "c37"]
+    old.fetch_error = 29
+    old.append(b"d")
+    wait_for(lambda: "authorization failed" in attempt(new, "mirror", "info", "real"))
+    forget(new, "real")
+
+
+def test_positions_follow_their_coordinator(new: Node) -> None:
+    def commit() -> None:
+        old.append(b"a")
+        old.position += 1
+        info = "group", "info", "real", "g"
+        wait_for(lambda: re.search(rf"floor +{old.position}", attempt(new, *info)))
+
+    old = Brokers()
+    assert mirror(new, "real", old.address).startswith("0 ")
+    commit()
+    old.coordinator = 1
+    commit()
+    old.coordinator = 0
+    old.stop(1)
+    commit()
+    assert len(old.fetchers) <= 2, "the copier has crashed"
+    forget(new, "real")
 
 
 def test_a_new_topic_of_the_same_name_is_not_joined_to_the_copy(old: Node) -> None:

@@ -177,6 +177,18 @@ def test_a_refused_subject_stops_the_copy(new: Node) -> None:
     new.adminctl("mirror", "delete", "long", "--yes", "long")
 
 
+def test_a_stream_stays_the_same_over_restarts_and_an_update(new: Node) -> None:
+    for limit in 10, 20, 30:  # nats-server 2.9 shows another time of creation in the third round
+        with nats_server("-sd", str(new.dir / "restarted")) as address:
+            old = Peer(address)
+            for verb in "CREATE", "UPDATE":
+                old.api(f"STREAM.{verb}.same", {"name": "same", "max_msgs": limit})
+            old.request("same", "word")
+            mirror(new, "same", address)
+            catch_up(old, Peer(new.address("nats")), "same")
+    new.adminctl("mirror", "delete", "same", "--yes", "same")
+
+
 def test_a_refused_setting_is_named(new: Node) -> None:
     with nats_server() as address:
         config = {"name": "loud", "republish": {"src": ">", "dest": "again.>"}}

@@ -15,7 +15,7 @@ static struct {
     const char *after_read; /* it becomes this text right after the next read */
     bool then_reconnects;
     const char *id;
-    uint64_t first, floor, per_key, lag_max_ms, connection;
+    uint64_t first, floor, per_key, lag_max_ms, connection, since_us;
     uint64_t page_max; /* offsets */
     bool shows_removals, lacks_state;
 } far;
@@ -75,7 +75,8 @@ static int far_describe(struct reader *reader, struct source_info *info, struct 
 static int far_state(struct reader *reader, uint64_t since_us, struct source_state *state,
                      struct buf *why)
 {
-    (void) reader, (void) since_us;
+    (void) reader;
+    far.since_us = since_us;
     if (far.lacks_state) {
         buf_append_text(why, "no coordinator");
         return ERR_TIMEOUT;
@@ -287,6 +288,16 @@ TEST(a_change_during_a_read_is_noticed)
     ck_assert(home.info.diverged);
 }
 
+TEST(a_page_beyond_the_end_that_a_former_leader_reports_must_wait)
+{
+    turn(1, "a", "a");
+    far.after_read = "a";
+    turn(1, "ab", "a");
+    turn(1, "a", "a");
+    turn(1, "ab", "ab");
+    ck_assert(!home.info.diverged);
+}
+
 TEST(a_page_is_dropped_with_its_connection)
 {
     turn(1, "ab", "ab");
@@ -371,6 +382,44 @@ TEST(a_copy_that_may_miss_tombstones_stops)
     turn(200, "ab", "ab");
     turn(101, "ab.c", "ab");
     ck_assert(home.info.diverged);
+}
+
+TEST(no_tombstone_is_missed_without_a_gap_or_while_only_positions_lag)
+{
+    far.lag_max_ms = 100000;
+    turn(1, "a", "a");
+    turn(200, "ab", "ab");
+    far.lacks_state = true;
+    turn(60, "ab.c", "ab.c");
+    turn(60, "ab.c.d", "ab.c.d");
+}
+
+TEST(many_idle_partitions_are_compared_seldom_but_before_any_change)
+{
+    for (int change = 0; change < 3; change++) {
+        test_begin();
+        copy.mirror->jobs = 1000;
+        turn(1, "a", "a");
+        turn(5, "a", "a");
+        turn(20, "x", "a");
+        ck_assert(!home.info.diverged);
+        far.floor = change == 0;
+        turn(change == 1 ? 10 : 5, change == 2 ? "xy" : "x", "a");
+        ck_assert(home.info.diverged && home.floor == 0);
+        copy.mirror->jobs = 0;
+        test_end();
+    }
+}
+
+TEST(a_late_turn_shares_the_positions_of_its_period_unless_the_connection_is_new)
+{
+    turn(1, "a", "a");
+    copy.period.since_us = now_us + STATE_US;
+    turn(7, "a", "a");
+    ck_assert_uint_eq(far.since_us, copy.period.since_us);
+    far.connection++;
+    turn(1, "a", "a");
+    ck_assert_uint_eq(far.since_us, now_us);
 }
 
 TEST(a_source_counts_as_frozen_after_ten_still_seconds)
