@@ -2,6 +2,7 @@
 #include "common/base/text.h"
 
 #include "common/base/json.h"
+#include "common/base/str.h"
 
 enum {
     HIGH_FIRST = 0xd800, /* in UTF-16, a character beyond 16 bits has a high and a low half */
@@ -116,4 +117,14 @@ struct span text_trim(struct span text)
         text.size--;
     }
     return text;
+}
+
+bool text_is_among(struct span word, const char *words)
+{
+    for (struct span rest = span_or_empty(words); rest.size != 0;) {
+        if (span_equal(str_take(&rest, ' '), word)) {
+            return true;
+        }
+    }
+    return false;
 }

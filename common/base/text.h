@@ -32,5 +32,7 @@ void text_decode(struct span file, struct buf *out);
 
 /* The text without spaces, tabs and line ends around it. */
 struct span text_trim(struct span text);
+/* `words` are separated by spaces; NULL: none. */
+bool text_is_among(struct span word, const char *words);
 
 #endif

@@ -9,6 +9,7 @@
 #include "common/base/json.h"
 #include "common/base/json_reader.h"
 #include "common/base/minmax.h"
+#include "common/base/text.h"
 #include "common/base/topic.h"
 #include "common/show/position.h"
 #include "common/wire/client.pb-c.h"
@@ -98,25 +99,16 @@ uint64_t jet_ms(const struct jet_object *self, const char *name)
     return (jet_number(self, name) + JET_NS_PER_MS - 1) / JET_NS_PER_MS;
 }
 
-static bool is_among(struct span word, const char *words)
-{
-    for (struct span rest = span_of(words); rest.size != 0;) {
-        if (span_equal(str_take(&rest, ' '), word)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool is_absent(struct span json)
 {
-    return json.size == 0 || is_among(json, "null false 0 \"\" [] {}");
+    return json.size == 0 || text_is_among(json, "null false 0 \"\" [] {}");
 }
 
 /* Clients send these values for features that they do not use. */
 static bool is_unused(struct span json)
 {
-    return is_absent(json) || is_among(json, "-1 \"none\" \"default\" \"0001-01-01T00:00:00Z\"");
+    return is_absent(json) ||
+           text_is_among(json, "-1 \"none\" \"default\" \"0001-01-01T00:00:00Z\"");
 }
 
 static bool refuse(struct buf *problem, struct span name, const char *reason)
@@ -129,7 +121,7 @@ static bool refuse(struct buf *problem, struct span name, const char *reason)
 bool jet_object_has_only(const struct jet_object *self, const char *names, struct buf *problem)
 {
     for (size_t i = 0; i < self->count; i++) {
-        if (!is_unused(self->members[i].json) && !is_among(self->members[i].name, names)) {
+        if (!is_unused(self->members[i].json) && !text_is_among(self->members[i].name, names)) {
             return refuse(problem, self->members[i].name, JET_UNSUPPORTED);
         }
     }
@@ -423,7 +415,8 @@ static bool value_append(struct buf *out, const struct setting *setting,
         return span_is(json, "true");
     case TEXT:
         json_string(out, text);
-        return text.size != 0 && (setting->choices == NULL || is_among(text, setting->choices));
+        return text.size != 0 &&
+               (setting->choices == NULL || text_is_among(text, setting->choices));
     case TEXTS:
         return texts_append(out, json, strcmp(setting->name, "metadata") == 0);
     case DURATIONS:

@@ -1,32 +1,13 @@
 /* login: reads a mirror's secret, a file of Kafka's properties. Must accept only logins and
  * certificates, because other properties can load code. Must never show a value. */
-#include <ctype.h>
-
 #include "common/base/str.h"
+#include "common/base/text.h"
 #include "copier/kafka/private.h"
 
 static const char ACCEPTED[] =
     "security.protocol sasl.mechanism sasl.mechanisms sasl.username sasl.password ssl.ca.pem "
     "ssl.ca.location ssl.certificate.pem ssl.certificate.location ssl.key.pem ssl.key.location "
     "ssl.key.password ssl.endpoint.identification.algorithm";
-
-static struct span trim(struct span text)
-{
-    while (text.size != 0 && (isspace(text.data[0]) || isspace(text.data[text.size - 1]))) {
-        text = span_make(text.data + (isspace(text.data[0]) != 0), text.size - 1);
-    }
-    return text;
-}
-
-static bool is_among(const char *words, struct span word)
-{
-    for (struct span rest = span_of(words); rest.size != 0;) {
-        if (span_equal(str_take(&rest, ' '), word)) {
-            return true;
-        }
-    }
-    return false;
-}
 
 /* As in Java, a backslash protects the next character, and \n is the end of a line. */
 static bool set(rd_kafka_conf_t *conf, struct span name, struct span value)
@@ -55,20 +36,20 @@ static bool set_from_jaas(rd_kafka_conf_t *conf, const char *name, const char *j
 static const char *apply(rd_kafka_conf_t *conf, const char *line)
 {
     struct span value = span_of(line);
-    struct span name = trim(str_take(&value, '='));
-    value = trim(value);
+    struct span name = text_trim(str_take(&value, '='));
+    value = text_trim(value);
     if (span_is(name, "sasl.jaas.config")) {
         return set_from_jaas(conf, "sasl.username", line) &&
                        set_from_jaas(conf, "sasl.password", line)
                    ? NULL
                    : "sasl.jaas.config needs a username and a password in quotes";
     }
-    if (!is_among(ACCEPTED, name)) {
+    if (!text_is_among(name, ACCEPTED)) {
         return "only security.protocol, the login (sasl.*) and certificates in PEM (ssl.ca.*, "
                "ssl.certificate.*, ssl.key.*) can be given, as NAME=VALUE";
     }
     if (span_begins_with(name, span_of("sasl.mechanism")) &&
-        !is_among("PLAIN SCRAM-SHA-256 SCRAM-SHA-512", value)) {
+        !text_is_among(value, "PLAIN SCRAM-SHA-256 SCRAM-SHA-512")) {
         return "the mechanism must be PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512";
     }
     return set(conf, name, value) ? NULL : "librdkafka does not accept this value";
@@ -82,7 +63,7 @@ rd_kafka_conf_t *login_conf(const char *secret, struct buf *why)
     unsigned number = 0;
     LOCAL_BUF(line);
     for (; problem == NULL && rest.size != 0; number++) {
-        buf_append(&line, trim(str_take(&rest, '\n')));
+        buf_append(&line, text_trim(str_take(&rest, '\n')));
         const char *text = buf_text(&line);
         if (str_ends_with(text, "\\") && !str_ends_with(text, "\\\\") && rest.size != 0) {
             line.size--; /* the next line continues it */

@@ -6,6 +6,7 @@
 #include "common/base/invariant.h"
 #include "common/base/json_reader.h"
 #include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/show/schema.h"
 
 WEB_FILE(web_openapi, "frontd/web/openapi.json");
@@ -40,16 +41,6 @@ static int path_match(const char *pattern, struct span path, struct buf *params)
     return *pattern == 0 && path.size == 0;
 }
 
-static bool has_word(const char *words, struct span word)
-{
-    for (struct span rest = span_or_empty(words); rest.size != 0;) {
-        if (span_equal(str_take(&rest, ' '), word)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool read_params(struct web_client *self, struct span path, struct span query)
 {
     const struct web_route *route = self->now.route;
@@ -58,8 +49,8 @@ static bool read_params(struct web_client *self, struct span path, struct span q
     while (is_good && query.size != 0 && (route->flags & WEB_PUBLIC) == 0) {
         struct span value = str_take(&query, '&');
         struct span name = str_take(&value, '=');
-        if (name.size != 0 && !has_word(route->query, name) &&
-            !has_word("namespace ticket", name)) {
+        if (name.size != 0 && !text_is_among(name, route->query) &&
+            !text_is_among(name, "namespace ticket")) {
             const char *detail = STR_FORMAT(256, "unknown parameter %s; known: %s",
                                             str_escape(name, shown, sizeof(shown)),
                                             route->query != NULL ? route->query : "namespace");
