@@ -2,7 +2,6 @@
 #include "logd/callbacks.h"
 
 #include "logd/append/append.h"
-#include "logd/base/core.h"
 #include "logd/catalog/client.h"
 #include "logd/consumers/finished.h"
 #include "logd/consumers/groups.h"

@@ -1,9 +1,6 @@
 /* copy_report: see the header. Reads only memory, and never wakes a stream that sleeps. */
 #include "logd/copy_report.h"
 
-#include "common/base/hash.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/wire/mirror.h"
 #include "common/wire/report.pb-c.h"
@@ -61,10 +58,9 @@ uint64_t copy_report_write(const struct logd *logd, struct buf *out)
             keep(all, stream, &info, KIND(SPLIT), info.source_end - info.fork);
         }
     }
-    struct daemon_problem_view *problem;
-    for (size_t at = 0; (problem = hash64_next(all, &at)) != NULL; mem_free(problem)) {
+    HASH64_EACH (struct daemon_problem_view, problem, all) {
         VIEW_WRITE(out, daemon_report, .problems_view = problem);
     }
-    hash64_destroy(&all);
+    hash64_destroy_all(&all);
     return highest_ms;
 }

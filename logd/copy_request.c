@@ -2,9 +2,6 @@
  * One that changes nothing must not write to the log, so that idle copies sleep. */
 #include "logd/copy_request.h"
 
-#include "common/base/err.h"
-#include "common/base/minmax.h"
-#include "logd/base/answer.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/body.h"
 #include "logd/stream/restore.h"

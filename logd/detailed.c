@@ -3,11 +3,7 @@
  * is visited only once, because that takes most of the time. Reads only memory. */
 #include "logd/detailed.h"
 
-#include <inttypes.h>
-
-#include "common/base/mem.h"
 #include "common/http/prometheus.h"
-#include "logd/base/core.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/body.h"
 #include "logd/stream/info.h"

@@ -1,11 +1,7 @@
 /* dispatch: passes messages from the bus to their handlers (handlers.h). For each link, it
  * remembers which streams had members there: only these streams are told when the link gets credit
  * or is lost. */
-#include "common/base/err.h"
 #include "common/bus/nodes.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/log.view.h"
-#include "logd/base/answer.h"
 #include "logd/append/append.h"
 #include "logd/catalog/client.h"
 #include "logd/base/events.h"
@@ -15,12 +11,12 @@
 #include "logd/cluster/replicas.h"
 #include "logd/consumers/groups.h"
 #include "logd/handlers.h"
+#include "logd/ship/store.h"
 #include "logd/stream/read_index.h"
 #include "logd/catalog/parking.h"
 #include "logd/ship/ship.h"
 #include "logd/stream/ends.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 #include "logd/stream/readers.h"
 #include "logd/stream/table.h"
 
@@ -97,8 +93,7 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
     const char *why = stream_why_read_only(stream);
     if (stream->is_restoring ? (flags & WHILE_RESTORING) == 0
                              : why != NULL && (flags & REMOVES) != 0) {
-        answer_error(self, message->ticket,
-                     &(struct answer_error){.error = ERR_READ_ONLY, .detail = why});
+        answer_detail(self, message->ticket, ERR_READ_ONLY, why);
         return;
     }
     if ((flags & CONFIRMED) != 0 && read_index_request(stream, link, message)) {
@@ -129,10 +124,8 @@ static void dispatch_member(struct logd *self, struct bus_link *link, struct bus
         if (message->is_request) {
             /* A former leader has forgotten its consumers. Their groups still exist. */
             bool is_detach = message->type == RAILGUN__BUS_TYPE__BUS_LOG_DETACH;
-            answer_error(
-                self, message->ticket,
-                &(struct answer_error){.error = is_detach ? ERR_NOT_FOUND : ERR_NOT_DELIVERED,
-                                       .detail = "no such consumer on this connection"});
+            answer_detail(self, message->ticket, is_detach ? ERR_NOT_FOUND : ERR_NOT_DELIVERED,
+                          "no such consumer on this connection");
         } else {
             (*self->count.unknown_events)++;
         }
@@ -177,7 +170,7 @@ void logd_on_up(void *ud, struct bus_link *link)
     catalog_client_on_up(self->catalog, link);
     leads_on_up(self->leads, link);
     fitness_on_up(self->fitness, link);
-    shipper_on_up(self->shipper, link);
+    store_on_up(shipper_store(self->shipper), link);
 }
 
 void logd_on_down(void *ud, struct bus_link *link)
@@ -186,7 +179,7 @@ void logd_on_down(void *ud, struct bus_link *link)
     catalog_client_on_down(self->catalog, link);
     leads_on_down(self->leads, link);
     fitness_on_down(self->fitness, link);
-    shipper_on_down(self->shipper, link);
+    store_on_down(shipper_store(self->shipper), link);
     neighbours_on_down(self->neighbours, link);
     parking_link_down(self->parking, link);
     append_link_down(self->append, link);
@@ -196,9 +189,7 @@ void logd_on_down(void *ud, struct bus_link *link)
     if (streams == NULL) {
         return;
     }
-    size_t cursor = 0;
-    struct stream *stream;
-    while ((stream = hash64_next(streams, &cursor)) != NULL) {
+    HASH64_EACH (struct stream, stream, streams) {
         if (stream->groups != NULL) {
             groups_link_down(stream->groups, link);
             logd_mark_dirty(self, stream);

@@ -1,15 +1,9 @@
 /* handlers: see the header. Owns nothing. */
 #include "logd/handlers.h"
 
-#include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/daemon/freshness.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/log.view.h"
 #include "common/wire/repair.pb-c.h"
 #include "common/wire/scan.h"
-#include "logd/base/answer.h"
 #include "logd/base/events.h"
 #include "logd/catalog/client.h"
 #include "logd/catalog/confirm.h"
@@ -153,8 +147,6 @@ void handler_run(struct request request)
     if (error == 0 || (handler->flags & LENIENT) != 0) {
         handler->handle(&request);
     } else if (request.message->is_request) {
-        answer_error(
-            request.logd, request.message->ticket,
-            &(struct answer_error){.error = ERR_BAD_REQUEST, .detail = handler->malformed});
+        answer_detail(request.logd, request.message->ticket, ERR_BAD_REQUEST, handler->malformed);
     }
 }

@@ -1,12 +1,6 @@
 /* logd: the log daemon. It stores the persistent streams of a node, each with its own log group, in
  * one journal. This file has the main function: configuration, and callbacks for the daemon. */
-#include "logd/base/logd.h"
 
-#include <inttypes.h>
-
-#include "common/base/buf.h"
-#include "common/base/err.h"
-#include "common/daemon/daemon.h"
 #include "logd/base/core.h"
 #include "logd/detailed.h"
 #include "logd/report.h"

@@ -1,14 +1,10 @@
 /* report: see the header. Reads only memory, and never wakes a stream that sleeps. */
 #include "logd/report.h"
 
-#include <inttypes.h>
 #include <sys/statvfs.h>
 
-#include "common/base/minmax.h"
 #include "common/daemon/report.h"
 #include "common/replica/voters.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/report.view.h"
 #include "logd/base/clocks.h"
 #include "logd/chunk/chunks.h"
@@ -22,6 +18,11 @@
 #include "logd/stream/table.h"
 
 enum { MISSING_STREAMS_MAX = 8, STUCK_STREAMS_MAX = 100 }; /* that a report names */
+
+#define PUT_PROBLEM(out, name, ...)                                                                \
+    VIEW_WRITE(out, daemon_report,                                                                 \
+               WITH_MESSAGE(problems, daemon_problem,                                              \
+                            WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__##name), __VA_ARGS__))
 
 static bool has_replica(const struct stream *stream)
 {
@@ -130,18 +131,13 @@ static uint64_t count_missing(const struct stream *stream)
 
 static void put_missing(const struct logd *logd, struct buf *out)
 {
-    const struct stream *stream;
     struct range range;
     unsigned named = 0;
-    for (size_t at = 0;
-         named < MISSING_STREAMS_MAX && (stream = hash64_next(logd->streams, &at)) != NULL;) {
+    STREAM_EACH_WHILE (logd, stream, named < MISSING_STREAMS_MAX) {
         if (count_missing(stream) != 0 && ranges_lowest(stream->ship.missing, &range)) {
-            VIEW_WRITE(out, daemon_report,
-                       WITH_MESSAGE(problems, daemon_problem,
-                                    WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__STORE_LOST),
-                                    WITH(number, count_missing(stream)),
-                                    WITH(log_group, stream->log_group), WITH(first, range.first),
-                                    WITH(last, range.last)));
+            PUT_PROBLEM(out, STORE_LOST, WITH(number, count_missing(stream)),
+                        WITH(log_group, stream->log_group), WITH(first, range.first),
+                        WITH(last, range.last));
             named++;
         }
     }
@@ -154,10 +150,7 @@ static void put_large_sets(const struct logd *logd, struct buf *out)
     STREAM_EACH (logd, stream) {
         uint64_t bytes = stream_leads(stream) ? offset_set_bytes(removal_logged(stream)) : 0;
         if (bytes > LARGE_SET_BYTES && !stream_is_gone(stream)) {
-            VIEW_WRITE(out, daemon_report,
-                       WITH_MESSAGE(problems, daemon_problem,
-                                    WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__LARGE_SET),
-                                    WITH(number, bytes), WITH(log_group, stream->log_group)));
+            PUT_PROBLEM(out, LARGE_SET, WITH(number, bytes), WITH(log_group, stream->log_group));
         }
     }
 }
@@ -176,23 +169,10 @@ static uint64_t put_transactions(const struct logd *logd, bool only_late, struct
                 ++count <= NAMED_MAX && out != NULL) {
                 struct span id =
                     span_make(each->is.id.data, min_u64(each->is.id.size, ID_SHOWN_BYTES));
-                VIEW_WRITE(
-                    out, daemon_report,
-                    WITH_MESSAGE(problems, daemon_problem,
-                                 WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__TRANSACTION_HANGS),
-                                 .number = 1, .log_group = stream->log_group, .cause = id));
+                PUT_PROBLEM(out, TRANSACTION_HANGS, .number = 1, .log_group = stream->log_group,
+                            .cause = id);
             }
         }
-    }
-    return count;
-}
-
-static uint64_t read_stuck(void *ud)
-{
-    const struct logd *logd = ud;
-    uint64_t count = 0;
-    STREAM_EACH (logd, stream) {
-        count += outputs_are_stuck(stream);
     }
     return count;
 }
@@ -215,19 +195,14 @@ static void put_stuck(const struct logd *logd, struct buf *out)
 /* One problem for each of the first streams that this logd leads. */
 static void put_pushes(const struct logd *logd, struct buf *out)
 {
-    const struct stream *stream;
     unsigned named = 0;
-    for (size_t at = 0;
-         named < MISSING_STREAMS_MAX && (stream = hash64_next(logd->streams, &at)) != NULL;) {
+    STREAM_EACH_WHILE (logd, stream, named < MISSING_STREAMS_MAX) {
         const char *name = NULL;
         bool is_own = has_replica(stream) && stream->groups != NULL && stream_leads(stream);
         uint64_t lost = is_own ? groups_lost_by_pushes(stream->groups, &name) : 0;
         if (lost != 0) {
-            VIEW_WRITE(out, daemon_report,
-                       WITH_MESSAGE(problems, daemon_problem,
-                                    WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__PUSH_LOST),
-                                    WITH(number, lost), WITH(cause, span_of(name)),
-                                    WITH(log_group, stream->log_group)));
+            PUT_PROBLEM(out, PUSH_LOST, WITH(number, lost), WITH(cause, span_of(name)),
+                        WITH(log_group, stream->log_group));
             named++;
         }
     }
@@ -238,10 +213,7 @@ static void put_tables(const struct logd *logd, struct buf *out)
     uint64_t log_group = 0;
     uint64_t count = tables_count_full(logd->tables, &log_group);
     if (count != 0) {
-        VIEW_WRITE(out, daemon_report,
-                   WITH_MESSAGE(problems, daemon_problem,
-                                WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__KEYS_FULL),
-                                WITH(number, count), WITH(log_group, log_group)));
+        PUT_PROBLEM(out, KEYS_FULL, WITH(number, count), WITH(log_group, log_group));
     }
 }
 
@@ -284,33 +256,24 @@ void report_write(void *ud, struct span ask, struct buf *out)
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING, leaving);
 }
 
-static uint64_t count_replicas(const struct logd *logd, bool only_leaders)
-{
-    uint64_t count = 0;
-    STREAM_EACH (logd, stream) {
-        count += has_replica(stream) && (!only_leaders || stream_leads(stream));
-    }
-    return count;
-}
-
-static uint64_t read_missing(void *ud)
-{
-    const struct logd *logd = ud;
-    uint64_t count = 0;
-    STREAM_EACH (logd, stream) {
-        count += count_missing(stream);
-    }
-    return count;
-}
-
 static void put_metrics(void *ud, const struct metrics_out *out)
 {
     const struct logd *logd = ud;
-    metrics_put(out, "railgun_ship_missing_records", read_missing(ud),
+    uint64_t missing = 0;
+    uint64_t stuck = 0;
+    uint64_t replicas = 0;
+    uint64_t leaders = 0;
+    STREAM_EACH (logd, stream) {
+        missing += count_missing(stream);
+        stuck += outputs_are_stuck(stream);
+        replicas += has_replica(stream);
+        leaders += has_replica(stream) && stream_leads(stream);
+    }
+    metrics_put(out, "railgun_ship_missing_records", missing,
                 "Records that the object store has lost, and that were not uploaded again.");
     metrics_put(out, "railgun_outbox_bytes", logd->outbox_bytes,
                 "Memory for outputs of transactions that wait for their targets.");
-    metrics_put(out, "railgun_outbox_stuck_streams", read_stuck(ud),
+    metrics_put(out, "railgun_outbox_stuck_streams", stuck,
                 "Streams whose outputs a target has refused for 30 s.");
     metrics_put(out, "railgun_open_transactions", put_transactions(logd, false, NULL),
                 "Open Kafka transactions, counted in each stream that this node leads.");
@@ -320,9 +283,8 @@ static void put_metrics(void *ud, const struct metrics_out *out)
     metrics_put(out, "railgun_mirror_lag_seconds",
                 (copy_report_write(logd, &problems) + 999) / 1000,
                 "The longest time since a copy that this node leads was known to be complete.");
-    metrics_put(out, "railgun_replicas", count_replicas(ud, false),
-                "Replicas of streams on this node.");
-    metrics_put(out, "railgun_leaders", count_replicas(ud, true), "Streams that this node leads.");
+    metrics_put(out, "railgun_replicas", replicas, "Replicas of streams on this node.");
+    metrics_put(out, "railgun_leaders", leaders, "Streams that this node leads.");
 }
 
 void report_add_gauges(struct metrics *metrics, struct logd *logd)

@@ -1,17 +1,11 @@
 /* server: the daemon as a whole: opens everything in the right order, ends each turn, does
  * housekeeping, drains and closes. Owns every part. Must never answer a publish before the journal
  * has it, and never continue after the journal or the database failed. */
-#include "logd/base/core.h"
 
-#include <inttypes.h>
 #include <malloc.h>
-#include <unistd.h>
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/bus/bundle.h"
 #include "common/run/small_file.h"
-#include "common/store/fs.h"
 #include "common/store/lock.h"
 #include "common/store/steady.h"
 #include "logd/append/append.h"
@@ -30,7 +24,6 @@
 #include "logd/cluster/stopped.h"
 #include "logd/consumers/finished.h"
 #include "logd/consumers/remote.h"
-#include "logd/records/cold.h"
 #include "logd/consumers/dead_elsewhere.h"
 #include "logd/consumers/forward.h"
 #include "logd/stream/remove_request.h"
@@ -39,7 +32,6 @@
 #include "logd/base/clocks.h"
 #include "logd/base/events.h"
 #include "logd/consumers/groups.h"
-#include "logd/stream/group_index.h"
 #include "logd/ids/cold.h"
 #include "logd/catalog/parking.h"
 #include "logd/stream/read_index.h"
@@ -58,7 +50,6 @@
 #include "logd/stream/retention.h"
 #include "logd/recovery/database.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 #include "logd/stream/wants.h"
 #include "logd/stream/single_read.h"
 #include "logd/stream/table.h"
@@ -275,9 +266,8 @@ static void logd_turn_end(void *ud)
     readers_turn(self->readers);
     read_rate_begin_turn(self->read_rate);
     list_take_all(&dirty, &self->dirty);
-    struct list *node;
-    while ((node = list_pop_front(&dirty)) != NULL) {
-        logd_turn_stream(self, LIST_ENTRY(node, struct stream, dirty_link));
+    LIST_POP_EACH (struct stream, stream, &dirty, dirty_link) {
+        logd_turn_stream(self, stream);
     }
     read_rate_end_turn(self->read_rate);
     if (tables_turn(self->tables)) {
@@ -320,14 +310,6 @@ static void logd_turn_end(void *ud)
 
 /* --- housekeeping, only while there is something to do, so that an idle daemon sleeps --- */
 
-static void logd_save(struct logd *self)
-{
-    int error = database_save(self->database, loop_now_ms(self->loop));
-    if (error != 0) {
-        logd_fail(self, "database failed", err_name(error));
-    }
-}
-
 static void logd_age_caches(struct logd *self)
 {
     self->idle_seconds++;
@@ -353,7 +335,10 @@ static void logd_on_save_timer(struct wheel_timer *timer, void *ud)
         return;
     }
     logd_send_now(self);
-    logd_save(self);
+    int error = database_save(self->database, loop_now_ms(self->loop));
+    if (error != 0) {
+        logd_fail(self, "database failed", err_name(error));
+    }
     sealer_look(self->sealer);
     repairer_look(self->repairer);
     logd_age_caches(self);
@@ -533,14 +518,6 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Time spent writing to the journal.");
 }
 
-static void logd_make_gauges(struct logd *self)
-{
-    struct metrics *metrics = self->options.metrics;
-    metrics_source(metrics, put_metrics, self);
-    (void) metrics_histogram(metrics, "railgun_journal_sync_seconds",
-                             "Duration of each sync of the journal.", read_sync_times, self);
-}
-
 static int logd_open_dir(struct logd *self)
 {
     const char *dir = self->options.data_dir;
@@ -631,8 +608,8 @@ static void logd_forget_streams(struct logd *self)
     streams_destroy_all(self);
     self->streams = hash64_new();
     self->stream_ids = hash_new();
-    group_index_destroy(&self->groups);
-    self->groups = group_index_new();
+    hash64_destroy_all(&self->groups);
+    self->groups = hash64_new();
     ids_cold_pool_release(self->ids);
 }
 
@@ -689,7 +666,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->streams = hash64_new();
     self->stream_ids = hash_new();
     links_init(self);
-    self->groups = group_index_new();
+    self->groups = hash64_new();
     self->tail = tail_new(options->tail_bytes);
     self->members = members_new();
     self->neighbours = neighbours_new(self);
@@ -744,7 +721,9 @@ int logd_open(const struct logd_options *options, struct logd **ret_logd)
     self->recovered = true;
     self->rereader = rereader_new(self);
     release_note(self->release);
-    logd_make_gauges(self);
+    metrics_source(options->metrics, put_metrics, self);
+    (void) metrics_histogram(options->metrics, "railgun_journal_sync_seconds",
+                             "Duration of each sync of the journal.", read_sync_times, self);
     loop_on_turn_end(self->loop, logd_turn_end, self);
     log_info("recovered", "streams=%zu ms=%" PRIu64, hash64_count(self->streams),
              (timesource_monotonic_us(self->time) - began_us) / 1000);
@@ -802,7 +781,7 @@ void logd_close(struct logd **self)
     chunks_close(&logd->chunks);
     tail_destroy(&logd->tail);
     members_destroy(&logd->members);
-    group_index_destroy(&logd->groups);
+    hash64_destroy_all(&logd->groups);
     database_close(&logd->database);
     steady_close(&logd->steady);
     heap_release(&logd->flushes);

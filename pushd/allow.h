@@ -3,8 +3,6 @@
 #ifndef PUSHD_ALLOW_H
 #define PUSHD_ALLOW_H
 
-#include <stdbool.h>
-
 #include "common/run/address.h"
 
 /* Is this a list of addresses and networks, such as "10.1.0.0/16, fd00::7"? It may be empty. */

@@ -4,7 +4,6 @@
 #include <curl/curl.h>
 #include <stdio.h>
 
-#include "common/base/buf.h"
 #include "common/base/json.h"
 #include "common/base/json_reader.h"
 #include "common/base/minmax.h"

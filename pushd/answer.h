@@ -2,9 +2,6 @@
 #ifndef PUSHD_ANSWER_H
 #define PUSHD_ANSWER_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/span.h"
 
 enum { ANSWER_TEXT_SIZE = 320, ANSWER_QUOTE_SIZE = 200 };

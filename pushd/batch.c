@@ -200,7 +200,7 @@ static void append_signature(struct buf *out, const char *secret, struct span co
 
 static void append_secrets(struct batch *self, const Railgun__PushEntry *entry)
 {
-    struct span rest = span_of(entry->headers != NULL ? entry->headers : "");
+    struct span rest = span_or_empty(entry->headers);
     buf_printf(&self->secrets, "%s %s", entry->secret,
                entry->old_secret != NULL ? entry->old_secret : "");
     for (struct span name, value; push_headers_next(&rest, &name, &value);) {

@@ -45,8 +45,8 @@ struct clients *clients_new(const char *run_dir)
 
 void clients_destroy(struct clients **self)
 {
-    LIST_FOREACH (&(*self)->all, node) {
-        shared_free(LIST_ENTRY(node, struct shared, node));
+    LIST_EACH (struct shared, shared, &(*self)->all, node) {
+        shared_free(shared);
     }
     buf_release(&(*self)->address);
     MEM_FREE(*self);
@@ -54,8 +54,7 @@ void clients_destroy(struct clients **self)
 
 static int take_locked(struct clients *self, const char *namespace_, struct rg_client **ret_client)
 {
-    LIST_FOREACH (&self->all, node) {
-        struct shared *shared = LIST_ENTRY(node, struct shared, node);
+    LIST_EACH (struct shared, shared, &self->all, node) {
         if (shared->users < USERS_MAX && strcmp(shared->namespace_, namespace_) == 0) {
             shared->users++;
             *ret_client = shared->client;
@@ -90,10 +89,9 @@ void clients_return(struct clients *self, struct rg_client **client)
 {
     struct shared *unused = NULL;
     (void) pthread_mutex_lock(&self->mutex);
-    LIST_FOREACH (&self->all, node) {
-        struct shared *shared = LIST_ENTRY(node, struct shared, node);
+    LIST_EACH (struct shared, shared, &self->all, node) {
         if (shared->client == *client && --shared->users == 0) {
-            list_remove(node);
+            list_remove(&shared->node);
             unused = shared;
         }
     }

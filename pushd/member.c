@@ -1,10 +1,7 @@
 /* member: see the header. Decides nothing. */
 #include "pushd/member.h"
 
-#include <inttypes.h>
 #include <limits.h>
-#include <stdio.h>
-#include <unistd.h>
 
 #include "client/consume/wakeup.h"
 #include "common/base/mem.h"
@@ -34,8 +31,8 @@ void member_release(struct member *self)
 
 void member_set_filter(struct member *self, const struct target *target)
 {
-    const char *filter = target->entry->spec->filter != NULL ? target->entry->spec->filter : "";
-    if (strcmp(filter, self->filter != NULL ? self->filter : "") != 0) {
+    const char *filter = or_empty(target->entry->spec->filter);
+    if (strcmp(filter, or_empty(self->filter)) != 0) {
         mem_free(self->filter);
         self->filter = filter[0] != 0 ? mem_strdup(filter) : NULL;
     }

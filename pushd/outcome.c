@@ -1,11 +1,8 @@
 /* outcome: what a push does with an answer, and the state that it reports. Must never take a
  * position that may belong to another stream, nor log the body of an answer. */
-#include <inttypes.h>
-#include <stdio.h>
 
 #include "client/consume/wakeup.h"
 #include "common/base/clock.h"
-#include "common/base/minmax.h"
 #include "common/run/log.h"
 #include "pushd/private.h"
 

@@ -2,8 +2,6 @@
 #include "pushd/posts.h"
 
 #include <curl/curl.h>
-#include <stdio.h>
-#include <string.h>
 
 #include "common/base/clock.h"
 #include "common/base/invariant.h"
@@ -339,8 +337,8 @@ void posts_destroy(struct posts **self)
     struct posts *posts = *self;
     INVARIANT(posts->open_count == 0);
     (void) curl_multi_cleanup(posts->multi); /* the handle is valid */
-    LIST_FOREACH (&posts->sockets, node) {
-        socket_free(LIST_ENTRY(node, struct socket, node));
+    LIST_EACH (struct socket, each, &posts->sockets, node) {
+        socket_free(each);
     }
     wheel_cancel(loop_wheel(posts->loop), &posts->timer);
     curl_global_cleanup();

@@ -9,7 +9,6 @@
 #include "client/consume/wakeup.h"
 #include "common/base/backoff.h"
 #include "common/base/clock.h"
-#include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/run/log.h"
 #include "pushd/private.h"
@@ -323,16 +322,15 @@ void push_close(struct push **self)
 
 void push_free_all(struct push_context *context)
 {
-    LIST_FOREACH (&context->pushes, node) {
-        push_free(LIST_ENTRY(node, struct push, node));
+    LIST_EACH (struct push, each, &context->pushes, node) {
+        push_free(each);
     }
 }
 
 static uint64_t count(const struct push_context *context, bool only_failing)
 {
     uint64_t sum = 0;
-    LIST_FOREACH (&context->pushes, node) {
-        const struct push *push = LIST_ENTRY(node, struct push, node);
+    LIST_EACH (const struct push, push, &context->pushes, node) {
         sum += push->member.epoch != 0 && !push->is_closing && (push->is_failing || !only_failing);
     }
     return sum;

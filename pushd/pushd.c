@@ -1,7 +1,6 @@
 /* pushd: posts the records of pushes to their receivers. This file has the configuration, the
  * metrics and the main function; push.h is one push. pushd is a client of its node's frontd, and
  * stores only what memory.h describes. */
-#include <stddef.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"

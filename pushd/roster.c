@@ -1,7 +1,6 @@
 /* roster: see the header. While frontd does not answer, the pushes stay as they are. */
 #include "pushd/roster.h"
 
-#include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/store/fs.h"

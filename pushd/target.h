@@ -2,8 +2,6 @@
 #ifndef PUSHD_TARGET_H
 #define PUSHD_TARGET_H
 
-#include <stdbool.h>
-
 #include "common/base/uuid.h"
 #include "common/wire/client.pb-c.h"
 

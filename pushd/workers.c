@@ -3,7 +3,6 @@
 
 #include <pthread.h>
 #include <sys/eventfd.h>
-#include <unistd.h>
 
 #include "common/base/mem.h"
 
@@ -39,23 +38,19 @@ static void wake_locked(struct task *task)
     if (list_is_empty(&self->woken)) {
         (void) eventfd_write(self->event_fd, 1); /* cannot fail: the counter is small */
     }
-    if (!list_is_linked(&task->of_woken)) {
-        list_push_back(&self->woken, &task->of_woken);
-    }
+    list_push_once(&self->woken, &task->of_woken);
 }
 
 static void on_woken(void *ud, unsigned events)
 {
     struct workers *self = ud;
     struct list due;
-    struct list *node = NULL;
     eventfd_t count = 0;
     (void) events;
     (void) eventfd_read(self->event_fd, &count); /* the list says what there is to do */
     lock(self);
     list_take_all(&due, &self->woken);
-    while ((node = list_pop_front(&due)) != NULL) {
-        const struct task *task = LIST_ENTRY(node, struct task, of_woken);
+    LIST_POP_EACH (const struct task, task, &due, of_woken) {
         unlock(self);
         task->step(task->ud);
         lock(self);
@@ -68,8 +63,8 @@ static void on_woken(void *ud, unsigned events)
 static bool may_begin(const struct workers *self, const struct task *task)
 {
     unsigned count = 0;
-    LIST_FOREACH (&self->working, node) {
-        count += LIST_ENTRY(node, struct task, of_work)->key == task->key;
+    LIST_EACH (struct task, each, &self->working, of_work) {
+        count += each->key == task->key;
     }
     return count < THREADS_OF_KEY_MAX;
 }
@@ -77,11 +72,9 @@ static bool may_begin(const struct workers *self, const struct task *task)
 /* Move the oldest task that may begin to the working ones. */
 static struct task *take_next(struct workers *self)
 {
-    LIST_FOREACH (&self->waiting, node) {
-        struct task *task = LIST_ENTRY(node, struct task, of_work);
+    LIST_EACH (struct task, task, &self->waiting, of_work) {
         if (may_begin(self, task)) {
-            list_remove(node);
-            list_push_back(&self->working, node);
+            list_move_back(&self->working, &task->of_work);
             return task;
         }
     }

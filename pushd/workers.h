@@ -3,8 +3,6 @@
 #ifndef PUSHD_WORKERS_H
 #define PUSHD_WORKERS_H
 
-#include <stdbool.h>
-
 #include "common/base/list.h"
 #include "common/run/loop.h"
 

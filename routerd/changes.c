@@ -7,7 +7,6 @@
 #include "common/base/invariant.h"
 #include "common/base/rand.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "routerd/router_private.h"
 

@@ -4,7 +4,6 @@
 #ifndef ROUTERD_CHANGES_H
 #define ROUTERD_CHANGES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/list.h"

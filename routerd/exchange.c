@@ -2,8 +2,6 @@
  * subscriptions themselves are in the table. Reports no changes: the caller does. */
 #include "routerd/exchange.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/invariant.h"

@@ -5,12 +5,8 @@
 #ifndef ROUTERD_EXCHANGE_H
 #define ROUTERD_EXCHANGE_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/buf.h"
 #include "common/base/list.h"
-#include "common/base/span.h"
 
 #include "routerd/table.h"
 

@@ -3,9 +3,7 @@
 #include "routerd/frontds.h"
 
 #include <inttypes.h>
-#include <string.h>
 
-#include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/route_lease.h"

@@ -4,13 +4,9 @@
 #ifndef ROUTERD_FRONTDS_H
 #define ROUTERD_FRONTDS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/buf.h"
 #include "common/base/list.h"
 #include "common/base/payload.h"
-#include "common/base/span.h"
 
 #include "routerd/router.h"
 
@@ -57,8 +53,6 @@ struct frontd {
     uint64_t held_count;
     uint64_t held_bytes;
 };
-
-struct router;
 
 /* Send a message, or queue it behind those that wait. `shared` is NULL if only one frontd gets the
  * message. Several frontds share one queued copy: set a pointer to NULL before the first call, and

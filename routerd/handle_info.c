@@ -1,7 +1,6 @@
 /* handle_info: answers with the subscriptions and counters of an exchange, for people. */
 #include <stdlib.h>
 
-#include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/wire/client.view.h"

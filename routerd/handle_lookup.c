@@ -1,10 +1,8 @@
 /* handle_lookup: handles RouteLookup. Routes must be up to date when they are passed to the
  * session, so they are never computed in advance. If this turn has no time for a topic, or the
  * frontd's queue has no room, the topic is answered later. */
-#include "common/base/err.h"
 #include "common/base/topic.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/route.h"
 
 #include "routerd/router_private.h"

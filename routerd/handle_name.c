@@ -1,5 +1,4 @@
 /* handle_name: RouteClaim, RouteRelease and RouteResolve: the names of response streams. */
-#include "common/base/err.h"
 
 #include "routerd/router_private.h"
 

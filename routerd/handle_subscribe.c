@@ -2,7 +2,6 @@
  * subscription again in a new session changes nothing. A refusal is sent at once, so it arrives
  * before the confirmation of the same serial. */
 
-#include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/topic.h"
 #include "common/wire/route.h"

@@ -1,6 +1,5 @@
 /* handle_synced: handles RouteSynced and RouteApplied, which say what a frontd has sent and
  * applied. */
-#include "common/base/err.h"
 #include "common/base/minmax.h"
 
 #include "routerd/router_private.h"

@@ -2,8 +2,6 @@
  * a list for each frontd, oldest first. */
 #include "routerd/names.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/invariant.h"

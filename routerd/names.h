@@ -4,9 +4,6 @@
 #ifndef ROUTERD_NAMES_H
 #define ROUTERD_NAMES_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/span.h"
 
 #include "routerd/table.h"

@@ -8,7 +8,6 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/router.view.h"
 
 #include "routerd/matcher/matcher.h"

@@ -2,10 +2,6 @@
 #ifndef ROUTERD_ROUTE_H
 #define ROUTERD_ROUTE_H
 
-#include <stdint.h>
-
-#include "common/base/buf.h"
-#include "common/base/span.h"
 #include "common/bus/numbers.h"
 
 #include "routerd/exchange.h"

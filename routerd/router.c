@@ -3,14 +3,11 @@
  * because a router that is busy for too long looks dead. */
 #include "routerd/router.h"
 
-#include <assert.h>
 #include <stdio.h>
 
-#include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/route_lease.h"
 
 #include "routerd/router_private.h"

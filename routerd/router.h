@@ -8,9 +8,6 @@
 #ifndef ROUTERD_ROUTER_H
 #define ROUTERD_ROUTER_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/span.h"
 #include "common/bus/numbers.h"
 

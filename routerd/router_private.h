@@ -2,7 +2,7 @@
 #ifndef ROUTERD_ROUTER_PRIVATE_H
 #define ROUTERD_ROUTER_PRIVATE_H
 
-#include "common/base/buf.h"
+#include "common/base/err.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/router.view.h"

@@ -1,7 +1,6 @@
 /* routerd: the router of ephemeral messages. This file has the configuration, the metrics and the
  * main function; serve.h and router.h serve the frontds. Stores nothing on disk: after a start, the
  * frontds register everything again. */
-#include <stddef.h>
 
 #include "common/base/err.h"
 #include "common/daemon/daemon.h"

@@ -2,14 +2,11 @@
  * frontd by the name of its session. Decides nothing. */
 #include "routerd/serve.h"
 
-#include <inttypes.h>
 #include <malloc.h>
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/bus/nodes.h"
-#include "common/bus/numbers.h"
 #include "common/bus/presence.h"
 #include "common/daemon/nodes.h"
 #include "common/run/log.h"

@@ -1,9 +1,6 @@
 /* follow: see the header. */
 #include "tierd/follow.h"
 
-#include <string.h>
-
-#include "common/base/mem.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/tier.view.h"

@@ -1,17 +1,12 @@
 /* serve: see the header. */
 #include "tierd/serve.h"
 
-#include <stdio.h>
-#include <string.h>
-
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/tier.view.h"
 #include "tierd/transfers.h"
 

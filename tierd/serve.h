@@ -3,8 +3,6 @@
 #ifndef TIERD_SERVE_H
 #define TIERD_SERVE_H
 
-#include <stdbool.h>
-
 #include "common/bus/bus.h"
 #include "common/run/credentials.h"
 #include "common/run/loop.h"

@@ -1,7 +1,6 @@
 /* tierd: transfers objects between logd and the store, which is a folder or a bucket that speaks
  * S3. This file has the configuration, the metrics and the main function; serve.h answers logd.
  * tierd has no keys: it sees only encrypted objects. Stores nothing on the node's own disk. */
-#include <stddef.h>
 
 #include "common/base/err.h"
 #include "common/daemon/daemon.h"

@@ -3,18 +3,12 @@
 #include "tierd/transfers.h"
 
 #include <pthread.h>
-#include <stdatomic.h>
-#include <stdio.h>
-#include <string.h>
 #include <sys/eventfd.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/tier.view.h"
 #include "tierd/store/check.h"
 

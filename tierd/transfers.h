@@ -5,9 +5,6 @@
 #ifndef TIERD_TRANSFERS_H
 #define TIERD_TRANSFERS_H
 
-#include <stddef.h>
-
-#include "common/base/buf.h"
 #include "common/base/list.h"
 #include "common/base/payload.h"
 #include "common/run/credentials.h"

@@ -7,7 +7,6 @@
 #include "common/bus/presence.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client_address.h"
-#include "common/wire/cluster.h"
 
 #include "frontd/catalog/peers.h"
 #include "frontd/conn/advertise.h"
@@ -191,7 +190,5 @@ int64_t kafka_leader(const struct kafka_call *call, const struct catalog_stream 
 
 struct span kafka_cluster_id(struct kafka_call *call)
 {
-    char text[UUID_TEXT_SIZE];
-    uuid_format(&call->frontd->cluster, text);
-    return kafka_keep(call, span_of(text));
+    return kafka_keep(call, span_of(UUID_TEXT(&call->frontd->cluster)));
 }

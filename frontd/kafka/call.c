@@ -2,11 +2,6 @@
  * frame or free a call from inside the outlet: only client.c asks for that. */
 #include "frontd/kafka/private.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-
 #include "frontd/kafka/brokers.h"
 
 enum { LOOK_MS = 250, COPY_BYTES_MAX = 4096 };
@@ -39,9 +34,7 @@ static void ask(struct kafka_call *call, uint64_t marks, uint32_t type, struct s
     if (stream != NULL) {
         note->stream = stream->id;
     }
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(call->frontd->loop, &self->timer, LOOK_MS);
-    }
+    loop_timer_ensure(call->frontd->loop, &self->timer, LOOK_MS);
 }
 
 void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_answer_fn *answer,
@@ -93,8 +86,7 @@ static bool gives_up(struct kafka_client *client, const struct gateway_frame *fr
 static void look_for_leaders(struct wheel_timer *timer, void *ud)
 {
     struct open_call *self = ud;
-    LIST_FOREACH (&self->inner.frames, node) {
-        const struct gateway_frame *frame = LIST_ENTRY(node, struct gateway_frame, of_call);
+    LIST_EACH (const struct gateway_frame, frame, &self->inner.frames, of_call) {
         /* A publish that is under way keeps its time: a retry might store it twice. */
         if (frame->bytes == NULL && frame->type != BODY(PUBLISH)) {
             (void) gives_up(self->client, frame);
@@ -165,8 +157,8 @@ void kafka_call_free(struct open_call *self)
     if (self->confirming != NULL) {
         self->confirming->ud = NULL;
     }
-    LIST_FOREACH (&self->inserts, node) {
-        slice_release(&LIST_ENTRY(node, struct insert, link)->bytes);
+    LIST_EACH (struct insert, insert, &self->inserts, link) {
+        slice_release(&insert->bytes);
     }
     gateway_call_end(&self->inner);
     wheel_cancel(loop_wheel(self->call.frontd->loop), &self->timer);

@@ -3,9 +3,6 @@
 #include "frontd/kafka/private.h"
 
 #include "common/access/scram.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/base/rand.h"
 
 #include "frontd/kafka/brokers.h"
@@ -163,8 +160,7 @@ static void send_reply(struct kafka_client *self, struct open_call *call)
         return;
     }
     call->reply = REPLY_NONE;
-    LIST_FOREACH (&call->inserts, node) {
-        const struct insert *insert = LIST_ENTRY(node, struct insert, link);
+    LIST_EACH (const struct insert, insert, &call->inserts, link) {
         struct span before = span_make(out->data + sent, insert->at - sent);
         conn_send(self->gateway.conn, &before, 1, &insert->bytes);
         sent = insert->at;

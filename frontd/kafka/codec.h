@@ -12,11 +12,7 @@
 #ifndef FRONTD_KAFKA_CODEC_H
 #define FRONTD_KAFKA_CODEC_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/buf.h"
-#include "common/base/span.h"
 
 enum { KAFKA_ITEMS_MAX = 100000 }; /* of all arrays of a request together */
 

@@ -3,7 +3,6 @@
 #include "frontd/kafka/epochs.h"
 
 #include "common/wire/catalog.view.h"
-#include "common/wire/client.view.h"
 
 #include "frontd/kafka/partitions.h"
 #include "frontd/kafka/private.h"

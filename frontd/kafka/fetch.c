@@ -1,11 +1,6 @@
 /* fetch: the request, its rounds and its reply. See the header. */
 #include "frontd/kafka/fetch.h"
 
-#include <stdlib.h>
-
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-
 #include "frontd/kafka/records.h"
 
 static void fetch_end(struct kafka_call *call)

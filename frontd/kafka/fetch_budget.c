@@ -2,8 +2,6 @@
  * must never stop them. */
 #include "frontd/kafka/private.h"
 
-#include "common/base/minmax.h"
-
 enum { CROWDED_BYTES_PER_MS = 200000 }; /* for all Fetches, while much output is queued */
 
 static bool is_spent(const struct kafka *kafka)
@@ -41,9 +39,7 @@ bool fetch_budget_admit(struct kafka *kafka, struct fetch_claim *claim)
 {
     struct fetch_budget *self = &kafka->fetches;
     uint64_t now_ms = loop_now_ms(kafka->frontd->loop);
-    if (!list_is_linked(&claim->of_queue)) {
-        list_push_back(&self->queue, &claim->of_queue);
-    }
+    list_push_once(&self->queue, &claim->of_queue);
     bool is_admitted = self->queue.next == &claim->of_queue && next_ms(kafka) <= now_ms;
     if (is_admitted) {
         self->pause_end_ms = now_ms + 1;

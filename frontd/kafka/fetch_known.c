@@ -2,21 +2,12 @@
  * notices a restore. */
 #include "frontd/kafka/fetch.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/client.view.h"
-
 #include "frontd/kafka/epochs.h"
 #include "frontd/session/auth.h"
 
 void kafka_fetched_free(struct kafka_client *client)
 {
-    struct fetched *each = NULL;
-    for (size_t cursor = 0; (each = hash64_next(client->fetched, &cursor)) != NULL;) {
-        mem_free(each);
-    }
-    hash64_destroy(&client->fetched);
+    hash64_destroy_all(&client->fetched);
 }
 
 /* --- restored streams --- */

@@ -1,9 +1,6 @@
 /* fetch_page: chooses the size of a partition's Read, and turns its answer into a page. */
 #include "frontd/kafka/fetch.h"
 
-#include "common/base/minmax.h"
-#include "common/wire/client.view.h"
-
 #include "frontd/kafka/old_records.h"
 #include "frontd/kafka/records.h"
 

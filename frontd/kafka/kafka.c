@@ -1,10 +1,6 @@
 /* kafka: see the header. Owns the table of requests, and answers ApiVersions from it. */
 #include "frontd/kafka/private.h"
 
-#include <inttypes.h>
-
-#include "common/run/metrics.h"
-
 #include "frontd/kafka/room.h"
 
 enum { NEVER = INT16_MAX, PARTS = 2, TICK_MS = 1000 };

@@ -4,7 +4,6 @@
 
 #include "common/base/clock.h"
 #include "common/base/str.h"
-#include "common/wire/client.view.h"
 #include "common/wire/large.h"
 
 #include "frontd/kafka/topics.h"

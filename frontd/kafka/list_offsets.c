@@ -2,12 +2,6 @@
  * only a moment. Must never answer with another record because the search is long. */
 #include "frontd/kafka/private.h"
 
-#include "common/base/err.h"
-#include "common/base/minmax.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
-
 #include "frontd/kafka/epochs.h"
 #include "frontd/kafka/partitions.h"
 #include "frontd/kafka/records.h"

@@ -3,7 +3,6 @@
 #include "frontd/kafka/private.h"
 
 #include "common/access/scram.h"
-#include "common/base/err.h"
 #include "common/base/str.h"
 
 #include "frontd/session/auth.h"

@@ -1,11 +1,6 @@
 /* metadata: tells clients the brokers and the topics, and creates topics that they ask for. */
 #include "frontd/kafka/private.h"
 
-#include "common/base/err.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
-
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/replicas.h"
 #include "frontd/kafka/topics.h"

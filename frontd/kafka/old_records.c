@@ -7,7 +7,6 @@
 #include <zlib.h>
 
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/kafka/codec.h"
 #include "frontd/kafka/unpack.h"

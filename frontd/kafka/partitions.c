@@ -3,13 +3,7 @@
 
 #include <assert.h>
 
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
-
 #include "frontd/kafka/epochs.h"
-#include "frontd/kafka/private.h"
 #include "frontd/kafka/topics.h"
 
 enum {

@@ -2,8 +2,13 @@
 #ifndef FRONTD_KAFKA_PRIVATE_H
 #define FRONTD_KAFKA_PRIVATE_H
 
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/run/log.h"
 
+#include "common/wire/client.view.h"
+#include "common/wire/fields.h"
 #include "frontd/kafka/fetch_budget.h"
 #include "frontd/kafka/kafka.h"
 

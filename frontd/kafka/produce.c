@@ -3,13 +3,7 @@
  * never report an offset for a batch that failed. */
 #include "frontd/kafka/private.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/mirror.h"
-#include "common/wire/fields.h"
-#include "common/wire/hot.h"
 
 #include "frontd/kafka/limits.h"
 #include "frontd/kafka/old_records.h"

@@ -2,9 +2,6 @@
  * repeated: a later one would overtake it. */
 #include "frontd/kafka/producers.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-
 #include "frontd/kafka/brokers.h"
 
 enum {
@@ -37,8 +34,7 @@ static void forget(struct kafka_client *client, struct producer *producer)
 
 static void forget_expired(struct kafka_client *client, uint64_t now_ms)
 {
-    struct producer *each = NULL;
-    for (size_t cursor = 0; (each = hash64_next(client->producers, &cursor)) != NULL;) {
+    HASH64_EACH (struct producer, each, client->producers) {
         if (each->until_ms <= now_ms) {
             forget(client, each);
         }

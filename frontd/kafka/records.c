@@ -3,10 +3,8 @@
 #include "frontd/kafka/records.h"
 
 #include "common/base/crc32c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/large.h"
-#include "common/wire/pb.h"
 
 #include "frontd/kafka/codec.h"
 #include "frontd/kafka/unpack.h"

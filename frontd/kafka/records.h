@@ -2,7 +2,6 @@
 #ifndef FRONTD_KAFKA_RECORDS_H
 #define FRONTD_KAFKA_RECORDS_H
 
-#include "common/base/buf.h"
 #include "common/wire/batch.h"
 #include "common/wire/hot.h"
 

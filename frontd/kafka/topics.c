@@ -1,7 +1,6 @@
 /* topics: see the header. Only reads the catalogue. */
 #include "frontd/kafka/topics.h"
 
-#include "common/base/str.h"
 #include "common/wire/client.view.h"
 #include "common/wire/kafka_txn.h"
 

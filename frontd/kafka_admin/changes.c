@@ -3,13 +3,7 @@
  * can be repeated. Must not give the records of an earlier topic to a new one. */
 #include "frontd/kafka_admin/private.h"
 
-#include "common/base/err.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
-
-#include "frontd/gateway/gateway.h"
 
 enum { RESOURCE_TOPIC = 2, SETTINGS_MAX = 100 };
 

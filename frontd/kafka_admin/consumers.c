@@ -3,8 +3,6 @@
 #include "frontd/kafka_admin/private.h"
 
 #include "common/base/minmax.h"
-#include "common/run/loop.h"
-#include "common/wire/pb.h"
 
 #include "frontd/kafka_admin/incremental.h"
 #include "frontd/kafka_admin/pattern.h"
@@ -281,8 +279,8 @@ void consumers_describe(struct kafka_call *call, struct span name, const struct 
                 PUT_BYTES(STRING, buf_span(&group->protocol)),
                 PUT(ARRAY, (int64_t) group->member_count));
     if (error == 0) {
-        LIST_FOREACH (&group->members, node) {
-            member_write(&call->out, LIST_ENTRY(node, struct kafka_member, link));
+        LIST_EACH (struct kafka_member, each, &group->members, link) {
+            member_write(&call->out, each);
         }
     }
 }

@@ -54,8 +54,7 @@ static const struct named_bytes *shared_protocol(const struct kafka_group *group
 {
     for (size_t i = 0; i < join->protocol_count; i++) {
         bool is_shared = true;
-        LIST_FOREACH (&group->members, node) {
-            const struct kafka_member *member = MEMBER_OF(node);
+        LIST_EACH (const struct kafka_member, member, &group->members, link) {
             is_shared &=
                 member == except || (span_equal(member->join.type, join->type) &&
                                      protocol_find(&member->join, join->protocols[i].name) != NULL);
@@ -73,8 +72,7 @@ static void group_remove(struct kafka_group *group)
     LIST_FOREACH (&group->members, node) {
         member_remove(MEMBER_OF(node), KAFKA_NOT_COORDINATOR);
     }
-    size_t cursor = 0;
-    for (struct group_position *each; (each = hash64_next(group->positions, &cursor)) != NULL;) {
+    HASH64_EACH (struct group_position, each, group->positions) {
         group->coordinator->bytes -= POSITION_COST;
         mem_free(each);
     }
@@ -91,8 +89,7 @@ static void group_enter(struct kafka_group *group, enum group_state state, int e
 {
     group->state = state;
     group->deadline_ms = now_ms;
-    LIST_FOREACH (&group->members, node) {
-        struct kafka_member *member = MEMBER_OF(node);
+    LIST_EACH (struct kafka_member, member, &group->members, link) {
         group->deadline_ms =
             max_u64(group->deadline_ms, now_ms + (uint64_t) member->join.rebalance_ms);
         member_answer(member, error, now_ms);
@@ -114,8 +111,8 @@ static void group_advance(struct kafka_group *group, uint64_t now_ms)
         return;
     }
     bool is_ready = group->state == GROUP_PREPARING && now_ms >= group->gather_until_ms;
-    LIST_FOREACH (&group->members, node) {
-        is_ready &= MEMBER_OF(node)->waiter != NULL;
+    LIST_EACH (struct kafka_member, each, &group->members, link) {
+        is_ready &= each->waiter != NULL;
     }
     if (!is_ready) {
         return;
@@ -126,8 +123,8 @@ static void group_advance(struct kafka_group *group, uint64_t now_ms)
     buf_release(&group->protocol);
     buf_append(&group->protocol, protocol->name);
     group->generation = group->generation % INT32_MAX + 1;
-    LIST_FOREACH (&group->members, node) {
-        member_assign(MEMBER_OF(node), span_of(""));
+    LIST_EACH (struct kafka_member, each, &group->members, link) {
+        member_assign(each, span_of(""));
     }
     group_enter(group, GROUP_COMPLETING, 0, now_ms);
 }
@@ -189,8 +186,7 @@ static bool offer_remove(struct coordinator *self, struct span id)
 
 static void offers_expire(struct coordinator *self, uint64_t now_ms)
 {
-    size_t cursor = 0;
-    for (const struct offer *each; (each = hash_next(self->offers, &cursor)) != NULL;) {
+    HASH_EACH (const struct offer, each, self->offers) {
         if (now_ms >= each->expires_ms) {
             (void) offer_remove(self, span_of(each->id));
         }
@@ -378,8 +374,7 @@ static void group_tick(struct kafka_group *group, uint64_t now_ms)
     size_t count = group->member_count;
     bool is_late =
         !group->is_incremental && group->state != GROUP_STABLE && now_ms >= group->deadline_ms;
-    LIST_FOREACH (&group->members, node) {
-        struct kafka_member *member = MEMBER_OF(node);
+    LIST_EACH (struct kafka_member, member, &group->members, link) {
         if (member->waiter == NULL && (is_late || now_ms >= member->expires_ms)) {
             member_remove(member, 0);
         }
@@ -392,8 +387,7 @@ static void group_tick(struct kafka_group *group, uint64_t now_ms)
 
 bool coordinator_tick(struct coordinator *self, uint64_t now_ms)
 {
-    size_t cursor = 0;
-    for (struct kafka_group *group; (group = hash_next(self->groups, &cursor)) != NULL;) {
+    HASH_EACH (struct kafka_group, group, self->groups) {
         group_tick(group, now_ms);
     }
     offers_expire(self, now_ms);
@@ -412,8 +406,7 @@ struct coordinator *coordinator_new(void)
 
 void coordinator_destroy(struct coordinator **self)
 {
-    size_t cursor = 0;
-    for (struct kafka_group *group; (group = hash_next((*self)->groups, &cursor)) != NULL;) {
+    HASH_EACH (struct kafka_group, group, (*self)->groups) {
         group_remove(group);
     }
     offers_expire(*self, UINT64_MAX);

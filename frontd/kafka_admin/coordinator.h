@@ -4,12 +4,8 @@
 #ifndef FRONTD_KAFKA_ADMIN_COORDINATOR_H
 #define FRONTD_KAFKA_ADMIN_COORDINATOR_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/buf.h"
 #include "common/base/list.h"
-#include "common/base/span.h"
 
 enum {
     COORDINATOR_BYTES_MAX = 32 << 20, /* of all groups together */

@@ -4,12 +4,6 @@
 
 #include <strings.h>
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
-
-#include "frontd/gateway/gateway.h"
 #include "frontd/kafka/brokers.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/pushes.h"
@@ -53,8 +47,7 @@ static struct span native_name(struct kafka_call *call, struct span group)
 {
     LOCAL_BUF(name);
     foreign_name_encode(&name, group);
-    struct span kept = kafka_keep(call, buf_span(&name));
-    return kept;
+    return kafka_keep(call, buf_span(&name));
 }
 
 int groups_check(struct kafka_call *call, struct span group, struct span *ret_native)
@@ -229,12 +222,10 @@ const struct known_group *groups_take(struct kafka_call *call, struct known_grou
 static void rosters_take(struct kafka_call *call)
 {
     const struct hash *rosters = catalog_rosters(call->frontd->catalog)->by_key;
-    const struct kafka_group *group = NULL;
-    size_t cursor = 0;
-    for (size_t at = 0; (group = coordinator_walk(admin_coordinator(call), &at)) != NULL;) {
+    WALK_EACH (const struct kafka_group, group, coordinator_walk, admin_coordinator(call)) {
         (void) handover_is_claimed(admin_handover(call), buf_span(&group->name));
     }
-    for (const struct roster *each; (each = hash_next(rosters, &cursor)) != NULL;) {
+    HASH_EACH (const struct roster, each, rosters) {
         LOCAL_BUF(name);
         foreign_name_decode(&name, name_path_name(each->key));
         if (span_equal(name_path_namespace(each->key), call->session->namespace_) &&
@@ -248,11 +239,10 @@ static void rosters_take(struct kafka_call *call)
 static struct hash *known_find_all(struct kafka_call *call)
 {
     struct known_groups known = {.by_native = hash_new(), .needs_one_position = true};
-    const struct kafka_group *live = NULL;
     const struct catalog_group *stored = NULL;
     const struct catalog_stream *stream = NULL;
     rosters_take(call);
-    for (size_t at = 0; (live = coordinator_walk(admin_coordinator(call), &at)) != NULL;) {
+    WALK_EACH (const struct kafka_group, live, coordinator_walk, admin_coordinator(call)) {
         struct span name = buf_span(&live->name);
         (void) known_find(call, &known, name, native_name(call, name));
     }
@@ -309,9 +299,8 @@ void admin_list_groups(struct kafka_call *call)
                 PUT(I16, admin_has_rights(call) ? error : KAFKA_CLUSTER_AUTHORIZATION_FAILED));
     struct hash *known = known_find_all(call);
     size_t begin = kafka_begin_array(&call->out);
-    size_t cursor = 0;
     int64_t count = 0;
-    for (const struct known_group *group; (group = hash_next(known, &cursor)) != NULL;) {
+    HASH_EACH (const struct known_group, group, known) {
         LOCAL_BUF(foreign);
         foreign_name_decode(&foreign, group->name);
         struct span name = buf_span(&foreign);
@@ -341,8 +330,7 @@ static void members_write(struct kafka_out *out, const struct kafka_group *group
     if (group == NULL) {
         return;
     }
-    LIST_FOREACH (&group->members, node) {
-        const struct kafka_member *member = LIST_ENTRY(node, struct kafka_member, link);
+    LIST_EACH (const struct kafka_member, member, &group->members, link) {
         const struct group_join *join = &member->join;
         KAFKA_WRITE(
             out, PUT_BYTES(STRING, span_of(member->id)),
@@ -502,8 +490,7 @@ static void refuse_subscribed(const struct kafka_group *group, struct partitions
     for (struct partition *each = list->first; each != NULL && is_consumer; each = each->next) {
         (void) hash_put(unused, each->topic, each); /* a topic may come again */
     }
-    LIST_FOREACH (&group->members, node) {
-        const struct kafka_member *member = LIST_ENTRY(node, struct kafka_member, link);
+    LIST_EACH (const struct kafka_member, member, &group->members, link) {
         struct kafka_in in = {.rest = member->join.protocols[0].bytes};
         int64_t count = 0;
         KAFKA_READ(&in, SKIP(I16), GET(ARRAY, &count));

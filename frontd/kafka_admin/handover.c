@@ -2,14 +2,11 @@
  * wait for them. Finds changes by comparing, so that the coordinator need not report them. */
 #include "frontd/kafka_admin/handover.h"
 
-#include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/base/rand.h"
-#include "common/run/loop.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 
-#include "common/base/foreign_name.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/kafka_admin/saved.h"
 
@@ -84,8 +81,7 @@ uint32_t handover_node(const struct frontd *frontd, struct span namespace_, stru
 
 static void replies_end(struct list *replies, int error)
 {
-    for (struct list *node; (node = list_pop_front(replies)) != NULL;) {
-        const struct held_reply *reply = LIST_ENTRY(node, struct held_reply, link);
+    LIST_POP_EACH (const struct held_reply, reply, replies, link) {
         reply->call->on_end = NULL;
         reply->call->state = reply->state;
         if (error == 0) {
@@ -326,8 +322,7 @@ struct handover *handover_new(struct frontd *frontd, struct span namespace_,
 
 void handover_destroy(struct handover **self)
 {
-    size_t cursor = 0;
-    for (struct held *each; (each = hash_next((*self)->held, &cursor)) != NULL;) {
+    HASH_EACH (struct held, each, (*self)->held) {
         held_free(each);
     }
     hash_destroy(&(*self)->held);
@@ -336,8 +331,7 @@ void handover_destroy(struct handover **self)
 
 bool handover_tick(struct handover *self)
 {
-    size_t cursor = 0;
-    for (struct held *each; (each = hash_next(self->held, &cursor)) != NULL;) {
+    HASH_EACH (struct held, each, self->held) {
         if (loop_now_ms(self->frontd->loop) >= each->look_ms) {
             held_look(each);
         }

@@ -90,8 +90,7 @@ static void owner_save(struct kafka_member *member)
 static void owners_restore(struct kafka_group *group)
 {
     size_t subscribed = group->share_count;
-    LIST_FOREACH (&group->members, node) {
-        struct kafka_member *member = MEMBER_OF(node);
+    LIST_EACH (struct kafka_member, member, &group->members, link) {
         struct kafka_in in = {.rest = buf_span(&member->assignment)};
         int64_t topics = 0;
         int64_t index = 0;
@@ -199,8 +198,8 @@ static void reconcile(struct kafka_member *member, bool has_reported, uint64_t n
         is_confirmed &= share->is_reported == (share->owner == member && !share->is_revoked);
         is_stable &= share->owner == share->target;
     }
-    LIST_FOREACH (&group->members, node) {
-        int32_t epoch = MEMBER_OF(node)->epoch;
+    LIST_EACH (struct kafka_member, each, &group->members, link) {
+        int32_t epoch = each->epoch;
         is_stable &= epoch == group->generation || epoch == EPOCH_AWAY;
     }
     owner_save(member);
@@ -315,13 +314,11 @@ void incremental_restart(struct coordinator *self, struct span name)
         coordinator_drop(self, name);
         return;
     }
-    LIST_FOREACH (&group->members, node) {
-        struct kafka_member *member = MEMBER_OF(node);
+    LIST_EACH (struct kafka_member, member, &group->members, link) {
         member->epoch = member->epoch == EPOCH_AWAY ? EPOCH_AWAY : EPOCH_JOINS;
         member->previous_epoch = EPOCH_JOINS;
     }
-    size_t cursor = 0;
-    for (struct group_position *each; (each = hash64_next(group->positions, &cursor)) != NULL;) {
+    HASH64_EACH (struct group_position, each, group->positions) {
         each->identity = 0;
     }
     group->state = GROUP_PREPARING;

@@ -2,13 +2,6 @@
  * namespace can use up the memory of another. */
 #include "frontd/kafka_admin/kafka_admin.h"
 
-#include "common/base/mem.h"
-#include "common/run/loop.h"
-#include "common/run/metrics.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
-
-#include "common/base/foreign_name.h"
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka_admin/private.h"
 #include "frontd/session/audit.h"
@@ -52,14 +45,13 @@ static void namespace_remove(struct kafka_admin *self, struct namespace_groups *
 static void tick(struct wheel_timer *timer, void *ud)
 {
     struct kafka_admin *self = ud;
-    size_t cursor = 0;
     /* The groups may have had another coordinator meanwhile: begin with their rosters again. */
     bool is_cut_off = to_logd_is_cut_off(self->frontd->logd);
     bool was_away =
         (is_cut_off && !self->was_cut_off) ||
         (kafka_is_in_cluster(self->frontd) && loop_now_ms(self->loop) > timer->due_ms + PAUSE_MS);
     self->was_cut_off = is_cut_off;
-    for (struct namespace_groups *each; (each = hash_next(self->namespaces, &cursor)) != NULL;) {
+    HASH_EACH (struct namespace_groups, each, self->namespaces) {
         bool has_members =
             !was_away && coordinator_tick(each->coordinator, loop_now_ms(self->loop));
         bool has_rosters = !was_away && handover_tick(each->handover);
@@ -82,9 +74,7 @@ static struct namespace_groups *namespace_of(struct kafka_admin *self, struct sp
         groups->handover = handover_new(self->frontd, buf_span(&groups->name), groups->coordinator);
         (void) hash_put(self->namespaces, buf_span(&groups->name), groups);
     }
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(self->loop, &self->timer, TICK_MS);
-    }
+    loop_timer_ensure(self->loop, &self->timer, TICK_MS);
     return groups;
 }
 
@@ -125,11 +115,9 @@ static void adopt(struct wheel_timer *timer, void *ud)
 static uint64_t read_members(void *ud)
 {
     const struct kafka_admin *self = ud;
-    const struct kafka_group *group = NULL;
     uint64_t count = 0;
-    size_t cursor = 0;
-    for (struct namespace_groups *each; (each = hash_next(self->namespaces, &cursor)) != NULL;) {
-        for (size_t at = 0; (group = coordinator_walk(each->coordinator, &at)) != NULL;) {
+    HASH_EACH (struct namespace_groups, each, self->namespaces) {
+        WALK_EACH (const struct kafka_group, group, coordinator_walk, each->coordinator) {
             count += group->member_count;
         }
     }
@@ -274,8 +262,7 @@ struct kafka_part *kafka_admin_new(struct frontd *frontd)
 void kafka_admin_free(void *state)
 {
     struct kafka_admin *admin = state;
-    size_t cursor = 0;
-    for (struct namespace_groups *each; (each = hash_next(admin->namespaces, &cursor)) != NULL;) {
+    HASH_EACH (struct namespace_groups, each, admin->namespaces) {
         namespace_remove(admin, each);
     }
     wheel_cancel(loop_wheel(admin->loop), &admin->timer);

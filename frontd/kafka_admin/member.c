@@ -105,20 +105,17 @@ void member_update(struct kafka_member *member, const struct group_join *join)
 /* Assignors sort members by ID, so it begins with a name that the user has chosen. */
 void id_make(char text[COORDINATOR_ID_SIZE], const struct group_join *join)
 {
-    char random[UUID_TEXT_SIZE];
     struct uuid id = uuid_random();
     struct span name = join->instance.size != 0 ? join->instance : join->client;
     name.size = min_u64(name.size, COORDINATOR_ID_SIZE - UUID_TEXT_SIZE - 1);
-    uuid_format(&id, random);
     (void) snprintf(text, COORDINATOR_ID_SIZE, "%.*s-%s", pb_is_text(name) ? (int) name.size : 0,
-                    (const char *) name.data, random);
+                    (const char *) name.data, UUID_TEXT(&id));
 }
 
 struct kafka_member *member_find(const struct kafka_group *group, const struct group_caller *who)
 {
     if (group != NULL) {
-        LIST_FOREACH (&group->members, node) {
-            struct kafka_member *member = MEMBER_OF(node);
+        LIST_EACH (struct kafka_member, member, &group->members, link) {
             if (who->instance.size != 0 ? span_equal(member->join.instance, who->instance)
                                         : span_is(who->member, member->id)) {
                 return member;

@@ -2,8 +2,6 @@
  * member's ID is its credential: only who may join or describe the group learns it. */
 #include "frontd/kafka_admin/private.h"
 
-#include "common/run/loop.h"
-
 struct waiting_call {
     struct group_waiter waiter; /* must come first */
     struct kafka_call *call;
@@ -76,8 +74,7 @@ static void join_done(struct group_waiter *waiter, int error, const struct kafka
                 PUT(I8, waiter->hides_leader, .since = 9), PUT_BYTES(STRING, span_of(member->id)),
                 PUT(ARRAY, member == leader ? (int64_t) group->member_count : 0));
     if (member == leader) {
-        LIST_FOREACH (&group->members, node) {
-            const struct kafka_member *each = LIST_ENTRY(node, struct kafka_member, link);
+        LIST_EACH (const struct kafka_member, each, &group->members, link) {
             struct span instance = each->join.instance.size != 0 ? each->join.instance : nothing;
             KAFKA_WRITE(out, PUT_BYTES(STRING, span_of(each->id)),
                         PUT_BYTES(NULLABLE, instance, .since = 5),

@@ -3,17 +3,9 @@
  * failure: the consumer would skip or repeat everything. */
 #include "frontd/kafka_admin/private.h"
 
-#include <inttypes.h>
-
-#include "common/base/err.h"
 #include "common/base/str.h"
-#include "common/run/loop.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
-#include "frontd/gateway/gateway.h"
 #include "frontd/kafka/epochs.h"
 #include "frontd/kafka_admin/incremental.h"
 

@@ -2,9 +2,6 @@
  * purge a stream for an offset beyond its end, nor one of a topic that is only compacted. */
 #include "frontd/kafka_admin/private.h"
 
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
-
 struct partition *partitions_add(struct kafka_call *call, struct partitions *self,
                                  struct span topic, int64_t index)
 {

@@ -2,6 +2,8 @@
 #ifndef FRONTD_KAFKA_ADMIN_PRIVATE_H
 #define FRONTD_KAFKA_ADMIN_PRIVATE_H
 
+#include "common/base/err.h"
+#include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
 #include "frontd/kafka/topics.h"

@@ -9,7 +9,6 @@
 #include "common/base/str.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "frontd/kafka/codec.h"
 #include "frontd/kafka_admin/member.h"
@@ -107,8 +106,7 @@ bool coordinator_save(const struct coordinator *self, struct span name, struct b
     KAFKA_WRITE(&out, PUT(I32, group->generation), PUT(I8, group->state),
                 PUT_BYTES(BYTES, buf_span(&group->protocol)));
     size_t members = kafka_begin_array(&out);
-    LIST_FOREACH (&group->members, node) {
-        const struct kafka_member *member = LIST_ENTRY(node, struct kafka_member, link);
+    LIST_EACH (const struct kafka_member, member, &group->members, link) {
         if (member->knows_id || group->is_incremental) {
             member_write(member, &out);
             member_show(member, roster);
@@ -116,9 +114,7 @@ bool coordinator_save(const struct coordinator *self, struct span name, struct b
         }
     }
     kafka_end_array(&out, members, count);
-    size_t cursor = 0;
-    for (const struct group_position *each;
-         (each = hash64_next(group->positions, &cursor)) != NULL;) {
+    HASH64_EACH (const struct group_position, each, group->positions) {
         /* without the floor, which changes with each commit */
         KAFKA_WRITE(&out, PUT(I64, (int64_t) each->key), PUT(I64, (int64_t) each->identity),
                     PUT(I64, (int64_t) max_u64(each->floor, POSITION_UNKNOWN)),

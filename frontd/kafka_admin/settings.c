@@ -2,12 +2,7 @@
  * promise that does not hold. */
 #include "frontd/kafka_admin/private.h"
 
-#include <inttypes.h>
-
 #include "common/base/label.h"
-#include "common/base/str.h"
-#include "common/wire/client.view.h"
-#include "common/wire/pb.h"
 
 #include "frontd/catalog/peers.h"
 #include "frontd/kafka/brokers.h"
@@ -310,9 +305,7 @@ static void describe_resource(struct kafka_call *call)
         listing_write(&call->out, &listing);
     }
     KAFKA_WRITE(&call->out, PUT_TAGS());
-    if (listing.keys != NULL) {
-        hash_destroy(&listing.keys);
-    }
+    hash_destroy(&listing.keys);
 }
 
 void admin_describe_configs(struct kafka_call *call)

@@ -7,10 +7,7 @@
  * request on another one only enters its own. It must be repeated, as only a live client does. */
 #include "frontd/kafka_admin/private.h"
 
-#include <stdlib.h>
-
 #include "common/base/clock.h"
-#include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/run/log.h"

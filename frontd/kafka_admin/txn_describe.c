@@ -2,10 +2,7 @@
  * deny a transaction because of a failure: Flink aborts those that it finds. */
 #include "frontd/kafka_admin/private.h"
 
-#include <stdlib.h>
-
 #include "common/base/clock.h"
-#include "common/base/mem.h"
 #include "common/wire/batch.h"
 
 #include "frontd/session/auth.h"

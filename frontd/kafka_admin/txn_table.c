@@ -2,17 +2,12 @@
  * Must never end a stream before the decision is stored, nor drop a stream that has not ended. */
 #include "frontd/kafka_admin/txn_table.h"
 
-#include <inttypes.h>
-
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/run/log.h"
-#include "common/run/metrics.h"
 #include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 
 #include "frontd/kafka/records.h"

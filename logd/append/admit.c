@@ -3,10 +3,6 @@
  * long as an entry in flight could change the result. */
 #include "logd/append/private.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/fields.h"
 #include "logd/stream/body.h"
 #include "logd/stream/kept_bytes.h"
 #include "logd/stream/last_keys.h"
@@ -360,9 +356,7 @@ int publish_admit(struct append *self, struct publish *publish, const struct scr
         error = check_limits(publish, screening->batch.bytes, refusal);
     }
     if (error == ERR_OVERLOADED && may_wait_for_scan(publish)) {
-        if (!wheel_timer_is_running(&self->retry_timer)) {
-            loop_timer_start(self->logd->loop, &self->retry_timer, SCAN_POLL_MS);
-        }
+        loop_timer_ensure(self->logd->loop, &self->retry_timer, SCAN_POLL_MS);
         return ERR_AGAIN;
     }
     if (refusal->detail == NULL) {

@@ -3,12 +3,6 @@
  * committed. */
 #include "logd/append/private.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
 

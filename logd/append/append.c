@@ -6,34 +6,22 @@
  * stored. */
 #include "logd/append/append.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
-
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/invariant.h"
-#include "common/base/mem.h"
-#include "logd/append/private.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/kafka_txn.h"
-#include "logd/base/kinds.h"
+#include "logd/append/private.h"
 #include "logd/ids/ids.h"
-#include "logd/ids/origins.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 
 enum { APPEND_POOL_MAX = 1024 };
 
 static void append_on_end(void *ud)
 {
     struct append *self = ud;
-    LIST_FOREACH (&self->waiting, node) {
-        publish_free(self, LIST_ENTRY(node, struct publish, link));
+    LIST_EACH (struct publish, publish, &self->waiting, link) {
+        publish_free(self, publish);
     }
-    LIST_FOREACH (&self->pool, node) {
-        mem_free(LIST_ENTRY(node, struct publish, link));
+    LIST_EACH (struct publish, publish, &self->pool, link) {
+        mem_free(publish);
     }
     mem_free(self->marks);
 }
@@ -261,8 +249,8 @@ static bool has_outputs(const struct publish *publish)
 {
     const struct uuid *sender = &publish->forwarded.sender;
     uint64_t received = received_index(&publish->stream->received, sender);
-    LIST_FOREACH (&publish->stream->publishes, node) {
-        const struct forwarded *proposed = &LIST_ENTRY(node, struct publish, link)->forwarded;
+    LIST_EACH (struct publish, each, &publish->stream->publishes, link) {
+        const struct forwarded *proposed = &each->forwarded;
         if (proposed->index > received && uuid_equal(&proposed->sender, sender)) {
             received = proposed->index;
         }
@@ -459,16 +447,13 @@ static bool append_move_to_held(struct list *node)
     if (list_is_empty(&publish->stream->held)) {
         return false;
     }
-    list_remove(node);
-    list_push_back(&publish->stream->held, node);
+    list_move_back(&publish->stream->held, node);
     return true;
 }
 
 void append_retry(struct append *self)
 {
-    for (struct list *node = self->holding.next; node != &self->holding;) {
-        struct stream *stream = LIST_ENTRY(node, struct stream, held_link);
-        node = node->next;
+    LIST_EACH (struct stream, stream, &self->holding, held_link) {
         if (!append_retry_held(self, stream)) {
             return;
         }
@@ -485,11 +470,8 @@ void append_retry(struct append *self)
         }
         if (step == PUBLISH_HELD) {
             node = self->waiting.next;
-            list_remove(node);
-            list_push_back(&stream->held, node);
-            if (!list_is_linked(&stream->held_link)) {
-                list_push_back(&self->holding, &stream->held_link);
-            }
+            list_move_back(&stream->held, node);
+            list_push_once(&self->holding, &stream->held_link);
         }
     }
 }
@@ -513,8 +495,7 @@ static void append_drop(struct append *self, struct publish *publish)
 
 static void append_drop_from(struct append *self, struct list *queue, const struct bus_link *link)
 {
-    LIST_FOREACH (queue, node) {
-        struct publish *publish = LIST_ENTRY(node, struct publish, link);
+    LIST_EACH (struct publish, publish, queue, link) {
         if (publish->from == link) {
             append_drop(self, publish);
         }
@@ -527,8 +508,7 @@ static void append_drop_from(struct append *self, struct list *queue, const stru
 void append_link_down(struct append *self, const struct bus_link *link)
 {
     append_drop_from(self, &self->waiting, link);
-    LIST_FOREACH (&self->holding, node) {
-        struct stream *stream = LIST_ENTRY(node, struct stream, held_link);
+    LIST_EACH (struct stream, stream, &self->holding, held_link) {
         append_drop_from(self, &stream->held, link);
         if (list_is_empty(&stream->held)) {
             list_remove(&stream->held_link);
@@ -537,12 +517,6 @@ void append_link_down(struct append *self, const struct bus_link *link)
 }
 
 /* --- requests --- */
-
-static void append_describe_fault(char *detail, size_t capacity, int error, uint32_t record)
-{
-    (void) snprintf(detail, capacity, "record %" PRIu32 " of the batch: %s", record,
-                    err_text(error)); /* a long text is truncated */
-}
 
 /* Was the publish sent before? It may be stored, so the conditions for new ones do not apply. */
 static bool publish_is_sent_again(const struct publish_meta *meta, const struct stream *stream)
@@ -596,8 +570,9 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     error = publish_check_batch(logd, publish, &record);
     if (error != 0) {
         char detail[160];
-        append_describe_fault(detail, sizeof(detail), error, record);
-        publish->ticket = 0; /* answered below: the message is not held */
+        (void) snprintf(detail, sizeof(detail), "record %" PRIu32 " of the batch: %s", record,
+                        err_text(error)); /* a long text is truncated */
+        publish->ticket = 0;              /* answered below: the message is not held */
         publish_refuse(self, publish, NULL);
         answer_error(logd, message->ticket,
                      &(struct answer_error){
@@ -672,13 +647,10 @@ void append_follow(struct stream *stream)
     list_remove(&stream->held_link);
     LIST_FOREACH (&self->waiting, node) {
         if (LIST_ENTRY(node, struct publish, link)->stream == stream) {
-            list_remove(node);
-            list_push_back(&refused, node);
+            list_move_back(&refused, node);
         }
     }
-    struct list *node;
-    while ((node = list_pop_front(&refused)) != NULL) {
-        struct publish *publish = LIST_ENTRY(node, struct publish, link);
+    LIST_POP_EACH (struct publish, publish, &refused, link) {
         self->waiting_count--;
         self->waiting_bytes -= publish->batch.bytes.size;
         publish_refuse(self, publish, &(struct answer_error){.error = ERR_NOT_LEADER});
@@ -698,8 +670,7 @@ void append_cut(struct stream *stream, uint64_t from)
         list_remove(node);
         list_push_front(&refused, node);
     }
-    while ((node = list_pop_front(&refused)) != NULL) {
-        struct publish *publish = LIST_ENTRY(node, struct publish, link);
+    LIST_POP_EACH (struct publish, publish, &refused, link) {
         if (stream->ids != NULL) {
             ids_take_back(stream->ids, publish->batch.bytes, publish->count, publish->base);
         }
@@ -711,11 +682,11 @@ void append_forget(struct stream *stream)
 {
     struct append *self = stream->logd->append;
     admit_forget(stream);
-    LIST_FOREACH (&stream->publishes, node) {
-        publish_free(self, LIST_ENTRY(node, struct publish, link));
+    LIST_EACH (struct publish, publish, &stream->publishes, link) {
+        publish_free(self, publish);
     }
-    LIST_FOREACH (&stream->held, node) {
-        append_drop(self, LIST_ENTRY(node, struct publish, link));
+    LIST_EACH (struct publish, publish, &stream->held, link) {
+        append_drop(self, publish);
     }
     list_remove(&stream->held_link);
 }

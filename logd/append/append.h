@@ -3,9 +3,6 @@
 #ifndef LOGD_APPEND_APPEND_H
 #define LOGD_APPEND_APPEND_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/payload.h"
 #include "common/bus/bus.h"
 #include "common/store/journal.h"

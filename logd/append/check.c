@@ -2,15 +2,8 @@
  * and limits of the batch, and what it expects of the stream. Changes nothing. */
 #include "logd/append/private.h"
 
-#include <string.h>
-
-#include "common/base/err.h"
 #include "common/base/key_filter.h"
-#include "common/wire/batch.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/large.h"
-#include "common/wire/log.view.h"
 #include "logd/stream/body.h"
 
 int publish_meta_read(struct span meta, struct publish_meta *ret_meta)
@@ -74,8 +67,7 @@ static void publish_read_last_id(struct stream *stream, struct buf *ret_id)
     while (batch_next(&rest, &record) == 1) {
         id = record.id;
     }
-    buf_reset(ret_id);
-    buf_append(ret_id, id);
+    buf_set(ret_id, id);
 }
 
 void publish_refuse_offset(struct append *self, struct publish *publish)

@@ -2,10 +2,6 @@
 #ifndef LOGD_APPEND_PRIVATE_H
 #define LOGD_APPEND_PRIVATE_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "common/base/buf.h"
 #include "common/base/list.h"
 #include "common/base/payload.h"
 #include "common/base/wheel.h"

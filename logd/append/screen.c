@@ -1,21 +1,11 @@
 /* append_screen: checks the message IDs of a batch and removes duplicates before it is proposed, so
  * that the log never holds a record twice. New IDs are remembered with the offsets their records
  * will get; if the batch is not proposed, they are removed again. */
+#include "common/base/search.h"
 #include "logd/append/private.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/invariant.h"
-#include "common/base/mem.h"
-#include "common/wire/batch.h"
-#include "common/wire/log.view.h"
 #include "logd/ids/ids.h"
-#include "logd/base/kinds.h"
 #include "logd/stream/body.h"
 
 enum {
@@ -240,13 +230,6 @@ static int screen_cut(const struct screen *self, struct slice *ret_batch)
     return 0;
 }
 
-static int exception_compare(const void *a, const void *b)
-{
-    const struct publish_exception *left = a;
-    const struct publish_exception *right = b;
-    return left->record < right->record ? -1 : left->record > right->record;
-}
-
 /* Propose a log entry that restarts the time for which the duplicates' IDs are remembered. */
 static int screen_propose_refreshed(const struct screen *self)
 {
@@ -353,8 +336,8 @@ bool publish_screen(struct append *self, struct publish *publish, uint64_t ts_us
 static void screen_sort(struct publish *publish)
 {
     if (publish->picked.size != 0 && publish->exceptions.size != 0) {
-        qsort(publish->exceptions.data, publish->exceptions.size / sizeof(struct publish_exception),
-              sizeof(struct publish_exception), exception_compare);
+        struct publish_exception *all = (void *) publish->exceptions.data;
+        SORT_BY(all, publish->exceptions.size / sizeof(*all), record);
     }
 }
 

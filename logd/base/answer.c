@@ -2,7 +2,6 @@
  * ended. */
 #include "logd/base/answer.h"
 
-#include "common/base/err.h"
 #include "common/wire/client.view.h"
 #include "logd/base/core.h"
 
@@ -44,7 +43,7 @@ int answer_pack_error(const struct answer_error *error, struct buf *meta)
         WITH(code, (uint32_t) -status),
         WITH(text, span_of(err_text(status))),
         .has_detail = detail != NULL,
-        .detail = span_of(detail != NULL ? detail : ""),
+        .detail = span_or_empty(detail),
         .retry_after_ms = error->retry_after_ms,
         .next_offset = error->next_offset,
         .first_offset = error->first_offset,

@@ -3,12 +3,8 @@
 #ifndef LOGD_BASE_ANSWER_H
 #define LOGD_BASE_ANSWER_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/buf.h"
 #include "common/base/payload.h"
-#include "common/base/span.h"
 #include "common/base/uuid.h"
 
 struct logd;
@@ -40,6 +36,10 @@ void answer_error(struct logd *logd, uint64_t ticket, const struct answer_error 
 static inline void answer_status(struct logd *logd, uint64_t ticket, int error)
 {
     answer_error(logd, ticket, &(struct answer_error){.error = error});
+}
+static inline void answer_detail(struct logd *logd, uint64_t ticket, int error, const char *detail)
+{
+    answer_error(logd, ticket, &(struct answer_error){.error = error, .detail = detail});
 }
 /* Replace `meta` by that of such a reply. Returns its status. */
 int answer_pack_error(const struct answer_error *error, struct buf *meta);

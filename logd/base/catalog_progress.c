@@ -1,7 +1,6 @@
 /* catalog_progress: says how well logd knows the catalogue (see logd.h). */
 #include "common/daemon/freshness.h"
 #include "logd/base/core.h"
-#include "logd/base/logd.h"
 
 bool logd_has_read_catalog(const struct logd *self)
 {

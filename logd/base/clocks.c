@@ -2,10 +2,6 @@
  * clock. So what is known stays true when this node's wall clock is set. */
 #include "logd/base/clocks.h"
 
-#include <stdlib.h>
-
-#include "common/base/hash.h"
-#include "common/base/mem.h"
 #include "logd/base/core.h"
 
 enum {
@@ -95,11 +91,10 @@ static int64_t median(int64_t *values, size_t count, int64_t near)
 static int64_t own_error_us(struct logd *logd, size_t *ret_others)
 {
     const struct clocks *self = logd->clocks;
-    const struct other *other;
     int64_t own_us = own_ahead_us(logd);
     int64_t *values = MEM_NEW_ARRAY(hash64_count(self->others) + 1, int64_t);
     size_t count = 0;
-    for (size_t cursor = 0; (other = hash64_next(self->others, &cursor)) != NULL;) {
+    HASH64_EACH (const struct other, other, self->others) {
         if (other->is_up) {
             values[count++] = other->ahead_us;
         }

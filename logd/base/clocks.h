@@ -3,9 +3,6 @@
 #ifndef LOGD_BASE_CLOCKS_H
 #define LOGD_BASE_CLOCKS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/raft/members.h"
 
 struct clocks;

@@ -7,14 +7,16 @@
 #ifndef LOGD_BASE_CORE_H
 #define LOGD_BASE_CORE_H
 
-#include <stdbool.h>
-#include <stdint.h>
+#include <inttypes.h>
 
-#include "common/base/buf.h"
 #include "common/base/clock.h"
+#include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/heap.h"
+#include "common/base/invariant.h"
 #include "common/base/list.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/uuid.h"
 #include "common/base/wheel.h"
 #include "common/bus/bus.h"
@@ -25,6 +27,8 @@
 #include "common/run/owner.h"
 #include "common/store/journal.h"
 #include "common/wire/batch.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
 #include "common/wire/mode.h"
 #include "logd/base/logd.h"
 
@@ -167,7 +171,7 @@ struct logd {
     /* struct stream by log group; never removed while the daemon runs */
     struct hash64 *streams;
     struct hash *stream_ids; /* all streams by stream ID */
-    struct group_index *groups;
+    struct hash64 *groups;
     uint64_t log_group_max;
     struct tail *tail;
     struct chunks *chunks;
@@ -233,9 +237,20 @@ struct logd {
 };
 
 /* Loop over all streams. `break` and `continue` work as usual. */
-#define STREAM_EACH(logd, item)                                                                    \
+#define STREAM_EACH(logd, item) HASH64_EACH (struct stream, item, (logd)->streams)
+#define STREAM_EACH_WHILE(logd, item, condition)                                                   \
     for (size_t item##_at = 0, item##_once = 1; item##_once != 0; item##_once = 0)                 \
-        for (struct stream * item; ((item) = hash64_next((logd)->streams, &item##_at)) != NULL;)
+        for (struct stream * item;                                                                 \
+             (condition) && (item = hash64_next((logd)->streams, &item##_at)) != NULL;)
+
+/* Cancel a request on the bus, unless its ID is 0 or the bus is closed. Sets the ID to 0. */
+static inline void logd_cancel_request(struct logd *self, uint64_t *request)
+{
+    if (*request != 0 && self->bus != NULL) {
+        bus_request_cancel(self->bus, *request);
+    }
+    *request = 0;
+}
 
 /* Recover the data directory and start. Returns 0, or an error that has been logged. */
 int logd_open(const struct logd_options *options, struct logd **ret_logd);

@@ -2,16 +2,8 @@
  * a watcher that is too slow loses events and is told how many. Must never block anything. */
 #include "logd/base/events.h"
 
-#include <string.h>
-
-#include "common/base/err.h"
-#include "common/base/list.h"
-#include "common/base/mem.h"
 #include "common/base/name.h"
-#include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/clocks.h"
 #include "logd/base/core.h"
@@ -56,8 +48,8 @@ static void watcher_destroy(struct events *self, struct watcher *watcher)
 static void events_on_end(void *ud)
 {
     struct events *self = ud;
-    LIST_FOREACH (&self->watchers, node) {
-        watcher_destroy(self, LIST_ENTRY(node, struct watcher, node));
+    LIST_EACH (struct watcher, watcher, &self->watchers, node) {
+        watcher_destroy(self, watcher);
     }
     buf_release(&self->one);
 }
@@ -118,8 +110,7 @@ void events_note(struct events *self, const struct stream *stream, const struct 
     struct span namespace_ = name_path_namespace(path);
     struct span name = name_path_name(path);
     bool is_encoded = false;
-    LIST_FOREACH (&self->watchers, node) {
-        struct watcher *watcher = LIST_ENTRY(node, struct watcher, node);
+    LIST_EACH (struct watcher, watcher, &self->watchers, node) {
         if (!span_is(namespace_, watcher->namespace_) ||
             (watcher->stream != NULL && !span_is(name, watcher->stream)) ||
             (watcher->group != NULL && !span_is(event->group, watcher->group))) {
@@ -139,8 +130,7 @@ void events_note(struct events *self, const struct stream *stream, const struct 
 
 void events_flush(struct events *self)
 {
-    LIST_FOREACH (&self->watchers, node) {
-        struct watcher *watcher = LIST_ENTRY(node, struct watcher, node);
+    LIST_EACH (struct watcher, watcher, &self->watchers, node) {
         if (!watcher->is_blocked && (watcher->pending.size != 0 || watcher->lost != 0)) {
             watcher_send(self, watcher);
         }
@@ -152,8 +142,7 @@ void events_flush(struct events *self)
 static struct watcher *watcher_find(const struct events *self, const struct bus_link *link,
                                     uint64_t number)
 {
-    LIST_FOREACH (&self->watchers, node) {
-        struct watcher *watcher = LIST_ENTRY(node, struct watcher, node);
+    LIST_EACH (struct watcher, watcher, &self->watchers, node) {
         if (watcher->link == link && watcher->number == number) {
             return watcher;
         }
@@ -204,8 +193,7 @@ void events_handle_unwatch(const struct request *request)
 
 void events_link_ready(struct events *self, struct bus_link *link)
 {
-    LIST_FOREACH (&self->watchers, node) {
-        struct watcher *watcher = LIST_ENTRY(node, struct watcher, node);
+    LIST_EACH (struct watcher, watcher, &self->watchers, node) {
         if (watcher->link == link) {
             watcher->is_blocked = false;
         }
@@ -214,8 +202,7 @@ void events_link_ready(struct events *self, struct bus_link *link)
 
 void events_link_down(struct events *self, struct bus_link *link)
 {
-    LIST_FOREACH (&self->watchers, node) {
-        struct watcher *watcher = LIST_ENTRY(node, struct watcher, node);
+    LIST_EACH (struct watcher, watcher, &self->watchers, node) {
         if (watcher->link == link) {
             watcher_destroy(self, watcher);
         }

@@ -4,10 +4,6 @@
 #ifndef LOGD_BASE_EVENTS_H
 #define LOGD_BASE_EVENTS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "common/base/span.h"
 #include "common/bus/bus.h"
 #include "common/wire/client.pb-c.h"
 #include "logd/base/request.h"

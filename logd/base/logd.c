@@ -1,8 +1,6 @@
 /* logd: functions of the daemon as a whole: loop, bus, clocks, and ending the process. */
 #include "logd/base/logd.h"
 
-#include <inttypes.h>
-
 #include "common/store/steady.h"
 #include "logd/base/core.h"
 

@@ -3,9 +3,6 @@
 #ifndef LOGD_BASE_LOGD_H
 #define LOGD_BASE_LOGD_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/daemon/daemon.h"
 #include "common/store/journal.h"
 

@@ -2,7 +2,6 @@
 #include "logd/base/origin.h"
 
 #include <assert.h>
-#include <string.h>
 
 #include "common/base/bytes.h"
 #include "logd/base/kinds.h"

@@ -2,7 +2,6 @@
 #include "logd/base/range.h"
 
 #include "common/wire/client.view.h"
-#include "common/wire/pb.h"
 
 void range_append(struct buf *out, uint32_t number, uint64_t first, uint64_t last)
 {

@@ -3,7 +3,6 @@
 #define LOGD_BASE_RETRY_H
 
 #include <stdbool.h>
-#include <stdint.h>
 
 #include "common/base/backoff.h"
 

@@ -39,8 +39,7 @@ uint64_t waits_take(struct waits *self)
 
 void waits_refuse(struct waits *self, struct logd *logd, uint64_t from, int error)
 {
-    LIST_FOREACH (&self->all, node) {
-        struct wait *wait = LIST_ENTRY(node, struct wait, node);
+    LIST_EACH (struct wait, wait, &self->all, node) {
         if (wait->index >= from && error != 0) {
             answer_status(logd, take(self, wait), error);
         } else if (wait->index >= from) {

@@ -5,22 +5,12 @@
  * undeleted is only closed. */
 #include "logd/catalog/client.h"
 
-#include <inttypes.h>
-
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/daemon/freshness.h"
 #include "common/daemon/nodes.h"
-#include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/consumers/remote.h"
 #include "logd/consumers/groups.h"
 #include "logd/txn/outputs.h"
@@ -91,9 +81,8 @@ static void catalog_on_freshness(void *ud)
     }
     parking_wake(logd->parking);
     bool has_held = logd->catalog_progress.has_held;
-    struct stream *stream;
     logd->catalog_progress.has_held = false;
-    for (size_t at = 0; has_held && (stream = hash64_next(logd->streams, &at)) != NULL;) {
+    STREAM_EACH_WHILE (logd, stream, has_held) {
         logd_mark_dirty(logd, stream);
     }
 }
@@ -101,11 +90,8 @@ static void catalog_on_freshness(void *ud)
 static void catalog_client_on_end(void *ud)
 {
     struct catalog_client *self = ud;
-    if (self->logd->bus != NULL) {
-        bus_request_cancel(self->logd->bus, self->request);
-    }
-    struct buf *told;
-    for (size_t at = 0; (told = hash64_next(self->later, &at)) != NULL;) {
+    logd_cancel_request(self->logd, &self->request);
+    HASH64_EACH (struct buf, told, self->later) {
         later_free(told);
     }
     hash64_destroy(&self->later);
@@ -292,10 +278,7 @@ void catalog_client_on_down(struct catalog_client *self, struct bus_link *link)
     self->progress->is_watching = false;
     self->progress->in_snapshot = false;
     wheel_cancel(loop_wheel(self->logd->loop), &self->retry);
-    if (self->request != 0) {
-        bus_request_cancel(self->logd->bus, self->request);
-        self->request = 0;
-    }
+    logd_cancel_request(self->logd, &self->request);
 }
 
 /* --- streams --- */
@@ -408,14 +391,13 @@ static void catalog_on_later(struct wheel_timer *timer, void *ud)
 {
     struct catalog_client *self = ud;
     struct hash64 *later = self->later;
-    struct buf *told;
     if (self->progress->in_snapshot || self->logd->failed) { /* the snapshot has newer ones */
         loop_timer_start(self->logd->loop, timer, CATALOG_RETRY_MS);
         return;
     }
     size_t count = hash64_count(later);
     self->later = hash64_new();
-    for (size_t at = 0; (told = hash64_next(later, &at)) != NULL;) {
+    HASH64_EACH (struct buf, told, later) {
         catalog_take_stream(self, buf_span(told));
         later_free(told);
     }

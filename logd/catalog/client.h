@@ -4,10 +4,6 @@
 #ifndef LOGD_CATALOG_CLIENT_H
 #define LOGD_CATALOG_CLIENT_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "common/base/span.h"
 #include "common/bus/bus.h"
 
 struct catalog_client;

@@ -2,16 +2,9 @@
  * daemon that it has asked has answered, or its time is over. */
 #include "logd/catalog/confirm.h"
 
-#include <string.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/bus/nodes.h"
 #include "common/daemon/freshness.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/core.h"
 
@@ -72,10 +65,9 @@ static void ask_others(struct confirmation *self, const struct bus_link *from,
                        const struct log_seen_view *seen)
 {
     LOCAL_BUF(meta);
-    struct bus_link *link;
     pb_append_without(&meta, seen->encoded, LOG_SEEN__NODES);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_SEEN, .meta = buf_span(&meta)};
-    for (size_t cursor = 0; (link = bus_link_next(self->logd->bus, &cursor)) != NULL;) {
+    WALK_EACH (struct bus_link, link, bus_link_next, self->logd->bus) {
         if (link == from || !is_meant(seen, link)) {
             continue;
         }

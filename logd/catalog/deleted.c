@@ -2,17 +2,10 @@
  * database has the deletion: after a restart, nobody would erase the stream's objects. */
 #include "logd/catalog/deleted.h"
 
-#include <inttypes.h>
-
-#include "common/base/invariant.h"
-#include "common/base/mem.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/cluster/replicas.h"
 #include "logd/cluster/removed.h"
 #include "logd/ids/origins.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 
 enum {
     /* Time for the leader. Replicas of older releases learn of the deletion only from the log. */
@@ -102,9 +95,7 @@ void deleted_add(struct deleted *self, struct stream *stream)
     struct waiting *waiting = MEM_NEW(struct waiting);
     *waiting = (struct waiting){stream, loop_now_ms(self->logd->loop) + DELETED_WAIT_MS};
     (void) hash64_put(self->streams, stream->log_group, waiting); /* it was not in the table */
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(self->logd->loop, &self->timer, DELETED_LOOK_MS);
-    }
+    loop_timer_ensure(self->logd->loop, &self->timer, DELETED_LOOK_MS);
 }
 
 struct deleted *deleted_new(struct logd *logd)

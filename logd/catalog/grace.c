@@ -2,17 +2,9 @@
  * nothing itself: it asks the catalogue. */
 #include "logd/catalog/grace.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/bus/nodes.h"
-#include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
 #include "logd/base/events.h"
 #include "logd/chunk/chunks.h"
@@ -122,9 +114,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 
 void grace_look(struct grace *self)
 {
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(self->logd->loop, &self->timer, LOOK_MS);
-    }
+    loop_timer_ensure(self->logd->loop, &self->timer, LOOK_MS);
 }
 
 struct grace *grace_new(struct logd *logd, struct bus_peer *raftd)

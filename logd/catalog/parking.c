@@ -2,16 +2,8 @@
  * the order of requests for the same stream. */
 #include "logd/catalog/parking.h"
 
-#include <stdlib.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/wire/bus.pb-c.h"
-#include "logd/base/answer.h"
 #include "logd/catalog/client.h"
-#include "logd/base/core.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 
 enum { PARKING_LOOK_MS = 50 }; /* how soon a held request notices that another replica leads */
 
@@ -106,8 +98,8 @@ static void parking_on_timer(struct wheel_timer *timer, void *ud)
 static void parking_on_end(void *ud)
 {
     struct parking *self = ud;
-    LIST_FOREACH (&self->parked, node) {
-        parking_free(self, LIST_ENTRY(node, struct parked, link));
+    LIST_EACH (struct parked, parked, &self->parked, link) {
+        parking_free(self, parked);
     }
 }
 
@@ -176,8 +168,7 @@ void parking_wake(struct parking *self)
 {
     struct logd *logd = self->logd;
     uint64_t revision = catalog_client_revision(logd->catalog);
-    LIST_FOREACH (&self->parked, node) {
-        struct parked *parked = LIST_ENTRY(node, struct parked, link);
+    LIST_EACH (struct parked, parked, &self->parked, link) {
         bool seen = parked->revision != 0 && parked->revision <= revision;
         const struct stream *stream = streams_find(logd, parked->message.subject);
         if (stream != NULL ? must_hold(stream, &parked->message) : !seen) {
@@ -197,8 +188,7 @@ void parking_wake(struct parking *self)
 
 void parking_refuse(struct parking *self, int error)
 {
-    LIST_FOREACH (&self->parked, node) {
-        struct parked *parked = LIST_ENTRY(node, struct parked, link);
+    LIST_EACH (struct parked, parked, &self->parked, link) {
         answer_release(self->logd, parked->message.ticket);
         const struct stream *stream = streams_find(self->logd, parked->message.subject);
         answer_status(self->logd, parked->message.ticket,
@@ -209,8 +199,7 @@ void parking_refuse(struct parking *self, int error)
 
 void parking_link_down(struct parking *self, const struct bus_link *link)
 {
-    LIST_FOREACH (&self->parked, node) {
-        struct parked *parked = LIST_ENTRY(node, struct parked, link);
+    LIST_EACH (struct parked, parked, &self->parked, link) {
         if (parked->bus_link == link) {
             parking_free(self, parked);
         }

@@ -4,8 +4,6 @@
 #ifndef LOGD_CATALOG_PARKING_H
 #define LOGD_CATALOG_PARKING_H
 
-#include <stdint.h>
-
 #include "common/bus/bus.h"
 
 struct logd;

@@ -5,17 +5,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
-#include "common/base/err.h"
-#include "common/base/hash.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/base/search.h"
-#include "common/chunk/chunk.h"
-#include "common/run/log.h"
-#include "common/store/objects.h"
 
 enum {
     HEADS_BYTES = 16 << 10, /* read at once: enough for most files */
@@ -168,12 +160,10 @@ int chunks_open(const char *folder, const struct fs_ops *ops, struct chunks **re
 
 void chunks_close(struct chunks **self)
 {
-    size_t cursor = 0;
-    struct place_list *list;
     if (*self == NULL) {
         return;
     }
-    while ((list = hash_next((*self)->place_lists, &cursor)) != NULL) {
+    HASH_EACH (struct place_list, list, (*self)->place_lists) {
         for (size_t i = 0; i < list->count; i++) {
             if (--list->places[i].file->places == 0) {
                 places_forget_file(*self, list->places[i].file);
@@ -255,8 +245,7 @@ static int open_chunk(const struct chunks *self, const struct chunk_place *place
 {
     LOCAL_BUF(head);
     int error = chunks_read(self, place, 0, place->head_bytes, &head);
-    error = error == 0 ? chunk_open(ret_chunk, buf_span(&head), NULL) : error;
-    return error;
+    return error == 0 ? chunk_open(ret_chunk, buf_span(&head), NULL) : error;
 }
 
 int chunks_read_block(const struct chunks *self, const struct chunk_place *place, uint64_t offset,

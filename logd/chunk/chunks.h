@@ -8,10 +8,6 @@
 #ifndef LOGD_CHUNK_CHUNKS_H
 #define LOGD_CHUNK_CHUNKS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "common/base/span.h"
 #include "common/base/uuid.h"
 #include "common/chunk/chunk.h"
 #include "common/store/fs.h"

@@ -4,10 +4,6 @@
 #ifndef LOGD_CHUNK_JOB_H
 #define LOGD_CHUNK_JOB_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "common/base/span.h"
 #include "common/base/uuid.h"
 
 struct chunks;

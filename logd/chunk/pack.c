@@ -3,7 +3,6 @@
 #include "logd/chunk/pack.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
@@ -189,11 +188,6 @@ bool pack_is_done(const struct pack *self)
     return task_is_done(&self->task);
 }
 
-static void release_content(void *hint)
-{
-    mem_free(hint);
-}
-
 int pack_take(struct pack *self, struct slice *ret_content, struct chunk_object *ret_object)
 {
     struct buf *content = &self->content;
@@ -201,8 +195,7 @@ int pack_take(struct pack *self, struct slice *ret_content, struct chunk_object 
     if (error != 0) {
         return error;
     }
-    struct payload *owner =
-        payload_wrap(content->data, content->size, release_content, content->data);
+    struct payload *owner = payload_wrap(content->data, content->size, mem_free, content->data);
     if (owner == NULL) {
         return ERR_NO_MEMORY;
     }

@@ -3,9 +3,6 @@
 #ifndef LOGD_CHUNK_PACK_H
 #define LOGD_CHUNK_PACK_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/payload.h"
 #include "common/chunk/object.h"
 #include "common/chunk/writer.h"

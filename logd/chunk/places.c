@@ -1,12 +1,7 @@
 /* places: owns the list of chunks of each stream; their first and last offsets both rise. Must
  * never delete a file with a chunk that is in a list. */
-#include <string.h>
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/base/search.h"
-#include "common/run/log.h"
 #include "logd/chunk/private.h"
 
 uint64_t places_share(uint64_t bytes, uint64_t part, uint64_t whole)

@@ -2,7 +2,11 @@
 #ifndef LOGD_CHUNK_PRIVATE_H
 #define LOGD_CHUNK_PRIVATE_H
 
+#include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/run/log.h"
 #include "common/store/objects.h"
 #include "logd/chunk/chunks.h"
 

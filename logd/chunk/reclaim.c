@@ -1,12 +1,7 @@
 /* reclaim: frees disk space of chunk files (see chunks.h). Evicts records that the object store
  * has, and finds files that are worth joining because few of their records are needed. */
 #include <stdlib.h>
-#include <string.h>
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/run/log.h"
 #include "logd/chunk/private.h"
 
 enum {
@@ -41,11 +36,9 @@ static struct chunk_file **find_stored(const struct chunks *self, chunks_stored_
                                        void *ud, size_t *ret_count)
 {
     struct chunk_file **files = mem_resize(NULL, self->files + 1, sizeof(struct chunk_file *));
-    const struct place_list *list;
     *ret_count = 0;
     for (unsigned round = 0; round < 2; round++) {
-        size_t cursor = 0;
-        while ((list = hash_next(self->place_lists, &cursor)) != NULL) {
+        HASH_EACH (const struct place_list, list, self->place_lists) {
             uint64_t below = round != 0 ? stored_below(ud, &list->stream) : 0;
             for (size_t i = 0; i < list->count; i++) {
                 struct chunk_file *file = list->places[i].file;
@@ -88,9 +81,8 @@ size_t chunks_find_stored(const struct chunks *self, chunks_stored_fn *stored_be
         return 0;
     }
     struct chunk_part *parts = MEM_NEW_ARRAY(places, struct chunk_part);
-    const struct place_list *list;
     count = 0;
-    for (size_t cursor = 0; (list = hash_next(self->place_lists, &cursor)) != NULL;) {
+    HASH_EACH (const struct place_list, list, self->place_lists) {
         for (size_t i = 0; i < list->count; i++) {
             const struct chunk_place *place = &list->places[i];
             if (place->file->is_chosen) {
@@ -166,9 +158,7 @@ void chunks_find_rests(struct chunks *self, chunks_stored_fn *stored_below, chun
         return;
     }
     for (unsigned round = 0; round < 3; round++) {
-        size_t cursor = 0;
-        const struct place_list *list;
-        while ((list = hash_next(self->place_lists, &cursor)) != NULL) {
+        HASH_EACH (const struct place_list, list, self->place_lists) {
             uint64_t from = self->is_above && round != 0 ? stored_below(ud, &list->stream) : 0;
             for (size_t i = 0; i < list->count; i++) {
                 const struct chunk_place *place = &list->places[i];

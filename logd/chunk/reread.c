@@ -1,19 +1,16 @@
 /* reread: see the header. Owns the file that remembers the place. Must never change another file. */
 #include "logd/chunk/reread.h"
 
-#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/chunk/check.h"
-#include "common/store/fs.h"
 #include "common/store/fs_list.h"
 #include "common/store/journal.h"
 

@@ -2,13 +2,10 @@
  * an object whose records might not be the stream's. */
 #include "logd/chunk/shipped.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 
 void shipped_release(struct shipped *self)
 {

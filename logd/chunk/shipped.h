@@ -8,12 +8,7 @@
 #ifndef LOGD_CHUNK_SHIPPED_H
 #define LOGD_CHUNK_SHIPPED_H
 
-#include <stddef.h>
-#include <stdint.h>
-
-#include "common/base/buf.h"
 #include "common/base/ranges.h"
-#include "common/base/span.h"
 #include "common/base/uuid.h"
 #include "common/chunk/key.h"
 

@@ -2,7 +2,6 @@
  * stored again, unless more was removed. */
 #include "logd/chunk/waste.h"
 
-#include "common/base/minmax.h"
 #include "common/wire/batch.h"
 #include "logd/chunk/private.h"
 
@@ -164,11 +163,10 @@ uint64_t waste_bytes(const struct chunks *self, const struct uuid *stream)
 /* Returns true if a file did not fit. */
 static bool choose_files(const struct chunks *self, uint64_t *room)
 {
-    const struct place_list *list;
     uint64_t left = WASTE_KEPT_BYTES;
     bool has_more = false;
     for (unsigned round = 0; round < 3; round++) {
-        for (size_t cursor = 0; (list = hash_next(self->place_lists, &cursor)) != NULL;) {
+        HASH_EACH (const struct place_list, list, self->place_lists) {
             for (size_t i = 0; i < list->count; i++) {
                 const struct chunk_place *place = &list->places[i];
                 struct chunk_file *file = place->file;
@@ -219,14 +217,13 @@ static bool take_row(const struct place_list *list, size_t *at, uint64_t *room,
 
 bool waste_find(struct chunks *self, uint64_t room, chunks_rest_fn *visit, void *ud)
 {
-    const struct place_list *list;
     struct chunk_rest rest;
     if (!self->has_waste) {
         return false;
     }
     bool has_more = choose_files(self, &room);
     self->has_waste = has_more;
-    for (size_t cursor = 0; (list = hash_next(self->place_lists, &cursor)) != NULL;) {
+    HASH_EACH (const struct place_list, list, self->place_lists) {
         for (size_t at = 0; at < list->count;) {
             if (take_row(list, &at, &room, &rest)) {
                 self->has_waste = true; /* the caller may fail */

@@ -1,8 +1,6 @@
 /* backlog: see the header. Sends a request after the data: the data waits as long as its answer. */
 #include "logd/cluster/backlog.h"
 
-#include <string.h>
-
 #include "common/bus/nodes.h"
 #include "common/wire/bus.pb-c.h"
 

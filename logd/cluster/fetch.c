@@ -1,18 +1,8 @@
 /* fetch: see the header. Owns the pieces that are being copied, at most ACTIVE_MAX. */
 #include "logd/cluster/fetch.h"
 
-#include <inttypes.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/bus/nodes.h"
 #include "common/replica/voters.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
-#include "logd/base/answer.h"
-#include "logd/base/kinds.h"
 #include "logd/cluster/copy_rate.h"
 #include "logd/cluster/fill.h"
 #include "logd/cluster/neighbours.h"
@@ -86,9 +76,7 @@ struct fetcher {
 static void fetch_end(struct fetch *self)
 {
     struct logd *logd = self->fetcher->logd;
-    if (self->request != 0 && logd->bus != NULL) {
-        bus_request_cancel(logd->bus, self->request);
-    }
+    logd_cancel_request(logd, &self->request);
     list_remove(&self->link);
     slice_release(&self->piece);
     filler_pass(self->fetcher->filler, &self->fill);
@@ -371,8 +359,7 @@ static void leave_silent(struct fetch *self)
         loop_now_us(logd->loop) < self->asked_us + SILENT_US) {
         return;
     }
-    bus_request_cancel(logd->bus, self->request);
-    self->request = 0;
+    logd_cancel_request(logd, &self->request);
     if (self->ids_node != 0 && self->lacks_ids) {
         self->ids_node = 0;
         self->ids = (struct ids_place_view){0};
@@ -448,8 +435,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     if (self->logd->failed || self->logd->bus == NULL) {
         return;
     }
-    LIST_FOREACH (&self->fetches, node) {
-        struct fetch *fetch = LIST_ENTRY(node, struct fetch, link);
+    LIST_EACH (struct fetch, fetch, &self->fetches, link) {
         int error = fetch->stream->replica == NULL || stream_leads(fetch->stream) ? ERR_CLOSED
                     : fetch->is_waiting || active < ACTIVE_MAX ? fetch_step(fetch)
                                                                : 0;
@@ -473,8 +459,8 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 
 void fetch_begin(struct fetcher *self, struct stream *stream)
 {
-    LIST_FOREACH (&self->fetches, node) {
-        if (LIST_ENTRY(node, struct fetch, link)->log_group == stream->log_group) {
+    LIST_EACH (struct fetch, each, &self->fetches, link) {
+        if (each->log_group == stream->log_group) {
             return;
         }
     }
@@ -486,16 +472,14 @@ void fetch_begin(struct fetcher *self, struct stream *stream)
     fetch->last = stream->applied_index;
     list_init(&fetch->link);
     list_push_back(&self->fetches, &fetch->link);
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(self->logd->loop, &self->timer, 0);
-    }
+    loop_timer_ensure(self->logd->loop, &self->timer, 0);
 }
 
 static void fetcher_on_end(void *ud)
 {
     struct fetcher *self = ud;
-    LIST_FOREACH (&self->fetches, node) {
-        fetch_end(LIST_ENTRY(node, struct fetch, link));
+    LIST_EACH (struct fetch, each, &self->fetches, link) {
+        fetch_end(each);
     }
 }
 

@@ -2,17 +2,10 @@
  * before their file is on stable storage. */
 #include "logd/cluster/fill.h"
 
-#include <string.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/ranges.h"
 #include "common/chunk/writer.h"
-#include "common/wire/log.view.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/job.h"
 #include "logd/cluster/piece.h"
-#include "logd/records/cold.h"
 #include "logd/stream/body.h"
 #include "logd/stream/trim.h"
 

@@ -4,9 +4,6 @@
 #ifndef LOGD_CLUSTER_FILL_H
 #define LOGD_CLUSTER_FILL_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/payload.h"
 #include "common/base/uuid.h"
 

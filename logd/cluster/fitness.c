@@ -3,17 +3,10 @@
  * answers, because only then it is known how old the reading is. */
 #include "logd/cluster/fitness.h"
 
-#include <string.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/bus/nodes.h"
 #include "common/replica/disk_watch.h"
 #include "common/store/steady.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/clocks.h"
 #include "logd/base/core.h"
@@ -68,15 +61,6 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
     }
 }
 
-static void peer_cancel(struct peer *self)
-{
-    struct bus *bus = self->fitness->logd->bus;
-    if (self->request != 0 && bus != NULL) {
-        bus_request_cancel(bus, self->request);
-    }
-    self->request = 0;
-}
-
 static void peer_tell(struct peer *self)
 {
     const struct fitness *fitness = self->fitness;
@@ -84,7 +68,7 @@ static void peer_tell(struct peer *self)
     if (self->link == NULL || self->is_old) {
         return;
     }
-    peer_cancel(self);
+    logd_cancel_request(self->fitness->logd, &self->request);
     VIEW_WRITE(&meta, log_fitness, WITH(problems, fitness->problems),
                WITH(rests, fitness_rests(fitness)));
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_FITNESS, .meta = buf_span(&meta)};
@@ -96,9 +80,8 @@ static void peer_tell(struct peer *self)
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
     struct fitness *self = ud;
-    struct peer *peer;
     bool has_sessions = false;
-    for (size_t cursor = 0; (peer = hash64_next(self->peers, &cursor)) != NULL;) {
+    HASH64_EACH (struct peer, peer, self->peers) {
         has_sessions = has_sessions || peer->link != NULL;
         if (peer->request == 0) {
             peer_tell(peer);
@@ -117,7 +100,6 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 void fitness_set(struct fitness *self, unsigned problem, bool has_it)
 {
     struct logd *logd = self->logd;
-    struct peer *peer;
     unsigned problems = has_it ? self->problems | problem : self->problems & ~problem;
     if (problems == self->problems) {
         return;
@@ -126,7 +108,7 @@ void fitness_set(struct fitness *self, unsigned problem, bool has_it)
     if ((problem & DISK_PROBLEMS) != 0) {
         self->rests_until_ms = loop_now_ms(logd->loop) + REST_RETURNS * logd->options.return_ms;
     }
-    for (size_t cursor = 0; (peer = hash64_next(self->peers, &cursor)) != NULL;) {
+    HASH64_EACH (struct peer, peer, self->peers) {
         peer_tell(peer);
     }
     handover_hurry(logd->handover);
@@ -231,9 +213,7 @@ void fitness_on_up(struct fitness *self, struct bus_link *link)
     peer->is_old = false;
     peer->since_ms = loop_now_ms(logd->loop);
     peer_tell(peer);
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(logd->loop, &self->timer, TELL_MS);
-    }
+    loop_timer_ensure(logd->loop, &self->timer, TELL_MS);
 }
 
 void fitness_on_down(struct fitness *self, const struct bus_link *link)
@@ -251,9 +231,8 @@ void fitness_on_down(struct fitness *self, const struct bus_link *link)
 static void fitness_on_end(void *ud)
 {
     struct fitness *self = ud;
-    struct peer *peer;
-    for (size_t cursor = 0; (peer = hash64_next(self->peers, &cursor)) != NULL;) {
-        peer_cancel(peer);
+    HASH64_EACH (struct peer, peer, self->peers) {
+        logd_cancel_request(peer->fitness->logd, &peer->request);
         mem_free(peer);
     }
     disk_watch_release(&self->disk);

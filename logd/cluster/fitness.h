@@ -5,9 +5,6 @@
 #ifndef LOGD_CLUSTER_FITNESS_H
 #define LOGD_CLUSTER_FITNESS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "logd/base/request.h"
 
 struct fitness;

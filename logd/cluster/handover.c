@@ -3,15 +3,10 @@
  * nodes. Must not stop deliveries while the next leader lags behind. */
 #include "logd/cluster/handover.h"
 
-#include <inttypes.h>
-#include <limits.h>
-
-#include "common/replica/replica.h"
 #include "common/wire/catalog.view.h"
 #include "logd/cluster/fitness.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 
 enum {
     BUSY_MS = 10, /* between two steps, plus 1 ms for each BUSY_STREAMS streams */
@@ -222,14 +217,12 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 {
     struct handover *self = ud;
     struct logd *logd = self->logd;
-    size_t cursor = 0;
-    struct stream *stream;
     unsigned leads = 0;
     bool is_busy = false;
     bool has_problem = fitness_problems(logd->fitness) != 0;
     self->is_waiting = false;
     self->starts = 0;
-    while (!logd->failed && (stream = hash64_next(logd->streams, &cursor)) != NULL) {
+    STREAM_EACH_WHILE (logd, stream, !logd->failed) {
         if (stream->replica != NULL && replica_is_member(stream->replica) && stream_leads(stream)) {
             leads++;
             is_busy = step(self, stream) || is_busy;

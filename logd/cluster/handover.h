@@ -10,9 +10,6 @@
 #ifndef LOGD_CLUSTER_HANDOVER_H
 #define LOGD_CLUSTER_HANDOVER_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/span.h"
 
 struct handover;

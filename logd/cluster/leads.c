@@ -2,17 +2,8 @@
  * now, the whole list is sent there later. */
 #include "logd/cluster/leads.h"
 
-#include <string.h>
-
-#include "common/base/buf.h"
-#include "common/bus/bus.h"
 #include "common/replica/voters.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 
 enum { LOOK_MS = 1000 };
 
@@ -101,7 +92,6 @@ static void leads_send_all(struct leads *self, struct bus_link *link)
 
 void leads_turn(struct leads *self)
 {
-    struct bus_link *link;
     if (loop_now_ms(self->logd->loop) >= self->look_ms) {
         self->look_ms = loop_now_ms(self->logd->loop) + LOOK_MS;
         leads_look(self);
@@ -109,7 +99,7 @@ void leads_turn(struct leads *self)
     if (self->changes.size == 0) {
         return;
     }
-    for (size_t cursor = 0; (link = bus_link_next(self->logd->bus, &cursor)) != NULL;) {
+    WALK_EACH (struct bus_link, link, bus_link_next, self->logd->bus) {
         if (is_frontd(link) && !leads_send(link, buf_span(&self->changes))) {
             (void) hash64_put(self->owed, bus_link_id(link), self); /* only the key matters */
         }

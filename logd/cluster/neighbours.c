@@ -3,19 +3,10 @@
  * position of the journal, for the witnesses. */
 #include "logd/cluster/neighbours.h"
 
-#include <inttypes.h>
-#include <string.h>
-
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/bus/nodes.h"
 #include "common/daemon/witness.h"
 #include "common/raft/node.h"
-#include "common/replica/replica.h"
 #include "common/store/steady.h"
-#include "common/wire/bus.pb-c.h"
 #include "common/wire/neighbours.view.h"
 #include "logd/cluster/backlog.h"
 #include "logd/cluster/leads.h"
@@ -25,7 +16,6 @@
 #include "logd/cluster/partners.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
-#include "logd/stream/lead.h"
 
 enum {
     SIZE_BYTES = 4,
@@ -70,9 +60,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 static void neighbours_on_end(void *ud)
 {
     struct neighbours *self = ud;
-    size_t cursor = 0;
-    struct neighbour *neighbour;
-    while ((neighbour = hash64_next(self->nodes, &cursor)) != NULL) {
+    HASH64_EACH (struct neighbour, neighbour, self->nodes) {
         (void) hash64_remove(self->nodes, neighbour->node);
         backlog_release(&neighbour->backlog, self->logd->bus);
         buf_release(&neighbour->out);
@@ -271,13 +259,11 @@ void neighbours_on_up(struct neighbours *self, struct bus_link *link)
  * closes, the other logd is alive. */
 void neighbours_on_down(struct neighbours *self, const struct bus_link *link)
 {
-    const struct bus_link *other;
-    size_t cursor = 0;
     witness_on_down(old_copy_witness(self->old_copy), link);
     if (hash64_get(self->nodes, bus_link_node(link)) == NULL || !is_logd(link)) {
         return;
     }
-    while ((other = bus_link_next(self->logd->bus, &cursor)) != NULL) {
+    WALK_EACH (const struct bus_link, other, bus_link_next, self->logd->bus) {
         if (bus_link_node(other) == bus_link_node(link) && is_logd(other)) {
             return;
         }
@@ -297,9 +283,7 @@ bool neighbours_turn(struct neighbours *self)
 {
     struct logd *logd = self->logd;
     replica_set_turn(logd->replicas);
-    size_t cursor = 0;
-    struct neighbour *neighbour;
-    while ((neighbour = hash64_next(self->nodes, &cursor)) != NULL) {
+    HASH64_EACH (struct neighbour, neighbour, self->nodes) {
         neighbour_flush(neighbour, logd);
     }
     witness_turn(old_copy_witness(self->old_copy));

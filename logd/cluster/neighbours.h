@@ -4,9 +4,6 @@
 #ifndef LOGD_CLUSTER_NEIGHBOURS_H
 #define LOGD_CLUSTER_NEIGHBOURS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/span.h"
 
 struct bus_link;

@@ -2,12 +2,9 @@
  * durably stopped. */
 #include "logd/cluster/old_copy.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/daemon/witness.h"
 #include "logd/cluster/stopped.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 
 enum { WAIT_MS = 3000, LOOK_MS = 10 };
 

@@ -3,7 +3,6 @@
 #include "logd/cluster/partners.h"
 
 #include "common/base/bits.h"
-#include "common/base/mem.h"
 #include "common/bus/nodes.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/cluster.h"

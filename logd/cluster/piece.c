@@ -2,11 +2,7 @@
 #include "logd/cluster/piece.h"
 
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/wire/batch.h"
-#include "logd/base/kinds.h"
 #include "logd/chunk/chunks.h"
-#include "logd/records/cold.h"
 #include "logd/stream/body.h"
 
 struct filling {

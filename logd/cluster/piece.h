@@ -3,10 +3,6 @@
 #ifndef LOGD_CLUSTER_PIECE_H
 #define LOGD_CLUSTER_PIECE_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "common/base/buf.h"
 #include "common/store/journal.h"
 
 struct stream;

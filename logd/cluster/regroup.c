@@ -3,17 +3,10 @@
  * node of the replica would remove its data, although the replica may already vote. */
 #include "logd/cluster/regroup.h"
 
-#include <inttypes.h>
-
-#include "common/base/mem.h"
-#include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/cluster/handover.h"
 #include "logd/cluster/replicas.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 
 enum {
     STEP_MS = 20,
@@ -362,9 +355,7 @@ static bool step(struct change *self)
 static void change_end(struct change *self)
 {
     struct logd *logd = self->regroup->logd;
-    if (self->request != 0 && logd->bus != NULL) {
-        bus_request_cancel(logd->bus, self->request);
-    }
+    logd_cancel_request(logd, &self->request);
     (void) hash64_remove(self->regroup->changes, self->log_group); /* it is in the table */
     mem_free(self);
 }
@@ -372,9 +363,7 @@ static void change_end(struct change *self)
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
     struct regroup *self = ud;
-    struct change *change;
-    size_t cursor = 0;
-    while ((change = hash64_next(self->changes, &cursor)) != NULL) {
+    HASH64_EACH (struct change, change, self->changes) {
         if (!step(change)) {
             change_end(change);
         }
@@ -397,9 +386,7 @@ void regroup_take(struct regroup *self, uint64_t log_group, const struct placed 
         (void) hash64_put(self->changes, log_group, change); /* it was not in the table */
     }
     change->placed = *placed;
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(self->logd->loop, &self->timer, 0);
-    }
+    loop_timer_ensure(self->logd->loop, &self->timer, 0);
 }
 
 /* --- life --- */

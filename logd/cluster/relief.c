@@ -3,10 +3,6 @@
  * committed. So nobody misses the records. */
 #include "logd/cluster/relief.h"
 
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/cluster/fetch.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/stream/body.h"

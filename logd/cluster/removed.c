@@ -3,14 +3,7 @@
  * removal (0: none). */
 #include "logd/cluster/removed.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "common/base/crc32c.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/run/small_file.h"
 #include "logd/base/core.h"
 
@@ -57,16 +50,14 @@ static struct removed *change(struct logd *self, uint64_t log_group, enum list_k
 
 static void set_all_saved(struct logd *self, enum list_kind kind)
 {
-    struct removed *removed;
-    for (size_t cursor = 0; (removed = hash64_next(self->removed, &cursor)) != NULL;) {
+    HASH64_EACH (struct removed, removed, self->removed) {
         removed->is_unsaved[kind] = false;
     }
 }
 
 static bool has_unsaved(const struct logd *self, enum list_kind kind)
 {
-    const struct removed *removed;
-    for (size_t cursor = 0; (removed = hash64_next(self->removed, &cursor)) != NULL;) {
+    HASH64_EACH (const struct removed, removed, self->removed) {
         if (removed->is_unsaved[kind]) {
             return true;
         }
@@ -158,13 +149,11 @@ uint32_t removed_begun(const struct logd *self, uint64_t log_group)
 static int save_list(struct logd *self, enum list_kind kind)
 {
     const struct list_file *file = &FILES[kind];
-    const struct removed *removed;
     LOCAL_BUF(text);
-    size_t cursor = 0;
     if (!has_unsaved(self, kind)) {
         return 0;
     }
-    while ((removed = hash64_next(self->removed, &cursor)) != NULL) {
+    HASH64_EACH (const struct removed, removed, self->removed) {
         if (removed->upto[kind] != 0) {
             buf_printf(&text, "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", removed->log_group,
                        removed->upto[kind], kind == REMOVED ? removed->begun : 0);

@@ -2,16 +2,10 @@
  * stream. Must never call a record lost that another replica may have. */
 #include "logd/cluster/repair.h"
 
-#include <inttypes.h>
-
-#include "common/base/err.h"
-#include "common/base/ranges.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/log.view.h"
+#include "logd/base/range.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/fill.h"
 #include "logd/cluster/neighbours.h"
-#include "logd/records/cold.h"
 #include "logd/stream/body.h"
 #include "logd/stream/trim.h"
 #include "logd/stream/wants.h"
@@ -51,10 +45,7 @@ struct repairer {
 
 static void end(struct repairer *self)
 {
-    if (self->request != 0 && self->logd->bus != NULL) {
-        bus_request_cancel(self->logd->bus, self->request);
-    }
-    self->request = 0;
+    logd_cancel_request(self->logd, &self->request);
     self->log_group = 0;
     filler_pass(self->filler, &self->fill);
     fill_release(&self->fill);
@@ -188,8 +179,7 @@ static void ask(struct repairer *self, struct stream *stream)
 static void finish(struct repairer *self, struct stream *stream)
 {
     uint64_t count = ranges_total(self->fill.has);
-    struct range has = {0};
-    for (uint64_t from = 0; ranges_find_from(self->fill.has, from, &has); from = has.last + 1) {
+    RANGE_EACH (has, self->fill.has) {
         (void) ranges_clear_range(stream->corrupt, has.first, has.last);
     }
     stream_narrow_corrupt(stream);

@@ -1,17 +1,10 @@
 /* replicas: see the header. Owns nothing. */
 #include "logd/cluster/replicas.h"
 
-#include <inttypes.h>
-#include <string.h>
-
-#include "common/base/err.h"
-#include "common/base/hash.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/cluster.h"
 #include "common/wire/incarnation.h"
 #include "common/run/small_file.h"
-#include "common/store/fs.h"
-#include "logd/base/answer.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/handover.h"
 #include "logd/cluster/neighbours.h"
@@ -21,9 +14,7 @@
 #include "logd/cluster/stopped.h"
 #include "logd/consumers/groups.h"
 #include "logd/ids/cold.h"
-#include "logd/records/cold.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 #include "logd/stream/trim.h"
 
 enum { FIRST_INCARNATION = 1 };
@@ -34,11 +25,9 @@ static const char DISK_FILE[] = "disk-id";
 
 int place_new_disk(struct logd *self)
 {
-    char text[UUID_TEXT_SIZE];
     LOCAL_BUF(content);
     struct uuid disk = uuid_random();
-    uuid_format(&disk, text);
-    buf_printf(&content, "%s\n", text);
+    buf_printf(&content, "%s\n", UUID_TEXT(&disk));
     int error = small_file_save(self->options.data_dir, DISK_FILE, buf_span(&content));
     self->disk = error == 0 ? disk : self->disk;
     return error;
@@ -70,8 +59,7 @@ int place_read_disk(struct logd *self)
 bool place_take_disks(struct logd *logd, struct span watch_ok)
 {
     struct span disks = catalog_watch_ok_view(watch_ok).disks;
-    buf_reset(&logd->disks);
-    buf_append(&logd->disks, disks);
+    buf_set(&logd->disks, disks);
     return !logd_disks_view(disks).incomplete;
 }
 
@@ -106,10 +94,9 @@ uint32_t place_incarnation(const struct stream *stream)
 int place_open(struct stream *stream, struct raft_id id, const struct replica_found *found,
                const struct raft_members *founders)
 {
-    struct logd *logd = stream->logd;
     bool is_noted = stream->incarnation == id.incarnation;
-    int error = replica_open_member(logd->replicas, stream->log_group, id, found, founders, stream,
-                                    &stream->replica);
+    int error = replica_open_member(stream->logd->replicas, stream->log_group, id, found, founders,
+                                    stream, &stream->replica);
     if (error == 0) {
         stream->incarnation = id.incarnation;
         stream_follow(stream);
@@ -394,13 +381,11 @@ void place_give_up(struct stream *stream)
 
 void place_end(struct logd *logd)
 {
-    size_t cursor = 0;
-    struct stream *stream;
     if (logd->has_removed && removed_save(logd) != 0) {
         return; /* tried again later */
     }
     bool must_wait = false;
-    while (logd->has_removed && (stream = hash64_next(logd->streams, &cursor)) != NULL) {
+    STREAM_EACH_WHILE (logd, stream, logd->has_removed) {
         const struct replica *replica = stream->replica;
         if (!stream->is_removed || (replica == NULL && !stream->is_damaged)) {
             continue;
@@ -506,8 +491,7 @@ bool place_refuse(const struct stream *stream, uint64_t ticket)
                  "with it, use `adminctl stream repair`";
     }
     if (detail != NULL) {
-        answer_error(stream->logd, ticket,
-                     &(struct answer_error){.error = ERR_NO_QUORUM, .detail = detail});
+        answer_detail(stream->logd, ticket, ERR_NO_QUORUM, detail);
     }
     return detail != NULL;
 }

@@ -2,8 +2,6 @@
 #ifndef LOGD_CLUSTER_REPLICAS_H
 #define LOGD_CLUSTER_REPLICAS_H
 
-#include <stdint.h>
-
 #include "common/base/uuid.h"
 #include "common/replica/replica.h"
 

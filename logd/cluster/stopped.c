@@ -2,14 +2,10 @@
  * are listed: after a restart they would vote, and nobody could tell that they are old. */
 #include "logd/cluster/stopped.h"
 
-#include <inttypes.h>
-
-#include "common/base/err.h"
 #include "common/replica/stop.h"
 #include "logd/cluster/replicas.h"
 #include "logd/cluster/removed.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 
 static void stop_if_listed(struct stream *stream)
 {

@@ -1,8 +1,5 @@
 /* consumers_ack: acknowledgements, nacks and requests to keep messages, from a consumer. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
-#include "common/wire/client.view.h"
 #include "common/wire/hot.h"
 #include "logd/consumers/body.h"
 

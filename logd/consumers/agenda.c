@@ -2,9 +2,6 @@
  * a record unwanted whose key it has not seen. */
 #include "logd/consumers/agenda.h"
 
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/client.view.h"
 #include "logd/consumers/body.h"
 #include "logd/stream/pick.h"
 #include "logd/stream/removal.h"
@@ -118,8 +115,7 @@ static void wake_for_key(struct groups *groups, struct span key, uint64_t *tries
     for (size_t i = 0; i <= key.size; i++) {
         if (i == 0 || i == key.size || key.data[i] == '.') {
             struct list *bucket = &groups->agenda.sleepers[hash % BUCKETS];
-            LIST_FOREACH (bucket, node) {
-                struct hosted *hosted = LIST_ENTRY(node, struct hosted, item.node);
+            LIST_EACH (struct hosted, hosted, bucket, item.node) {
                 if (key_filter_matches(group_replicated(hosted->group)->filter, key)) {
                     agenda_add(groups, hosted);
                 }
@@ -164,13 +160,13 @@ void agenda_collect(struct groups *groups)
     bool has_new = self->seen != end;
     if (!wake_sleepers(groups, end) || has_few(groups) || now_ms >= self->all_at_ms) {
         self->all_at_ms = UINT64_MAX;
-        LIST_FOREACH (&groups->active, node) {
-            agenda_add(groups, LIST_ENTRY(node, struct hosted, active));
+        LIST_EACH (struct hosted, hosted, &groups->active, active) {
+            agenda_add(groups, hosted);
         }
     } else if (has_new) {
         self->all_at_ms = min_u64(self->all_at_ms, now_ms + max_u64(ALL_MS, self->sleeper_count));
-        LIST_FOREACH (&self->waiting, node) {
-            agenda_add(groups, LIST_ENTRY(node, struct hosted, item.node));
+        LIST_EACH (struct hosted, hosted, &self->waiting, item.node) {
+            agenda_add(groups, hosted);
         }
     }
     self->seen = end;

@@ -2,21 +2,10 @@
  * catalogue has a newer configuration, a log entry comes first, and the consumer joins when it is
  * applied. An operator can also pause or seek a group that has no position. The group then gets its
  * position in the same way. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/consumers/body.h"
 #include "logd/base/kinds.h"
-#include "logd/base/logd.h"
-#include "logd/consumers/start.h"
 #include "logd/stream/removal.h"
-#include "logd/stream/stream.h"
 #include "logd/stream/table.h"
 
 /* Let the request wait for the entry `index`. */
@@ -130,8 +119,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
 void groups_attach_applied(struct groups *self, uint64_t group_id, struct hosted *hosted,
                            uint64_t index)
 {
-    LIST_FOREACH (&self->attaches, node) {
-        struct attach *attach = LIST_ENTRY(node, struct attach, node);
+    LIST_EACH (struct attach, attach, &self->attaches, node) {
         if (attach->ask.group_id != group_id || attach->index > index) {
             continue;
         }
@@ -155,8 +143,7 @@ static struct attach *attach_alike(const struct groups *self, const struct wish 
                                    bool *ret_is_opening)
 {
     *ret_is_opening = false;
-    LIST_FOREACH (&self->attaches, node) {
-        struct attach *attach = LIST_ENTRY(node, struct attach, node);
+    LIST_EACH (struct attach, attach, &self->attaches, node) {
         if (attach->ask.group_id == wish->ask.group_id) {
             *ret_is_opening = true;
             if (span_equal(buf_span(&attach->spec), wish->ask.spec)) {

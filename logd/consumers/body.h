@@ -2,11 +2,18 @@
 #ifndef LOGD_CONSUMERS_BODY_H
 #define LOGD_CONSUMERS_BODY_H
 
+#include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/base/invariant.h"
 #include "common/base/list.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/run/log.h"
+#include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
+#include "common/wire/fields.h"
 #include "common/wire/log.view.h"
+#include "logd/base/logd.h"
 #include "logd/base/retry.h"
 #include "logd/consumers/agenda.h"
 #include "logd/consumers/finished.h"
@@ -17,6 +24,7 @@
 #include "logd/consumers/groups.h"
 #include "logd/consumers/member.h"
 #include "logd/consumers/start.h"
+#include "logd/stream/stream.h"
 
 enum {
     GROUPS_MAX = 10000,          /* groups of one stream */
@@ -35,7 +43,6 @@ enum {
 };
 
 struct move;
-struct stream_page;
 
 /* How far a group's dying messages were moved into the dead-letter stream (dead_move.h). */
 struct dead_progress {

@@ -2,17 +2,10 @@
  * existing members and to groups without members. Owns the configurations that could not be
  * proposed yet. Groups without a position need nothing: the first consumer brings the
  * configuration. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
 #include "logd/consumers/body.h"
-#include "logd/base/logd.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/retention.h"
-#include "logd/stream/stream.h"
 
 enum { CONFIGURE_AGAIN_MS = 10, CONFIGURE_FULL_MS = 1000 };
 
@@ -37,8 +30,7 @@ static void wanted_destroy(struct wanted *wanted)
 
 void groups_configure_forget(struct groups *self, uint64_t group_id)
 {
-    LIST_FOREACH (&self->configures, node) {
-        struct wanted *wanted = LIST_ENTRY(node, struct wanted, node);
+    LIST_EACH (struct wanted, wanted, &self->configures, node) {
         if (group_id == 0 || wanted->group_id == group_id) {
             wanted_destroy(wanted);
         }
@@ -47,8 +39,8 @@ void groups_configure_forget(struct groups *self, uint64_t group_id)
 
 bool groups_is_opening(const struct groups *self, uint64_t group_id)
 {
-    LIST_FOREACH (&self->attaches, node) {
-        if (LIST_ENTRY(node, struct attach, node)->ask.group_id == group_id) {
+    LIST_EACH (struct attach, attach, &self->attaches, node) {
+        if (attach->ask.group_id == group_id) {
             return true;
         }
     }
@@ -57,9 +49,8 @@ bool groups_is_opening(const struct groups *self, uint64_t group_id)
 
 bool groups_is_changing(const struct groups *self, const struct hosted *hosted)
 {
-    LIST_FOREACH (&self->configures, node) {
-        if (LIST_ENTRY(node, struct wanted, node)->group_id ==
-            group_replicated(hosted->group)->id) {
+    LIST_EACH (struct wanted, wanted, &self->configures, node) {
+        if (wanted->group_id == group_replicated(hosted->group)->id) {
             return true;
         }
     }
@@ -81,8 +72,7 @@ bool groups_awaits_filter(const struct groups *self, struct hosted *hosted)
     if (state->filter == NULL || !retention_is_queue(self->stream)) {
         return false;
     }
-    LIST_FOREACH (&self->configures, node) {
-        const struct wanted *wanted = LIST_ENTRY(node, struct wanted, node);
+    LIST_EACH (const struct wanted, wanted, &self->configures, node) {
         if (wanted->group_id == state->id &&
             groups_changes_queue_filter(self, hosted, buf_span(&wanted->spec))) {
             return true;
@@ -146,8 +136,7 @@ static int wanted_propose(struct groups *self, struct wanted *wanted)
 
 uint64_t groups_configure_turn(struct groups *self, uint64_t now_ms)
 {
-    LIST_FOREACH (&self->configures, node) {
-        struct wanted *wanted = LIST_ENTRY(node, struct wanted, node);
+    LIST_EACH (struct wanted, wanted, &self->configures, node) {
         int error = wanted_propose(self, wanted);
         if (error != 0) {
             uint64_t after_ms = error == ERR_AGAIN ? CONFIGURE_AGAIN_MS : CONFIGURE_FULL_MS;

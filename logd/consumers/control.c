@@ -1,19 +1,10 @@
 /* groups_control: lets operators pause, resume and seek groups, and release messages. Deliveries
  * change at once. The answer is sent when the log entry is applied. A group without a position is
  * created first. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
-#include "logd/consumers/start.h"
-#include "logd/stream/stream.h"
 
 /* A GroupControl, with what its nested messages mean. */
 struct control {

@@ -1,10 +1,6 @@
 /* groups_copied: proposes the positions that a mirror has read at its source. A state that the
  * group has already takes no log entry. Must never move a group that is not a copied one. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "logd/base/kinds.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/group/copied.h"

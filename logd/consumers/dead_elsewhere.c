@@ -2,15 +2,8 @@
  * the records that follow, too, because dead letters are mostly read in order. */
 #include "logd/consumers/dead_elsewhere.h"
 
-#include "common/base/err.h"
-#include "common/base/list.h"
-#include "common/base/mem.h"
-#include "common/wire/batch.h"
-#include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/base/core.h"
 
 enum {
@@ -86,8 +79,7 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
 static struct answer *answer_get(struct dead_answers *self, const struct remote_stream *dlq,
                                  uint64_t offset, struct span id, struct stream *source)
 {
-    LIST_FOREACH (&self->all, node) {
-        struct answer *answer = LIST_ENTRY(node, struct answer, node);
+    LIST_EACH (struct answer, answer, &self->all, node) {
         bool is_in = answer->offset == offset ||
                      (answer->offset < offset && offset - answer->offset < answer->count);
         if (answer->log_group == dlq->log_group &&
@@ -96,8 +88,8 @@ static struct answer *answer_get(struct dead_answers *self, const struct remote_
             return answer->is_here ? answer : NULL;
         }
     }
-    LIST_FOREACH (&self->all, node) { /* nobody has come back for the oldest ones */
-        struct answer *answer = LIST_ENTRY(node, struct answer, node);
+    /* nobody has come back for the oldest ones */
+    LIST_EACH (struct answer, answer, &self->all, node) {
         if (self->count >= ANSWERS_MAX && answer->is_here) {
             answer_end(answer);
         }
@@ -173,8 +165,8 @@ int dead_find(struct dead_answers *self, const struct remote_stream *dlq, struct
 static void dead_answers_on_end(void *ud)
 {
     struct dead_answers *self = ud;
-    LIST_FOREACH (&self->all, node) {
-        answer_end(LIST_ENTRY(node, struct answer, node));
+    LIST_EACH (struct answer, each, &self->all, node) {
+        answer_end(each);
     }
 }
 

@@ -1,13 +1,6 @@
 /* groups_dead_letters: lists, replays and drops dead letters. Changes are answered when the log
  * entry is applied. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/body.h"
 #include "logd/group/keys.h"

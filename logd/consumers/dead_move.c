@@ -3,15 +3,8 @@
  * Batches in flight when the process ends are appended again, and recognised as duplicates. */
 #include "logd/consumers/dead_move.h"
 
-#include <inttypes.h>
-
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/invariant.h"
-#include "common/base/mem.h"
 #include "common/base/name.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.pb-c.h"
 #include "logd/consumers/dead_elsewhere.h"
 #include "logd/consumers/forward.h"
 #include "logd/consumers/body.h"

@@ -10,11 +10,7 @@
 #ifndef LOGD_CONSUMERS_DEAD_MOVE_H
 #define LOGD_CONSUMERS_DEAD_MOVE_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/buf.h"
-#include "common/base/span.h"
 #include "common/base/uuid.h"
 
 struct dead_letters;

@@ -3,7 +3,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "common/base/invariant.h"
 #include "common/base/str.h"
@@ -35,8 +34,7 @@ const char *deadletter_reason(uint32_t reason)
 void deadletter_id(const struct deadletter_origin *origin, uint64_t offset, uint32_t round,
                    struct buf *out)
 {
-    buf_reset(out);
-    buf_append(out, origin->stream_id);
+    buf_set(out, origin->stream_id);
     buf_append_byte(out, '/');
     if (origin->group.size <= ID_GROUP_MAX) {
         buf_append(out, origin->group);
@@ -68,11 +66,6 @@ static void put_number(struct buf *headers, const char *name, uint64_t value)
     char text[24];
     int size = snprintf(text, sizeof text, "%" PRIu64, value);
     batch_header_append(headers, span_of(name), span_make(text, (size_t) size));
-}
-
-static struct span text_span(const char *text)
-{
-    return span_of(text != NULL ? text : "");
 }
 
 /* Find the value of a header. Returns false if the record does not have it. */
@@ -119,8 +112,8 @@ void deadletter_append(const struct deadletter_origin *origin, const struct dead
     put_text(&headers, "rg-dlq-reason", span_of(deadletter_reason(letters->reason)));
     put_number(&headers, "rg-dlq-failed", letters->failed);
     put_number(&headers, "rg-dlq-attempts", letters->attempts);
-    put_text(&headers, "rg-dlq-last-error", text_span(letters->error));
-    put_text(&headers, "rg-dlq-consumer", text_span(letters->consumer));
+    put_text(&headers, "rg-dlq-last-error", span_or_empty(letters->error));
+    put_text(&headers, "rg-dlq-consumer", span_or_empty(letters->consumer));
     read.replaces = read.has_ttl_ms = false; /* these are about the table that it comes from */
     batch_extras_append(&headers, &read);
     deadletter_id(origin, offset, letters->round, &id);

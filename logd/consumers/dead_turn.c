@@ -1,16 +1,10 @@
 /* groups_dead: decides when to move dying messages of a stream's groups and when to open the
  * breaker, and handles applied entries. group/deaths.c decides which messages die, and dead_move.c
  * copies them. */
-#include "logd/consumers/groups.h"
-
-#include <inttypes.h>
-#include <stdio.h>
 
 #include "common/wire/log.pb-c.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/body.h"
-#include "logd/base/logd.h"
-#include "logd/stream/stream.h"
 
 uint64_t groups_dying_first(const struct hosted *hosted)
 {
@@ -37,18 +31,15 @@ void groups_dead_applied(struct groups *self, struct hosted *hosted)
         }
         return;
     }
-    if (!list_is_linked(&progress->node)) {
-        list_push_back(&self->dying, &progress->node);
-    }
+    list_push_once(&self->dying, &progress->node);
     logd_mark_dirty(stream_logd(self->stream), self->stream);
 }
 
 uint64_t groups_dead_turn(struct groups *self, uint64_t now_ms)
 {
     uint64_t again = UINT64_MAX;
-    for (struct list *node = self->dying.next; node != &self->dying;) {
-        struct hosted *hosted = LIST_ENTRY(node, struct hosted, progress.node);
-        node = node->next; /* the group leaves the list when its entry is applied */
+    LIST_EACH (struct hosted, hosted, &self->dying, progress.node) {
+        /* the group leaves the list when its entry is applied */
         uint64_t at_ms = deadletter_move(self, hosted, now_ms);
         again = at_ms < again ? at_ms : again;
     }

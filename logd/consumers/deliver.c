@@ -1,25 +1,12 @@
 /* deliver: sends pages of the stream to the members of its groups, as far as credit, limits and
  * links allow. The publisher's bytes are sent without a copy. */
-#include "logd/consumers/groups.h"
 
-#include <inttypes.h>
-
-#include "common/base/err.h"
-#include "common/base/invariant.h"
-#include "common/base/minmax.h"
-#include "common/run/log.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/body.h"
-#include "logd/base/logd.h"
 #include "logd/group/removed.h"
 #include "logd/stream/read_rate.h"
 #include "logd/stream/removal.h"
 #include "logd/stream/retention.h"
-#include "logd/stream/stream.h"
 #include "logd/stream/table.h"
 
 /* How often the messages of a page were delivered before. Collected before the page is read. */
@@ -48,12 +35,10 @@ void groups_deliver_again(struct buf *out, const struct group_again *again, uint
 /* The link is full: block its members until groups_link_ready (or groups_link_down). */
 static void link_block(struct groups *self, const struct bus_link *link)
 {
-    LIST_FOREACH (&self->active, node) {
-        struct group *group = LIST_ENTRY(node, struct hosted, active)->group;
-        for (struct group_member *share = group_member_next(group, NULL); share != NULL;
-             share = group_member_next(group, share)) {
+    LIST_EACH (struct hosted, hosted, &self->active, active) {
+        MEMBER_EACH (hosted->group, share) {
             if (member_of(share)->link == link) {
-                group_block(group, share, true);
+                group_block(hosted->group, share, true);
                 member_of(share)->is_revived = false;
             }
         }
@@ -378,8 +363,8 @@ void groups_before_trim(struct groups *self)
     if (self->agenda.sleepers == NULL) {
         return;
     }
-    LIST_FOREACH (&self->active, node) {
-        groups_catch_up(self, LIST_ENTRY(node, struct hosted, active));
+    LIST_EACH (struct hosted, hosted, &self->active, active) {
+        groups_catch_up(self, hosted);
     }
     (void) groups_propose_changes(self); /* if the log takes nothing now, the trim fails, too */
 }

@@ -1,20 +1,11 @@
 /* groups_describe: reports a group's numbers, members and pending messages. Changes nothing. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
-#include "common/base/minmax.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
 #include "logd/group/removed.h"
 #include "logd/stream/producer_txns.h"
 #include "logd/stream/removal.h"
-#include "logd/stream/stream.h"
 
 enum { INFO_MEMBERS_MAX = 1000, PENDING_DEFAULT = 1000, PENDING_MAX = 4000 };
 
@@ -121,9 +112,7 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, struct b
 
 void groups_list(const struct groups *self, groups_list_fn *visit, void *ud)
 {
-    size_t cursor = 0;
-    const struct hosted *hosted = NULL;
-    while ((hosted = hash64_next(self->hosted, &cursor)) != NULL) {
+    HASH64_EACH (const struct hosted, hosted, self->hosted) {
         const struct group_state *state = group_replicated(hosted->group);
         struct group_numbers numbers;
         if (!hosted->is_in_memory) {

@@ -1,17 +1,8 @@
 /* groups_exclusive: tells members of an exclusive group whether they are active and what was taken
  * back, and tells operators of each new owner. The choice is made in group/exclusive.c. After a
  * change of leader it waits a moment, because the members come back one by one. */
-#include "logd/consumers/groups.h"
 
-#include <inttypes.h>
-
-#include "common/run/log.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
-#include "logd/base/events.h"
 #include "logd/consumers/body.h"
-#include "logd/stream/stream.h"
 
 /* How long a group without an active member waits: */
 enum {
@@ -50,13 +41,11 @@ void groups_exclusive_announce(struct hosted *hosted)
     if (!group_replicated(hosted->group)->limits.is_exclusive) {
         return;
     }
-    for (struct group_member *share = group_member_next(hosted->group, NULL); share != NULL;
-         share = group_member_next(hosted->group, share)) {
+    MEMBER_EACH (hosted->group, share) {
         struct member *member = member_of(share);
-        struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_HANDOVER,
-                                   .subject = member->key.consumer};
         member->knows_handover =
-            member->knows_handover || member->link == NULL || bus_event(member->link, &out) == 0;
+            member->knows_handover || member->link == NULL ||
+            member_tell(member, RAILGUN__BUS_TYPE__BUS_LOG_HANDOVER, (struct span){0}) == 0;
     }
 }
 
@@ -132,8 +121,7 @@ uint64_t groups_exclusive_turn(struct groups *self, struct hosted *hosted)
 bool groups_put_back(struct groups *self, struct hosted *hosted, uint64_t number,
                      uint64_t *ret_released)
 {
-    for (struct group_member *share = group_member_next(hosted->group, NULL); share != NULL;
-         share = group_member_next(hosted->group, share)) {
+    MEMBER_EACH (hosted->group, share) {
         if (share->number == number) {
             *ret_released = ranges_total(share->held);
             bool is_done = group_put_back(hosted->group, share);

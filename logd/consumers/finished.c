@@ -2,9 +2,6 @@
  * a filter has left out for an acknowledged one. */
 #include "logd/consumers/finished.h"
 
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "logd/base/logd.h"
 #include "logd/consumers/body.h"
 #include "logd/stream/body.h"
 #include "logd/stream/retention.h"
@@ -175,8 +172,7 @@ static bool judge_begin(struct judge *self)
     bool is_interest = retention_is_interest(stream);
     bool may_hold = false;
     size_t known = 0;
-    struct hosted *hosted;
-    for (size_t cursor = 0; (hosted = hash64_next(groups->hosted, &cursor)) != NULL;) {
+    HASH64_EACH (struct hosted, hosted, groups->hosted) {
         const struct group_state *state = group_replicated(hosted->group);
         if (is_interest || !hosted->is_in_memory) {
             bool is_changing = groups_is_changing(groups, hosted);
@@ -207,10 +203,9 @@ static bool judge_begin(struct judge *self)
 static bool judge_all(struct judge *self)
 {
     struct finished *state = &self->groups->finished;
-    struct hosted *hosted;
     bool has_acks = false;
     state->at = min_u64(state->at, self->end);
-    for (size_t cursor = 0; (hosted = hash64_next(self->groups->hosted, &cursor)) != NULL;) {
+    HASH64_EACH (struct hosted, hosted, self->groups->hosted) {
         has_acks |= hosted->unjudged.total != 0 && !judge_acks(self, hosted);
     }
     state->has_acks = has_acks;

@@ -1,18 +1,10 @@
 /* groups_flush: writes acknowledgements to the stream's log. The acknowledgements of all groups of
  * a stream are collected for a few milliseconds, and proposed as one entry. Sync acknowledgements
  * are answered when this entry is applied. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/consumers/body.h"
 #include "logd/base/kinds.h"
 #include "logd/stream/read_index.h"
-#include "logd/stream/stream.h"
 
 /* --- sync acknowledgements --- */
 
@@ -53,8 +45,7 @@ void groups_sync_wait(struct groups *self, uint64_t ticket, uint16_t type, struc
 
 void groups_sync_applied(struct groups *self, uint64_t index)
 {
-    LIST_FOREACH (&self->syncs, node) {
-        struct sync_ack *sync = LIST_ENTRY(node, struct sync_ack, node);
+    LIST_EACH (struct sync_ack, sync, &self->syncs, node) {
         if (sync->index == 0 || sync->index > index) {
             break;
         }
@@ -64,8 +55,7 @@ void groups_sync_applied(struct groups *self, uint64_t index)
 
 void groups_sync_refuse(struct groups *self, uint64_t from, int error)
 {
-    LIST_FOREACH (&self->syncs, node) {
-        struct sync_ack *sync = LIST_ENTRY(node, struct sync_ack, node);
+    LIST_EACH (struct sync_ack, sync, &self->syncs, node) {
         if (sync->index == 0 || sync->index >= from) {
             sync_answer(self, sync, error);
         }
@@ -76,8 +66,7 @@ void groups_sync_refuse(struct groups *self, uint64_t from, int error)
  * that entry is applied already, or if `error` is not 0. */
 static void syncs_assign(struct groups *self, uint64_t index, int error)
 {
-    LIST_FOREACH (&self->syncs, node) {
-        struct sync_ack *sync = LIST_ENTRY(node, struct sync_ack, node);
+    LIST_EACH (struct sync_ack, sync, &self->syncs, node) {
         if (sync->index == 0) {
             if (error != 0 || index <= self->acks_applied) {
                 sync_answer(self, sync, error);
@@ -95,8 +84,7 @@ static void syncs_assign(struct groups *self, uint64_t index, int error)
 static void acks_build(struct groups *self, struct buf *entry)
 {
     buf_reset(entry);
-    LIST_FOREACH (&self->changed, node) {
-        struct hosted *hosted = LIST_ENTRY(node, struct hosted, changed);
+    LIST_EACH (struct hosted, hosted, &self->changed, changed) {
         hosted->changes = (struct group_changes){.is_empty = true};
         if (entry->size >= GROUPS_ENTRY_BYTES) {
             continue;
@@ -112,8 +100,7 @@ static void acks_build(struct groups *self, struct buf *entry)
 
 static void acks_proposed(struct groups *self)
 {
-    LIST_FOREACH (&self->changed, node) {
-        struct hosted *hosted = LIST_ENTRY(node, struct hosted, changed);
+    LIST_EACH (struct hosted, hosted, &self->changed, changed) {
         if (!hosted->changes.is_empty) {
             group_changes_proposed(hosted->group, &hosted->changes);
         }
@@ -126,8 +113,7 @@ static void acks_proposed(struct groups *self)
 /* Apply the changes of in-memory groups directly: they need no entry. */
 static void memory_groups_apply(struct groups *self)
 {
-    LIST_FOREACH (&self->changed, node) {
-        struct hosted *hosted = LIST_ENTRY(node, struct hosted, changed);
+    LIST_EACH (struct hosted, hosted, &self->changed, changed) {
         if (hosted->is_in_memory) {
             list_remove(&hosted->changed);
             memory_group_apply(self, hosted);
@@ -181,8 +167,8 @@ static size_t changes_count(const struct groups *self, bool *ret_can_wait)
 {
     size_t count = 0;
     bool can_wait = true;
-    LIST_FOREACH (&self->changed, node) {
-        const struct group *group = LIST_ENTRY(node, struct hosted, changed)->group;
+    LIST_EACH (struct hosted, hosted, &self->changed, changed) {
+        const struct group *group = hosted->group;
         count += group_changes_count(group);
         can_wait = can_wait && group_changes_can_wait(group);
     }
@@ -200,9 +186,9 @@ static uint64_t later(uint64_t now_ms, uint64_t by_ms)
  * it. */
 static void changes_prune(struct groups *self)
 {
-    LIST_FOREACH (&self->changed, node) {
-        if (!group_has_changes(LIST_ENTRY(node, struct hosted, changed)->group)) {
-            list_remove(node);
+    LIST_EACH (struct hosted, hosted, &self->changed, changed) {
+        if (!group_has_changes(hosted->group)) {
+            list_remove(&hosted->changed);
         }
     }
 }

@@ -3,13 +3,7 @@
 #include "logd/consumers/forward.h"
 
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/log.view.h"
 #include "logd/append/append.h"
-#include "logd/base/answer.h"
 #include "logd/consumers/remote.h"
 #include "logd/stream/body.h"
 
@@ -197,8 +191,8 @@ void forward_answer(const struct request *request)
 static void forwarder_on_end(void *ud)
 {
     struct forwarder *self = ud;
-    LIST_FOREACH (&self->flights, node) {
-        flight_free(LIST_ENTRY(node, struct flight, node));
+    LIST_EACH (struct flight, flight, &self->flights, node) {
+        flight_free(flight);
     }
 }
 

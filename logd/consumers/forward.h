@@ -5,8 +5,6 @@
 #ifndef LOGD_CONSUMERS_FORWARD_H
 #define LOGD_CONSUMERS_FORWARD_H
 
-#include <stdint.h>
-
 #include "common/bus/bus.h"
 #include "logd/base/request.h"
 

@@ -1,10 +1,7 @@
 /* groups_freeze: closes the groups of a stream that is being frozen, and tells when all that they
  * have begun is finished. Must never call a stream settled while an accepted change can follow. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
 #include "common/base/name.h"
-#include "common/wire/fields.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/forward.h"
 #include "logd/stream/body.h"
@@ -13,8 +10,8 @@ enum { CLOSE_AGAIN_MS = 10 };
 
 static bool has_open_acks(const struct groups *self)
 {
-    LIST_FOREACH (&self->changed, node) {
-        if (!LIST_ENTRY(node, struct hosted, changed)->is_in_memory) {
+    LIST_EACH (struct hosted, hosted, &self->changed, changed) {
+        if (!hosted->is_in_memory) {
             return true;
         }
     }
@@ -105,9 +102,8 @@ void groups_append_freeze(const struct groups *self, struct buf *item)
             pb_append_bytes(item, LIST_ITEM__OWES, name_path_name(forward_path(to)));
         }
     }
-    LIST_FOREACH (&self->dying, node) {
-        struct group *group = LIST_ENTRY(node, struct hosted, progress.node)->group;
+    LIST_EACH (struct hosted, hosted, &self->dying, progress.node) {
         pb_append_bytes(item, LIST_ITEM__OWES,
-                        group_limits_dlq_stream(buf_span(&group_replicated(group)->spec)));
+                        group_limits_dlq_stream(buf_span(&group_replicated(hosted->group)->spec)));
     }
 }

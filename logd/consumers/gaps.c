@@ -1,13 +1,7 @@
 /* groups_gaps: delivers pages with gaps, from keys, a filter or removal. The messages of a page
  * are copied from as many stored batches as it takes. The filter is applied here, at every
  * delivery: a new leader may find skipped records among the pending ones. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
-#include "common/base/minmax.h"
-#include "common/wire/fields.h"
-#include "common/wire/hot.h"
-#include "common/wire/pb.h"
 #include "logd/consumers/body.h"
 #include "logd/stream/pick.h"
 

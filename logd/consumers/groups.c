@@ -3,20 +3,11 @@
  * groups_apply. */
 #include "logd/consumers/groups.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/run/log.h"
-#include "common/wire/log.view.h"
 #include "logd/consumers/body.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
-#include "logd/base/logd.h"
 #include "logd/group/copied.h"
 #include "logd/stream/lead.h"
-#include "logd/stream/stream.h"
 
 struct groups *groups_new(struct stream *stream, const struct txn_listeners *listeners)
 {
@@ -126,12 +117,11 @@ void groups_dismiss(struct hosted *hosted, int cancel_error)
 
 void groups_detach_all(struct groups *self, int error)
 {
-    LIST_FOREACH (&self->active, node) {
-        groups_dismiss(LIST_ENTRY(node, struct hosted, active), error);
+    LIST_EACH (struct hosted, hosted, &self->active, active) {
+        groups_dismiss(hosted, error);
     }
     (void) members_tell_cancelled(self); /* members whose link is full are told later */
-    LIST_FOREACH (&self->attaches, node) {
-        struct attach *attach = LIST_ENTRY(node, struct attach, node);
+    LIST_EACH (struct attach, attach, &self->attaches, node) {
         groups_refuse(self, attach->ticket, error, NULL);
         attach_destroy(self, &attach);
     }
@@ -151,22 +141,17 @@ void groups_destroy(struct groups **self)
     }
     groups->is_closing = true;
     groups->txns.listeners->end(groups);
-    size_t cursor = 0;
-    struct hosted *hosted;
-    while ((hosted = hash64_next(groups->hosted, &cursor)) != NULL) {
+    HASH64_EACH (struct hosted, hosted, groups->hosted) {
         groups_dismiss(hosted, 0);
         hosted_destroy(hosted);
     }
-    LIST_FOREACH (&groups->cancels, node) {
-        struct member *member = LIST_ENTRY(node, struct member, cancel_node);
+    LIST_EACH (struct member, member, &groups->cancels, cancel_node) {
         member_destroy(&member, false);
     }
-    LIST_FOREACH (&groups->attaches, node) {
-        struct attach *attach = LIST_ENTRY(node, struct attach, node);
+    LIST_EACH (struct attach, attach, &groups->attaches, node) {
         attach_destroy(groups, &attach);
     }
-    LIST_FOREACH (&groups->syncs, node) {
-        struct sync_ack *sync = LIST_ENTRY(node, struct sync_ack, node);
+    LIST_EACH (struct sync_ack, sync, &groups->syncs, node) {
         buf_release(&sync->reply);
         mem_free(sync);
     }
@@ -291,9 +276,7 @@ void groups_touched(struct groups *self, struct hosted *hosted)
 
 static void hosted_mark_unsaved(struct hosted *hosted)
 {
-    if (!list_is_linked(&hosted->unsaved)) {
-        list_push_back(&hosted->groups->unsaved, &hosted->unsaved);
-    }
+    list_push_once(&hosted->groups->unsaved, &hosted->unsaved);
 }
 
 struct hosted *groups_host(struct groups *groups, struct group_state *state)
@@ -492,8 +475,7 @@ int groups_save(struct groups *self, groups_save_fn *save, void *ud)
         }
         ranges_clear_range(self->drops_unsaved, range.first, range.first);
     }
-    LIST_FOREACH (&self->unsaved, node) {
-        struct hosted *hosted = LIST_ENTRY(node, struct hosted, unsaved);
+    LIST_EACH (struct hosted, hosted, &self->unsaved, unsaved) {
         const struct group_state *state = group_replicated(hosted->group);
         buf_reset(&self->meta);
         group_state_encode(state, &self->meta);
@@ -509,8 +491,7 @@ int groups_save(struct groups *self, groups_save_fn *save, void *ud)
 
 void groups_unload(struct groups *self)
 {
-    struct hosted *hosted;
-    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
         groups_dismiss(hosted, 0);
         groups_unhost(self, hosted);
     }
@@ -540,8 +521,8 @@ int groups_load(struct groups *self, struct span bytes)
 void groups_drop(struct groups *self, uint64_t group_id)
 {
     bool is_opening = false;
-    LIST_FOREACH (&self->attaches, node) {
-        is_opening = is_opening || LIST_ENTRY(node, struct attach, node)->ask.group_id == group_id;
+    LIST_EACH (struct attach, attach, &self->attaches, node) {
+        is_opening = is_opening || attach->ask.group_id == group_id;
     }
     ranges_add_lazy(&self->dropped, group_id);
     groups_configure_forget(self, group_id);
@@ -567,13 +548,11 @@ bool groups_is_dropped(const struct groups *self, uint64_t group_id)
 void groups_link_ready(struct groups *self, struct bus_link *link)
 {
     (void) members_tell_cancelled(self); /* members whose link is full are told later */
-    LIST_FOREACH (&self->active, node) {
-        struct group *group = LIST_ENTRY(node, struct hosted, active)->group;
-        for (struct group_member *share = group_member_next(group, NULL); share != NULL;
-             share = group_member_next(group, share)) {
+    LIST_EACH (struct hosted, hosted, &self->active, active) {
+        MEMBER_EACH (hosted->group, share) {
             if (share->is_blocked && member_of(share)->link == link &&
                 groups_tell_owed(self, member_of(share))) {
-                group_block(group, share, false);
+                group_block(hosted->group, share, false);
                 agenda_add(self, member_of(share)->hosted);
                 self->deliver_more = true;
             }
@@ -588,26 +567,23 @@ void groups_link_down(struct groups *self, struct bus_link *link)
 {
     groups_keep_for_return(self);
     self->txns.listeners->link_down(self, link);
-    LIST_FOREACH (&self->active, node) {
-        struct group *group = LIST_ENTRY(node, struct hosted, active)->group;
+    LIST_EACH (struct hosted, hosted, &self->active, active) {
         struct group_member *next;
-        for (struct group_member *share = group_member_next(group, NULL); share != NULL;
+        for (struct group_member *share = group_member_next(hosted->group, NULL); share != NULL;
              share = next) {
-            next = group_member_next(group, share);
+            next = group_member_next(hosted->group, share);
             struct member *member = member_of(share);
             if (member->link == link) {
                 member_destroy(&member, false); /* not counted as failed: their server was lost */
             }
         }
     }
-    LIST_FOREACH (&self->cancels, node) {
-        struct member *member = LIST_ENTRY(node, struct member, cancel_node);
+    LIST_EACH (struct member, member, &self->cancels, cancel_node) {
         if (member->link == link) {
             member_destroy(&member, false);
         }
     }
-    LIST_FOREACH (&self->attaches, node) {
-        struct attach *attach = LIST_ENTRY(node, struct attach, node);
+    LIST_EACH (struct attach, attach, &self->attaches, node) {
         if (attach->link == link) {
             attach_destroy(self, &attach);
         }

@@ -8,11 +8,6 @@
 #ifndef LOGD_CONSUMERS_GROUPS_H
 #define LOGD_CONSUMERS_GROUPS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "common/base/buf.h"
-#include "common/base/span.h"
 #include "common/bus/bus.h"
 #include "common/wire/view.h"
 #include "logd/base/request.h"

@@ -2,16 +2,9 @@
  * messages, is attached again. A group without members for inactive_ttl is deleted: logd asks the
  * catalogue, accepts no members meanwhile, and repeats the request until there is an answer. The
  * group ends when the catalogue reports its deletion. */
-#include "logd/consumers/groups.h"
-
-#include <inttypes.h>
 
 #include "common/base/str.h"
-#include "common/run/log.h"
-#include "common/wire/client.view.h"
 #include "logd/consumers/body.h"
-#include "logd/base/logd.h"
-#include "logd/stream/stream.h"
 
 /* --- consumers that get nothing --- */
 
@@ -42,8 +35,7 @@ bool groups_watch_turn(struct groups *self, struct hosted *hosted, bool has_deli
     if (!group_is_standing_still(hosted->group, end)) {
         return false;
     }
-    for (struct group_member *share = group_member_next(hosted->group, NULL); share != NULL;
-         share = group_member_next(hosted->group, share)) {
+    MEMBER_EACH (hosted->group, share) {
         struct member *member = member_of(share);
         member->is_revived = groups_tell_owed(self, member);
         group_block(hosted->group, share, !member->is_revived);
@@ -104,18 +96,14 @@ void groups_idle(struct groups *self, struct hosted *hosted)
 
 void groups_keep_for_return(struct groups *self)
 {
-    size_t cursor = 0;
-    struct hosted *hosted;
-    while ((hosted = hash64_next(self->hosted, &cursor)) != NULL) {
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
         hosted->kept_until_ms = groups_now_ms(self) + GROUPS_RETURN_MS;
     }
 }
 
 void groups_usable_again(struct groups *self)
 {
-    size_t cursor = 0;
-    struct hosted *hosted;
-    while ((hosted = hash64_next(self->hosted, &cursor)) != NULL) {
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
         groups_idle(self, hosted);
     }
     groups_keep_for_return(self);
@@ -125,14 +113,12 @@ void groups_usable_again(struct groups *self)
  * would make all groups expire. */
 uint64_t groups_expiry_turn(struct groups *self)
 {
-    size_t cursor = 0;
-    struct hosted *hosted;
     uint64_t now_ms = groups_now_ms(self);
     if (now_ms < self->expiry_at_ms) {
         return self->expiry_at_ms;
     }
     self->expiry_at_ms = UINT64_MAX;
-    while ((hosted = hash64_next(self->hosted, &cursor)) != NULL) {
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
         const struct group_state *state = group_replicated(hosted->group);
         if (!may_expire(hosted) && !hosted->is_expiring) {
             continue;

@@ -1,13 +1,7 @@
 /* groups_keyed: what only keyed groups need: reads keys for their scans (logd/group/keys.h), ends
  * members whose messages were taken back, and shows blocked keys. */
-#include "logd/consumers/groups.h"
 
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/minmax.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/consumers/body.h"
 #include "logd/group/keys.h"
 #include "logd/stream/body.h"
@@ -139,8 +133,7 @@ void groups_append_keys(struct groups *self, struct hosted *hosted, uint64_t key
 
 void groups_miss_entry(struct groups *self)
 {
-    struct hosted *hosted;
-    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
         const struct group_state *state = group_replicated(hosted->group);
         uint64_t from = group_state_floor(state) + 1;
         if (state->limits.is_keyed && (hosted->unsure_from == 0 || from < hosted->unsure_from)) {
@@ -151,8 +144,7 @@ void groups_miss_entry(struct groups *self)
 
 void groups_seek_back(struct groups *self)
 {
-    struct hosted *hosted;
-    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
         struct group_state *state = group_replicated(hosted->group);
         if (hosted->unsure_from != 0) {
             uint64_t floor = min_u64(hosted->unsure_from - 1, group_state_floor(state));

@@ -1,12 +1,8 @@
 /* consumers_lead: the groups of a replica that begins to lead, or does not lead any more. Their
  * replicated state stays; everything else belongs to the leader: members, what they hold, and what
  * was not proposed yet. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
-#include "logd/base/logd.h"
 #include "logd/consumers/body.h"
-#include "logd/stream/stream.h"
 
 /* After this time, frontd has passed a message on to its client, or has given it back. */
 enum { PASSED_ON_MS = 250 };
@@ -14,9 +10,7 @@ enum { PASSED_ON_MS = 250 };
 /* Drop the groups that were deleted in the catalogue while another replica led. */
 static void drop_deleted(struct groups *self)
 {
-    size_t cursor = 0;
-    const struct hosted *hosted;
-    while ((hosted = hash64_next(self->hosted, &cursor)) != NULL) {
+    HASH64_EACH (const struct hosted, hosted, self->hosted) {
         uint64_t group_id = group_replicated(hosted->group)->id;
         if (groups_is_dropped(self, group_id)) {
             groups_drop(self, group_id);
@@ -36,8 +30,7 @@ void groups_lead(struct groups *self)
 
 void groups_keep_deadlines(struct groups *self)
 {
-    LIST_FOREACH (&self->active, node) {
-        struct hosted *hosted = LIST_ENTRY(node, struct hosted, active);
+    LIST_EACH (struct hosted, hosted, &self->active, active) {
         groups_tick(self, hosted);
         group_keep_deadlines(hosted->group, PASSED_ON_MS);
         groups_propose_soon(self, hosted);
@@ -54,10 +47,10 @@ bool groups_settle(struct groups *self)
         self->is_settling = true;
         logd_mark_dirty(stream_logd(self->stream), self->stream); /* propose what is left */
     }
-    LIST_FOREACH (&self->active, node) {
+    LIST_EACH (struct hosted, hosted, &self->active, active) {
         struct group_numbers numbers;
-        groups_exclusive_announce(LIST_ENTRY(node, struct hosted, active));
-        group_numbers(LIST_ENTRY(node, struct hosted, active)->group, &numbers);
+        groups_exclusive_announce(hosted);
+        group_numbers(hosted->group, &numbers);
         is_settled = is_settled && numbers.held == 0;
     }
     return is_settled && self->txns.listeners->are_settled(self);
@@ -74,14 +67,12 @@ void groups_unsettle(struct groups *self)
 
 void groups_follow(struct groups *self)
 {
-    size_t cursor = 0;
-    struct hosted *hosted;
     memory_groups_follow(self);
     self->txns.listeners->end(self);
     self->txns.listeners->follow(self->stream);
     groups_detach_all(self, ERR_NOT_LEADER);
     groups_sync_refuse(self, UINT64_MAX, ERR_NOT_LEADER);
-    while ((hosted = hash64_next(self->hosted, &cursor)) != NULL) {
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
         struct dead_progress *progress = &hosted->progress;
         group_follow(hosted->group);
         list_remove(&hosted->changed);

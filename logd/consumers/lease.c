@@ -1,19 +1,11 @@
 /* lease: members that hold messages without a consumer. Such a member gets no further deliveries,
  * so its random number and an offset name exactly one delivery. It ends when it holds nothing.
  * Leases are in the leader's memory only, like all members. */
-#include "logd/consumers/groups.h"
 
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/minmax.h"
 #include "common/base/rand.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/consumers/body.h"
-#include "logd/stream/stream.h"
 
 enum {
     LEASE_SIZE = 16,
@@ -78,8 +70,7 @@ bool lease_begin(struct member *member, const struct bus_message *message)
     member->lease_ms = lease_length_ms(hosted, log_detach_view(message->meta).lease_ms);
     member->lease_until_ms = UINT64_MAX;
     member->lease_ends = ranges_new();
-    struct range held;
-    for (uint64_t at = 0; ranges_find_from(member->share.held, at, &held); at = held.last + 1) {
+    RANGE_EACH (held, member->share.held) {
         lease_set(member, held.first, held.last, member->lease_ms);
     }
     list_push_back(&self->leased, &member->lease_node);
@@ -99,11 +90,10 @@ static void lease_expire(struct member *member, uint64_t now_ms)
 {
     struct groups *self = member->groups;
     struct hosted *hosted = member->hosted;
-    struct range end;
     member->lease_until_ms = UINT64_MAX;
     groups_tick(self, hosted);
     group_blame(hosted->group, span_of("the lease is over"), span_of(member->name));
-    for (uint64_t at = 0; ranges_find_from(member->lease_ends, at, &end); at = end.last + 1) {
+    RANGE_EACH (end, member->lease_ends) {
         if (end.value > now_ms) {
             member->lease_until_ms = min_u64(member->lease_until_ms, end.value);
             continue;
@@ -133,8 +123,7 @@ uint64_t groups_lease_turn(struct groups *self)
     uint64_t now_ms = groups_now_ms(self);
     if (now_ms >= self->leases_at_ms) {
         self->leases_at_ms = now_ms + LOOK_MS_MAX;
-        LIST_FOREACH (&self->leased, node) {
-            struct member *member = LIST_ENTRY(node, struct member, lease_node);
+        LIST_EACH (struct member, member, &self->leased, lease_node) {
             if (now_ms >= member->lease_until_ms) {
                 lease_expire(member, now_ms);
             }
@@ -196,8 +185,7 @@ static int receipt_settle(struct member *member, const Railgun__Settle *settle, 
     struct group_nack nack = {.has_delay = settle->has_ms, .delay_ms = settle->ms};
     uint64_t held = ranges_total(member->share.held);
     ack_results_reset(&self->results);
-    group_blame(group, span_of(settle->reason != NULL ? settle->reason : ""),
-                span_of(member->name));
+    group_blame(group, span_or_empty(settle->reason), span_of(member->name));
     if (settle->op == RAILGUN__SETTLE__OP__ACK) {
         group_handle_range(group, &member->share, GROUP_ACK, offset, offset, &self->results);
         *self->count.acked += held - ranges_total(member->share.held);

@@ -3,16 +3,7 @@
  * removes the members of a lost link. */
 #include "logd/consumers/member.h"
 
-#include "common/base/err.h"
-#include "common/base/hash.h"
-#include "common/base/invariant.h"
-#include "common/base/mem.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/log.view.h"
 #include "logd/consumers/body.h"
-#include "logd/base/logd.h"
-#include "logd/stream/stream.h"
 
 static_assert(offsetof(struct member, share) == 0, "member_of needs it");
 
@@ -53,16 +44,6 @@ struct member *members_find(const struct members *self, const struct bus_link *l
     return hash_get(self->by_key, key_span(&key));
 }
 
-static void members_put(struct members *self, struct member *member)
-{
-    INVARIANT(hash_put(self->by_key, key_span(&member->key), member) == NULL);
-}
-
-static void members_remove(struct members *self, struct member *member)
-{
-    INVARIANT(hash_remove(self->by_key, key_span(&member->key)) == member);
-}
-
 /* --- joining and leaving --- */
 
 struct member *member_new(struct groups *groups, struct hosted *hosted, struct bus_link *link,
@@ -84,10 +65,9 @@ struct member *member_new(struct groups *groups, struct hosted *hosted, struct b
     group_join(hosted->group, &self->share, ++groups->member_last);
     groups->member_count++;
     memory_group_busy(groups, hosted);
-    if (!list_is_linked(&hosted->active)) {
-        list_push_back(&groups->active, &hosted->active);
-    }
-    members_put(logd_members(stream_logd(groups->stream)), self);
+    list_push_once(&groups->active, &hosted->active);
+    struct members *all = logd_members(stream_logd(groups->stream));
+    INVARIANT(hash_put(all->by_key, key_span(&self->key), self) == NULL);
     return self;
 }
 
@@ -127,7 +107,8 @@ static void groups_drain_end(struct groups *self, struct member *member)
 void member_unlink(struct member *self)
 {
     groups_drain_end(self->groups, self);
-    members_remove(logd_members(stream_logd(self->groups->stream)), self);
+    struct members *all = logd_members(stream_logd(self->groups->stream));
+    INVARIANT(hash_remove(all->by_key, key_span(&self->key)) == self);
     self->groups->member_count--;
     self->link = NULL;
     self->owed_count = 0;
@@ -168,16 +149,13 @@ void member_cancel(struct member *self, int error)
 bool members_tell_cancelled(struct groups *groups)
 {
     bool all = true;
-    LIST_FOREACH (&groups->cancels, node) {
-        struct member *member = LIST_ENTRY(node, struct member, cancel_node);
+    LIST_EACH (struct member, member, &groups->cancels, cancel_node) {
         buf_reset(&groups->meta);
         VIEW_WRITE(&groups->meta, cancel, WITH(code, (uint32_t) -member->cancel_error),
                    WITH(detail, span_of(err_text(member->cancel_error))),
                    .last_offset = member->cancel_last);
-        struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_CANCEL,
-                                   .subject = member->key.consumer,
-                                   .meta = buf_span(&groups->meta)};
-        if (bus_event(member->link, &out) == ERR_AGAIN) {
+        if (member_tell(member, RAILGUN__BUS_TYPE__BUS_LOG_CANCEL, buf_span(&groups->meta)) ==
+            ERR_AGAIN) {
             all = false;
             continue;
         }
@@ -206,8 +184,7 @@ static void groups_drain(struct groups *self, struct member *member,
 uint64_t groups_drain_turn(struct groups *self, uint64_t now_ms)
 {
     uint64_t next_ms = UINT64_MAX;
-    LIST_FOREACH (&self->draining, node) {
-        struct member *member = LIST_ENTRY(node, struct member, drain_node);
+    LIST_EACH (struct member, member, &self->draining, drain_node) {
         if (member->hosted == NULL || ranges_total(member->share.held) == 0 ||
             now_ms >= member->drain_until_ms) {
             member_destroy(&member, false);

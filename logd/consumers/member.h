@@ -3,9 +3,6 @@
 #ifndef LOGD_CONSUMERS_MEMBER_H
 #define LOGD_CONSUMERS_MEMBER_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/list.h"
 #include "common/bus/bus.h"
 #include "common/wire/client.pb-c.h"
@@ -85,5 +82,12 @@ bool members_tell_cancelled(struct groups *groups);
 /* Remove members that drain and are done. Returns the loop time of the next call; UINT64_MAX: no
  * member drains. */
 uint64_t groups_drain_turn(struct groups *self, uint64_t now_ms);
+
+/* Send an event to the consumer, who must have a link. Returns the result of bus_event. */
+static inline int member_tell(const struct member *self, uint16_t type, struct span meta)
+{
+    struct bus_outgoing out = {.type = type, .subject = self->key.consumer, .meta = meta};
+    return bus_event(self->link, &out);
+}
 
 #endif

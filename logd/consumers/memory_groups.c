@@ -3,18 +3,8 @@
  * propose anything. */
 #include "logd/consumers/memory_groups.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
-#include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/rand.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/consumers/body.h"
-#include "logd/base/logd.h"
-#include "logd/stream/stream.h"
 
 enum { LIMIT_MAX = 1000000 };
 
@@ -40,9 +30,7 @@ struct hosted *memory_groups_find(const struct groups *groups, struct span name)
 
 static struct hosted *durable_find(const struct groups *groups, struct span name)
 {
-    size_t cursor = 0;
-    struct hosted *hosted;
-    while ((hosted = hash64_next(groups->hosted, &cursor)) != NULL) {
+    HASH64_EACH (struct hosted, hosted, groups->hosted) {
         if (!hosted->is_in_memory && span_is(name, group_replicated(hosted->group)->name)) {
             return hosted;
         }
@@ -164,9 +152,7 @@ void memory_groups_yield(struct groups *groups, struct span name)
 
 void memory_groups_follow(struct groups *groups)
 {
-    size_t cursor = 0;
-    struct hosted *hosted;
-    while ((hosted = hash64_next(groups->hosted, &cursor)) != NULL) {
+    HASH64_EACH (struct hosted, hosted, groups->hosted) {
         if (hosted->is_in_memory) {
             memory_group_cancel(groups, hosted);
         }
@@ -185,13 +171,10 @@ static void floor_tell(struct groups *groups, struct hosted *hosted)
     }
     buf_reset(&groups->part);
     pb_append_varint(&groups->part, LOG_FLOOR__FLOOR, floor);
-    for (struct group_member *share = group_member_next(group, NULL); share != NULL;
-         share = group_member_next(group, share)) {
+    MEMBER_EACH (group, share) {
         const struct member *member = member_of(share);
-        struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_FLOOR,
-                                   .subject = member->key.consumer,
-                                   .meta = buf_span(&groups->part)};
-        is_told = bus_event(member->link, &out) != ERR_AGAIN && is_told;
+        int error = member_tell(member, RAILGUN__BUS_TYPE__BUS_LOG_FLOOR, buf_span(&groups->part));
+        is_told = is_told && error != ERR_AGAIN;
     }
     hosted->floor_told =
         is_told ? floor : hosted->floor_told; /* not told: try again at the next change */
@@ -222,8 +205,7 @@ void memory_group_apply(struct groups *groups, struct hosted *hosted)
 
 uint64_t memory_groups_turn(struct groups *groups, uint64_t now_ms)
 {
-    LIST_FOREACH (&groups->memory_groups.resting, node) {
-        struct hosted *hosted = LIST_ENTRY(node, struct hosted, resting);
+    LIST_EACH (struct hosted, hosted, &groups->memory_groups.resting, resting) {
         if (now_ms == UINT64_MAX || now_ms < hosted->rests_until_ms) {
             return hosted->rests_until_ms;
         }

@@ -4,12 +4,8 @@
 #ifndef LOGD_CONSUMERS_MEMORY_GROUPS_H
 #define LOGD_CONSUMERS_MEMORY_GROUPS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/hash.h"
 #include "common/base/list.h"
-#include "common/base/span.h"
 
 struct groups;
 struct hosted;

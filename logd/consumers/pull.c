@@ -1,10 +1,6 @@
 /* pull: what consumers need that ask for one batch at a time: ending their credit, and counting the
  * messages that remain. */
-#include "logd/consumers/groups.h"
 
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/consumers/body.h"
 #include "logd/stream/pick.h"
 #include "logd/stream/removal.h"

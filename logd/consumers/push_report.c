@@ -4,8 +4,6 @@
 #include "common/base/minmax.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/group/group.h"
 
 enum { REPORT_SIZE_MAX = 2048 };

@@ -3,8 +3,6 @@
 #ifndef LOGD_CONSUMERS_PUSH_REPORT_H
 #define LOGD_CONSUMERS_PUSH_REPORT_H
 
-#include <stdbool.h>
-
 #include "common/base/buf.h"
 
 struct group;

@@ -2,14 +2,8 @@
  * request whose outcome is unknown: that is up to its first sender. */
 #include "logd/consumers/remote.h"
 
-#include <string.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/bus/nodes.h"
-#include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
@@ -32,8 +26,7 @@ struct remote_streams {
 static void remote_streams_on_end(void *ud)
 {
     struct remote_streams *self = ud;
-    const struct remote_stream *stream;
-    for (size_t at = 0; (stream = hash64_next(self->streams, &at)) != NULL;) {
+    HASH64_EACH (const struct remote_stream, stream, self->streams) {
         remote_remove(self, stream->log_group);
     }
 }
@@ -73,8 +66,7 @@ void remote_put(struct remote_streams *table, uint64_t log_group, struct span pa
         self->log_group = log_group;
         (void) hash64_put(table->streams, log_group, self); /* it was not in the table */
     }
-    buf_reset(&self->path);
-    buf_append(&self->path, path);
+    buf_set(&self->path, path);
     (void) uuid_from_bytes(stream.stream_id, &self->id); /* checked */
     self->has_ids = dedup_spec_view(stream_spec_view(stream.spec).dedup).mode != 0;
     self->is_deleted = stream.deleted_us != 0;
@@ -101,8 +93,7 @@ void remote_remove(struct remote_streams *self, uint64_t log_group)
 
 void remote_keep(struct remote_streams *self, const struct hash64 *log_groups)
 {
-    const struct remote_stream *stream;
-    for (size_t at = 0; (stream = hash64_next(self->streams, &at)) != NULL;) {
+    HASH64_EACH (const struct remote_stream, stream, self->streams) {
         if (hash64_get(log_groups, stream->log_group) == NULL) {
             remote_remove(self, stream->log_group);
         }
@@ -122,8 +113,7 @@ const struct remote_stream *remote_find_any(const struct remote_streams *self, u
 
 struct remote_stream *remote_find_path(const struct remote_streams *self, struct span path)
 {
-    struct remote_stream *stream;
-    for (size_t at = 0; (stream = hash64_next(self->streams, &at)) != NULL;) {
+    HASH64_EACH (struct remote_stream, stream, self->streams) {
         if (!stream->is_deleted && span_equal(buf_span(&stream->path), path)) {
             return stream;
         }
@@ -135,8 +125,7 @@ const struct remote_stream *remote_next(const struct remote_streams *self, struc
                                         uint64_t log_group)
 {
     const struct remote_stream *found = NULL;
-    const struct remote_stream *stream;
-    for (size_t at = 0; (stream = hash64_next(self->streams, &at)) != NULL;) {
+    HASH64_EACH (const struct remote_stream, stream, self->streams) {
         if (stream->log_group > log_group && span_equal(buf_span(&stream->path), path) &&
             (found == NULL || stream->log_group < found->log_group)) {
             found = stream;
@@ -147,8 +136,7 @@ const struct remote_stream *remote_next(const struct remote_streams *self, struc
 
 bool remote_has_id(const struct remote_streams *self, const struct uuid *id)
 {
-    const struct remote_stream *stream;
-    for (size_t at = 0; (stream = hash64_next(self->streams, &at)) != NULL;) {
+    HASH64_EACH (const struct remote_stream, stream, self->streams) {
         if (uuid_equal(&stream->id, id)) {
             return true;
         }
@@ -214,9 +202,8 @@ static struct bus_link *choose_via(const struct question *question,
                                    const struct remote_stream *stream)
 {
     struct bus_link *chosen = NULL;
-    struct bus_link *link;
     uint64_t count = 0;
-    for (size_t at = 0; (link = bus_link_next(question->table->logd->bus, &at)) != NULL;) {
+    WALK_EACH (struct bus_link, link, bus_link_next, question->table->logd->bus) {
         uint32_t node = bus_link_node(link);
         if (node == 0 || node == question->from || bus_link_level(link) < LEVEL_PASS ||
             strcmp(bus_link_name(link), PEER) != 0) {

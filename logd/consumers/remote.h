@@ -3,9 +3,6 @@
 #ifndef LOGD_CONSUMERS_REMOTE_H
 #define LOGD_CONSUMERS_REMOTE_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/buf.h"
 #include "common/base/hash.h"
 #include "common/base/uuid.h"

@@ -7,13 +7,8 @@
  *   seen members;
  * - it has no native consumer, no unfinished message and no dead letter, and is not paused;
  * - the retention of its stream does not depend on groups. */
-#include "logd/consumers/groups.h"
 
-#include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
-#include "logd/base/logd.h"
 #include "logd/consumers/body.h"
 #include "logd/stream/body.h"
 #include "logd/stream/retention.h"

@@ -1,12 +1,6 @@
 /* groups_source_state: answers ReadState: what a mirror needs of a stream besides its records. The
  * removed set comes first, then the groups by ID. Keeps nothing between the parts. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/fields.h"
-#include "logd/base/answer.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/stream/body.h"

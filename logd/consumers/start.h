@@ -2,9 +2,6 @@
 #ifndef LOGD_CONSUMERS_START_H
 #define LOGD_CONSUMERS_START_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/span.h"
 
 enum start_at {

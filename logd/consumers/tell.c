@@ -1,18 +1,9 @@
 /* groups_tell: sends events to members and operators. If a member's link does not accept an event,
  * the event waits and is sent before anything else for that member. Operators (logd/base/events.h)
  * may miss events. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
-#include "common/wire/pb.h"
 #include "logd/consumers/body.h"
-#include "logd/base/logd.h"
-#include "logd/stream/stream.h"
 
 static int told_send(struct groups *self, const struct member *member, const struct told *told)
 {
@@ -22,10 +13,7 @@ static int told_send(struct groups *self, const struct member *member, const str
         range_append(&self->meta, GROUP_EVENT__RANGE, told->first, told->last);
     }
     VIEW_WRITE(&self->meta, group_event, .count = told->count, .epoch = told->epoch);
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_EVENT,
-                               .subject = member->key.consumer,
-                               .meta = buf_span(&self->meta)};
-    return bus_event(member->link, &out);
+    return member_tell(member, RAILGUN__BUS_TYPE__BUS_LOG_EVENT, buf_span(&self->meta));
 }
 
 static void told_keep(struct member *member, const struct told *told)
@@ -57,8 +45,7 @@ void groups_tell_member(struct groups *self, struct member *member, const struct
 
 void groups_tell_all(struct groups *self, struct hosted *hosted, const struct told *told)
 {
-    for (struct group_member *share = group_member_next(hosted->group, NULL); share != NULL;
-         share = group_member_next(hosted->group, share)) {
+    MEMBER_EACH (hosted->group, share) {
         groups_tell_member(self, member_of(share), told);
     }
 }

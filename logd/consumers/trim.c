@@ -1,20 +1,13 @@
 /* groups_trim: updates groups when records are removed from the stream. Records that a group had
  * not settled are counted as a gap, and its members are told the range. Also tells retention what
  * the groups still need. The replicated state is changed by group_state_trim. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/client.pb-c.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
-#include "logd/base/logd.h"
 #include "logd/group/removed.h"
 #include "logd/stream/pick.h"
 #include "logd/stream/removal.h"
 #include "logd/stream/retention.h"
-#include "logd/stream/stream.h"
 
 enum { MATCH_PAGES_MAX = 64, MATCH_TRIES_MAX = 1000000 }; /* in one call */
 enum { LEFT_OUT_RANGES_MAX = 100000, READERS_PERIOD_MS = 2000 };
@@ -57,9 +50,7 @@ void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_
 
 void groups_trim(struct groups *self, uint64_t first_offset)
 {
-    size_t cursor = 0;
-    struct hosted *hosted;
-    while ((hosted = hash64_next(self->hosted, &cursor)) != NULL) {
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
         groups_trim_one(self, hosted, first_offset);
     }
 }
@@ -78,9 +69,7 @@ size_t groups_settled_upto(const struct groups *self, uint64_t *ret_offset)
 {
     uint64_t lowest = UINT64_MAX;
     size_t count = 0;
-    size_t cursor = 0;
-    struct hosted *hosted;
-    while ((hosted = hash64_next(self->hosted, &cursor)) != NULL) {
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
         uint64_t floor = group_state_floor(group_replicated(hosted->group));
         if (keeps_records(self, hosted)) {
             uint64_t dying = groups_dying_first(hosted);
@@ -150,8 +139,7 @@ bool groups_matched_upto(const struct groups *self, uint64_t *offset)
     size_t count = 0;
     uint64_t last = min_u64(*offset, stream_stable_offset(self->stream) - 1);
     uint64_t at = stream_first_offset(self->stream);
-    struct hosted *hosted;
-    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
         if (is_durable(self, hosted)) {
             wants[count].filter = group_replicated(hosted->group)->filter;
             at = wants[count++].filter == NULL ? last + 1 : at; /* it wants all */
@@ -203,13 +191,12 @@ bool groups_find_left_out(const struct groups *self, struct hosted *hosted, stru
 static bool readers_note(struct groups *self)
 {
     uint64_t *first = self->readers_first;
-    const struct hosted *hosted;
     if (groups_now_ms(self) >= self->readers_period_ms) {
         self->readers_period_ms = groups_now_ms(self) + READERS_PERIOD_MS;
         first[1] = first[0];
         first[0] = 0;
     }
-    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
+    HASH64_EACH (const struct hosted, hosted, self->hosted) {
         const struct group_state *state = group_replicated(hosted->group);
         if (state->limits.inactive_ttl_ms != 0 && state->limits.ack_wait_ms == 0) {
             first[0] = min_u64(first[0] - 1, state->floor) + 1;
@@ -234,8 +221,7 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
     uint64_t last = is_to_end ? UINT64_MAX : 0;
     uint64_t at = UINT64_MAX;
     bool must_look_again = retention_is_interest(self->stream) && readers_note(self);
-    struct hosted *hosted;
-    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
         const struct group_state *state = group_replicated(hosted->group);
         uint64_t first = group_cursor(hosted->group);
         if (!keeps_records(self, hosted)) {
@@ -270,8 +256,7 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
 uint64_t groups_lost_by_pushes(const struct groups *self, const char **ret_name)
 {
     uint64_t sum = 0;
-    struct hosted *hosted;
-    for (size_t cursor = 0; (hosted = hash64_next(self->hosted, &cursor)) != NULL;) {
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
         uint64_t lost = push_report_lost(hosted->group);
         if (lost != 0 && is_durable(self, hosted)) {
             sum += lost;
@@ -300,9 +285,7 @@ int groups_visit(struct groups *self, groups_save_fn *visit, void *ud)
 
 void groups_mark_unsaved(struct groups *self)
 {
-    size_t cursor = 0;
-    struct hosted *hosted;
-    while ((hosted = hash64_next(self->hosted, &cursor)) != NULL) {
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
         hosted_note_unsaved(self, hosted);
     }
 }

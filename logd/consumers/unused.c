@@ -1,10 +1,7 @@
 /* groups_unused: remembers the groups from which nobody has consumed yet. They have no position, so
  * only the catalogue has them, not the stream's log. */
-#include "logd/consumers/groups.h"
 
-#include "common/base/mem.h"
 #include "common/base/search.h"
-#include "common/wire/log.view.h"
 #include "logd/consumers/body.h"
 
 struct unused {

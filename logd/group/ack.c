@@ -1,10 +1,8 @@
 /* group_ack: what members report about delivered messages: acknowledged, failed, or still in
  * progress. Ranges come from clients and may contain any numbers, so the work must never depend on
  * the width of a range. */
-#include "logd/group/group.h"
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/wire/log.pb-c.h"
 #include "common/wire/offset_set.h"
 #include "logd/group/private.h"

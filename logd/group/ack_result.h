@@ -4,9 +4,6 @@
 #ifndef LOGD_GROUP_ACK_RESULT_H
 #define LOGD_GROUP_ACK_RESULT_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/buf.h"
 
 enum { ACK_RESULTS_MAX = 4095 };

@@ -4,8 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
+#include "logd/base/range.h"
 #include "logd/group/state.h"
 
 uint64_t group_key_hash(struct span key, uint64_t seed)
@@ -40,10 +39,8 @@ int group_behind_apply(struct group_behind *self, struct span bytes)
 
 void group_behind_raise(struct group_behind *self, uint64_t offset)
 {
-    struct range key;
     self->lowest = 0;
-    for (uint64_t at = 0; self->offsets != NULL && ranges_find_from(self->offsets, at, &key);
-         at = key.last + 1) {
+    RANGE_EACH (key, self->offsets) {
         if (key.value < offset) {
             key.value = offset;
             ranges_set(self->offsets, key.first, key.last, offset);
@@ -54,9 +51,7 @@ void group_behind_raise(struct group_behind *self, uint64_t offset)
 
 void group_behind_append(struct buf *out, uint32_t number, const struct ranges *offsets)
 {
-    struct range key;
-    for (uint64_t at = 0; offsets != NULL && ranges_find_from(offsets, at, &key);
-         at = key.last + 1) {
+    RANGE_EACH (key, offsets) {
         size_t behind = pb_begin(out, number);
         VIEW_WRITE(out, behind, WITH(key, key.first), WITH(offset, key.value));
         pb_end(out, behind);

@@ -8,7 +8,6 @@
 
 #include "common/base/buf.h"
 #include "common/base/ranges.h"
-#include "common/base/span.h"
 
 /* A zeroed struct is empty. */
 struct group_behind {

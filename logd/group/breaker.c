@@ -1,8 +1,6 @@
 /* group_breaker: see the header. Owns its counters. */
 #include "logd/group/breaker.h"
 
-#include <string.h>
-
 static uint64_t slot_number(const struct group_dlq_limits *limits, uint64_t now_ms)
 {
     uint64_t slot_ms = limits->breaker_window_ms / GROUP_BREAKER_SLOTS;

@@ -3,9 +3,6 @@
 #ifndef LOGD_GROUP_BREAKER_H
 #define LOGD_GROUP_BREAKER_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "logd/group/limits.h"
 
 enum { GROUP_BREAKER_SLOTS = 16 };

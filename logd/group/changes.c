@@ -1,9 +1,6 @@
 /* group_changes: builds the log entry (EntryAcks) from what members reported. */
-#include "logd/group/group.h"
 
-#include "common/base/invariant.h"
 #include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/group/private.h"
 
 bool group_has_changes(const struct group *self)
@@ -86,9 +83,8 @@ static uint64_t changes_append(const struct group *self, struct buf *out, size_t
                                const struct ranges *fresh, append_fn *append,
                                struct group_changes *changes)
 {
-    struct range range;
     uint64_t last = 0;
-    for (uint64_t at = 0; ranges_find_from(fresh, at, &range); at = range.last + 1) {
+    RANGE_EACH (range, fresh) {
         if (out->size >= size_max) {
             changes->is_all = false;
             break;

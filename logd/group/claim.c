@@ -1,8 +1,6 @@
 /* group_claim: late reports. A member takes delivered messages back, and then reports on them as
  * usual. Must never touch a message that is new or skipped, nor a group that keeps an order. */
-#include "logd/group/group.h"
 
-#include "common/base/invariant.h"
 #include "logd/group/private.h"
 
 static void claim_from(struct group *self, struct group_member *member, const struct ranges *map,
@@ -35,8 +33,7 @@ void group_claim(struct group *self, struct group_member *member, uint64_t first
     }
     claim_from(self, member, self->ready, first, last);
     claim_from(self, member, self->delayed, first, last);
-    for (struct group_member *other = group_member_next(self, NULL); other != NULL;
-         other = group_member_next(self, other)) {
+    MEMBER_EACH (self, other) {
         if (other != member) {
             claim_from(self, member, other->held, first, last);
         }

@@ -1,7 +1,5 @@
 /* group_control: what operators do to a group: pause, seek, release delayed messages. */
-#include "logd/group/group.h"
 
-#include "common/base/invariant.h"
 #include "logd/group/private.h"
 
 bool group_pause(struct group *self, uint32_t how)
@@ -28,8 +26,7 @@ bool group_is_paused(const struct group *self)
 
 void group_take_all(struct group *self, uint64_t last)
 {
-    for (struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         if (ranges_count(member->held) > 0) {
             member->is_stale = self->keys != NULL;
             self->held -= group_dues_clear_range(&member->deadlines, member->held, 0, last);
@@ -39,8 +36,7 @@ void group_take_all(struct group *self, uint64_t last)
 
 void group_members_changed(struct group *self)
 {
-    for (struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         group_member_changed(self, member);
     }
     group_head_moved(self);
@@ -80,8 +76,7 @@ void group_seek(struct group *self, uint64_t floor)
 void group_set_note(struct group *self, struct span note)
 {
     group_start(self);
-    buf_reset(&self->note);
-    buf_append(&self->note, note);
+    buf_set(&self->note, note);
     self->is_note_new = note.size != 0;
 }
 
@@ -95,8 +90,7 @@ uint64_t group_release_range(struct group *self, uint64_t number, uint64_t first
     uint64_t released = 0;
     struct range range;
     group_start(self);
-    for (struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         if (number != 0 && member->number != number) {
             continue;
         }

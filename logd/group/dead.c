@@ -5,8 +5,6 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/group/dead_list.h"
 #include "logd/group/state.h"
 
@@ -153,20 +151,16 @@ void group_dead_seek(struct group_dead *self, uint64_t floor)
 
 /* --- bytes --- */
 
-static struct span text_span(const char *text)
-{
-    return span_of(text != NULL ? text : "");
-}
-
 void dead_letters_append(struct buf *out, uint32_t number, const struct dead_letters *letters)
 {
     size_t dead = pb_begin(out, number);
     VIEW_WRITE(out, dead, WITH(first, letters->first), WITH(last, letters->last),
                .reason = letters->reason, .failed = letters->failed, .attempts = letters->attempts,
-               .has_last_error = letters->error != NULL, .last_error = text_span(letters->error),
-               .has_consumer = letters->consumer != NULL, .consumer = text_span(letters->consumer),
-               .round = letters->round, .copy_first = letters->dlq_first,
-               .copy_log_group = letters->dlq_log_group);
+               .has_last_error = letters->error != NULL,
+               .last_error = span_or_empty(letters->error),
+               .has_consumer = letters->consumer != NULL,
+               .consumer = span_or_empty(letters->consumer), .round = letters->round,
+               .copy_first = letters->dlq_first, .copy_log_group = letters->dlq_log_group);
     pb_end(out, dead);
 }
 
@@ -179,7 +173,7 @@ static void append_moved(struct buf *out, uint32_t number, const struct dead_lis
                    .dlq_first = letters->dlq_first, .reason = letters->reason,
                    .failed = letters->failed, .attempts = letters->attempts,
                    .has_last_error = letters->error != NULL,
-                   .last_error = text_span(letters->error), .round = letters->round,
+                   .last_error = span_or_empty(letters->error), .round = letters->round,
                    .dlq_log_group = letters->dlq_log_group);
         pb_end(out, buried);
     }

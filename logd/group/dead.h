@@ -20,13 +20,7 @@
 #ifndef LOGD_GROUP_DEAD_H
 #define LOGD_GROUP_DEAD_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include "common/base/buf.h"
 #include "common/base/ranges.h"
-#include "common/base/span.h"
 #include "common/wire/log.view.h"
 
 struct group_state;

@@ -2,8 +2,6 @@
  * that differ only in their offsets are joined. */
 #include "logd/group/dead_list.h"
 
-#include <string.h>
-
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/search.h"

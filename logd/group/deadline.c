@@ -1,9 +1,7 @@
 /* group_deadline: how long a member may hold a message (ack_wait). In groups with ack_wait, the
  * held ranges of each member are also sorted by time, and the group knows how early the next
  * deadline can pass. Other groups do not have this cost. */
-#include "logd/group/group.h"
 
-#include "common/base/invariant.h"
 #include "logd/group/private.h"
 
 enum { SECOND_MS = 1000 };
@@ -25,8 +23,7 @@ void group_hold(struct group *self, struct group_member *member, uint64_t first,
 /* Restart the deadlines of everything held. */
 static void held_begin_anew(const struct group *self, struct ranges *held)
 {
-    struct range range;
-    for (uint64_t at = 0; ranges_find_from(held, at, &range); at = range.last + 1) {
+    RANGE_EACH (range, held) {
         ranges_set(held, range.first, range.last, self->now_ms);
     }
 }
@@ -35,8 +32,7 @@ void group_deadlines_changed(struct group *self, uint64_t wait_ms_before)
 {
     bool has_deadline = self->state.limits.ack_wait_ms != 0;
     bool is_new = self->state.limits.ack_wait_ms != wait_ms_before;
-    for (struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         group_dues_clear(&member->deadlines);
         if (has_deadline && is_new) {
             held_begin_anew(self, member->held);
@@ -56,8 +52,7 @@ bool group_expire(struct group *self, struct group_expired *ret_expired)
         return false;
     }
     INVARIANT(wait_ms > 0);
-    for (struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         struct range held;
         if (!group_dues_next(&member->deadlines, member->held, &held)) {
             continue;

@@ -2,15 +2,9 @@
  * changes for the next log entry. Must never change the replicated state. */
 #include "logd/group/deaths.h"
 
-#include <string.h>
-
-#include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
-#include "common/wire/log.view.h"
 #include "common/wire/offset_set.h"
-#include "common/wire/pb.h"
 #include "logd/group/private.h"
 
 enum { CONSUMER_MAX = 128 };
@@ -155,8 +149,7 @@ static bool next_far(const struct group *self, uint64_t at, uint64_t last, struc
 /* Remove [first, last] from the held, ready, delayed and skipped messages. */
 void group_take_out(struct group *self, uint64_t first, uint64_t last)
 {
-    for (struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         struct range held;
         if (ranges_find_from(member->held, first, &held) && held.first <= last) {
             self->held -= group_dues_clear_range(&member->deadlines, member->held, first, last);

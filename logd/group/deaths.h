@@ -13,11 +13,7 @@
 #ifndef LOGD_GROUP_DEATHS_H
 #define LOGD_GROUP_DEATHS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/buf.h"
-#include "common/base/span.h"
 #include "logd/group/breaker.h"
 
 struct group;

@@ -1,9 +1,7 @@
 /* group_delay: messages that are delivered again after a delay: how long, how many, and when. Due
  * times are replicated, and use a clock that nobody sets (stream_wait_ms). So delays outlive
  * members, leaders and crashes. */
-#include "logd/group/group.h"
 
-#include "common/base/invariant.h"
 #include "common/wire/log.pb-c.h"
 #include "logd/group/private.h"
 
@@ -128,9 +126,8 @@ uint64_t group_next_ms(struct group *self)
 uint64_t group_last_due_ms(const struct group *self)
 {
     const struct ranges *delayed = self->is_started ? self->delayed : self->state.delayed;
-    struct range range;
     uint64_t due_ms = 0;
-    for (uint64_t at = 0; ranges_find_from(delayed, at, &range); at = range.last + 1) {
+    RANGE_EACH (range, delayed) {
         due_ms = max_u64(due_ms, range.value);
     }
     return due_ms;

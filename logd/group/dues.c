@@ -2,6 +2,7 @@
 #include "logd/group/dues.h"
 
 #include "common/base/mem.h"
+#include "logd/base/range.h"
 
 enum { DUES_SPARE = 64 };
 
@@ -70,9 +71,8 @@ static void dues_pop(struct group_dues *self)
 
 void group_dues_rebuild(struct group_dues *self, const struct ranges *map)
 {
-    struct range range;
     self->count = 0;
-    for (uint64_t at = 0; ranges_find_from(map, at, &range); at = range.last + 1) {
+    RANGE_EACH (range, map) {
         dues_push(self, (struct group_due){range.value >> self->shift, range.first});
     }
 }

@@ -5,10 +5,6 @@
 #ifndef LOGD_GROUP_DUES_H
 #define LOGD_GROUP_DUES_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "common/base/ranges.h"
 
 /* A zeroed struct is empty. */

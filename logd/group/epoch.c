@@ -32,8 +32,7 @@ int group_epoch_apply(struct group_epoch *self, struct span bytes)
     }
     if (self != NULL && view.epoch > self->epoch) {
         self->epoch = view.epoch;
-        buf_reset(&self->owner);
-        buf_append(&self->owner, view.owner);
+        buf_set(&self->owner, view.owner);
     }
     return 0;
 }

@@ -4,10 +4,6 @@
 #ifndef LOGD_GROUP_EPOCH_H
 #define LOGD_GROUP_EPOCH_H
 
-#include <stdint.h>
-
-#include "common/base/buf.h"
-#include "common/base/span.h"
 #include "common/wire/pb.h"
 
 enum { GROUP_OWNER_SIZE_MAX = 255 };

@@ -2,22 +2,14 @@
  * let a second member hold messages, nor deliver to a member whose epoch is not committed. */
 #include "logd/group/exclusive.h"
 
-#include "common/base/invariant.h"
 #include "logd/group/private.h"
 
 /* --- what members have to be told --- */
 
-static void news_put(struct group *self, struct group_member *member)
-{
-    if (!list_is_linked(&member->standing.of_news)) {
-        list_push_back(&self->exclusive.news, &member->standing.of_news);
-    }
-}
-
 static void news_role(struct group *self, struct group_member *member)
 {
     member->standing.tell_role = true;
-    news_put(self, member);
+    list_push_once(&self->exclusive.news, &member->standing.of_news);
 }
 
 struct group_member *group_news_first(const struct group *self)
@@ -37,8 +29,7 @@ void group_told(struct group *self, struct group_member *member)
 
 void group_news_later(struct group *self, struct group_member *member)
 {
-    list_remove(&member->standing.of_news);
-    list_push_back(&self->exclusive.news, &member->standing.of_news);
+    list_move_back(&self->exclusive.news, &member->standing.of_news);
 }
 
 /* --- who is active --- */
@@ -118,8 +109,7 @@ static enum group_claim claim_of(const struct group *self, const struct group_st
 enum group_claim group_best_claim(const struct group *self)
 {
     enum group_claim best = GROUP_CLAIM_NONE;
-    for (const struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         enum group_claim claim = claim_of(self, &member->standing);
         best = claim > best ? claim : best;
     }
@@ -158,8 +148,7 @@ bool group_choose_active(struct group *self)
     if (!self->is_started || !exclusive->is_on || exclusive->chosen != NULL) {
         return false;
     }
-    for (struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         if (!member->is_draining && !member->is_busy &&
             (best == NULL || is_before(self, &member->standing, &best->standing))) {
             best = member;
@@ -232,8 +221,7 @@ void exclusive_reconfigured(struct group *self)
     }
     exclusive_vacate(self);
     self->exclusive.is_on = is_on;
-    for (struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         if (is_on) {
             give_back_from(self, member, 0);
             news_role(self, member);
@@ -311,7 +299,7 @@ void exclusive_after_return(struct group *self, struct group_member *member, uin
     give_back_from(self, member, from);
     standing->rewound = standing->rewound == 0 ? from : min_u64(standing->rewound, from);
     self->exclusive.order_next = min_u64(self->exclusive.order_next, from);
-    news_put(self, member);
+    list_push_once(&self->exclusive.news, &member->standing.of_news);
 }
 
 /* --- checks --- */

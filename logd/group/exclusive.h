@@ -20,9 +20,6 @@
 #ifndef LOGD_GROUP_EXCLUSIVE_H
 #define LOGD_GROUP_EXCLUSIVE_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/list.h"
 #include "common/base/span.h"
 

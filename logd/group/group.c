@@ -3,7 +3,6 @@
  * (logd/consumers/groups.c). */
 #include "logd/group/group.h"
 
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "logd/group/private.h"
 
@@ -76,8 +75,7 @@ struct group_state *group_replicated(struct group *self)
 static struct ranges *ranges_copy(const struct ranges *from)
 {
     struct ranges *copy = ranges_new();
-    struct range range;
-    for (uint64_t at = 0; ranges_find_from(from, at, &range); at = range.last + 1) {
+    RANGE_EACH (range, from) {
         ranges_set(copy, range.first, range.last, range.value);
     }
     return copy;
@@ -87,11 +85,10 @@ static struct ranges *ranges_copy(const struct ranges *from)
  * have been ahead. */
 static void group_start_delayed(struct group *self)
 {
-    struct range range;
     if (self->clock_ms == 0) {
         return; /* group_tick was not called yet */
     }
-    for (uint64_t at = 0; ranges_find_from(self->delayed, at, &range); at = range.last + 1) {
+    RANGE_EACH (range, self->delayed) {
         if (range.value > self->clock_ms + GROUP_DELAY_MS_MAX) {
             ranges_set(self->delayed, range.first, range.last, self->clock_ms);
         }
@@ -105,11 +102,10 @@ static void group_start_ready(struct group *self)
         return;
     }
     ranges_set(self->ready, self->floor + 1, self->cursor - 1, 0);
-    struct range range;
-    for (uint64_t at = 0; ranges_find_from(self->acked, at, &range); at = range.last + 1) {
+    RANGE_EACH (range, self->acked) {
         ranges_clear_range(self->ready, range.first, range.last);
     }
-    for (uint64_t at = 0; ranges_find_from(self->delayed, at, &range); at = range.last + 1) {
+    RANGE_EACH (range, self->delayed) {
         ranges_clear_range(self->ready, range.first, range.last);
     }
     group_dues_rebuild(&self->ready_dues, self->ready);
@@ -263,8 +259,7 @@ void group_reconfigured(struct group *self, uint64_t ack_wait_ms_before)
 {
     exclusive_reconfigured(self);
     group_deadlines_changed(self, ack_wait_ms_before);
-    for (struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         group_member_changed(self, member);
     }
 }
@@ -286,8 +281,7 @@ struct group_member *group_member_next(const struct group *self, const struct gr
 static struct group_member *group_choose(const struct group *self, uint64_t avoid)
 {
     struct group_member *first = NULL;
-    LIST_FOREACH (&self->ready_members, node) {
-        struct group_member *member = LIST_ENTRY(node, struct group_member, ready);
+    LIST_EACH (struct group_member, member, &self->ready_members, ready) {
         if ((member->number & GROUP_AVOID_MASK) != avoid) {
             return member;
         }
@@ -425,8 +419,7 @@ void group_head_moved(struct group *self)
         return;
     }
     self->has_refusals = false;
-    for (struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         if (member->need_bytes > 0) {
             member->need_bytes = 0;
             group_member_changed(self, member);
@@ -438,8 +431,7 @@ void group_head_moved(struct group *self)
 static void group_member_to_end(struct group *self, struct group_member *member)
 {
     if (list_is_linked(&member->ready)) {
-        list_remove(&member->ready);
-        list_push_back(&self->ready_members, &member->ready);
+        list_move_back(&self->ready_members, &member->ready);
     }
     group_member_changed(self, member);
 }

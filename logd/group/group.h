@@ -38,11 +38,6 @@
 #ifndef LOGD_GROUP_GROUP_H
 #define LOGD_GROUP_GROUP_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include "common/base/buf.h"
 #include "common/base/list.h"
 #include "common/base/ranges.h"
 #include "logd/group/ack_result.h"
@@ -53,8 +48,6 @@
 #include "logd/group/suspects.h"
 
 enum { GROUP_PAGE_BYTES_MAX = 256 * 1024, GROUP_PAGE_TRIES_MAX = 256 };
-
-struct group;
 
 /* A member of a group, inside a larger struct of the caller. Only the group may change it;
  * everybody may read it. */
@@ -139,6 +132,9 @@ void group_reconfigured(struct group *self, uint64_t ack_wait_ms_before);
 size_t group_member_count(const struct group *self);
 /* Returns the member after `member` (NULL: the first one), or NULL at the end. */
 struct group_member *group_member_next(const struct group *self, const struct group_member *member);
+/* The body must not remove the member. */
+#define MEMBER_EACH(group, item)                                                                   \
+    for (struct group_member *item = NULL; (item = group_member_next((group), item)) != NULL;)
 
 /* --- delivery --- */
 

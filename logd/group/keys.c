@@ -1,8 +1,6 @@
 /* group_keys: the queues of a keyed group's keys. Owns the table of keys. Must never make a message
  * ready while an earlier one of its key is unfinished. */
-#include <string.h>
 
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/search.h"
 #include "logd/group/private.h"

@@ -3,9 +3,6 @@
 #ifndef LOGD_GROUP_LIMITS_H
 #define LOGD_GROUP_LIMITS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/span.h"
 
 enum { GROUP_BACKOFF_MAX = 16 }; /* number of steps; more are ignored */

@@ -1,20 +1,16 @@
 /* group_look: reports a group's numbers and pending messages, and checks its consistency. Changes
  * nothing. */
-#include "logd/group/group.h"
-
-#include <stdlib.h>
+#include "common/base/search.h"
 
 #include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "logd/group/private.h"
 
 enum { FULL_CHECK_MAX = 128 };
 
 static uint64_t next_due_ms(const struct ranges *delayed)
 {
-    struct range range;
     uint64_t due_ms = 0;
-    for (uint64_t at = 0; ranges_find_from(delayed, at, &range); at = range.last + 1) {
+    RANGE_EACH (range, delayed) {
         due_ms = due_ms == 0 || range.value < due_ms ? range.value : due_ms;
     }
     return due_ms;
@@ -133,13 +129,6 @@ static void pending_collect_dying(struct pending_list *list, const struct dead_l
     }
 }
 
-static int pending_compare(const void *a, const void *b)
-{
-    const struct group_pending *left = a;
-    const struct group_pending *right = b;
-    return left->first < right->first ? -1 : left->first > right->first;
-}
-
 /* Visit `pending` in parts with equal counters. Returns the number of parts, but no more than
  * `max` + 1. */
 static size_t pending_visit(const struct group *self, struct group_pending pending, size_t max,
@@ -172,13 +161,10 @@ bool group_pending_list(struct group *self, uint64_t after, size_t max, group_pe
     pending_collect(&list, self->delayed, after, max + 1, GROUP_DELAYED, NULL);
     pending_collect(&list, self->skipped, after, max + 1, GROUP_SKIPPED, NULL);
     pending_collect_dying(&list, &self->state.dead.dying, after, max + 1);
-    for (const struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         pending_collect(&list, member->held, after, max + 1, GROUP_HELD, member);
     }
-    if (list.count > 0) {
-        qsort(list.items, list.count, sizeof *list.items, pending_compare);
-    }
+    SORT_BY(list.items, list.count, first);
     size_t visited = 0;
     for (size_t i = 0; i < list.count && visited <= max; i++) {
         visited += visited < max ? pending_visit(self, list.items[i], max - visited, visit, ud) : 1;
@@ -199,8 +185,7 @@ bool group_is_standing_still(const struct group *self, uint64_t end)
         (self->keys != NULL && keys_are_backed_up(self))) {
         return false;
     }
-    for (const struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         if (member->credit_messages > 0 && member->credit_bytes > 0 && !member->is_draining &&
             !member->is_busy && member->suspicion.alone_until_ms == 0 &&
             ranges_total(member->held) < self->state.limits.member_in_flight_max &&
@@ -230,8 +215,7 @@ bool group_check(const struct group *self)
 /* Add `part` to `whole`; false if they overlap, or if `part` reaches outside (floor, cursor). */
 static bool add_disjoint(const struct group *self, struct ranges *whole, const struct ranges *part)
 {
-    struct range range;
-    for (uint64_t at = 0; ranges_find_from(part, at, &range); at = range.last + 1) {
+    RANGE_EACH (range, part) {
         uint64_t before = ranges_total(whole);
         ranges_set(whole, range.first, range.last, 0);
         if (ranges_total(whole) - before != range_length(range.first, range.last) ||
@@ -263,8 +247,7 @@ bool group_invariant(const struct group *self)
         add_disjoint(self, whole, self->delayed) && add_disjoint(self, whole, self->skipped);
     uint64_t held = 0;
     size_t members = 0;
-    for (const struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         is_sound = is_sound && add_disjoint(self, whole, member->held);
         held += ranges_total(member->held);
         members++;

@@ -2,8 +2,10 @@
 #ifndef LOGD_GROUP_PRIVATE_H
 #define LOGD_GROUP_PRIVATE_H
 
+#include "common/base/invariant.h"
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
+#include "logd/base/range.h"
 #include "logd/group/group.h"
 #include "logd/group/keys_private.h"
 

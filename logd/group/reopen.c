@@ -1,6 +1,5 @@
 /* group_reopen: makes records pending again that counted as acknowledged only because an earlier
  * filter left them out. Must never settle a message that was pending, nor reopen a dead letter. */
-#include "logd/group/group.h"
 
 #include "logd/group/private.h"
 

@@ -1,7 +1,6 @@
 /* group_scan: fills the queues of a keyed group (keys.h), passes messages over, and resumes them.
  * Must never let a message count as done that nobody has processed: whatever it passes over lies at
  * or above the offset that its key is behind. */
-#include "common/base/invariant.h"
 #include "logd/group/private.h"
 
 enum {
@@ -81,8 +80,7 @@ static void page_end(struct group *self)
 {
     struct group_keys *keys = self->keys;
     uint64_t lowest = UINT64_MAX;
-    LIST_FOREACH (&keys->behind, node) {
-        struct key *key = LIST_ENTRY(node, struct key, of_behind);
+    LIST_EACH (struct key, key, &keys->behind, of_behind) {
         uint64_t behind = key->is_served ? max_u64(key->behind, keys->page_at) : key->behind;
         bool stays = behind < self->cursor || keys_are_backed_up(self);
         lowest = stays ? min_u64(lowest, behind) : lowest;
@@ -97,8 +95,7 @@ static void page_begin(struct group *self)
 {
     struct group_keys *keys = self->keys;
     const struct key *lowest = NULL;
-    LIST_FOREACH (&keys->behind, node) {
-        const struct key *key = LIST_ENTRY(node, struct key, of_behind);
+    LIST_EACH (const struct key, key, &keys->behind, of_behind) {
         lowest = key->first == 0 && (lowest == NULL || key->behind < lowest->behind) ? key : lowest;
     }
     INVARIANT(lowest != NULL);
@@ -107,8 +104,7 @@ static void page_begin(struct group *self)
     keys->page_last =
         keys->page_at + min_u64(PAGE_RECORDS, group_window(self)) + 4 * keys->behind_count;
     keys->served = 0;
-    LIST_FOREACH (&keys->behind, node) {
-        struct key *key = LIST_ENTRY(node, struct key, of_behind);
+    LIST_EACH (struct key, key, &keys->behind, of_behind) {
         key->is_served = key->behind >= keys->page_at && key->behind <= keys->page_last &&
                          (keys->served < keys_changes_max(self) / 2 || key == lowest);
         keys->served += key->is_served ? 1 : 0;

@@ -8,7 +8,6 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.view.h"
-#include "common/wire/pb.h"
 
 void group_state_init(struct group_state *self, uint64_t id)
 {
@@ -50,8 +49,7 @@ int group_state_configure(struct group_state *self, struct span name, struct spa
     self->filter = key_filter_new(filter);
     MEM_FREE(self->name);
     self->name = mem_text(name.data, name.size);
-    buf_reset(&self->spec);
-    buf_append(&self->spec, spec);
+    buf_set(&self->spec, spec);
     return 0;
 }
 
@@ -197,8 +195,7 @@ uint64_t group_state_floor(const struct group_state *self)
 /* Is every range of the map delivered and not acknowledged? */
 static bool is_pending(const struct group_state *self, const struct ranges *map)
 {
-    struct range range;
-    for (uint64_t at = 0; ranges_find_from(map, at, &range); at = range.last + 1) {
+    RANGE_EACH (range, map) {
         struct range acked;
         if (range.first <= self->floor || range.last > self->delivered ||
             (ranges_find_from(self->acked, range.first, &acked) && acked.first <= range.last)) {

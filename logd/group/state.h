@@ -9,13 +9,8 @@
 #ifndef LOGD_GROUP_STATE_H
 #define LOGD_GROUP_STATE_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "common/base/buf.h"
 #include "common/base/key_filter.h"
 #include "common/base/ranges.h"
-#include "common/base/span.h"
 #include "logd/base/range.h"
 #include "logd/group/behind.h"
 #include "logd/group/dead.h"

@@ -1,14 +1,13 @@
 /* group_state_bytes: reads and writes the replicated state of a group: GroupState in the database,
  * OfGroup in log entries. The bytes come from our own journal, but are checked like untrusted
  * input; unknown fields are ignored. */
+#include "logd/base/range.h"
 #include "logd/group/state.h"
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 
 /* --- writing --- */
 
@@ -37,16 +36,15 @@ void group_state_encode(const struct group_state *self, struct buf *out)
     if (floor < self->floor) {
         range_append(out, GROUP_STATE__ACKED, floor + 1, self->floor);
     }
-    struct range range;
-    for (uint64_t at = 0; ranges_find_from(self->acked, at, &range); at = range.last + 1) {
+    RANGE_EACH (range, self->acked) {
         range_append(out, GROUP_STATE__ACKED, range.first, range.last);
     }
-    for (uint64_t at = 0; ranges_find_from(self->attempts, at, &range); at = range.last + 1) {
+    RANGE_EACH (range, self->attempts) {
         group_attempt_append(out, GROUP_STATE__ATTEMPTS, range.first, range.last,
                              group_tries_unpack(range.value));
     }
     pb_append_varint(out, GROUP_STATE__DELIVERED, self->delivered);
-    for (uint64_t at = 0; ranges_find_from(self->delayed, at, &range); at = range.last + 1) {
+    RANGE_EACH (range, self->delayed) {
         group_delayed_append(out, GROUP_STATE__DELAYED, range.first, range.last, range.value);
     }
     group_dead_encode(&self->dead, out);
@@ -167,8 +165,7 @@ void group_state_apply_acks(struct group_state *self, struct span of_group)
     INVARIANT(is_valid); /* checked by group_state_check_acks */
     self->paused = acks.has_paused ? acks.paused : self->paused;
     if (acks.has_note) {
-        buf_reset(&self->note);
-        buf_append(&self->note, acks.note);
+        buf_set(&self->note, acks.note);
     }
     if (acks.behind.count != 0) {
         group_behind_raise(&self->behind, 0);

@@ -138,8 +138,7 @@ static void lose(struct group *self, struct group_member *member, uint64_t first
     suspects->single_until_ms = 0;
     suspects->waits_until_ms = 0;
     suspects->quiet_until_ms = 0;
-    for (struct group_member *other = group_member_next(self, NULL); other != NULL;
-         other = group_member_next(self, other)) {
+    MEMBER_EACH (self, other) {
         other->suspicion.is_collecting = false;
         if (other != member && ranges_count(other->held) != 0) {
             other->suspicion.unclear_until_ms = self->now_ms + TOGETHER_MS;
@@ -180,8 +179,7 @@ static bool keeps_deadlines(const struct group *self, const struct group_member 
  * or an extension undoes it, and the message becomes no dead letter before it is due. */
 static void delay_until_deadline(struct group *self, struct group_member *member, uint64_t held_ms)
 {
-    struct range held;
-    for (uint64_t at = 0; ranges_find_from(member->held, at, &held); at = held.last + 1) {
+    RANGE_EACH (held, member->held) {
         uint64_t passed_ms = self->now_ms - min_u64(held.value, self->now_ms);
         uint64_t wait_ms = self->state.limits.ack_wait_ms;
         if (passed_ms >= held_ms) {
@@ -193,8 +191,7 @@ static void delay_until_deadline(struct group *self, struct group_member *member
 
 void group_keep_deadlines(struct group *self, uint64_t held_ms)
 {
-    for (struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         if (keeps_deadlines(self, member)) {
             delay_until_deadline(self, member, held_ms);
             group_member_changed(self, member);
@@ -232,8 +229,7 @@ static struct group_member *choose(const struct group *self, struct group_member
     if (ranges_total(planned->held) == 0) {
         return planned;
     }
-    LIST_FOREACH (&self->ready_members, node) {
-        struct group_member *member = LIST_ENTRY(node, struct group_member, ready);
+    LIST_EACH (struct group_member, member, &self->ready_members, ready) {
         if (ranges_total(member->held) == 0) {
             return member;
         }
@@ -336,8 +332,7 @@ void suspects_tick(struct group *self)
         return;
     }
     uint64_t wake_ms = UINT64_MAX;
-    for (struct group_member *member = group_member_next(self, NULL); member != NULL;
-         member = group_member_next(self, member)) {
+    MEMBER_EACH (self, member) {
         struct group_suspicion *suspicion = &member->suspicion;
         if (suspicion->alone_until_ms > self->now_ms) {
             wake_ms = min_u64(wake_ms, suspicion->alone_until_ms);

@@ -26,9 +26,6 @@
 #ifndef LOGD_GROUP_SUSPECTS_H
 #define LOGD_GROUP_SUSPECTS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/ranges.h"
 
 struct group;

@@ -1,6 +1,5 @@
 /* group_trim: updates a group when records are removed from its stream: both the replicated state
  * and the leader's memory. Also tells which records the group can spare. */
-#include "logd/group/group.h"
 
 #include "logd/group/private.h"
 

@@ -1,7 +1,6 @@
 /* group_txn: see the header. */
 #include "logd/group/txn.h"
 
-#include "common/base/invariant.h"
 #include "common/wire/offset_set.h"
 #include "logd/group/private.h"
 

@@ -1,10 +1,6 @@
 /* ids_asks: requests about message IDs that are answered when their log entry is applied. Owns the
  * requests. */
-#include "common/base/err.h"
-#include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/base/answer.h"
 #include "logd/base/core.h"
 #include "logd/ids/private.h"

@@ -2,11 +2,7 @@
  * and deletes runs. */
 #include "logd/ids/cold.h"
 
-#include <string.h>
-
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/store/bdb.h"
 #include "logd/base/core.h"
 #include "logd/ids/run.h"
@@ -219,9 +215,7 @@ void ids_cold_expire(struct ids *ids, uint64_t start_us)
 
 void ids_cold_forget_below(struct ids *ids, uint64_t offset)
 {
-    for (struct list *node = ids->runs.next; node != &ids->runs;) {
-        struct ids_run *run = LIST_ENTRY(node, struct ids_run, link);
-        node = node->next;
+    LIST_EACH (struct ids_run, run, &ids->runs, link) {
         unsigned gone = run->gone;
         while (gone < IDS_RUN_STEPS && run->steps[gone + 1].offset < offset) {
             gone++;
@@ -290,8 +284,7 @@ bool ids_cold_forget(struct ids *ids, const struct ids_key *key, uint64_t below)
 {
     bool was_known = false;
     ids_spill_cancel(ids); /* a run that is being written may contain the ID */
-    LIST_FOREACH (&ids->runs, node) {
-        struct ids_run *run = LIST_ENTRY(node, struct ids_run, link);
+    LIST_EACH (struct ids_run, run, &ids->runs, link) {
         if (!filter_has(run, key) || run_get_block(ids, run, key) != 0) {
             continue;
         }

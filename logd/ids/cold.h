@@ -7,9 +7,6 @@
 #ifndef LOGD_IDS_COLD_H
 #define LOGD_IDS_COLD_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "logd/ids/ids.h"
 
 struct bdb;

@@ -3,14 +3,8 @@
  * the run's head; then follow the pieces of the filter, and the blocks. */
 #include "logd/ids/copy.h"
 
-#include <string.h>
-
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/store/bdb.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/base/core.h"
 #include "logd/ids/cold.h"
 #include "logd/ids/run.h"
@@ -76,8 +70,7 @@ int ids_copy_read(struct ids *ids, uint64_t first_offset, struct ids_place_view 
     if (place->forgotten != ids->cold_forgotten) {
         return ERR_AGAIN;
     }
-    LIST_FOREACH (&ids->runs, node) {
-        const struct ids_run *run = LIST_ENTRY(node, struct ids_run, link);
+    LIST_EACH (const struct ids_run, run, &ids->runs, link) {
         if (run->number < place->run) {
             continue;
         }
@@ -203,8 +196,7 @@ static int copied_write(struct ids_pool *pool, struct bdb_txn *txn, uint64_t log
                         enum ids_run_state state)
 {
     int error = 0;
-    LIST_FOREACH (&pool->copied, node) {
-        const struct ids_run *run = LIST_ENTRY(node, struct ids_run, link);
+    LIST_EACH (const struct ids_run, run, &pool->copied, link) {
         if (error == 0 && (log_group == 0 || run->log_group == log_group)) {
             error = head_write(pool, txn, run->log_group, run, state);
         }
@@ -238,8 +230,7 @@ int ids_copy_take(struct ids *ids)
         return 0;
     }
     int error = bdb_begin(pool->bdb, &txn);
-    LIST_FOREACH (&ids->runs, node) {
-        const struct ids_run *run = LIST_ENTRY(node, struct ids_run, link);
+    LIST_EACH (const struct ids_run, run, &ids->runs, link) {
         error = error == 0 ? head_write(pool, txn, log_group, run, IDS_RUN_DELETING) : error;
     }
     error = error == 0 ? copied_write(pool, txn, log_group, IDS_RUN_COMPLETE) : error;
@@ -250,8 +241,7 @@ int ids_copy_take(struct ids *ids)
     }
     ids_cold_drop_all(ids);
     ids->cold_upto = 0;
-    LIST_FOREACH (&pool->copied, node) {
-        struct ids_run *run = LIST_ENTRY(node, struct ids_run, link);
+    LIST_EACH (struct ids_run, run, &pool->copied, link) {
         if (run->log_group == log_group) {
             list_remove(&run->link);
             ids_run_add(ids, run);

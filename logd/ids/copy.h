@@ -8,10 +8,6 @@
 #ifndef LOGD_IDS_COPY_H
 #define LOGD_IDS_COPY_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "common/base/buf.h"
 #include "common/wire/log.view.h"
 
 struct ids;

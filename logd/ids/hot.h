@@ -4,10 +4,6 @@
 #ifndef LOGD_IDS_HOT_H
 #define LOGD_IDS_HOT_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "logd/ids/key.h"
 
 struct ids_entry {

@@ -3,10 +3,6 @@
  * configuration allows it, and never remember one whose record is not stored. */
 #include "logd/ids/ids.h"
 
-#include "common/base/err.h"
-#include "common/base/invariant.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/wire/client.view.h"
 #include "common/wire/settings.h"
 #include "logd/base/core.h"
@@ -79,8 +75,8 @@ bool ids_pool_is_behind(const struct ids_pool *self)
 uint64_t ids_pool_count(struct ids_pool *self)
 {
     uint64_t count = 0;
-    LIST_FOREACH (&self->members, node) {
-        count += ids_count(LIST_ENTRY(node, struct ids, pool_link));
+    LIST_EACH (struct ids, each, &self->members, pool_link) {
+        count += ids_count(each);
     }
     return count;
 }

@@ -10,11 +10,7 @@
 #ifndef LOGD_IDS_IDS_H
 #define LOGD_IDS_IDS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/buf.h"
-#include "common/base/span.h"
 #include "common/base/uuid.h"
 #include "logd/ids/hot.h"
 #include "logd/ids/key.h"
@@ -23,7 +19,6 @@
 
 struct ids;
 struct ids_pool;
-struct journal_entry;
 struct logd;
 struct stream;
 

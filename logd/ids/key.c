@@ -73,13 +73,11 @@ bool deadletter_id_is(struct span id, struct uuid *ret_stream_id)
     struct uuid stream_id;
     struct span rest;
     uint64_t number;
-    char text[UUID_TEXT_SIZE];
     if (id.size < UUID_TEXT_SIZE || id.data[UUID_TEXT_SIZE - 1] != '/' ||
         uuid_parse(span_make(id.data, UUID_TEXT_SIZE - 1), &stream_id) != 0) {
         return false;
     }
-    uuid_format(&stream_id, text);
-    if (memcmp(text, id.data, UUID_TEXT_SIZE - 1) != 0) {
+    if (memcmp(UUID_TEXT(&stream_id), id.data, UUID_TEXT_SIZE - 1) != 0) {
         return false; /* the UUID has upper-case letters */
     }
     struct span last = last_part(id, &rest);

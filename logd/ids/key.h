@@ -4,10 +4,6 @@
 #ifndef LOGD_IDS_KEY_H
 #define LOGD_IDS_KEY_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "common/base/span.h"
 #include "common/base/uuid.h"
 
 struct ids_key {

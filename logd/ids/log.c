@@ -1,10 +1,7 @@
 /* ids_log: applies log entries to message IDs, and rebuilds the IDs in memory from chunks and the
  * journal after a restart. Reads records only as far back as the window reaches. */
-#include <inttypes.h>
 
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/wire/log.view.h"
 #include "logd/chunk/chunks.h"
 #include "logd/records/cold.h"
@@ -249,12 +246,8 @@ int ids_recover(struct ids *self)
 {
     const struct extents *extents = self->of.extents;
     struct ids_walk walk = {.ids = self, .from = self->load_from};
-    if (walk.from < ids_cold_upto(self)) {
-        walk.from = ids_cold_upto(self);
-    }
-    if (walk.from < self->forgotten_below) {
-        walk.from = self->forgotten_below;
-    }
+    walk.from = max_u64(walk.from, ids_cold_upto(self));
+    walk.from = max_u64(walk.from, self->forgotten_below);
     int chunks_error = ids_recover_chunks(self, walk.from);
     if (chunks_error != 0) {
         log_error("message ids cannot be read from chunks",

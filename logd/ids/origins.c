@@ -3,7 +3,6 @@
 #include "logd/ids/origins.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/hash.h"
@@ -12,7 +11,6 @@
 #include "common/base/minmax.h"
 #include "common/wire/hot.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 
 enum {
     PRODUCERS_MAX = 65536,
@@ -143,8 +141,7 @@ void origins_touch(struct origins *self, uint64_t id, uint64_t ts_us, uint64_t s
 {
     struct producer *producer = producer_get(self, id);
     producer->ts_us = ts_us;
-    list_remove(&producer->link);
-    list_push_back(&self->by_age, &producer->link);
+    list_move_back(&self->by_age, &producer->link);
     struct producer *oldest = producer_of(self->by_age.next);
     bool is_full = hash64_count(self->producers) > PRODUCERS_MAX || self->stored > STORED_TOTAL_MAX;
     while (oldest != producer && (is_full || oldest->ts_us < silent_us)) {
@@ -249,8 +246,7 @@ void origins_lead(struct origins *self)
 
 void origins_write(const struct origins *self, uint32_t number, struct buf *out)
 {
-    LIST_FOREACH (&self->by_age, node) {
-        const struct producer *producer = producer_of(node);
+    LIST_EACH (const struct producer, producer, &self->by_age, link) {
         size_t packed = pb_begin(out, number);
         VIEW_WRITE(out, producer, WITH(producer, producer->id), WITH(newest, producer->newest),
                    WITH(ts_us, producer->ts_us), .ended = producer->txn.ended,

@@ -5,7 +5,6 @@
 #ifndef LOGD_IDS_ORIGINS_H
 #define LOGD_IDS_ORIGINS_H
 
-#include "common/base/buf.h"
 #include "logd/base/origin.h"
 
 #define ORIGINS_SILENT_US UINT64_C(3600000000)

@@ -2,7 +2,6 @@
 #ifndef LOGD_IDS_PRIVATE_H
 #define LOGD_IDS_PRIVATE_H
 
-#include "common/base/buf.h"
 #include "common/base/list.h"
 #include "logd/base/waits.h"
 #include "logd/ids/ids.h"

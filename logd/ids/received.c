@@ -1,8 +1,6 @@
 /* received: see the header. Owns its array. */
 #include "logd/ids/received.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"

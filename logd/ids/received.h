@@ -4,10 +4,6 @@
 #ifndef LOGD_IDS_RECEIVED_H
 #define LOGD_IDS_RECEIVED_H
 
-#include <stddef.h>
-#include <stdint.h>
-
-#include "common/base/buf.h"
 #include "common/base/uuid.h"
 #include "logd/base/origin.h"
 

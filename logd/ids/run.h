@@ -14,7 +14,6 @@
 #ifndef LOGD_IDS_RUN_H
 #define LOGD_IDS_RUN_H
 
-#include "common/base/buf.h"
 #include "logd/ids/private.h"
 
 enum {

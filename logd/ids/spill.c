@@ -1,11 +1,7 @@
 /* ids_spill: writes runs of message IDs to the database and deletes them, a few blocks each turn.
  * Owns the run being written; its IDs stay in memory until it is complete. */
-#include <string.h>
 
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/invariant.h"
-#include "common/base/mem.h"
 #include "common/store/bdb.h"
 #include "logd/base/core.h"
 #include "logd/ids/cold.h"
@@ -386,8 +382,7 @@ static bool pool_begin_spill(struct ids_pool *pool)
 {
     bool is_over = ids_pool_is_over(pool);
     struct ids *best = NULL;
-    LIST_FOREACH (&pool->members, node) {
-        struct ids *ids = LIST_ENTRY(node, struct ids, pool_link);
+    LIST_EACH (struct ids, ids, &pool->members, pool_link) {
         if (ids->keep_target != 0) {
             best = ids;
             break;
@@ -537,8 +532,7 @@ static int loading_visit(void *ud, struct span key, struct span value)
 int ids_cold_load(struct ids_pool *pool, struct bdb *bdb)
 {
     struct loading loading = {.pool = pool, .members = hash64_new()};
-    LIST_FOREACH (&pool->members, node) {
-        struct ids *ids = LIST_ENTRY(node, struct ids, pool_link);
+    LIST_EACH (struct ids, ids, &pool->members, pool_link) {
         /* no group is in this table twice */
         (void) hash64_put(loading.members, ids->of.log_group, ids);
     }
@@ -549,8 +543,8 @@ int ids_cold_load(struct ids_pool *pool, struct bdb *bdb)
     int error = bdb_walk(pool->runs, (struct span){0}, loading_visit, &loading);
     loading_end(&loading);
     hash64_destroy(&loading.members);
-    LIST_FOREACH (&pool->members, node) {
-        ids_account(LIST_ENTRY(node, struct ids, pool_link));
+    LIST_EACH (struct ids, each, &pool->members, pool_link) {
+        ids_account(each);
     }
     return error;
 }

@@ -77,8 +77,8 @@ void cold_destroy(struct cold **self)
     if (*self == NULL) {
         return;
     }
-    LIST_FOREACH (&(*self)->runs, node) {
-        run_free(*self, LIST_ENTRY(node, struct run, link));
+    LIST_EACH (struct run, each, &(*self)->runs, link) {
+        run_free(*self, each);
     }
     MEM_FREE(*self);
 }
@@ -90,8 +90,7 @@ uint64_t cold_bytes(const struct cold *self)
 
 void cold_age(struct cold *self)
 {
-    LIST_FOREACH (&self->runs, node) {
-        struct run *run = LIST_ENTRY(node, struct run, link);
+    LIST_EACH (struct run, run, &self->runs, link) {
         if (!run->used) {
             run_free(self, run);
         } else {
@@ -110,8 +109,7 @@ void cold_trim(struct cold *self, uint64_t group, uint64_t first_offset)
     if (self == NULL) { /* there is no cache during recovery */
         return;
     }
-    LIST_FOREACH (&self->runs, node) {
-        struct run *run = LIST_ENTRY(node, struct run, link);
+    LIST_EACH (struct run, run, &self->runs, link) {
         if (run->group == group && run->end <= first_offset) {
             run_free(self, run);
         }
@@ -256,8 +254,7 @@ static bool run_has(const struct run *self, uint64_t offset)
 
 static struct run *cold_find(const struct cold *self, const struct cold_stream *of, uint64_t offset)
 {
-    LIST_FOREACH (&self->runs, node) {
-        struct run *run = LIST_ENTRY(node, struct run, link);
+    LIST_EACH (struct run, run, &self->runs, link) {
         if (run->group == of->log_group && run->first <= offset && offset < run->end &&
             run_has(run, offset)) {
             return run;

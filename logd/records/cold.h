@@ -4,9 +4,6 @@
 #ifndef LOGD_RECORDS_COLD_H
 #define LOGD_RECORDS_COLD_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/chunk/chunk.h"
 #include "common/store/extent.h"
 #include "common/store/journal.h"

@@ -2,8 +2,6 @@
  * continuity, because recovery passes what it finds on the disk. */
 #include "logd/records/extents.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"

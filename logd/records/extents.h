@@ -4,11 +4,8 @@
 #define LOGD_RECORDS_EXTENTS_H
 
 #include <stddef.h>
-#include <stdint.h>
 
 #include "common/store/extent.h"
-
-struct journal_entry;
 
 struct extents {
     struct extent *items; /* for an extent without records, `base` is the next offset */

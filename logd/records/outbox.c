@@ -5,11 +5,9 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 
 enum { OUTPUT_OVERHEAD_BYTES = 256 }; /* memory of an output besides its batch */
 
@@ -23,8 +21,7 @@ void outbox_init(struct outbox *self, uint64_t *node_bytes)
 
 struct outbox_target *outbox_find(const struct outbox *self, uint64_t log_group)
 {
-    LIST_FOREACH (&self->targets, node) {
-        struct outbox_target *target = LIST_ENTRY(node, struct outbox_target, node);
+    LIST_EACH (struct outbox_target, target, &self->targets, node) {
         if (target->log_group == log_group) {
             return target;
         }
@@ -182,10 +179,9 @@ static void target_prune(struct outbox_target *target)
 
 void outbox_clear(struct outbox *self)
 {
-    LIST_FOREACH (&self->targets, node) {
-        struct outbox_target *target = LIST_ENTRY(node, struct outbox_target, node);
-        LIST_FOREACH (&target->outputs, of_target) {
-            output_remove(self, target, LIST_ENTRY(of_target, struct outbox_output, node));
+    LIST_EACH (struct outbox_target, target, &self->targets, node) {
+        LIST_EACH (struct outbox_output, output, &target->outputs, node) {
+            output_remove(self, target, output);
         }
         target->share_count = 0;
         target_prune(target);
@@ -272,14 +268,12 @@ void outbox_apply_forwarded(struct outbox *self, struct span entry)
 
 void outbox_forget_group(struct outbox *self, uint64_t group_id)
 {
-    LIST_FOREACH (&self->targets, node) {
-        struct outbox_target *target = LIST_ENTRY(node, struct outbox_target, node);
+    LIST_EACH (struct outbox_target, target, &self->targets, node) {
         struct outbox_share *share = share_find(target, group_id);
         if (share == NULL) {
             continue;
         }
-        LIST_FOREACH (&target->outputs, of_target) {
-            struct outbox_output *output = LIST_ENTRY(of_target, struct outbox_output, node);
+        LIST_EACH (struct outbox_output, output, &target->outputs, node) {
             output->group_id = output->group_id == group_id ? 0 : output->group_id;
         }
         *share = (struct outbox_share){0};
@@ -332,8 +326,7 @@ static void write_output(const struct outbox_target *target, const struct outbox
 static void write_lowest(const struct outbox_target *target, uint64_t group_id, struct buf *out)
 {
     const struct outbox_output *lowest = NULL;
-    LIST_FOREACH (&target->outputs, node) {
-        const struct outbox_output *output = LIST_ENTRY(node, struct outbox_output, node);
+    LIST_EACH (const struct outbox_output, output, &target->outputs, node) {
         if (output->group_id == group_id && (lowest == NULL || output->floor < lowest->floor)) {
             lowest = output;
         }
@@ -359,8 +352,7 @@ static void write_rewinds(const struct outbox_target *target, const struct outbo
 
 void outbox_write(const struct outbox *self, bool has_batches, struct buf *out)
 {
-    LIST_FOREACH (&self->targets, node) {
-        const struct outbox_target *target = LIST_ENTRY(node, struct outbox_target, node);
+    LIST_EACH (const struct outbox_target, target, &self->targets, node) {
         for (size_t i = 0; i < target->share_count; i++) {
             write_rewinds(target, &target->shares[i], out);
             if (!has_batches) {

@@ -6,9 +6,6 @@
 #ifndef LOGD_RECORDS_OUTBOX_H
 #define LOGD_RECORDS_OUTBOX_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/buf.h"
 #include "common/base/list.h"
 #include "common/base/payload.h"

@@ -4,8 +4,6 @@
 #ifndef LOGD_RECORDS_TAIL_H
 #define LOGD_RECORDS_TAIL_H
 
-#include <stdint.h>
-
 #include "common/base/payload.h"
 
 /* One stored batch, from one publish. */

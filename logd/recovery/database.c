@@ -4,17 +4,8 @@
  * only copy of anything: the journal can restore all of it. */
 #include "logd/recovery/database.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/store/bdb.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/cluster/removed.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/group_index.h"
@@ -201,8 +192,7 @@ int database_decode_stream(struct stream *stream, struct span value)
     error = error == 0 ? removal_load(stream, &state) : error;
     error = error == 0 ? producer_txns_load(stream, &state) : error;
     if (state.has_last_id) {
-        buf_reset(&stream->last_id);
-        buf_append(&stream->last_id, state.last_id);
+        buf_set(&stream->last_id, state.last_id);
     }
     if (error != 0 || stream->first_offset == 0 || stream->next_offset < stream->first_offset) {
         return ERR_BAD_FORMAT;
@@ -415,11 +405,9 @@ static void database_pause(const struct database *self, struct stream *stream, u
 /* Move the streams that must not be saved yet to `aside`. */
 static void database_set_aside(struct list *unsaved, uint64_t now_ms, struct list *aside)
 {
-    LIST_FOREACH (unsaved, node) {
-        const struct stream *stream = LIST_ENTRY(node, struct stream, unsaved_link);
+    LIST_EACH (struct stream, stream, unsaved, unsaved_link) {
         if (stream->save_at_ms > now_ms || stream->save_debt != 0) {
-            list_remove(node);
-            list_push_back(aside, node);
+            list_move_back(aside, &stream->unsaved_link);
         }
     }
 }
@@ -463,12 +451,10 @@ static void database_begin_sweep(struct database *self)
     self->is_hurried = false;
     self->sweeps_begun++;
     for (unsigned i = 0; i < 2; i++) {
-        LIST_FOREACH (sources[i], node) {
-            struct stream *stream = LIST_ENTRY(node, struct stream, unsaved_link);
+        LIST_EACH (struct stream, stream, sources[i], unsaved_link) {
             if (takes_all || stream->save_debt == 0) {
                 stream->in_sweep = true;
-                list_remove(node);
-                list_push_back(&self->sweep, node);
+                list_move_back(&self->sweep, &stream->unsaved_link);
             }
         }
     }

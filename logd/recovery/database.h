@@ -11,9 +11,6 @@
 #ifndef LOGD_RECOVERY_DATABASE_H
 #define LOGD_RECOVERY_DATABASE_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "logd/stream/body.h"
 
 struct bdb;

@@ -1,13 +1,8 @@
 /* found: see the header. Owns what was found until recovery is done. */
 #include "logd/recovery/found.h"
 
-#include <inttypes.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "logd/cluster/replicas.h"
 #include "logd/cluster/removed.h"
-#include "logd/records/cold.h"
 #include "logd/stream/body.h"
 
 struct found { /* what the journal has of one stream */
@@ -39,9 +34,7 @@ struct founds *founds_new(struct logd *logd)
 
 void founds_destroy(struct founds **self)
 {
-    size_t cursor = 0;
-    struct found *found;
-    while ((found = hash64_next((*self)->found, &cursor)) != NULL) {
+    HASH64_EACH (struct found, found, (*self)->found) {
         (void) hash64_remove((*self)->found, found->log_group);
         replica_found_release(&found->found);
         mem_free(found);

@@ -4,9 +4,6 @@
 #ifndef LOGD_RECOVERY_FOUND_H
 #define LOGD_RECOVERY_FOUND_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/store/journal.h"
 
 struct founds; /* what the journal has of all streams */

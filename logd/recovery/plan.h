@@ -7,10 +7,6 @@
 #ifndef LOGD_RECOVERY_PLAN_H
 #define LOGD_RECOVERY_PLAN_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "logd/records/extents.h"
 
 enum { PLAN_BYTES = 16 << 20 }; /* of journal frames */

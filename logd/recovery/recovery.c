@@ -9,21 +9,13 @@
  * or removes a stream.
  *
  * A replica that has copied a log with gaps is loaded by the same steps while logd runs. */
-#include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/run/small_file.h"
-#include "common/store/fs.h"
 #include "common/store/objects.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/removed.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/consumers/groups.h"
-#include "logd/records/cold.h"
 #include "logd/ids/copy.h"
 #include "logd/ids/ids.h"
 #include "logd/recovery/found.h"
@@ -555,12 +547,6 @@ static void recovery_on_poisoned(void *set_ud)
     logd_fail(logd, "journal poisoned", detail);
 }
 
-static void recovery_release(struct recovery *self)
-{
-    founds_destroy(&self->founds);
-    mem_free(self->unknown);
-}
-
 /* Warn if the disk has no room for two journal files, the reserve, and the space that stays free.
  * With less, publishing stops when the first file is full, and removing records does not help. */
 static void warn_of_small_disk(const struct logd *logd)
@@ -675,9 +661,7 @@ int recovery_run(struct logd *logd)
         logd->cold = cold_new(logd->journal, logd->chunks, logd->options.cold_bytes);
         journal_skip_unreadable(logd->journal, true);
     }
-    size_t cursor = 0;
-    struct stream *stream;
-    while (error == 0 && (stream = hash64_next(logd->streams, &cursor)) != NULL) {
+    STREAM_EACH_WHILE (logd, stream, error == 0) {
         error = recovery_finish_stream(&self, stream);
     }
     error = error == 0 ? ids_copy_drop(logd->ids, 0) : error;
@@ -685,6 +669,7 @@ int recovery_run(struct logd *logd)
         logd->applied_position = journal_durable_upto(logd->journal);
         journal_skip_unreadable(logd->journal, false);
     }
-    recovery_release(&self);
+    founds_destroy(&self.founds);
+    mem_free(self.unknown);
     return error;
 }

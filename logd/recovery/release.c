@@ -3,17 +3,12 @@
  * release a file that is needed for replay, or to rebuild a lost database. */
 #include "logd/recovery/release.h"
 
-#include <inttypes.h>
-
-#include "common/base/err.h"
-#include "common/base/minmax.h"
 #include "logd/cluster/fetch.h"
 #include "logd/ids/ids.h"
 #include "logd/recovery/snapshot.h"
 #include "logd/recovery/database.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 #include "logd/stream/trim.h"
 
 enum {
@@ -74,9 +69,7 @@ static uint64_t look_for_records(const struct release *self)
     struct logd *logd = self->logd;
     /* the journal is writing this file */
     uint64_t oldest = seq_of(journal_durable_upto(logd->journal));
-    size_t cursor = 0;
-    const struct stream *stream;
-    while ((stream = hash64_next(logd->streams, &cursor)) != NULL && oldest != 0) {
+    STREAM_EACH_WHILE (logd, stream, oldest != 0) {
         oldest = min_u64(oldest, needs_records(stream));
     }
     return oldest != 0 ? oldest - 1 : 0;
@@ -330,9 +323,7 @@ struct release *release_new(struct logd *logd)
 
 void release_note(struct release *self)
 {
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(self->logd->loop, &self->timer, self->logd->options.release_ms);
-    }
+    loop_timer_ensure(self->logd->loop, &self->timer, self->logd->options.release_ms);
 }
 
 uint64_t release_pinned_bytes(const struct release *self, const struct stream *stream)
@@ -343,9 +334,7 @@ uint64_t release_pinned_bytes(const struct release *self, const struct stream *s
     if (own >= others) {
         return 0;
     }
-    size_t cursor = 0;
-    const struct stream *other;
-    while (own < others && (other = hash64_next(logd->streams, &cursor)) != NULL) {
+    STREAM_EACH_WHILE (logd, other, own < others) {
         if (other != stream) {
             others = min_u64(others, needs_records(other));
         }

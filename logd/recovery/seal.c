@@ -3,14 +3,7 @@
  * looks at the chunks that are on stable storage. */
 #include "logd/recovery/seal.h"
 
-#include <stdlib.h>
-
-#include "common/base/err.h"
-#include "common/base/hash.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/store/bdb.h"
-#include "common/store/fs.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/job.h"
 #include "logd/chunk/waste.h"

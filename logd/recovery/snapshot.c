@@ -2,17 +2,9 @@
  * applied, and must never replace a newer state. */
 #include "logd/recovery/snapshot.h"
 
-#include "common/base/err.h"
-#include "common/base/invariant.h"
-#include "common/base/minmax.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
-#include "logd/records/cold.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/group_index.h"
 #include "logd/base/clocks.h"
-#include "logd/base/kinds.h"
 #include "logd/recovery/database.h"
 #include "logd/stream/body.h"
 #include "logd/stream/peaks.h"

@@ -5,9 +5,6 @@
 #ifndef LOGD_RECOVERY_SNAPSHOT_H
 #define LOGD_RECOVERY_SNAPSHOT_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/buf.h"
 
 struct stream;

@@ -2,7 +2,6 @@
  * changes. */
 #include "logd/recovery/survey.h"
 
-#include "common/base/minmax.h"
 #include "logd/chunk/waste.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
@@ -62,9 +61,7 @@ static bool measure(struct survey *self, const struct stream *stream, uint64_t b
 
 static void start_timer(struct survey *self)
 {
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(self->logd->loop, &self->timer, self->logd->options.save_ms);
-    }
+    loop_timer_ensure(self->logd->loop, &self->timer, self->logd->options.save_ms);
 }
 
 bool survey_turn(struct survey *self)

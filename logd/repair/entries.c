@@ -2,16 +2,8 @@
  * stream's end. */
 #include "logd/repair/entries.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/chunk/writer.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "common/wire/rewind.h"
-#include "logd/base/kinds.h"
 #include "logd/base/range.h"
 #include "logd/consumers/groups.h"
 #include "logd/group/epoch.h"
@@ -172,8 +164,7 @@ static uint64_t output_key(uint64_t log_group, uint64_t first, struct span batch
 static void add_outputs(struct repair_entries *self, const struct stream *stream, struct span state)
 {
     struct hash64 *own = hash64_new();
-    LIST_FOREACH (&stream->outbox.targets, node) {
-        struct outbox_target *target = LIST_ENTRY(node, struct outbox_target, node);
+    LIST_EACH (struct outbox_target, target, &stream->outbox.targets, node) {
         for (const struct outbox_output *output = outbox_after(target, 0); output != NULL;
              output = outbox_next(target, output)) {
             (void) hash64_put(own,

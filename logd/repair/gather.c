@@ -2,10 +2,6 @@
  * an error if the store has not given an object that it has. */
 #include "logd/repair/gather.h"
 
-#include <string.h>
-
-#include "common/base/err.h"
-#include "common/store/fs.h"
 #include "logd/base/core.h"
 #include "logd/ship/requests.h"
 #include "logd/ship/ship.h"
@@ -28,7 +24,6 @@ struct gatherer {
 
 static void end(struct gatherer *self, int error)
 {
-    struct list *node;
     self->lists = 0;
     self->count = 0;
     /* Requests that were repeated during a long round get its error, too. Otherwise they would be
@@ -36,8 +31,7 @@ static void end(struct gatherer *self, int error)
     while (error != 0 && !list_is_empty(&self->waiting)) {
         list_push_back(&self->served, list_pop_front(&self->waiting));
     }
-    while ((node = list_pop_front(&self->served)) != NULL) {
-        struct gather_wait *wait = LIST_ENTRY(node, struct gather_wait, link);
+    LIST_POP_EACH (struct gather_wait, wait, &self->served, link) {
         wait->done(wait, error);
     }
     loop_timer_start(self->logd->loop, &self->timer, list_is_empty(&self->waiting) ? KEEP_MS : 0);

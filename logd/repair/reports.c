@@ -1,20 +1,10 @@
 /* reports: see the header. Owns the pauses, and the questions that wait for the object store. */
 #include "logd/repair/reports.h"
 
-#include <stdlib.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
+#include "common/base/search.h"
 #include "common/replica/stop.h"
-#include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "common/wire/repair.view.h"
-#include "logd/base/answer.h"
-#include "logd/base/kinds.h"
 #include "logd/cluster/replicas.h"
 #include "logd/cluster/removed.h"
 #include "logd/consumers/groups.h"
@@ -203,13 +193,6 @@ static void put_report(struct buf *out, const struct logd *logd, uint64_t log_gr
 
 /* --- all replicas --- */
 
-static int compare_numbers(const void *a, const void *b)
-{
-    uint64_t left = *(const uint64_t *) a;
-    uint64_t right = *(const uint64_t *) b;
-    return (left > right) - (left < right);
-}
-
 static void put_page(struct buf *out, const struct logd *logd, uint64_t after)
 {
     uint64_t *numbers = MEM_NEW_ARRAY(hash64_count(logd->streams) + 1, uint64_t);
@@ -219,7 +202,7 @@ static void put_page(struct buf *out, const struct logd *logd, uint64_t after)
             numbers[count++] = stream->log_group;
         }
     }
-    qsort(numbers, count, sizeof(*numbers), compare_numbers);
+    SORT_NUMBERS(numbers, count);
     for (size_t i = 0; i < count && i < PAGE_MAX; i++) {
         size_t report = pb_begin(out, REPAIR_OK__REPLICAS);
         put_report(out, logd, numbers[i]);
@@ -249,8 +232,7 @@ static void pause_end(const struct reports *self, struct pause *pause)
 /* Returns false if the stream was not paused. */
 static bool resume(struct reports *self, uint64_t log_group)
 {
-    LIST_FOREACH (&self->pauses, node) {
-        struct pause *pause = LIST_ENTRY(node, struct pause, link);
+    LIST_EACH (struct pause, pause, &self->pauses, link) {
         if (pause->log_group == log_group) {
             pause_end(self, pause);
             return true;
@@ -314,8 +296,7 @@ static void answer_store(struct logd *logd, const struct question *question)
                              : stored->error == ERR_TIER_UNAVAILABLE
                                  ? "the object store does not answer"
                                  : buf_text(&useless);
-        answer_error(logd, question->ticket,
-                     &(struct answer_error){.error = ERR_TIER_UNAVAILABLE, .detail = detail});
+        answer_detail(logd, question->ticket, ERR_TIER_UNAVAILABLE, detail);
         return;
     }
     VIEW_WRITE(&ok, repair_ok,
@@ -354,8 +335,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
         }
         is_asking = is_asking || question->stored != NULL;
     }
-    LIST_FOREACH (&self->pauses, node) {
-        struct pause *pause = LIST_ENTRY(node, struct pause, link);
+    LIST_EACH (struct pause, pause, &self->pauses, link) {
         if (pause->until_ms > loop_now_ms(self->logd->loop)) {
             break;
         }
@@ -441,8 +421,8 @@ void reports_answer(const struct request *request)
 static void reports_on_end(void *ud)
 {
     struct reports *self = ud;
-    LIST_FOREACH (&self->pauses, node) {
-        pause_end(self, LIST_ENTRY(node, struct pause, link));
+    LIST_EACH (struct pause, each, &self->pauses, link) {
+        pause_end(self, each);
     }
     stored_destroy_all(&self->stored);
 }

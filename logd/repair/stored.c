@@ -1,17 +1,10 @@
 /* stored: see the header. Owns one request to the store at a time. Only reads there. */
 #include "logd/repair/stored.h"
 
-#include <string.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/chunk/stream_head.h"
 #include "common/replica/stop.h"
-#include "common/wire/log.view.h"
 #include "common/wire/tier.view.h"
-#include "logd/base/kinds.h"
 #include "logd/ship/ship.h"
 #include "logd/ship/store.h"
 #include "logd/stream/body.h"
@@ -331,8 +324,8 @@ void stored_drop(struct stored_stream **self)
 
 void stored_destroy_all(struct list *all)
 {
-    LIST_FOREACH (all, node) {
-        stored_free(LIST_ENTRY(node, struct stored_stream, link));
+    LIST_EACH (struct stored_stream, each, all, link) {
+        stored_free(each);
     }
 }
 

@@ -4,14 +4,12 @@
 #ifndef LOGD_REPAIR_STORED_H
 #define LOGD_REPAIR_STORED_H
 
-#include "common/base/buf.h"
 #include "common/base/list.h"
 #include "common/chunk/object.h"
 #include "common/wire/repair.pb-c.h"
 #include "logd/chunk/shipped.h"
 #include "logd/repair/gather.h"
 
-struct logd;
 struct stream;
 
 /* Consecutive records that were uploaded. */

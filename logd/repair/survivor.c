@@ -2,13 +2,8 @@
  * replica lead whose repair was replaced by a later one, or whose disk has turned out to be old. */
 #include "logd/repair/survivor.h"
 
-#include <inttypes.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/replica/stop.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/log.view.h"
 #include "logd/cluster/removed.h"
 #include "logd/repair/entries.h"
 #include "logd/stream/body.h"
@@ -230,11 +225,10 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     if (self->logd->failed || self->logd->draining) {
         return;
     }
-    LIST_FOREACH (&self->all, node) {
-        reading += LIST_ENTRY(node, struct survivor, link)->stage == READING;
+    LIST_EACH (struct survivor, each, &self->all, link) {
+        reading += each->stage == READING;
     }
-    LIST_FOREACH (&self->all, node) {
-        struct survivor *survivor = LIST_ENTRY(node, struct survivor, link);
+    LIST_EACH (struct survivor, survivor, &self->all, link) {
         bool was_waiting = survivor->stage == WAITING;
         if (!step(self, survivor, reading)) {
             survivor_free(survivor);
@@ -268,8 +262,7 @@ void pending_repairs_take(struct pending_repairs *self, struct stream *stream, s
     }
     placed_read(told, node, &self->logd->disk, &placed);
     bool is_known = false;
-    LIST_FOREACH (&self->all, link) {
-        struct survivor *other = LIST_ENTRY(link, struct survivor, link);
+    LIST_EACH (struct survivor, other, &self->all, link) {
         if (other->stream == stream &&
             other->placed.repair.incarnation == placed.repair.incarnation) {
             is_known = true;
@@ -292,16 +285,14 @@ void pending_repairs_take(struct pending_repairs *self, struct stream *stream, s
     list_push_back(&self->all, &survivor->link);
     stream->is_stopped = true;
     replica_stop(stream->replica);
-    if (!wheel_timer_is_running(&self->timer)) {
-        loop_timer_start(self->logd->loop, &self->timer, 0);
-    }
+    loop_timer_ensure(self->logd->loop, &self->timer, 0);
 }
 
 static void pending_repairs_on_end(void *ud)
 {
     struct pending_repairs *self = ud;
-    LIST_FOREACH (&self->all, node) {
-        survivor_free(LIST_ENTRY(node, struct survivor, link));
+    LIST_EACH (struct survivor, survivor, &self->all, link) {
+        survivor_free(survivor);
     }
     stored_destroy_all(&self->stored);
 }

@@ -4,8 +4,6 @@
 #ifndef LOGD_REPAIR_SURVIVOR_H
 #define LOGD_REPAIR_SURVIVOR_H
 
-#include <stdint.h>
-
 #include "common/base/span.h"
 
 struct logd;

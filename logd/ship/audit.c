@@ -3,12 +3,8 @@
  * Must never delete a damaged object before it has read intact ones with all its records. */
 #include "logd/ship/audit.h"
 
-#include <inttypes.h>
-#include <string.h>
-
-#include "common/base/err.h"
 #include "common/chunk/stream_head.h"
-#include "common/wire/log.view.h"
+#include "logd/base/range.h"
 #include "logd/chunk/chunks.h"
 #include "logd/ship/proof.h"
 #include "logd/ship/resend.h"
@@ -291,9 +287,7 @@ static void delete_replaced(const struct auditor *self, const struct proof_resul
 /* Nothing more can be uploaded now. The intact blocks of damaged objects are not lost. */
 static void end_records(struct auditor *self, const struct proof_result *result)
 {
-    struct range range = {0};
-    for (uint64_t from = 0; ranges_find_from(result->readable, from, &range);
-         from = range.last + 1) {
+    RANGE_EACH (range, result->readable) {
         clear_missing(self->stream, range.first, range.last);
     }
     delete_replaced(self, result);

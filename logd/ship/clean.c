@@ -2,23 +2,15 @@
  * stream still needs. chunk/shipped.h explains which objects are valid. */
 #include "logd/ship/clean.h"
 
-#include <string.h>
-
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/hash.h"
-#include "common/base/minmax.h"
 #include "common/base/str.h"
-#include "common/chunk/object.h"
 #include "common/chunk/relatives.h"
 #include "common/chunk/stream_head.h"
-#include "common/wire/log.view.h"
 #include "common/wire/tier.view.h"
 #include "logd/consumers/remote.h"
 #include "logd/base/clocks.h"
 #include "logd/ship/due.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 
 enum {
     LIST_MAX = 100,
@@ -138,7 +130,6 @@ static bool has_other_user(const struct cleaner *self, const struct uuid *id,
  * streams only if one has the same key, or is a relative. */
 static bool has_successor(struct cleaner *self, const struct stream *stream)
 {
-    const struct stream *other = NULL;
     bool has = false;
     if (self->users == NULL || self->streams != hash64_count(self->logd->streams)) {
         collect_users(self);
@@ -150,8 +141,7 @@ static bool has_successor(struct cleaner *self, const struct stream *stream)
     }
     bool may_have = has_other_user(self, &stream->id, stream) ||
                     has_other_user(self, &stream->shipped.key_id, stream);
-    for (size_t at = 0;
-         may_have && !has && (other = hash64_next(self->logd->streams, &at)) != NULL;) {
+    STREAM_EACH_WHILE (self->logd, other, may_have && !has) {
         has = is_successor(other, stream);
     }
     return has;
@@ -354,8 +344,7 @@ static void on_names(void *ud, enum bus_outcome outcome, const struct bus_messag
         self->step = IDLE;
         return;
     }
-    buf_reset(&self->page);
-    buf_append(&self->page, reply->meta);
+    buf_set(&self->page, reply->meta);
     self->rest = tier_list_ok_view(buf_span(&self->page));
     self->is_in_page = true;
     delete_some(self);

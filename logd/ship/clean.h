@@ -15,7 +15,6 @@
 #include "logd/ship/store.h"
 
 struct cleaner;
-struct logd;
 
 struct cleaner *cleaner_new(struct logd *logd, struct store *store);
 

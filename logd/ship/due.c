@@ -3,7 +3,6 @@
 
 #include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 
 enum { CROWDED_PART = 32 }; /* if the disk needs room, upload objects of 1/32 of the usual size */
 
@@ -98,8 +97,7 @@ static bool is_due(const struct due_queue *self, const struct stream *stream, ui
 
 void due_add(struct due_queue *self, struct stream *stream)
 {
-    list_remove(&stream->ship.due_link);
-    list_push_back(&self->streams, &stream->ship.due_link);
+    list_move_back(&self->streams, &stream->ship.due_link);
 }
 
 void due_look(struct due_queue *self)

@@ -3,9 +3,6 @@
 #ifndef LOGD_SHIP_DUE_H
 #define LOGD_SHIP_DUE_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/list.h"
 #include "logd/ship/store.h"
 

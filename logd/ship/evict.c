@@ -2,10 +2,7 @@
  * them. Must never evict a record that it has not read in the store for this batch. */
 #include "logd/ship/evict.h"
 
-#include <string.h>
-
-#include "common/base/mem.h"
-#include "common/store/fs.h"
+#include "logd/base/range.h"
 #include "logd/chunk/chunks.h"
 #include "logd/recovery/seal.h"
 #include "logd/ship/proof.h"
@@ -108,15 +105,14 @@ static void take_result(struct evictor *self, struct stream *stream,
                         const struct proof_result *result)
 {
     struct ranges *read = hash64_get(self->read, stream->log_group);
-    struct range range = {0};
     if (read == NULL) {
         read = ranges_new();
         (void) hash64_put(self->read, stream->log_group, read); /* it is new */
     }
-    for (uint64_t from = 0; ranges_find_from(result->read, from, &range); from = range.last + 1) {
+    RANGE_EACH (range, result->read) {
         ranges_set(read, range.first, range.last, 0);
     }
-    for (uint64_t from = 0; ranges_find_from(result->gaps, from, &range); from = range.last + 1) {
+    RANGE_EACH (range, result->gaps) {
         proof_note_missing(stream, range.first, range.last);
     }
 }

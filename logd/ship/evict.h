@@ -7,8 +7,6 @@
 #ifndef LOGD_SHIP_EVICT_H
 #define LOGD_SHIP_EVICT_H
 
-#include <stdbool.h>
-
 #include "logd/ship/store.h"
 
 struct evictor;

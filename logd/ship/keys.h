@@ -3,9 +3,6 @@
 #ifndef LOGD_SHIP_KEYS_H
 #define LOGD_SHIP_KEYS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/chunk/key.h"
 #include "logd/ship/store.h"
 

@@ -2,10 +2,6 @@
  * head: only that has the key for its parts. */
 #include "logd/ship/lag.h"
 
-#include <inttypes.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/chunk/recent.h"
 #include "logd/base/clocks.h"
 #include "logd/ship/parts.h"

@@ -2,18 +2,12 @@
  * is given up, too: two of them would rely on each other. */
 #include "logd/ship/leave.h"
 
-#include <inttypes.h>
-
-#include "common/base/minmax.h"
 #include "common/bus/nodes.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
 #include "common/wire/repair.pb-c.h"
 #include "common/wire/repair.view.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/consumers/remote.h"
-#include "logd/records/cold.h"
 #include "logd/ship/proof.h"
 #include "logd/stream/body.h"
 

@@ -13,7 +13,6 @@
 #include "logd/ship/store.h"
 
 struct leaver;
-struct stream;
 
 /* From this offset on, the disk has all uploaded records of the stream. */
 uint64_t leave_local_from(const struct stream *stream);

@@ -2,18 +2,10 @@
  * used last. An object is used only if its mark is right for the offset (chunk/shipped.h). */
 #include "logd/ship/load.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
-
 #include <openssl/crypto.h>
 
-#include "common/base/err.h"
 #include "common/base/str.h"
-#include "common/chunk/object.h"
-#include "common/wire/client.view.h"
 #include "common/wire/tier.view.h"
-#include "logd/records/cold.h"
 #include "logd/ship/proof.h"
 #include "logd/stream/body.h"
 #include "logd/stream/wants.h"
@@ -270,7 +262,6 @@ static void ask_records(struct load *self)
 {
     const struct chunk *chunk = &self->source->chunk;
     char name[CHUNK_OBJECT_NAME_BYTES];
-    struct chunk_block block;
     uint64_t raw_bytes = 0;
     uint64_t bytes = 0;
     self->source->used = ++self->loader->uses;
@@ -283,7 +274,7 @@ static void ask_records(struct load *self)
         leave(self);
         return;
     }
-    block = self->block;
+    struct chunk_block block = self->block;
     do {
         raw_bytes += block.raw_bytes;
         bytes += block.bytes;

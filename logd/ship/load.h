@@ -5,7 +5,6 @@
 
 #include "logd/ship/store.h"
 
-struct logd;
 struct loader;
 
 struct loader *loader_new(struct logd *logd, struct store *store);

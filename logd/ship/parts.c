@@ -4,10 +4,6 @@
 
 #include <openssl/crypto.h>
 
-#include "common/base/err.h"
-#include "common/base/list.h"
-#include "common/base/mem.h"
-#include "common/chunk/key.h"
 #include "common/chunk/recent.h"
 #include "logd/chunk/task.h"
 #include "logd/recovery/snapshot.h"
@@ -63,13 +59,12 @@ static void drop_open(struct parts *self)
 
 void parts_destroy(struct parts **self)
 {
-    struct list *node;
     if (*self == NULL) {
         return;
     }
     (void) task_end(&(*self)->task); /* nobody needs the object */
-    while ((node = list_pop_front(&(*self)->items)) != NULL) {
-        item_free(LIST_ENTRY(node, struct item, link));
+    LIST_POP_EACH (struct item, item, &(*self)->items, link) {
+        item_free(item);
     }
     drop_open(*self);
     buf_release(&(*self)->object);

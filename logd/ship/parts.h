@@ -3,12 +3,7 @@
 #ifndef LOGD_SHIP_PARTS_H
 #define LOGD_SHIP_PARTS_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "common/base/buf.h"
-#include "common/base/span.h"
 
 struct loop;
 struct parts;

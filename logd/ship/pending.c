@@ -3,12 +3,9 @@
 #include "logd/ship/pending.h"
 
 #include <fcntl.h>
-#include <unistd.h>
 
 #include "common/base/bytes.h"
-#include "common/base/mem.h"
 #include "common/base/rand.h"
-#include "common/store/fs.h"
 #include "logd/ship/due.h"
 #include "logd/stream/body.h"
 
@@ -215,9 +212,8 @@ bool pendings_look(struct pendings *self, uint64_t interval_ms)
 
 void pendings_forget(struct pendings *self)
 {
-    struct pending *pending;
     self->stores++;
-    for (size_t at = 0; (pending = hash64_next(self->streams, &at)) != NULL;) {
+    HASH64_EACH (struct pending, pending, self->streams) {
         pending->head = HEAD_UNKNOWN;
     }
 }

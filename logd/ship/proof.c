@@ -6,12 +6,10 @@
 
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
-#include "common/chunk/object.h"
 #include "common/wire/tier.view.h"
+#include "logd/base/range.h"
 #include "logd/ship/keys.h"
 #include "logd/stream/body.h"
 
@@ -184,9 +182,8 @@ static int take_object(struct proof *self, const struct chunk_object *object, st
         return 0; /* its records were removed meanwhile */
     }
     struct ranges *intact = ranges_new();
-    struct range range = {0};
     int error = read_blocks(self, object, &valid, content, intact);
-    for (uint64_t from = 0; ranges_find_from(intact, from, &range); from = range.last + 1) {
+    RANGE_EACH (range, intact) {
         ranges_set(error == 0 ? result->read : result->readable, range.first, range.last, 0);
         if (error == 0) {
             (void) ranges_clear_range(result->gaps, range.first, range.last); /* any number */

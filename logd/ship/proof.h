@@ -7,15 +7,10 @@
 #ifndef LOGD_SHIP_PROOF_H
 #define LOGD_SHIP_PROOF_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "common/base/buf.h"
 #include "common/base/ranges.h"
 #include "logd/ship/store.h"
 #include "logd/stream/ship_state.h"
 
-struct logd;
 struct proof;
 
 struct proof_result {

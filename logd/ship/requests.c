@@ -1,8 +1,6 @@
 /* requests: see the header. Must never call a list complete that the store has cut short. */
 #include "logd/ship/requests.h"
 
-#include <stdio.h>
-
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/tier.view.h"
@@ -28,8 +26,7 @@ static void on_names(void *ud, enum bus_outcome outcome, const struct bus_messag
     }
     struct tier_list_ok_view listed = tier_list_ok_view(reply->meta);
     VIEW_EACH (tier_object, object, listed.objects) {
-        buf_reset(&self->after);
-        buf_append(&self->after, object.name);
+        buf_set(&self->after, object.name);
         self->visit(self->ud, object.name, object.size);
     }
     if (!listed.more) {
@@ -53,8 +50,7 @@ static void list_next(struct listing *self)
 void listing_start(struct listing *self, const char *folder)
 {
     (void) snprintf(self->folder, sizeof(self->folder), "%s", folder);
-    buf_reset(&self->after);
-    buf_append_text(&self->after, folder);
+    buf_set(&self->after, span_of(folder));
     list_next(self);
 }
 

@@ -4,7 +4,6 @@
 #ifndef LOGD_SHIP_REQUESTS_H
 #define LOGD_SHIP_REQUESTS_H
 
-#include "common/base/buf.h"
 #include "common/chunk/object.h"
 #include "logd/ship/store.h"
 

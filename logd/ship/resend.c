@@ -2,11 +2,8 @@
  * an object whose mark is not theirs. */
 #include "logd/ship/resend.h"
 
-#include <inttypes.h>
-
 #include <openssl/crypto.h>
 
-#include "common/base/err.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/pack.h"
 #include "logd/ship/keys.h"

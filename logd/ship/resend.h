@@ -7,8 +7,6 @@
 #ifndef LOGD_SHIP_RESEND_H
 #define LOGD_SHIP_RESEND_H
 
-#include <stdbool.h>
-
 #include "logd/ship/store.h"
 
 struct resender;

@@ -2,8 +2,6 @@
  * work. */
 #include "logd/ship/ship.h"
 
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/log.view.h"
 #include "logd/ship/audit.h"
 #include "logd/ship/clean.h"
 #include "logd/ship/due.h"
@@ -144,14 +142,4 @@ void shipper_receive(const struct request *request)
 struct store *shipper_store(const struct shipper *self)
 {
     return self->store;
-}
-
-void shipper_on_up(struct shipper *self, const struct bus_link *link)
-{
-    store_on_up(self->store, link);
-}
-
-void shipper_on_down(struct shipper *self, const struct bus_link *link)
-{
-    store_on_down(self->store, link);
 }

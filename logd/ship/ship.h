@@ -4,9 +4,6 @@
 #ifndef LOGD_SHIP_SHIP_H
 #define LOGD_SHIP_SHIP_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/bus/bus.h"
 #include "logd/base/request.h"
 
@@ -35,7 +32,5 @@ void shipper_take_request(struct shipper *self, struct stream *stream, bool ship
 void shipper_receive(const struct request *request);
 /* A session has begun or ended. */
 struct store *shipper_store(const struct shipper *self);
-void shipper_on_up(struct shipper *self, const struct bus_link *link);
-void shipper_on_down(struct shipper *self, const struct bus_link *link);
 
 #endif

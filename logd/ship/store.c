@@ -1,17 +1,9 @@
 /* store: see the header. Owns the master keys, which come from raftd. */
 #include "logd/ship/store.h"
 
-#include <string.h>
-
 #include <openssl/crypto.h>
 
-#include "common/base/err.h"
-#include "common/chunk/key.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "common/wire/tier.view.h"
-#include "logd/base/core.h"
 #include "logd/ship/ship.h"
 #include "logd/stream/body.h"
 
@@ -42,8 +34,7 @@ struct store {
 static void take_keys(struct store *self, struct span newest, struct span older)
 {
     OPENSSL_cleanse(self->masters.data, self->masters.size);
-    buf_reset(&self->masters);
-    buf_append(&self->masters, newest);
+    buf_set(&self->masters, newest);
     buf_append(&self->masters, older);
     chunk_master_name(newest.data, self->newest);
 }

@@ -3,9 +3,6 @@
 #ifndef LOGD_SHIP_STORE_H
 #define LOGD_SHIP_STORE_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/payload.h"
 #include "common/bus/bus.h"
 #include "common/chunk/chunk.h"

@@ -2,9 +2,6 @@
  * before the parts that are still needed are read back from another one. */
 #include "logd/ship/sweep.h"
 
-#include <string.h>
-
-#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/chunk/recent.h"
 #include "common/chunk/stream_head.h"
@@ -79,11 +76,7 @@ static struct object *object_at(const struct sweeper *self, size_t i)
 
 static void end(struct sweeper *self)
 {
-    struct head *head;
-    for (size_t at = 0; self->heads != NULL && (head = hash_next(self->heads, &at)) != NULL;) {
-        mem_free(head);
-    }
-    hash_destroy(&self->heads);
+    hash_destroy_all(&self->heads);
     buf_release(&self->objects);
     buf_release(&self->kept);
     slice_release(&self->content);

@@ -30,16 +30,11 @@
  * go on, and readers ignore an object without an entry. */
 #include "logd/ship/upload.h"
 
-#include <inttypes.h>
-
 #include <openssl/crypto.h>
 
-#include "common/base/err.h"
-#include "common/base/hash.h"
 #include "common/base/rand.h"
 #include "common/chunk/stream_head.h"
 #include "common/wire/tier.view.h"
-#include "logd/base/kinds.h"
 #include "logd/chunk/pack.h"
 #include "logd/recovery/snapshot.h"
 #include "logd/ship/keys.h"

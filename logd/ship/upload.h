@@ -5,8 +5,6 @@
 #ifndef LOGD_SHIP_UPLOAD_H
 #define LOGD_SHIP_UPLOAD_H
 
-#include <stdbool.h>
-
 #include "logd/ship/due.h"
 #include "logd/ship/store.h"
 

@@ -3,13 +3,14 @@
 #ifndef LOGD_STREAM_BODY_H
 #define LOGD_STREAM_BODY_H
 
-#include "common/base/buf.h"
 #include "common/base/heap.h"
 #include "common/base/list.h"
 #include "common/base/ranges.h"
 #include "common/wire/client.view.h"
 #include "common/wire/log.view.h"
+#include "logd/base/answer.h"
 #include "logd/base/core.h"
+#include "logd/base/kinds.h"
 #include "logd/base/waits.h"
 #include "logd/chunk/shipped.h"
 #include "logd/ids/received.h"

@@ -9,14 +9,8 @@
  *
  * The entries of a copy have its source's times, which say nothing about the present. So its clocks
  * follow the wall clock. That is safe, because a copy removes nothing by age. */
-#include "common/base/err.h"
-#include "common/base/minmax.h"
 #include "common/store/steady.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/base/clocks.h"
-#include "logd/base/kinds.h"
 #include "logd/stream/body.h"
 
 enum { OFF_TOLERATED_US = 1000000 };

@@ -2,15 +2,7 @@
  * tombstone while an older record of its key may stay. */
 #include "logd/stream/compaction.h"
 
-#include <inttypes.h>
-
-#include "common/base/hash.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/base/rand.h"
-#include "common/run/log.h"
-#include "common/wire/batch.h"
-#include "logd/base/logd.h"
 #include "logd/stream/body.h"
 #include "logd/stream/key_table.h"
 #include "logd/stream/trim.h"

@@ -1,15 +1,10 @@
 /* stream_config: reads and applies the configuration of a stream (EntryConfig of log.proto), and
  * keeps a new one until it is in the log. */
-#include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/name.h"
 #include "common/daemon/freshness.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/log.view.h"
 #include "common/wire/mirror.h"
 #include "logd/ids/cold.h"
-#include "logd/records/cold.h"
 #include "logd/stream/body.h"
 #include "logd/stream/readers.h"
 #include "logd/stream/peaks.h"
@@ -77,8 +72,7 @@ static void stream_delete(struct stream *self)
 static void stream_take_fence(struct stream *self, struct span fence)
 {
     if (!span_equal(buf_span(&self->fence), fence)) {
-        buf_reset(&self->fence);
-        buf_append(&self->fence, fence);
+        buf_set(&self->fence, fence);
         self->fence_version++;
     }
 }
@@ -199,8 +193,7 @@ int stream_take_config(struct stream *self, struct span packed)
         return error;
     }
     stream_take_table(self, &fields);
-    buf_reset(&self->config);
-    buf_append(&self->config, packed);
+    buf_set(&self->config, packed);
     self->spec = stream_spec_view(entry_config_view(buf_span(&self->config)).spec);
     stream_take_fields(self, &fields);
     if (fields.config.deleted && !self->deleted) {
@@ -215,8 +208,7 @@ void stream_want_config(struct stream *self, struct span packed)
     int error = config_read(packed, &fields);
     INVARIANT(error == 0); /* cannot fail: this process has encoded the entry */
 
-    buf_reset(&self->wanted);
-    buf_append(&self->wanted, packed);
+    buf_set(&self->wanted, packed);
     self->wanted_index = 0;
     self->deleting = fields.config.deleted;
     if (!stream_leads(self)) {
@@ -232,9 +224,7 @@ void stream_want_config(struct stream *self, struct span packed)
         /* so that publishes to a new stream are possible before the entry is committed */
         stream_take_fields(self, &fields);
     }
-    if (!list_is_linked(&self->config_link)) {
-        list_push_back(&self->logd->configs, &self->config_link);
-    }
+    list_push_once(&self->logd->configs, &self->config_link);
 }
 
 bool stream_has_newer_config(const struct stream *self, struct span packed)

@@ -2,9 +2,6 @@
  * a promotion relies on it. */
 #include "logd/stream/copy.h"
 
-#include <inttypes.h>
-
-#include "logd/base/kinds.h"
 #include "logd/stream/body.h"
 
 struct copy_info_view copy_info(const struct stream *stream)
@@ -41,8 +38,7 @@ struct copy_info_view copy_latest(const struct stream *stream)
 
 void copy_apply(struct stream *stream, struct span info)
 {
-    buf_reset(&stream->copy.applied);
-    buf_append(&stream->copy.applied, info);
+    buf_set(&stream->copy.applied, info);
 }
 
 int copy_propose(struct stream *stream, const struct copy_info_view *info)
@@ -71,8 +67,7 @@ int copy_propose(struct stream *stream, const struct copy_info_view *info)
     int error = stream_propose_control(stream, LOG_KIND_COPY, buf_span(&bytes), &self->index);
     if (error == 0) {
         self->logged_ms = now_ms;
-        buf_reset(&self->proposed);
-        buf_append(&self->proposed, buf_span(&bytes));
+        buf_set(&self->proposed, buf_span(&bytes));
     }
     return error;
 }

@@ -2,13 +2,6 @@
  * it proposes a log entry, and answers the request when the entry is applied. */
 #include "logd/stream/dedup.h"
 
-#include "common/base/err.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
-#include "logd/base/answer.h"
-#include "logd/base/kinds.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"

@@ -3,11 +3,7 @@
 #include "logd/stream/ends.h"
 
 #include "common/base/bytes.h"
-#include "common/base/mem.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 
 struct watcher {
     struct list node;
@@ -18,9 +14,9 @@ struct watcher {
 
 static struct watcher *watcher_of(struct logd *logd, const struct bus_link *link)
 {
-    LIST_FOREACH (&logd->end_watchers, node) {
-        if (LIST_ENTRY(node, struct watcher, node)->link == link) {
-            return LIST_ENTRY(node, struct watcher, node);
+    LIST_EACH (struct watcher, watcher, &logd->end_watchers, node) {
+        if (watcher->link == link) {
+            return watcher;
         }
     }
     return NULL;
@@ -61,15 +57,14 @@ void ends_watch(const struct request *request)
 
 void ends_note(const struct stream *stream)
 {
-    LIST_FOREACH (&stream->logd->end_watchers, node) {
-        watcher_note(LIST_ENTRY(node, struct watcher, node), stream->log_group);
+    LIST_EACH (struct watcher, watcher, &stream->logd->end_watchers, node) {
+        watcher_note(watcher, stream->log_group);
     }
 }
 
 void ends_flush(struct logd *logd)
 {
-    LIST_FOREACH (&logd->end_watchers, node) {
-        struct watcher *self = LIST_ENTRY(node, struct watcher, node);
+    LIST_EACH (struct watcher, self, &logd->end_watchers, node) {
         size_t sent = 0;
         for (; sent < self->unsent.size; sent += sizeof(uint64_t)) {
             struct bus_outgoing out = {.subject = bytes_get_u64(self->unsent.data + sent)};

@@ -4,8 +4,6 @@
  * conditions ignore their values. Removing those instead would tell no watcher. */
 #include "logd/stream/expiry.h"
 
-#include "common/base/err.h"
-#include "common/base/minmax.h"
 #include "logd/stream/body.h"
 #include "logd/stream/pick.h"
 #include "logd/stream/single_read.h"

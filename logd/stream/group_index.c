@@ -3,8 +3,6 @@
 #include "logd/stream/group_index.h"
 
 #include "common/base/bytes.h"
-#include "common/base/hash.h"
-#include "common/base/mem.h"
 #include "logd/stream/body.h"
 
 struct placed {
@@ -13,40 +11,15 @@ struct placed {
     struct stream *stream;
 };
 
-struct group_index {
-    struct hash64 *placed;
-};
-
-struct group_index *group_index_new(void)
-{
-    struct group_index *self = MEM_NEW(struct group_index);
-    self->placed = hash64_new();
-    return self;
-}
-
-void group_index_destroy(struct group_index **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    size_t cursor = 0;
-    struct placed *placed;
-    while ((placed = hash64_next((*self)->placed, &cursor)) != NULL) {
-        mem_free(placed);
-    }
-    hash64_destroy(&(*self)->placed);
-    MEM_FREE(*self);
-}
-
-void group_index_put(struct group_index *self, uint64_t group_id, struct stream *stream,
+void group_index_put(struct hash64 *self, uint64_t group_id, struct stream *stream,
                      uint64_t version)
 {
-    struct placed *placed = hash64_get(self->placed, group_id);
+    struct placed *placed = hash64_get(self, group_id);
     if (placed == NULL) {
         placed = MEM_NEW(struct placed);
         placed->group_id = group_id;
         /* cannot fail: the group was not in the table */
-        (void) hash64_put(self->placed, group_id, placed);
+        (void) hash64_put(self, group_id, placed);
     }
     placed->version = version != 0 ? version : placed->version;
     if (placed->stream != stream) {
@@ -58,32 +31,30 @@ void group_index_put(struct group_index *self, uint64_t group_id, struct stream 
     }
 }
 
-void group_index_remove(struct group_index *self, uint64_t group_id)
+void group_index_remove(struct hash64 *self, uint64_t group_id)
 {
-    struct placed *placed = hash64_remove(self->placed, group_id);
+    struct placed *placed = hash64_remove(self, group_id);
     if (placed != NULL) {
         placed->stream->groups_known--;
         mem_free(placed);
     }
 }
 
-struct stream *group_index_find(const struct group_index *self, uint64_t group_id)
+struct stream *group_index_find(const struct hash64 *self, uint64_t group_id)
 {
-    const struct placed *placed = hash64_get(self->placed, group_id);
+    const struct placed *placed = hash64_get(self, group_id);
     return placed != NULL ? placed->stream : NULL;
 }
 
-uint64_t group_index_version(const struct group_index *self, uint64_t group_id)
+uint64_t group_index_version(const struct hash64 *self, uint64_t group_id)
 {
-    const struct placed *placed = hash64_get(self->placed, group_id);
+    const struct placed *placed = hash64_get(self, group_id);
     return placed != NULL && placed->version != 0 ? placed->version : 1;
 }
 
-void group_index_list(const struct group_index *self, struct buf *out)
+void group_index_list(const struct hash64 *self, struct buf *out)
 {
-    size_t cursor = 0;
-    const struct placed *placed;
-    while ((placed = hash64_next(self->placed, &cursor)) != NULL) {
+    HASH64_EACH (const struct placed, placed, self) {
         uint8_t id[8];
         bytes_put_u64(id, placed->group_id);
         buf_append(out, span_make(id, sizeof(id)));

@@ -1,26 +1,22 @@
-/* group_index: finds the stream of a consumer group by the group's id. */
+/* group_index: finds the stream of a consumer group by the group's id. The index is a hash64; free
+ * it with hash64_destroy_all. */
 #ifndef LOGD_STREAM_GROUP_INDEX_H
 #define LOGD_STREAM_GROUP_INDEX_H
 
-#include <stdint.h>
-
 #include "common/base/buf.h"
 
-struct group_index;
+struct hash64;
 struct stream;
 
-struct group_index *group_index_new(void);
-void group_index_destroy(struct group_index **self);
-
 /* `version` is that of its settings in the catalogue; 0: not known. */
-void group_index_put(struct group_index *self, uint64_t group_id, struct stream *stream,
+void group_index_put(struct hash64 *self, uint64_t group_id, struct stream *stream,
                      uint64_t version);
-void group_index_remove(struct group_index *self, uint64_t group_id);
+void group_index_remove(struct hash64 *self, uint64_t group_id);
 /* returns NULL if there is none */
-struct stream *group_index_find(const struct group_index *self, uint64_t group_id);
-uint64_t group_index_version(const struct group_index *self, uint64_t group_id);
+struct stream *group_index_find(const struct hash64 *self, uint64_t group_id);
+uint64_t group_index_version(const struct hash64 *self, uint64_t group_id);
 /* Append a copy of all ids, 8 bytes each, little-endian. The index may change while the caller goes
  * through the copy. */
-void group_index_list(const struct group_index *self, struct buf *out);
+void group_index_list(const struct hash64 *self, struct buf *out);
 
 #endif

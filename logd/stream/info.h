@@ -2,8 +2,6 @@
 #ifndef LOGD_STREAM_INFO_H
 #define LOGD_STREAM_INFO_H
 
-#include <stdint.h>
-
 #include "logd/base/request.h"
 
 struct stream;

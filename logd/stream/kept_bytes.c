@@ -2,8 +2,6 @@
  * so nobody needs to know the size of a removed record. */
 #include "logd/stream/kept_bytes.h"
 
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "logd/stream/body.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/visit.h"

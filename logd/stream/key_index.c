@@ -2,8 +2,6 @@
  * removed record stays in the array until the array is full or mostly unused. Knows no stream. */
 #include "logd/stream/key_index.h"
 
-#include <string.h>
-
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/search.h"

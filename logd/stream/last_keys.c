@@ -2,9 +2,6 @@
  * used tables when memory is short. Must never hand out a table that lacks a readable record. */
 #include "logd/stream/last_keys.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_rate.h"
 #include "logd/stream/pick.h"
@@ -78,8 +75,7 @@ void last_keys_drop(struct stream *stream)
 static struct last_keys *choose_victim(struct last_keys *self)
 {
     struct logd *logd = self->stream->logd;
-    LIST_FOREACH (&logd->last_keys->tables, node) {
-        struct last_keys *other = LIST_ENTRY(node, struct last_keys, of_pool);
+    LIST_EACH (struct last_keys, other, &logd->last_keys->tables, of_pool) {
         bool is_wanted = loop_now_ms(logd->loop) - other->used_ms < WANTED_MS;
         if (other->was_complete || !is_wanted || other->number > self->number) {
             return other;
@@ -236,8 +232,7 @@ int last_keys_get(struct stream *stream, struct span key, const struct key_table
     }
     if (self->table != NULL) {
         self->used_ms = now_ms;
-        list_remove(&self->of_pool);
-        list_push_back(&pool->tables, &self->of_pool);
+        list_move_back(&pool->tables, &self->of_pool);
         check_damage(self);
     }
     if (!stream->has_fresh || self->was_complete) { /* otherwise its turn comes anyway */

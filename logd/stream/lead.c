@@ -2,8 +2,6 @@
  * entry until it is applied or cut, because it may still be committed. */
 #include "logd/stream/lead.h"
 
-#include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "logd/ids/ids.h"
 #include "logd/ids/origins.h"
 #include "logd/stream/body.h"

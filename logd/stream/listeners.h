@@ -4,12 +4,6 @@
 #ifndef LOGD_STREAM_LISTENERS_H
 #define LOGD_STREAM_LISTENERS_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include "common/base/buf.h"
-#include "common/base/span.h"
 #include "common/store/journal.h"
 
 struct groups;

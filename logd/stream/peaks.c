@@ -2,13 +2,6 @@
  * too low. */
 #include "logd/stream/peaks.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/batch.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_rate.h"
 

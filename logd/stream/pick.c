@@ -5,7 +5,6 @@
 #include "common/base/invariant.h"
 #include "common/wire/batch.h"
 #include "common/wire/offset_set.h"
-#include "common/wire/pb.h"
 
 struct page_walk page_walk_begin(const struct stream_page *page)
 {

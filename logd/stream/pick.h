@@ -3,7 +3,6 @@
 #ifndef LOGD_STREAM_PICK_H
 #define LOGD_STREAM_PICK_H
 
-#include "common/base/buf.h"
 #include "common/wire/hot.h"
 #include "logd/stream/stream.h"
 

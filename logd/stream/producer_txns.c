@@ -2,17 +2,8 @@
  * depend on nothing but the log. */
 #include "logd/stream/producer_txns.h"
 
-#include <inttypes.h>
-
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/fields.h"
 #include "common/wire/hot.h"
-#include "common/wire/pb.h"
-#include "logd/base/answer.h"
-#include "logd/base/kinds.h"
 #include "logd/ids/origins.h"
 #include "logd/stream/body.h"
 #include "logd/stream/ends.h"

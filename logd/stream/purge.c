@@ -1,14 +1,8 @@
 /* purge: removes records on request. Owns the requests until their entry is applied. In the log, a
  * purge comes after all publishes that were accepted earlier. So a purge of all records also
  * removes the records of these publishes. Never answers before the entry is durable. */
-#include "common/base/err.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/log.view.h"
-#include "logd/base/answer.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
-#include "logd/stream/lead.h"
 #include "logd/stream/table.h"
 #include "logd/stream/trim.h"
 

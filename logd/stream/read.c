@@ -1,17 +1,9 @@
 /* read: reads pages of committed records: from the tail in memory, else from the journal or a chunk
  * through the cold cache. Owns nothing between calls. Never returns a record that is uncommitted or
  * damaged; the damaged range is reported exactly. */
-#include <inttypes.h>
 
-#include "common/base/err.h"
-#include "common/base/invariant.h"
-#include "common/base/minmax.h"
 #include "common/base/search.h"
-#include "common/wire/batch.h"
-#include "common/wire/client.view.h"
-#include "common/wire/pb.h"
 #include "logd/chunk/chunks.h"
-#include "logd/records/cold.h"
 #include "logd/stream/body.h"
 #include "logd/stream/wants.h"
 
@@ -262,10 +254,9 @@ void stream_note_missing(struct stream *self, uint64_t first, uint64_t end)
 static int stream_find_stored(struct stream *self, uint64_t offset,
                               const struct stored **ret_stored, uint64_t *ret_corrupt_last)
 {
-    struct logd *logd = self->logd;
     const struct stored *stored = tail_find(&self->tail, offset);
     if (stored != NULL) {
-        (*logd->count.tail_hits)++;
+        (*self->logd->count.tail_hits)++;
         *ret_stored = stored;
         return 0;
     }

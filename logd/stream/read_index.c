@@ -3,12 +3,6 @@
  * a request that arrived after the round began. */
 #include "logd/stream/read_index.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/log.view.h"
-#include "logd/base/answer.h"
 #include "logd/stream/body.h"
 
 struct held { /* a request, or the answer to one */
@@ -172,7 +166,6 @@ static void end_waits(struct stream *stream, uint64_t round, bool is_confirmed, 
     struct read_index *self = stream->logd->read_index;
     struct list *waits = hash64_get(self->streams, stream->log_group);
     struct list ended;
-    struct list *node;
     if (waits == NULL) {
         return;
     }
@@ -183,8 +176,7 @@ static void end_waits(struct stream *stream, uint64_t round, bool is_confirmed, 
     if (list_is_empty(waits)) {
         mem_free(hash64_remove(self->streams, stream->log_group));
     }
-    while ((node = list_pop_front(&ended)) != NULL) {
-        struct wait *wait = LIST_ENTRY(node, struct wait, link);
+    LIST_POP_EACH (struct wait, wait, &ended, link) {
         if (--wait->held->waits == 0) {
             held_end(self, wait->held, is_confirmed, error);
         }

@@ -6,11 +6,7 @@
 #ifndef LOGD_STREAM_READ_INDEX_H
 #define LOGD_STREAM_READ_INDEX_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/payload.h"
-#include "common/base/span.h"
 #include "logd/base/request.h"
 
 struct answer_error;

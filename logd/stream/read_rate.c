@@ -2,10 +2,6 @@
  * turn. Must never delay records that are in memory. */
 #include "logd/stream/read_rate.h"
 
-#include "common/base/err.h"
-#include "logd/base/core.h"
-#include "logd/records/cold.h"
-#include "logd/records/tail.h"
 #include "logd/stream/body.h"
 #include "logd/stream/table.h"
 
@@ -77,9 +73,7 @@ static int paced(read_fn *read_page, struct stream *stream, uint64_t offset, uin
                   !offset_set_has(removal_hidden(stream), offset);
     bool is_paced = is_old && is_limited(self);
     if (is_paced && (!has_left(self) || (!list_is_empty(&self->waiting) && self->turn != stream))) {
-        if (!list_is_linked(&stream->read_rate_link)) {
-            list_push_back(&self->waiting, &stream->read_rate_link);
-        }
+        list_push_once(&self->waiting, &stream->read_rate_link);
         return ERR_AGAIN;
     }
     /* Short pages delay new records less, but only if the cache can keep the rest of their

@@ -2,17 +2,7 @@
  * stream, each with a timer. Never waits when there is something to read. */
 #include "logd/stream/readers.h"
 
-#include <stdio.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
-#include "logd/base/answer.h"
 #include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
 #include "logd/stream/ends.h"
@@ -282,8 +272,7 @@ static void reader_on_timer(struct wheel_timer *timer, void *ud)
     }
     bool is_evicted = chunks_is_evicted(stream->logd->chunks, &stream->id, reader->offset);
     if (reader->waits_for_keys && !reader->has_waited) {
-        answer_error(stream->logd, reader->ticket,
-                     &(struct answer_error){.error = ERR_OVERLOADED, .detail = TABLE_IS_SCANNING});
+        answer_detail(stream->logd, reader->ticket, ERR_OVERLOADED, TABLE_IS_SCANNING);
     } else if (reader->waits_for_store && !is_evicted &&
                stream_is_corrupt(stream, reader->offset, &last)) {
         answer_corrupt(reader, last);
@@ -339,8 +328,7 @@ static void reader_keep(struct reader *reader)
     bool is_watcher = reader->search.key.size != 0 && reader->offset == stream->next_offset &&
                       reader->has_waited && !list_is_linked(&reader->of_queue) &&
                       table_peek(stream) != NULL;
-    list_remove(&reader->link);
-    list_push_back(is_watcher ? &stream->watchers : &stream->readers, &reader->link);
+    list_move_back(is_watcher ? &stream->watchers : &stream->readers, &reader->link);
     if (is_watcher) {
         list_push_back(bucket_of(stream, buf_span(&reader->search.key)), &reader->of_key);
     }
@@ -350,15 +338,13 @@ static void watcher_wake(struct reader *reader, uint64_t offset)
 {
     reader->offset = offset;
     list_remove(&reader->of_key);
-    list_remove(&reader->link);
-    list_push_back(&reader->stream->readers, &reader->link);
+    list_move_back(&reader->stream->readers, &reader->link);
 }
 
 void readers_wake_key(struct stream *stream, struct span key, uint64_t offset)
 {
     struct list *bucket = bucket_of(stream, key);
-    LIST_FOREACH (bucket, node) {
-        struct reader *reader = LIST_ENTRY(node, struct reader, of_key);
+    LIST_EACH (struct reader, reader, bucket, of_key) {
         if (reader->stream == stream && span_equal(buf_span(&reader->search.key), key)) {
             watcher_wake(reader, offset);
         }
@@ -367,8 +353,8 @@ void readers_wake_key(struct stream *stream, struct span key, uint64_t offset)
 
 void readers_wake_watchers(struct stream *stream, uint64_t offset)
 {
-    LIST_FOREACH (&stream->watchers, node) {
-        watcher_wake(LIST_ENTRY(node, struct reader, link), offset);
+    LIST_EACH (struct reader, reader, &stream->watchers, link) {
+        watcher_wake(reader, offset);
     }
 }
 
@@ -377,8 +363,7 @@ void readers_wake(struct stream *stream)
     struct list waiting;
     last_keys_turn(stream);
     list_take_all(&waiting, &stream->readers);
-    LIST_FOREACH (&waiting, node) {
-        struct reader *reader = LIST_ENTRY(node, struct reader, link);
+    LIST_EACH (struct reader, reader, &waiting, link) {
         bool has_records = reader->offset < search_end(&reader->search, stream);
         if (has_records && !reader_has_room(reader)) {
             reader_queue(reader);
@@ -397,8 +382,7 @@ void readers_refuse(struct stream *stream, int error)
     read_index_refuse(stream, error);
     readers_wake_watchers(stream, stream->next_offset);
     last_keys_drop(stream);
-    LIST_FOREACH (&stream->readers, node) {
-        struct reader *reader = LIST_ENTRY(node, struct reader, link);
+    LIST_EACH (struct reader, reader, &stream->readers, link) {
         answer_status(stream->logd, reader->ticket, error);
         reader_free(reader);
     }
@@ -410,8 +394,8 @@ void readers_forget(struct stream *stream)
     read_index_refuse(stream, 0);
     readers_wake_watchers(stream, stream->next_offset);
     last_keys_drop(stream);
-    LIST_FOREACH (&stream->readers, node) {
-        reader_free(LIST_ENTRY(node, struct reader, link));
+    LIST_EACH (struct reader, reader, &stream->readers, link) {
+        reader_free(reader);
     }
 }
 
@@ -455,9 +439,7 @@ static void readers_wait(struct readers *self, struct reader *wanted, bool lacks
     struct logd *logd = self->logd;
     if (!lacks_room && self->waiting >= logd->options.readers_max) {
         (*logd->count.overloaded)++;
-        answer_error(logd, wanted->ticket,
-                     &(struct answer_error){.error = ERR_OVERLOADED,
-                                            .detail = "too many reads wait for new records"});
+        answer_detail(logd, wanted->ticket, ERR_OVERLOADED, "too many reads wait for new records");
         return;
     }
     struct reader *reader = MEM_NEW(struct reader);

@@ -2,12 +2,7 @@
  * offsets, never keys or times, so applying one must not depend on anything but the log. */
 #include "logd/stream/removal.h"
 
-#include "common/base/err.h"
-#include "common/base/minmax.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 #include "logd/base/events.h"
-#include "logd/base/kinds.h"
 #include "logd/stream/body.h"
 #include "logd/stream/remove_request.h"
 #include "logd/stream/last_keys.h"

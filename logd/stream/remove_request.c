@@ -3,12 +3,6 @@
 #include "logd/stream/remove_request.h"
 
 #include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/hot.h"
-#include "logd/base/answer.h"
 #include "logd/base/events.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
@@ -174,8 +168,7 @@ static int propose(struct remove_request *self, struct stream *stream, struct an
 
 void remove_requests_turn(struct stream *stream)
 {
-    LIST_FOREACH (&stream->removes, node) {
-        struct remove_request *self = LIST_ENTRY(node, struct remove_request, node);
+    LIST_EACH (struct remove_request, self, &stream->removes, node) {
         uint64_t now_ms = loop_now_ms(stream->logd->loop);
         struct answer_error refusal = {0};
         if (self->steps != 0 && now_ms + WAIT_MS / 2 >= self->until_ms) {
@@ -295,8 +288,7 @@ void remove_requests_applied(struct stream *stream, uint64_t index, uint64_t cou
 
 void remove_requests_refuse(struct stream *stream, uint64_t from, int error)
 {
-    LIST_FOREACH (&stream->removes, node) {
-        struct remove_request *self = LIST_ENTRY(node, struct remove_request, node);
+    LIST_EACH (struct remove_request, self, &stream->removes, node) {
         if (self->index >= from) {
             request_refuse(self, stream, &(struct answer_error){.error = error});
         }

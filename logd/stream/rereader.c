@@ -3,16 +3,10 @@
  * so that others are served in between. */
 #include "logd/stream/rereader.h"
 
-#include <inttypes.h>
-#include <string.h>
-
-#include "common/base/err.h"
-#include "common/base/minmax.h"
 #include "common/base/search.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/reread.h"
 #include "logd/chunk/task.h"
-#include "logd/records/cold.h"
 #include "logd/stream/body.h"
 
 enum {

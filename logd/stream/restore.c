@@ -4,21 +4,11 @@
  * a request may be repeated, and an interrupted restore can continue. */
 #include "logd/stream/restore.h"
 
-#include "common/base/err.h"
-#include "common/base/minmax.h"
-#include "common/wire/batch.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
 #include "common/wire/large.h"
-#include "common/wire/log.view.h"
-#include "logd/base/answer.h"
-#include "logd/base/kinds.h"
 #include "logd/chunk/chunks.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
 #include "logd/stream/ends.h"
-#include "logd/stream/lead.h"
 #include "logd/stream/trim.h"
 #include "logd/stream/table.h"
 

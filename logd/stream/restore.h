@@ -4,8 +4,6 @@
 #ifndef LOGD_STREAM_RESTORE_H
 #define LOGD_STREAM_RESTORE_H
 
-#include <stdint.h>
-
 #include "common/bus/bus.h"
 #include "logd/base/request.h"
 

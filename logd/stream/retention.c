@@ -3,12 +3,7 @@
  * checked more often than options.retention_ms, unless a check could remove only a part. */
 #include "logd/stream/retention.h"
 
-#include <inttypes.h>
-
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/store/steady.h"
-#include "common/wire/log.view.h"
 #include "logd/stream/body.h"
 #include "logd/stream/kept_bytes.h"
 #include "logd/stream/trim.h"

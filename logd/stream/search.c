@@ -2,11 +2,6 @@
  * Must never move past damaged records without reporting them, unless they cannot matter. */
 #include "logd/stream/search.h"
 
-#include <string.h>
-
-#include "common/base/err.h"
-#include "common/base/minmax.h"
-#include "common/wire/client.view.h"
 #include "logd/stream/body.h"
 #include "logd/stream/last_keys.h"
 #include "logd/stream/read_rate.h"

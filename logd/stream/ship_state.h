@@ -3,9 +3,6 @@
 #ifndef LOGD_STREAM_SHIP_STATE_H
 #define LOGD_STREAM_SHIP_STATE_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/list.h"
 #include "common/base/ranges.h"
 #include "common/chunk/object.h"

@@ -4,10 +4,8 @@
 #include "logd/stream/single_read.h"
 
 #include "common/base/crc32c.h"
-#include "common/base/mem.h"
 #include "common/base/search.h"
 #include "common/store/journal_format.h"
-#include "logd/base/origin.h"
 #include "logd/stream/body.h"
 
 enum {

@@ -2,7 +2,6 @@
 #include "logd/stream/snapshot_part.h"
 
 #include "common/base/err.h"
-#include "common/wire/log.view.h"
 
 enum { SNAPSHOT_PARTS_MAX = 1 << 20 };
 

@@ -3,18 +3,11 @@
  * tail, and its groups. Never answers requests. */
 #include "logd/stream/stream.h"
 
-#include <inttypes.h>
-
-#include "common/base/err.h"
-#include "common/base/invariant.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/log.view.h"
+#include "logd/base/range.h"
 #include "logd/stream/group_index.h"
 #include "logd/ids/ids.h"
 #include "logd/ids/origins.h"
-#include "logd/base/kinds.h"
 #include "logd/stream/read_rate.h"
 #include "logd/stream/peaks.h"
 #include "logd/stream/readers.h"
@@ -575,12 +568,9 @@ bool stream_is_repairing(const struct stream *self, uint64_t offset)
 
 void stream_doubt_corrupt(struct stream *self)
 {
-    struct range range = {0};
-    uint64_t from = 0;
-    while (self->corrupt != NULL && ranges_find_from(self->corrupt, from, &range)) {
+    RANGE_EACH (range, self->corrupt) {
         ranges_set(self->corrupt, range.first, range.last, CORRUPT_OPEN);
         self->logd->has_damage = true;
-        from = range.last + 1;
     }
 }
 

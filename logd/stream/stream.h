@@ -4,11 +4,7 @@
 #ifndef LOGD_STREAM_STREAM_H
 #define LOGD_STREAM_STREAM_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/payload.h"
-#include "common/base/span.h"
 #include "common/base/uuid.h"
 #include "common/replica/replica.h"
 #include "common/store/extent.h"

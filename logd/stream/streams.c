@@ -1,12 +1,8 @@
 /* streams: the table of all streams, and the configurations to be proposed for them. Streams stay
  * in the table until the daemon ends, so that requests for deleted ones get the right error. */
-#include <inttypes.h>
 
-#include "common/base/err.h"
-#include "common/base/invariant.h"
-#include "logd/base/kinds.h"
+#include "logd/base/range.h"
 #include "logd/stream/body.h"
-#include "logd/stream/lead.h"
 #include "logd/stream/table.h"
 
 struct stream *streams_find(const struct logd *logd, uint64_t log_group)
@@ -21,9 +17,7 @@ struct stream *streams_get_or_make(struct logd *logd, uint64_t log_group)
         stream = stream_new(logd, log_group);
         /* cannot fail: the stream was not in the table */
         (void) hash64_put(logd->streams, log_group, stream);
-        if (log_group > logd->log_group_max) {
-            logd->log_group_max = log_group;
-        }
+        logd->log_group_max = max_u64(logd->log_group_max, log_group);
     }
     return stream;
 }
@@ -87,10 +81,7 @@ uint64_t streams_lost_records(const struct logd *logd)
 {
     uint64_t count = 0;
     STREAM_EACH (logd, stream) {
-        struct range range = {0};
-        for (uint64_t from = 0;
-             stream->corrupt != NULL && ranges_find_from(stream->corrupt, from, &range);
-             from = range.last + 1) {
+        RANGE_EACH (range, stream->corrupt) {
             count +=
                 range.value == CORRUPT_LOST ? removal_kept(stream, range.first, range.last + 1) : 0;
         }

@@ -3,9 +3,6 @@
  * out an index that lacks a readable record. */
 #include "logd/stream/table.h"
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/base/rand.h"
 #include "logd/stream/body.h"

@@ -3,18 +3,10 @@
  * applying must not depend on them. */
 #include "logd/stream/trim.h"
 
-#include "common/base/err.h"
-#include "common/base/hash.h"
-#include "common/base/minmax.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/waste.h"
-#include "logd/records/cold.h"
 #include "logd/base/events.h"
 #include "logd/ids/ids.h"
-#include "logd/base/kinds.h"
 #include "logd/stream/body.h"
 #include "logd/stream/ends.h"
 #include "logd/stream/table.h"
@@ -226,13 +218,11 @@ static void trim_keep_last_id(struct stream *stream, const struct entry_trim_vie
     struct cold_stream places = stream_places(stream);
     uint64_t next = stream->next_offset;
     if (trim->has_last_id) {
-        buf_reset(&stream->last_id);
-        buf_append(&stream->last_id, trim->last_id);
+        buf_set(&stream->last_id, trim->last_id);
     } else if (cold_covered(stream->logd->chunks, &places, next - 1, next) == next) {
         LOCAL_BUF(last_id);
         stream_read_last_id(stream, &last_id);
-        buf_reset(&stream->last_id);
-        buf_append(&stream->last_id, buf_span(&last_id));
+        buf_set(&stream->last_id, buf_span(&last_id));
     }
 }
 

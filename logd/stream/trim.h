@@ -4,10 +4,6 @@
 #ifndef LOGD_STREAM_TRIM_H
 #define LOGD_STREAM_TRIM_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "common/base/span.h"
 #include "common/base/uuid.h"
 #include "common/bus/bus.h"
 #include "common/wire/log.view.h"

@@ -1,12 +1,9 @@
 /* turn: the streams with work at the end of the current turn, or at a later time. */
-#include "logd/base/core.h"
 #include "logd/stream/body.h"
 
 void logd_mark_dirty(struct logd *self, struct stream *stream)
 {
-    if (!list_is_linked(&stream->dirty_link)) {
-        list_push_back(&self->dirty, &stream->dirty_link);
-    }
+    list_push_once(&self->dirty, &stream->dirty_link);
 }
 
 static uint64_t flush_due(const struct heap_node *node)
@@ -18,11 +15,6 @@ static uint64_t flush_due(const struct heap_node *node)
 static bool flush_less(const struct heap_node *a, const struct heap_node *b)
 {
     return flush_due(a) < flush_due(b);
-}
-
-static struct stream *flush_stream(struct heap_node *node)
-{
-    return LIST_ENTRY(node, struct stream, flush.node);
 }
 
 static void flush_start_timer(struct logd *self)
@@ -59,7 +51,7 @@ static void logd_on_flush_timer(struct wheel_timer *timer, void *ud)
     struct heap_node *first;
     while ((first = heap_peek(&self->flushes)) != NULL && flush_due(first) <= now_ms) {
         (void) heap_pop(&self->flushes);
-        logd_mark_dirty(self, flush_stream(first));
+        logd_mark_dirty(self, LIST_ENTRY(first, struct stream, flush.node));
     }
     flush_start_timer(self);
 }

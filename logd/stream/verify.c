@@ -4,15 +4,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
-#include "common/base/err.h"
-#include "common/base/minmax.h"
-#include "common/wire/batch.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
-#include "logd/base/answer.h"
-#include "logd/base/origin.h"
 #include "logd/chunk/chunks.h"
-#include "logd/records/cold.h"
 #include "logd/stream/body.h"
 
 enum {

@@ -4,9 +4,6 @@
 #ifndef LOGD_STREAM_VERIFY_H
 #define LOGD_STREAM_VERIFY_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "logd/base/request.h"
 
 struct stream;

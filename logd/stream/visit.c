@@ -1,8 +1,6 @@
 /* visit: see the header. Must never hold up the loop for long. */
 #include "logd/stream/visit.h"
 
-#include "common/base/err.h"
-#include "common/base/minmax.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_rate.h"
 

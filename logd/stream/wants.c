@@ -1,10 +1,6 @@
 /* wants: see the header. */
 #include "logd/stream/wants.h"
 
-#include <string.h>
-
-#include "common/base/backoff.h"
-#include "logd/base/core.h"
 #include "logd/stream/body.h"
 
 enum { PAUSE_MS_MAX = 30000 };

@@ -2,20 +2,7 @@
  * node does not know their target: it may be new, or have moved. */
 #include "logd/txn/outputs.h"
 
-#include <inttypes.h>
-#include <string.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/base/name.h"
-#include "common/store/fs.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
-#include "logd/base/kinds.h"
 #include "logd/consumers/remote.h"
 #include "logd/consumers/forward.h"
 #include "logd/consumers/body.h"
@@ -33,8 +20,6 @@ enum {
     FREE_DISK_PARTS = 6,
     STUCK_MS = 30000,
 };
-
-#define TARGET_OF(link) LIST_ENTRY(link, struct outbox_target, node)
 
 /* A batch in flight. It may outlive its target, and the time in which this replica leads. */
 struct sending {
@@ -269,8 +254,7 @@ static uint64_t log_answers(struct groups *groups, uint64_t now_ms, bool is_urge
     struct txns *txns = &groups->txns;
     uint64_t index;
     buf_reset(&groups->meta);
-    LIST_FOREACH (&outbox->targets, node) {
-        const struct outbox_target *target = TARGET_OF(node);
+    LIST_EACH (const struct outbox_target, target, &outbox->targets, node) {
         if (target->progress.is_unlogged) {
             outbox_append_stored(target, &target->progress.stored, &groups->meta);
         }
@@ -289,8 +273,8 @@ static uint64_t log_answers(struct groups *groups, uint64_t now_ms, bool is_urge
     if (error != 0) {
         return now_ms + (error == ERR_AGAIN ? GROUPS_FLUSH_MS : GROUPS_FLUSH_FULL_MS);
     }
-    LIST_FOREACH (&outbox->targets, node) {
-        TARGET_OF(node)->progress.is_unlogged = false;
+    LIST_EACH (struct outbox_target, each, &outbox->targets, node) {
+        each->progress.is_unlogged = false;
     }
     return UINT64_MAX;
 }
@@ -302,8 +286,8 @@ uint64_t outputs_turn(struct groups *groups, uint64_t now_ms)
     uint64_t again = UINT64_MAX;
     if (groups->txns.holds_groups || stream->outbox.bytes >= GROUP_BYTES_MAX) {
         groups->txns.holds_groups = false;
-        LIST_FOREACH (&groups->active, node) {
-            outputs_hold_group(groups, LIST_ENTRY(node, struct hosted, active));
+        LIST_EACH (struct hosted, hosted, &groups->active, active) {
+            outputs_hold_group(groups, hosted);
         }
     }
     if (list_is_empty(&stream->outbox.targets) || !stream_is_open(stream) || stream->deleting) {
@@ -311,26 +295,25 @@ uint64_t outputs_turn(struct groups *groups, uint64_t now_ms)
     }
     stream->logd->has_outboxes = true;
     now_ms = groups_now_ms(groups);
-    LIST_FOREACH (&stream->outbox.targets, node) {
-        again = min_u64(again, target_turn(stream, TARGET_OF(node), now_ms));
+    LIST_EACH (struct outbox_target, each, &stream->outbox.targets, node) {
+        again = min_u64(again, target_turn(stream, each, now_ms));
     }
     return min_u64(again, log_answers(groups, now_ms, is_urgent));
 }
 
 void outputs_follow(struct stream *stream)
 {
-    LIST_FOREACH (&stream->outbox.targets, node) {
-        TARGET_OF(node)->progress = (struct outbox_progress){0};
+    LIST_EACH (struct outbox_target, each, &stream->outbox.targets, node) {
+        each->progress = (struct outbox_progress){0};
     }
 }
 
 void outputs_catalog_changed(struct logd *logd)
 {
-    struct stream *stream;
     bool has_any = logd->has_outboxes || logd->outbox_bytes != 0;
-    for (size_t at = 0; has_any && (stream = hash64_next(logd->streams, &at)) != NULL;) {
-        LIST_FOREACH (&stream->outbox.targets, node) {
-            retry_reset(&TARGET_OF(node)->progress.retry);
+    STREAM_EACH_WHILE (logd, stream, has_any) {
+        LIST_EACH (struct outbox_target, each, &stream->outbox.targets, node) {
+            retry_reset(&each->progress.retry);
             logd_mark_dirty(logd, stream);
         }
     }
@@ -341,8 +324,7 @@ void outputs_catalog_changed(struct logd *logd)
 void outputs_hold_group(struct groups *groups, struct hosted *hosted)
 {
     uint64_t bytes = 0;
-    LIST_FOREACH (&groups->stream->outbox.targets, node) {
-        const struct outbox_target *target = TARGET_OF(node);
+    LIST_EACH (const struct outbox_target, target, &groups->stream->outbox.targets, node) {
         /* Otherwise a group would stop for a day if its target is replaced by a new stream. */
         if (target->progress.error != ERR_STREAM_DELETED) {
             bytes += outbox_share_bytes(target, group_replicated(hosted->group)->id);
@@ -378,8 +360,7 @@ bool outputs_have_room(const struct stream *stream, uint64_t log_group)
 
 void outputs_append_info(const struct stream *stream, struct buf *info)
 {
-    LIST_FOREACH (&stream->outbox.targets, node) {
-        const struct outbox_target *target = TARGET_OF(node);
+    LIST_EACH (const struct outbox_target, target, &stream->outbox.targets, node) {
         int error = target->progress.error;
         uint64_t transactions = 0;
         uint64_t records = 0;
@@ -411,8 +392,8 @@ void outputs_append_info(const struct stream *stream, struct buf *info)
 
 bool outputs_are_stuck(const struct stream *stream)
 {
-    LIST_FOREACH (&stream->outbox.targets, node) {
-        uint64_t since_ms = TARGET_OF(node)->progress.failing_since_ms;
+    LIST_EACH (struct outbox_target, each, &stream->outbox.targets, node) {
+        uint64_t since_ms = each->progress.failing_since_ms;
         if (since_ms != 0 && loop_now_ms(stream->logd->loop) >= since_ms + STUCK_MS) {
             return true;
         }

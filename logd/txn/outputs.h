@@ -4,9 +4,6 @@
 #ifndef LOGD_TXN_OUTPUTS_H
 #define LOGD_TXN_OUTPUTS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/buf.h"
 
 struct groups;

@@ -2,16 +2,8 @@
  * entries alone. Must never refuse an end for good: other streams may have committed already. */
 #include "logd/txn/transact.h"
 
-#include "common/base/err.h"
 #include "common/base/key_filter.h"
-#include "common/base/mem.h"
-#include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
-#include "logd/base/answer.h"
-#include "logd/base/kinds.h"
-#include "logd/base/logd.h"
 #include "logd/consumers/groups.h"
 #include "logd/ids/origins.h"
 #include "logd/stream/body.h"
@@ -101,9 +93,7 @@ static void go_on(struct stream *stream, struct transact_request *self)
     if (error == ERR_AGAIN) {
         logd_flush_at(logd, stream, loop_now_ms(logd->loop) + AGAIN_MS);
     } else if (error != 0) {
-        answer_error(logd, self->ticket,
-                     &(struct answer_error){.error = error == ERR_POISONED ? ERR_TIMEOUT : error,
-                                            .detail = detail});
+        answer_detail(logd, self->ticket, error == ERR_POISONED ? ERR_TIMEOUT : error, detail);
         producer_txns_free_request(stream, self);
     }
 }

@@ -2,20 +2,9 @@
  * a refused transaction changes nothing. Once it is proposed, the only error is TIMEOUT. */
 #include "logd/txn/txn.h"
 
-#include <stdlib.h>
-#include <string.h>
-
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/client.view.h"
-#include "common/wire/fields.h"
+#include "common/base/search.h"
 #include "common/wire/hot.h"
-#include "common/wire/log.view.h"
-#include "common/wire/pb.h"
 #include "common/wire/txn.h"
-#include "logd/base/answer.h"
-#include "logd/base/kinds.h"
 #include "logd/consumers/remote.h"
 #include "logd/txn/outputs.h"
 #include "logd/consumers/body.h"
@@ -99,13 +88,6 @@ static int claim_ranges(struct attempt *self)
     return 0;
 }
 
-static int claim_compare(const void *a, const void *b)
-{
-    const struct claim *left = a;
-    const struct claim *right = b;
-    return left->first < right->first ? -1 : left->first > right->first;
-}
-
 static int claim_receipts(struct attempt *self)
 {
     self->hosted = groups_find(self->groups, self->meta.group_id);
@@ -119,7 +101,7 @@ static int claim_receipts(struct attempt *self)
         member->share.is_transactional = true;
         self->claims[self->claim_count++] = (struct claim){member, member->lease, offset, offset};
     }
-    qsort(self->claims, self->claim_count, sizeof(*self->claims), claim_compare);
+    SORT_BY(self->claims, self->claim_count, first);
     return 0;
 }
 
@@ -435,15 +417,13 @@ void txns_part_settled(struct groups *groups, uint64_t index, bool is_stored)
 static uint64_t txns_turn(struct groups *groups)
 {
     struct txns *self = &groups->txns;
-    LIST_FOREACH (&self->waiting, node) {
-        struct txn_request *request = LIST_ENTRY(node, struct txn_request, node);
+    LIST_EACH (struct txn_request, request, &self->waiting, node) {
         if (!try_request(groups, request)) {
             return groups_now_ms(groups) + 1;
         }
         request_free(request);
     }
-    LIST_FOREACH (&self->open, node) {
-        struct open_txn *open = LIST_ENTRY(node, struct open_txn, node);
+    LIST_EACH (struct open_txn, open, &self->open, node) {
         if (groups_now_ms(groups) < open->since_ms + ANSWER_WAIT_MS) {
             return open->since_ms + ANSWER_WAIT_MS;
         }
@@ -464,8 +444,7 @@ static bool txns_are_settled(const struct groups *groups)
 
 static void txns_link_down(struct groups *groups, const struct bus_link *link)
 {
-    LIST_FOREACH (&groups->txns.waiting, node) {
-        struct txn_request *request = LIST_ENTRY(node, struct txn_request, node);
+    LIST_EACH (struct txn_request, request, &groups->txns.waiting, node) {
         if (request->link == link) {
             request_free(request);
         }
@@ -475,15 +454,13 @@ static void txns_link_down(struct groups *groups, const struct bus_link *link)
 static void txns_end(struct groups *groups)
 {
     struct txns *self = &groups->txns;
-    LIST_FOREACH (&self->waiting, node) {
-        struct txn_request *request = LIST_ENTRY(node, struct txn_request, node);
+    LIST_EACH (struct txn_request, request, &self->waiting, node) {
         answer_release(stream_logd(groups->stream), request->ticket);
         groups_refuse(groups, request->ticket, ERR_STALE_DELIVERY, "the stream's leader has ended");
         request_free(request);
     }
-    LIST_FOREACH (&self->open, node) {
-        open_answer(groups, LIST_ENTRY(node, struct open_txn, node),
-                    "the stream's leader has ended before the outputs were confirmed");
+    LIST_EACH (struct open_txn, txn, &self->open, node) {
+        open_answer(groups, txn, "the stream's leader has ended before the outputs were confirmed");
     }
     hash64_destroy(&self->by_index);
     self->log_at_ms = 0;

@@ -4,10 +4,6 @@
 #ifndef ROUTERD_MATCHER_BUCKET_H
 #define ROUTERD_MATCHER_BUCKET_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "routerd/matcher/marks.h"
 #include "routerd/matcher/text.h"
 

@@ -3,9 +3,6 @@
 #ifndef ROUTERD_MATCHER_INDEX_H
 #define ROUTERD_MATCHER_INDEX_H
 
-#include <stddef.h>
-#include <stdint.h>
-
 #include "routerd/matcher/text.h"
 
 /* A list of matchers. It keeps its memory for the next lookup. Zeroed memory is an empty list. */

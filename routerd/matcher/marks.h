@@ -3,10 +3,6 @@
 #ifndef ROUTERD_MATCHER_MARKS_H
 #define ROUTERD_MATCHER_MARKS_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "routerd/matcher/signs.h"
 #include "routerd/matcher/text.h"
 

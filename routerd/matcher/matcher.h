@@ -25,9 +25,6 @@
 #ifndef ROUTERD_MATCHER_MATCHER_H
 #define ROUTERD_MATCHER_MATCHER_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "common/base/span.h"
 
 struct matcher;

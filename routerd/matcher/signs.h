@@ -16,9 +16,6 @@
 #ifndef ROUTERD_MATCHER_SIGNS_H
 #define ROUTERD_MATCHER_SIGNS_H
 
-#include <stddef.h>
-#include <stdint.h>
-
 #include "routerd/matcher/text.h"
 
 enum matcher_family {

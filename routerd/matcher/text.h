@@ -3,11 +3,6 @@
 #ifndef ROUTERD_MATCHER_TEXT_H
 #define ROUTERD_MATCHER_TEXT_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include "common/base/span.h"
 #include "common/base/topic.h"
 
 #include "routerd/matcher/holders.h"

@@ -4,18 +4,15 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include <curl/curl.h>
 #include <openssl/crypto.h>
 #include <openssl/hmac.h>
 
 #include "common/base/bytes.h"
-#include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
-#include "common/base/str.h"
 #include "tierd/cache/private.h"
 
 enum {

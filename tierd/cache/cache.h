@@ -6,10 +6,7 @@
 #ifndef TIERD_CACHE_CACHE_H
 #define TIERD_CACHE_CACHE_H
 
-#include <stdint.h>
-
 #include "common/base/buf.h"
-#include "common/base/span.h"
 
 enum { CACHE_KEY_BYTES = 32 };
 

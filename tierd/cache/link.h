@@ -2,10 +2,7 @@
 #ifndef TIERD_CACHE_LINK_H
 #define TIERD_CACHE_LINK_H
 
-#include <stdint.h>
-
 #include "common/base/buf.h"
-#include "common/base/span.h"
 
 enum { LINK_MS_MAX = 250 };
 

@@ -1,9 +1,6 @@
 /* memcached: the two commands of Memcached that we need, in its text protocol. libmemcached is not
  * used: it cannot limit the time for a whole answer, and brings SASL and the C++ library along. */
-#include <string.h>
 
-#include "common/base/err.h"
-#include "common/base/str.h"
 #include "tierd/cache/private.h"
 
 enum { LINE_MAX_BYTES = 1000 };

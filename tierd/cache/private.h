@@ -2,8 +2,8 @@
 #ifndef TIERD_CACHE_PRIVATE_H
 #define TIERD_CACHE_PRIVATE_H
 
-#include "common/base/buf.h"
-#include "common/base/span.h"
+#include "common/base/err.h"
+#include "common/base/str.h"
 #include "tierd/cache/link.h"
 
 enum {

@@ -1,11 +1,8 @@
 /* redis: commands for Redis and servers like it. hiredis writes and reads the protocol. */
-#include <string.h>
 
 #include <hiredis/hiredis.h>
 
-#include "common/base/err.h"
 #include "common/base/invariant.h"
-#include "common/base/str.h"
 #include "tierd/cache/private.h"
 
 enum { ARGUMENTS_MAX = 5, REPLY_MAX = CACHE_VALUE_MAX + 1000 };

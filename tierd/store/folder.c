@@ -2,18 +2,12 @@
  * folders and a file. Must never create the store's own folder: if a file system is not mounted,
  * objects would go to the disk below. */
 #include <errno.h>
-#include <fcntl.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/str.h"
-#include "common/store/fs.h"
 #include "common/store/fs_list.h"
 #include "common/store/objects.h"
 #include "tierd/store/private.h"

@@ -2,6 +2,8 @@
 #ifndef TIERD_STORE_PRIVATE_H
 #define TIERD_STORE_PRIVATE_H
 
+#include "common/base/err.h"
+#include "common/base/mem.h"
 #include "tierd/store/store.h"
 
 /* What every store has, as its first member. */

@@ -2,13 +2,10 @@
  * uses the region that the store names, corrects the clock, and says what is wrong. */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 #include <time.h>
 
 #include "common/base/backoff.h"
 #include "common/base/clock.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/run/aws_address.h"

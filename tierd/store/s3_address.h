@@ -6,10 +6,7 @@
 #ifndef TIERD_STORE_S3_ADDRESS_H
 #define TIERD_STORE_S3_ADDRESS_H
 
-#include <stdbool.h>
-
 #include "common/base/buf.h"
-#include "common/base/span.h"
 
 /* Where the bucket's name is in a request. Usually it is in the host for AWS, else in the path. */
 enum s3_addressing { S3_AS_USUAL, S3_IN_HOST, S3_IN_PATH };

@@ -3,12 +3,9 @@
 #define TIERD_STORE_S3_EXCHANGE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
-#include <stdint.h>
 #include <sys/socket.h>
 
 #include "common/base/buf.h"
-#include "common/base/span.h"
 
 struct s3_exchange;
 

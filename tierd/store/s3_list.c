@@ -1,8 +1,6 @@
 /* s3_list: see the header. */
 #include "tierd/store/s3_list.h"
 
-#include <string.h>
-
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "tierd/store/s3_address.h"

@@ -2,11 +2,6 @@
 #ifndef TIERD_STORE_S3_LIST_H
 #define TIERD_STORE_S3_LIST_H
 
-#include <stdbool.h>
-#include <stddef.h>
-
-#include "common/base/buf.h"
-#include "common/base/span.h"
 #include "tierd/store/store.h"
 
 struct s3_page {

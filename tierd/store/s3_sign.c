@@ -5,7 +5,6 @@
 #include <openssl/hmac.h>
 #include <openssl/sha.h>
 #include <stdio.h>
-#include <string.h>
 #include <time.h>
 
 #include "common/base/invariant.h"

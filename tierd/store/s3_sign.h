@@ -2,10 +2,6 @@
 #ifndef TIERD_STORE_S3_SIGN_H
 #define TIERD_STORE_S3_SIGN_H
 
-#include <stdint.h>
-
-#include "common/base/buf.h"
-#include "common/base/span.h"
 #include "common/run/credentials.h"
 
 enum { S3_HASH_SIZE = 65 /* SHA-256 in hexadecimal digits, with a NUL */, S3_MD5_SIZE = 25 };

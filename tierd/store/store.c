@@ -1,11 +1,7 @@
 /* store: see the header. Checks arguments and passes the calls on to the kind of the store. */
 #include "tierd/store/store.h"
 
-#include <string.h>
-
 #include "common/base/clock.h"
-#include "common/base/err.h"
-#include "common/base/mem.h"
 #include "tierd/store/private.h"
 
 enum { PART_MAX = 200, PARTS_MAX = 8 };

@@ -7,11 +7,7 @@
 #define TIERD_STORE_STORE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
-#include <stdint.h>
 
-#include "common/base/buf.h"
-#include "common/base/span.h"
 #include "common/run/credentials.h"
 
 enum {

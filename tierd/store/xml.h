@@ -3,7 +3,6 @@
 #define TIERD_STORE_XML_H
 
 #include "common/base/buf.h"
-#include "common/base/span.h"
 
 struct xml_element {
     struct span name;
