@@ -35,15 +35,6 @@ enum { RAFTD_HAND_OVER_MS = 3000 };
 
 /* --- the turn --- */
 
-static void raftd_check_drained(struct raftd *self)
-{
-    if (self->is_draining && asks_count(self->asks) == 0 &&
-        (loop_now_ms(daemon_loop(self->context)) >= self->hand_over_until_ms ||
-         !quorum_hand_over(self->quorum))) {
-        daemon_drained(self->context);
-    }
-}
-
 static void raftd_on_log_ready(void *ud, unsigned events)
 {
     (void) events;
@@ -69,7 +60,11 @@ static void raftd_on_turn_end(void *ud)
         quorum_wait(self->quorum);
     }
     watch_flush(self->watch);
-    raftd_check_drained(self);
+    if (self->is_draining && asks_count(self->asks) == 0 &&
+        (loop_now_ms(daemon_loop(self->context)) >= self->hand_over_until_ms ||
+         !quorum_hand_over(self->quorum))) {
+        daemon_drained(self->context);
+    }
 }
 
 static int raftd_send_changes(void *ud, struct bus_link *link, struct span changes)

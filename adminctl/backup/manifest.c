@@ -202,15 +202,6 @@ static void take_groups(struct reading *self, struct backup *backup)
     (void) parser_expect(&self->parser, ']');
 }
 
-static void take_id(struct parser *parser, struct uuid *ret_id)
-{
-    char *text = take_value(parser);
-    if (uuid_parse(span_of(text), ret_id) != 0) {
-        (void) parser_fail(parser, "stream_id is wrong");
-    }
-    mem_free(text);
-}
-
 int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem)
 {
     struct reading reading = {.parser = {.at = json->data, .end = json->data + json->size},
@@ -223,7 +214,11 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
         if (is(field, "name") && self.name == NULL) {
             self.name = take_value(parser);
         } else if (is(field, "stream_id")) {
-            take_id(parser, &self.stream_id);
+            char *text = take_value(parser);
+            if (uuid_parse(span_of(text), &self.stream_id) != 0) {
+                (void) parser_fail(parser, "stream_id is wrong");
+            }
+            mem_free(text);
         } else if (is(field, "version")) {
             self.version = take_number(parser);
         } else if (is(field, "source_id_base64")) {

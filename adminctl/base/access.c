@@ -76,13 +76,6 @@ bool access_is_denied(struct ctl *ctl, const char *verb, const char *resource)
            !answer->allowed;
 }
 
-static void put_closed(const Railgun__AccessOk *answer, struct buf *out)
-{
-    for (size_t i = 0; i < answer->n_closed_nodes; i++) {
-        buf_printf(out, "%s%u", i > 0 ? ", " : "", (unsigned) answer->closed_nodes[i]);
-    }
-}
-
 /* Name this node first, then others. Each further one shortens the time that a client gives
  * each. */
 static void put_addresses(const char *own, const Railgun__AccessOk *answer,
@@ -101,7 +94,9 @@ static void put_addresses(const char *own, const Railgun__AccessOk *answer,
     (void) snprintf(node->address, sizeof(node->address), "%s", count > 0 ? buf_text(&text) : own);
     buf_reset(&text);
     if (is_open) {
-        put_closed(answer, &text);
+        for (size_t i = 0; i < answer->n_closed_nodes; i++) {
+            buf_printf(&text, "%s%u", i > 0 ? ", " : "", (unsigned) answer->closed_nodes[i]);
+        }
     }
     (void) snprintf(node->closed, sizeof(node->closed), "%s", buf_text(&text));
 }

@@ -15,7 +15,6 @@
 #include "common/base/json.h"
 #include "common/base/str.h"
 
-#include "adminctl/base/login.h"
 #include "adminctl/base/node_folder.h"
 #include "adminctl/base/store_reason.h"
 

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -154,4 +155,23 @@ int node_signal(const char *dir, pid_t owner, int number)
         return ERR_NOT_FOUND;
     }
     return kill(owner, number) < 0 ? err_from_errno(errno) : 0;
+}
+
+int login_folder(char ret_path[NODE_PATH_MAX])
+{
+    const char *config = getenv("XDG_CONFIG_HOME");
+    const char *home = getenv("HOME");
+    if (config != NULL && config[0] == '/') {
+        return node_path(config, "railgun", ret_path);
+    }
+    return home != NULL && home[0] == '/' ? node_path(home, ".config/railgun", ret_path)
+                                          : ERR_NOT_FOUND;
+}
+
+int login_path(char ret_path[NODE_PATH_MAX])
+{
+    char dir[NODE_PATH_MAX];
+    int result = login_folder(dir);
+    result = result < 0 ? result : node_path(dir, LOGIN_FILE, ret_path);
+    return result < 0 || access(ret_path, F_OK) < 0 ? ERR_NOT_FOUND : 0;
 }

@@ -35,4 +35,12 @@ pid_t node_owner(const char *dir);
  * another machine that shares the folder, so its pid is not valid here. */
 int node_signal(const char *dir, pid_t owner, int number);
 
+/* Where the connection string of this person is kept. */
+#define LOGIN_FILE "server"
+
+/* The folder for the file LOGIN_FILE. Returns 0, or ERR_NOT_FOUND if there is no home folder. */
+int login_folder(char ret_path[NODE_PATH_MAX]);
+/* The path of the file LOGIN_FILE. Returns 0, or ERR_NOT_FOUND if there is no such file. */
+int login_path(char ret_path[NODE_PATH_MAX]);
+
 #endif

@@ -12,7 +12,6 @@
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
-#include "adminctl/base/login.h"
 #include "adminctl/base/node_folder.h"
 #include "adminctl/base/request.h"
 #include "adminctl/records/lines.h"

@@ -133,9 +133,8 @@ static void warn_of_rules(const Railgun__Access *request)
 static int change_roles(struct ctl *ctl, const char *name, const char *roles_text,
                         const struct option_texts *rules, bool is_new, uint64_t ttl_ms)
 {
-    Railgun__Access request = RAILGUN__ACCESS__INIT;
+    Railgun__Access request = {MESSAGE(access), .has_op = true, .user = borrowed(name)};
     char *roles[ROLES_MAX];
-    char namespace_[256];
     int result = CTL_USAGE;
     for (size_t i = 0; i < rules->count; i++) {
         const char *problem = rule_problem(span_of(rules->values[i]));
@@ -150,13 +149,11 @@ static int change_roles(struct ctl *ctl, const char *name, const char *roles_tex
     request.n_rules = rules->count;
     request.rules = (char **) (uintptr_t) rules->values; /* casts away const */
     const char *what = STR_FORMAT(320, "%s user '%s'", is_new ? "add" : "change", name);
-    (void) snprintf(namespace_, sizeof(namespace_), "%s",
-                    ctl->namespace_ != NULL ? ctl->namespace_ : "default");
-    request.has_op = 1;
+    const char *namespace_ =
+        STR_FORMAT(256, "%s", ctl->namespace_ != NULL ? ctl->namespace_ : "default");
     request.op = is_new ? RAILGUN__ACCESS__OP__ADD_USER : RAILGUN__ACCESS__OP__SET_ROLES;
-    request.user = borrowed(name);
     if (is_new) {
-        request.namespace_ = namespace_;
+        request.namespace_ = borrowed(namespace_);
         result = add_and_print(ctl, &request, ttl_ms, what);
     } else {
         result = access_change_and_say(ctl, &request, what, "changed");

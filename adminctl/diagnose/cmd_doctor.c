@@ -15,7 +15,6 @@
 #include "adminctl/base/request.h"
 #include "adminctl/base/scale.h"
 #include "adminctl/diagnose/doctor.h"
-#include "adminctl/node/certificate.h"
 #include "adminctl/node/child.h"
 #include "adminctl/node/locate.h"
 #include "adminctl/node/removed.h"
@@ -49,15 +48,6 @@ static void add_stopped(struct doctor *doctor, const struct place *place, const 
                "%s is down%s%s", instance == 0 ? daemon : child.name,
                why[0] != '\0' ? "; its last error: " : "", why);
     child_release(&child);
-}
-
-static void check_stopped(struct doctor *doctor, const struct place *place)
-{
-    for (size_t i = 0; i < NODE_DAEMONS; i++) {
-        if (!place->is_running[i] && !is_left_out(place, node_daemons[i])) {
-            add_stopped(doctor, place, node_daemons[i], 0);
-        }
-    }
 }
 
 /* Find daemons that were restarted recently: they started much later than the node's first one. */
@@ -296,7 +286,11 @@ static int cmd_doctor(struct ctl *ctl)
                  place.dir[0] != '\0' ? " in " : "", place.dir);
         check_port(&doctor, &place);
     } else {
-        check_stopped(&doctor, &place);
+        for (size_t i = 0; i < NODE_DAEMONS; i++) {
+            if (!place.is_running[i] && !is_left_out(&place, node_daemons[i])) {
+                add_stopped(&doctor, &place, node_daemons[i], 0);
+            }
+        }
         check_restarted(&doctor, &place);
     }
     if (place.is_running[NODE_FRONTD_AT]) {

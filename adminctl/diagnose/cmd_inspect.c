@@ -33,18 +33,11 @@ struct inspecting {
 
 static const char *type_text(enum journal_type type)
 {
-    switch (type) {
-    case JOURNAL_ENTRY:
-        return "entry";
-    case JOURNAL_HARD_STATE:
-        return "hard_state";
-    case JOURNAL_TRUNCATE:
-        return "truncate";
-    case JOURNAL_MARK:
-        return "mark";
-    default:
-        return "unknown";
-    }
+    return type == JOURNAL_ENTRY        ? "entry"
+           : type == JOURNAL_HARD_STATE ? "hard_state"
+           : type == JOURNAL_TRUNCATE   ? "truncate"
+           : type == JOURNAL_MARK       ? "mark"
+                                        : "unknown";
 }
 
 /* Log group 1 belongs to raftd; streams have the groups from 1024 on. */

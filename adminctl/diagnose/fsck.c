@@ -26,13 +26,17 @@
 #include "common/base/str.h"
 #include "common/chunk/check.h"
 #include "common/run/small_file.h"
+#include "common/store/bdb.h"
 #include "common/store/fs.h"
+#include "common/store/fs_list.h"
 #include "common/store/journal.h"
+#include "common/store/steady.h"
 
-#include "adminctl/diagnose/fsck_file.h"
 #include "adminctl/diagnose/fsck_stream.h"
 #include "adminctl/base/node_folder.h"
 #include "adminctl/base/progress.h"
+
+enum { FSCK_NAME_MAX = 96 };
 
 enum {
     STREAMS_FROM = 1024, /* log groups below this one belong to the catalogue */
@@ -200,6 +204,87 @@ static int open_journal(const struct fsck *self, const struct journal_visitor *v
     int error = journal_open(&options, visitor, NULL, &journal);
     journal_close(&journal);
     return error;
+}
+
+/* Finds damage in the small files and the database of a data directory. */
+
+struct fsck_names {
+    char (*items)[FSCK_NAME_MAX]; /* sorted */
+    size_t count;
+    size_t capacity;
+};
+
+/* `file` is below the directory. */
+typedef void fsck_file_fn(void *ud, const char *file, const char *problem, const char *remedy);
+
+/* --- names --- */
+
+static int compare(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+/* List the files of DIR/<folder> with this ending. Returns 0; ERR_NOT_FOUND: there is no such
+ * folder; or another error. */
+static int fsck_names_read(int dir_fd, const char *folder, const char *ending,
+                           struct fsck_names *names)
+{
+    struct fs_list list = fs_list_open(dir_fd, folder);
+    while (fs_list_next(&list)) {
+        size_t size = strlen(list.name);
+        if (size > strlen(ending) && size < FSCK_NAME_MAX - strlen(folder) - 1 &&
+            str_ends_with(list.name, ending)) {
+            MEM_GROW(names->items, names->count, names->capacity, 64);
+            memcpy(names->items[names->count++], list.name, size + 1);
+        }
+    }
+    if (names->count != 0) {
+        qsort(names->items, names->count, sizeof(*names->items), compare);
+    }
+    return fs_list_close(&list);
+}
+
+static void fsck_names_release(struct fsck_names *names)
+{
+    mem_free(names->items);
+    *names = (struct fsck_names){0};
+}
+
+/* --- database and small files --- */
+
+static void check_database(int dir_fd, const char *dir, fsck_file_fn *found, fsck_file_fn *harmless,
+                           void *ud)
+{
+    struct fsck_names names = {0};
+    if (fsck_names_read(dir_fd, "db", ".db", &names) != 0) {
+        fsck_names_release(&names);
+        return; /* it is built again */
+    }
+    for (size_t i = 0; i < names.count; i++) {
+        char path[NODE_PATH_MAX + FSCK_NAME_MAX];
+        (void) snprintf(path, sizeof(path), "%s/db/%s", dir, names.items[i]);
+        int error = strncmp(names.items[i], "__db", 4) != 0 ? bdb_check_file(path) : 0;
+        if (error == ERR_INCOMPLETE) {
+            harmless(ud, path + strlen(dir) + 1, "its last pages are missing, as after a crash",
+                     "none: the start completes the database, or builds it again");
+        } else if (error != 0) {
+            found(ud, path + strlen(dir) + 1, "the database is damaged",
+                  "none: it is built again from the journal. Only message IDs of removed records "
+                  "are forgotten");
+        }
+    }
+    fsck_names_release(&names);
+}
+
+/* `dir` is the path of the directory `dir_fd`. `harmless` gets what need not be damage. */
+static void fsck_files_check(int dir_fd, const char *dir, fsck_file_fn *found,
+                             fsck_file_fn *harmless, void *ud)
+{
+    small_files_check(dir, found, ud);
+    if (fs_has_file(dir_fd, "clock") && !steady_is_intact(dir_fd)) {
+        found(ud, "clock", "damaged", "none: the clock continues from the newest record");
+    }
+    check_database(dir_fd, dir, found, harmless, ud);
 }
 
 static int read_journal(struct fsck *self)

@@ -32,7 +32,6 @@
 #include "adminctl/base/health.h"
 #include "adminctl/base/node_conf.h"
 #include "adminctl/base/node_folder.h"
-#include "adminctl/node/certificate.h"
 #include "adminctl/node/join.h"
 #include "adminctl/node/removed.h"
 #include "adminctl/node/supervisor.h"
@@ -177,15 +176,6 @@ static void tell_open(const char *dir, const Railgun__AccessOk *answer)
     }
 }
 
-static void tell_certificate(const char *dir)
-{
-    LOCAL_BUF(problem);
-    certificate_check(dir, &problem);
-    if (problem.size != 0) {
-        ctl_note("the certificate cannot be used: %s", buf_text(&problem));
-    }
-}
-
 /* Report whom the node serves. Returns 0, or an exit code if it serves nobody. */
 static int tell_clients(const struct ctl *ctl, const char *dir)
 {
@@ -201,7 +191,11 @@ static int tell_clients(const struct ctl *ctl, const char *dir)
             tell_open(dir, answer);
         }
     }
-    tell_certificate(dir);
+    LOCAL_BUF(problem);
+    certificate_check(dir, &problem);
+    if (problem.size != 0) {
+        ctl_note("the certificate cannot be used: %s", buf_text(&problem));
+    }
     rg_close(&own.client);
     return result;
 }

@@ -28,14 +28,6 @@ static void print_flush(struct printing *self, uint64_t next)
     }
 }
 
-static void print_record(struct printing *self, const struct rg_record *record)
-{
-    format_record(&self->out, self->json ? NULL : self->format, record);
-    if (self->out.size >= WRITE_AT_BYTES) {
-        print_flush(self, record->offset + 1);
-    }
-}
-
 static bool is_at_end(const struct rg_reader *reader)
 {
     return rg_reader_offset(reader) >= rg_reader_end(reader) && rg_reader_end(reader) != 0;
@@ -104,7 +96,10 @@ int printing_run(struct printing *self, struct ctl *ctl, struct rg_reader *reade
         }
         if (self->wants == NULL || self->wants(&record)) {
             seen++;
-            print_record(self, &record);
+            format_record(&self->out, self->json ? NULL : self->format, &record);
+            if (self->out.size >= WRITE_AT_BYTES) {
+                print_flush(self, record.offset + 1);
+            }
         }
     }
     print_flush(self, rg_reader_offset(reader));

@@ -6,22 +6,28 @@
 #include "common/base/err.h"
 #include "common/base/hex.h"
 #include "common/base/invariant.h"
+#include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/chunk/chunk.h"
 #include "common/run/aws_address.h"
 #include "common/run/credentials.h"
+#include "common/run/small_file.h"
+#include "common/store/fs.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
+#include "common/wire/tier.view.h"
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/health.h"
+#include "adminctl/base/node_folder.h"
 #include "adminctl/base/request.h"
-#include "adminctl/store/key_check.h"
 #include "adminctl/store/key_file.h"
 #include "adminctl/store/missing.h"
+#include "adminctl/store/reader.h"
+#include "adminctl/store/saved_catalog.h"
+#include "adminctl/store/saved_streams.h"
 #include "adminctl/store/store.h"
-#include "adminctl/store/stored_key.h"
 
 /* Print the address and state of the store. `behind` may be NULL. */
 static int store_show(const struct ctl *ctl, const Railgun__ClusterOk *answer, const char *behind)
@@ -254,6 +260,87 @@ static const char KEEP_OLD_KEY[] =
 static const char GIVE_KEY[] =
     "give the cluster the key that you have saved: `adminctl store take-over --key FILE --yes`";
 
+/* Does a master key open what a restore of this cluster would read? Owns nothing. Leaves the
+ * streams' own damaged and missing objects to their leaders, which upload them again. */
+
+static const char GIVE_OBJECT[] = "let the store give this object";
+
+/* Streams that were deleted or not restored are left out. */
+static int check_streams(struct ctl *ctl, struct span masters, const struct lost_copy *copy,
+                         const char *remedy)
+{
+    struct lost_folders folders = {0};
+    int result = lost_list_folders(ctl, &folders);
+    for (size_t i = 0; result == 0 && i < folders.count; i++) {
+        const struct lost_entry *entry =
+            copy->error == 0 ? lost_copy_relative(copy, &folders.items[i].id) : NULL;
+        struct lost_stream stream = {0};
+        LOCAL_BUF(problem);
+        int error = 0;
+        if (entry != NULL
+                ? entry->stream->deleted_us == 0 && uuid_equal(&entry->id, &folders.items[i].id)
+                : copy->list == NULL || copy->list->restored == NULL) {
+            result =
+                lost_read_state(ctl, masters, NULL, &folders.items[i], &stream, &error, &problem);
+        }
+        if (result == 0 && (error == ERR_DENIED || error == ERR_TIER_UNAVAILABLE)) {
+            result = ctl_fail_with(ERR_TIER_UNAVAILABLE, buf_text(&problem),
+                                   error == ERR_DENIED ? remedy : GIVE_OBJECT,
+                                   "a restore could not read the stream %s",
+                                   entry != NULL ? entry->path : "in this object");
+        }
+        lost_stream_release(&stream);
+    }
+    mem_free(folders.items);
+    return result;
+}
+
+static int check_catalogue(const struct lost_copy *copy, const char *remedy)
+{
+    if (copy->error == ERR_NOT_FOUND) {
+        ctl_note("the store has no copy of the catalogue yet: `adminctl store ship --wait` waits "
+                 "for it");
+    }
+    if (copy->error == 0 || copy->error == ERR_NOT_FOUND) {
+        return 0;
+    }
+    return ctl_fail_with(ERR_TIER_UNAVAILABLE, (const char *) copy->problem.data,
+                         copy->error == ERR_DENIED ? remedy
+                         : copy->error == ERR_CORRUPT
+                             ? "delete this object: the cluster then writes it again"
+                             : GIVE_OBJECT,
+                         "a restore could not read the catalogue");
+}
+
+static int check_recent_changes(struct ctl *ctl)
+{
+    struct recents *recents = NULL;
+    int result = recents_read(ctl, &recents);
+    if (result == 0 && recents_problems(recents)[0] != '\0') {
+        result = ctl_fail_with(ERR_TIER_UNAVAILABLE, recents_problems(recents),
+                               "run `adminctl store ship --wait`. When it has succeeded, delete "
+                               "these objects",
+                               "a restore could not read all recent changes");
+    }
+    recents_destroy(&recents);
+    return result;
+}
+
+/* Read the copy of the catalogue and the newest state of each stream with these master keys, and
+ * the objects with recent changes. It needs the role root. Returns 0, or an exit code after
+ * printing the error. `remedy` is for a key that does not fit. */
+static int key_check_run(struct ctl *ctl, struct span masters, const char *remedy)
+{
+    struct uuid cluster;
+    struct lost_copy copy = {0};
+    int result = lost_own_cluster(ctl, &cluster);
+    result = result == 0 ? lost_copy_read(ctl, masters, &cluster, &copy) : result;
+    result = result == 0 ? check_catalogue(&copy, remedy) : result;
+    result = result == 0 ? check_streams(ctl, masters, &copy, remedy) : result;
+    lost_copy_release(&copy);
+    return result == 0 ? check_recent_changes(ctl) : result;
+}
+
 /* Check the keys of a file, or else the key that `store key` prints. */
 static int check_keys(struct ctl *ctl, struct span given)
 {
@@ -352,6 +439,61 @@ static bool given_rotates;
 static const struct option_spec store_key_specs[] = {
     {"rotate", 0, OPTION_FLAG, &given_rotates, NULL, "make a new master key, and print it"},
 };
+
+/* Reads the master key from the folder of a node that does not run. Only reads raftd's file
+ * `object-store`, which is replaced as a whole, and so needs no lock. */
+
+/* Does --dir name a folder in which no node runs? */
+static bool stored_key_is_wanted(const struct ctl *ctl)
+{
+    char address[64];
+    return ctl->dir != NULL && ctl->server == NULL && !node_is_hidden(ctl->dir) &&
+           (node_owner(ctl->dir) == 0 || node_address(ctl->dir, address, sizeof(address)) < 0);
+}
+
+/* Open raftd's data directory: in the folder of `adminctl up`, in that of the package, or
+ * itself. */
+static int open_data_dir(const char *dir, char path[NODE_PATH_MAX])
+{
+    static const char *const places[] = {"data/raftd/.", "raftd/.", "."};
+    for (size_t i = 0; i < sizeof(places) / sizeof(places[0]); i++) {
+        int fd = node_path(dir, places[i], path) == 0 ? fs_open_dir(path) : ERR_TOO_LARGE;
+        if (fd < 0 ? fd != ERR_NOT_FOUND
+                   : fs_has_file(fd, "object-store") || fs_has_file(fd, "node-id")) {
+            return fd;
+        }
+        fs_close(fd);
+    }
+    return ERR_NOT_FOUND;
+}
+
+/* Append the newest key; nothing if the node has none. Returns 0, or an exit code after printing
+ * the error. */
+static int stored_key_read(const struct ctl *ctl, struct buf *out)
+{
+    LOCAL_SECRET(settings);
+    char path[NODE_PATH_MAX];
+    int dir_fd = open_data_dir(ctl->dir, path);
+    if (dir_fd == ERR_NOT_FOUND) {
+        return ctl_refuse(ERR_CLOSED,
+                          "no node runs in %s, and it has no data of raftd. Give the folder of a "
+                          "node, or /var/lib/railgun, with --dir",
+                          ctl->dir);
+    }
+    int error = dir_fd < 0 ? dir_fd : small_file_load(path, "object-store", &settings);
+    struct span key = store_settings_view(buf_span(&settings)).master_key;
+    if (error == ERR_BAD_FORMAT || (error == 0 && key.size != CHUNK_KEY_BYTES)) {
+        error = ERR_CORRUPT;
+    } else if (error == 0) {
+        buf_append(out, key);
+    }
+    fs_close(dir_fd);
+    return error == 0 || error == ERR_NOT_FOUND
+               ? 0
+               : ctl_fail_with(error, NULL,
+                               "run it as the user of the node or with sudo, or use another node",
+                               "cannot read the master key in %s", ctl->dir);
+}
 
 static int store_key(struct ctl *ctl)
 {

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #include "common/base/buf.h"
+#include "common/chunk/recents.h"
 #include "common/wire/client.pb-c.h"
 
 struct ctl;
@@ -23,5 +24,9 @@ int lost_walk(struct ctl *ctl, const char *folder, const char *after, lost_name_
  * is to be freed. */
 int lost_read(struct ctl *ctl, const char *name, uint64_t begin, size_t size, struct buf *out,
               char **ret_problem);
+
+/* Read all objects with recent changes (common/chunk/recents.h) for a restore. Owns nothing between
+ * calls. Destroy the result in any case. Returns 0, or an exit code after printing the error. */
+int recents_read(struct ctl *ctl, struct recents **ret_recents);
 
 #endif

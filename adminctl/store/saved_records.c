@@ -15,7 +15,7 @@
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/backup/refill.h"
 #include "adminctl/base/ctl.h"
-#include "adminctl/store/recent.h"
+#include "adminctl/store/reader.h"
 #include "adminctl/store/saved_objects.h"
 
 enum {
@@ -61,25 +61,6 @@ static void note_end_lost(struct sending *self, const struct lost_stream *stream
                  "the missing objects back, delete the stream, and repeat the command",
                  stream->path, again, end - 1);
     }
-}
-
-/* No group may continue behind the end. */
-static void limit_positions(struct backup *backup)
-{
-    for (size_t i = 0; i < backup->group_count; i++) {
-        uint64_t *position = &backup->groups[i].position;
-        *position = *position < backup->next_offset ? *position : backup->next_offset - 1;
-    }
-}
-
-/* The store does not give these records now. The stream gets them nevertheless, and reads them from
- * the store when that is possible. */
-static void note_refused(struct sending *self, const struct lost_stream *stream,
-                         const struct lost_piece *piece, uint64_t first, uint64_t end)
-{
-    self->counts->refused += end - first;
-    ctl_note("stream '%s': the store does not give the records %" PRIu64 " to %" PRIu64 ": %s",
-             stream->path, first, end - 1, piece->problem);
 }
 
 static void put_key(const struct lost_stream *stream, struct buf *request)
@@ -225,7 +206,11 @@ static int add_object(struct sending *self, struct lost_stream *stream, const st
         result == 0 && first < end ? add_stored(self, stream, &piece, id, end, &begin) : result;
     *next = begin;
     if (result == 0 && piece.problem != NULL) {
-        note_refused(self, stream, &piece, from, *next);
+        /* The store does not give these records now. The stream gets them nevertheless, and
+         * reads them from the store when that is possible. */
+        self->counts->refused += *next - from;
+        ctl_note("stream '%s': the store does not give the records %" PRIu64 " to %" PRIu64 ": %s",
+                 stream->path, from, *next - 1, piece.problem);
     }
     lost_close(&piece);
     return result;
@@ -332,7 +317,11 @@ int lost_records_send(struct ctl *ctl, struct span masters, struct recents *rece
     backup->next_offset = next;
     stream->is_whole = next >= end;
     stream->missing = end > uploaded ? end - uploaded : 0;
-    limit_positions(backup);
+    /* No group may continue behind the end. */
+    for (size_t i = 0; i < backup->group_count; i++) {
+        uint64_t *position = &backup->groups[i].position;
+        *position = *position < backup->next_offset ? *position : backup->next_offset - 1;
+    }
     result = result == 0 ? lost_choose_removed(ctl, masters, recents, stream) : result;
     result = result == 0 ? send_removed(&self, stream, id) : result;
     offset_set_release(&self.gone);

@@ -1,13 +1,15 @@
 /* stream delete and undelete. Deletes a stream only after the user has repeated its name. */
 #include "common/base/err.h"
 #include "common/base/uuid.h"
+#include "common/chunk/relatives.h"
 #include "common/show/info.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
-#include "adminctl/store/shred.h"
+#include "adminctl/store/reader.h"
+#include "adminctl/store/saved_catalog.h"
 #include "adminctl/store/store.h"
 
 /* Parse a stream's ID, unless `text` is NULL. Returns 0 or an exit code. */
@@ -43,6 +45,124 @@ static const struct option_spec stream_delete_specs[] = {
     {"shred", 0, OPTION_FLAG, &given_shred, NULL,
      "as --now, and wait until its key and records are deleted in the object store"},
     {"id", 0, OPTION_TEXT, &given_id, "ID", "only the stream with this ID"}};
+
+/* Waits until the object store has nothing of a stream that is deleted for good: neither its own
+ * objects, nor those of the streams that it was restored from, or that drills have made of it.
+ * Functions return 0, or an exit code after printing the error. Deletes nothing: logd does that
+ * (logd/ship/clean.h). */
+
+enum { SHRED_STREAMS_MAX = 256 };
+
+/* Zeroed is empty. */
+struct shred {
+    struct uuid stream; /* that has the name; nil: it was deleted before */
+    struct uuid ids[SHRED_STREAMS_MAX];
+    size_t count;
+};
+
+static void add(struct shred *self, const struct uuid *id)
+{
+    size_t i = 0;
+    while (i < self->count && !uuid_equal(&self->ids[i], id)) {
+        i++;
+    }
+    if (i == self->count && i < SHRED_STREAMS_MAX) {
+        self->ids[self->count++] = *id;
+    }
+}
+
+struct looking {
+    struct shred *shred;
+    struct uuid found;
+    bool has_found;
+};
+
+static bool on_name(void *ud, const char *name)
+{
+    struct looking *self = ud;
+    self->has_found = relatives_stream_of(span_of(name), &self->found) &&
+                      relatives_are(&self->found, &self->shred->stream);
+    return false;
+}
+
+/* Add the stream and its relatives, as far as they have objects. */
+static int add_relatives(struct ctl *ctl, struct shred *self)
+{
+    static const char *const folders[] = {"h/", "s/"};
+    int result = 0;
+    for (size_t i = 0; i < sizeof(folders) / sizeof(folders[0]); i++) {
+        struct looking looking = {self, relatives_first(&self->stream), true};
+        while (result == 0 && looking.has_found) {
+            char after[CHUNK_OBJECT_NAME_BYTES];
+            relatives_behind(&looking.found, folders[i][0], after);
+            struct uuid before = looking.found;
+            looking.has_found = false;
+            result = lost_walk(ctl, folders[i], after, on_name, &looking);
+            looking.has_found = looking.has_found && !uuid_equal(&before, &looking.found);
+            if (looking.has_found) {
+                add(self, &looking.found);
+            }
+        }
+    }
+    return result;
+}
+
+/* Call it before the stream is deleted. For `what`, see ask. */
+static int shred_begin(struct ctl *ctl, char *name, const char *what, struct shred *ret_shred)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    struct uuid id;
+    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                                 .name = name};
+    int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
+    if (error == ERR_NOT_FOUND || error == ERR_STREAM_DELETED) {
+        return 0;
+    }
+    if (error != 0) {
+        return ask_explain(ctl, error, refusal, what);
+    }
+    const Railgun__StreamInfo *info = answer->stream;
+    (void) uuid_from_bytes(bytes_of(info->stream_id), &ret_shred->stream); /* the server sends it */
+    /* Streams that release 0.1.0 has restored are no relatives. */
+    for (size_t i = 0; i < info->n_restored_from; i++) {
+        if (uuid_from_bytes(bytes_of(info->restored_from[i]), &id) == 0) {
+            add(ret_shred, &id);
+        }
+    }
+    bool is_closed = info->spec != NULL && info->spec->restoring;
+    add(ret_shred, &ret_shred->stream);
+    int result = is_closed ? add_relatives(ctl, ret_shred) : 0;
+    if (result == 0 && is_closed && ret_shred->count > 1) {
+        result =
+            ctl_refuse(ERR_DIFFERS,
+                       "stream '%s' is still being restored, so the store would keep the objects "
+                       "of the lost stream. Repeat `adminctl restore` first",
+                       name);
+    }
+    return result;
+}
+
+/* The stream with this ID is deleted. */
+static int shred_wait(struct ctl *ctl, struct shred *self, struct span id)
+{
+    struct uuid deleted = {{0}};
+    (void) uuid_from_bytes(id, &deleted);          /* the server sends it */
+    if (!relatives_are(&deleted, &self->stream)) { /* it was deleted before */
+        self->count = 0;
+    }
+    self->stream = deleted;
+    add(self, &deleted);
+    int result = add_relatives(ctl, self);
+    result = result == 0 ? store_wait_erased(ctl, self->ids, self->count) : result;
+    result = result == 0 ? lost_copy_wait(ctl) : result;
+    if (result != 0) {
+        ctl_note("the stream is deleted, but may not be shredded yet. To wait for that, repeat "
+                 "the command with --id %s",
+                 UUID_TEXT(&deleted));
+    }
+    return result;
+}
 
 static int stream_delete(struct ctl *ctl)
 {

@@ -1,7 +1,7 @@
 /* cancel: a client leaves a channel, at once or by draining. When draining, nothing more is
  * delivered, but the consumer may still acknowledge what it holds. CancelOk follows when it holds
  * nothing, or after the time limit, which logd enforces. With a lease, the channel closes at once,
- * and logd keeps what the consumer holds (settle.c). */
+ * and logd keeps what the consumer holds (ack.c). */
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"

@@ -1,16 +1,20 @@
-/* control: the messages for logd with which operators control a group, and list, replay or drop
- * its dead letters. logd executes them and answers when they are durable. */
+/* control: the messages for logd with which operators control a group, and list, replay or drop its
+ * dead letters. logd executes them and answers when they are durable. Also sets floors. */
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
+#include "common/wire/log.view.h"
 #include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "frontd/catalog/to_raftd.h"
 #include "frontd/session/pushes.h"
+#include "frontd/stream/to_logd.h"
 
 /* A group that is not in the catalogue may be an in-memory one. */
 int wrap_group_control(struct session *self, const struct frame_view *view,
@@ -33,10 +37,9 @@ int wrap_group_control(struct session *self, const struct frame_view *view,
         control->report->answer[0] = '\0'; /* an older frontd would show it to everybody */
     }
     const struct catalog_group *group = catalog_find_group(self->frontd->catalog, stream, name);
-    Railgun__LogGroupControl message = RAILGUN__LOG_GROUP_CONTROL__INIT;
-    message.has_group_id = group != NULL;
-    message.group_id = group != NULL ? group->group_id : 0;
-    message.control = control;
+    Railgun__LogGroupControl message = {MESSAGE(log_group_control), .has_group_id = group != NULL,
+                                        .group_id = group != NULL ? group->group_id : 0,
+                                        .control = control};
     scan_pack(meta, &message.base);
     if (group != NULL) {
         pb_append_bytes(meta, LOG_GROUP_CONTROL__SPEC, group->spec);
@@ -62,5 +65,107 @@ int wrap_dead_letters(struct session *self, const struct frame_view *view,
     Railgun__LogDeadLetters message = {MESSAGE(log_dead_letters), WITH(group_id, group->group_id),
                                        .ask = ask};
     scan_pack(meta, &message.base);
+    return 0;
+}
+
+/* GroupControl with SET_FLOOR, for programs that keep track of their position themselves. A missing
+ * group is created first. */
+enum { NOTE_SIZE_MAX = 8192 };
+
+static void floor_refuse(struct request *request, int error, const char *detail)
+{
+    session_fail_request(request, error, detail);
+    frontd_request_end(request->frontd, request);
+}
+
+/* Ask logd. The GroupControl is in `keep`, and the stream's log group in `consumer`. */
+static void floor_ask(struct request *request)
+{
+    struct frontd *frontd = request->frontd;
+    struct group_control_view control = group_control_view(buf_span(&request->keep));
+    if (request->session == NULL || frontd->logd == NULL) {
+        floor_refuse(request, ERR_NO_QUORUM, NULL);
+        return;
+    }
+    const struct catalog_stream *stream =
+        catalog_find_stream(frontd->catalog, request->session->namespace_, control.stream);
+    if (stream == NULL || stream->log_group != request->consumer) {
+        floor_refuse(request, ERR_STREAM_DELETED, NULL);
+        return;
+    }
+    const struct catalog_group *group = catalog_find_group(frontd->catalog, stream, control.group);
+    if (group == NULL) {
+        floor_refuse(request, ERR_NO_QUORUM, "raftd has not created the group");
+        return;
+    }
+    if (group_spec_view(group->spec).push.size != 0) {
+        floor_refuse(request, ERR_DENIED, "this group is a push: only a seek sets its position");
+        return;
+    }
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, log_group_control, WITH(group_id, group->group_id),
+               WITH(control, control.encoded), WITH(spec, group->spec));
+    to_logd_ask(frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL, stream,
+                buf_span(&meta), 0);
+}
+
+/* The `ud` of the Ensure is the client's request, which waits for it. */
+static void group_known(struct request *ensure)
+{
+    floor_ask(ensure->ud);
+}
+
+static void group_ensured(struct request *ensure, enum bus_outcome outcome,
+                          const struct bus_message *reply)
+{
+    if (ensure_group_done(ensure, outcome, reply) != 0) {
+        session_pass_change(ensure->ud, outcome, reply);
+        frontd_request_end(ensure->frontd, ensure->ud);
+        return;
+    }
+    ensure->resume = group_known;
+    to_raftd_when(ensure->frontd->raftd, ensure, ensure_ok_view(reply->meta).revision);
+}
+
+int handle_set_floor(struct session *self, const struct frame_view *view,
+                     const Railgun__Frame *frame)
+{
+    const Railgun__GroupControl *control = frame->group_control;
+    const struct catalog_stream *stream = NULL;
+    struct request *request = NULL;
+    struct span group = span_of_field(control->group);
+    char text[128];
+    const char *problem = control->op != RAILGUN__GROUP_CONTROL__OP__SET_FLOOR ? "op: not valid"
+                          : control->note.len > NOTE_SIZE_MAX
+                              ? "note: at most 8 KiB"
+                              : session_name_problem("group", group, text, sizeof(text));
+    if (problem != NULL) {
+        return session_refuse(self, view, ERR_BAD_REQUEST, problem);
+    }
+    int result = session_find_stream(self, view, span_of_field(control->stream), (struct span){0},
+                                     ERR_NOT_FOUND, &stream);
+    result = result == 0 ? session_need_level(self, view, "setting a floor") : result;
+    result = result == 0 && control->transaction != NULL ? transact_admit(self, view) : result;
+    if (result == 0) {
+        result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
+    }
+    bool is_new = result == 0 && catalog_find_group(self->frontd->catalog, stream, group) == NULL;
+    if (is_new && !to_raftd_has_room(self->frontd->raftd)) {
+        return ERR_AGAIN;
+    }
+    result = result == 0 ? session_query(self, view, session_pass_change, &request) : result;
+    if (result != 0) {
+        return result;
+    }
+    request->answer = RAILGUN__FRAME__BODY_GROUP_CONTROL_OK;
+    request->consumer = stream->log_group;
+    scan_pack(&request->keep, &control->base);
+    if (is_new) {
+        struct request *ensure = frontd_request_new(self->frontd, group_ensured);
+        ensure->ud = request;
+        ensure_group(self, ensure, stream->name, group, span_of(""), false);
+    } else {
+        floor_ask(request);
+    }
     return 0;
 }

@@ -1,5 +1,5 @@
 /* hello: the first frame of a connection, which says who the client is; and Auth, which brings a
- * new credential. */
+ * new credential. Also handles Ping and Pong. */
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
@@ -18,6 +18,7 @@
 #include "frontd/session/auth.h"
 #include "frontd/session/away.h"
 #include "frontd/session/quotas.h"
+#include "frontd/stream/comeback.h"
 #include "frontd/stream/cut_off.h"
 #include "frontd/stream/to_logd.h"
 
@@ -154,5 +155,27 @@ int handle_auth(struct session *self, const struct frame_view *view, const Railg
     }
     pb_append_varint(&body, AUTH_OK__EXPIRES_US, self->who.expires_us);
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_AUTH_OK, buf_span(&body));
+    return 0;
+}
+
+enum { PING_BYTES_MAX = 64 };
+
+int handle_ping(struct session *self, const struct frame_view *view, struct payload *owner)
+{
+    struct ping_view ping;
+    (void) owner;
+    if (ping_view_read(view->body, &ping) != 0 || ping.data.size > PING_BYTES_MAX) {
+        return ERR_PROTOCOL;
+    }
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, pong, .data = ping.data);
+    session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_PONG, buf_span(&body));
+    return 0;
+}
+
+int handle_pong(struct session *self, const struct frame_view *view, struct payload *owner)
+{
+    (void) owner;
+    comeback_on_pong(self, view->body);
     return 0;
 }

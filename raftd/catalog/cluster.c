@@ -106,11 +106,6 @@ void catalog_set_nodes(struct catalog *self, struct cluster_table *table)
     self->nodes = table;
 }
 
-static void tell_nodes(const struct catalog *self)
-{
-    catalog_tell(self, &(struct catalog_change){.kind = CATALOG_NODES_CHANGED});
-}
-
 /* --- tokens --- */
 
 static void token_remove(struct cluster_table *table, size_t at)
@@ -324,7 +319,7 @@ int catalog_apply_cluster(struct catalog *self, const Railgun__ClusterCommand *m
     }
     outcome->node = node.node;
     if (outcome->error == 0) {
-        tell_nodes(self);
+        catalog_tell(self, &(struct catalog_change){.kind = CATALOG_NODES_CHANGED});
     }
     return 0;
 }

@@ -19,15 +19,6 @@ void catalog_become_follower(struct catalog *self, const struct uuid *cluster, u
 
 /* --- streams --- */
 
-static void follow_name(struct catalog *self, struct catalog_stream *stream)
-{
-    (void) hash_put(self->streams, span_of(stream->key), stream); /* the name is free */
-    LIST_EACH (struct catalog_group, group, &stream->groups, link) {
-        /* the group's name is free, too */
-        (void) hash_put(self->groups, span_of(group->key), group);
-    }
-}
-
 static int follow_known_stream(struct catalog *self, struct catalog_stream *stream,
                                const Railgun__CatalogStream *message)
 {
@@ -56,7 +47,11 @@ static int follow_known_stream(struct catalog *self, struct catalog_stream *stre
         catalog_free_names(self, stream);
         kind = CATALOG_STREAM_DELETED;
     } else if (was_deleted && !is_deleted) {
-        follow_name(self, stream);
+        (void) hash_put(self->streams, span_of(stream->key), stream); /* the name is free */
+        LIST_EACH (struct catalog_group, group, &stream->groups, link) {
+            /* the group's name is free, too */
+            (void) hash_put(self->groups, span_of(group->key), group);
+        }
         kind = CATALOG_STREAM_UNDELETED;
     }
     catalog_tell(self, &(struct catalog_change){.kind = kind, .stream = stream});

@@ -224,14 +224,6 @@ void membership_give_addresses(const struct membership *self, uint64_t ticket)
 
 /* --- the other nodes --- */
 
-/* Keep a session with the raftd of another node. */
-static void connect_to(struct membership *self, uint32_t node)
-{
-    if (node != self->identity.self.node) {
-        (void) bus_connect_node(raftd_bus(self->options.raftd), node, "raftd-0");
-    }
-}
-
 static void know_nodes(struct membership *self, const struct cluster_table *table)
 {
     self->known_count = table->node_count;
@@ -240,7 +232,11 @@ static void know_nodes(struct membership *self, const struct cluster_table *tabl
     bool is_small = table->node_count < RAFT_MEMBERS_MAX &&
                     !cluster_is_large(catalog_mode(catalog_of(self)), table->node_count);
     for (size_t i = 0; is_small && i < table->node_count; i++) {
-        connect_to(self, table->nodes[i].node);
+        /* Keep a session with the raftd of another node. */
+        if (table->nodes[i].node != self->identity.self.node) {
+            (void) bus_connect_node(raftd_bus(self->options.raftd), table->nodes[i].node,
+                                    "raftd-0");
+        }
     }
 }
 

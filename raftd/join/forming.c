@@ -66,14 +66,6 @@ static void on_question(void *ud, uint64_t asker, struct span question)
 
 /* --- asking --- */
 
-static void tell(struct forming *self, struct buf *reason)
-{
-    if (!span_equal(buf_span(reason), buf_span(&self->reason))) {
-        buf_set(&self->reason, buf_span(reason));
-        self->options.on_wait(self->options.ud, buf_text(reason));
-    }
-}
-
 /* Ask the seeds that are in the cluster, until one admits this node. Blocks the loop, so that this
  * node does not call itself empty meanwhile. */
 static int join(const struct forming *self, const struct seeds *seeds, struct buf *reason)
@@ -117,7 +109,10 @@ static void on_seeds(void *ud, const struct seeds *seeds)
         options.on_done(options.ud);
         return;
     }
-    tell(self, &reason);
+    if (!span_equal(buf_span(&reason), buf_span(&self->reason))) {
+        buf_set(&self->reason, buf_span(&reason));
+        self->options.on_wait(self->options.ud, buf_text(&reason));
+    }
     loop_timer_start(self->options.loop, &self->timer, PAUSE_MS + seeds->count * PAUSE_SEED_MS);
 }
 

@@ -32,10 +32,10 @@ struct job {
 
 /* --- what a stream needs --- */
 
-static bool has_gone(const struct plan_stream *stream)
+static bool has_node(const struct plan_stream *stream, uint16_t node)
 {
     for (unsigned i = 0; i < stream->count; i++) {
-        if (stream->nodes[i] == PLAN_GONE) {
+        if (stream->nodes[i] == node) {
             return true;
         }
     }
@@ -97,8 +97,8 @@ static struct job job_of(struct plan *self, const struct plan_stream *stream)
     enum plan_wait down = PLAN_WAITS;
     stalled = (stalled & open) != 0 ? stalled & open : stalled;
     stalled = (stalled & cut_off) != 0 ? cut_off : stalled;
-    if (has_gone(stream) || (stream->count == 1 && stream->due > 1)) {
-        job.task = has_gone(stream) ? TASK_REPLACE : TASK_RESIZE;
+    if (has_node(stream, PLAN_GONE) || (stream->count == 1 && stream->due > 1)) {
+        job.task = has_node(stream, PLAN_GONE) ? TASK_REPLACE : TASK_RESIZE;
         return job;
     }
     for (uint8_t i = 0; i < stream->count; i++) {
@@ -149,16 +149,6 @@ static void draft_add(struct draft *self, const struct plan *plan, uint16_t node
 {
     self->nodes[self->count++] = node;
     self->is_queued = self->is_queued || (copies && plan->nodes[node].copies >= PLAN_COPIES_MAX);
-}
-
-static bool has_node(const struct plan_stream *stream, uint16_t node)
-{
-    for (unsigned i = 0; i < stream->count; i++) {
-        if (stream->nodes[i] == node) {
-            return true;
-        }
-    }
-    return false;
 }
 
 /* If a copy has no other target, the stream keeps the replica that was to leave. */

@@ -35,9 +35,8 @@ static void reaper_on_timer(struct wheel_timer *timer, void *ud)
         (!raftd_leads(self->raftd) || catalog_is_on_hold(raftd_catalog(self->raftd)))) {
         wait_ms = REAPER_WAIT_MAX_MS; /* the leader ends grace periods, unless it is on hold */
     } else if (count > 0) {
-        Railgun__CatalogReap reap = RAILGUN__CATALOG_REAP__INIT;
-        reap.n_log_groups = count;
-        reap.log_groups = log_groups;
+        Railgun__CatalogReap reap = {MESSAGE(catalog_reap), .n_log_groups = count,
+                                     .log_groups = log_groups};
         (void) raftd_propose_own(self->raftd, RAFTD_COMMAND(.reap = &reap));
         wait_ms = REAPER_RETRY_MS; /* reaper_look is called earlier if the command is applied */
     }

@@ -26,12 +26,6 @@ static bool spec_wire_has(const char *message, const struct spec_place *place)
     return has != 0;
 }
 
-/* The start position consists of four fields: either all are given or none. */
-static bool spec_wire_is_start(const struct spec_field *row)
-{
-    return row->place.part == SPEC_PART_START;
-}
-
 static void spec_wire_take(struct spec *self, unsigned field, const struct spec_field *row,
                            const char *message)
 {
@@ -59,7 +53,8 @@ static void spec_wire_take(struct spec *self, unsigned field, const struct spec_
     }
     bool has = spec_wire_has(message, &row->place);
     uint64_t value = has ? spec_wire_read(message, &row->place) : 0;
-    if (has || spec_wire_is_start(row)) {
+    /* The start position consists of four fields: either all are given or none. */
+    if (has || row->place.part == SPEC_PART_START) {
         spec_set(self, field, row->type == SPEC_BOOL ? value != 0 : value);
     }
 }

@@ -118,13 +118,6 @@ static void tell_others(const struct claim *self)
     leader_tell(raftd_leader(self->raftd), RAILGUN__BUS_TYPE__BUS_TIER_OWNER, buf_span(&meta));
 }
 
-static void write_owner(struct claim *self)
-{
-    tell_others(self);
-    self->is_busy =
-        object_store_ask_owner(self->store, self->ownership.written, on_written, self) == 0;
-}
-
 /* --- the wait after a start --- */
 
 /* Else a node that is restarted often would never upload. */
@@ -164,7 +157,9 @@ static void act(struct claim *self, enum ownership_step step)
         struct ownership_marks marks = marks_of(self);
         (void) ownership_next(&self->ownership, &marks, entropy_u64());
     }
-    write_owner(self);
+    tell_others(self);
+    self->is_busy =
+        object_store_ask_owner(self->store, self->ownership.written, on_written, self) == 0;
 }
 
 static void on_found(void *ud, enum bus_outcome outcome, const struct bus_message *reply)

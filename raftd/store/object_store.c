@@ -56,13 +56,6 @@ struct object_store {
     size_t done_count;
 };
 
-static void settings_write(const struct object_store *self, struct buf *out)
-{
-    if (self->settings != NULL) {
-        scan_pack(out, &self->settings->base);
-    }
-}
-
 static uint64_t changed_us(const struct object_store *self)
 {
     return self->settings != NULL ? self->settings->changed_us : 0;
@@ -170,7 +163,9 @@ static void tell(struct object_store *self, struct bus_link *link)
 {
     LOCAL_SECRET(meta);
     if (link_is_other_raftd(link)) {
-        settings_write(self, &meta);
+        if (self->settings != NULL) {
+            scan_pack(&meta, &self->settings->base);
+        }
         pb_append_fixed64(&meta, STORE_SETTINGS__DONE_US, *find_done(self, 0));
     }
     if ((link_is_other_raftd(link) || is_tierd(link) || is_logd(link)) &&
