@@ -246,7 +246,7 @@ static int measure_growth(struct publish *publish, const struct key_index *index
 static const char *find_limit(const struct publish *publish, struct growth kept)
 {
     const struct stream *stream = publish->stream;
-    const struct stream_spec_view *spec = &stream->spec;
+    const struct stream_settings *spec = &stream->spec;
     struct growth more = publish->growth;
     if (!list_is_empty(&stream->publishes)) {
         const struct publish *first = publish_of(stream->publishes.next);

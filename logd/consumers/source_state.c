@@ -142,7 +142,7 @@ void groups_handle_read_state(const struct request *request)
     buf_reset(&self->meta);
     VIEW_WRITE(&self->meta, read_state_ok, .state = buf_span(&state), .next = buf_span(&next),
                .stream_id = uuid_span(stream_id(stream)), .version = stream->version,
-               WITH(spec, stream->spec.encoded));
+               WITH(spec, entry_config_view(buf_span(&stream->config)).spec));
     copy_append_info(stream, READ_STATE_OK__COPY, &self->meta);
     groups_answer(self, ticket, request->message->type, &self->meta);
 }

@@ -77,9 +77,9 @@ struct stream {
     uint32_t groups_version; /* rises when the catalogue's groups change */
 
     /* values from the last applied EntryConfig: */
-    struct stream_spec_view spec; /* points into `config` */
-    struct buf config;            /* encoded; empty: none applied yet */
-    struct uuid id;               /* nil: not known yet */
+    struct stream_settings spec; /* points into `config` */
+    struct buf config;           /* encoded; empty: none applied yet */
+    struct uuid id;              /* nil: not known yet */
     /* after a repair, offsets are used again, and clients know the stream by this ID; else nil */
     struct uuid sender_id;
     uint32_t repairs; /* how often it was repaired */

@@ -194,7 +194,26 @@ int stream_take_config(struct stream *self, struct span packed)
     }
     stream_take_table(self, &fields);
     buf_set(&self->config, packed);
-    self->spec = stream_spec_view(entry_config_view(buf_span(&self->config)).spec);
+    struct stream_spec_view spec =
+        stream_spec_view(entry_config_view(buf_span(&self->config)).spec);
+    self->spec = (struct stream_settings){
+        .copy_of = spec.copy_of,
+        .max_age_ms = spec.max_age_ms,
+        .max_bytes = spec.max_bytes,
+        .max_records = spec.max_records,
+        .per_key = spec.per_key,
+        .compact_after_ms = spec.compact_after_ms,
+        .tombstone_ms = spec.tombstone_ms,
+        .epochs_above = spec.epochs_above,
+        .restored_end = spec.restored_end,
+        .retention = (uint8_t) spec.retention,
+        .frozen = (uint8_t) spec.frozen,
+        .table = spec.table,
+        .refuse_when_full = spec.refuse_when_full,
+        .remove_acked = spec.remove_acked,
+        .restoring = spec.restoring,
+        .has_mirror = spec.has_mirror,
+    };
     stream_take_fields(self, &fields);
     if (fields.config.deleted && !self->deleted) {
         stream_delete(self);
@@ -273,7 +292,7 @@ uint64_t stream_epochs_above(const struct stream *self)
     return stream_spec_view(spec).epochs_above;
 }
 
-const struct stream_spec_view *stream_settings(const struct stream *self)
+const struct stream_settings *stream_settings(const struct stream *self)
 {
     return &self->spec;
 }

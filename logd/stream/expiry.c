@@ -20,7 +20,7 @@ enum {
 
 uint64_t expiry_of(const struct stream *stream, const struct batch_record *record, uint64_t ts_us)
 {
-    const struct stream_spec_view *spec = &stream->spec;
+    const struct stream_settings *spec = &stream->spec;
     uint64_t ttl_ms = record->has_ttl_ms                           ? record->ttl_ms
                       : record->is_null && spec->tombstone_ms != 0 ? spec->tombstone_ms
                                                                    : spec->max_age_ms;

@@ -11,7 +11,6 @@
 
 struct logd;
 struct stream;
-struct stream_spec_view;
 
 /* --- for all files --- */
 uint64_t stream_log_group(const struct stream *self);
@@ -37,8 +36,18 @@ uint64_t stream_stable_offset(const struct stream *self);
 #define STREAM_IS_RESTORING "the stream is being restored from a backup"
 #define STREAM_IS_FROZEN    "the stream is frozen"
 
+/* The fields of the StreamSpec that are needed often. A whole view would cost idle streams too
+ * much memory. */
+struct stream_settings {
+    struct span copy_of;
+    uint64_t max_age_ms, max_bytes, max_records;
+    uint64_t per_key, compact_after_ms, tombstone_ms;
+    uint64_t epochs_above, restored_end;
+    uint8_t retention, frozen;
+    bool table, refuse_when_full, remove_acked, restoring, has_mirror;
+};
 /* The settings that were applied last. */
-const struct stream_spec_view *stream_settings(const struct stream *self);
+const struct stream_settings *stream_settings(const struct stream *self);
 /* Why neither clients nor logd itself may add or remove records now; NULL: they may. */
 const char *stream_why_read_only(const struct stream *self);
 

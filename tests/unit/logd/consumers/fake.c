@@ -81,9 +81,9 @@ uint32_t stream_repairs(const struct stream *self)
     return 0;
 }
 
-const struct stream_spec_view *stream_settings(const struct stream *self)
+const struct stream_settings *stream_settings(const struct stream *self)
 {
-    static const struct stream_spec_view none;
+    static const struct stream_settings none;
     (void) self;
     return &none;
 }
