@@ -34,7 +34,8 @@ static uint64_t publish_and_seal(struct trio *trio, unsigned number)
     do {
         ck_assert_uint_eq(trio_publish(trio, count + 1, BATCH), count + 1);
         count += BATCH;
-    } while (stream_of(trio, number)->extents.items[0].base < 2 * BATCH);
+    } while (stream_of(trio, number)->extents.count == 0 ||
+             stream_of(trio, number)->extents.items[0].base < 2 * BATCH);
     return count;
 }
 
