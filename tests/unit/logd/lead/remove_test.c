@@ -87,7 +87,7 @@ static bool is_removed(uint64_t offset)
 static void configure(struct stream_spec_view spec)
 {
     LOCAL_BUF(bytes);
-    spec.dedup = stream()->spec.dedup;
+    spec.dedup = stream_spec_view(entry_config_view(buf_span(&stream()->config)).spec).dedup;
     stream_spec_view_write(&bytes, &spec);
     rig_configure(RIG_STREAM, stream()->version + 1, buf_span(&bytes));
     rig_settle();
