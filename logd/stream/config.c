@@ -185,6 +185,16 @@ static void stream_take_table(struct stream *self, const struct config_fields *f
     }
 }
 
+/* Everything that the leader accepts from now on is after the wanted configuration in the log. */
+static void stream_take_wanted(struct stream *self, const struct config_fields *fields)
+{
+    stream_take_fence(self, fields->spec.fence);
+    self->record_bytes_max = fields->spec.record_max_bytes;
+    if (self->ids != NULL) {
+        ids_configure(self->ids, &fields->ids);
+    }
+}
+
 int stream_take_config(struct stream *self, struct span packed)
 {
     struct config_fields fields;
@@ -217,6 +227,10 @@ int stream_take_config(struct stream *self, struct span packed)
     stream_take_fields(self, &fields);
     if (fields.config.deleted && !self->deleted) {
         stream_delete(self);
+    } else if (self->wanted.size != 0 && stream_leads(self) &&
+               config_read(buf_span(&self->wanted), &fields) == 0 &&
+               fields.config.version > self->version) {
+        stream_take_wanted(self, &fields);
     }
     return 0;
 }
@@ -233,12 +247,7 @@ void stream_want_config(struct stream *self, struct span packed)
     if (!stream_leads(self)) {
         return; /* stream_lead_config proposes it when this replica leads */
     }
-    /* Everything published from now on is after this entry in the log. */
-    stream_take_fence(self, fields.spec.fence);
-    self->record_bytes_max = fields.spec.record_max_bytes;
-    if (self->ids != NULL) {
-        ids_configure(self->ids, &fields.ids);
-    }
+    stream_take_wanted(self, &fields);
     if (self->config.size == 0) {
         /* so that publishes to a new stream are possible before the entry is committed */
         stream_take_fields(self, &fields);
