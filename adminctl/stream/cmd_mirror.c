@@ -285,9 +285,10 @@ static int mirror_ensure(struct ctl *ctl)
                                .name = own_stream(ctl), .stream = &spec,
                                WITH(mode, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY)};
     Railgun__Copy probe = {MESSAGE(copy)}; /* an older server would create an ordinary stream */
-    result = ASK_QUIETLY(ctl, &probe, NULL, NULL) == ERR_UNKNOWN_FRAME
-                 ? ctl_refuse(ERR_UNSUPPORTED, "this server knows no mirrors: upgrade it")
-                 : ASK(ctl, &request, ctl->what, &stored);
+    if (ASK_QUIETLY(ctl, &probe, NULL, NULL) == ERR_UNKNOWN_FRAME) {
+        return ctl_refuse(ERR_UNSUPPORTED, "this server knows no mirrors: upgrade it");
+    }
+    result = ASK(ctl, &request, ctl->what, &stored);
     if (result == 0 && stored->n_diff != 0) {
         request.mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY;
         request.has_version = true;

@@ -99,6 +99,9 @@ void message_json(struct buf *out, const ProtobufCMessage *message)
         if (value_size(field->type) == 0 || (!is_list && !field_is_set(message, field))) {
             continue;
         }
+        if (strcmp(field->name, "owes") == 0) {
+            continue; /* of a ListItem: only `stream freeze` needs it */
+        }
         buf_printf(out, "%s\"%s\": ", separator, field->name);
         separator = ", ";
         if (is_list) {

@@ -108,7 +108,7 @@ static void expect_lines_of_each_metric_together(const struct node *node)
             lines++;
         }
     }
-    ck_assert_uint_eq(metrics, 6);
+    ck_assert_uint_eq(metrics, 7);
     ck_assert_uint_eq(lines, 3 * STREAMS); /* there are no groups */
 }
 
