@@ -24,8 +24,9 @@ static void *change_some(void *ud)
          at++) {
         if (at == taken) {
             struct list_item_view item = list_item_view(bytes);
-            (void) atomic_compare_exchange_strong(&self->result, &(int){0},
-                                                  self->change(self->ctl, &item, self->ud));
+            int result = self->change(self->ctl, &item, self->ud);
+            int none = 0;
+            (void) atomic_compare_exchange_strong(&self->result, &none, result);
             taken = self->next++;
         }
     }

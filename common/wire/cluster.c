@@ -76,7 +76,7 @@ void cluster_node_write(const struct cluster_node *self, struct buf *out)
     VIEW_WRITE(out, cluster_node, .zone = span_of(self->zone), .down_s = self->down_s,
                .removing = self->is_removing);
     VIEW_WRITE(out, cluster_node, .incarnation = self->incarnation,
-               .disk = uuid_is_nil(&self->disk) ? (struct span){0} : uuid_span(&self->disk),
+               .disk = uuid_is_nil(&self->disk) ? span_of("") : uuid_span(&self->disk),
                .client = span_of(self->client), .nats = span_of(self->nats),
                .kafka = span_of(self->kafka));
     if (!uuid_is_nil(&self->first_disk) &&

@@ -95,7 +95,8 @@ static void page_begin(struct group *self)
 {
     struct group_keys *keys = self->keys;
     const struct key *lowest = NULL;
-    LIST_EACH (const struct key, key, &keys->behind, of_behind) {
+    LIST_FOREACH (&keys->behind, node) {
+        const struct key *key = LIST_ENTRY(node, struct key, of_behind);
         lowest = key->first == 0 && (lowest == NULL || key->behind < lowest->behind) ? key : lowest;
     }
     INVARIANT(lowest != NULL);

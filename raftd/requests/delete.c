@@ -71,7 +71,7 @@ int handle_delete(struct raftd *self, struct call *call)
     catalog_stream_key(&key, span_of(namespace_), span_of(request->delete_->name));
     if (handle_delete_exists(self, kind, request->delete_, buf_span(&key)) ||
         raftd_is_pending(self, buf_span(&key))) {
-        Railgun__CatalogDelete delete_ = {MESSAGE(catalog_delete),
+        Railgun__CatalogDelete command = {MESSAGE(catalog_delete),
                                           .namespace_ = borrowed(namespace_),
                                           .delete_ = request->delete_,
                                           WITH(grace, true),
@@ -79,7 +79,7 @@ int handle_delete(struct raftd *self, struct call *call)
                                           .group_id = request->group_id,
                                           .has_deleted_us = request->has_deleted_us,
                                           .deleted_us = request->deleted_us};
-        raftd_propose(self, RAFTD_COMMAND(.delete_ = &delete_), call->ticket, buf_span(&key));
+        raftd_propose(self, RAFTD_COMMAND(.delete_ = &command), call->ticket, buf_span(&key));
         return 0;
     }
     bool is_streamless =
@@ -115,8 +115,8 @@ int handle_undelete(struct raftd *self, struct call *call)
     }
     LOCAL_BUF(key);
     catalog_stream_key(&key, span_of(namespace_), span_of(what->name));
-    Railgun__CatalogUndelete undelete = {MESSAGE(catalog_undelete),
-                                         .namespace_ = borrowed(namespace_), .undelete = what};
-    raftd_propose(self, RAFTD_COMMAND(.undelete = &undelete), call->ticket, buf_span(&key));
+    Railgun__CatalogUndelete command = {MESSAGE(catalog_undelete),
+                                        .namespace_ = borrowed(namespace_), .undelete = what};
+    raftd_propose(self, RAFTD_COMMAND(.undelete = &command), call->ticket, buf_span(&key));
     return 0;
 }

@@ -89,9 +89,9 @@ int handle_lock(struct raftd *self, struct call *call)
     catalog_stream_key(&key, span_of(namespace_), span_of(what->name));
     handle_lock_look(self, what, kind, namespace_, buf_span(&key), &now);
     if ((now.error == 0 && what->n_paths > 0) || raftd_is_pending(self, buf_span(&key))) {
-        Railgun__CatalogLock lock = {MESSAGE(catalog_lock), .namespace_ = borrowed(namespace_),
-                                     .lock = what};
-        raftd_propose(self, RAFTD_COMMAND(.lock = &lock), call->ticket, buf_span(&key));
+        Railgun__CatalogLock command = {MESSAGE(catalog_lock), .namespace_ = borrowed(namespace_),
+                                        .lock = what};
+        raftd_propose(self, RAFTD_COMMAND(.lock = &command), call->ticket, buf_span(&key));
     } else {
         handle_outcome(self, call->ticket, &now);
     }
