@@ -24,8 +24,8 @@ static void part_from_state(struct groups *self, struct span state, struct buf *
                .steady_us = stream_steady_us(self->stream) - part.steady_us);
 }
 
-/* The same from a floor and a note. Without a floor, the source's group was made anew, and nobody
- * has used it. */
+/* Build the part from a floor and a note. A group without a floor was recreated at the source, and
+ * has not been used since. */
 static int part_from_floor(struct groups *self, const struct source_group_view *source,
                            struct span spec, struct buf *out)
 {
