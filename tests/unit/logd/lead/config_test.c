@@ -7,7 +7,6 @@ TEST(config_that_is_applied_late_does_not_replace_a_newer_fence_or_limit)
 {
     LOCAL_BUF(older);
     LOCAL_BUF(newer);
-    rig_begin(span_of(""));
     struct stream *stream = rig_stream(0, RIG_STREAM);
     rig_configure(
         RIG_STREAM, 2,
