@@ -64,6 +64,7 @@ struct bdb_table {
     struct list link;
     struct bdb *bdb;
     DB *db;
+    off_t allocated_bytes; /* see bdb_table_allocate */
     char name[BDB_NAME_MAX];
 };
 
@@ -608,6 +609,25 @@ int bdb_begin(struct bdb *self, struct bdb_txn **ret_txn)
     return 0;
 }
 
+/* Allocate disk space for new pages that are still only in the cache. Recovery must write them
+ * all, even if the disk has become full. If this fails, the next commit tries again. */
+static void bdb_table_allocate(struct bdb_table *table)
+{
+    DB *db = table->db;
+    DB_MPOOLFILE *pages = db->get_mpf(db);
+    db_pgno_t last = 0;
+    u_int32_t page_bytes = 0;
+    int fd = -1;
+    if (pages->get_last_pgno(pages, &last) != 0 || db->get_pagesize(db, &page_bytes) != 0) {
+        return;
+    }
+    off_t missing = ((off_t) last + 1) * page_bytes - table->allocated_bytes;
+    if (missing > 0 && db->fd(db, &fd) == 0 &&
+        fallocate(fd, FALLOC_FL_KEEP_SIZE, table->allocated_bytes, missing) == 0) {
+        table->allocated_bytes += missing;
+    }
+}
+
 int bdb_commit(struct bdb_txn **txn)
 {
     struct bdb *self = (*txn)->bdb;
@@ -616,6 +636,9 @@ int bdb_commit(struct bdb_txn **txn)
     if (self->poisoned) {
         bdb_abort(txn);
         return ERR_POISONED;
+    }
+    LIST_EACH (struct bdb_table, table, &self->tables, link) {
+        bdb_table_allocate(table);
     }
     int error = bdb_check(self, (*txn)->txn->commit((*txn)->txn, 0));
     mem_free(*txn); /* the library has freed its handle, even if commit failed */

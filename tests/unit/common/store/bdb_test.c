@@ -690,29 +690,67 @@ TEST(room_on_the_disk_is_held_back_and_stays_when_damage_is_moved_aside)
     ck_assert_uint_eq(info.st_ino, before);
 }
 
+static bool mount_small_disk(const char *disk)
+{
+    (void) mkdir(disk, 0700);
+    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
+        mount("none", disk, "tmpfs", 0, "size=48m") != 0) {
+        test_skip("it may not mount a small disk");
+        return false;
+    }
+    return true;
+}
+
+static void fill_disk(const char *disk)
+{
+    static const char zeros[100 << 10];
+    char path[256];
+    (void) snprintf(path, sizeof(path), "%s/other", disk);
+    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    while (write(fd, zeros, sizeof(zeros)) > 0) {
+    }
+    ck_assert_int_eq(close(fd), 0);
+}
+
 TEST(a_write_succeeds_although_the_disk_was_filled_after_the_check_for_room)
 {
     static char value[100 << 10];
-    char path[256];
     const char *disk = test_folder();
-    (void) mkdir(disk, 0700);
-    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
-        mount("none", disk, "tmpfs", 0, "size=16m") != 0) {
-        test_skip("it may not mount a small disk");
+    if (!mount_small_disk(disk)) {
         return;
     }
     struct bdb *bdb = open_ok(disk);
     ck_assert(bdb_has_room(bdb, false));
-    (void) snprintf(path, sizeof(path), "%s/other", disk);
-    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     memset(value, 'x', sizeof(value) - 1);
-    while (write(fd, value, sizeof(value)) > 0) {
-    }
-    ck_assert_int_eq(close(fd), 0);
+    fill_disk(disk);
     put_ok(bdb, table_ok(bdb, "data"), "a", value);
     ck_assert_int_eq(bdb_checkpoint(bdb), 0);
     ck_assert(!bdb_has_room(bdb, false));
     bdb_close(&bdb);
+    bdb = open_ok(disk);
+    check_value(table_ok(bdb, "data"), NULL, "a", value);
+    bdb_close(&bdb);
+    ck_assert_int_eq(umount(disk), 0);
+}
+
+TEST(recovery_on_a_full_disk_writes_more_new_pages_than_the_reserved_file_holds)
+{
+    static char value[8 << 20];
+    const char *disk = test_folder();
+    struct bdb *bdb = NULL;
+    if (!mount_small_disk(disk)) {
+        return;
+    }
+    memset(value, 'x', sizeof(value) - 1);
+    pid_t child = fork();
+    if (child == 0) {
+        bool rebuilt;
+        ck_assert_int_eq(bdb_open(disk, 2 * sizeof(value), names, &rebuilt, &bdb), 0);
+        put_ok(bdb, table_ok(bdb, "data"), "a", value);
+        _exit(0);
+    }
+    ck_assert_int_eq(waitpid(child, NULL, 0), child);
+    fill_disk(disk);
     bdb = open_ok(disk);
     check_value(table_ok(bdb, "data"), NULL, "a", value);
     bdb_close(&bdb);
