@@ -54,7 +54,7 @@ static const struct {
     [REASON_DISK_SLOW] = {"disk_slow", false, "check the disk of node #, and what else uses it"},
     [REASON_RECORDS_DAMAGED] = {"records_damaged", false,
                                 "find them: adminctl stream verify --all; then restore the stream "
-                                "from a backup, or purge these records"},
+                                "from a backup, or remove these records"},
     [REASON_STORE_LOST] = {"store_lost", false,
                            "upload what a disk still has, and list the rest: adminctl store check; "
                            "put those objects back from a copy of the store, or purge these "

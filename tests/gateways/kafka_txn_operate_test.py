@@ -170,5 +170,28 @@ def test_a_damaged_journal_changes_no_outcome(_: Node) -> None:
         assert "\nrailgun_open_transactions 0\n" in metrics(node)
 
 
+def test_transactions_go_on_when_a_damaged_row_is_removed(_: Node) -> None:
+    with Node() as node:
+        for name in "whole", "hurt":
+            begin(node, name).write(b"open")
+        change_row(node, "hurt", b"\xfa\1\6target")  # an unknown field
+        node.adminctl("down")
+        with min(node.dir.glob("data/logd*/**/*.jnl")).open("r+b") as journal:
+            journal.seek(journal.read(1 << 20).index(b"target"))
+            journal.write(b"broken")
+        node.up()
+        assert Producer(node, "whole").init() == 15
+        wait_for(lambda: "remove these records" in attempt(node, "cluster", "status").stdout)
+        found = attempt(node, "stream", "verify", "--all").stdout
+        (offset,) = re.findall(rf"{TABLE} .* damaged +(\d+)", found)
+        node.adminctl("stream", "remove", TABLE, "--offsets", offset, "--yes", TABLE)
+        node.adminctl("stream", "end-transaction", "hurt", "hurt", "--abort-if-lost")
+        for name in "whole", "hurt":
+            producer = begin(node, name)
+            producer.write(b"new")
+            assert (producer.end(), words(node, "read", name)) == (0, "new")
+        wait_for(lambda: attempt(node, "cluster", "status").returncode == 0)
+
+
 if __name__ == "__main__":
     main(globals())
