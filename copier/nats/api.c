@@ -125,6 +125,7 @@ int stream_ask(struct reader *self, bool lists_removed, struct buf *why)
     self->end = min_u64(jet_number(&state, "last_seq") + 1, INT64_MAX);
     self->first = min_u64(max_u64(jet_number(&state, "first_seq"), 1), self->end);
     self->messages = min_u64(jet_number(&state, "messages"), self->end - self->first);
+    self->subjects = jet_number(&state, "num_subjects");
     self->bytes = jet_number(&state, "bytes");
     api_items(jet_json(&state, "deleted"), &deleted);
     uint64_t offset = 0;

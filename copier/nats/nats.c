@@ -175,41 +175,82 @@ static int search_removed(struct reader *self, struct buf *why)
     return result == 0 ? stream_ask(self, false, why) : result;
 }
 
+/* Raise `low`, at most to `end`, past the messages from before the consumer's start. */
+static int search_time(struct reader *self, const struct jet_object *info,
+                       const struct jet_object *config, uint64_t *low, uint64_t end,
+                       struct buf *why)
+{
+    uint64_t us = jet_time_read(jet_text(info, "created"));
+    us -= min_u64(us, jet_json(info, "cluster").size != 0 ? CLOCKS_DIFFER_US : 0);
+    if (span_is(jet_text(config, "deliver_policy"), "by_start_time")) {
+        us = min_u64(us, jet_time_read(jet_text(config, "opt_start_time")));
+    }
+    LOCAL_BUF(filters);
+    api_items(jet_json(config, "filter_subjects"), &filters);
+    if (filters.size == 0) {
+        struct span only = jet_text(config, "filter_subject");
+        json_string(&filters, only.size != 0 ? only : span_of(">"));
+    }
+    int result = 0;
+    for (struct span rest = buf_span(&filters); rest.size != 0;) {
+        struct span filter = str_take(&rest, '\0');
+        for (uint64_t high = end; result == 0 && *low < high;) {
+            uint64_t at = high - 1 - min_u64(end - high, (high - *low) / 2);
+            LOCAL_OBJECT(answer);
+            LOCAL_OBJECT(message);
+            LOCAL_BUF(body);
+            buf_printf(&body, "{\"seq\":%" PRIu64 ",\"next_by_subj\":", at);
+            buf_append(&body, filter);
+            buf_append_byte(&body, '}');
+            result = api_ask(self->connection, "STREAM.MSG.GET.", buf_text(&self->name),
+                             buf_text(&body), &answer, why);
+            bool is_older = jet_answer_read(&message, jet_json(&answer, "message")) &&
+                            message.count != 0 && jet_time_read(jet_text(&message, "time")) < us;
+            *low = is_older ? at + 1 : *low;
+            high = is_older ? high : at;
+        }
+    }
+    return result;
+}
+
 /* Until its first message is acknowledged, NATS does not tell where a consumer has begun. So search
  * back for the time of its start. If that time does not fit the deliveries, `next` stays. */
 static int search_start(struct reader *self, const struct jet_object *info,
                         const struct jet_object *config, uint64_t *next, struct buf *why)
 {
     struct span policy = jet_text(config, "deliver_policy");
-    bool is_last = span_is(policy, "last") && jet_json(config, "filter_subjects").size == 0;
-    uint64_t us = jet_time_read(jet_text(info, "created"));
-    us -= min_u64(us, jet_json(info, "cluster").size != 0 ? CLOCKS_DIFFER_US : 0);
-    if (span_is(policy, "by_start_time")) {
-        us = min_u64(us, jet_time_read(jet_text(config, "opt_start_time")));
-    } else if (!is_last && !span_is(policy, "new")) {
+    bool is_last = span_is(policy, "last");
+    if (!is_last && !span_is(policy, "new") && !span_is(policy, "by_start_time")) {
         return 0;
     }
-    struct span filter = jet_text(config, "filter_subject");
     uint64_t end = min_u64(api_number(info, "delivered", "stream_seq") + 1, self->end);
     uint64_t latest = end - min_u64(end, jet_number(info, "num_ack_pending")) + is_last;
     uint64_t low = self->first;
-    int result = 0;
-    for (uint64_t high = latest + 1; result == 0 && low < high;) {
-        uint64_t at = high - 1 - min_u64(latest + 1 - high, (high - low) / 2);
-        LOCAL_OBJECT(answer);
-        LOCAL_OBJECT(message);
-        LOCAL_BUF(body);
-        buf_printf(&body, "{\"seq\":%" PRIu64 ",\"next_by_subj\":", at);
-        json_string(&body, filter.size != 0 ? filter : span_of(">"));
-        buf_append_byte(&body, '}');
-        result = api_ask(self->connection, "STREAM.MSG.GET.", buf_text(&self->name),
-                         buf_text(&body), &answer, why);
-        bool is_older = jet_answer_read(&message, jet_json(&answer, "message")) &&
-                        message.count != 0 && jet_time_read(jet_text(&message, "time")) < us;
-        low = is_older ? at + 1 : low;
-        high = is_older ? high : at;
-    }
+    int result = search_time(self, info, config, &low, latest + 1, why);
     *next = low <= latest ? max_u64(low - is_last, 1) : *next;
+    return result;
+}
+
+/* With last_per_subject, tell the gateway where the list of last messages ends. A consumer that has
+ * finished more messages than there are subjects is past it, whatever its time of creation: that
+ * time can move when nats-server restarts. */
+static int search_until(struct reader *self, const struct jet_object *info,
+                        const struct jet_object *config, uint64_t next, struct buf *spec,
+                        struct buf *why)
+{
+    if (!span_is(jet_text(config, "deliver_policy"), "last_per_subject") ||
+        self->subjects == self->messages ||
+        api_number(info, "ack_floor", "consumer_seq") > self->subjects) {
+        return 0;
+    }
+    uint64_t until = next;
+    int result = search_time(self, info, config, &until, self->end, why);
+    if (until > next) {
+        LOCAL_BUF(labels);
+        buf_append(&labels, group_spec_view(buf_span(spec)).labels);
+        buf_printf(&labels, "\n" JET_LABEL_UNTIL "=%" PRIu64, until);
+        VIEW_WRITE(spec, group_spec, .labels = buf_span(&labels));
+    }
     return result;
 }
 
@@ -236,6 +277,7 @@ static int group_add(struct reader *self, struct span json, struct buf *groups, 
     uint64_t next =
         max_u64(api_number(&info, part, "stream_seq") + 1, jet_number(&config, "opt_start_seq"));
     int result = next == 1 ? search_start(self, &info, &config, &next, why) : 0;
+    result = result == 0 ? search_until(self, &info, &config, next, &spec, why) : result;
     uint64_t retention = stream_spec_view(buf_span(&self->spec)).retention;
     if (retention != 0 && jet_may_give_up(&config)) {
         jet_stream_name(&queue, buf_span(&self->name));

@@ -26,7 +26,7 @@ struct reader {
     struct buf spec;
     struct jet_traits traits;
     bool takes_consumer; /* one more changes nothing for the stream's users */
-    uint64_t created_us, first, end, messages, bytes;
+    uint64_t created_us, first, end, messages, subjects, bytes;
 
     struct buf consumer; /* "STREAM.NAME" of our own one; empty: none */
     uint64_t consumer_next;

@@ -128,6 +128,8 @@ def test_a_consumer_without_acknowledgements_keeps_its_start(new: Node) -> None:
             (5, "by_start_sequence", {"opt_start_seq": 5}),
             (7, "by_start_time", {"opt_start_time": time}),
         ]
+        if old.api("INFO")["api"].get("level"):  # nats-server 2.9 has only one filter
+            starts.append((19, "last", {"filter_subjects": ["late.1", "late.3", "late.2"]}))
         cases = {f"c{i}_{held}": (held, *one) for i, one in enumerate(starts) for held in (0, 3)}
         for name, (_, _, policy, more) in cases.items():
             config = {"durable_name": name, "ack_policy": "explicit", "deliver_policy": policy}
@@ -144,6 +146,47 @@ def test_a_consumer_without_acknowledgements_keeps_its_start(new: Node) -> None:
     for name, (_, first, *_) in cases.items():
         copy.request(f"$JS.API.CONSUMER.MSG.NEXT.late.{name}", "1")
         assert copy.api(f"CONSUMER.INFO.late.{name}")["delivered"]["stream_seq"] == first, name
+
+
+def test_a_list_of_last_messages_goes_on(new: Node) -> None:
+    def create(name: str, **more: str) -> None:
+        config = {"durable_name": name, "ack_policy": "explicit", "filter_subject": "list.*"}
+        config |= {"deliver_policy": "last_per_subject", **more}
+        old.api(f"CONSUMER.DURABLE.CREATE.list.{name}", {"stream_name": "list", "config": config})
+
+    def take(peer: Peer, name: str, acknowledges: bool = True) -> int:
+        message = peer.request(f"$JS.API.CONSUMER.MSG.NEXT.list.{name}", "1")
+        if acknowledges:
+            peer.request(message.reply, "+ACK")
+        return message.seq
+
+    store = "-sd", str(new.dir / "lists")
+    with nats_server(*store) as address:
+        old = Peer(address)
+        old.api("STREAM.CREATE.list", {"name": "list", "subjects": ["list.*"]})
+        create("past")
+        for subject in "aaabbbcccc":
+            old.request(f"list.{subject}", "old")
+        assert [take(old, "past") for _ in range(6)] == [1, 2, 3, 4, 5, 6]
+        saved = next((new.dir / "lists").rglob("past")) / "o.dat"
+        wait_for(lambda: saved.exists() and b"\6" * 4 in saved.read_bytes())
+    with nats_server(*store) as address:
+        old = Peer(address)
+        create("past", description="moves the time of creation")
+    with nats_server(*store) as address:
+        old = Peer(address)
+        for name in "idle", "holds", "midway":
+            create(name)
+        assert take(old, "holds", False) == take(old, "midway") == 3
+        for _ in range(2):
+            old.request("list.d", "new")
+        mirror(new, "list", address)
+        new.adminctl("mirror", "promote", "list")
+    new.adminctl("mirror", "delete", "list", "--yes", "list")
+    copy = Peer(new.address("nats"))
+    for name, rest in {"idle": [3, 6], "holds": [3, 6], "midway": [6], "past": [7, 8, 9]}.items():
+        got = [take(copy, name) for _ in range(len(rest) + 3)]
+        assert got == [*rest, 10, 11, 12], (name, got)
 
 
 def test_a_damaged_message_is_no_gap(new: Node) -> None:

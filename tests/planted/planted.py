@@ -138,8 +138,10 @@ def find_in_system(bug: Bug, build_dir: Path, folder: Path, names: str) -> str:
         build(bug, [*filter(Path.exists, objects), *libraries], tests)
         (folder / "bin").mkdir()
     elif program == "copier":
-        program = "railgun-copier"
-        build(bug, [build_dir / "copier/railgun/railgun.o", *libraries], folder / "bin" / program)
+        source = Path(bug.changes[0].file).parent.name.replace("copier", "railgun")
+        program = f"railgun-copier-{source}".removesuffix("-railgun")
+        libraries += map(Path, {"kafka": ["-lrdkafka"], "nats": ["-lnats"]}.get(source, []))
+        build(bug, [*build_dir.glob(f"copier/{source}/*.o"), *libraries], folder / "bin" / program)
     else:
         build(bug, [build_dir / program / f"{program}.o", *libraries], folder / "bin" / program)
         tests.parent.mkdir(parents=True)
