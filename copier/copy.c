@@ -155,8 +155,9 @@ static void read_state(struct copy *self)
     buf_reset(&attempt->state_why);
     if (type->state(attempt->reader, since_us, state, &attempt->state_why) != 0) {
         source_state_release(state);
-        attempt->state_failures++;
-        attempt->state_due_us = began_us + FROZEN_STATE_US + 3 * (client_now_us() - began_us);
+        uint64_t took_us = client_now_us() - began_us;
+        attempt->state_failures += (unsigned) max_u64(took_us / 1000000, 1);
+        attempt->state_due_us = began_us + FROZEN_STATE_US + 3 * took_us;
         return;
     }
     attempt->state_failures = 0;

@@ -10,7 +10,7 @@
 #include "common/wire/kafka_topic.h"
 #include "copier/kafka/private.h"
 
-enum { GROUPS_AT_ONCE = 100 };
+enum { GROUPS_AT_ONCE = 100, OFFSETS_PARTITIONS = 50 /* Kafka's default */ };
 
 struct positions {
     struct buf stream;
@@ -106,14 +106,19 @@ static rd_kafka_resp_err_t positions_take(struct source *self, const rd_kafka_ev
     return error;
 }
 
+/* Without `groups`, it asks for unused names. Their hashes are consecutive, so each belongs to
+ * another partition of __consumer_offsets. */
 static rd_kafka_resp_err_t
 positions_ask(struct source *self, const rd_kafka_ConsumerGroupListing_t **groups, size_t count)
 {
     rd_kafka_queue_t *queues[GROUPS_AT_ONCE];
     rd_kafka_resp_err_t error = RD_KAFKA_RESP_ERR_NO_ERROR;
     for (size_t i = 0; i < count; i++) {
+        LOCAL_BUF(unused);
+        buf_printf(&unused, "railgun-copier-%c", 'A' + (int) i);
         rd_kafka_ListConsumerGroupOffsets_t *request = rd_kafka_ListConsumerGroupOffsets_new(
-            rd_kafka_ConsumerGroupListing_group_id(groups[i]), NULL);
+            groups != NULL ? rd_kafka_ConsumerGroupListing_group_id(groups[i]) : buf_text(&unused),
+            NULL);
         queues[i] = rd_kafka_queue_new(self->groups);
         rd_kafka_ListConsumerGroupOffsets(self->groups, &request, 1, NULL, queues[i]);
         rd_kafka_ListConsumerGroupOffsets_destroy(request);
@@ -140,7 +145,8 @@ static rd_kafka_resp_err_t positions_read(struct source *self)
     }
     /* It never joins. Without a group, librdkafka 2.0 crashes when a coordinator has moved. */
     const rd_kafka_metadata_t *brokers = NULL;
-    if (!kafka_client(self->groups_conf, "group.id=railgun-copier", &self->groups) ||
+    LOCAL_BUF(ignored);
+    if (!login_client(self->groups_conf, "group.id=railgun-copier", &self->groups, &ignored) ||
         rd_kafka_metadata(self->groups, false, NULL, &brokers, SOURCE_TIMEOUT_MS) != 0) {
         return RD_KAFKA_RESP_ERR__TRANSPORT;
     }
@@ -163,6 +169,13 @@ static rd_kafka_resp_err_t positions_read(struct source *self)
         }
     }
     rd_kafka_event_destroy(answer);
+    /* The list silently omits the groups of an offline partition of __consumer_offsets. Our user
+     * may not see that topic, so each partition must answer for a group. */
+    if (error == 0) {
+        error = positions_ask(self, NULL, OFFSETS_PARTITIONS);
+        error = error == RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED ? RD_KAFKA_RESP_ERR_NO_ERROR
+                                                                      : error;
+    }
     return error == RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE ? RD_KAFKA_RESP_ERR_NO_ERROR : error;
 }
 

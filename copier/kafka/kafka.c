@@ -10,7 +10,7 @@
 #include "common/wire/kafka_topic.h"
 #include "copier/kafka/private.h"
 
-enum { TOPICS_US = 2000000, THREADS = 16, TEXT_SIZE = 400 };
+enum { TOPICS_US = 2000000, THREADS = 16 };
 
 /* --- connecting --- */
 
@@ -32,24 +32,6 @@ static int on_close(int fd, void *ud)
     return close(fd);
 }
 
-bool kafka_client(rd_kafka_conf_t *conf, const char *settings, rd_kafka_t **client)
-{
-    char name[TEXT_SIZE];
-    char value[TEXT_SIZE];
-    for (int size = 0; sscanf(settings, " %99[^=]=%99s%n", name, value, &size) == 2;
-         settings += size) {
-        (void) rd_kafka_conf_set(conf, name, value, NULL, 0); /* some need a newer librdkafka */
-    }
-    if (*client == NULL) {
-        rd_kafka_conf_t *own = rd_kafka_conf_dup(conf);
-        *client = rd_kafka_new(RD_KAFKA_CONSUMER, own, cause, sizeof(cause));
-        if (*client == NULL) {
-            rd_kafka_conf_destroy(own);
-        }
-    }
-    return *client != NULL;
-}
-
 static int connect_to(const char *from, const char *secret, struct source **ret_source,
                       struct buf *why)
 {
@@ -64,26 +46,25 @@ static int connect_to(const char *from, const char *secret, struct source **ret_
     rd_kafka_conf_set_log_cb(conf, NULL);
     bool is_made =
         rd_kafka_conf_set(conf, "bootstrap.servers", from + strlen("kafka://"), NULL, 0) == 0 &&
-        kafka_client(conf,
+        login_client(conf,
                      "client.id=railgun-copier socket.timeout.ms=10000 socket.nagle.disable=true "
                      "topic.metadata.refresh.interval.ms=30000 isolation.level=read_uncommitted",
-                     &self.admin) &&
-        kafka_client(
+                     &self.admin, why) &&
+        login_client(
             conf,
             "isolation.level=read_committed auto.offset.reset=error auto.commit.enable=false "
             "enable.auto.commit=false enable.partition.eof=true check.crcs=true "
             "fetch.wait.max.ms=1 "
             "fetch.queue.backoff.ms=10 max.partition.fetch.bytes=16384 queued.min.messages=100",
-            &self.singles);
+            &self.singles, why);
     rd_kafka_conf_set_closesocket_cb(conf, on_close);
     is_made =
-        is_made && kafka_client(conf,
+        is_made && login_client(conf,
                                 "max.partition.fetch.bytes=1048576 queued.min.messages=100000 "
                                 "queued.max.messages.kbytes=8192",
-                                &self.pages);
+                                &self.pages, why);
     if (!is_made) {
         rd_kafka_conf_destroy(conf);
-        buf_append_text(why, cause);
         return ERR_BAD_CONFIG;
     }
     rd_kafka_conf_set_closesocket_cb(conf, NULL);

@@ -1,5 +1,5 @@
-/* login: reads a mirror's secret, a file of Kafka's properties. Must accept only logins and
- * certificates, because other properties can load code. Must never show a value. */
+/* login: makes clients with a mirror's secret, a file of Kafka's properties. Must accept only
+ * logins and certificates, because other properties can load code. Must never show a value. */
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "copier/kafka/private.h"
@@ -77,4 +77,24 @@ rd_kafka_conf_t *login_conf(const char *secret, struct buf *why)
         rd_kafka_conf_destroy(conf);
     }
     return problem == NULL ? conf : NULL;
+}
+
+bool login_client(rd_kafka_conf_t *conf, const char *settings, rd_kafka_t **client, struct buf *why)
+{
+    char name[TEXT_SIZE];
+    char value[TEXT_SIZE];
+    char cause[TEXT_SIZE];
+    for (int size = 0; sscanf(settings, " %99[^=]=%99s%n", name, value, &size) == 2;
+         settings += size) {
+        (void) rd_kafka_conf_set(conf, name, value, NULL, 0); /* some need a newer librdkafka */
+    }
+    if (*client == NULL) {
+        rd_kafka_conf_t *own = rd_kafka_conf_dup(conf);
+        *client = rd_kafka_new(RD_KAFKA_CONSUMER, own, cause, sizeof(cause));
+        if (*client == NULL) {
+            rd_kafka_conf_destroy(own);
+            buf_append_text(why, cause);
+        }
+    }
+    return *client != NULL;
 }

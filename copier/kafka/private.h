@@ -8,6 +8,8 @@
 #include "common/base/err.h"
 #include "copier/page.h"
 
+enum { TEXT_SIZE = 400 };
+
 struct source {
     rd_kafka_t *admin;       /* its ends include open transactions */
     rd_kafka_t *pages;       /* fetches much at once */
@@ -44,12 +46,12 @@ static inline int kafka_check(rd_kafka_resp_err_t error, const char *what, struc
     return error != 0 ? ERR_AGAIN : 0;
 }
 
-/* kafka.c: make the client, unless it exists. `settings` has NAME=VALUE, separated by spaces. They
- * stay in `conf` for the next client. */
-bool kafka_client(rd_kafka_conf_t *conf, const char *settings, rd_kafka_t **client);
-
 /* login.c: returns NULL if the properties in `secret` are wrong. */
 rd_kafka_conf_t *login_conf(const char *secret, struct buf *why);
+/* Make the client, unless it exists. `settings` has NAME=VALUE, separated by spaces. They stay in
+ * `conf` for the next client. */
+bool login_client(rd_kafka_conf_t *conf, const char *settings, rd_kafka_t **client,
+                  struct buf *why);
 
 /* admin.c: append a topic's settings as lines, or a partition's groups as a SourceState. */
 int admin_settings(const struct reader *reader, int32_t leader, struct buf *settings,

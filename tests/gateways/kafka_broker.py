@@ -6,6 +6,7 @@ one log. Each batch is a segment, so a Fetch brings only one.
 
 import collections
 import contextlib
+import functools
 import io
 import socket
 import struct
@@ -15,7 +16,7 @@ from kafka.record import default_records, util  # type: ignore[import]
 
 FETCH, OFFSETS, METADATA, POSITIONS, COORDINATOR, GROUPS, VERSIONS = 1, 2, 3, 9, 10, 16, 18
 HIGHEST = {0: 3, FETCH: 4, OFFSETS: 2, METADATA: 1, POSITIONS: 2, COORDINATOR: 0, GROUPS: 0}
-NOT_COORDINATOR = 16
+NO_COORDINATOR, NOT_COORDINATOR = 15, 16
 IN_TRANSACTION, MARKER = 16, 48
 PRODUCER = 7
 
@@ -36,6 +37,12 @@ def take(request: io.BytesIO, form: str) -> tuple[int, ...]:
     return struct.unpack(f">{form}", request.read(struct.calcsize(f">{form}")))
 
 
+def partition_of(group: bytes) -> int:
+    """Return the group's partition of __consumer_offsets."""
+    code = functools.reduce(lambda code, byte: code * 31 + byte, group, 0)
+    return abs((code + 2**31) % 2**32 - 2**31) % 50
+
+
 class Brokers:
     def __init__(self, partitions: int = 1) -> None:
         self.partitions = partitions
@@ -43,6 +50,7 @@ class Brokers:
         self.open_at: int | None = None
         self.aborted: list[tuple[int, int]] = []
         self.coordinator = self.position = self.fetch_error = 0
+        self.offline = -1  # a partition of __consumer_offsets
         self.requests = collections.Counter[int]()
         self.fetchers = set[socket.socket]()
         self.alive = {node: socket.create_server(("127.0.0.1", 0)) for node in (0, 1)}
@@ -103,7 +111,7 @@ class Brokers:
         return head + pack("i", len(batch)) + batch
 
     def answer(self, node: int, key: int, version: int, request: io.BytesIO) -> bytes:
-        topic, coordinates = text("real"), node == self.coordinator
+        topic = text("real")
         if key == VERSIONS:
             known = [pack("hhh", each, 0, highest) for each, highest in HIGHEST.items()]
             return pack("h", 35) + array() if version else pack("h", 0) + array(*known)
@@ -111,13 +119,16 @@ class Brokers:
             brokers = array(*(self.broker(each) + text("") for each in list(self.alive)))
             parts = [pack("h6i", 0, i, 0, 1, 0, 1, 0) for i in range(self.partitions)]
             return brokers + pack("i", 0) + array(pack("h", 0) + topic + b"\0" + array(*parts))
+        group = request.read(take(request, "h")[0]) if key in (COORDINATOR, POSITIONS) else b"g"
+        is_offline = partition_of(group) == self.offline
+        coordinates = node == self.coordinator and not is_offline
         if key == COORDINATOR:
-            return pack("h", 0) + self.broker(self.coordinator)
+            return pack("h", NO_COORDINATOR * is_offline) + self.broker(self.coordinator)
         if key == GROUPS:
             return pack("h", 0) + array(*[text("g") + text("consumer")] * coordinates)
         if key == POSITIONS:
-            found = array(topic + array(pack("iqhh", 0, self.position, 0, 0))) + pack("h", 0)
-            return found if coordinates else array() + pack("h", NOT_COORDINATOR)
+            found = [topic + array(pack("iqhh", 0, self.position, 0, 0))] * (group == b"g")
+            return array(*found * coordinates) + pack("h", 0 if coordinates else NOT_COORDINATOR)
         if key == OFFSETS:
             asked = [take(request, "iq") for _ in range(take(request, "15xi")[0])]
             parts = [pack("ihqq", i, 0, -1, len(self.log) * (at == -1)) for i, at in asked]

@@ -8,7 +8,7 @@ from typing import Any
 import confluent_kafka as rd  # type: ignore[import]
 from confluent_kafka import admin
 from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
-from kafka_broker import IN_TRANSACTION, Brokers
+from kafka_broker import IN_TRANSACTION, OFFSETS, Brokers, partition_of
 from kafka_test import token_of
 
 
@@ -144,6 +144,23 @@ def test_positions_follow_their_coordinator(new: Node) -> None:
     old.stop(1)
     commit()
     assert len(old.fetchers) <= 2, "the copier has crashed"
+    forget(new, "real")
+
+
+def test_groups_that_are_offline_keep_their_positions(new: Node) -> None:
+    def has_position() -> bool:
+        asked = old.requests[OFFSETS]
+        wait_for(lambda: old.requests[OFFSETS] > asked)  # once for each round of the copier
+        return bool(re.search(r"floor +1", attempt(new, "group", "info", "real", "g")))
+
+    old = Brokers()
+    old.append(b"a")
+    old.position = 1
+    assert mirror(new, "real", old.address).startswith("0 ")
+    wait_for(has_position)
+    old.offline = partition_of(b"g")
+    wait_for(lambda: not has_position() or "positions" in attempt(new, "mirror", "info", "real"))
+    assert has_position()
     forget(new, "real")
 
 

@@ -13,6 +13,7 @@ enum { SECOND_US = 1000000, TEXT_SIZE = 100 };
 static struct {
     const char *text;
     const char *after_read; /* it becomes this text right after the next read */
+    const char *at_state;   /* the same, right before the next state */
     bool then_reconnects;
     const char *id;
     uint64_t first, floor, per_key, lag_max_ms, connection, since_us;
@@ -77,6 +78,8 @@ static int far_state(struct reader *reader, uint64_t since_us, struct source_sta
 {
     (void) reader;
     far.since_us = since_us;
+    far.text = far.at_state != NULL ? far.at_state : far.text;
+    far.at_state = NULL;
     if (far.lacks_state) {
         buf_append_text(why, "no coordinator");
         return ERR_TIMEOUT;
@@ -181,7 +184,7 @@ static void home_read(struct read_view read, struct buf *out)
     uint64_t offset = start_view(read.start).offset;
     ck_assert_uint_lt(offset, end_of(home.text));
     char key = home.text[offset - 1];
-    if (key != '.' && (!read.has_key || read.key.data[0] == key)) {
+    if (key != '.' && (!read.has_key || read.key.data[0] == (uint8_t) key)) {
         append(&batch, home.text, offset);
     }
     VIEW_WRITE(out, read_ok, .base_offset = offset, .count = batch.size != 0,
@@ -316,6 +319,16 @@ TEST(a_state_is_dropped_with_its_connection)
     far.connection++;
     turn(1, "abyz", "abyz");
     ck_assert_uint_eq(home.floor, 1);
+}
+
+TEST(a_state_is_read_before_the_histories_are_compared)
+{
+    far.shows_removals = true;
+    turn(1, "ab", "ab");
+    far.at_state = ".x";
+    far.floor = 2;
+    turn(5, "ab", "ab");
+    ck_assert(home.info.diverged && home.floor == 0);
 }
 
 TEST(positions_and_lag_wait_for_their_records)
