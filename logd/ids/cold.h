@@ -17,8 +17,8 @@ int ids_cold_load(struct ids_pool *pool, struct bdb *bdb);
 void ids_cold_pool_release(struct ids_pool *pool);
 /* Write or delete the next blocks. Returns true if there is more to do. */
 bool ids_cold_turn(struct ids_pool *pool);
-/* During recovery: write runs until the memory is within its limit. Returns 0, or an error of the
- * database. */
+/* During recovery: write runs until the memory is within its limit. On a full disk, the IDs stay in
+ * memory, because logd must start to make room. Returns 0, or an error of the database. */
 int ids_cold_relieve(struct ids_pool *pool);
 
 /* These functions work on one stream: */

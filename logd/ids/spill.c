@@ -429,9 +429,13 @@ bool ids_cold_turn(struct ids_pool *pool)
 int ids_cold_relieve(struct ids_pool *pool)
 {
     int error = 0;
-    while (error == 0 && ids_pool_is_over(pool) && pool_begin_spill(pool)) {
-        while (error == 0 && pool->spill != NULL) {
-            error = spill_step(pool, UINT64_MAX);
+    while (error == 0 && ids_pool_is_over(pool) && bdb_has_room(pool->bdb, false) &&
+           pool_begin_spill(pool)) {
+        while (error == 0 && pool->spill != NULL && bdb_has_room(pool->bdb, false)) {
+            error = spill_step(pool, SPILL_BLOCKS_PER_TURN);
+        }
+        if (pool->spill != NULL) {
+            ids_spill_cancel(pool->spill->ids);
         }
     }
     return error;

@@ -357,6 +357,26 @@ TEST_WITHIN(logd_goes_on_while_another_program_fills_the_disk, 120)
     node_down(&node);
 }
 
+TEST_WITHIN(logd_starts_on_a_full_disk_with_more_message_ids_than_its_memory_holds, 120)
+{
+    struct node *node = node_on_small_disk();
+    if (node == NULL) {
+        return;
+    }
+    node_start_all(node);
+    node_expect(node, "$A bench publish ids --ids -n 120000 --size 16", 0);
+    node_kill(node, NODE_LOGD);
+    ballast_put(node, 0, 0);
+    node_set(node, NODE_LOGD, "memory.ids=1M");
+    node_run(node, NODE_LOGD);
+    node_expect(node, "$A read ids -n 1", 0);
+    ballast_take(node, 0);
+    ck_assert(WAIT_FOR(has_metric(node, "railgun_journal_full 0"), LONG));
+    node_expect(node, "echo more | $A pub ids", 0);
+    ck_assert(!node_logged(node, NODE_LOGD, "database failed"));
+    node_down(&node);
+}
+
 TEST_WITHIN(a_disk_too_small_for_the_settings_is_named_at_the_start, 60)
 {
     struct node *node = node_on_small_disk();
