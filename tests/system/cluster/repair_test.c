@@ -209,6 +209,7 @@ TEST_WITHIN(a_repair_takes_what_the_store_has_more, 180)
     expect_records(&cluster, "late", 7);
     OK(&cluster, 0, "seq 201 205 | $A pub s; $A consume s -g g -n 55 | cmp - <(seq 151 205)");
     wait_for_three(&cluster, "s");
+    wait_for_three(&cluster, "late");
     OK(&cluster, 0, "$A store take-over --yes; $A store ship --wait"); /* all have restarted */
     cluster_crash(&cluster, 0);
     OK(&cluster, 1, "$A read s | cmp - <(seq 205); $A read late | cmp - <(seq 7)");

@@ -46,6 +46,9 @@ static int rig_on_send(void *ud, unsigned frontd, uint16_t type, struct span met
         return ERR_AGAIN;
     }
     ck_assert_uint_lt(rig->event_count[frontd], RIG_EVENTS_MAX);
+    if (rig->events[frontd] == NULL) {
+        rig->events[frontd] = mem_new_array(RIG_EVENTS_MAX, sizeof(struct rig_event));
+    }
     struct rig_event *event = &rig->events[frontd][rig->event_count[frontd]++];
     event->type = type;
     event->meta = (struct buf){0};
@@ -100,9 +103,6 @@ void rig_open(struct rig *rig, const struct router_options *options)
                              NULL,        rig};
     memset(rig, 0, sizeof(*rig));
     rig->now_ms = 1000;
-    for (unsigned i = 0; i < RIG_FRONTDS; i++) {
-        rig->events[i] = mem_new_array(RIG_EVENTS_MAX, sizeof(struct rig_event));
-    }
     rig->router = router_new(options != NULL ? options : &defaults, &out, rig->now_ms);
 }
 
