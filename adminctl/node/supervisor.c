@@ -19,8 +19,8 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/bus/presence.h"
-#include "common/daemon/daemon.h"
 #include "common/run/log.h"
+#include "common/run/signals.h"
 #include "common/store/fs.h"
 
 #include "adminctl/base/ctl.h"
@@ -501,7 +501,7 @@ static int prepare(struct supervisor *self)
     (void) sigaddset(&signals, SIGHUP);
     (void) sigaddset(&signals, SIGCHLD);
     (void) sigprocmask(SIG_BLOCK, &signals, NULL);
-    daemon_ignore_signals();
+    signals_ignore_stray();
     for (int kind = 0; kind < NODE_DAEMONS; kind++) {
         /* one raftd, tierd, logd and pushd; several routerds and frontds */
         unsigned instances = kind < 3 || kind > NODE_FRONTD_AT ? 1 : SCALE_MAX;

@@ -24,6 +24,7 @@
 #include "common/run/address.h"
 #include "common/run/descriptors.h"
 #include "common/run/log.h"
+#include "common/run/signals.h"
 #include "common/run/threads.h"
 #include "common/daemon/sd.h"
 #include "common/wire/bus.pb-c.h"
@@ -501,21 +502,11 @@ static void put_metrics(void *ud, const struct metrics_out *out)
 
 /* --- from start to end --- */
 
-void daemon_ignore_signals(void)
-{
-    /* After `stty tostop`, a background process gets SIGTTOU when it logs to the terminal, and
-     * would stop. */
-    static const int ignored[] = {SIGPIPE, SIGXFSZ, SIGUSR1, SIGUSR2, SIGALRM, SIGTTOU};
-    for (size_t i = 0; i < sizeof(ignored) / sizeof(ignored[0]); i++) {
-        (void) signal(ignored[i], SIG_IGN); /* fails only for an invalid signal number */
-    }
-}
-
 static void daemon_prepare_process(void)
 {
     descriptors_fill_standard();
     (void) umask(0077);
-    daemon_ignore_signals();
+    signals_ignore_stray();
     loop_block_signals();
     core_without_secrets();
     /* The loop's thread allocates and ZeroMQ's thread frees, so an arena for each thread would only

@@ -118,10 +118,6 @@ struct daemon_program {
 
 int daemon_main(int argc, char **argv, const struct daemon_program *program);
 
-/* Ignore signals that would end the process without a message. A write beyond the file size limit
- * (SIGXFSZ) then fails with an error. */
-void daemon_ignore_signals(void);
-
 /* --- for the daemon's own code --- */
 struct loop *daemon_loop(struct daemon_context *context);
 struct bus *daemon_bus(struct daemon_context *context);
