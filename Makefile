@@ -14,7 +14,8 @@ BUILD_NOW = $(MAKE) --no-print-directory -j$(JOBS)
 
 VERSION := 0.3.0
 PKGS    := libczmq libzmq libprotobuf-c libconfig
-WARN := -Wall -Wextra -Werror -Wconversion -Wsign-conversion -Wshadow -Wcast-qual -Wswitch-enum -Wvla -Wformat=2 \
+# Warnings depend on the compiler and on optimisation. They are errors except in the default build.
+WARN := -Wall -Wextra $(if $(filter debug,$(BUILD)),,-Werror) -Wconversion -Wsign-conversion -Wshadow -Wcast-qual -Wswitch-enum -Wvla -Wformat=2 \
         -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition -Wundef -Wpointer-arith -Wwrite-strings
 # clang 14 has no -ftrivial-auto-var-init=zero without a second, longer flag.
 MACHINE := $(shell $(CC) -dumpmachine 2> /dev/null || uname -m)
