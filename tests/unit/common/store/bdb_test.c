@@ -17,6 +17,7 @@
 #include "common/base/err.h"
 #include "common/base/rand.h"
 #include "common/store/bdb.h"
+#include "common/store/bdb_room.h"
 
 static const char *const names[] = {"streams", "data", "applied", NULL};
 
@@ -751,6 +752,8 @@ TEST(recovery_on_a_full_disk_writes_more_new_pages_than_the_reserved_file_holds)
     }
     ck_assert_int_eq(waitpid(child, NULL, 0), child);
     fill_disk(disk);
+    /* bdb_open would do this after a first attempt, in which the library leaks memory. */
+    ck_assert(bdb_room_give(disk));
     bdb = open_ok(disk);
     check_value(table_ok(bdb, "data"), NULL, "a", value);
     bdb_close(&bdb);
