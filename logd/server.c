@@ -4,7 +4,6 @@
 
 #include <malloc.h>
 
-#include "common/base/str.h"
 #include "common/bus/bundle.h"
 #include "common/run/small_file.h"
 #include "common/store/lock.h"
@@ -381,7 +380,10 @@ int logd_adopt_cluster(struct logd *self, const struct uuid *cluster)
     if (!uuid_is_nil(&self->cluster)) {
         return uuid_equal(&self->cluster, cluster) ? 0 : ERR_WRONG_CLUSTER;
     }
-    const char *text = STR_FORMAT(UUID_TEXT_SIZE + 1, "%s\n", UUID_TEXT(cluster));
+    char text[UUID_TEXT_SIZE + 1];
+    uuid_format(cluster, text);
+    text[UUID_TEXT_SIZE - 1] = '\n';
+    text[UUID_TEXT_SIZE] = '\0';
     int error = small_file_save(self->options.data_dir, CLUSTER_FILE, span_of(text));
     if (error != 0) {
         log_error("the cluster id cannot be written",
@@ -393,7 +395,8 @@ int logd_adopt_cluster(struct logd *self, const struct uuid *cluster)
     if (self->bus != NULL) {
         bus_set_cluster(self->bus, cluster);
     }
-    log_info("joined a cluster", "cluster=%s", UUID_TEXT(cluster));
+    text[UUID_TEXT_SIZE - 1] = '\0';
+    log_info("joined a cluster", "cluster=%s", text);
     return 0;
 }
 
@@ -410,7 +413,8 @@ static uint64_t gauge_disk_free(void *ud)
 static void read_sync_times(void *ud, struct histogram *histogram)
 {
     const struct logd *self = ud;
-    struct journal_stats stats = journal_stats_read(self->journal);
+    struct journal_stats stats;
+    journal_stats_read(self->journal, &stats);
     *histogram = stats.sync_times;
 }
 
@@ -475,7 +479,8 @@ static void logd_make_counters(struct logd *self)
 static void put_metrics(void *ud, const struct metrics_out *out)
 {
     const struct logd *self = ud;
-    struct journal_stats journal = journal_stats_read(self->journal);
+    struct journal_stats journal;
+    journal_stats_read(self->journal, &journal);
     metrics_put(out, "railgun_streams", hash64_count(self->streams),
                 "Streams stored here, including deleted ones.");
     metrics_put(out, "railgun_tail_bytes", tail_bytes(self->tail),

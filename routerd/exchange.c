@@ -258,7 +258,7 @@ void exchanges_destroy(struct exchanges **self)
     MEM_FREE(*self);
 }
 
-struct exchanges_counts exchanges_count(const struct exchanges *self)
+void exchanges_count(const struct exchanges *self, struct exchanges_counts *ret_counts)
 {
-    return self->counts;
+    *ret_counts = self->counts;
 }

@@ -114,7 +114,9 @@ struct kept *frontd_keep(struct list *where, const struct router_message *messag
         return NULL;
     }
     *kept = (struct kept){.message = *message};
-    span_copy(kept->bytes, message->meta);
+    if (message->meta.size > 0) {
+        memcpy(kept->bytes, message->meta.data, message->meta.size);
+    }
     kept->message.meta = span_make(kept->bytes, message->meta.size);
     list_push_back(where, &kept->link);
     return kept;

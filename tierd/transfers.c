@@ -8,7 +8,6 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/store/fs.h"
 #include "common/wire/fields.h"
 #include "common/wire/tier.view.h"
 #include "tierd/store/check.h"
@@ -434,7 +433,9 @@ static void transfers_end(void *ud)
     if (!join_all(transfers)) {
         return; /* the thread still uses the memory; the process is about to end */
     }
-    fs_close(transfers->event_fd); /* nothing was written to a file */
+    if (transfers->event_fd >= 0) {
+        (void) close(transfers->event_fd); /* nothing was written to a file */
+    }
     drop_all(&transfers->waiting);
     drop_all(&transfers->finished);
     (void) pthread_cond_destroy(&transfers->wake);

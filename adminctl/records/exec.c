@@ -10,8 +10,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/store/fs.h"
-
 enum { EXEC_READ_BYTES = 16 << 10 };
 
 struct child {
@@ -22,8 +20,10 @@ struct child {
 
 static void close_end(int *fd)
 {
-    fs_close(*fd); /* a pipe: no data can be lost */
-    *fd = -1;
+    if (*fd >= 0) {
+        (void) close(*fd); /* a pipe: no data can be lost */
+        *fd = -1;
+    }
 }
 
 static void run_in_child(const char *command, const struct exec_variable *variables,

@@ -6,7 +6,6 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
-#include "common/base/search.h"
 
 #include "adminctl/base/request.h"
 
@@ -182,7 +181,9 @@ static bool take_node(struct census *self, size_t index)
         }
         more = answer->more && answer->n_replicas != 0;
     }
-    sort_items(self->streams, self->count, sizeof(*self->streams), compare_streams);
+    if (self->count != 0) {
+        qsort(self->streams, self->count, sizeof(*self->streams), compare_streams);
+    }
     return error == 0;
 }
 

@@ -21,7 +21,8 @@ static void secret_free(char **secret)
     if (*secret != NULL) {
         explicit_bzero(*secret, strlen(*secret));
     }
-    MEM_FREE(*secret);
+    mem_free(*secret);
+    *secret = NULL;
 }
 
 static char *text_or_null(struct span text)

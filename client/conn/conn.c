@@ -46,7 +46,9 @@ static int inbox_renew(struct inbox *self, size_t size)
     if (chunk == NULL) {
         return ERR_NO_MEMORY;
     }
-    span_copy(payload_data(chunk), left);
+    if (left.size != 0) {
+        memcpy(payload_data(chunk), left.data, left.size);
+    }
     payload_unref(&self->chunk);
     self->chunk = chunk;
     self->start = 0;

@@ -142,7 +142,9 @@ static int reply_take(struct span body, void **ret_payload, size_t *ret_size)
     if (copy == NULL) {
         return error_note(ERR_NO_MEMORY, "no memory for the reply");
     }
-    span_copy(copy, message.payload);
+    if (message.payload.size != 0) {
+        memcpy(copy, message.payload.data, message.payload.size);
+    }
     copy[message.payload.size] = 0;
     if (ret_size != NULL) {
         *ret_size = message.payload.size;

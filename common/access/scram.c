@@ -161,7 +161,8 @@ void scram_destroy(struct scram **self)
         buf_release(&(*self)->said);
         buf_release(&(*self)->signature);
         explicit_bzero(*self, sizeof(**self));
-        MEM_FREE(*self);
+        mem_free(*self);
+        *self = NULL;
     }
 }
 

@@ -166,7 +166,11 @@ static void wheel_advance(struct wheel *self, uint64_t now_ms, struct list *reac
         for (; slots != 0; slots &= slots - 1) {
             struct list *slot =
                 &self->slots[level * WHEEL_SLOTS + (unsigned) __builtin_ctzll(slots)];
-            list_move_all(reached, slot);
+            struct list timers;
+            list_take_all(&timers, slot);
+            while (!list_is_empty(&timers)) {
+                list_push_back(reached, list_pop_front(&timers));
+            }
         }
     }
     self->now_ms = now_ms;

@@ -7,7 +7,6 @@
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/bus/private.h"
-#include "common/store/fs.h"
 
 /* --- sockets --- */
 
@@ -76,7 +75,7 @@ void bus_set_cluster(struct bus *self, const struct uuid *cluster)
     HASH64_EACH (struct bus_link, link, self->links) {
         if (!uuid_is_nil(cluster) && !uuid_is_nil(&link->cluster) &&
             !uuid_equal(cluster, &link->cluster)) {
-            bus_link_close(link);
+            bus_link_fail(link);
         }
     }
 }
@@ -86,7 +85,7 @@ void bus_require_level(struct bus *self, uint32_t level)
     self->level_min = level;
     HASH64_EACH (struct bus_link, link, self->links) {
         if (link->level < level) {
-            bus_link_close(link);
+            bus_link_fail(link);
         }
     }
 }
@@ -204,12 +203,14 @@ void bus_close(struct bus **self)
     }
     bus_mesh_release(bus);
     bus_nodes_release(bus);
-    fs_close(bus->lock_fd);
+    if (bus->lock_fd >= 0) {
+        (void) close(bus->lock_fd);
+    }
     loop_defer_cancel(bus->loop, bus_sweep, bus);
     bus_dir_close(&bus->dir);
     hash64_destroy(&bus->links);
-    hash64_destroy(&bus->local.routes);
-    hash64_destroy(&bus->tcp.routes);
+    bus_listener_release(&bus->local);
+    bus_listener_release(&bus->tcp);
     bus_slots_release(&bus->calls);
     bus_slots_release(&bus->tickets);
     MEM_FREE(*self);

@@ -269,7 +269,9 @@ void replica_set_turn(struct replica_set *self)
             list_push_back(&waiting, node);
         }
     }
-    list_move_all(&self->dirty, &waiting);
+    while ((node = list_pop_front(&waiting)) != NULL) {
+        list_push_back(&self->dirty, node);
+    }
 }
 
 const struct journal *replica_journal(const struct replica *self)

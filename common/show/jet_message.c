@@ -51,7 +51,8 @@ void jet_wish_refuse(struct jet_wishes *self, enum jet_code code, struct span na
                      const char *text)
 {
     self->code = code;
-    buf_set(&self->problem, name);
+    buf_reset(&self->problem);
+    buf_append(&self->problem, name);
     buf_append_text(&self->problem, text);
 }
 

@@ -388,7 +388,9 @@ void journal_writer_round(struct journal *journal)
     journal_writer_show_room(journal);
     pthread_mutex_lock(&journal->lock);
     journal->stats.frames += placed;
-    list_move_all(&journal->done, &round);
+    while (!list_is_empty(&round)) {
+        list_push_back(&journal->done, list_pop_front(&round));
+    }
     pthread_mutex_unlock(&journal->lock);
     if (!self->next_asked && self->end >= self->file.header.file_bytes / 8) {
         writer_ask_next(journal);
@@ -449,7 +451,9 @@ static bool writer_take_work(struct journal *journal)
             pthread_mutex_lock(&journal->lock);
         }
     }
-    list_move_all(&self->work, &journal->submitted);
+    while (!list_is_empty(&journal->submitted)) {
+        list_push_back(&self->work, list_pop_front(&journal->submitted));
+    }
     pthread_mutex_unlock(&journal->lock);
     return go_on;
 }

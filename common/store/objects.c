@@ -57,7 +57,13 @@ int objects_get(const struct objects *self, const char *name, uint64_t position,
     if (fd < 0) {
         return fd;
     }
-    return fs_pread_append(self->ops, fd, size, position, out);
+    size_t got = 0;
+    uint8_t *to = buf_try_reserve(out, size);
+    int error = to != NULL ? fs_pread_some(self->ops, fd, to, size, position, &got) : ERR_NO_MEMORY;
+    if (error == 0) {
+        buf_advance(out, got);
+    }
+    return error;
 }
 
 int objects_cut(const struct objects *self, const char *name, uint64_t size)

@@ -68,7 +68,8 @@ static bool subscribe_quota(const struct session *self, const struct exchange *e
                             struct problem *problem)
 {
     const struct settings *settings = self->frontd->settings;
-    struct subscriptions_counts counts = subscriptions_count(self->frontd->subscriptions);
+    struct subscriptions_counts counts;
+    subscriptions_count(self->frontd->subscriptions, &counts);
     const char *of = NULL;
     uint64_t max = 0;
     if (self->subscription_count >= settings->subscriptions_max) {

@@ -23,6 +23,11 @@ enum {
     ID_SIZE = 8,
 };
 
+static struct registration *registration_at(struct list *node)
+{
+    return LIST_ENTRY(node, struct registration, of_registry);
+}
+
 void router_register_reset(struct router *self)
 {
     self->confirmed = 0;
@@ -144,8 +149,7 @@ static int router_tell_some(struct router *self)
     unsigned count = 0;
     while (node != &routers->registry && count < SUBSCRIPTIONS_MAX &&
            subscriptions.size < SUBSCRIBE_BYTES_MAX) {
-        const struct registration *registration =
-            LIST_ENTRY(node, struct registration, of_registry);
+        const struct registration *registration = registration_at(node);
         INVARIANT(registration->serial > serial);
         size_t one = pb_begin(&subscriptions, ROUTE_SUBSCRIBE__SUBSCRIPTIONS);
         registration_encode(registration, exchanges_index(&exchanges, registration->exchange),

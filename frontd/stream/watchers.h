@@ -11,7 +11,8 @@
 #include "frontd/session/session.h"
 
 struct watchers;
-struct watchers *watchers_new(struct owner *owner, struct frontd *frontd);
+struct watchers *watchers_new(struct frontd *frontd);
+void watchers_destroy(struct watchers **self); /* Call it when all sessions are closed. */
 
 /* Does a watcher use this channel? */
 bool watchers_has(const struct watchers *self, const struct session *session, uint32_t channel);

@@ -173,7 +173,9 @@ static int make_file(void *ud)
         buf_release(&press.chunks[i]);
     }
     mem_free(press.chunks);
-    return error == 0 ? chunks_store(job->chunks, job->name, buf_span(&file), job->reserve) : error;
+    error =
+        error == 0 ? chunks_store(job->chunks, job->name, buf_span(&file), job->reserve) : error;
+    return error;
 }
 
 /* --- in the loop --- */

@@ -354,7 +354,8 @@ static bool step(struct change *self)
 
 static void change_end(struct change *self)
 {
-    logd_cancel_request(self->regroup->logd, &self->request);
+    struct logd *logd = self->regroup->logd;
+    logd_cancel_request(logd, &self->request);
     (void) hash64_remove(self->regroup->changes, self->log_group); /* it is in the table */
     mem_free(self);
 }

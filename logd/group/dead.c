@@ -206,6 +206,12 @@ static int text_read(struct span bytes, char **text)
     return 0;
 }
 
+static void letters_drop_texts(struct dead_letters *letters)
+{
+    MEM_FREE(letters->error);
+    MEM_FREE(letters->consumer);
+}
+
 static int dead_read(struct span bytes, struct dead_letters *letters, struct span *error,
                      struct span *consumer)
 {
@@ -251,7 +257,7 @@ static int letters_read(struct span bytes, bool is_buried, struct dead_letters *
     if (error != 0 || letters.first == 0 || letters.first > letters.last ||
         letters.last > GROUP_OFFSET_MAX || letters.dlq_first > GROUP_OFFSET_MAX ||
         text_read(text, &letters.error) != 0 || text_read(consumer, &letters.consumer) != 0) {
-        dead_letters_release(&letters);
+        letters_drop_texts(&letters);
         return ERR_BAD_FORMAT;
     }
     *ret_letters = letters;
@@ -271,7 +277,7 @@ static int list_decode(struct dead_list *list, struct view_list items, bool is_b
         } else {
             dead_list_put(list, &letters);
         }
-        dead_letters_release(&letters);
+        letters_drop_texts(&letters);
     }
     return error;
 }
@@ -308,7 +314,7 @@ static int letters_apply(struct group_state *self, uint32_t number, struct span 
             break;
         }
     }
-    dead_letters_release(&letters);
+    letters_drop_texts(&letters);
     return 0;
 }
 

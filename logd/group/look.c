@@ -32,12 +32,12 @@ static void numbers_below(struct group_numbers *numbers, const struct ranges *ac
     }
 }
 
-static struct group_numbers numbers_at_rest(const struct group *self)
+static void numbers_at_rest(const struct group *self, struct group_numbers *ret_numbers)
 {
     const struct group_state *state = &self->state;
     uint64_t acked = ranges_total(state->acked);
     uint64_t delayed = ranges_total(state->delayed);
-    struct group_numbers numbers = {
+    *ret_numbers = (struct group_numbers){
         .floor = state->floor,
         .acked_above = acked,
         .holes = ranges_count(state->acked),
@@ -48,18 +48,18 @@ static struct group_numbers numbers_at_rest(const struct group *self)
         .redelivered_total = self->redelivered_total,
         .keys_behind = state->behind.offsets != NULL ? ranges_count(state->behind.offsets) : 0,
     };
-    numbers_below(&numbers, state->acked, state->behind.lowest);
-    return numbers;
+    numbers_below(ret_numbers, state->acked, state->behind.lowest);
 }
 
-struct group_numbers group_numbers(struct group *self)
+void group_numbers(struct group *self, struct group_numbers *ret_numbers)
 {
     if (!self->is_started) {
-        return numbers_at_rest(self);
+        numbers_at_rest(self, ret_numbers);
+        return;
     }
     struct range due = {0};
     bool has_due = group_dues_next(&self->delayed_dues, self->delayed, &due);
-    struct group_numbers numbers = {
+    *ret_numbers = (struct group_numbers){
         .floor = self->floor,
         .acked_above = ranges_total(self->acked),
         .holes = ranges_count(self->acked),
@@ -72,10 +72,9 @@ struct group_numbers group_numbers(struct group *self)
         .redelivered_total = self->redelivered_total,
     };
     if (self->keys != NULL) {
-        numbers.keys_behind = self->keys->behind_count;
-        numbers_below(&numbers, self->acked, self->keys->behind_lowest);
+        ret_numbers->keys_behind = self->keys->behind_count;
+        numbers_below(ret_numbers, self->acked, self->keys->behind_lowest);
     }
-    return numbers;
 }
 
 /* --- pending --- */

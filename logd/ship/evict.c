@@ -2,6 +2,7 @@
  * them. Must never evict a record that it has not read in the store for this batch. */
 #include "logd/ship/evict.h"
 
+#include "logd/base/range.h"
 #include "logd/chunk/chunks.h"
 #include "logd/recovery/seal.h"
 #include "logd/ship/proof.h"
@@ -54,7 +55,8 @@ static void end_batch(struct evictor *self)
         ranges_destroy(&read);
     }
     hash64_destroy(&self->read);
-    MEM_FREE(self->parts);
+    mem_free(self->parts);
+    self->parts = NULL;
     self->is_asked = false;
 }
 

@@ -35,7 +35,8 @@ struct recovery_owner {
 static void recovery_log_problem(const char *event, int error, struct buf *problem,
                                  const char *remedy)
 {
-    const char *shown = STR_ESCAPE(512, buf_span(problem));
+    char shown[512];
+    (void) str_escape(buf_span(problem), shown, sizeof(shown));
     log_error(event, "error=%s detail=\"%s\" remedy=\"%s\"", err_name(error), shown, remedy);
 }
 
@@ -528,6 +529,8 @@ void recovery_release(struct recovery *self)
     catalog_log_close(&self->log);
     catalog_store_close(&self->store);
     catalog_destroy(&self->catalog);
-    fs_close(self->lock_fd);
-    self->lock_fd = -1;
+    if (self->lock_fd >= 0) {
+        (void) close(self->lock_fd);
+        self->lock_fd = -1;
+    }
 }

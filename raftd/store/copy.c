@@ -121,7 +121,8 @@ static uint64_t hash_settings(const struct store_copy *self)
     if (restored != NULL) {
         scan_pack(&facts, &restored->base);
     }
-    return hash_bytes(buf_span(&facts), self->seed);
+    uint64_t hash = hash_bytes(buf_span(&facts), self->seed);
+    return hash;
 }
 
 /* Append what the store should have, except for revision and time. */

@@ -35,7 +35,8 @@ struct cache {
 
 int cache_refused(struct span text, struct buf *problem)
 {
-    buf_printf(problem, "it refuses: %s", STR_ESCAPE(200, text));
+    char shown[200];
+    buf_printf(problem, "it refuses: %s", str_escape(text, shown, sizeof(shown)));
     return ERR_DENIED;
 }
 

@@ -202,7 +202,8 @@ static bool all_have_released(void *ud)
     const struct trio *trio = ud;
     bool all = true;
     for (unsigned i = 0; i < TRIO; i++) {
-        struct journal_stats stats = journal_stats_read(trio->nodes[i].node.logd->journal);
+        struct journal_stats stats;
+        journal_stats_read(trio->nodes[i].node.logd->journal, &stats);
         all = all && stats.first_seq > 2;
     }
     return all;
@@ -248,7 +249,8 @@ TEST(a_node_that_starts_alone_releases_no_file_that_its_replica_needs)
     for (uint64_t end_ms = loop_now_ms(alone->loop) + 500; loop_now_ms(alone->loop) < end_ms;) {
         trio_turn(&trio);
     }
-    struct journal_stats stats = journal_stats_read(alone->logd->journal);
+    struct journal_stats stats;
+    journal_stats_read(alone->logd->journal, &stats);
     ck_assert_uint_eq(stats.first_seq, 1);
 }
 

@@ -123,11 +123,12 @@ static void turn(void *ud)
 {
     struct crash *self = ud;
     const struct logd *logd = self->node.logd;
+    struct journal_stats stats;
     loop_turn(self->node.loop);
     if (!self->is_running || journal_queued_bytes(logd->journal) != 0) {
         return;
     }
-    struct journal_stats stats = journal_stats_read(logd->journal);
+    journal_stats_read(logd->journal, &stats);
     uint64_t files = chunks_files(logd->chunks);
     if (stats.first_seq == self->first_seq && files == self->files &&
         self->syncs == self->seen_syncs) {

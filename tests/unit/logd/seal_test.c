@@ -42,7 +42,8 @@ struct wanted {
 static bool is_released_upto(void *ud)
 {
     const struct wanted *wanted = ud;
-    struct journal_stats stats = journal_stats_read(wanted->node->logd->journal);
+    struct journal_stats stats;
+    journal_stats_read(wanted->node->logd->journal, &stats);
     return stats.first_seq >= wanted->first;
 }
 

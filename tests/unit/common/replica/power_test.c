@@ -158,6 +158,7 @@ static void play_round(struct run *self, unsigned life)
 static void live(struct run *self, unsigned life)
 {
     struct follower *node = self->node;
+    struct journal_stats stats;
     node->power.before_sync = cut_power;
     node->power.ud = self;
     follower_start_and_check(node);
@@ -175,7 +176,7 @@ static void live(struct run *self, unsigned life)
         }
     }
     play_round(self, life);
-    struct journal_stats stats = journal_stats_read(node->journal);
+    journal_stats_read(node->journal, &stats);
     self->released_bytes += stats.released_bytes;
     node->power.is_off = true;
     follower_settle(node);

@@ -11,7 +11,9 @@
 
 static struct routes_counts counts(void)
 {
-    return routes_count(fake.routes);
+    struct routes_counts result;
+    routes_count(fake.routes, &result);
+    return result;
 }
 
 /* Start with one routerd that is ready. */
