@@ -106,18 +106,18 @@ static rd_kafka_resp_err_t positions_take(struct source *self, const rd_kafka_ev
     return error;
 }
 
-/* Without `groups`, it asks for unused names. Their hashes are consecutive, so each belongs to
- * another partition of __consumer_offsets. */
+/* Read the positions of `groups`. If `groups` is NULL, probe `count` partitions of
+ * __consumer_offsets instead, with made-up group names whose hashes are consecutive. */
 static rd_kafka_resp_err_t
 positions_ask(struct source *self, const rd_kafka_ConsumerGroupListing_t **groups, size_t count)
 {
     rd_kafka_queue_t *queues[GROUPS_AT_ONCE];
     rd_kafka_resp_err_t error = RD_KAFKA_RESP_ERR_NO_ERROR;
     for (size_t i = 0; i < count; i++) {
-        LOCAL_BUF(unused);
-        buf_printf(&unused, "railgun-copier-%c", 'A' + (int) i);
+        LOCAL_BUF(probe);
+        buf_printf(&probe, "railgun-copier-%c", 'A' + (int) i);
         rd_kafka_ListConsumerGroupOffsets_t *request = rd_kafka_ListConsumerGroupOffsets_new(
-            groups != NULL ? rd_kafka_ConsumerGroupListing_group_id(groups[i]) : buf_text(&unused),
+            groups != NULL ? rd_kafka_ConsumerGroupListing_group_id(groups[i]) : buf_text(&probe),
             NULL);
         queues[i] = rd_kafka_queue_new(self->groups);
         rd_kafka_ListConsumerGroupOffsets(self->groups, &request, 1, NULL, queues[i]);
@@ -169,8 +169,8 @@ static rd_kafka_resp_err_t positions_read(struct source *self)
         }
     }
     rd_kafka_event_destroy(answer);
-    /* The list silently omits the groups of an offline partition of __consumer_offsets. Our user
-     * may not see that topic, so each partition must answer for a group. */
+    /* The list silently omits the groups of an offline partition of __consumer_offsets. The mirror
+     * may lack the right to describe that topic, so probe each partition instead. */
     if (error == 0) {
         error = positions_ask(self, NULL, OFFSETS_PARTITIONS);
         error = error == RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED ? RD_KAFKA_RESP_ERR_NO_ERROR

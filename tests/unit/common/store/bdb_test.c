@@ -752,7 +752,7 @@ TEST(recovery_on_a_full_disk_writes_more_new_pages_than_the_reserved_file_holds)
     }
     ck_assert_int_eq(waitpid(child, NULL, 0), child);
     fill_disk(disk);
-    /* bdb_open would do this after a first attempt, in which the library leaks memory. */
+    /* Otherwise the first attempt to open fails, and Berkeley DB leaks memory when it fails. */
     ck_assert(bdb_room_give(disk));
     bdb = open_ok(disk);
     check_value(table_ok(bdb, "data"), NULL, "a", value);
