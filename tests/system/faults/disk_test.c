@@ -328,6 +328,8 @@ TEST_WITHIN(logd_goes_on_while_another_program_fills_the_disk, 120)
     ck_assert_int_eq(mount("none", node_path(node, "run", path), "tmpfs", 0, "size=1m,mode=0700"),
                      0);
     node_set(node, NODE_LOGD, "memory.ids=1M"); /* so that the database gets message IDs */
+    /* The disk must still count as full if the database releases its reserved 4 MiB. */
+    node_set(node, NODE_LOGD, "journal.disk_free=8M");
     node_start_all(node);
     struct raw *raw = raw_open(node);
     raw_ensure(raw, "orders", NULL, 0);
