@@ -67,8 +67,7 @@ static void append_text(struct buf *out, const char *text)
         } else if (*text == '-') {
             buf_append_text(out, "\\-");
         } else if (*text == '\n') {
-            buf_append_text(out, "\n.br");
-            buf_append_byte(out, '\n');
+            buf_append_text(out, "\n.br\n");
         } else {
             buf_append_byte(out, (uint8_t) *text);
         }
@@ -125,8 +124,7 @@ static int print_page(void)
     append_text(&page, manual_exit_codes);
     buf_append_text(&page, ".SH ENVIRONMENT\n.TP\nRAILGUN_SERVER\nThe node to connect to if "
                            "neither \\-\\-server nor \\-\\-dir is given.\n");
-    int result = output_write(buf_span(&page));
-    return result == ERR_IO ? CTL_FAILED : CTL_OK;
+    return output_write(buf_span(&page)) == ERR_IO ? CTL_FAILED : CTL_OK;
 }
 
 static bool given_man;

@@ -405,7 +405,7 @@ static void frontd_build(struct frontd *self)
      * output first: this may make room for more deliveries. */
     self->channels = channels_new(self);
     self->crowd = crowd_new(self);
-    self->watchers = watchers_new(self);
+    self->watchers = watchers_new(self->owner, self);
     self->peers = OWNER_NEW(self->owner, struct peers);
     self->ends = owner_hash64(self->owner, NULL);
     self->leaders = leaders_new(self);
@@ -485,7 +485,6 @@ static void frontd_stop(void *ud)
     leaders_destroy(&self->leaders);
     ends_forget_all(self);
     to_logd_destroy(&self->logd);
-    watchers_destroy(&self->watchers);
     limits_destroy(&self->limits);
     INVARIANT(channels_count(self->channels) == 0); /* all were removed with their sessions */
     owner_destroy(&self->owner);

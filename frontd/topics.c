@@ -104,11 +104,9 @@ static void put_metrics(void *ud, const struct metrics_out *out)
 {
     const struct frontd *self = ud;
     struct exchange_counts sum = exchanges_sum(self);
-    struct subscriptions_counts subscriptions;
-    struct routes_counts routes;
     struct responses_counts responses;
-    subscriptions_count(self->subscriptions, &subscriptions);
-    routes_count(self->routes, &routes);
+    struct subscriptions_counts subscriptions = subscriptions_count(self->subscriptions);
+    struct routes_counts routes = routes_count(self->routes);
     responses_count(self->responses, &responses);
 
     metrics_put(out, "railgun_es_published_total", sum.published, "Ephemeral messages published.");

@@ -204,9 +204,7 @@ void logd_on_credit(void *ud, struct bus_link *link)
     events_link_ready(self->events, link);
     leads_on_credit(self->leads, link);
     const struct hash64 *streams = hash64_get(self->links, bus_link_id(link));
-    size_t cursor = 0;
-    struct stream *stream;
-    while (streams != NULL && (stream = hash64_next(streams, &cursor)) != NULL) {
+    HASH64_EACH (struct stream, stream, streams) {
         if (stream->groups != NULL) {
             groups_link_ready(stream->groups, link);
         }

@@ -30,17 +30,6 @@ static bool has_replica(const struct stream *stream)
            !stream->is_removed && !stream->deleted;
 }
 
-static bool is_silent(struct span ask, uint32_t node)
-{
-    struct view_list silent = report_ask_view(ask).silent;
-    for (uint64_t other; view_next_number(&silent, &other);) {
-        if (other == node) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* A number that changes whenever a replica that is behind has got more. */
 static uint64_t read_progress(const struct stream *stream)
 {
@@ -97,7 +86,7 @@ static void put_stream(const struct stream *stream, struct span ask, struct buf 
                                 WITH(leader, 0)));
     }
     if (!leads && (leader.node == 0 || leader.node == replica_id(stream->replica).node ||
-                   !is_silent(ask, leader.node))) {
+                   !view_has_number(report_ask_view(ask).silent, leader.node))) {
         return;
     }
     replica_voters_read(stream->replica, &voters);

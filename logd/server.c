@@ -4,6 +4,7 @@
 
 #include <malloc.h>
 
+#include "common/base/str.h"
 #include "common/bus/bundle.h"
 #include "common/run/small_file.h"
 #include "common/store/lock.h"
@@ -380,10 +381,7 @@ int logd_adopt_cluster(struct logd *self, const struct uuid *cluster)
     if (!uuid_is_nil(&self->cluster)) {
         return uuid_equal(&self->cluster, cluster) ? 0 : ERR_WRONG_CLUSTER;
     }
-    char text[UUID_TEXT_SIZE + 1];
-    uuid_format(cluster, text);
-    text[UUID_TEXT_SIZE - 1] = '\n';
-    text[UUID_TEXT_SIZE] = '\0';
+    const char *text = STR_FORMAT(UUID_TEXT_SIZE + 1, "%s\n", UUID_TEXT(cluster));
     int error = small_file_save(self->options.data_dir, CLUSTER_FILE, span_of(text));
     if (error != 0) {
         log_error("the cluster id cannot be written",
@@ -395,8 +393,7 @@ int logd_adopt_cluster(struct logd *self, const struct uuid *cluster)
     if (self->bus != NULL) {
         bus_set_cluster(self->bus, cluster);
     }
-    text[UUID_TEXT_SIZE - 1] = '\0';
-    log_info("joined a cluster", "cluster=%s", text);
+    log_info("joined a cluster", "cluster=%s", UUID_TEXT(cluster));
     return 0;
 }
 
@@ -413,8 +410,7 @@ static uint64_t gauge_disk_free(void *ud)
 static void read_sync_times(void *ud, struct histogram *histogram)
 {
     const struct logd *self = ud;
-    struct journal_stats stats;
-    journal_stats_read(self->journal, &stats);
+    struct journal_stats stats = journal_stats_read(self->journal);
     *histogram = stats.sync_times;
 }
 
@@ -479,8 +475,7 @@ static void logd_make_counters(struct logd *self)
 static void put_metrics(void *ud, const struct metrics_out *out)
 {
     const struct logd *self = ud;
-    struct journal_stats journal;
-    journal_stats_read(self->journal, &journal);
+    struct journal_stats journal = journal_stats_read(self->journal);
     metrics_put(out, "railgun_streams", hash64_count(self->streams),
                 "Streams stored here, including deleted ones.");
     metrics_put(out, "railgun_tail_bytes", tail_bytes(self->tail),

@@ -12,11 +12,6 @@ static const char SPECIAL[] = "0.0.0.0/8 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 16
                               "172.16.0.0/12 192.0.0.0/24 192.168.0.0/16 198.18.0.0/15 224.0.0.0/3 "
                               "::/96 64:ff9b:1::/48 fc00::/7 fe80::/9 ff00::/8";
 
-bool allow_list_is_valid(const char *list)
-{
-    return networks_are_valid(list);
-}
-
 bool allow_address(const char *list, bool with_loopback, const union address *address)
 {
     struct ip ip;

@@ -5,8 +5,6 @@
 
 #include "common/run/address.h"
 
-/* Is this a list of addresses and networks, such as "10.1.0.0/16, fd00::7"? It may be empty. */
-bool allow_list_is_valid(const char *list);
 /* `with_loopback`: loopback is allowed even if it is not listed. */
 bool allow_address(const char *list, bool with_loopback, const union address *address);
 

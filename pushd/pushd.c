@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/run/log.h"
+#include "common/run/networks.h"
 #include "pushd/allow.h"
 #include "pushd/roster.h"
 
@@ -49,7 +50,7 @@ struct pushd {
 
 static int pushd_check(const void *values, struct buf *problem)
 {
-    if (!allow_list_is_valid(((const struct settings *) values)->allow)) {
+    if (!networks_are_valid(((const struct settings *) values)->allow)) {
         buf_append_text(problem, "push.allow: must be addresses or networks, such as 10.1.0.0/16, "
                                  "with commas between them; names are not possible");
         return ERR_BAD_CONFIG;

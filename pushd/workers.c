@@ -5,6 +5,7 @@
 #include <sys/eventfd.h>
 
 #include "common/base/mem.h"
+#include "common/store/fs.h"
 
 enum { THREADS_MAX = 64, THREADS_OF_KEY_MAX = 4, AGAIN_MS = 1000 };
 
@@ -160,9 +161,7 @@ void workers_destroy(struct workers **self)
 {
     wheel_cancel(loop_wheel((*self)->loop), &(*self)->again_timer);
     loop_fd_remove(&(*self)->watch);
-    if ((*self)->event_fd >= 0) {
-        (void) close((*self)->event_fd); /* it holds no data */
-    }
+    fs_close((*self)->event_fd); /* it holds no data */
     MEM_FREE(*self);
 }
 

@@ -258,7 +258,7 @@ void exchanges_destroy(struct exchanges **self)
     MEM_FREE(*self);
 }
 
-void exchanges_count(const struct exchanges *self, struct exchanges_counts *ret_counts)
+struct exchanges_counts exchanges_count(const struct exchanges *self)
 {
-    *ret_counts = self->counts;
+    return self->counts;
 }

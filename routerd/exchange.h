@@ -95,6 +95,6 @@ bool exchange_is_same(const struct exchange *self, const struct subscription *su
 struct exchanges_counts {
     uint64_t exchanges, matchers, groups;
 };
-void exchanges_count(const struct exchanges *self, struct exchanges_counts *ret_counts);
+struct exchanges_counts exchanges_count(const struct exchanges *self);
 
 #endif

@@ -114,9 +114,7 @@ struct kept *frontd_keep(struct list *where, const struct router_message *messag
         return NULL;
     }
     *kept = (struct kept){.message = *message};
-    if (message->meta.size > 0) {
-        memcpy(kept->bytes, message->meta.data, message->meta.size);
-    }
+    span_copy(kept->bytes, message->meta);
     kept->message.meta = span_make(kept->bytes, message->meta.size);
     list_push_back(where, &kept->link);
     return kept;

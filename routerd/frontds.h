@@ -15,7 +15,6 @@ struct kept {
     struct list link;
     struct router_message message; /* `meta` follows this struct */
     uint32_t done;                 /* lookups: number of topics that were answered */
-    bool is_held;                  /* the message has credit that must be released */
     uint8_t bytes[];
 };
 

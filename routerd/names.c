@@ -58,12 +58,8 @@ struct span name_key(struct span namespace_, struct span name, uint8_t out[NAME_
 {
     INVARIANT(namespace_.size <= NAME_BYTES_MAX && name.size <= NAME_BYTES_MAX);
     out[0] = (uint8_t) namespace_.size;
-    if (namespace_.size > 0) {
-        memcpy(out + 1, namespace_.data, namespace_.size);
-    }
-    if (name.size > 0) {
-        memcpy(out + 1 + namespace_.size, name.data, name.size);
-    }
+    span_copy(out + 1, namespace_);
+    span_copy(out + 1 + namespace_.size, name);
     return span_make(out, 1 + namespace_.size + name.size);
 }
 

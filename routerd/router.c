@@ -7,6 +7,7 @@
 
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/wire/fields.h"
 #include "common/wire/route_lease.h"
 
@@ -264,8 +265,7 @@ static void router_take(struct router *self, struct frontd *frontd,
 {
     int result = router_dispatch(self, frontd, message);
     if (result == ERR_PROTOCOL) {
-        char why[64];
-        (void) snprintf(why, sizeof(why), "malformed message of type %u", message->type);
+        const char *why = STR_FORMAT(64, "malformed message of type %u", message->type);
         self->counts.malformed++;
         frontd_close(self, frontd, why);
     } else if (result < 0) {
@@ -290,7 +290,6 @@ bool router_message(struct router *self, unsigned instance, const struct router_
         frontd_close(self, frontd, err_name(ERR_NO_MEMORY));
         return false;
     }
-    kept->is_held = true;
     return true;
 }
 
@@ -420,8 +419,7 @@ bool router_is_ready(const struct router *self)
 
 void router_count(const struct router *self, struct router_counts *ret_counts)
 {
-    struct exchanges_counts counts;
-    exchanges_count(self->exchanges, &counts);
+    struct exchanges_counts counts = exchanges_count(self->exchanges);
     *ret_counts = self->counts;
     ret_counts->subscriptions = table_count(self->table);
     ret_counts->matchers = counts.matchers;

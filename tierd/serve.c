@@ -79,9 +79,8 @@ static void set_problem(struct serve *self, const char *problem)
     if (problem[0] == '\0') {
         log_info("the store works again", "%s", "action=\"going on\"");
     } else if (is_news) {
-        char shown[sizeof(self->problem)];
         log_warn("the store does not work", "reason=\"%s\" action=\"trying again every %d s\"",
-                 str_escape(span_of(problem), shown, sizeof(shown)), TRY_MS / 1000);
+                 STR_ESCAPE(sizeof(self->problem), span_of(problem)), TRY_MS / 1000);
     }
     tell_all(self);
 }
@@ -89,7 +88,6 @@ static void set_problem(struct serve *self, const char *problem)
 /* After one failure, the cache counts as down until a test succeeds. */
 static void set_cache_problem(struct serve *self, const struct job *job)
 {
-    char shown[sizeof(self->cache_problem)];
     bool failed = job->cache_problem[0] != '\0';
     if (job->is_outdated || failed == (self->cache_problem[0] != '\0') ||
         (!failed && job->cache_use != CACHE_TESTED)) {
@@ -99,7 +97,8 @@ static void set_cache_problem(struct serve *self, const struct job *job)
     if (failed) {
         log_warn("the cache does not work",
                  "reason=\"%s\" action=\"using only the store, and trying again every %d s\"",
-                 str_escape(span_of(job->cache_problem), shown, sizeof(shown)), TRY_MS / 1000);
+                 STR_ESCAPE(sizeof(self->cache_problem), span_of(job->cache_problem)),
+                 TRY_MS / 1000);
     } else {
         log_info("the cache works again", "%s", "action=\"going on\"");
     }

@@ -8,6 +8,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/store/fs.h"
 #include "common/wire/fields.h"
 #include "common/wire/tier.view.h"
 #include "tierd/store/check.h"
@@ -433,9 +434,7 @@ static void transfers_end(void *ud)
     if (!join_all(transfers)) {
         return; /* the thread still uses the memory; the process is about to end */
     }
-    if (transfers->event_fd >= 0) {
-        (void) close(transfers->event_fd); /* nothing was written to a file */
-    }
+    fs_close(transfers->event_fd); /* nothing was written to a file */
     drop_all(&transfers->waiting);
     drop_all(&transfers->finished);
     (void) pthread_cond_destroy(&transfers->wake);

@@ -14,6 +14,7 @@
 
 #include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/base/hex.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
@@ -50,13 +51,6 @@ static unsigned header_sum(const uint8_t header[BLOCK])
         sum += i >= AT_SUM && i < AT_SUM + 8 ? ' ' : header[i];
     }
     return sum;
-}
-
-static void sum_text(const uint8_t sum[SUM_BYTES], char out[SUM_TEXT + 1])
-{
-    for (size_t i = 0; i < SUM_BYTES; i++) {
-        (void) snprintf(out + 2 * i, 3, "%02x", sum[i]);
-    }
 }
 
 /* --- writing --- */
@@ -114,7 +108,7 @@ int archive_write(struct archive_writer *self, const char *name, struct span con
     char text[SUM_TEXT + 1];
     int good = EVP_Digest(content.data, content.size, sum, NULL, EVP_sha256(), NULL);
     INVARIANT(good == 1); /* fails only without memory */
-    sum_text(sum, text);
+    hex_format(sum, SUM_BYTES, text);
     buf_printf(&self->sums, "%s  %s\n", text, name);
     return write_file(self, name, content);
 }
@@ -323,7 +317,7 @@ static int check_sum(const struct archive *self, const struct archive_file *file
     } else if (EVP_Digest(content.data, content.size, sum, NULL, EVP_sha256(), NULL) != 1) {
         error = ERR_NO_MEMORY;
     } else {
-        sum_text(sum, text);
+        hex_format(sum, SUM_BYTES, text);
         error = strncasecmp(text, line, SUM_TEXT) == 0 ? 0 : ERR_BAD_FORMAT;
         if (error != 0) {
             buf_printf(problem, "%s is damaged (bytes %" PRIu64 " to %" PRIu64 ")", file->name,
@@ -392,7 +386,7 @@ static int check_sums(struct archive *self, struct span sums, struct buf *proble
         if (line.size == 0) {
             continue;
         }
-        (void) str_escape(span_make(line.data + at, line.size - at), wanted.name,
+        (void) str_escape(span_after(line, at), wanted.name,
                           sizeof(wanted.name)); /* as the names of the files */
         const struct archive_file *file =
             bsearch(&wanted, self->files, self->count, sizeof(*self->files), by_name);

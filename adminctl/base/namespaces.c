@@ -59,8 +59,7 @@ static bool is_too_old(struct ctl *ctl)
 {
     Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_NAMESPACE),
                              WITH(limit, 1)};
-    int error = ASK_QUIETLY(ctl, &request, NULL, NULL);
-    return error == ERR_BAD_REQUEST;
+    return ASK_QUIETLY(ctl, &request, NULL, NULL) == ERR_BAD_REQUEST;
 }
 
 static int add_namespace(void *ud, const Railgun__ListItem *item)

@@ -18,7 +18,6 @@ struct slot { /* one batch in flight */
     uint64_t started_ns;
     uint64_t stream;
     uint32_t count;
-    bool used;
 };
 
 struct publishing {
@@ -146,8 +145,7 @@ static int ensure_with_ids(struct ctl *ctl, char *name)
     Railgun__StreamSpec spec = {MESSAGE(stream_spec), .dedup = &dedup};
     Railgun__Ensure request = {MESSAGE(ensure), WITH(kind, RAILGUN__KIND__KIND_STREAM),
                                .name = name, .stream = &spec};
-    int result = ASK(ctl, &request, "ensure a stream with ids", NULL);
-    return result == 0 ? 0 : RG_ERR_BAD_CONFIG;
+    return ASK(ctl, &request, "ensure a stream with ids", NULL) == 0 ? 0 : RG_ERR_BAD_CONFIG;
 }
 
 static int ensure_streams(struct ctl *ctl, const struct bench_options *options)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/mode.h"
 #include "common/wire/scan.h"
@@ -184,8 +185,7 @@ static int token_ls(struct ctl *ctl)
     struct output *out = report_list(ctl);
     for (size_t i = 0; i < answer->n_tokens; i++) {
         const Railgun__ClusterTokenInfo *token = answer->tokens[i];
-        char id[20];
-        (void) snprintf(id, sizeof(id), "%016" PRIx64, token->token_id);
+        const char *id = STR_FORMAT(20, "%016" PRIx64, token->token_id);
         output_object(out, NULL);
         output_text(out, "id", span_of(id));
         report_columns(out, &token->base, "created=created_us:time expires=expires_us:time");

@@ -219,11 +219,6 @@ typedef void fsck_file_fn(void *ud, const char *file, const char *problem, const
 
 /* --- names --- */
 
-static int compare(const void *a, const void *b)
-{
-    return strcmp(a, b);
-}
-
 /* List the files of DIR/<folder> with this ending. Returns 0; ERR_NOT_FOUND: there is no such
  * folder; or another error. */
 static int fsck_names_read(int dir_fd, const char *folder, const char *ending,
@@ -238,9 +233,7 @@ static int fsck_names_read(int dir_fd, const char *folder, const char *ending,
             memcpy(names->items[names->count++], list.name, size + 1);
         }
     }
-    if (names->count != 0) {
-        qsort(names->items, names->count, sizeof(*names->items), compare);
-    }
+    sort_items(names->items, names->count, sizeof(*names->items), compare_texts);
     return fs_list_close(&list);
 }
 
@@ -364,14 +357,7 @@ static int explain_all(struct fsck *self)
 static int get_bytes(void *ud, uint64_t position, size_t size, struct buf *out)
 {
     const struct fsck *self = ud;
-    size_t got = 0;
-    uint8_t *to = buf_try_reserve(out, size);
-    int error =
-        to != NULL ? fs_pread_some(NULL, self->fd, to, size, position, &got) : ERR_NO_MEMORY;
-    if (error == 0) {
-        buf_advance(out, got);
-    }
-    return error;
+    return fs_pread_append(NULL, self->fd, size, position, out);
 }
 
 static void on_block(void *ud, const struct uuid *id, const struct chunk_block *block,

@@ -110,10 +110,8 @@ static void note_once(struct noting *self, const char *text)
 
 static void on_unknown(void *ud, struct span field, bool is_of_header)
 {
-    char shown[48];
-    const char *text =
-        STR_FORMAT(PUB_NOTE_SIZE, "the unknown field '%s'%s is not stored",
-                   str_escape(field, shown, sizeof(shown)), is_of_header ? " of a header" : "");
+    const char *text = STR_FORMAT(PUB_NOTE_SIZE, "the unknown field '%s'%s is not stored",
+                                  STR_ESCAPE(48, field), is_of_header ? " of a header" : "");
     note_once(ud, text);
 }
 

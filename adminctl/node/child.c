@@ -19,6 +19,7 @@
 
 #include "adminctl/base/node_folder.h"
 #include "adminctl/base/node_conf.h"
+#include "common/base/str.h"
 #include "common/store/fs.h"
 
 enum { LOG_TAIL_BYTES = 4096 };
@@ -97,8 +98,7 @@ static int log_path(const struct child *self, const struct child_place *place,
                     char ret_path[NODE_PATH_MAX])
 {
     char name[CHILD_NAME_SIZE + 8];
-    char part[CHILD_NAME_SIZE + 16];
-    (void) snprintf(part, sizeof(part), "log/%s", child_log_name(self, name));
+    const char *part = STR_FORMAT(CHILD_NAME_SIZE + 16, "log/%s", child_log_name(self, name));
     return node_path(place->dir, part, ret_path);
 }
 

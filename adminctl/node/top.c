@@ -5,6 +5,7 @@
 
 #include "adminctl/base/report.h"
 #include "common/base/mem.h"
+#include "common/base/search.h"
 #include "common/wire/client.pb-c.h"
 
 static struct top_row *add(struct top_sample *self, enum top_kind kind, const char *name)
@@ -90,9 +91,7 @@ static int compare_rates(const void *a, const void *b)
 
 static void sort(struct top_list *list, int (*compare)(const void *a, const void *b))
 {
-    if (list->count > 0) {
-        qsort(list->rows, list->count, sizeof(list->rows[0]), compare);
-    }
+    sort_items(list->rows, list->count, sizeof(list->rows[0]), compare);
 }
 
 /* The rate per second. 0 if the total is lower than before: then the stream is new, or the daemon

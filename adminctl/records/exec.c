@@ -10,6 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/store/fs.h"
+
 enum { EXEC_READ_BYTES = 16 << 10 };
 
 struct child {
@@ -20,10 +22,8 @@ struct child {
 
 static void close_end(int *fd)
 {
-    if (*fd >= 0) {
-        (void) close(*fd); /* a pipe: no data can be lost */
-        *fd = -1;
-    }
+    fs_close(*fd); /* a pipe: no data can be lost */
+    *fd = -1;
 }
 
 static void run_in_child(const char *command, const struct exec_variable *variables,

@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/search.h"
 
 #include "adminctl/base/request.h"
 
@@ -181,9 +182,7 @@ static bool take_node(struct census *self, size_t index)
         }
         more = answer->more && answer->n_replicas != 0;
     }
-    if (self->count != 0) {
-        qsort(self->streams, self->count, sizeof(*self->streams), compare_streams);
-    }
+    sort_items(self->streams, self->count, sizeof(*self->streams), compare_streams);
     return error == 0;
 }
 

@@ -160,9 +160,8 @@ static int store_take_over(struct ctl *ctl)
     Railgun__Cluster request = {MESSAGE(cluster), WITH(take_over, 1),
                                 .has_master_key = keys.size != 0,
                                 .master_key = {keys.size, keys.data}};
-    result = result == 0 ? use(ctl, ctl->argument_count != 0 ? ctl->arguments[0] : NULL, &request)
-                         : result;
-    return result;
+    return result == 0 ? use(ctl, ctl->argument_count != 0 ? ctl->arguments[0] : NULL, &request)
+                       : result;
 }
 
 static int store_cache(struct ctl *ctl)
@@ -378,8 +377,7 @@ static int store_check(struct ctl *ctl)
     int result = given_file != NULL ? key_file_open(given_file, &keys) : 0;
     result = result != 0 ? result : test_store(ctl);
     result = result != 0 ? result : store_missing_check_all(ctl);
-    result = result != 0 ? result : check_keys(ctl, buf_span(&keys));
-    return result;
+    return result != 0 ? result : check_keys(ctl, buf_span(&keys));
 }
 
 /* Returns 0, ERR_CLOSED or ERR_IO. */

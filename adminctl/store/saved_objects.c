@@ -73,9 +73,7 @@ static void sort(struct lost_objects *self)
 {
     self->items = (struct listed *) (void *) self->list.data;
     self->count = self->list.size / sizeof(struct listed);
-    if (self->count != 0) {
-        qsort(self->items, self->count, sizeof(struct listed), compare);
-    }
+    sort_items(self->items, self->count, sizeof(struct listed), compare);
     for (size_t i = self->count; i-- > 0;) {
         struct listed *item = &self->items[i];
         bool has_next = i + 1 < self->count && item[1].object.mark == item->object.mark;

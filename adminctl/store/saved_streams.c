@@ -214,8 +214,7 @@ static int read_head(struct span masters, struct recents *recents, const struct 
         stream->is_forked = recents_take_state(recents, id, masters, object, &state);
     }
     error = error == 0 ? read_state(buf_span(&state), stream) : error;
-    error = error == 0 ? wrap_key(masters, object, stream) : error;
-    return error;
+    return error == 0 ? wrap_key(masters, object, stream) : error;
 }
 
 /* A state that may be readable later is not replaced by an older one: then the stream would lack

@@ -53,8 +53,7 @@ static bool has_header(const struct rg_record *record, const char *name, const c
 static bool is_copy(const struct rg_record *record, const char *stream, const char *group,
                     uint64_t offset)
 {
-    char number[24];
-    (void) snprintf(number, sizeof(number), "%" PRIu64, offset); /* it fits */
+    const char *number = STR_FORMAT(24, "%" PRIu64, offset); /* it fits */
     return has_header(record, "rg-dlq-stream", stream) &&
            has_header(record, "rg-dlq-group", group) && has_header(record, "rg-dlq-offset", number);
 }

@@ -344,8 +344,7 @@ static bool check_equal(struct survey *self, struct buf *why)
     bool is_complete = is_fresh(self, &item, report.complete_us) && report.problem.size == 0;
     bool is_silent = why->size == 0 || report.lag_ms > COPIER_RETRY_MS;
     if (!is_complete && (report.problem.size != 0 ? self->wants_all : is_silent)) {
-        buf_reset(why);
-        buf_append(why, report.problem.size != 0 ? report.problem : span_of(NO_REPORT));
+        buf_set(why, report.problem.size != 0 ? report.problem : span_of(NO_REPORT));
     }
     return true;
 }
@@ -443,8 +442,7 @@ static bool check_verified(struct survey *self, struct buf *why)
     /* Otherwise the command would wait for ever. */
     struct copy_info_view report = copy_info_view(list_item_view(buf_span(&self->mirror)).copy);
     if (why->size != 0 && (self->mirror.size == 0 || report.lag_ms > MIRROR_SILENCE_MS)) {
-        buf_reset(why);
-        buf_append(why, report.problem.size != 0 ? report.problem : span_of(NO_REPORT));
+        buf_set(why, report.problem.size != 0 ? report.problem : span_of(NO_REPORT));
         return false;
     }
     return true;

@@ -14,12 +14,6 @@
 
 static const char unix_prefix[] = "unix:";
 
-static size_t span_find(struct span text, uint8_t byte)
-{
-    const uint8_t *found = text.size != 0 ? memchr(text.data, byte, text.size) : NULL;
-    return found != NULL ? (size_t) (found - text.data) : text.size;
-}
-
 /* True for a bare IPv6 address, which may have a zone: "fe80::1%eth0". */
 static bool is_ipv6(struct span text)
 {
@@ -43,11 +37,11 @@ static int address_split(struct span text, struct span *ret_host, struct span *r
             return ERR_USAGE;
         }
         *ret_host = span_make(text.data + 1, close - 1);
-        *ret_port = rest.size != 0 ? span_make(rest.data + 1, rest.size - 1) : span_of("7470");
+        *ret_port = rest.size != 0 ? span_after(rest, 1) : span_of("7470");
         return 0;
     }
     size_t colon = span_find(text, ':');
-    struct span rest = span_make(text.data + colon, text.size - colon);
+    struct span rest = span_after(text, colon);
     uint64_t port = 0;
     if (str_to_u64(text, &port) == 0) {
         return ERR_USAGE; /* the host is missing */
@@ -57,7 +51,7 @@ static int address_split(struct span text, struct span *ret_host, struct span *r
         *ret_port = span_of("7470");
     } else {
         *ret_host = span_make(text.data, colon);
-        *ret_port = span_make(rest.data + 1, rest.size - 1);
+        *ret_port = span_after(rest, 1);
     }
     return 0;
 }

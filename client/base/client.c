@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <signal.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
@@ -118,17 +117,6 @@ void waiter_init(struct waiter *self)
 void waiter_release(struct waiter *self)
 {
     (void) pthread_cond_destroy(&self->cond); /* no thread waits for it any more */
-}
-
-int thread_start_masked(pthread_t *ret_thread, void *(*run)(void *ud), void *ud)
-{
-    sigset_t all;
-    sigset_t before;
-    (void) sigfillset(&all); /* cannot fail, and neither can the masks */
-    (void) pthread_sigmask(SIG_SETMASK, &all, &before);
-    int result = pthread_create(ret_thread, NULL, run, ud);
-    (void) pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return result;
 }
 
 bool client_is_io_thread(const struct rg_client *self)

@@ -22,6 +22,7 @@
 #include "common/base/payload.h"
 #include "common/base/rand.h"
 #include "common/base/span.h"
+#include "common/base/thread.h"
 #include "common/base/topic.h"
 #include "common/base/uuid.h"
 #include "common/tls/tls.h"
@@ -434,8 +435,6 @@ int cancel_disable(void);
 void cancel_restore(int state);
 void client_ref(struct rg_client *self);   /* lock held */
 void client_unref(struct rg_client *self); /* lock not held; may free the client */
-/* pthread_create, with all signals blocked: they are for the program's own threads. */
-int thread_start_masked(pthread_t *ret_thread, void *(*run)(void *ud), void *ud);
 bool client_is_io_thread(const struct rg_client *self);
 /* Make the I/O thread run another turn. Lock held. */
 void client_wake(struct rg_client *self);

@@ -21,8 +21,7 @@ static void secret_free(char **secret)
     if (*secret != NULL) {
         explicit_bzero(*secret, strlen(*secret));
     }
-    mem_free(*secret);
-    *secret = NULL;
+    MEM_FREE(*secret);
 }
 
 static char *text_or_null(struct span text)

@@ -16,12 +16,11 @@ bool url_is(struct span text)
  * if there is none: then *ret_part gets the whole text. */
 static bool cut(struct span *rest, char end, struct span *ret_part)
 {
-    const uint8_t *at = rest->size != 0 ? memchr(rest->data, end, rest->size) : NULL;
-    size_t size = at != NULL ? (size_t) (at - rest->data) : rest->size;
+    size_t size = span_find(*rest, end);
+    bool is_found = size < rest->size;
     *ret_part = span_make(rest->data, size);
-    size += at != NULL;
-    *rest = span_make(rest->data + size, rest->size - size);
-    return at != NULL;
+    *rest = span_after(*rest, size + is_found);
+    return is_found;
 }
 
 static bool is_plain(struct span text)
@@ -56,7 +55,7 @@ static const char *options_problem(struct span options, struct url *url)
 
 static const char *url_problem(struct span text, struct url *url)
 {
-    struct span rest = span_make(text.data + SCHEME_SIZE, text.size - SCHEME_SIZE);
+    struct span rest = span_after(text, SCHEME_SIZE);
     struct span before;
     struct span path;
     if (text.size > URL_SIZE_MAX) {

@@ -46,9 +46,7 @@ static int inbox_renew(struct inbox *self, size_t size)
     if (chunk == NULL) {
         return ERR_NO_MEMORY;
     }
-    if (left.size != 0) {
-        memcpy(payload_data(chunk), left.data, left.size);
-    }
+    span_copy(payload_data(chunk), left);
     payload_unref(&self->chunk);
     self->chunk = chunk;
     self->start = 0;

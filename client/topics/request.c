@@ -142,9 +142,7 @@ static int reply_take(struct span body, void **ret_payload, size_t *ret_size)
     if (copy == NULL) {
         return error_note(ERR_NO_MEMORY, "no memory for the reply");
     }
-    if (message.payload.size != 0) {
-        memcpy(copy, message.payload.data, message.payload.size);
-    }
+    span_copy(copy, message.payload);
     copy[message.payload.size] = 0;
     if (ret_size != NULL) {
         *ret_size = message.payload.size;

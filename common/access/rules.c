@@ -2,6 +2,7 @@
 #include "common/access/rules.h"
 
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/base/topic.h"
 
 struct pattern {
@@ -32,17 +33,12 @@ static bool is_hash(struct span word)
     return word.size == 1 && word.data[0] == '#';
 }
 
-static bool is_wild(struct span word)
-{
-    return word.size == 1 && (word.data[0] == '*' || word.data[0] == '#');
-}
-
 /* Does `self` begin with a '$' word, and `other` with a wildcard? No wildcard matches a '$'
  * word. */
 static bool is_hidden_from(const struct pattern *self, const struct pattern *other)
 {
     return self->count > 0 && self->words[0].data[0] == '$' && other->count > 0 &&
-           is_wild(other->words[0]);
+           topic_word_is_wildcard(other->words[0]);
 }
 
 /* Does `all` match every name that `part` matches? May wrongly return false, but never wrongly
@@ -63,7 +59,7 @@ static bool pattern_covers(const struct pattern *all, const struct pattern *part
                 reached[i + 1] |= UINT32_C(1) << j;
                 reached[i] |= j < part->count ? UINT32_C(2) << j : 0;
             } else if (j < part->count && !is_hash(part->words[j]) &&
-                       (is_wild(word) || span_equal(word, part->words[j]))) {
+                       (topic_word_is_wildcard(word) || span_equal(word, part->words[j]))) {
                 reached[i + 1] |= UINT32_C(2) << j;
             }
         }
@@ -94,7 +90,7 @@ static bool pattern_meets(const struct pattern *a, const struct pattern *b)
                 reached[i + 1] |= has_a ? UINT32_C(1) << j : 0;
             }
             if (has_a && has_b &&
-                (is_wild(a->words[i]) || is_wild(b->words[j]) ||
+                (topic_word_is_wildcard(a->words[i]) || topic_word_is_wildcard(b->words[j]) ||
                  span_equal(a->words[i], b->words[j]))) {
                 reached[i + 1] |= UINT32_C(2) << j;
             }
@@ -108,13 +104,10 @@ static bool pattern_meets(const struct pattern *a, const struct pattern *b)
 /* Cut off the part before `end`. If there is no `end`, returns false and cuts nothing. */
 static bool cut(struct span *rest, char end, struct span *ret_part)
 {
-    const uint8_t *at = rest->size != 0 ? memchr(rest->data, end, rest->size) : NULL;
-    if (at == NULL) {
+    if (span_find(*rest, end) == rest->size) {
         return false;
     }
-    size_t size = (size_t) (at - rest->data);
-    *ret_part = span_make(rest->data, size);
-    *rest = span_make(at + 1, rest->size - size - 1);
+    *ret_part = str_take(rest, end);
     return true;
 }
 
@@ -150,8 +143,9 @@ static bool pattern_is_valid(struct span text, enum rules_kind kind)
         return false;
     }
     for (size_t i = topic_split(text, words); i-- > 0;) {
-        if (!is_wild(words[i]) && (memchr(words[i].data, '*', words[i].size) != NULL ||
-                                   memchr(words[i].data, '#', words[i].size) != NULL)) {
+        if (!topic_word_is_wildcard(words[i]) &&
+            (memchr(words[i].data, '*', words[i].size) != NULL ||
+             memchr(words[i].data, '#', words[i].size) != NULL)) {
             return false;
         }
     }

@@ -161,8 +161,7 @@ void scram_destroy(struct scram **self)
         buf_release(&(*self)->said);
         buf_release(&(*self)->signature);
         explicit_bzero(*self, sizeof(**self));
-        mem_free(*self);
-        *self = NULL;
+        MEM_FREE(*self);
     }
 }
 

@@ -3,6 +3,7 @@
 #define COMMON_BASE_BYTES_H
 
 #include <stdint.h>
+#include <string.h>
 
 static inline void bytes_put_u16(uint8_t *at, uint16_t value)
 {
@@ -49,6 +50,14 @@ static inline void bytes_put_big_u64(uint8_t *at, uint64_t value)
 static inline uint64_t bytes_get_big_u64(const uint8_t *at)
 {
     return __builtin_bswap64(bytes_get_u64(at));
+}
+
+/* In the processor's own order, from any address. */
+static inline uint64_t bytes_load_u64(const void *at)
+{
+    uint64_t value;
+    memcpy(&value, at, sizeof(value));
+    return value;
 }
 
 #endif

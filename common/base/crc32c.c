@@ -9,6 +9,8 @@
 
 #include <string.h>
 
+#include "common/base/bytes.h"
+
 /* clang-format off */
 #define CRC_BIT(n, bit, value) (((n) >> (bit) & 1) != 0 ? UINT32_C(value) : 0)
 #define CRC_1(n, a, b, c, d, e, f, g, h)                                                           \
@@ -98,13 +100,6 @@ static inline uint64_t crc32c_behind(const uint32_t rows[4][256], uint64_t crc)
            rows[3][crc >> 24 & 255];
 }
 
-static inline uint64_t crc32c_load64(const uint8_t *at)
-{
-    uint64_t value;
-    memcpy(&value, at, sizeof(value));
-    return value;
-}
-
 /* The checksum of three stripes that begin at `at`. */
 __attribute__((target("sse4.2"))) static inline uint64_t
 crc32c_three(const uint32_t rows[4][256], size_t stripe, uint64_t crc, const uint8_t *at)
@@ -112,9 +107,9 @@ crc32c_three(const uint32_t rows[4][256], size_t stripe, uint64_t crc, const uin
     uint64_t second = 0;
     uint64_t third = 0;
     for (const uint8_t *end = at + stripe; at < end; at += 8) {
-        crc = __builtin_ia32_crc32di(crc, crc32c_load64(at));
-        second = __builtin_ia32_crc32di(second, crc32c_load64(at + stripe));
-        third = __builtin_ia32_crc32di(third, crc32c_load64(at + 2 * stripe));
+        crc = __builtin_ia32_crc32di(crc, bytes_load_u64(at));
+        second = __builtin_ia32_crc32di(second, bytes_load_u64(at + stripe));
+        third = __builtin_ia32_crc32di(third, bytes_load_u64(at + 2 * stripe));
     }
     crc = crc32c_behind(rows, crc) ^ second;
     return crc32c_behind(rows, crc) ^ third;
@@ -136,7 +131,7 @@ __attribute__((target("sse4.2"))) static uint32_t crc32c_extend_sse42(uint32_t s
         crc = crc32c_three(crc32c_behind_short, CRC32C_STRIPE_SHORT, crc, at);
     }
     for (; left >= 8; at += 8, left -= 8) {
-        crc = __builtin_ia32_crc32di(crc, crc32c_load64(at));
+        crc = __builtin_ia32_crc32di(crc, bytes_load_u64(at));
     }
     uint32_t narrow = (uint32_t) crc;
     for (; left > 0; at++, left--) {

@@ -5,6 +5,7 @@
  * free. So no entry ever moves during a walk. Tombstones disappear when the table is rebuilt. */
 #include "common/base/hash.h"
 
+#include "common/base/bytes.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
@@ -18,13 +19,6 @@ static inline uint64_t hash_fold(uint64_t a, uint64_t b)
 {
     hash_wide product = (hash_wide) a * b;
     return (uint64_t) product ^ (uint64_t) (product >> 64);
-}
-
-static inline uint64_t hash_load64(const uint8_t *at)
-{
-    uint64_t value;
-    memcpy(&value, at, sizeof(value));
-    return value;
 }
 
 static inline uint64_t hash_load32(const uint8_t *at)
@@ -48,13 +42,13 @@ uint64_t hash_bytes(struct span key, uint64_t seed)
     uint64_t high = 0;
 
     while (left > 16) {
-        state = hash_fold(hash_load64(at) ^ secret, hash_load64(at + 8) ^ state);
+        state = hash_fold(bytes_load_u64(at) ^ secret, bytes_load_u64(at + 8) ^ state);
         at += 16;
         left -= 16;
     }
     if (left >= 8) {
-        low = hash_load64(at);
-        high = hash_load64(at + left - 8);
+        low = bytes_load_u64(at);
+        high = bytes_load_u64(at + left - 8);
     } else if (left >= 4) {
         low = hash_load32(at);
         high = hash_load32(at + left - 4);

@@ -11,6 +11,25 @@ void hex_append(struct buf *out, struct span bytes)
     }
 }
 
+char *hex_format(const uint8_t *bytes, size_t size, char *ret_text)
+{
+    for (size_t i = 0; i < size; i++) {
+        ret_text[2 * i] = digits[bytes[i] >> 4];
+        ret_text[2 * i + 1] = digits[bytes[i] & 15];
+    }
+    ret_text[2 * size] = '\0';
+    return ret_text;
+}
+
+int hex_value(uint8_t digit)
+{
+    if (digit >= '0' && digit <= '9') {
+        return digit - '0';
+    }
+    int lower = digit | 0x20;
+    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
+}
+
 bool hex_read(struct span text, uint8_t *ret_bytes, size_t size)
 {
     if (text.size != 2 * size) {

@@ -1,6 +1,8 @@
 /* json: see the header. */
 #include "common/base/json.h"
 
+#include "common/base/bytes.h"
+
 size_t utf8_size(struct span text)
 {
     uint8_t lead = text.data[0];
@@ -27,13 +29,6 @@ size_t utf8_size(struct span text)
 /* Each byte of a word has this value. */
 #define EACH(byte) (UINT64_C(0x0101010101010101) * (byte))
 
-static uint64_t word_at(const uint8_t *at)
-{
-    uint64_t word;
-    memcpy(&word, at, sizeof(word));
-    return word;
-}
-
 size_t utf8_put(uint8_t *out, uint32_t code)
 {
     static const uint8_t firsts[] = {0, 0xc0, 0xe0, 0xf0};
@@ -48,15 +43,15 @@ size_t utf8_put(uint8_t *out, uint32_t code)
 bool utf8_is_valid(struct span text)
 {
     while (text.size > 0) {
-        if (text.size >= 8 && (word_at(text.data) & EACH(0x80)) == 0) {
-            text = span_make(text.data + 8, text.size - 8);
+        if (text.size >= 8 && (bytes_load_u64(text.data) & EACH(0x80)) == 0) {
+            text = span_after(text, 8);
             continue;
         }
         size_t size = utf8_size(text);
         if (size == 0) {
             return false;
         }
-        text = span_make(text.data + size, text.size - size);
+        text = span_after(text, size);
     }
     return true;
 }
@@ -67,7 +62,7 @@ static size_t plain_size(struct span text)
     size_t size = 0;
     for (; size + 8 <= text.size; size += 8) {
         /* If all bytes are plain, none of these sums and differences has a high bit. */
-        uint64_t word = word_at(text.data + size);
+        uint64_t word = bytes_load_u64(text.data + size);
         if (((word | (word + EACH(1)) | (word - EACH(0x20)) | ((word ^ EACH('"')) - EACH(1)) |
               ((word ^ EACH('\\')) - EACH(1))) &
              EACH(0x80)) != 0) {
@@ -98,7 +93,7 @@ void json_string(struct buf *out, struct span text)
     while (text.size != 0) {
         size_t plain = plain_size(text);
         buf_append(out, span_make(text.data, plain));
-        text = span_make(text.data + plain, text.size - plain);
+        text = span_after(text, plain);
         if (text.size == 0) {
             break;
         }
@@ -117,7 +112,7 @@ void json_string(struct buf *out, struct span text)
         } else {
             buf_append(out, span_make(text.data, size));
         }
-        text = span_make(text.data + size, text.size - size);
+        text = span_after(text, size);
     }
     buf_append_byte(out, '"');
 }

@@ -7,6 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
+#include "common/base/str.h"
 
 enum {
     MATCHER_BITS_MAX = KEY_MATCHER_WORDS_MAX + 1,
@@ -57,18 +58,6 @@ static struct span part_take(struct span text, uint8_t separator, size_t *at)
     return span_make(text.data + begin, end - begin);
 }
 
-static struct span matcher_take(struct span filter, size_t *at)
-{
-    struct span text = part_take(filter, ',', at);
-    while (text.size > 0 && text.data[0] == ' ') {
-        text = span_make(text.data + 1, text.size - 1);
-    }
-    while (text.size > 0 && text.data[text.size - 1] == ' ') {
-        text.size--;
-    }
-    return text;
-}
-
 static const char *matcher_check(struct span text)
 {
     if (text.size == 0) {
@@ -91,8 +80,9 @@ const char *key_filter_check(struct span text)
 {
     const char *reason = text.size > KEY_FILTER_SIZE_MAX ? "longer than 1,024 bytes" : NULL;
     for (size_t at = 0, count = 1; text.size > 0 && at <= text.size && reason == NULL; count++) {
-        reason = count > KEY_FILTER_MATCHERS_MAX ? "more than 16 matchers"
-                                                 : matcher_check(matcher_take(text, &at));
+        reason = count > KEY_FILTER_MATCHERS_MAX
+                     ? "more than 16 matchers"
+                     : matcher_check(str_trim(part_take(text, ',', &at)));
     }
     return reason;
 }
@@ -177,7 +167,7 @@ struct key_filter *key_filter_new(struct span text)
     struct key_filter *self = MEM_NEW(struct key_filter);
     self->factor = entropy_u64() | 1;
     for (size_t at = 0; at <= text.size;) {
-        matcher_add(self, matcher_take(text, &at));
+        matcher_add(self, str_trim(part_take(text, ',', &at)));
     }
     return self;
 }

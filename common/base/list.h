@@ -83,6 +83,14 @@ static inline struct list *list_pop_front(struct list *self)
     return node;
 }
 
+/* Append all nodes of `from`. */
+static inline void list_move_all(struct list *self, struct list *from)
+{
+    while (!list_is_empty(from)) {
+        list_move_back(self, from->next);
+    }
+}
+
 /* Move all nodes of `from` to the empty list `to`. */
 static inline void list_take_all(struct list *to, struct list *from)
 {

@@ -1,12 +1,6 @@
 /* name: see the header. */
 #include "common/base/name.h"
 
-static bool name_byte_is_allowed(uint8_t byte)
-{
-    return (byte >= 'a' && byte <= 'z') || (byte >= 'A' && byte <= 'Z') ||
-           (byte >= '0' && byte <= '9') || byte == '_' || byte == '-';
-}
-
 const char *name_check(struct span name)
 {
     static const char reserved[] = "_sys";
@@ -78,4 +72,11 @@ struct span name_path_name(struct span path)
 {
     size_t size = name_path_split(path);
     return size != 0 ? span_make(path.data + size + 1, path.size - size - 1) : path;
+}
+
+void name_join(struct buf *out, struct span outer, struct span name)
+{
+    buf_append(out, outer);
+    buf_append_byte(out, '/');
+    buf_append(out, name);
 }

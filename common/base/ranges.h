@@ -42,4 +42,12 @@ bool ranges_highest(const struct ranges *self, struct range *ret_range);
  * INVARIANT_SLOW. */
 bool ranges_invariant(const struct ranges *self);
 
+static inline bool range_next(const struct ranges *map, struct range *range)
+{
+    return map != NULL && ranges_find_from(map, range->last + 1, range);
+}
+/* Visit the ranges of a map, which may be NULL. No range may end at UINT64_MAX. */
+#define RANGE_EACH(item, map)                                                                      \
+    for (struct range item = {.last = UINT64_MAX}; range_next((map), &item);)
+
 #endif

@@ -2,6 +2,7 @@
 #include "common/base/search.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/invariant.h"
 
@@ -29,6 +30,23 @@ void sort_by_number(void *items, size_t count, size_t size, size_t offset, size_
         qsort_r(items, count, size, width == sizeof(uint32_t) ? compare_u32 : compare_u64,
                 (void *) offset);
     }
+}
+
+void sort_items(void *items, size_t count, size_t size, int (*compare)(const void *, const void *))
+{
+    if (count > 1) {
+        qsort(items, count, size, compare);
+    }
+}
+
+int compare_texts(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+int compare_text_pointers(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *) a, *(const char *const *) b);
 }
 
 bool search_u32(const uint32_t *numbers, size_t count, uint32_t wanted)

@@ -34,6 +34,11 @@
     sort_by_number((items), (count), sizeof(*(items)), 0, sizeof(*(items)))
 void sort_by_number(void *items, size_t count, size_t size, size_t offset, size_t width);
 
+/* Like qsort, but an empty array may be NULL. */
+void sort_items(void *items, size_t count, size_t size, int (*compare)(const void *, const void *));
+int compare_texts(const void *a, const void *b); /* the items are arrays of char */
+int compare_text_pointers(const void *a, const void *b);
+
 /* Is `wanted` one of these numbers? They need not be sorted. */
 bool search_u32(const uint32_t *numbers, size_t count, uint32_t wanted);
 

@@ -56,4 +56,25 @@ static inline int span_compare(struct span a, struct span b)
     return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
 }
 
+/* All but the first `count` bytes, which must exist. */
+static inline struct span span_after(struct span a, size_t count)
+{
+    return span_make(a.data + count, a.size - count);
+}
+
+/* The position of the first such byte; the size if there is none. */
+static inline size_t span_find(struct span a, char byte)
+{
+    const uint8_t *found = a.size != 0 ? (const uint8_t *) memchr(a.data, byte, a.size) : NULL;
+    return found != NULL ? (size_t) (found - a.data) : a.size;
+}
+
+/* Like memcpy, but an empty span may point nowhere. */
+static inline void span_copy(void *to, struct span from)
+{
+    if (from.size != 0) {
+        memcpy(to, from.data, from.size);
+    }
+}
+
 #endif

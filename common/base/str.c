@@ -133,8 +133,7 @@ int str_to_bool(struct span text, bool *ret_value)
 {
     static const char *const words[] = {"false", "true", "no", "yes", "off", "on"};
     for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
-        if (text.size == strlen(words[i]) &&
-            strncasecmp((const char *) text.data, words[i], text.size) == 0) {
+        if (str_is_any_case(text, words[i])) {
             *ret_value = i % 2 == 1;
             return 0;
         }
@@ -218,9 +217,7 @@ int str_copy(char *out, size_t capacity, struct span text)
         out[0] = '\0';
         return ERR_TOO_LARGE;
     }
-    if (text.size != 0) {
-        memcpy(out, text.data, text.size);
-    }
+    span_copy(out, text);
     out[text.size] = '\0';
     return 0;
 }
@@ -228,7 +225,7 @@ int str_copy(char *out, size_t capacity, struct span text)
 struct span str_trim(struct span text)
 {
     while (text.size != 0 && text.data[0] == ' ') {
-        text = span_make(text.data + 1, text.size - 1);
+        text = span_after(text, 1);
     }
     while (text.size != 0 && text.data[text.size - 1] == ' ') {
         text.size--;
@@ -249,4 +246,9 @@ char *str_format(char *out, size_t capacity, const char *format, ...)
     (void) vsnprintf(out, capacity, format, arguments);
     va_end(arguments);
     return out;
+}
+
+bool str_is_any_case(struct span text, const char *word)
+{
+    return text.size == strlen(word) && strncasecmp((const char *) text.data, word, text.size) == 0;
 }

@@ -26,11 +26,14 @@ struct span str_take(struct span *rest, char end);
 /* The text without spaces at its beginning and its end. */
 struct span str_trim(struct span text);
 bool str_ends_with(const char *text, const char *end);
+bool str_is_any_case(struct span text, const char *word);
 
 /* Copy text from outside for logs and messages. Control characters, non-ASCII bytes and quotes
  * become \xNN. Text that is too long ends with "...". Writes at most `capacity` bytes, always with
  * a NUL. Returns `out`. */
 const char *str_escape(struct span text, char *out, size_t capacity);
+/* The same, in `size` bytes that live until the block ends. */
+#define STR_ESCAPE(size, text) str_escape((text), (char[size]){0}, (size))
 
 /* Copy `text` with a NUL. Returns 0, or ERR_TOO_LARGE if it does not fit: then `out` is empty. */
 int str_copy(char *out, size_t capacity, struct span text);

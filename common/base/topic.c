@@ -4,24 +4,14 @@
 
 #include "common/base/invariant.h"
 #include "common/base/json.h"
-
-static bool topic_byte_is_plain(uint8_t byte)
-{
-    return (byte >= 'a' && byte <= 'z') || (byte >= 'A' && byte <= 'Z') ||
-           (byte >= '0' && byte <= '9') || byte == '_' || byte == '-';
-}
-
-static bool word_is_wildcard(struct span word)
-{
-    return word.size == 1 && (word.data[0] == '*' || word.data[0] == '#');
-}
+#include "common/base/name.h"
 
 static const char *word_check(struct span word, bool may_be_wildcard)
 {
     if (word.size == 0) {
         return "empty word";
     }
-    if (word_is_wildcard(word)) {
+    if (topic_word_is_wildcard(word)) {
         return may_be_wildcard ? NULL : "only matchers may have wildcards";
     }
     if (word.size == 1 && word.data[0] == '>') {
@@ -29,7 +19,7 @@ static const char *word_check(struct span word, bool may_be_wildcard)
     }
     for (size_t i = 0, size = 1; i < word.size; i += size) {
         uint8_t byte = word.data[i];
-        size = byte < 0x80 ? 1 : utf8_size(span_make(word.data + i, word.size - i));
+        size = byte < 0x80 ? 1 : utf8_size(span_after(word, i));
         if (size == 0 || byte <= ' ' || byte == 0x7f || (byte == 0xc2 && word.data[i + 1] < 0xa0)) {
             return "character not allowed: use UTF-8 without spaces and control characters";
         }
@@ -98,7 +88,8 @@ bool topic_matches(struct span matcher, struct span topic)
     const uint32_t all = (UINT32_C(2) << word_count) - 1;
     uint32_t reached = 1;
 
-    if (topic.size > 0 && topic.data[0] == '$' && step_count > 0 && word_is_wildcard(steps[0])) {
+    if (topic.size > 0 && topic.data[0] == '$' && step_count > 0 &&
+        topic_word_is_wildcard(steps[0])) {
         return false;
     }
     for (size_t k = 0; k < step_count && reached != 0; k++) {
@@ -142,7 +133,7 @@ bool topic_is_plain(struct span matcher)
 {
     for (size_t i = 0; i < matcher.size; i++) {
         uint8_t byte = matcher.data[i];
-        if (!topic_byte_is_plain(byte) && byte != '.' && (byte != '$' || i != 0) &&
+        if (!name_byte_is_allowed(byte) && byte != '.' && (byte != '$' || i != 0) &&
             !is_wildcard_at(matcher, i)) {
             return false;
         }
@@ -152,9 +143,8 @@ bool topic_is_plain(struct span matcher)
 
 const char *topic_check_reply(struct span reply_to)
 {
-    return topic_is_reply(reply_to) && reply_to.size > 1
-               ? topic_check(span_make(reply_to.data + 1, reply_to.size - 1))
-               : "not '>' and a topic";
+    return topic_is_reply(reply_to) && reply_to.size > 1 ? topic_check(span_after(reply_to, 1))
+                                                         : "not '>' and a topic";
 }
 
 struct span topic_split_inbox(struct span subject, struct span *ret_key)
@@ -193,7 +183,7 @@ size_t topic_normalise(struct span matcher, char *out)
 
     for (size_t k = 0; k < step_count;) {
         bool has_hash = false;
-        for (; k < step_count && word_is_wildcard(steps[k]); k++) {
+        for (; k < step_count && topic_word_is_wildcard(steps[k]); k++) {
             if (steps[k].data[0] == '*') {
                 size = word_append(out, size, "*", 1);
             } else {

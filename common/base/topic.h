@@ -57,4 +57,9 @@ bool topic_has_wildcard(struct span matcher);
  * bytes. Returns the size. */
 size_t topic_normalise(struct span matcher, char *out);
 
+static inline bool topic_word_is_wildcard(struct span word)
+{
+    return word.size == 1 && (word.data[0] == '*' || word.data[0] == '#');
+}
+
 #endif

@@ -2,6 +2,7 @@
 #include "common/base/uuid.h"
 
 #include "common/base/err.h"
+#include "common/base/hex.h"
 #include "common/base/rand.h"
 
 struct uuid uuid_random(void)
@@ -32,32 +33,15 @@ static bool has_dash_before(size_t index)
 
 const char *uuid_format(const struct uuid *self, char ret_text[UUID_TEXT_SIZE])
 {
-    static const char digits[] = "0123456789abcdef";
     char *at = ret_text;
     for (size_t i = 0; i < sizeof(self->bytes); i++) {
         if (has_dash_before(i)) {
             *at++ = '-';
         }
-        *at++ = digits[self->bytes[i] >> 4];
-        *at++ = digits[self->bytes[i] & 15];
+        hex_format(&self->bytes[i], 1, at);
+        at += 2;
     }
-    *at = '\0';
     return ret_text;
-}
-
-/* Returns 0 to 15, or -1. */
-static int hex_value(uint8_t digit)
-{
-    if (digit >= '0' && digit <= '9') {
-        return digit - '0';
-    }
-    if (digit >= 'a' && digit <= 'f') {
-        return digit - 'a' + 10;
-    }
-    if (digit >= 'A' && digit <= 'F') {
-        return digit - 'A' + 10;
-    }
-    return -1;
 }
 
 int uuid_parse(struct span text, struct uuid *ret_uuid)

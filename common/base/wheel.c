@@ -166,11 +166,7 @@ static void wheel_advance(struct wheel *self, uint64_t now_ms, struct list *reac
         for (; slots != 0; slots &= slots - 1) {
             struct list *slot =
                 &self->slots[level * WHEEL_SLOTS + (unsigned) __builtin_ctzll(slots)];
-            struct list timers;
-            list_take_all(&timers, slot);
-            while (!list_is_empty(&timers)) {
-                list_push_back(reached, list_pop_front(&timers));
-            }
+            list_move_all(reached, slot);
         }
     }
     self->now_ms = now_ms;

@@ -48,7 +48,7 @@ void bus_flush(struct bus *self)
     while (!list_is_empty(&self->bundling)) {
         struct bus_link *link = LIST_ENTRY(self->bundling.next, struct bus_link, bundling);
         if (bus_bundle_send(link) < 0) {
-            bus_link_fail(link);
+            bus_link_close(link);
         }
     }
 }

@@ -7,6 +7,7 @@
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/bus/private.h"
+#include "common/store/fs.h"
 
 /* --- sockets --- */
 
@@ -75,7 +76,7 @@ void bus_set_cluster(struct bus *self, const struct uuid *cluster)
     HASH64_EACH (struct bus_link, link, self->links) {
         if (!uuid_is_nil(cluster) && !uuid_is_nil(&link->cluster) &&
             !uuid_equal(cluster, &link->cluster)) {
-            bus_link_fail(link);
+            bus_link_close(link);
         }
     }
 }
@@ -85,7 +86,7 @@ void bus_require_level(struct bus *self, uint32_t level)
     self->level_min = level;
     HASH64_EACH (struct bus_link, link, self->links) {
         if (link->level < level) {
-            bus_link_fail(link);
+            bus_link_close(link);
         }
     }
 }
@@ -203,14 +204,12 @@ void bus_close(struct bus **self)
     }
     bus_mesh_release(bus);
     bus_nodes_release(bus);
-    if (bus->lock_fd >= 0) {
-        (void) close(bus->lock_fd);
-    }
+    fs_close(bus->lock_fd);
     loop_defer_cancel(bus->loop, bus_sweep, bus);
     bus_dir_close(&bus->dir);
     hash64_destroy(&bus->links);
-    bus_listener_release(&bus->local);
-    bus_listener_release(&bus->tcp);
+    hash64_destroy(&bus->local.routes);
+    hash64_destroy(&bus->tcp.routes);
     bus_slots_release(&bus->calls);
     bus_slots_release(&bus->tickets);
     MEM_FREE(*self);

@@ -50,9 +50,7 @@ void bus_peer_restart(struct bus_peer *peer, uint64_t delay_ms_min)
     if (peer->sm.state == BUS_PEER_UP && now_ms - peer->up_ms >= BUS_SETTLED_MS) {
         peer->delay_ms = BUS_RETRY_MS_MIN;
     }
-    if (peer->delay_ms < delay_ms_min) {
-        peer->delay_ms = delay_ms_min;
-    }
+    peer->delay_ms = max_u64(peer->delay_ms, delay_ms_min);
     peer->restart = true;
     bus_sweep_later(peer->bus);
 }
@@ -137,7 +135,7 @@ static void peer_on_monitor(void *ud, enum bus_monitor_event event)
          * answers. */
         bus_receive_peer(peer, BUS_HWM);
         if (peer->link != NULL) {
-            bus_link_fail(peer->link);
+            bus_link_close(peer->link);
         }
         break;
     }

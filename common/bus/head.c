@@ -4,6 +4,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/err.h"
+#include "common/base/name.h"
 #include "common/base/str.h"
 #include "common/bus/bus.h"
 #include "common/wire/daemon.view.h"
@@ -142,10 +143,7 @@ int bus_name_check(struct span name)
         return ERR_BAD_FORMAT;
     }
     for (size_t i = 0; i < name.size; i++) {
-        uint8_t byte = name.data[i];
-        bool is_fine = (byte >= 'a' && byte <= 'z') || (byte >= 'A' && byte <= 'Z') ||
-                       (byte >= '0' && byte <= '9') || byte == '_' || byte == '-';
-        if (!is_fine) {
+        if (!name_byte_is_allowed(name.data[i])) {
             return ERR_BAD_FORMAT;
         }
     }

@@ -11,6 +11,7 @@
 #include "common/bus/keys.h"
 #include "common/bus/private.h"
 #include "common/run/descriptors.h"
+#include "common/store/fs.h"
 
 enum {
     JOIN_ROUTE_SIZE = 5, /* a routing id: a zero byte and a number */
@@ -122,9 +123,7 @@ static int join_port_start(struct join_port *self)
             NULL ||
         zmq_bind(self->router, endpoint) != 0) {
         join_port_stop(self);
-        if (fd >= 0) {
-            (void) close(fd);
-        }
+        fs_close(fd);
         return ERR_IO;
     }
     return 0;

@@ -50,7 +50,7 @@ void bus_link_report(struct bus_link *link)
     link->handlers->on_up(link->handlers->ud, link);
 }
 
-void bus_link_fail(struct bus_link *link)
+void bus_link_close(struct bus_link *link)
 {
     if (!link->dying) {
         link->dying = true;
@@ -149,7 +149,7 @@ int bus_link_send(struct bus_link *link, struct bus_head *head, struct span meta
     }
     int rc = link_send_in_order(link, head, meta, body);
     if (rc < 0) {
-        bus_link_fail(link);
+        bus_link_close(link);
         return rc;
     }
     link->sent_bytes += BUS_HEAD_SIZE + head->meta_size + head->body_size;
@@ -374,7 +374,7 @@ void bus_link_deliver(struct bus_link *link, const struct bus_head *head,
 
     if (!link_accept(link, bytes)) {
         bus->stats.malformed++;
-        bus_link_fail(link);
+        bus_link_close(link);
         return;
     }
     struct bus_ticket *ticket = MEM_NEW(struct bus_ticket);
@@ -487,11 +487,6 @@ uint64_t bus_link_epoch(const struct bus_link *link)
 uint64_t bus_link_id(const struct bus_link *link)
 {
     return link->id;
-}
-
-void bus_link_close(struct bus_link *link)
-{
-    bus_link_fail(link);
 }
 
 struct bus_link *bus_link_next(const struct bus *self, size_t *cursor)

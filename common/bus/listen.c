@@ -124,11 +124,6 @@ void bus_listener_close(struct bus_listener *self, unsigned accepted)
     }
 }
 
-void bus_listener_release(struct bus_listener *self)
-{
-    hash64_destroy(&self->routes);
-}
-
 /* --- for daemons of this node --- */
 
 int bus_lock(struct bus *self)

@@ -84,7 +84,7 @@ static void mesh_send_states(void *ud, struct mesh_port to, struct span states)
     struct bus_link *link = hash64_get(self->carriers, port_key(to));
     if (link != NULL &&
         bus_event(link, &(struct bus_outgoing){.type = CARRY_STATES, .meta = states}) != 0) {
-        bus_link_fail(link); /* the next session begins with all states */
+        bus_link_close(link); /* the next session begins with all states */
     }
 }
 
@@ -194,7 +194,7 @@ static void carrier_on_message(void *ud, struct bus_link *link, struct bus_messa
     }
     if (result < 0) {
         self->bus->stats.malformed++;
-        bus_link_fail(link);
+        bus_link_close(link);
     }
     mesh_arm(self);
 }

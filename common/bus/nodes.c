@@ -62,7 +62,7 @@ static void nodes_end_sessions(struct bus *self, uint32_t node)
 {
     HASH64_EACH (struct bus_link, link, self->links) {
         if (link->number == node) {
-            bus_link_fail(link);
+            bus_link_close(link);
         }
     }
 }

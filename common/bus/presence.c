@@ -15,6 +15,7 @@
 #include "common/base/mem.h"
 #include "common/bus/dir.h"
 #include "common/bus/head.h"
+#include "common/store/fs.h"
 #include "common/store/fs_list.h"
 
 enum {
@@ -186,9 +187,7 @@ void presence_destroy(struct presence **self)
     }
     wheel_cancel(loop_wheel(presence->loop), &presence->timer);
     loop_fd_remove(&presence->watch);
-    if (presence->inotify_fd >= 0) {
-        (void) close(presence->inotify_fd);
-    }
+    fs_close(presence->inotify_fd);
     bus_dir_close(&presence->dir);
     MEM_FREE(presence->kind);
     mem_free(presence);

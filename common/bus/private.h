@@ -298,7 +298,6 @@ void bus_peer_free(struct bus_peer *peer);
 void bus_listener_init(struct bus_listener *self, struct bus *bus);
 /* Wait until peers have read our last answers and disconnected, but no longer than a second. */
 void bus_listener_close(struct bus_listener *self, unsigned accepted);
-void bus_listener_release(struct bus_listener *self);
 /* A listening TCP socket on all addresses. Returns a descriptor >= 0; ERR_LOCKED: another process
  * has the port; ERR_IO. */
 int bus_listen_tcp(uint16_t port);
@@ -374,8 +373,6 @@ struct bus_link *bus_link_new(struct bus *bus, const struct bus_path *path, uint
                               const struct bus_hello *hello, uint64_t session);
 /* Call on_up. */
 void bus_link_report(struct bus_link *link);
-/* End the session at the end of the turn. */
-void bus_link_fail(struct bus_link *link);
 /* End the session now and free it. First ends its requests, then calls on_down. Do not call it
  * inside a callback. */
 void bus_link_end(struct bus_link *link);

@@ -292,7 +292,7 @@ static void receive_payload(struct bus *self, struct bus_incoming *in)
         .meta = in->meta,
     };
     if (incoming_body(in, &message.body) < 0) {
-        bus_link_fail(in->link); /* the message cannot be delivered, so the session must end */
+        bus_link_close(in->link); /* the message cannot be delivered, so the session must end */
         return;
     }
     self->stats.received++;
@@ -312,7 +312,7 @@ static void receive_in_session(struct bus *self, struct bus_incoming *in)
 
     if (!bus_link_take_credit(link, &in->head)) {
         self->stats.malformed++;
-        bus_link_fail(link);
+        bus_link_close(link);
         return;
     }
     switch (in->head.kind) {
@@ -327,7 +327,7 @@ static void receive_in_session(struct bus *self, struct bus_incoming *in)
         bus_link_check_due(link);
         break;
     case BUS_KIND_BYE:
-        bus_link_fail(link);
+        bus_link_close(link);
         break;
     case BUS_KIND_CREDIT:
     case BUS_KIND_PROBE:
@@ -348,7 +348,7 @@ static void receive_bundle(struct bus *self, struct bus_incoming *in)
         if (bus_bundle_next(&rest, &in->head, &in->meta, &in->inline_body) != 0 ||
             in->head.session != in->link->session) {
             self->stats.malformed++;
-            bus_link_fail(in->link);
+            bus_link_close(in->link);
             return;
         }
         in->bundled++;
@@ -404,7 +404,7 @@ void bus_receive_relayed(struct bus *self, struct bus_peer *peer, struct bus_lin
         (in.head.kind == BUS_KIND_HELLO && link != NULL)) {
         self->stats.malformed++;
         if (link != NULL) {
-            bus_link_fail(link);
+            bus_link_close(link);
         }
         return;
     }
@@ -421,7 +421,7 @@ static void receive_dispatch(struct bus *self, struct bus_incoming *in)
     if (rc < 0 || !incoming_is_whole(in)) {
         self->stats.malformed++;
         if (in->link != NULL) {
-            bus_link_fail(in->link);
+            bus_link_close(in->link);
         } else if (rc == ERR_VERSION && in->peer == NULL) {
             receive_refuse(self, in, ERR_VERSION);
         }
@@ -545,7 +545,7 @@ static void receive(struct bus *self, struct bus_peer *peer, struct bus_path pat
         } else if (rc == ERR_PROTOCOL) {
             self->stats.malformed++;
             if (in.link != NULL) {
-                bus_link_fail(in.link);
+                bus_link_close(in.link);
             }
         }
         (void) zmq_msg_close(&in.first);

@@ -67,7 +67,7 @@ void bus_relayed_on_end(void *ud, struct mesh_session *session)
     (void) ud;
     session_detach(session);
     if (link != NULL) {
-        bus_link_fail(link);
+        bus_link_close(link);
     } else if (peer != NULL) {
         bus_peer_restart(peer, BUS_RETRY_MS_MIN);
     }
@@ -152,7 +152,7 @@ static void peer_choose(struct bus_peer *peer, int number, uint64_t now_ms)
     /* A former leaf keeps its sessions up to twice the distance, so few end when nodes join. */
     if ((is_direct && peer->listed != 0 && peer_is_beyond(peer, number, bus->leaves)) ||
         (peer->healed_ms != 0 && now_ms >= peer->healed_ms)) {
-        bus_link_fail(peer->link);
+        bus_link_close(peer->link);
     } else if (peer->link == NULL && peer->is_relayed != bus_peer_wants_relay(peer)) {
         bus_peer_wake(peer, peer->next);
     }

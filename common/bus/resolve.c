@@ -5,13 +5,13 @@
 
 #include <netdb.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
 
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/base/thread.h"
 
 struct resolve_answer {
     atomic_int holders;
@@ -78,15 +78,9 @@ static void *resolve_thread(void *ud)
 static int resolve_start_thread(struct resolve_answer *answer)
 {
     pthread_t thread;
-    sigset_t all;
-    sigset_t before;
 
     atomic_fetch_add(&answer->holders, 1);
-    (void) sigfillset(&all);
-    (void) pthread_sigmask(SIG_SETMASK, &all, &before); /* signals belong to the loop */
-    int rc = pthread_create(&thread, NULL, resolve_thread, answer);
-    (void) pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (rc != 0) {
+    if (thread_start_masked(&thread, resolve_thread, answer) != 0) {
         answer_release(answer);
         return -1;
     }

@@ -70,7 +70,7 @@ static int send_body(const struct bus_path *path, const struct slice *body, int 
             return ERR_NO_MEMORY;
         }
         rc = send_frame(path->handle, &frame, is_last ? flags : ZMQ_SNDMORE);
-        rest = span_make(rest.data + size, rest.size - size);
+        rest = span_after(rest, size);
     }
     return rc;
 }
@@ -85,12 +85,8 @@ static int send_first(const struct bus_path *path, const struct bus_head *head, 
     }
     uint8_t *at = zmq_msg_data(&first);
     bus_head_write(head, at);
-    if (meta.size != 0) {
-        memcpy(at + BUS_HEAD_SIZE, meta.data, meta.size);
-    }
-    if (body.size != 0) {
-        memcpy(at + BUS_HEAD_SIZE + meta.size, body.data, body.size);
-    }
+    span_copy(at + BUS_HEAD_SIZE, meta);
+    span_copy(at + BUS_HEAD_SIZE + meta.size, body);
     int rc = path->listener != NULL ? send_route(path->handle, path->route) : 0;
     if (rc < 0) {
         (void) zmq_msg_close(&first);

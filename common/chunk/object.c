@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/base/err.h"
+#include "common/base/hex.h"
 #include "common/chunk/private.h"
 
 enum {
@@ -15,12 +16,9 @@ enum {
 
 void chunk_object_folder(const struct uuid *stream, char ret_name[CHUNK_OBJECT_NAME_BYTES])
 {
-    size_t at = (size_t) snprintf(ret_name, CHUNK_OBJECT_NAME_BYTES, "s/");
-    for (size_t i = 0; i < sizeof(stream->bytes); i++) {
-        at += (size_t) snprintf(ret_name + at, CHUNK_OBJECT_NAME_BYTES - at, "%02x",
-                                stream->bytes[i]);
-    }
-    (void) snprintf(ret_name + at, CHUNK_OBJECT_NAME_BYTES - at, "/");
+    char id[2 * sizeof(stream->bytes) + 1];
+    (void) snprintf(ret_name, CHUNK_OBJECT_NAME_BYTES, "s/%s/",
+                    hex_format(stream->bytes, sizeof(stream->bytes), id));
 }
 
 void chunk_object_before(const struct uuid *stream, uint64_t offset,

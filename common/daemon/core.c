@@ -12,6 +12,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "common/store/fs.h"
+
 /* Only areas of at least this size are left out. Smaller ones belong to the dynamic linker:
  * debuggers need them to find the libraries. malloc never makes an area that small. */
 static const uintptr_t AREA_MIN = 128 << 10;
@@ -39,9 +41,7 @@ static void filter_read(void)
     if (fd >= 0 && read(fd, filter_usual + 2, sizeof(filter_usual) - 3) > 0) {
         memcpy(filter_usual, "0x", 2);
     }
-    if (fd >= 0) {
-        (void) close(fd);
-    }
+    fs_close(fd);
 }
 
 /* `line` is a line of /proc/self/maps: "BEGIN-END rw-p OFFSET 00:00 0 NAME". The file's device and

@@ -153,11 +153,9 @@ static void daemon_apply_log_level(const struct daemon_context *self)
 static void daemon_log_lines(enum log_level level, const char *event, const char *key,
                              struct buf *text)
 {
-    char shown[1024];
     struct span rest = buf_span(text);
     while (rest.size != 0) {
-        log_line(level, event, "%s=\"%s\"", key,
-                 str_escape(str_take(&rest, '\n'), shown, sizeof(shown)));
+        log_line(level, event, "%s=\"%s\"", key, STR_ESCAPE(1024, str_take(&rest, '\n')));
     }
 }
 
@@ -531,8 +529,7 @@ static int daemon_open_bus(struct daemon_context *self)
         .on_refused = daemon_on_refused,
         .ud = self,
     };
-    char shown[512];
-    (void) str_escape(span_of(self->conf->run_dir), shown, sizeof(shown));
+    const char *shown = STR_ESCAPE(512, span_of(self->conf->run_dir));
     int rc = bus_open(&options, self->loop, &handlers, &self->bus);
     if (rc < 0) {
         log_error("run directory cannot be used", "run_dir=\"%s\" error=%s reason=\"%s\"", shown,

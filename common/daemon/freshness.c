@@ -362,8 +362,7 @@ static bool tell(const struct freshness *self, struct bus_link *link, bool is_fi
     }
     freshness_put_question(self, self->own.revision, &meta);
     pb_append_varint(&meta, LOG_SEEN__IS_FIRST, is_first);
-    int error = bus_tell(link, RAILGUN__BUS_TYPE__BUS_REVISION, buf_span(&meta));
-    return error == 0;
+    return bus_tell(link, RAILGUN__BUS_TYPE__BUS_REVISION, buf_span(&meta)) == 0;
 }
 
 static void on_announce_timer(struct wheel_timer *timer, void *ud)

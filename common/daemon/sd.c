@@ -13,6 +13,7 @@
 
 #include "common/base/span.h"
 #include "common/base/str.h"
+#include "common/store/fs.h"
 
 enum { SD_TEXT_MAX = 1024 };
 
@@ -65,10 +66,8 @@ void sd_open(struct sd *self)
 
 void sd_close(struct sd *self)
 {
-    if (self->fd >= 0) {
-        (void) close(self->fd);
-        self->fd = -1;
-    }
+    fs_close(self->fd);
+    self->fd = -1;
 }
 
 void sd_send(const struct sd *self, const char *format, ...)

@@ -11,6 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/run/address.h"
+#include "common/store/fs.h"
 
 enum {
     HTTP_SOCKETS = 2,
@@ -435,9 +436,7 @@ static int socket_listen(union address *address, socklen_t size, uint16_t port)
         bind(fd, &address->any, size) < 0 || listen(fd, HTTP_BACKLOG) < 0 ||
         getsockname(fd, &address->any, &size) < 0) {
         int error = err_from_errno(errno);
-        if (fd >= 0) {
-            (void) close(fd); /* a failed close loses nothing: nothing was sent */
-        }
+        fs_close(fd); /* a failed close loses nothing: nothing was sent */
         return error;
     }
     return fd;

@@ -67,9 +67,7 @@ struct mesh_sessions {
 
 static inline void mesh_session_wake(struct mesh_session *self)
 {
-    if (!list_is_linked(&self->of_busy)) {
-        list_push_back(&self->of->busy, &self->of_busy);
-    }
+    list_push_once(&self->of->busy, &self->of_busy);
 }
 
 static inline void mesh_sessions_due(struct mesh_sessions *self, uint64_t at_ms)

@@ -129,8 +129,7 @@ int core_decode(struct core_message *self, struct span message, struct raft_mess
     if (ret_header->count > CORE_ENTRIES_MAX) {
         return ERR_BAD_FORMAT;
     }
-    struct span rest =
-        span_make(message.data + RAFT_HEADER_BYTES, message.size - RAFT_HEADER_BYTES);
+    struct span rest = span_after(message, RAFT_HEADER_BYTES);
     error = decode_entries(self, ret_header->count, rest, &members);
     ret_header->entries = self->entries;
     return error == 0 ? decode_members(self, ret_header->count, members) : error;

@@ -269,9 +269,7 @@ void replica_set_turn(struct replica_set *self)
             list_push_back(&waiting, node);
         }
     }
-    while ((node = list_pop_front(&waiting)) != NULL) {
-        list_push_back(&self->dirty, node);
-    }
+    list_move_all(&self->dirty, &waiting);
 }
 
 const struct journal *replica_journal(const struct replica *self)

@@ -91,7 +91,7 @@ static void add_endpoint(struct completing *self)
     struct found services = {0};
     look_at_variable(&ignores, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS");
     look_in_profile(self, &ignores, NULL, "ignore_configured_endpoint_urls");
-    if (ignores.text.size == 4 && strncasecmp((const char *) ignores.text.data, "true", 4) == 0) {
+    if (str_is_any_case(ignores.text, "true")) {
         return;
     }
     look_at_variable(&found, "AWS_ENDPOINT_URL_S3");

@@ -45,7 +45,7 @@ int aws_file_load(struct aws_file *self, enum aws_file_kind kind, struct buf *pr
     *self = (struct aws_file){.kind = kind};
     if (path.size >= 2 && memcmp(path.data, "~/", 2) == 0) {
         buf_append(&self->path, aws_variable("HOME"));
-        path = span_make(path.data + 1, path.size - 1);
+        path = span_after(path, 1);
     }
     buf_append(&self->path, path);
     LOCAL_FD(fd, open(buf_text(&self->path), O_RDONLY | O_CLOEXEC));
@@ -86,12 +86,6 @@ struct search {
     struct aws_value found[SECTIONS];
 };
 
-static bool is_named(struct span name, const char *wanted)
-{
-    return name.size == strlen(wanted) &&
-           strncasecmp((const char *) name.data, wanted, name.size) == 0;
-}
-
 /* In the config file, it is [default], [profile NAME] or [profile "NAME"]. */
 static bool is_wanted(const struct search *self, struct span header)
 {
@@ -105,7 +99,7 @@ static bool is_wanted(const struct search *self, struct span header)
         (header.data[size] != ' ' && header.data[size] != '\t')) {
         return false;
     }
-    struct span name = text_trim(span_make(header.data + size, header.size - size));
+    struct span name = text_trim(span_after(header, size));
     if (name.size >= 2 && (name.data[0] == '"' || name.data[0] == '\'') &&
         name.data[name.size - 1] == name.data[0]) {
         name = span_make(name.data + 1, name.size - 2);
@@ -119,7 +113,7 @@ static const char *take_section(struct search *self, struct span line)
     if (memchr(line.data, ']', line.size) == NULL) {
         return "the name of the section must end with ]";
     }
-    line = span_make(line.data + 1, line.size - 1);
+    line = span_after(line, 1);
     struct span header = text_trim(str_take(&line, ']'));
     self->section = is_wanted(self, header)      ? SECTION_WANTED
                     : span_is(header, "DEFAULT") ? SECTION_DEFAULTS
@@ -161,12 +155,13 @@ static const char *take_nested(struct search *self, struct span line)
         return NULL;
     }
     if (query->parent == NULL) {
-        return is_named(self->setting, query->name)
+        return str_is_any_case(self->setting, query->name)
                    ? "it is indented, so it continues the value of the line before: remove the "
                      "spaces at its beginning"
                    : NULL;
     }
-    return is_named(self->setting, query->parent) && is_named(split(line, &value), query->name)
+    return str_is_any_case(self->setting, query->parent) &&
+                   str_is_any_case(split(line, &value), query->name)
                ? take_value(self, value)
                : NULL;
 }
@@ -193,7 +188,7 @@ static const char *take_line(struct search *self, struct span whole)
     if (self->setting.size == 0) {
         return "write NAME = VALUE, [SECTION] or # COMMENT";
     }
-    return self->query->parent == NULL && is_named(self->setting, self->query->name)
+    return self->query->parent == NULL && str_is_any_case(self->setting, self->query->name)
                ? take_value(self, value)
                : NULL;
 }

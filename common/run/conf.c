@@ -58,7 +58,6 @@ static const struct conf_key *conf_find(const struct conf_table *table, struct s
  * rest, without a line end. */
 static struct buf *conf_problem(struct conf_reader *reader, unsigned line, const char *name)
 {
-    char shown[CONF_SHOWN];
     if (reader->problem->size != 0) {
         buf_append_byte(reader->problem, '\n');
     }
@@ -68,7 +67,7 @@ static struct buf *conf_problem(struct conf_reader *reader, unsigned line, const
         buf_printf(reader->problem, ":%u", line);
     }
     if (name != NULL) {
-        buf_printf(reader->problem, ": %s", str_escape(span_of(name), shown, sizeof(shown)));
+        buf_printf(reader->problem, ": %s", STR_ESCAPE(CONF_SHOWN, span_of(name)));
     }
     buf_append_text(reader->problem, ": ");
     return reader->problem;
@@ -487,12 +486,10 @@ static bool conf_is_equal(const struct conf_key *key, const void *a, const void 
 
 static void conf_format(const struct conf_key *key, const void *values, struct buf *out)
 {
-    char shown[CONF_SHOWN];
     switch (key->type) {
     case CONF_STRING:
-        buf_printf(
-            out, "\"%s\"",
-            str_escape(span_of(*(char *const *) conf_at_const(values, key)), shown, sizeof(shown)));
+        buf_printf(out, "\"%s\"",
+                   STR_ESCAPE(CONF_SHOWN, span_of(*(char *const *) conf_at_const(values, key))));
         return;
     case CONF_BOOL:
         buf_append_text(out, *(const bool *) conf_at_const(values, key) ? "true" : "false");

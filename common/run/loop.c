@@ -24,6 +24,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/run/vigil.h"
+#include "common/store/fs.h"
 
 enum { LOOP_EVENTS_MAX = 256, LOOP_WAIT_MS_MAX = 3600 * 1000 };
 
@@ -155,9 +156,7 @@ void loop_destroy(struct loop **self)
     loop_free_all(&loop->fds);
     loop_free_all(&loop->sockets);
     wheel_destroy(&loop->wheel);
-    if (loop->signal_fd >= 0) {
-        (void) close(loop->signal_fd);
-    }
+    fs_close(loop->signal_fd);
     (void) close(loop->wake_fd);
     (void) close(loop->epoll_fd);
     mem_free(loop->hooks.entries);

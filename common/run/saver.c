@@ -2,12 +2,12 @@
 #include "common/run/saver.h"
 
 #include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/thread.h"
 #include "common/run/small_file.h"
 
 struct saver {
@@ -56,15 +56,10 @@ static void *saver_write(void *ud)
 
 void saver_begin(struct saver *self, struct span content)
 {
-    sigset_t all;
-    sigset_t before;
     saver_wait(self);
     buf_set(&self->content, content);
     atomic_store(&self->result, ERR_AGAIN);
-    (void) sigfillset(&all);                            /* cannot fail */
-    (void) pthread_sigmask(SIG_SETMASK, &all, &before); /* signals belong to the loop */
-    self->has_thread = pthread_create(&self->thread, NULL, saver_write, self) == 0;
-    (void) pthread_sigmask(SIG_SETMASK, &before, NULL); /* cannot fail */
+    self->has_thread = thread_start_masked(&self->thread, saver_write, self) == 0;
     if (!self->has_thread) {
         (void) saver_write(self); /* returns NULL */
     }

@@ -2,6 +2,7 @@
 #include "common/show/info.h"
 
 #include "common/base/err.h"
+#include "common/base/search.h"
 #include "common/base/uuid.h"
 #include "common/show/fields.h"
 #include "common/wire/settings.h"
@@ -124,10 +125,7 @@ static void put_replica(struct output *out, const Railgun__StreamInfo *info, uin
     for (size_t k = 0; k < info->n_behind; k++) {
         behind = info->behind[k]->node == node ? info->behind[k] : behind;
     }
-    bool is_removed = false;
-    for (size_t k = 0; k < info->n_removed_nodes; k++) {
-        is_removed = is_removed || info->removed_nodes[k] == node;
-    }
+    bool is_removed = search_u32(info->removed_nodes, info->n_removed_nodes, node);
     output_object(out, NULL);
     output_number(out, "node", node);
     output_text(out, "role", span_of(leads ? "leader" : "follower"));
@@ -161,11 +159,7 @@ static void put_leaving(struct output *out, const Railgun__StreamInfo *info)
 {
     output_list(out, "leaving");
     for (size_t k = 0; k < info->n_behind; k++) {
-        bool stays = false;
-        for (size_t i = 0; i < info->n_nodes; i++) {
-            stays = stays || info->nodes[i] == info->behind[k]->node;
-        }
-        if (!stays) {
+        if (!search_u32(info->nodes, info->n_nodes, info->behind[k]->node)) {
             put_replica(out, info, info->behind[k]->node);
         }
     }

@@ -113,8 +113,7 @@ static bool is_unused(struct span json)
 
 static bool refuse(struct buf *problem, struct span name, const char *reason)
 {
-    char text[64];
-    buf_printf(problem, "%s%s", str_escape(name, text, sizeof(text)), reason);
+    buf_printf(problem, "%s%s", STR_ESCAPE(64, name), reason);
     return false;
 }
 
@@ -456,8 +455,7 @@ static bool settings_append(struct buf *out, const struct setting *table, struct
         }
     }
     buf_append_byte(out, '}');
-    is_valid = is_valid && jet_object_has_only(&object, buf_text(&names), problem);
-    return is_valid;
+    return is_valid && jet_object_has_only(&object, buf_text(&names), problem);
 }
 
 /* Begin an object with the members of `json` and a name. Members that follow replace them. */

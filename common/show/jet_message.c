@@ -51,8 +51,7 @@ void jet_wish_refuse(struct jet_wishes *self, enum jet_code code, struct span na
                      const char *text)
 {
     self->code = code;
-    buf_reset(&self->problem);
-    buf_append(&self->problem, name);
+    buf_set(&self->problem, name);
     buf_append_text(&self->problem, text);
 }
 

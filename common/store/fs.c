@@ -304,6 +304,18 @@ int fs_pread_some(const struct fs_ops *ops, int fd, void *data, size_t size, uin
     return 0;
 }
 
+int fs_pread_append(const struct fs_ops *ops, int fd, size_t size, uint64_t position,
+                    struct buf *out)
+{
+    size_t got = 0;
+    uint8_t *to = buf_try_reserve(out, size);
+    int error = to != NULL ? fs_pread_some(ops, fd, to, size, position, &got) : ERR_NO_MEMORY;
+    if (error == 0) {
+        buf_advance(out, got);
+    }
+    return error;
+}
+
 int fs_pread_all(const struct fs_ops *ops, int fd, void *data, size_t size, uint64_t position)
 {
     size_t got = 0;

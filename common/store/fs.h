@@ -55,6 +55,9 @@ int fs_datasync(const struct fs_ops *ops, int fd);
 /* Read `size` bytes, or fewer at the end of the file. */
 int fs_pread_some(const struct fs_ops *ops, int fd, void *data, size_t size, uint64_t position,
                   size_t *ret_read);
+/* The same, but appends to `out`. May return ERR_NO_MEMORY. */
+int fs_pread_append(const struct fs_ops *ops, int fd, size_t size, uint64_t position,
+                    struct buf *out);
 
 /* openat with O_CLOEXEC and O_NOFOLLOW; creates files with mode 0600. Returns a descriptor >= 0 or
  * an error. */

@@ -1,10 +1,10 @@
 /* journal: the part of the journal that runs in the owner's thread: opening, appending,
  * completions, closing. Owns the queue until it is submitted, and the memory shared with its two
  * threads. After opening, this thread writes nothing to the disk itself. @thread owner */
+#include "common/base/thread.h"
 #include "common/store/journal_private.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <time.h>
@@ -83,12 +83,7 @@ static struct journal *journal_new(void)
 /* Start a thread that blocks all signals: only the loop's thread handles them. */
 static int start_thread(pthread_t *ret_thread, void *(*run)(void *), struct journal *self)
 {
-    sigset_t all;
-    sigset_t before;
-    (void) sigfillset(&all);
-    (void) pthread_sigmask(SIG_SETMASK, &all, &before);
-    int result = pthread_create(ret_thread, NULL, run, self);
-    (void) pthread_sigmask(SIG_SETMASK, &before, NULL);
+    int result = thread_start_masked(ret_thread, run, self);
     return result == 0 ? 0 : err_from_errno(result);
 }
 
@@ -347,9 +342,7 @@ void journal_submit(struct journal *self)
         return;
     }
     pthread_mutex_lock(&self->lock);
-    while (!list_is_empty(&self->pending)) {
-        list_push_back(&self->submitted, list_pop_front(&self->pending));
-    }
+    list_move_all(&self->submitted, &self->pending);
     pthread_cond_signal(&self->writer_wake);
     pthread_mutex_unlock(&self->lock);
 }
@@ -562,16 +555,17 @@ uint64_t journal_file_bytes(const struct journal *self, uint64_t first_seq, uint
     return bytes;
 }
 
-void journal_stats_read(const struct journal *self, struct journal_stats *ret_stats)
+struct journal_stats journal_stats_read(const struct journal *self)
 {
     pthread_mutex_t *lock = journal_lock_of(self);
     pthread_mutex_lock(lock);
-    *ret_stats = self->stats;
-    ret_stats->files = self->file_count;
-    ret_stats->first_seq = self->file_count != 0 ? self->files[0].seq : 0;
-    ret_stats->disk_bytes = 0;
+    struct journal_stats stats = self->stats;
+    stats.files = self->file_count;
+    stats.first_seq = self->file_count != 0 ? self->files[0].seq : 0;
+    stats.disk_bytes = 0;
     for (size_t i = 0; i < self->file_count; i++) {
-        ret_stats->disk_bytes += self->files[i].file_bytes;
+        stats.disk_bytes += self->files[i].file_bytes;
     }
     pthread_mutex_unlock(lock);
+    return stats;
 }

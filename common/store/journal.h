@@ -95,7 +95,6 @@ struct journal_recovery {
     uint64_t files;
     uint64_t files_scanned; /* files that were scanned; the others were read from their .idx */
     uint64_t frames_scanned;
-    uint64_t bytes_scanned;
     /* bytes after the last durable frame, which were cut off and copied to trash/ */
     uint64_t torn_bytes;
     uint64_t corrupt_ranges; /* ranges below durable_upto that cannot be read */
@@ -248,6 +247,6 @@ struct journal_stats {
 };
 /* Size of the files from first_seq to last_seq, both included. */
 uint64_t journal_file_bytes(const struct journal *self, uint64_t first_seq, uint64_t last_seq);
-void journal_stats_read(const struct journal *self, struct journal_stats *ret_stats);
+struct journal_stats journal_stats_read(const struct journal *self);
 
 #endif

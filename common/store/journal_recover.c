@@ -210,7 +210,6 @@ static int scan_one(struct recovery *self, struct recovered *file, const char *n
     }
     self->found->files_scanned++;
     self->found->frames_scanned += file->scan.frames;
-    self->found->bytes_scanned += file->scan.bytes;
     return file->is_unreadable ? 0 : error;
 }
 

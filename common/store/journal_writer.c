@@ -388,9 +388,7 @@ void journal_writer_round(struct journal *journal)
     journal_writer_show_room(journal);
     pthread_mutex_lock(&journal->lock);
     journal->stats.frames += placed;
-    while (!list_is_empty(&round)) {
-        list_push_back(&journal->done, list_pop_front(&round));
-    }
+    list_move_all(&journal->done, &round);
     pthread_mutex_unlock(&journal->lock);
     if (!self->next_asked && self->end >= self->file.header.file_bytes / 8) {
         writer_ask_next(journal);
@@ -451,9 +449,7 @@ static bool writer_take_work(struct journal *journal)
             pthread_mutex_lock(&journal->lock);
         }
     }
-    while (!list_is_empty(&journal->submitted)) {
-        list_push_back(&self->work, list_pop_front(&journal->submitted));
-    }
+    list_move_all(&self->work, &journal->submitted);
     pthread_mutex_unlock(&journal->lock);
     return go_on;
 }

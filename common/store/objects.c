@@ -57,13 +57,7 @@ int objects_get(const struct objects *self, const char *name, uint64_t position,
     if (fd < 0) {
         return fd;
     }
-    size_t got = 0;
-    uint8_t *to = buf_try_reserve(out, size);
-    int error = to != NULL ? fs_pread_some(self->ops, fd, to, size, position, &got) : ERR_NO_MEMORY;
-    if (error == 0) {
-        buf_advance(out, got);
-    }
-    return error;
+    return fs_pread_append(self->ops, fd, size, position, out);
 }
 
 int objects_cut(const struct objects *self, const char *name, uint64_t size)

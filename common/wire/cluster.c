@@ -189,7 +189,7 @@ void cluster_table_write(const struct cluster_table *self, bool with_tokens, str
 
 const struct cluster_node *cluster_table_find(const struct cluster_table *self, uint32_t node)
 {
-    for (size_t i = 0; i < self->node_count; i++) {
+    for (size_t i = 0; self != NULL && i < self->node_count; i++) {
         if (self->nodes[i].node == node) {
             return &self->nodes[i];
         }

@@ -96,7 +96,7 @@ struct cluster_table *cluster_table_new(void);
 struct cluster_table *cluster_table_from(const struct Railgun__ClusterTable *message);
 struct cluster_table *cluster_table_load(struct span message);
 void cluster_table_write(const struct cluster_table *self, bool with_tokens, struct buf *out);
-/* Returns the node, or NULL. */
+/* Returns the node, or NULL. The table may be NULL. */
 const struct cluster_node *cluster_table_find(const struct cluster_table *self, uint32_t node);
 
 int cluster_identity_read(struct span message, struct cluster_identity *ret_identity);

@@ -48,8 +48,7 @@ int64_t kafka_partition_of(struct span stream, struct span *ret_topic)
     uint64_t partition = 0;
     *ret_topic = stream;
     if (end.size < 4 || !span_begins_with(end, span_of("._p")) || end.data[3] == '0' ||
-        str_to_u64(span_make(end.data + 3, end.size - 3), &partition) != 0 ||
-        partition >= KAFKA_PARTITIONS_MAX) {
+        str_to_u64(span_after(end, 3), &partition) != 0 || partition >= KAFKA_PARTITIONS_MAX) {
         return 0;
     }
     *ret_topic = span_make(stream.data, size);
@@ -120,8 +119,7 @@ void kafka_settings_of(struct span stream_spec, struct buf *out)
     const uint64_t values[LIMIT_COUNT] = {spec.max_age_ms, spec.max_bytes, spec.record_max_bytes};
     for (struct span name, value; label_next(&spec.labels, &name, &value);) {
         if (span_begins_with(name, prefix)) {
-            label_append(out, "", span_make(name.data + prefix.size, name.size - prefix.size),
-                         value);
+            label_append(out, "", span_after(name, prefix.size), value);
         }
     }
     for (size_t i = 0; i < LIMIT_COUNT; i++) {

@@ -5,6 +5,8 @@
 
 #include "common/base/hex.h"
 #include "common/base/json.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
 #include "common/wire/message.h"
 
 /* One value of any type. */
@@ -99,8 +101,9 @@ void message_json(struct buf *out, const ProtobufCMessage *message)
         if (value_size(field->type) == 0 || (!is_list && !field_is_set(message, field))) {
             continue;
         }
-        if (strcmp(field->name, "owes") == 0) {
-            continue; /* of a ListItem: only `stream freeze` needs it */
+        if (message->descriptor == &railgun__list_item__descriptor &&
+            field->id == LIST_ITEM__OWES) {
+            continue; /* only `stream freeze` needs it */
         }
         buf_printf(out, "%s\"%s\": ", separator, field->name);
         separator = ", ";

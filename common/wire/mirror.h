@@ -24,9 +24,8 @@ enum { MIRROR_BEAT_MS = 20000, MIRROR_SILENCE_MS = 60000 };
 static inline struct span mirror_name(struct span stream)
 {
     size_t size = sizeof(MIRROR_PREFIX) - 1;
-    return span_begins_with(stream, span_of(MIRROR_PREFIX))
-               ? span_make(stream.data + size, stream.size - size)
-               : span_of("");
+    return span_begins_with(stream, span_of(MIRROR_PREFIX)) ? span_after(stream, size)
+                                                            : span_of("");
 }
 
 /* Do the matchers choose this stream? A Kafka partition, NAME._pN, goes with its topic. */

@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/search.h"
+#include "common/wire/client.view.h"
 #include "common/wire/pb.h"
 
 enum { PAGE_OFFSETS = 8192, RUNS_MIN = 4 };
@@ -318,4 +319,11 @@ int offset_set_read(struct offset_set *self, struct span bytes)
         last += distance + more;
     }
     return 0;
+}
+
+void range_append(struct buf *out, uint32_t number, uint64_t first, uint64_t last)
+{
+    size_t range = pb_begin(out, number);
+    VIEW_WRITE(out, offset_range, WITH(first, first), WITH(last, last));
+    pb_end(out, range);
 }

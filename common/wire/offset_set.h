@@ -48,4 +48,7 @@ uint64_t offset_set_write(const struct offset_set *self, uint64_t first, uint64_
 /* Add encoded offsets. Returns 0, or ERR_BAD_FORMAT: then some may have been added. */
 int offset_set_read(struct offset_set *self, struct span bytes);
 
+/* Append an OffsetRange (client.proto) as field `number` of a message. */
+void range_append(struct buf *out, uint32_t number, uint64_t first, uint64_t last);
+
 #endif

@@ -146,8 +146,7 @@ static bool text_is_plain(const uint8_t *at)
 {
     static const uint64_t ones = UINT64_C(0x0101010101010101);
     static const uint64_t tops = UINT64_C(0x8080808080808080);
-    uint64_t word;
-    memcpy(&word, at, sizeof(word));
+    uint64_t word = bytes_load_u64(at);
     return ((word | (word - ones)) & tops) == 0;
 }
 
@@ -161,7 +160,7 @@ bool pb_is_text(struct span bytes)
         if (step == 0) {
             return false;
         }
-        bytes = span_make(bytes.data + step, bytes.size - step);
+        bytes = span_after(bytes, step);
     }
     return true;
 }
@@ -200,9 +199,7 @@ void pb_append_bytes(struct buf *out, uint32_t number, struct span bytes)
 {
     uint8_t *start = buf_reserve(out, (size_t) PB_TAG_SIZE_MAX + PB_VARINT_SIZE_MAX + bytes.size);
     uint8_t *at = pb_put_varint(pb_put_tag(start, number, PB_BYTES), bytes.size);
-    if (bytes.size != 0) {
-        memcpy(at, bytes.data, bytes.size);
-    }
+    span_copy(at, bytes);
     buf_advance(out, (size_t) (at - start) + bytes.size);
 }
 

@@ -289,6 +289,16 @@ bool view_next_number(struct view_list *list, uint64_t *ret_number)
     return true;
 }
 
+bool view_has_number(struct view_list list, uint64_t wanted)
+{
+    for (uint64_t number = 0; view_next_number(&list, &number);) {
+        if (number == wanted) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void number_write(struct buf *out, const struct view_field *known, uint64_t number)
 {
     if (known->kind == VIEW_FIXED64) {

@@ -61,6 +61,7 @@ struct view_list {
 /* Both return false at the end. Numbers may be packed or not. */
 bool view_next_bytes(struct view_list *list, struct span *ret_bytes);
 bool view_next_number(struct view_list *list, uint64_t *ret_number);
+bool view_has_number(struct view_list list, uint64_t wanted);
 /* The data is NULL if the list is empty. */
 struct span view_last_bytes(struct view_list list);
 

@@ -106,8 +106,7 @@ bool api_key_and_headers(struct web_call *call, struct span *ret_key, struct buf
 
 static const struct catalog_stream *stream_of(const struct web_call *call)
 {
-    return catalog_find_stream(call->frontd->catalog, call->session->namespace_,
-                               span_of(web_param(call, "stream")));
+    return session_stream(call->session, span_of(web_param(call, "stream")));
 }
 
 /* Returns false after web_fail. */

@@ -241,8 +241,8 @@ static bool tail_join(struct reader *reader)
     struct web_call *call = reader->call;
     struct frontd *frontd = call->frontd;
     struct readers *of = call->part;
-    const struct catalog_stream *stream = catalog_find_stream(
-        frontd->catalog, call->session->namespace_, span_of(web_param(call, "stream")));
+    const struct catalog_stream *stream =
+        session_stream(call->session, span_of(web_param(call, "stream")));
     if (stream == NULL || !uuid_equal(&stream->id, &reader->at.stream_id)) {
         return false;
     }
@@ -259,9 +259,7 @@ static bool tail_join(struct reader *reader)
     (void) hash_put(of->tails, span_make(&self->at, sizeof(self->at)), self); /* the key is new */
 
     LOCAL_BUF(read);
-    struct request *request = request_take(frontd->requests);
-    request->frontd = frontd;
-    request->done = tail_done;
+    struct request *request = frontd_request_new(frontd, tail_done);
     request->ud = self;
     put_read(&read, stream->name, &stream->id, position_of(&self->at), PAGE_RECORDS, TAIL_BYTES);
     pb_append_varint(&read, READ__WAIT_MS, TAIL_WAIT_MS);
@@ -275,9 +273,8 @@ static bool tail_join(struct reader *reader)
 /* Without data, an ID is no event. But a browser resumes there if it gets no other. */
 static void reader_tell_position(struct reader *self)
 {
-    char id[UUID_TEXT_SIZE];
     char text[UUID_TEXT_SIZE + 32];
-    uuid_format(&self->at.stream_id, id);
+    const char *id = UUID_TEXT(&self->at.stream_id);
     (void) snprintf(text, sizeof(text), "id: %s:%" PRIu64 "\n\n", id, self->at.offset - 1);
     web_write(self->call, span_of(text));
     self->told = self->at.offset;
@@ -286,9 +283,8 @@ static void reader_tell_position(struct reader *self)
 
 static void reader_begin(struct reader *self, uint64_t stream_end)
 {
-    char id[UUID_TEXT_SIZE];
     char text[UUID_TEXT_SIZE + 32];
-    uuid_format(&self->at.stream_id, id);
+    const char *id = UUID_TEXT(&self->at.stream_id);
     web_add_header(self->call, "Railgun-Stream-Id", span_of(id));
     if (self->is_events) {
         web_begin(self->call, WEB_EVENTS);

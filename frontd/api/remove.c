@@ -7,6 +7,7 @@
 #include "common/base/str.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/offset_set.h"
 #include "common/wire/pb.h"
 
 struct removing {
@@ -26,9 +27,7 @@ bool api_put_ranges(struct buf *out, uint32_t field, struct span list)
             str_to_u64(word.size != size ? rest : word, &last) != 0 || first == 0 || first > last) {
             return false;
         }
-        size_t begin = pb_begin(out, field);
-        VIEW_WRITE(out, offset_range, WITH(first, first), WITH(last, last));
-        pb_end(out, begin);
+        range_append(out, field, first, last);
     } while (list.size != 0);
     return true;
 }

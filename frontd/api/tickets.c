@@ -44,11 +44,6 @@ struct tickets {
     unsigned asks; /* open requests to other nodes */
 };
 
-static uint64_t now_ms(void)
-{
-    return timesource_real_us(timesource_system()) / 1000;
-}
-
 static uint32_t *unused_of(struct tickets *self, struct span token)
 {
     uint64_t key = 0;
@@ -95,7 +90,7 @@ static bool link_read(int dir_fd, const char *name, uint8_t ret_key[RANDOM_SIZE]
     uint64_t expires_ms = 0;
     ssize_t size = readlinkat(dir_fd, name, text, sizeof(text));
     struct span rest = span_make(text, size > 0 ? (size_t) size : 0);
-    uint64_t now = now_ms();
+    uint64_t now = clock_real_us() / 1000;
     return str_to_u64(str_take(&rest, ' '), &expires_ms) == 0 && now < expires_ms &&
            expires_ms <= now + VALID_MS && /* else the clock was set back */
            hex_read(rest, ret_key, RANDOM_SIZE);
@@ -106,7 +101,7 @@ static int link_write(struct tickets *self, struct span ticket, const uint8_t ke
     LOCAL_BUF(path);
     LOCAL_SECRET(text);
     buf_printf(&path, "%s/", buf_text(&self->dir));
-    buf_printf(&text, "%" PRIu64 " ", now_ms() + VALID_MS);
+    buf_printf(&text, "%" PRIu64 " ", clock_real_us() / 1000 + VALID_MS);
     hex_append(&text, span_make(key, RANDOM_SIZE));
     (void) mkdir(buf_text(&self->dir), 0700); /* if it is missing, symlink fails */
     int result = symlink(buf_text(&text), link_name(ticket, &path)) == 0 ? 0 : errno;
@@ -265,9 +260,7 @@ static void redeem(void *part, struct web_call *call, struct span ticket)
     } else if (self->asks == ASKS_MAX) {
         web_fail(call, ERR_THROTTLED, "too many tickets wait for other nodes");
     } else {
-        struct request *request = request_take(frontd->requests);
-        request->frontd = frontd;
-        request->done = ask_done;
+        struct request *request = frontd_request_new(frontd, ask_done);
         request->ud = call;
         call->ud = request;
         call->events = &events;

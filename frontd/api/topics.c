@@ -207,7 +207,7 @@ static void subscription_answer(struct web_call *call, const struct gateway_answ
         web_fail(call, ERR_GOING_AWAY, NULL); /* unless the events have begun, and so ended */
     } else if (answer->type == BODY(ES_SUBSCRIBE_OK)) {
         web_begin(call, WEB_EVENTS);
-        web_event(&out, "subscribed", NULL, span_of("{}"));
+        web_event(&out, "subscribed", span_of("{}"));
     } else if (answer->type == BODY(GROUP_EVENT)) {
         append_event(&out, rest);
     }

@@ -20,15 +20,12 @@ struct request_pool *request_pool_new(void)
 
 void request_pool_destroy(struct request_pool **self)
 {
-    struct request_pool *pool = *self;
-    *self = NULL;
-    if (pool == NULL) {
-        return;
+    if (*self != NULL) {
+        LIST_POP_EACH (struct request, request, &(*self)->spare, of_queue) {
+            mem_free(request);
+        }
+        MEM_FREE(*self);
     }
-    LIST_POP_EACH (struct request, request, &pool->spare, of_queue) {
-        mem_free(request);
-    }
-    mem_free(pool);
 }
 
 struct request *request_take(struct request_pool *self)

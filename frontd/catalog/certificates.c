@@ -299,8 +299,7 @@ struct certificates *certificates_new(struct frontd *frontd)
     conn_set_use_tls(frontd->conns, self->tls);
     (void) snprintf(self->file, sizeof(self->file), "%s.certificate", frontd->name);
     take_kept(self);
-    struct metrics *metrics = daemon_metrics(frontd->context);
-    metrics_source(metrics, put_metrics, self);
+    metrics_source(daemon_metrics(frontd->context), put_metrics, self);
     if (frontd->settings->tls_certificate[0] != 0) {
         self->company =
             company_new(self->tls, frontd->settings->tls_certificate, frontd->settings->tls_key);

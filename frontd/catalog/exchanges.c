@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/base/name.h"
 #include "common/base/search.h"
 #include "common/wire/catalog.view.h"
 
@@ -50,19 +51,11 @@ void catalog_exchanges_destroy(struct catalog_exchanges **self)
     }
 }
 
-/* Make the key of an exchange: namespace, '/', name. A name cannot contain '/'. */
-static void exchange_key(struct buf *out, struct span namespace_, struct span name)
-{
-    buf_append(out, namespace_);
-    buf_append_byte(out, '/');
-    buf_append(out, name);
-}
-
 static struct exchange_entry *exchange_entry_find(const struct catalog_exchanges *self,
                                                   struct span namespace_, struct span name)
 {
     LOCAL_BUF(key);
-    exchange_key(&key, namespace_, name);
+    name_join(&key, namespace_, name);
     return hash_get(self->by_key, buf_span(&key));
 }
 
@@ -73,7 +66,7 @@ int catalog_exchanges_put(struct catalog_exchanges *self, struct span message, u
     }
     struct catalog_exchange_view view = catalog_exchange_view(message);
     struct exchange_entry *entry = MEM_NEW(struct exchange_entry);
-    exchange_key(&entry->bytes, view.namespace_, view.name);
+    name_join(&entry->bytes, view.namespace_, view.name);
     size_t key_size = entry->bytes.size;
     buf_append(&entry->bytes, view.spec);
     const uint8_t *bytes = buf_span(&entry->bytes).data;

@@ -21,16 +21,13 @@ struct chunks *chunks_new(void)
 
 void chunks_destroy(struct chunks **self)
 {
-    struct chunks *chunks = *self;
-    *self = NULL;
-    if (chunks == NULL) {
-        return;
+    if (*self != NULL) {
+        payload_unref(&(*self)->current);
+        for (size_t i = 0; i < CHUNKS_KEPT_MAX; i++) {
+            payload_unref(&(*self)->kept[i]);
+        }
+        MEM_FREE(*self);
     }
-    payload_unref(&chunks->current);
-    for (size_t i = 0; i < CHUNKS_KEPT_MAX; i++) {
-        payload_unref(&chunks->kept[i]);
-    }
-    mem_free(chunks);
 }
 
 static struct payload *kept_pop(struct chunks *self)

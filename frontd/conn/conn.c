@@ -114,7 +114,7 @@ static void conn_drop_input(struct conn *self)
     conn_account(self);
 }
 
-void conn_close(struct conn *self)
+void conn_abort(struct conn *self)
 {
     if (!conn_is_open(self)) {
         return;
@@ -135,11 +135,6 @@ void conn_close(struct conn *self)
         loop_defer(set->loop, conn_set_bury, set);
     }
     list_push_back(&set->dead, &self->of_dead);
-}
-
-void conn_abort(struct conn *self)
-{
-    conn_close(self);
 }
 
 static void conn_watch(struct conn *self, unsigned interest)
@@ -235,7 +230,7 @@ void conn_fail(struct conn *self, int error, const char *detail)
         self->set->counts.protocol_errors++;
     }
     if (self->tls != NULL && !tls_is_open(self->tls)) {
-        conn_close(self); /* before the TLS handshake is done, the client cannot read an Error */
+        conn_abort(self); /* before the TLS handshake is done, the client cannot read an Error */
         return;
     }
     if (self->protocol != NULL) {
@@ -293,7 +288,7 @@ static void conn_queued(struct conn *self, int result)
     conn_touch(self);
     if (result != 0) {
         /* no memory, so a frame may be incomplete: nothing more can be sent */
-        conn_close(self);
+        conn_abort(self);
     } else if (self->out.bytes > set->options.outbound_bytes_max + set->options.frame_bytes_max &&
                self->out.bytes > self->allowed_bytes) {
         conn_fail(self, ERR_OVERLOADED, "replies are not read");
@@ -304,7 +299,7 @@ static void conn_queued(struct conn *self, int result)
             conn_set_each(set, largest_visit, &largest);
             if (largest.conn != NULL) {
                 set->counts.overloaded++;
-                conn_close(largest.conn);
+                conn_abort(largest.conn);
             }
         } while (largest.is_stalled &&
                  outq_pool_bytes(set->pool) > set->options.outbound_total_bytes_max);
@@ -381,14 +376,14 @@ void conn_write(struct conn *self)
         self->sent_ms = conn_now_ms(self);
     }
     if (result != 0 && result != ERR_AGAIN) {
-        conn_close(self);
+        conn_abort(self);
         return;
     }
     bool is_done = outq_is_empty(&self->out) && result == 0;
     if (self->sm.state == CONN_CLOSING && is_done) {
         conn_set_resets(self, self->is_cut);
         if (self->is_ended || self->is_cut) {
-            conn_close(self);
+            conn_abort(self);
             return;
         }
         if (!self->is_shut) {
@@ -447,7 +442,7 @@ static void conn_timer_fire(struct wheel_timer *timer, void *ud)
     (void) timer;
 
     if (self->sm.state == CONN_CLOSING) {
-        conn_close(self);
+        conn_abort(self);
         return;
     }
     if (self->protocol != NULL && self->protocol->on_quiet == NULL) {

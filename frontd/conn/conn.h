@@ -186,7 +186,7 @@ void conn_end_means_whole(struct conn *self, bool is_whole);
 void conn_refuse_if_silent(struct conn *self, int error);
 /* Write queued output, then close. */
 void conn_finish(struct conn *self);
-/* Close at once. */
+/* Close at once; the session is told at the end of the turn. */
 void conn_abort(struct conn *self);
 
 #endif

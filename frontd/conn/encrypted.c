@@ -83,7 +83,7 @@ void conn_from_elsewhere(struct conn *self)
     list_push_back(&set->strangers, &self->of_strangers);
     if (++set->stranger_count > STRANGERS_MAX) {
         /* Close the oldest stranger: refusing the new one would let idle ones lock everybody out */
-        conn_close(LIST_ENTRY(set->strangers.next, struct conn, of_strangers));
+        conn_abort(LIST_ENTRY(set->strangers.next, struct conn, of_strangers));
     }
 }
 

@@ -78,13 +78,10 @@ struct limits *limits_new(uint64_t total_max, uint64_t address_max, uint64_t loo
 
 void limits_destroy(struct limits **self)
 {
-    struct limits *limits = *self;
-    *self = NULL;
-    if (limits == NULL) {
-        return;
+    if (*self != NULL) {
+        hash_destroy_all(&(*self)->by_address);
+        MEM_FREE(*self);
     }
-    hash_destroy_all(&limits->by_address);
-    mem_free(limits);
 }
 
 void limits_change(struct limits *self, uint64_t total_max, uint64_t address_max,

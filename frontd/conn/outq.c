@@ -138,11 +138,6 @@ void outq_release(struct outq *self)
     self->capacity = 0;
 }
 
-uint64_t outq_bytes(const struct outq *self)
-{
-    return self->bytes;
-}
-
 bool outq_is_empty(const struct outq *self)
 {
     return self->count == 0;
@@ -253,7 +248,7 @@ static void outq_written(struct outq *self, size_t written)
     while (written != 0) {
         struct outq_piece *piece = piece_at(self, 0);
         if (piece->bytes.size > written) {
-            piece->bytes = span_make(piece->bytes.data + written, piece->bytes.size - written);
+            piece->bytes = span_after(piece->bytes, written);
             return;
         }
         written -= piece->bytes.size;

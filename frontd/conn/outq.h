@@ -34,7 +34,6 @@ struct outq {
 void outq_init(struct outq *self, struct outq_pool *pool);
 void outq_release(struct outq *self);
 
-uint64_t outq_bytes(const struct outq *self);
 bool outq_is_empty(const struct outq *self);
 
 /* Queue a copy of these bytes. Returns 0 or ERR_NO_MEMORY. */

@@ -102,8 +102,6 @@ static inline bool conn_takes_frames(const struct conn *self)
 
 /* --- conn.c --- */
 
-/* Close now; the session is told at the end of the turn. */
-void conn_close(struct conn *self);
 /* Watch for input if more frames can be taken. If `is_full`, also watch for room in the socket. */
 void conn_update_watch(struct conn *self, bool is_full);
 /* Look at this connection at the end of the turn: it has output or needs a check. */

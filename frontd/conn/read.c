@@ -283,7 +283,7 @@ void conn_take(struct conn *self, struct payload *chunk, struct span run)
         size_t room = payload_size(self->partial) - self->partial_size;
         size_t part = run.size < room ? run.size : room;
         memcpy(payload_data(self->partial) + self->partial_size, run.data, part);
-        run = span_make(run.data + part, run.size - part);
+        run = span_after(run, part);
         pieced = conn_partial_grown(self, part);
     }
     if (conn_takes_frames(self) && (pieced != NULL || run.size != 0)) {
@@ -295,7 +295,7 @@ void conn_take(struct conn *self, struct payload *chunk, struct span run)
 void conn_input_ended(struct conn *self, int result)
 {
     if (result != ERR_CLOSED || !self->is_ended) {
-        conn_close(self);
+        conn_abort(self);
     } else if (self->is_end_held) {
         conn_touch(self); /* nothing more is read from this connection */
     } else if (self->protocol != NULL && self->protocol->on_end != NULL &&
@@ -379,7 +379,7 @@ static void conn_discard(struct conn *self)
     size_t room = 0;
     size_t got = 0;
     if (chunks_room(self->set->chunks, &at, &room) == NULL) {
-        conn_close(self);
+        conn_abort(self);
         return;
     }
     struct iovec iov = {at, room};
@@ -387,7 +387,7 @@ static void conn_discard(struct conn *self)
     if (result == ERR_CLOSED && self->is_ended) {
         conn_touch(self);
     } else if (result != 0 && result != ERR_AGAIN) {
-        conn_close(self);
+        conn_abort(self);
     }
 }
 
@@ -407,6 +407,6 @@ void conn_event(void *ud, unsigned events)
             conn_encrypted_readable(self);
         }
     } else if ((events & LOOP_HANGUP) != 0) {
-        conn_close(self);
+        conn_abort(self);
     }
 }

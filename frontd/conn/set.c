@@ -78,7 +78,7 @@ void conn_set_destroy(struct conn_set **self)
         return;
     }
     LIST_EACH (struct conn, conn, &set->all, of_all) {
-        conn_close(conn);
+        conn_abort(conn);
     }
     loop_defer_cancel(set->loop, conn_set_bury, set);
     conn_set_bury(set);

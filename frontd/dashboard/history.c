@@ -125,9 +125,7 @@ static void topics_done(struct request *part, enum bus_outcome outcome,
 
 static struct request *part_new(struct frontd *frontd, struct sample *sample, uint32_t node)
 {
-    struct request *part = request_take(frontd->requests);
-    part->frontd = frontd;
-    part->done = part_done;
+    struct request *part = frontd_request_new(frontd, part_done);
     part->ud = sample;
     part->number = node != 0 ? node : frontd->node;
     part->is_session_bound = true;

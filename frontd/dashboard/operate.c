@@ -283,7 +283,7 @@ static void on_events(struct web_call *call, const struct gateway_answer *answer
         VIEW_EACH (event, event, events_view(answer->body).events) {
             buf_reset(&json);
             if (operate_json_append(&json, &railgun__event__descriptor, event.encoded)) {
-                web_event(&out, NULL, NULL, buf_span(&json));
+                web_event(&out, NULL, buf_span(&json));
             }
         }
         web_write(call, buf_span(&out));

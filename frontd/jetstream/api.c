@@ -218,7 +218,6 @@ void jet_api(struct jet *self, struct span subject, const struct nats_message *m
 {
     struct jet_call *call = jet_call_new(self, message->reply);
     const struct route *route = NULL;
-    char text[128];
     for (size_t i = 0; route == NULL && i < sizeof(routes) / sizeof(routes[0]); i++) {
         if (routes[i].names == NO_NAME ? span_is(subject, routes[i].words)
                                        : span_begins_with(subject, span_of(routes[i].words))) {
@@ -227,10 +226,9 @@ void jet_api(struct jet *self, struct span subject, const struct nats_message *m
     }
     if (route != NULL) {
         size_t size = strlen(route->words);
-        route_start(call, route, span_make(subject.data + size, subject.size - size),
-                    message->payload);
+        route_start(call, route, span_after(subject, size), message->payload);
     } else {
-        buf_printf(&call->data, "$JS.%s" JET_UNSUPPORTED, str_escape(subject, text, sizeof(text)));
+        buf_printf(&call->data, "$JS.%s" JET_UNSUPPORTED, STR_ESCAPE(128, subject));
         jet_refuse(call, JET_REFUSED, buf_text(&call->data));
     }
     jet_call_leave(call);

@@ -200,11 +200,10 @@ static void searched(struct jet_call *call, const struct gateway_answer *answer)
 bool jet_dead_find(struct jet_call *call, uint64_t offset, jet_done_fn *done)
 {
     const struct catalog_stream *queue = jet_find_stream(call->jet, buf_span(&call->stream));
-    char id[UUID_TEXT_SIZE];
     if (queue == NULL || dead_of(call->jet, queue->name) == NULL) {
         return false;
     }
-    uuid_format(&queue->id, id); /* only the ID of a true copy can begin with it */
+    const char *id = UUID_TEXT(&queue->id); /* only the ID of a true copy can begin with it */
     buf_reset(&call->info);
     buf_printf(&call->info, "%s/", id);
     call->scan.done = done;

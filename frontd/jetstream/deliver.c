@@ -15,19 +15,13 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/mem.h"
+#include "common/wire/offset_set.h"
 
 enum { FLOW_BYTES = 1 << 20, ACKS_SIZE = 32 << 10, DELAY_MS_MAX = 7 * 24 * 3600 * 1000 };
 static const unsigned tag_bits[NUMBER_COUNT] = {
     [NUMBER_ATTEMPT] = 4, [NUMBER_OFFSET] = 3, [NUMBER_PENDING] = 3};
 
 /* --- acknowledgements for the group --- */
-
-static void range_append(struct buf *out, uint32_t field, uint64_t first, uint64_t last)
-{
-    size_t range = pb_begin(out, field);
-    VIEW_WRITE(out, offset_range, WITH(first, first), WITH(last, last));
-    pb_end(out, range);
-}
 
 static void run_end(struct jet_member *self)
 {

@@ -164,17 +164,14 @@ struct jet *jet_new(struct jetstream *shared, struct gateway_client *client,
 void jet_destroy(struct jet **self)
 {
     struct jet *jet = *self;
-    struct jet_member *member = NULL;
-    const struct gateway_frame *open = NULL;
-    size_t cursor = 0;
     if (jet == NULL) {
         return;
     }
     jet_store_end(jet);
-    while ((member = hash_next(jet->members, &cursor)) != NULL) {
+    HASH_EACH (struct jet_member, member, jet->members) {
         jet_member_end(member, NULL);
     }
-    for (cursor = 0; (open = hash64_next(jet->client->asked, &cursor)) != NULL;) {
+    HASH64_EACH (const struct gateway_frame, open, jet->client->asked) {
         struct jet_call *call = (struct jet_call *) open->call;
         gateway_call_end(&call->inner);
         jet_call_leave(call);

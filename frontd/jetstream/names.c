@@ -5,7 +5,7 @@
 
 const struct catalog_stream *jet_find_stream(const struct jet *self, struct span name)
 {
-    return catalog_find_stream(self->frontd->catalog, self->session->namespace_, name);
+    return session_stream(self->session, name);
 }
 
 const struct catalog_group *jet_find_group(const struct jet *self, struct span stream,

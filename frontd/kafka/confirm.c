@@ -41,10 +41,9 @@ void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next)
     if (!call->is_catalog_confirmed && open_call_of(call)->client->login == LOGIN_ASKED &&
         upstream_link(to_raftd_upstream(frontd->raftd)) != NULL &&
         to_raftd_has_room(frontd->raftd)) {
-        struct request *request = open_call_of(call)->confirming = request_take(frontd->requests);
-        request->frontd = frontd;
+        struct request *request = open_call_of(call)->confirming =
+            frontd_request_new(frontd, confirm_answered);
         request->ud = open_call_of(call);
-        request->done = confirm_answered;
         to_raftd_ask(frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION,
                      (struct span){0});
     }

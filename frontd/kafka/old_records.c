@@ -75,8 +75,7 @@ static enum kafka_error unpack(const struct message *wrapper, size_t size_max, s
     uint8_t *flags = mended.data + AT_FLAGS;
     size_t size = (*flags & HAS_SIZE) != 0 ? 10 : 2;
     flags[size] = (uint8_t) (XXH32(flags, size, 0) >> 8);
-    enum kafka_error error = kafka_unpack(KAFKA_LZ4, buf_span(&mended), size_max, plain);
-    return error;
+    return kafka_unpack(KAFKA_LZ4, buf_span(&mended), size_max, plain);
 }
 
 static void append_record(const struct message *message, struct buf *out, struct kafka_batch *batch)

@@ -128,8 +128,7 @@ enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct b
     if (in.is_bad || length != (int64_t) bytes.size - AT_LENGTH - 4 || ret_batch->count <= 0) {
         return refuse(ret_batch, KAFKA_INVALID_RECORD, "a partition must get one batch of records");
     }
-    if ((uint32_t) checksum !=
-        crc32c_extend(0, span_make(bytes.data + AT_ATTRIBUTES, bytes.size - AT_ATTRIBUTES))) {
+    if ((uint32_t) checksum != crc32c_extend(0, span_after(bytes, AT_ATTRIBUTES))) {
         return refuse(ret_batch, KAFKA_CORRUPT_MESSAGE, "the checksum is wrong");
     }
     ret_batch->is_transactional = (attributes & TRANSACTION_BIT) != 0;

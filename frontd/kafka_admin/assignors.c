@@ -6,6 +6,7 @@
 
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/base/search.h"
 
 enum { PASSES_MAX = 20 }; /* only different subscriptions need more than three */
 
@@ -115,8 +116,7 @@ void assignors_run(struct kafka_group *group, void (*restore)(struct kafka_group
     }
     buf_reset(&group->protocol);
     buf_append_text(&group->protocol, range_votes > 0 ? "range" : "uniform");
-    MEM_GROW(wishes, count, capacity, 1); /* qsort does not take NULL */
-    qsort(wishes, count, sizeof(*wishes), wish_compare);
+    sort_items(wishes, count, sizeof(*wishes), wish_compare);
     /* Members learn of new partitions one by one: the highest number holds. */
     for (struct wish *topic = wishes, *each = wishes; each < wishes + count; each++) {
         if (!uuid_equal(&topic->topic, &each->topic)) {

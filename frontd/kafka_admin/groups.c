@@ -4,6 +4,8 @@
 
 #include <strings.h>
 
+#include "common/base/str.h"
+
 #include "frontd/kafka/brokers.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/pushes.h"
@@ -283,8 +285,7 @@ static bool filter_has(struct kafka_in *in, int16_t since, const char *word)
     in->is_bad |= count > WORDS_MAX;
     for (struct span each = {0}; count > 0 && !in->is_bad; count--) {
         KAFKA_READ(in, GET_BYTES(STRING, &each));
-        has |= each.data != NULL && each.size == strlen(word) &&
-               strncasecmp((const char *) each.data, word, each.size) == 0;
+        has |= each.data != NULL && str_is_any_case(each, word);
     }
     return has;
 }

@@ -143,11 +143,8 @@ static void size_done(struct kafka_call *call, void *ud, const struct gateway_an
 {
     struct partition *partition = ud;
     struct stream_info_view info = stream_info_view(describe_ok_view(answer->body).stream);
-    uint64_t node = 0;
-    while (answer->error == 0 && view_next_number(&info.nodes, &node)) {
-        if (node == call->frontd->node) {
-            partition->number = (int64_t) info.bytes;
-        }
+    if (answer->error == 0 && view_has_number(info.nodes, call->frontd->node)) {
+        partition->number = (int64_t) info.bytes;
     }
 }
 

@@ -10,6 +10,7 @@
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
+#include "common/base/search.h"
 #include "common/run/log.h"
 
 #include "frontd/session/audit.h"
@@ -196,9 +197,7 @@ static int add_streams(struct kafka_call *call, struct kafka_txn_view *row)
     for (const struct partition *each = self->list.first; each != NULL; each = each->next) {
         buf_append(&ids, each->error == 0 ? uuid_span(&each->id) : span_of(""));
     }
-    if (ids.size != 0) {
-        qsort(ids.data, ids.size / UUID_SIZE, UUID_SIZE, compare_ids);
-    }
+    sort_items(ids.data, ids.size / UUID_SIZE, UUID_SIZE, compare_ids);
     for (size_t at = 0; at + UUID_SIZE <= ids.size; at += UUID_SIZE) {
         if (size == 0 || compare_ids(ids.data + size - UUID_SIZE, ids.data + at) != 0) {
             memmove(ids.data + size, ids.data + at, UUID_SIZE);

@@ -14,15 +14,6 @@ enum { WORDS_MAX = 5, LOWER_CASE_BIT = 0x20 };
 
 static const char VERSION[] = "NATS/1.0";
 
-/* Remove and return what comes before `end`, or everything. `end` is removed, too. */
-static struct span cut(struct span *rest, char end)
-{
-    const uint8_t *at = rest->size != 0 ? memchr(rest->data, end, rest->size) : NULL;
-    struct span part = {rest->data, at != NULL ? (size_t) (at - rest->data) : rest->size};
-    *rest = at != NULL ? span_make(at + 1, rest->size - part.size - 1) : (struct span){0};
-    return part;
-}
-
 /* --- commands --- */
 
 static bool is_blank(uint8_t byte)
@@ -199,7 +190,7 @@ const char *nats_headers_read(struct span block, struct buf *fields)
         return "the headers do not begin with NATS/1.0";
     }
     for (bool is_first = true; block.size != 0; is_first = false) {
-        struct span value = text_trim(cut(&block, '\n'));
+        struct span value = text_trim(str_take(&block, '\n'));
         size_t size = value.size;
         if (size == (is_first ? strlen(VERSION) : 0)) {
             continue;
@@ -208,7 +199,7 @@ const char *nats_headers_read(struct span block, struct buf *fields)
         if (is_first) {
             value = span_make(value.data + name.size, size - name.size);
         } else {
-            name = cut(&value, ':');
+            name = str_take(&value, ':');
         }
         if (name.size == 0 || name.size == size || !pb_is_text(name)) {
             return "a header has no valid name";
@@ -271,7 +262,7 @@ const char *nats_matcher(struct span subject, struct buf *matcher)
         return "empty word";
     }
     for (size_t count = 1; rest.size != 0; count++) {
-        struct span word = cut(&rest, '.');
+        struct span word = str_take(&rest, '.');
         if (span_is(word, "#") || (span_is(word, ">") && rest.size != 0)) {
             return "'#' alone is no word, and '>' must be the last one";
         }
@@ -290,8 +281,8 @@ const char *nats_matcher(struct span subject, struct buf *matcher)
 bool nats_matches(struct span pattern, struct span subject)
 {
     while (pattern.size != 0 && subject.size != 0) {
-        struct span step = cut(&pattern, '.');
-        struct span word = cut(&subject, '.');
+        struct span step = str_take(&pattern, '.');
+        struct span word = str_take(&subject, '.');
         if (span_is(step, ">")) {
             return true;
         }

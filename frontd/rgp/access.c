@@ -9,6 +9,7 @@
 #include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/search.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -88,11 +89,6 @@ static void put_quota(struct buf *out, const struct frontd *frontd, const Railgu
     VIEW_WRITE(out, access_ok, .used_view = &used);
 }
 
-static int name_order(const void *a, const void *b)
-{
-    return strcmp(*(const char *const *) a, *(const char *const *) b);
-}
-
 /* The names of the users, or the namespaces of the quotas, that the request asks for. */
 static const char **list_names(const struct users *users, const Railgun__Access *request,
                                size_t *ret_count)
@@ -112,7 +108,7 @@ static const char **list_names(const struct users *users, const Railgun__Access 
         }
     }
     if (request->after != NULL) {
-        qsort(names, count, sizeof(names[0]), name_order);
+        qsort(names, count, sizeof(names[0]), compare_text_pointers);
     }
     *ret_count = count;
     return names;

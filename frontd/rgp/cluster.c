@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/name.h"
 #include "common/daemon/waiting.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
@@ -201,9 +202,7 @@ static void put_stream(const struct catalog *catalog, const struct cluster_view 
     for (size_t at = 0; log_group != 0 && (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
         if (stream->log_group == log_group) {
             buf_append_text(text, " stream ");
-            buf_append(text, stream->namespace_);
-            buf_append_byte(text, '/');
-            buf_append(text, stream->name);
+            name_join(text, stream->namespace_, stream->name);
             return;
         }
     }

@@ -87,8 +87,7 @@ static void floor_ask(struct request *request)
         floor_refuse(request, ERR_NO_QUORUM, NULL);
         return;
     }
-    const struct catalog_stream *stream =
-        catalog_find_stream(frontd->catalog, request->session->namespace_, control.stream);
+    const struct catalog_stream *stream = session_stream(request->session, control.stream);
     if (stream == NULL || stream->log_group != request->consumer) {
         floor_refuse(request, ERR_STREAM_DELETED, NULL);
         return;

@@ -164,8 +164,7 @@ uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespa
             is_idle &= topic.partitions.size == 0;
             if (span_begins_with(stream, name) &&
                 (name.size == stream.size ||
-                 span_begins_with(span_make(stream.data + name.size, stream.size - name.size),
-                                  span_of("._p")))) {
+                 span_begins_with(span_after(stream, name.size), span_of("._p")))) {
                 partitions = topic.partitions;
             }
         }

@@ -51,9 +51,7 @@ void describe_exchange_append_all(struct buf *out, const struct frontd *frontd)
     for (size_t at = 0, count = 0;
          count < ALL_MAX && (exchange = exchanges_next(frontd->exchanges, &at)) != NULL; count++) {
         size_t part = pb_begin(out, 1);
-        buf_append(out, exchange->namespace_);
-        buf_append_byte(out, '/');
-        buf_append(out, exchange->name);
+        name_join(out, exchange->namespace_, exchange->name);
         pb_end(out, part);
         part = pb_begin(out, 1);
         info_append(out, exchange);

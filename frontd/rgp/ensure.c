@@ -60,17 +60,13 @@ static const char *names_problem(Railgun__Kind kind, const char *name, const cha
     return problem;
 }
 
-static const struct catalog_stream *stream_named(const struct session *self, const char *name)
-{
-    return catalog_find_stream(self->frontd->catalog, self->namespace_, span_of(name));
-}
-
 /* An interest stream that has not heard of a group would drop the group's records at once. */
 static bool sets_interest(struct session *self, const Railgun__Ensure *ensure)
 {
     bool sets_group = ensure->kind == RAILGUN__KIND__KIND_GROUP &&
                       ensure->mode != RAILGUN__ENSURE__MODE__MODE_CHECK;
-    const struct catalog_stream *stream = sets_group ? stream_named(self, ensure->name) : NULL;
+    const struct catalog_stream *stream =
+        sets_group ? session_stream(self, span_of(ensure->name)) : NULL;
     struct stream_spec_view spec = stream_spec_view(stream != NULL ? stream->spec : span_of(""));
     return spec.remove_acked && spec.retention == RAILGUN__STREAM_SPEC__RETENTION__INTEREST;
 }
@@ -98,8 +94,9 @@ static int ensure_ask(struct session *self, const struct frame_view *view,
     bool sets_fence = ensure->kind == RAILGUN__KIND__KIND_STREAM &&
                       ensure->mode != RAILGUN__ENSURE__MODE__MODE_CHECK && ensure->stream != NULL &&
                       ensure->stream->fence != NULL && ensure->stream->fence[0] != '\0';
-    const struct catalog_stream *guarded =
-        sets_fence || sets_interest(self, ensure) ? stream_named(self, ensure->name) : NULL;
+    const struct catalog_stream *guarded = sets_fence || sets_interest(self, ensure)
+                                               ? session_stream(self, span_of(ensure->name))
+                                               : NULL;
     if (may_manage || !ensure->allow_data_loss) {
         return pass_to_raftd(self, view, &ENSURE, ensure_done, guarded);
     }
@@ -146,7 +143,8 @@ int handle_delete(struct session *self, const struct frame_view *view, const Rai
         return session_refuse(self, view, ERR_BAD_REQUEST, problem);
     }
     bool is_guarded = delete->kind == RAILGUN__KIND__KIND_STREAM && !delete->reads_unconfirmed;
-    const struct catalog_stream *guarded = is_guarded ? stream_named(self, delete->name) : NULL;
+    const struct catalog_stream *guarded =
+        is_guarded ? session_stream(self, span_of(delete->name)) : NULL;
     return pass_to_raftd(self, view, &DELETE, effect_answer, guarded);
 }
 

@@ -438,7 +438,7 @@ static int publish_step(struct session *session, const struct frame_view *view,
     if (result != 0) {
         return session_refuse(session, view, result, exchanges_problem(result));
     }
-    publish.messages = messages_behind(frame.messages, inlet_memo(frontd)->done);
+    publish.messages = span_after(frame.messages, inlet_memo(frontd)->done);
     session->refuses_echo = session_is_marked(session, view->corr, SESSION_CORR_NO_ECHO);
     result = publish_frame(&publish);
     session->refuses_echo = false;
@@ -474,7 +474,7 @@ static void publish_late(struct session *session, const struct frame_view *view)
     if (es_publish_read(view->body, &frame) == 0 &&
         exchanges_ref(exchanges, session->namespace_, frame.exchange, &exchange) == 0) {
         const struct inlet_memo *memo = inlet_memo(session->frontd);
-        uint32_t count = publish_count(messages_behind(frame.messages, memo->done));
+        uint32_t count = publish_count(span_after(frame.messages, memo->done));
         exchange->counts.published += count;
         exchange->counts.refused += count;
         exchanges_unref(exchanges, &exchange);

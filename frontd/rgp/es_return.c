@@ -88,7 +88,7 @@ static int return_all(struct session *session, struct exchange *exchange, struct
 {
     struct inlet_memo *memo = inlet_memo(session->frontd);
     struct es_limits limits = es_limits_default();
-    struct span rest = messages_behind(messages, memo->done);
+    struct span rest = span_after(messages, memo->done);
     struct es_message message;
     int result = 0;
     while ((result = es_next(&rest, &limits, &message)) != 0) {
@@ -149,7 +149,7 @@ static void return_late(struct session *session, const struct frame_view *view)
         return; /* closing a session also ends its part in all requests */
     }
     if (return_read(view->body, &frame) == 0) {
-        struct span rest = messages_behind(frame.messages, inlet_memo(session->frontd)->done);
+        struct span rest = span_after(frame.messages, inlet_memo(session->frontd)->done);
         int result = 0;
         while ((result = es_next(&rest, &limits, &message)) != 0 && result != ERR_PROTOCOL) {
             struct run run = {.origin = ROUTE_LOCAL};

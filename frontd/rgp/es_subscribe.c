@@ -68,8 +68,7 @@ static bool subscribe_quota(const struct session *self, const struct exchange *e
                             struct problem *problem)
 {
     const struct settings *settings = self->frontd->settings;
-    struct subscriptions_counts counts;
-    subscriptions_count(self->frontd->subscriptions, &counts);
+    struct subscriptions_counts counts = subscriptions_count(self->frontd->subscriptions);
     const char *of = NULL;
     uint64_t max = 0;
     if (self->subscription_count >= settings->subscriptions_max) {

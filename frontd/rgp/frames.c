@@ -234,9 +234,8 @@ static void session_free(struct session *self)
     subscriptions_session_closed(self);
     responses_session_closed(self->frontd->responses, self);
     watchers_session_closed(self->frontd->watchers, self);
-    struct list *node = NULL;
-    while ((node = list_pop_front(&self->requests)) != NULL) {
-        LIST_ENTRY(node, struct request, of_session)->session = NULL;
+    LIST_POP_EACH (struct request, request, &self->requests, of_session) {
+        request->session = NULL;
     }
     quotas_leave(self);
     hash64_destroy(&self->by_corr);

@@ -18,8 +18,7 @@ int gathering_begin(struct session *session, const struct frame_view *view,
 
 struct request *gathering_part(struct gathering *self, request_done_fn *done)
 {
-    struct frontd *frontd = self->asker->frontd;
-    struct request *part = frontd_request_new(frontd, done);
+    struct request *part = frontd_request_new(self->asker->frontd, done);
     part->gathering = self;
     part->is_session_bound = true;
     self->open++;

@@ -78,9 +78,7 @@ static struct payload *request_message(struct frontd *frontd, const struct asked
     }
     uint8_t *at =
         pb_put_varint(pb_put_tag(payload_data(payload), ES_DELIVER__MESSAGES, PB_BYTES), size);
-    if (raw.size != 0) {
-        memcpy(at, raw.data, raw.size);
-    }
+    span_copy(at, raw);
     at = pb_put_tag(at + raw.size, ES_MESSAGE__REPLY_TO, PB_BYTES);
     at = pb_put_varint(at, reply_to.size);
     memcpy(at, reply_to.data, reply_to.size);

@@ -23,11 +23,6 @@ enum {
     ID_SIZE = 8,
 };
 
-static struct registration *registration_at(struct list *node)
-{
-    return LIST_ENTRY(node, struct registration, of_registry);
-}
-
 void router_register_reset(struct router *self)
 {
     self->confirmed = 0;
@@ -149,7 +144,8 @@ static int router_tell_some(struct router *self)
     unsigned count = 0;
     while (node != &routers->registry && count < SUBSCRIPTIONS_MAX &&
            subscriptions.size < SUBSCRIBE_BYTES_MAX) {
-        const struct registration *registration = registration_at(node);
+        const struct registration *registration =
+            LIST_ENTRY(node, struct registration, of_registry);
         INVARIANT(registration->serial > serial);
         size_t one = pb_begin(&subscriptions, ROUTE_SUBSCRIBE__SUBSCRIPTIONS);
         registration_encode(registration, exchanges_index(&exchanges, registration->exchange),

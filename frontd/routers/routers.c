@@ -277,10 +277,8 @@ void router_ask(struct router *self, uint16_t type, struct span meta, request_do
                 uint64_t number)
 {
     struct frontd *frontd = self->routers->frontd;
-    struct request *request = request_take(frontd->requests);
+    struct request *request = frontd_request_new(frontd, done);
     struct bus_outgoing out = {.type = type, .meta = meta};
-    request->frontd = frontd;
-    request->done = done;
     request->number = number;
     request->is_session_bound = true;
     upstream_ask(self->upstream, request, &out, frontd->settings->request_timeout_ms);

@@ -75,10 +75,8 @@ static void probe_done(struct request *request, enum bus_outcome outcome,
 
 static void router_probe(struct router *self)
 {
-    struct request *request = request_take(self->routers->frontd->requests);
+    struct request *request = frontd_request_new(self->routers->frontd, probe_done);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_ROUTE_INFO};
-    request->frontd = self->routers->frontd;
-    request->done = probe_done;
     request->is_session_bound = true;
     self->is_probing = true;
     upstream_ask(self->upstream, request, &out, PROBE_TIMEOUT_MS);

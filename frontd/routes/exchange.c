@@ -86,12 +86,8 @@ static size_t exchange_key(struct span namespace_, struct span name, uint8_t key
         return 0;
     }
     memset(key, 0, size);
-    if (namespace_.size != 0) {
-        memcpy(key, namespace_.data, namespace_.size);
-    }
-    if (name.size != 0) {
-        memcpy(key + namespace_.size + 1, name.data, name.size);
-    }
+    span_copy(key, namespace_);
+    span_copy(key + namespace_.size + 1, name);
     return size;
 }
 

@@ -50,14 +50,11 @@ static struct lookup *lookup_gather(struct routes *self, struct route_table *tab
 static void lookup_give_up(struct routes *self, struct lookup *lookup)
 {
     struct list later;
-    struct list *node = NULL;
     list_take_all(&later, &lookup->table->wanted);
     LIST_POP_EACH (struct route_entry, entry, &lookup->entries, link) {
         routes_want(self, entry);
     }
-    while ((node = list_pop_front(&later)) != NULL) {
-        list_push_back(&lookup->table->wanted, node);
-    }
+    list_move_all(&lookup->table->wanted, &later);
     mem_free(lookup);
 }
 

@@ -245,9 +245,7 @@ static void routes_bring_in(struct routes *self, struct route_table *table, stru
     entry->table = table;
     entry->bytes = (uint32_t) size;
     entry->topic_size = (uint8_t) topic.size;
-    if (topic.size != 0) {
-        memcpy(entry->topic, topic.data, topic.size);
-    }
+    span_copy(entry->topic, topic);
     list_init(&entry->link);
     if ((table->count + 1) * 3 > table->capacity * 2) {
         slots_resize(table, table->capacity != 0 ? 2 * table->capacity : SLOTS_MIN);
@@ -484,9 +482,9 @@ void routes_trust(struct routes *self, bool is_trusted)
     }
 }
 
-void routes_count(const struct routes *self, struct routes_counts *ret_counts)
+struct routes_counts routes_count(const struct routes *self)
 {
-    *ret_counts = self->counts;
+    return self->counts;
 }
 
 uint64_t routes_live_topics(const struct exchange *exchange)

@@ -108,7 +108,7 @@ void routes_forget(struct exchange *exchange);
 struct routes_counts {
     uint64_t entries, bytes, hits, misses, stale, evicted;
 };
-void routes_count(const struct routes *self, struct routes_counts *ret_counts);
+struct routes_counts routes_count(const struct routes *self);
 uint64_t routes_live_topics(const struct exchange *exchange);
 
 #endif

@@ -34,16 +34,11 @@ struct auth {
     char detail[2 * NAME_SIZE_MAX + 64];
 };
 
-static uint64_t now_us(void)
-{
-    return timesource_real_us(timesource_system());
-}
-
 /* --- expiry --- */
 
 static void auth_expect(struct auth *self, uint64_t expires_us)
 {
-    uint64_t now = now_us();
+    uint64_t now = clock_real_us();
     if (expires_us == 0 || expires_us >= self->next_us) {
         return;
     }
@@ -78,7 +73,7 @@ static const Railgun__User *credential_user(const struct frontd *frontd,
     }
     token_hash(token, hash);
     const Railgun__User *user =
-        users_find_token(catalog_users(frontd->catalog), id, now_us(), &found);
+        users_find_token(catalog_users(frontd->catalog), id, clock_real_us(), &found);
     if (user == NULL || !token_hash_equal(found->hash.data, hash)) {
         return NULL;
     }
@@ -101,7 +96,7 @@ static const Railgun__User *proved_user(const struct session *session,
     for (size_t i = 0; i < user->n_tokens; i++) {
         const Railgun__UserToken *token = user->tokens[i];
         has_verifiers = has_verifiers || token->has_scram;
-        if (!user_token_is_over(token, now_us()) &&
+        if (!user_token_is_over(token, clock_real_us()) &&
             scram_verify(session->scram, span_make(token->scram.data, token->scram.len))) {
             *ret_token = token;
             return user;
@@ -362,12 +357,12 @@ static void auth_visit(void *ud, struct conn *conn)
         conn_fail(conn, ERR_GOING_AWAY, OUTDATED);
         return;
     }
-    if (who->expires_us != 0 && now_us() >= who->expires_us) {
+    if (who->expires_us != 0 && clock_real_us() >= who->expires_us) {
         conn_fail(conn, ERR_AUTH_EXPIRED, NULL);
         return;
     }
     const Railgun__User *user = users_find_token(catalog_users(self->frontd->catalog),
-                                                 span_of(who->token_id), now_us(), &token);
+                                                 span_of(who->token_id), clock_real_us(), &token);
     if (user == NULL || strcmp(user->name, who->user) != 0) {
         audit_refusal(session, "connection ended", NULL, "its token was revoked");
         conn_fail(conn, ERR_AUTH_EXPIRED, "the token was revoked, or its user was deleted");

@@ -12,11 +12,6 @@
 
 enum { MIRRORS_MAX = 100 }; /* each is a process on every node, and all must fit into one frame */
 
-static const struct catalog_stream *stream_named(const struct session *session, struct span name)
-{
-    return catalog_find_stream(session->frontd->catalog, session->namespace_, name);
-}
-
 static const struct catalog_stream *next_mirror(const struct catalog *catalog, size_t *cursor)
 {
     const struct catalog_stream *stream;
@@ -37,7 +32,7 @@ static bool is_current_copier(struct session *session)
 {
     LOCAL_BUF(name);
     buf_printf(&name, MIRROR_PREFIX "%s", session->mirror);
-    const struct catalog_stream *mirror = stream_named(session, buf_span(&name));
+    const struct catalog_stream *mirror = session_stream(session, buf_span(&name));
     if (mirror != NULL && mirror->is_mirror && session->mirror_version == 0) {
         session->mirror_version = version_of(mirror);
     }
@@ -50,7 +45,8 @@ static bool is_own_change(const struct session *session, const struct frame_view
     bool is_copy = view->field == FRAME__COPY;
     struct copy_view copy = copy_view(is_copy ? view->body : span_of(""));
     struct describe_view head = describe_view(is_copy ? span_of("") : view->body);
-    const struct catalog_stream *stream = stream_named(session, is_copy ? copy.stream : head.name);
+    const struct catalog_stream *stream =
+        session_stream(session, is_copy ? copy.stream : head.name);
     struct span owner = stream == NULL      ? span_of("")
                         : stream->is_mirror ? mirror_name(stream->name)
                                             : stream_spec_view(stream->spec).copy_of;
@@ -80,7 +76,7 @@ bool mirrors_allow_frame(struct session *session, const struct frame_view *view)
 {
     if (session->mirror == NULL) {
         struct span name = describe_view(view->body).name; /* they begin like a Describe */
-        const struct catalog_stream *stream = stream_named(session, name);
+        const struct catalog_stream *stream = session_stream(session, name);
         if (deletes_copied_group(session, view, stream)) {
             return auth_deny(session, view, NULL,
                              "a mirror copies this group: delete the original");
@@ -114,7 +110,7 @@ bool mirrors_allow_ensure(struct session *session, const struct frame_view *view
         return false;
     }
     bool is_new = spec != NULL && spec->mirror != NULL &&
-                  stream_named(session, span_of_field(ensure->name)) == NULL;
+                  session_stream(session, span_of_field(ensure->name)) == NULL;
     size_t count = 0;
     for (size_t at = 0; is_new && next_mirror(session->frontd->catalog, &at) != NULL;) {
         count++;

@@ -3,6 +3,7 @@
 
 #include "common/access/users.h"
 #include "common/base/err.h"
+#include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/daemon/freshness.h"
 #include "common/wire/catalog.view.h"
@@ -115,8 +116,7 @@ bool pushes_allow_ensure(struct session *session, const struct frame_view *view,
         return session_refuse(session, view, ERR_BAD_CONFIG,
                               "push.url: needed with each other field of a push") != 0;
     }
-    const struct catalog_stream *stream =
-        catalog_find_stream(frontd->catalog, session->namespace_, wish.name);
+    const struct catalog_stream *stream = session_stream(session, wish.name);
     const struct catalog_group *group =
         stream != NULL ? catalog_find_group(frontd->catalog, stream, wish.group) : NULL;
     /* A restore makes a push without a secret, which reads nothing. */
@@ -277,9 +277,7 @@ static void entries_append(const struct frontd *frontd, uint64_t after, struct b
             all[count++] = one;
         }
     }
-    if (count != 0) {
-        qsort(all, count, sizeof(*all), found_compare);
-    }
+    sort_items(all, count, sizeof(*all), found_compare);
     for (size_t i = 0; i < count; i++) {
         if (listed == PAGE_ENTRIES_MAX || out->size >= PAGE_BYTES) {
             pb_append_varint(out, PUSH_PAGE__MORE, 1);

@@ -212,4 +212,11 @@ int session_find_group(struct session *self, const struct frame_view *view,
  * text is written to `out`. */
 const char *session_name_problem(const char *what, struct span name, char *out, size_t capacity);
 
+/* The stream of this name in the session's namespace, or NULL. */
+static inline const struct catalog_stream *session_stream(const struct session *self,
+                                                          struct span name)
+{
+    return catalog_find_stream(self->frontd->catalog, self->namespace_, name);
+}
+
 #endif

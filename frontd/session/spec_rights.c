@@ -17,15 +17,10 @@ static bool may(const struct session *session, enum access_verb verb, struct spa
     return auth_may(session, &(struct rules_wish){verb, RULES_STREAM, stream, group});
 }
 
-static const struct catalog_stream *stream_named(const struct session *session, struct span name)
-{
-    return catalog_find_stream(session->frontd->catalog, session->namespace_, name);
-}
-
 static const struct catalog_group *group_named(const struct session *session, struct span stream,
                                                struct span name)
 {
-    const struct catalog_stream *found = stream_named(session, stream);
+    const struct catalog_stream *found = session_stream(session, stream);
     return found != NULL ? catalog_find_group(session->frontd->catalog, found, name) : NULL;
 }
 
@@ -46,8 +41,7 @@ static bool is_dlq_of(const struct catalog_group *group, struct span name)
 
 bool spec_names_dead_of(struct span name, struct span queue)
 {
-    return span_begins_with(name, queue) &&
-           span_is(span_make(name.data + queue.size, name.size - queue.size), DEAD_SUFFIX);
+    return span_begins_with(name, queue) && span_is(span_after(name, queue.size), DEAD_SUFFIX);
 }
 
 bool spec_is_dead_of_queue(const struct catalog_stream *stream)
@@ -62,7 +56,7 @@ static bool is_queues_own(const struct session *session, struct span stream, str
 {
     return dlq != NULL && dlq->has_max_failed && dlq->max_failed == 0 &&
            spec_names_dead_of(span_of_field(dlq->stream), stream) &&
-           spec_is_dead_of_queue(stream_named(session, span_of_field(dlq->stream))) &&
+           spec_is_dead_of_queue(session_stream(session, span_of_field(dlq->stream))) &&
            may(session, ACCESS_CONSUME, stream, group);
 }
 
@@ -88,8 +82,8 @@ bool spec_rights_allow_dlq(struct session *session, const struct frame_view *vie
     if (!rules_allow(session->who.rules, ACCESS_PUB, &wish, NULL)) {
         return auth_deny(session, view, &wish, "a rule denies pub for the dead-letter stream");
     }
-    if (has_size_limit(stream_named(session, target)) && !may(session, ACCESS_PUB, target, none) &&
-        !may(session, ACCESS_MANAGE, target, none)) {
+    if (has_size_limit(session_stream(session, target)) &&
+        !may(session, ACCESS_PUB, target, none) && !may(session, ACCESS_MANAGE, target, none)) {
         return auth_deny(session, view, &wish,
                          "dead letters would push records out of their stream: this needs pub or "
                          "manage there");
@@ -169,7 +163,7 @@ bool spec_rights_allow_change(struct session *session, const struct frame_view *
         return session_refuse(session, view, ERR_NO_QUORUM, "raftd is not reachable") != 0;
     }
     if (ensure->kind == RAILGUN__KIND__KIND_STREAM) {
-        problem = stream_problem(stream_named(session, wish.name), ensure->stream, version);
+        problem = stream_problem(session_stream(session, wish.name), ensure->stream, version);
     } else if (ensure->kind == RAILGUN__KIND__KIND_GROUP) {
         wish.group = span_of(ensure->group);
         problem = group_problem(session, group_named(session, wish.name, wish.group),

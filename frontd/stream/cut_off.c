@@ -31,16 +31,11 @@ struct missed {
     size_t count;
 };
 
-static const struct catalog_stream *stream_of(const struct session *session, struct span name)
-{
-    return catalog_find_stream(session->frontd->catalog, session->namespace_, name);
-}
-
 uint32_t cut_off_count_reached(const struct session *session, char *const *names, size_t count)
 {
     uint32_t reached = 0;
     for (size_t i = 0; i < count && i < ASKED_MAX; i++) {
-        const struct catalog_stream *stream = stream_of(session, span_of(names[i]));
+        const struct catalog_stream *stream = session_stream(session, span_of(names[i]));
         if (stream != NULL && auth_sees(session, stream->name)) {
             reach_stream(to_logd_reach(session->frontd->logd), stream); /* the client asks again */
             reached += to_logd_reaches(session->frontd->logd, stream);
@@ -52,7 +47,7 @@ uint32_t cut_off_count_reached(const struct session *session, char *const *names
 /* Add the stream if its leader is out of reach. Returns whether it is. */
 static bool missed_add(struct missed *missed, const struct session *session, struct span name)
 {
-    const struct catalog_stream *stream = stream_of(session, name);
+    const struct catalog_stream *stream = session_stream(session, name);
     if (stream == NULL || to_logd_reaches(session->frontd->logd, stream)) {
         return false;
     }

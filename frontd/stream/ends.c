@@ -23,12 +23,10 @@ struct end {
 void ends_forget(const struct frontd *frontd, uint64_t log_group, bool has_moved)
 {
     struct end *self = hash64_remove(frontd->ends, log_group);
-    struct list *node = NULL;
     if (self == NULL) {
         return;
     }
-    while ((node = list_pop_front(&self->waiters)) != NULL) {
-        struct end_waiter *waiter = LIST_ENTRY(node, struct end_waiter, link);
+    LIST_POP_EACH (struct end_waiter, waiter, &self->waiters, link) {
         waiter->wake(waiter, has_moved);
     }
     wheel_cancel(loop_wheel(frontd->loop), &self->timer);

@@ -17,7 +17,6 @@
 enum { LOOK_MS = 100 };
 
 struct leader {
-    uint64_t log_group;
     uint64_t term;         /* term of the newest known leader */
     struct upstream *logd; /* the logd that leads; NULL: it is not known */
     struct list requests;  /* open requests, in the order they were asked */
@@ -53,17 +52,11 @@ static struct leader *leader_of(struct leaders *self, uint64_t log_group)
     struct leader *leader = hash64_get(self->by_log_group, log_group);
     if (leader == NULL) {
         leader = MEM_NEW(struct leader);
-        leader->log_group = log_group;
         list_init(&leader->requests);
         list_init(&leader->of_busy);
         (void) hash64_put(self->by_log_group, log_group, leader); /* the key was not in the table */
     }
     return leader;
-}
-
-static struct request *request_of(struct list *node)
-{
-    return LIST_ENTRY(node, struct request, of_leader);
 }
 
 struct upstream *leaders_find(const struct leaders *self, uint64_t log_group)
@@ -83,12 +76,7 @@ bool leaders_is_behind(const struct leaders *self, uint64_t log_group, uint32_t 
     const struct leader *leader = hash64_get(self->by_log_group, log_group);
     struct view_list in_sync =
         log_lead_view(leader != NULL ? buf_span(&leader->lead) : span_of("")).in_sync;
-    for (uint64_t each = 0; view_next_number(&in_sync, &each);) {
-        if (each == node) {
-            return false;
-        }
-    }
-    return in_sync.count != 0;
+    return in_sync.count != 0 && !view_has_number(in_sync, node);
 }
 
 uint64_t leaders_waiting_count(const struct leaders *self)
@@ -292,7 +280,8 @@ static void leaders_on_timer(struct wheel_timer *timer, void *ud)
         }
     }
     while (!list_is_empty(&late)) {
-        request_give_up(request_of(late.next)); /* removes the request from the list */
+        /* removes the request from the list */
+        request_give_up(LIST_ENTRY(late.next, struct request, of_leader));
     }
     if (self->count > 0) {
         loop_timer_start(self->frontd->loop, timer, LOOK_MS);
@@ -356,7 +345,7 @@ void leaders_destroy(struct leaders **self)
     }
     HASH64_EACH (struct leader, leader, leaders->by_log_group) {
         while (!list_is_empty(&leader->requests)) {
-            struct request *request = request_of(leader->requests.next);
+            struct request *request = LIST_ENTRY(leader->requests.next, struct request, of_leader);
             if (request->upstream != NULL) {
                 upstream_recall(request->upstream, request);
                 request->was_sent = true;

@@ -29,17 +29,12 @@ struct watchers {
     uint64_t last_number;
 };
 
-struct watchers *watchers_new(struct frontd *frontd)
+struct watchers *watchers_new(struct owner *owner, struct frontd *frontd)
 {
-    struct watchers *self = MEM_NEW(struct watchers);
+    struct watchers *self = OWNER_NEW(owner, struct watchers);
     self->frontd = frontd;
     list_init(&self->all);
     return self;
-}
-
-void watchers_destroy(struct watchers **self)
-{
-    MEM_FREE(*self);
 }
 
 static struct watcher *watchers_find(const struct watchers *self, const struct session *session,

@@ -11,8 +11,7 @@
 #include "frontd/session/session.h"
 
 struct watchers;
-struct watchers *watchers_new(struct frontd *frontd);
-void watchers_destroy(struct watchers **self); /* Call it when all sessions are closed. */
+struct watchers *watchers_new(struct owner *owner, struct frontd *frontd);
 
 /* Does a watcher use this channel? */
 bool watchers_has(const struct watchers *self, const struct session *session, uint32_t channel);

@@ -17,7 +17,7 @@ enum { SPLIT_QUEUED_MAX = 64 << 10 };
 static void run_behind(struct run *run, size_t size, uint32_t count)
 {
     run_release(run); /* release the copy: it still has the removed messages */
-    run->messages = messages_behind(run->messages, size);
+    run->messages = span_after(run->messages, size);
     run->count -= count;
 }
 
@@ -385,7 +385,7 @@ static void give_sticky(struct frontd *frontd, const struct route_group *group, 
         uint32_t one = 0;
         uint32_t count = 1;
         struct span rest =
-            messages_behind(run->messages, messages_prefix(run->messages, 1, UINT64_MAX, &one));
+            span_after(run->messages, messages_prefix(run->messages, 1, UINT64_MAX, &one));
         while (count < run->count) {
             struct span next_key = messages_key(rest);
             if (!span_equal(next_key, key) &&
@@ -393,7 +393,7 @@ static void give_sticky(struct frontd *frontd, const struct route_group *group, 
                  next.id != pick.id)) {
                 break;
             }
-            rest = messages_behind(rest, messages_prefix(rest, 1, UINT64_MAX, &one));
+            rest = span_after(rest, messages_prefix(rest, 1, UINT64_MAX, &one));
             count++;
         }
         if (give_part(frontd, &pick, run, count, result) == 0) {

@@ -17,11 +17,6 @@ size_t messages_prefix(struct span run, uint32_t count_max, uint64_t bytes_max,
  * bytes, or of the run if it has less. Sets *ret_last to the start of the last message counted. */
 size_t messages_prefix_at_least(struct span run, uint32_t count_min, uint64_t bytes_min,
                                 uint32_t *ret_count, size_t *ret_last);
-/* Returns the run without its first `bytes` bytes. */
-static inline struct span messages_behind(struct span run, size_t bytes)
-{
-    return span_make(run.data + bytes, run.size - bytes);
-}
 static inline struct span messages_first(struct span run, size_t bytes)
 {
     return span_make(run.data, bytes);

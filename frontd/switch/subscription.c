@@ -312,8 +312,8 @@ static __attribute__((noinline)) uint32_t subscription_offer_slowly(struct subsc
     }
     uint32_t queued = 0;
     if (put != run->count) {
-        queued = subscription_enqueue(self, run, messages_behind(run->messages, size),
-                                      run->count - put, (enum subscription_policy) self->policy);
+        queued = subscription_enqueue(self, run, span_after(run->messages, size), run->count - put,
+                                      (enum subscription_policy) self->policy);
         if (put + queued != run->count && self->policy == SUBSCRIPTION_DISCONNECT) {
             subscription_disconnect(self);
         }
@@ -389,7 +389,7 @@ uint32_t subscription_take(struct subscription *self, struct run *run)
     }
     uint32_t queued = 0;
     if (put != run->count) {
-        struct span rest = messages_behind(run->messages, size);
+        struct span rest = span_after(run->messages, size);
         uint32_t count = 0;
         uint32_t count_max = spare_messages(self);
         uint32_t left = run->count - put;

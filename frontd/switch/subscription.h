@@ -119,7 +119,7 @@ struct subscriptions_counts {
     uint64_t count, queued_messages, queued_bytes, dropped;
     uint64_t memory_bytes; /* memory of all queues; shared copies count once */
 };
-void subscriptions_count(const struct subscriptions *self, struct subscriptions_counts *ret_counts);
+struct subscriptions_counts subscriptions_count(const struct subscriptions *self);
 
 /* --- for switch.c: local members of groups --- */
 

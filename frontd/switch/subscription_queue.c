@@ -234,7 +234,7 @@ static void entry_shorten(struct subscription_queue *self, struct entry *entry, 
         entry_remove(self, entry);
         return;
     }
-    entry->messages = messages_behind(entry->messages, bytes);
+    entry->messages = span_after(entry->messages, bytes);
     entry->count -= count;
     self->bytes -= bytes;
     self->messages -= count;
@@ -294,7 +294,7 @@ static uint32_t queue_drop_front(struct subscription_queue *self, uint32_t count
             const struct cut *cut = queue_cut(self, entry, count_left, bytes_left);
             count = cut->count;
             size = cut->size;
-            gap_last(self, messages_behind(messages_first(entry->messages, size), cut->last));
+            gap_last(self, span_after(messages_first(entry->messages, size), cut->last));
         }
         self->gap->count += count;
         tell_request_dropped(self, entry);
@@ -335,7 +335,7 @@ static bool queue_push(struct subscription_queue *self, struct run *run, struct 
         }
         if (run->copy != NULL) {
             copy = payload_ref(run->copy);
-            at = messages_behind(payload_span(copy), (size_t) (messages.data - run->messages.data));
+            at = span_after(payload_span(copy), (size_t) (messages.data - run->messages.data));
         }
     } else {
         copy = subscription_queue_pool_copy(self->pool, messages);
@@ -409,8 +409,8 @@ static uint32_t offer_drop_old(struct subscription_queue *self,
             messages, count > limits->messages_max ? count - limits->messages_max : 0,
             messages.size > bytes_max ? messages.size - bytes_max : 0, &skipped, &last);
         gap_add(self, messages, skipped, 0);
-        gap_last(self, messages_behind(messages_first(messages, size), last));
-        messages = messages_behind(messages, size);
+        gap_last(self, span_after(messages_first(messages, size), last));
+        messages = span_after(messages, size);
         count -= skipped;
     }
     if (count == 0) {
@@ -444,7 +444,7 @@ static uint32_t offer_drop_new(struct subscription_queue *self,
         taken = 0;
         size = 0;
     }
-    gap_add_new(self, run, messages_behind(messages, size), count - taken, self->messages);
+    gap_add_new(self, run, span_after(messages, size), count - taken, self->messages);
     return taken;
 }
 
@@ -489,7 +489,7 @@ static uint32_t offer_conflate(struct subscription_queue *self,
         uint32_t one = 0;
         size_t size = messages_prefix(messages, 1, UINT64_MAX, &one);
         struct span message = messages_first(messages, size);
-        messages = messages_behind(messages, size);
+        messages = span_after(messages, size);
         if (count > 1 && span_equal(messages_topic(message), messages_topic(messages))) {
             gap_add(self, message, 1, 0);
             gap_last(self, message);

@@ -63,10 +63,11 @@ struct subscriptions *subscriptions_new(struct owner *owner, struct frontd *fron
     return self;
 }
 
-void subscriptions_count(const struct subscriptions *self, struct subscriptions_counts *ret_counts)
+struct subscriptions_counts subscriptions_count(const struct subscriptions *self)
 {
-    *ret_counts = self->counts;
-    ret_counts->memory_bytes = subscription_queue_pool_bytes(self->pool);
+    struct subscriptions_counts counts = self->counts;
+    counts.memory_bytes = subscription_queue_pool_bytes(self->pool);
+    return counts;
 }
 
 /* --- ids --- */
@@ -336,9 +337,7 @@ void subscription_open(struct session *session, struct exchange *exchange,
     size_t texts = options->matchers.size + options->group.size;
     struct subscription *self = (struct subscription *) mem_new(sizeof(*self) + texts);
     memcpy(self->texts, options->matchers.data, options->matchers.size);
-    if (options->group.size != 0) {
-        memcpy(self->texts + options->matchers.size, options->group.data, options->group.size);
-    }
+    span_copy(self->texts + options->matchers.size, options->group);
     uint32_t slot = slot_take(table);
     table->slots[slot].subscription = self;
     table->counts.count++;

@@ -89,7 +89,7 @@ static struct run run_take_one(const struct run *run, struct span *rest)
     one.messages = messages_first(*rest, messages_prefix(*rest, 1, UINT64_MAX, &one.count));
     one.last = NULL;
     one.copy = NULL;
-    *rest = messages_behind(*rest, one.messages.size);
+    *rest = span_after(*rest, one.messages.size);
     return one;
 }
 
@@ -230,7 +230,7 @@ static uint32_t forward_group(struct frontd *frontd, uint64_t id, struct run *ru
         size_t size = messages_prefix(rest.messages, now, UINT64_MAX, &count);
         run_release(&rest);
         /* the run still ends at the same place, so `last` remains valid */
-        rest.messages = messages_behind(rest.messages, size);
+        rest.messages = span_after(rest.messages, size);
         rest.count -= count;
         taken += count;
         to = now != 0 ? subscriptions_other_member(frontd->subscriptions, id) : NULL;

@@ -39,8 +39,7 @@ static struct span origin_of(const char *url)
 static struct span authority_of(struct span origin)
 {
     (void) str_take(&origin, ':');
-    return span_begins_with(origin, span_of("//")) ? span_make(origin.data + 2, origin.size - 2)
-                                                   : span_of("");
+    return span_begins_with(origin, span_of("//")) ? span_after(origin, 2) : span_of("");
 }
 
 int web_check(const struct settings *settings, struct buf *problem)

@@ -82,7 +82,7 @@ static void problem_send(struct web_client *self, unsigned status, bool is_fixed
     }
     if (self->now.writing == WRITING_EVENTS) {
         LOCAL_BUF(event);
-        web_event(&event, "problem", NULL, buf_span(problem));
+        web_event(&event, "problem", buf_span(problem));
         web_write(call, buf_span(&event));
         web_end(call);
         return;

@@ -290,8 +290,7 @@ bool web_header_has(const struct web_call *call, const char *name, const char *w
     for (struct span rest = span_or_empty(value); rest.size != 0;) {
         struct span item = str_take(&rest, ',');
         item = text_trim(str_take(&item, ';'));
-        if (item.size == strlen(word) &&
-            strncasecmp((const char *) item.data, word, item.size) == 0) {
+        if (str_is_any_case(item, word)) {
             return true;
         }
     }

@@ -197,13 +197,10 @@ bool web_has_room(struct web_call *call)
     return false;
 }
 
-void web_event(struct buf *out, const char *name, const char *id, struct span data)
+void web_event(struct buf *out, const char *name, struct span data)
 {
     if (name != NULL) {
         buf_printf(out, "event: %s\n", name);
-    }
-    if (id != NULL) {
-        buf_printf(out, "id: %s\n", id);
     }
     buf_append_text(out, "data: ");
     buf_append(out, data);

@@ -36,7 +36,7 @@ static int path_match(const char *pattern, struct span path, struct buf *params)
             return 0;
         }
         pattern++;
-        path = span_make(path.data + size, path.size - size);
+        path = span_after(path, size);
     }
     return *pattern == 0 && path.size == 0;
 }
@@ -44,16 +44,15 @@ static int path_match(const char *pattern, struct span path, struct buf *params)
 static bool read_params(struct web_client *self, struct span path, struct span query)
 {
     const struct web_route *route = self->now.route;
-    char shown[64];
     bool is_good = path_match(route->path, path, &self->params) == 1;
     while (is_good && query.size != 0 && (route->flags & WEB_PUBLIC) == 0) {
         struct span value = str_take(&query, '&');
         struct span name = str_take(&value, '=');
         if (name.size != 0 && !text_is_among(name, route->query) &&
             !text_is_among(name, "namespace ticket")) {
-            const char *detail = STR_FORMAT(256, "unknown parameter %s; known: %s",
-                                            str_escape(name, shown, sizeof(shown)),
-                                            route->query != NULL ? route->query : "namespace");
+            const char *detail =
+                STR_FORMAT(256, "unknown parameter %s; known: %s", STR_ESCAPE(64, name),
+                           route->query != NULL ? route->query : "namespace");
             web_fail(&self->call, ERR_BAD_REQUEST, detail);
             return false;
         }

@@ -163,8 +163,8 @@ void web_write(struct web_call *call, struct span bytes);
 void web_end(struct web_call *call);
 /* Ask before producing more. After false, on_room comes. */
 bool web_has_room(struct web_call *call);
-/* Append an event for web_write. `name` and `id` may be NULL. All three must be single lines. */
-void web_event(struct buf *out, const char *name, const char *id, struct span data);
+/* Append an event for web_write. `name` may be NULL. Both must be single lines. */
+void web_event(struct buf *out, const char *name, struct span data);
 
 /* Like web_fail, with a status of its own. */
 void web_fail_as(struct web_call *call, unsigned status, int error, const char *detail);

@@ -7,6 +7,7 @@
 #include "logd/append/append.h"
 
 #include "common/base/bytes.h"
+#include "common/base/str.h"
 #include "common/wire/kafka_txn.h"
 #include "logd/append/private.h"
 #include "logd/ids/ids.h"
@@ -569,10 +570,9 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     uint32_t record;
     error = publish_check_batch(logd, publish, &record);
     if (error != 0) {
-        char detail[160];
-        (void) snprintf(detail, sizeof(detail), "record %" PRIu32 " of the batch: %s", record,
-                        err_text(error)); /* a long text is truncated */
-        publish->ticket = 0;              /* answered below: the message is not held */
+        const char *detail = STR_FORMAT(160, "record %" PRIu32 " of the batch: %s", record,
+                                        err_text(error)); /* a long text is truncated */
+        publish->ticket = 0; /* answered below: the message is not held */
         publish_refuse(self, publish, NULL);
         answer_error(logd, message->ticket,
                      &(struct answer_error){

@@ -166,10 +166,8 @@ static int catalog_take_watch_ok(struct catalog_client *self, struct span meta)
     }
     int error = logd->callbacks->adopt_cluster(logd, &cluster);
     if (error == ERR_WRONG_CLUSTER) {
-        char ours[UUID_TEXT_SIZE];
-        char theirs[UUID_TEXT_SIZE];
-        uuid_format(&logd->cluster, ours);
-        uuid_format(&cluster, theirs);
+        const char *ours = UUID_TEXT(&logd->cluster);
+        const char *theirs = UUID_TEXT(&cluster);
         log_error("the catalogue belongs to another cluster",
                   "peer=%s ours=%s theirs=%s action=\"its changes are ignored; check run_dir and "
                   "data_dir\"",
@@ -423,8 +421,7 @@ static void catalog_delete_stream(struct catalog_client *self, uint64_t log_grou
 static void catalog_take_group(struct catalog_client *self, struct span bytes, uint64_t revision)
 {
     struct catalog_group_view group;
-    int error = catalog_group_view_read(bytes, &group);
-    if (error != 0 || group.group_id == 0) {
+    if (catalog_group_view_read(bytes, &group) != 0 || group.group_id == 0) {
         return;
     }
     if (self->progress->in_snapshot) {

@@ -52,13 +52,10 @@ static void on_other(void *ud, enum bus_outcome outcome, const struct bus_messag
 static bool is_meant(const struct log_seen_view *seen, const struct bus_link *link)
 {
     bool is_frontd = strncmp(bus_link_name(link), "frontd-", 7) == 0;
-    struct view_list nodes = seen->nodes;
-    for (uint64_t node; view_next_number(&nodes, &node);) {
-        if (node == bus_link_node(link)) {
-            return is_frontd || strcmp(bus_link_name(link), "logd-0") == 0;
-        }
+    if (view_has_number(seen->nodes, bus_link_node(link))) {
+        return is_frontd || strcmp(bus_link_name(link), "logd-0") == 0;
     }
-    return nodes.count == 0 && is_frontd && bus_link_node(link) == 0;
+    return seen->nodes.count == 0 && is_frontd && bus_link_node(link) == 0;
 }
 
 static void ask_others(struct confirmation *self, const struct bus_link *from,

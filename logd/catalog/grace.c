@@ -3,6 +3,7 @@
 #include "logd/catalog/grace.h"
 
 #include "common/base/name.h"
+#include "common/base/search.h"
 #include "common/bus/nodes.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/cluster.h"
@@ -101,9 +102,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
             found[count++] = stream;
         }
     }
-    if (count != 0) {
-        qsort(found, count, sizeof(*found), by_deletion);
-    }
+    sort_items(found, count, sizeof(*found), by_deletion);
     for (uint64_t i = 0, bytes = 0;
          i < count && i < ASKS_MAX && bytes < logd->options.journal.file_bytes; i++) {
         bytes += bytes_of(found[i]);

@@ -111,11 +111,6 @@ static void add_name(void *ud, const char *name)
     (void) snprintf(self->items[self->count++], CHUNKS_NAME_BYTES, "%s", name);
 }
 
-static int compare(const void *a, const void *b)
-{
-    return strcmp(a, b);
-}
-
 int chunks_open(const char *folder, const struct fs_ops *ops, struct chunks **ret_chunks)
 {
     struct names names = {0};
@@ -140,7 +135,7 @@ int chunks_open(const char *folder, const struct fs_ops *ops, struct chunks **re
         return error;
     }
     if (names.count != 0) {
-        qsort(names.items, names.count, sizeof(*names.items), compare);
+        qsort(names.items, names.count, sizeof(*names.items), compare_texts);
         self->last_number = strtoull(names.items[names.count - 1], NULL, 16);
     }
     for (size_t i = 0; i < names.count && error == 0; i++) {

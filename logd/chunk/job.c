@@ -173,9 +173,7 @@ static int make_file(void *ud)
         buf_release(&press.chunks[i]);
     }
     mem_free(press.chunks);
-    error =
-        error == 0 ? chunks_store(job->chunks, job->name, buf_span(&file), job->reserve) : error;
-    return error;
+    return error == 0 ? chunks_store(job->chunks, job->name, buf_span(&file), job->reserve) : error;
 }
 
 /* --- in the loop --- */

@@ -2,6 +2,8 @@
  * has, and finds files that are worth joining because few of their records are needed. */
 #include <stdlib.h>
 
+#include "common/base/search.h"
+
 #include "logd/chunk/private.h"
 
 enum {
@@ -65,9 +67,7 @@ size_t chunks_find_stored(const struct chunks *self, chunks_stored_fn *stored_be
     size_t count = 0;
     size_t places = 0;
     struct chunk_file **files = bytes != 0 ? find_stored(self, stored_below, ud, &count) : NULL;
-    if (count != 0) {
-        qsort(files, count, sizeof(*files), older_first);
-    }
+    sort_items(files, count, sizeof(*files), older_first);
     for (size_t i = 0; i < count && bytes != 0; i++) {
         if (strcmp(files[i]->name, after) > 0) {
             files[i]->is_chosen = true;

@@ -113,14 +113,8 @@ static void on_corrupt(void *ud, uint64_t position, uint64_t bytes,
 static int get_bytes(void *ud, uint64_t position, size_t size, struct buf *out)
 {
     struct reading *self = ud;
-    size_t got = 0;
-    uint8_t *to = pause_after(self, size) ? buf_try_reserve(out, size) : NULL;
-    int error =
-        to != NULL ? fs_pread_some(NULL, self->fd, to, size, position, &got) : ERR_NO_MEMORY;
-    if (error == 0) {
-        buf_advance(out, got);
-    }
-    return error;
+    return pause_after(self, size) ? fs_pread_append(NULL, self->fd, size, position, out)
+                                   : ERR_NO_MEMORY;
 }
 
 static void on_block(void *ud, const struct uuid *stream, const struct chunk_block *block,

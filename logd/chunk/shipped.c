@@ -32,8 +32,7 @@ static void put_key(struct buf *out, uint32_t field, const struct uuid *id, cons
 static int read_key(struct span message, struct uuid *ret_id, uint8_t *ret_key)
 {
     struct stream_key_view key;
-    int error = stream_key_view_read(message, &key);
-    if (error != 0 || key.wrapped.size != CHUNK_WRAPPED_BYTES ||
+    if (stream_key_view_read(message, &key) != 0 || key.wrapped.size != CHUNK_WRAPPED_BYTES ||
         uuid_from_bytes(key.id, ret_id) != 0) {
         return ERR_BAD_FORMAT;
     }
@@ -62,8 +61,7 @@ int shipped_apply(struct shipped *self, const struct uuid *stream, struct span e
     struct uuid owner = *stream;
     uint8_t wrapped[CHUNK_WRAPPED_BYTES];
     struct entry_shipped_view told;
-    int error = entry_shipped_view_read(entry, &told);
-    if (error != 0 || told.end < told.from ||
+    if (entry_shipped_view_read(entry, &told) != 0 || told.end < told.from ||
         (told.has_key && read_key(told.key, &key_id, wrapped) != 0) ||
         (told.has_stream_id && uuid_from_bytes(told.stream_id, &owner) != 0)) {
         return ERR_BAD_FORMAT;

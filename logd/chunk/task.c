@@ -1,10 +1,10 @@
 /* task: see the header. Must never return from task_end while the thread uses the caller's data. */
 #include "logd/chunk/task.h"
 
-#include <signal.h>
 #include <sys/resource.h>
 
 #include "common/base/err.h"
+#include "common/base/thread.h"
 
 enum { NICE = 10 };
 
@@ -24,12 +24,7 @@ static void *run(void *ud)
 
 int task_start(struct task *self)
 {
-    sigset_t all;
-    sigset_t before;
-    (void) sigfillset(&all);
-    (void) pthread_sigmask(SIG_SETMASK, &all, &before);
-    self->is_started = pthread_create(&self->thread, NULL, run, self) == 0;
-    (void) pthread_sigmask(SIG_SETMASK, &before, NULL);
+    self->is_started = thread_start_masked(&self->thread, run, self) == 0;
     return self->is_started ? 0 : ERR_NO_MEMORY;
 }
 

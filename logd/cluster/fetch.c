@@ -75,8 +75,7 @@ struct fetcher {
 
 static void fetch_end(struct fetch *self)
 {
-    struct logd *logd = self->fetcher->logd;
-    logd_cancel_request(logd, &self->request);
+    logd_cancel_request(self->fetcher->logd, &self->request);
     list_remove(&self->link);
     slice_release(&self->piece);
     filler_pass(self->fetcher->filler, &self->fill);
@@ -470,7 +469,6 @@ void fetch_begin(struct fetcher *self, struct stream *stream)
     stream->holds++;
     fetch->log_group = stream->log_group;
     fetch->last = stream->applied_index;
-    list_init(&fetch->link);
     list_push_back(&self->fetches, &fetch->link);
     loop_timer_ensure(self->logd->loop, &self->timer, 0);
 }

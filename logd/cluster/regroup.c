@@ -354,8 +354,7 @@ static bool step(struct change *self)
 
 static void change_end(struct change *self)
 {
-    struct logd *logd = self->regroup->logd;
-    logd_cancel_request(logd, &self->request);
+    logd_cancel_request(self->regroup->logd, &self->request);
     (void) hash64_remove(self->regroup->changes, self->log_group); /* it is in the table */
     mem_free(self);
 }

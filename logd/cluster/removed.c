@@ -4,6 +4,7 @@
 #include "logd/cluster/removed.h"
 
 #include "common/base/crc32c.h"
+#include "common/base/str.h"
 #include "common/run/small_file.h"
 #include "logd/base/core.h"
 
@@ -167,9 +168,7 @@ static int save_list(struct logd *self, enum list_kind kind)
     if (error == 0) {
         set_all_saved(self, kind);
     } else {
-        char event[80];
-        (void) snprintf(event, sizeof(event), "the list of %s replicas cannot be written",
-                        file->word);
+        const char *event = STR_FORMAT(80, "the list of %s replicas cannot be written", file->word);
         log_error(event, "file=%s/%s error=%s action=\"their data stay, and are removed later\"",
                   self->options.data_dir, file->name, err_name(error));
     }

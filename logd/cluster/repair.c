@@ -2,7 +2,6 @@
  * stream. Must never call a record lost that another replica may have. */
 #include "logd/cluster/repair.h"
 
-#include "logd/base/range.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/fill.h"
 #include "logd/cluster/neighbours.h"

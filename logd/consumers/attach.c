@@ -86,8 +86,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     group_grant(hosted->group, &member->share, attach->ask.credit_messages,
                 attach->ask.credit_bytes);
     hosted->spec_revision = max_u64(hosted->spec_revision, attach->ask.revision);
-    struct group_numbers numbers;
-    group_numbers(hosted->group, &numbers);
+    struct group_numbers numbers = group_numbers(hosted->group);
     const struct group_state *state = group_replicated(hosted->group);
     struct consume_ok_view ok = {
         WITH(member, member->share.number),

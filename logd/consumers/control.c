@@ -80,7 +80,6 @@ static void control_empty_note(struct hosted *hosted)
 static int control_move(struct groups *self, struct hosted *hosted, const struct control *control)
 {
     bool has_floor = control->to.at == START_OFFSET;
-    struct group_numbers numbers;
     int error = has_floor ? control_seek(self, hosted, control) : 0;
     if (error != 0) {
         return error;
@@ -89,7 +88,7 @@ static int control_move(struct groups *self, struct hosted *hosted, const struct
     pb_append_bytes(&note, GROUP_NOTE__TEXT, control->ask.note);
     if (has_floor) {
         pb_append_varint(&note, GROUP_NOTE__FLOOR, control->to.offset - 1);
-        group_numbers(hosted->group, &numbers);
+        struct group_numbers numbers = group_numbers(hosted->group);
         pb_append_varint(&note, GROUP_NOTE__SETTLED,
                          numbers.floor - group_replicated(hosted->group)->gap_records);
     }
@@ -110,8 +109,7 @@ static int floor_problem(const struct hosted *hosted)
 static int control_set_floor(struct groups *self, struct hosted *hosted,
                              const struct control *control, bool *ret_changed)
 {
-    struct group_numbers numbers;
-    group_numbers(hosted->group, &numbers);
+    struct group_numbers numbers = group_numbers(hosted->group);
     *ret_changed = numbers.floor + 1 >= control->range.first && numbers.floor < control->range.last;
     int error = floor_problem(hosted);
     return error == 0 && *ret_changed ? control_move(self, hosted, control) : error;
@@ -120,8 +118,7 @@ static int control_set_floor(struct groups *self, struct hosted *hosted,
 static bool control_resume(struct groups *self, struct hosted *hosted,
                            const struct control *control)
 {
-    struct group_numbers numbers;
-    group_numbers(hosted->group, &numbers);
+    struct group_numbers numbers = group_numbers(hosted->group);
     /* A push ends its back-off. Without a delay, this would repeat an open request. */
     if (group_replicated(hosted->group)->limits.is_push && numbers.delayed != 0) {
         (void) group_release_range(hosted->group, 0, 1, GROUP_OFFSET_MAX);
@@ -209,9 +206,8 @@ static void control_answer(struct groups *self, struct hosted *hosted,
     }
     groups_end_members(self, hosted);
     groups_touched(self, hosted);
-    struct group_numbers numbers;
     LOCAL_BUF(reply);
-    group_numbers(hosted->group, &numbers);
+    struct group_numbers numbers = group_numbers(hosted->group);
     VIEW_WRITE(&reply, group_control_ok, WITH(floor, numbers.floor), WITH(released, released),
                WITH(changed, changed));
     if (control->ask.op == RAILGUN__GROUP_CONTROL__OP__REPORT) {

@@ -49,9 +49,7 @@ static struct forward_target dlq_named(struct groups *groups, struct span name, 
     if (path.size == 0 || span_equal(forward_path(dlq), path)) {
         return path.size != 0 ? dlq : (struct forward_target){0};
     }
-    const struct stream *stream;
-    size_t cursor = 0;
-    while ((stream = hash64_next(logd->streams, &cursor)) != NULL) {
+    HASH64_EACH (const struct stream, stream, logd->streams) {
         dlq = forward_find(logd->forwarder, stream->log_group);
         if (span_equal(forward_path(dlq), path)) {
             *log_group = stream->log_group;

@@ -291,8 +291,7 @@ static void full_tell(struct groups *self, struct hosted *hosted)
     if (!group_became_full(hosted->group)) {
         return;
     }
-    struct group_numbers numbers;
-    group_numbers(hosted->group, &numbers);
+    struct group_numbers numbers = group_numbers(hosted->group);
     *self->count.delay_full +=
         numbers.delayed >= group_replicated(hosted->group)->limits.delayed_max;
     groups_tell_all(self, hosted, &(struct told){.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_FULL});

@@ -91,7 +91,7 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, struct b
     struct hosted *hosted = groups_find(self, group_id);
     struct group_numbers numbers = {0};
     if (hosted != NULL) {
-        group_numbers(hosted->group, &numbers);
+        numbers = group_numbers(hosted->group);
     }
     uint64_t lag = hosted != NULL ? group_lag(self, hosted, &numbers) : unused_lag(self);
     uint64_t ts_us = lag != 0 ? oldest_ts_us(self->stream, hosted, numbers.floor) : 0;
@@ -114,9 +114,8 @@ void groups_list(const struct groups *self, groups_list_fn *visit, void *ud)
 {
     HASH64_EACH (const struct hosted, hosted, self->hosted) {
         const struct group_state *state = group_replicated(hosted->group);
-        struct group_numbers numbers;
         if (!hosted->is_in_memory) {
-            group_numbers(hosted->group, &numbers);
+            struct group_numbers numbers = group_numbers(hosted->group);
             visit(ud, state->name,
                   &(struct groups_item){.lag = group_lag(self, hosted, &numbers),
                                         .in_flight = numbers.held,
@@ -139,8 +138,7 @@ static void info_append(struct groups *self, struct hosted *hosted)
 {
     struct buf *meta = &self->meta;
     const struct group_state *state = group_replicated(hosted->group);
-    struct group_numbers numbers;
-    group_numbers(hosted->group, &numbers);
+    struct group_numbers numbers = group_numbers(hosted->group);
     VIEW_WRITE(meta, group_info, WITH(name, span_of(state->name)),
                WITH(spec, buf_span(&state->spec)), WITH(floor, numbers.floor),
                WITH(acked_above, numbers.acked_above), WITH(holes, numbers.holes),

@@ -76,8 +76,7 @@ static void news_tell(struct groups *self, const struct hosted *hosted, struct m
     const uint64_t epoch = group_replicated(hosted->group)->epoch.epoch;
     struct told told = {.epoch = epoch};
     if (share->standing.rewound != 0) {
-        struct group_numbers numbers;
-        group_numbers(hosted->group, &numbers);
+        struct group_numbers numbers = group_numbers(hosted->group);
         told.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_REWOUND;
         told.first = share->standing.rewound;
         told.last = told.first < numbers.cursor ? numbers.cursor - 1 : told.first;

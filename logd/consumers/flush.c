@@ -27,7 +27,6 @@ static void sync_answer(struct groups *self, struct sync_ack *sync, int error)
 void groups_sync_wait(struct groups *self, uint64_t ticket, uint16_t type, struct buf *reply)
 {
     struct sync_ack *sync = MEM_NEW(struct sync_ack);
-    list_init(&sync->node);
     sync->ticket = ticket;
     sync->type = type;
     sync->reply = *reply;

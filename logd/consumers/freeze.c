@@ -37,11 +37,10 @@ void groups_freeze_turn(struct groups *self)
     self->freeze.since_ms = self->freeze.since_ms != 0 ? self->freeze.since_ms : now_ms;
     LIST_EACH (struct hosted, hosted, &self->active, active) {
         uint64_t drain_ms = group_replicated(hosted->group)->limits.drain_timeout_ms;
-        struct group_numbers numbers;
         if (hosted->is_in_memory) {
             continue;
         }
-        group_numbers(hosted->group, &numbers);
+        struct group_numbers numbers = group_numbers(hosted->group);
         if ((numbers.held == 0 && is_answered) || now_ms >= self->freeze.since_ms + drain_ms) {
             groups_dismiss(hosted, ERR_READ_ONLY);
         } else {

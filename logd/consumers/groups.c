@@ -241,8 +241,7 @@ void groups_check_one(struct groups *self, struct hosted *hosted)
     }
     (*self->count.check_errors)++;
     if (hosted->check_errors++ == 0) {
-        struct group_numbers numbers;
-        group_numbers(hosted->group, &numbers);
+        struct group_numbers numbers = group_numbers(hosted->group);
         log_error("the counters of a group contradict each other",
                   "log_group=%" PRIu64 " group=%" PRIu64 " floor=%" PRIu64 " cursor=%" PRIu64
                   " acked=%" PRIu64 " held=%" PRIu64 " ready=%" PRIu64 " delayed=%" PRIu64
@@ -520,10 +519,7 @@ int groups_load(struct groups *self, struct span bytes)
 
 void groups_drop(struct groups *self, uint64_t group_id)
 {
-    bool is_opening = false;
-    LIST_EACH (struct attach, attach, &self->attaches, node) {
-        is_opening = is_opening || attach->ask.group_id == group_id;
-    }
+    bool is_opening = groups_is_opening(self, group_id);
     ranges_add_lazy(&self->dropped, group_id);
     groups_configure_forget(self, group_id);
     groups_forget_unused(self, group_id);

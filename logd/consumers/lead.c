@@ -48,9 +48,8 @@ bool groups_settle(struct groups *self)
         logd_mark_dirty(stream_logd(self->stream), self->stream); /* propose what is left */
     }
     LIST_EACH (struct hosted, hosted, &self->active, active) {
-        struct group_numbers numbers;
         groups_exclusive_announce(hosted);
-        group_numbers(hosted->group, &numbers);
+        struct group_numbers numbers = group_numbers(hosted->group);
         is_settled = is_settled && numbers.held == 0;
     }
     return is_settled && self->txns.listeners->are_settled(self);

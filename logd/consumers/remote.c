@@ -3,6 +3,7 @@
 #include "logd/consumers/remote.h"
 
 #include "common/base/rand.h"
+#include "common/base/search.h"
 #include "common/bus/nodes.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
@@ -44,12 +45,8 @@ struct remote_streams *remote_streams_new(struct logd *logd)
 
 static void add_node(struct remote_stream *self, uint32_t node, uint32_t own)
 {
-    for (unsigned i = 0; i < self->node_count; i++) {
-        if (self->nodes[i] == node) {
-            return;
-        }
-    }
-    if (node != 0 && node != own && self->node_count < REMOTE_NODES_MAX) {
+    if (node != 0 && node != own && self->node_count < REMOTE_NODES_MAX &&
+        !search_u32(self->nodes, self->node_count, node)) {
         self->nodes[self->node_count++] = node;
     }
 }

@@ -26,8 +26,7 @@ void groups_keep(struct groups *self, uint64_t keep_ms, struct buf *note)
 static bool is_only_position(const struct groups *self, struct hosted *hosted, uint64_t settled)
 {
     const struct group_state *state = group_replicated(hosted->group);
-    struct group_numbers numbers;
-    group_numbers(hosted->group, &numbers);
+    struct group_numbers numbers = group_numbers(hosted->group);
     return settled == numbers.floor - state->gap_records && numbers.cursor <= numbers.floor + 1 &&
            state->delivered <= numbers.floor && group_member_count(hosted->group) == 0 &&
            state->dead.dying.count + state->dead.dead.count + state->dead.reopened.count == 0 &&

@@ -41,12 +41,9 @@ void groups_forget_unused(struct groups *self, uint64_t group_id)
 
 int groups_visit_unused(struct groups *self, groups_save_fn *visit, void *ud)
 {
-    size_t cursor = 0;
-    const struct unused *unused;
     int error = 0;
-    while (error == 0 && self->unused != NULL &&
-           (unused = hash64_next(self->unused, &cursor)) != NULL) {
-        if (groups_find(self, unused->group_id) == NULL) {
+    HASH64_EACH (const struct unused, unused, self->unused) {
+        if (error == 0 && groups_find(self, unused->group_id) == NULL) {
             error = visit(ud, unused->group_id, false, buf_span(&unused->state));
         }
     }
@@ -93,9 +90,7 @@ struct known_group *groups_known(const struct groups *self)
 
 void groups_release_unused(struct groups *self)
 {
-    size_t cursor = 0;
-    struct unused *unused;
-    while (self->unused != NULL && (unused = hash64_next(self->unused, &cursor)) != NULL) {
+    HASH64_EACH (struct unused, unused, self->unused) {
         buf_release(&unused->state);
         key_filter_destroy(&unused->filter);
         mem_free(unused);

@@ -4,7 +4,6 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
-#include "logd/base/range.h"
 #include "logd/group/state.h"
 
 uint64_t group_key_hash(struct span key, uint64_t seed)

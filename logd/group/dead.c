@@ -206,12 +206,6 @@ static int text_read(struct span bytes, char **text)
     return 0;
 }
 
-static void letters_drop_texts(struct dead_letters *letters)
-{
-    MEM_FREE(letters->error);
-    MEM_FREE(letters->consumer);
-}
-
 static int dead_read(struct span bytes, struct dead_letters *letters, struct span *error,
                      struct span *consumer)
 {
@@ -257,7 +251,7 @@ static int letters_read(struct span bytes, bool is_buried, struct dead_letters *
     if (error != 0 || letters.first == 0 || letters.first > letters.last ||
         letters.last > GROUP_OFFSET_MAX || letters.dlq_first > GROUP_OFFSET_MAX ||
         text_read(text, &letters.error) != 0 || text_read(consumer, &letters.consumer) != 0) {
-        letters_drop_texts(&letters);
+        dead_letters_release(&letters);
         return ERR_BAD_FORMAT;
     }
     *ret_letters = letters;
@@ -277,7 +271,7 @@ static int list_decode(struct dead_list *list, struct view_list items, bool is_b
         } else {
             dead_list_put(list, &letters);
         }
-        letters_drop_texts(&letters);
+        dead_letters_release(&letters);
     }
     return error;
 }
@@ -314,7 +308,7 @@ static int letters_apply(struct group_state *self, uint32_t number, struct span 
             break;
         }
     }
-    letters_drop_texts(&letters);
+    dead_letters_release(&letters);
     return 0;
 }
 

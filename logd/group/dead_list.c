@@ -21,7 +21,7 @@ static uint64_t letters_length(const struct dead_letters *letters)
     return letters->last - letters->first + 1;
 }
 
-static void letters_release(struct dead_letters *letters)
+void dead_letters_release(struct dead_letters *letters)
 {
     MEM_FREE(letters->error);
     MEM_FREE(letters->consumer);
@@ -30,7 +30,7 @@ static void letters_release(struct dead_letters *letters)
 void dead_list_release(struct dead_list *self)
 {
     for (size_t i = 0; i < self->count; i++) {
-        letters_release(&self->items[i]);
+        dead_letters_release(&self->items[i]);
     }
     mem_free(self->items);
     *self = (struct dead_list){0};
@@ -110,7 +110,7 @@ static void dead_list_remove(struct dead_list *self, size_t at, size_t count)
     }
     for (size_t i = at; i < at + count; i++) {
         self->text_bytes -= letters_text_size(&self->items[i]);
-        letters_release(&self->items[i]);
+        dead_letters_release(&self->items[i]);
     }
     memmove(&self->items[at], &self->items[at + count],
             (self->count - at - count) * sizeof *self->items);

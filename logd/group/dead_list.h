@@ -13,4 +13,6 @@ void dead_list_cut(struct dead_list *self, uint64_t first, uint64_t last,
 /* Remove the first `count` ranges. */
 void dead_list_remove_lowest(struct dead_list *self, size_t count);
 
+void dead_letters_release(struct dead_letters *letters); /* frees their texts */
+
 #endif

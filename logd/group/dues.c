@@ -2,7 +2,6 @@
 #include "logd/group/dues.h"
 
 #include "common/base/mem.h"
-#include "logd/base/range.h"
 
 enum { DUES_SPARE = 64 };
 

@@ -308,7 +308,7 @@ struct group_numbers {
     uint64_t redelivered_total;
     uint64_t keys_behind;
 };
-void group_numbers(struct group *self, struct group_numbers *ret_numbers);
+struct group_numbers group_numbers(struct group *self);
 
 enum group_where { GROUP_HELD, GROUP_READY, GROUP_DELAYED, GROUP_SKIPPED, GROUP_DYING };
 struct group_pending {

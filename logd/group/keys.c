@@ -288,7 +288,6 @@ void keys_set_behind(struct group *self, struct key *key, uint64_t offset)
     }
     ranges_set(keys->behind_new, key->hash, key->hash, offset);
     if (key->behind == 0) {
-        list_init(&key->of_behind);
         list_push_back(&keys->behind, &key->of_behind);
         keys->behind_count++;
         keys->empty += key->first == 0 ? 1 : 0;

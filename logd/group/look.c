@@ -32,12 +32,12 @@ static void numbers_below(struct group_numbers *numbers, const struct ranges *ac
     }
 }
 
-static void numbers_at_rest(const struct group *self, struct group_numbers *ret_numbers)
+static struct group_numbers numbers_at_rest(const struct group *self)
 {
     const struct group_state *state = &self->state;
     uint64_t acked = ranges_total(state->acked);
     uint64_t delayed = ranges_total(state->delayed);
-    *ret_numbers = (struct group_numbers){
+    struct group_numbers numbers = {
         .floor = state->floor,
         .acked_above = acked,
         .holes = ranges_count(state->acked),
@@ -48,18 +48,18 @@ static void numbers_at_rest(const struct group *self, struct group_numbers *ret_
         .redelivered_total = self->redelivered_total,
         .keys_behind = state->behind.offsets != NULL ? ranges_count(state->behind.offsets) : 0,
     };
-    numbers_below(ret_numbers, state->acked, state->behind.lowest);
+    numbers_below(&numbers, state->acked, state->behind.lowest);
+    return numbers;
 }
 
-void group_numbers(struct group *self, struct group_numbers *ret_numbers)
+struct group_numbers group_numbers(struct group *self)
 {
     if (!self->is_started) {
-        numbers_at_rest(self, ret_numbers);
-        return;
+        return numbers_at_rest(self);
     }
     struct range due = {0};
     bool has_due = group_dues_next(&self->delayed_dues, self->delayed, &due);
-    *ret_numbers = (struct group_numbers){
+    struct group_numbers numbers = {
         .floor = self->floor,
         .acked_above = ranges_total(self->acked),
         .holes = ranges_count(self->acked),
@@ -72,9 +72,10 @@ void group_numbers(struct group *self, struct group_numbers *ret_numbers)
         .redelivered_total = self->redelivered_total,
     };
     if (self->keys != NULL) {
-        ret_numbers->keys_behind = self->keys->behind_count;
-        numbers_below(ret_numbers, self->acked, self->keys->behind_lowest);
+        numbers.keys_behind = self->keys->behind_count;
+        numbers_below(&numbers, self->acked, self->keys->behind_lowest);
     }
+    return numbers;
 }
 
 /* --- pending --- */

@@ -5,7 +5,7 @@
 #include "common/base/invariant.h"
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
-#include "logd/base/range.h"
+#include "common/wire/offset_set.h"
 #include "logd/group/group.h"
 #include "logd/group/keys_private.h"
 

@@ -11,7 +11,7 @@
 
 #include "common/base/key_filter.h"
 #include "common/base/ranges.h"
-#include "logd/base/range.h"
+#include "common/wire/offset_set.h"
 #include "logd/group/behind.h"
 #include "logd/group/dead.h"
 #include "logd/group/epoch.h"

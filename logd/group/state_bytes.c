@@ -1,7 +1,6 @@
 /* group_state_bytes: reads and writes the replicated state of a group: GroupState in the database,
  * OfGroup in log entries. The bytes come from our own journal, but are checked like untrusted
  * input; unknown fields are ignored. */
-#include "logd/base/range.h"
 #include "logd/group/state.h"
 
 #include "common/base/err.h"

@@ -142,21 +142,6 @@ void ids_cold_drop_all(struct ids *ids)
     }
 }
 
-uint64_t ids_cold_count(const struct ids *ids)
-{
-    return ids->cold_count;
-}
-
-uint64_t ids_cold_memory(const struct ids *ids)
-{
-    return ids->cold_memory;
-}
-
-uint64_t ids_cold_upto(const struct ids *ids)
-{
-    return ids->cold_upto;
-}
-
 /* Mark the first `gone` steps of the run as expired. */
 static void run_set_gone(struct ids *ids, struct ids_run *run, unsigned gone)
 {

@@ -24,10 +24,6 @@ int ids_cold_relieve(struct ids_pool *pool);
 /* These functions work on one stream: */
 void ids_cold_release(struct ids *ids);  /* the runs stay in the database */
 void ids_cold_drop_all(struct ids *ids); /* the runs are deleted */
-uint64_t ids_cold_count(const struct ids *ids);
-uint64_t ids_cold_memory(const struct ids *ids);
-/* The offset after the last record whose ID is in a run. */
-uint64_t ids_cold_upto(const struct ids *ids);
 /* Returns 1 if the ID was found, 0 if not, or an error of the database. */
 int ids_cold_find(struct ids *ids, const struct ids_key *key, struct ids_entry *ret_entry);
 /* Remove the IDs whose window began at `start_us` or before. */

@@ -152,7 +152,7 @@ struct ids_hot *ids_hot(struct ids *self)
 
 uint64_t ids_count(const struct ids *self)
 {
-    return ids_hot_count(self->hot) + ids_cold_count(self);
+    return ids_hot_count(self->hot) + self->cold_count;
 }
 
 uint64_t ids_memory(const struct ids *self)
@@ -162,7 +162,7 @@ uint64_t ids_memory(const struct ids *self)
 
 void ids_account(struct ids *self)
 {
-    uint64_t memory = sizeof(*self) + ids_hot_memory(self->hot) + ids_cold_memory(self);
+    uint64_t memory = sizeof(*self) + ids_hot_memory(self->hot) + self->cold_memory;
     self->pool->memory += memory - self->counted;
     self->counted = memory;
 }

@@ -246,7 +246,7 @@ int ids_recover(struct ids *self)
 {
     const struct extents *extents = self->of.extents;
     struct ids_walk walk = {.ids = self, .from = self->load_from};
-    walk.from = max_u64(walk.from, ids_cold_upto(self));
+    walk.from = max_u64(walk.from, self->cold_upto);
     walk.from = max_u64(walk.from, self->forgotten_below);
     int chunks_error = ids_recover_chunks(self, walk.from);
     if (chunks_error != 0) {

@@ -46,7 +46,7 @@ struct ids {
     uint64_t next_run;
     uint64_t cold_count;
     uint64_t cold_memory;
-    uint64_t cold_upto;     /* see ids_cold_upto */
+    uint64_t cold_upto;     /* the offset after the last record whose ID is in a run */
     uint64_t evicted_below; /* IDs of records below this offset were removed from runs early */
     /* IDs of records below this offset must be written to the database; 0: none */
     uint64_t keep_target;

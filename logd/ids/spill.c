@@ -105,7 +105,6 @@ static void drop_add(struct ids_pool *pool, uint64_t log_group, const struct ids
     drop->blocks = UINT32_C(1) << run->bits;
     drop->pieces = ids_filter_pieces(run);
     ids_head_encode(run, IDS_RUN_DELETING, &drop->head);
-    list_init(&drop->link);
     list_push_back(&pool->drops, &drop->link);
     if (pool->logd->recovered) {
         loop_wake(pool->logd->loop);

@@ -5,6 +5,7 @@
 #include "logd/recovery/database.h"
 
 #include "common/base/bytes.h"
+#include "common/base/str.h"
 #include "common/store/bdb.h"
 #include "logd/cluster/removed.h"
 #include "logd/consumers/groups.h"
@@ -75,8 +76,7 @@ static int database_put_number(struct database *self, struct bdb_txn *txn, const
 /* Without a database, logd could not start, and so could never make room. */
 static bool give_room(const char *dir)
 {
-    char journal[4100];
-    (void) snprintf(journal, sizeof(journal), "%s/journal", dir);
+    const char *journal = STR_FORMAT(4100, "%s/journal", dir);
     return journal_give_room(journal);
 }
 
@@ -514,7 +514,6 @@ static int database_write_revision(struct database *self)
 int database_save(struct database *self, uint64_t now_ms)
 {
     struct list aside;
-    struct list *node;
     if (database_is_dirty(self) &&
         !bdb_has_room(self->bdb, !database_has_saved(self, self->urgent_sweep))) {
         self->logd->unsaved_bytes = 0; /* do not try again at once; the journal has everything */
@@ -527,9 +526,7 @@ int database_save(struct database *self, uint64_t now_ms)
     if (error == 0 && list_is_empty(&self->logd->unsaved_control)) {
         self->logd->unsaved_bytes = 0;
     }
-    while ((node = list_pop_front(&aside)) != NULL) {
-        list_push_back(&self->logd->unsaved_control, node);
-    }
+    list_move_all(&self->logd->unsaved_control, &aside);
     if (error == 0 && self->revision != self->revision_written) {
         error = database_write_revision(self);
     }

@@ -10,6 +10,7 @@
  *
  * A replica that has copied a log with gaps is loaded by the same steps while logd runs. */
 
+#include "common/base/str.h"
 #include "common/run/small_file.h"
 #include "common/store/objects.h"
 #include "logd/chunk/chunks.h"
@@ -540,10 +541,9 @@ void recovery_load_copy(struct stream *stream, uint64_t snapshot_at)
 static void recovery_on_poisoned(void *set_ud)
 {
     struct logd *logd = set_ud;
-    char detail[200];
-    (void) snprintf(detail, sizeof(detail),
-                    "a write or sync failed: %s; what was not acknowledged is unknown",
-                    journal_failure(logd->journal));
+    const char *detail =
+        STR_FORMAT(200, "a write or sync failed: %s; what was not acknowledged is unknown",
+                   journal_failure(logd->journal));
     logd_fail(logd, "journal poisoned", detail);
 }
 

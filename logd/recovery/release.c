@@ -136,8 +136,7 @@ static void write_snapshots(struct release *self, uint64_t upto)
 static void release_files(struct release *self, uint64_t upto)
 {
     struct logd *logd = self->logd;
-    struct journal_stats stats;
-    journal_stats_read(logd->journal, &stats);
+    struct journal_stats stats = journal_stats_read(logd->journal);
     uint64_t bytes = journal_file_bytes(logd->journal, stats.first_seq, upto);
     journal_release_before(logd->journal, (upto + 1) << 32);
     STREAM_EACH (logd, stream) {
@@ -245,7 +244,6 @@ static uint64_t look_for_replicas(const struct release *self, uint64_t upto)
 static bool look(struct release *self)
 {
     struct logd *logd = self->logd;
-    struct journal_stats stats;
     if (snapshot_waits(self)) {
         return true;
     }
@@ -253,11 +251,11 @@ static bool look(struct release *self)
     if (self->snapshot.stream != NULL) {
         return true;
     }
-    journal_stats_read(logd->journal, &stats);
+    struct journal_stats stats = journal_stats_read(logd->journal);
     /* First release the files agreed on before, so that a stream that is trimmed all the time does
      * not delay them. */
     bool is_agreed = release_agreed(self, stats.first_seq);
-    journal_stats_read(logd->journal, &stats);
+    stats = journal_stats_read(logd->journal);
     uint64_t upto = look_for_records(self);
     if (is_agreed || upto < stats.first_seq) {
         return is_agreed;

@@ -95,8 +95,7 @@ static uint64_t most_for_extents(const struct logd *logd, uint64_t bytes)
  * room, only the file that is being written is kept. */
 static uint64_t due_position(const struct logd *logd)
 {
-    struct journal_stats stats;
-    journal_stats_read(logd->journal, &stats);
+    struct journal_stats stats = journal_stats_read(logd->journal);
     uint64_t most = fs_total_bytes(logd->options.data_dir) / DISK_PARTS;
     most = most < logd->options.seal_above ? most : logd->options.seal_above;
     uint64_t last = journal_durable_upto(logd->journal) >> 32;
@@ -173,11 +172,10 @@ static bool has_room(struct sealer *self)
 static void find_pins(struct sealer *self)
 {
     struct logd *logd = self->logd;
-    struct journal_stats stats;
     uint64_t last = journal_durable_upto(logd->journal) >> 32;
     uint64_t oldest = last;
     uint64_t live = 0;
-    journal_stats_read(logd->journal, &stats);
+    struct journal_stats stats = journal_stats_read(logd->journal);
     STREAM_EACH (logd, stream) {
         const struct extent *item =
             extents_find_offset(&stream->extents, stream->extents.first_offset);

@@ -4,7 +4,6 @@
 
 #include "common/chunk/writer.h"
 #include "common/wire/rewind.h"
-#include "logd/base/range.h"
 #include "logd/consumers/groups.h"
 #include "logd/group/epoch.h"
 #include "logd/group/limits.h"

@@ -101,9 +101,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
         recents_destroy(&self->recents);
         return;
     }
-    while (!list_is_empty(&self->waiting)) {
-        list_push_back(&self->served, list_pop_front(&self->waiting));
-    }
+    list_move_all(&self->served, &self->waiting);
     if (self->recents == NULL) {
         self->recents = recents_new(self->logd->options.data_dir);
     }

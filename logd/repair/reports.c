@@ -251,7 +251,6 @@ static bool pause_begin(struct reports *self, uint64_t log_group)
     struct pause *pause = MEM_NEW(struct pause);
     pause->log_group = log_group;
     pause->until_ms = loop_now_ms(self->logd->loop) + PAUSE_MS;
-    list_init(&pause->link);
     list_push_back(&self->pauses, &pause->link);
     set_paused(self, log_group, true);
     return was_paused;

@@ -304,7 +304,6 @@ struct stored_stream *stored_read(struct logd *logd, struct list *all, const str
     }
     self->wait.done = on_gathered;
     list_init(&self->wait.link);
-    list_init(&self->link);
     list_push_back(all, &self->link);
     chunk_object_folder(id, self->after);
     self->after[0] = 'h';

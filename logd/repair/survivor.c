@@ -281,7 +281,6 @@ void pending_repairs_take(struct pending_repairs *self, struct stream *stream, s
     survivor->disk = self->logd->disk;
     /* the caller has checked the ID */
     (void) uuid_from_bytes(view.stream_id, &survivor->id);
-    list_init(&survivor->link);
     list_push_back(&self->all, &survivor->link);
     stream->is_stopped = true;
     replica_stop(stream->replica);

@@ -4,7 +4,6 @@
 #include "logd/ship/audit.h"
 
 #include "common/chunk/stream_head.h"
-#include "logd/base/range.h"
 #include "logd/chunk/chunks.h"
 #include "logd/ship/proof.h"
 #include "logd/ship/resend.h"

@@ -2,7 +2,6 @@
  * them. Must never evict a record that it has not read in the store for this batch. */
 #include "logd/ship/evict.h"
 
-#include "logd/base/range.h"
 #include "logd/chunk/chunks.h"
 #include "logd/recovery/seal.h"
 #include "logd/ship/proof.h"
@@ -55,8 +54,7 @@ static void end_batch(struct evictor *self)
         ranges_destroy(&read);
     }
     hash64_destroy(&self->read);
-    mem_free(self->parts);
-    self->parts = NULL;
+    MEM_FREE(self->parts);
     self->is_asked = false;
 }
 

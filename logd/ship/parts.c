@@ -153,7 +153,6 @@ int parts_add(struct parts *self, struct stream *stream, uint64_t series, uint64
         return error == ERR_INCOMPLETE ? ERR_IO : error;
     }
     item->part.state.first = item->first;
-    list_init(&item->link);
     list_push_back(&self->items, &item->link);
     self->open = NULL;
     self->count++;

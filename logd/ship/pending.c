@@ -33,9 +33,7 @@ static uint64_t read_file(const struct logd *logd)
 {
     LOCAL_BUF(content);
     int error = fs_read_file(logd->dir_fd, FILE_NAME, sizeof(uint64_t), &content);
-    uint64_t since_us =
-        error == 0 && content.size == sizeof(uint64_t) ? bytes_get_u64(content.data) : 0;
-    return since_us;
+    return error == 0 && content.size == sizeof(uint64_t) ? bytes_get_u64(content.data) : 0;
 }
 
 /* Not synced, because the loop would wait, and only the reported age depends on it. */

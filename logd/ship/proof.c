@@ -9,7 +9,6 @@
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/wire/tier.view.h"
-#include "logd/base/range.h"
 #include "logd/ship/keys.h"
 #include "logd/stream/body.h"
 

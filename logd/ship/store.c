@@ -232,8 +232,7 @@ static int ask(struct store *self, uint16_t type, const struct buf *meta, const 
     }
     struct bus_link *link =
         self->peer != NULL && self->logd->bus != NULL ? bus_peer_link(self->peer) : NULL;
-    int error = bus_request(link, &out, TIMEOUT_MS, done, ud, NULL);
-    return error != 0 ? ERR_AGAIN : 0;
+    return bus_request(link, &out, TIMEOUT_MS, done, ud, NULL) != 0 ? ERR_AGAIN : 0;
 }
 
 int store_put(struct store *self, const char *name, const struct slice *content, bus_done_fn *done,

@@ -93,7 +93,7 @@ struct stream {
     bool deleted;
     /* The stream gets records only from a backup (restore.h), and nobody else may use it. The times
      * in its log are those of the records: they stand still between them. */
-    bool is_restoring;
+    bool is_restoring; /* unlike spec.restoring, set before the first configuration is committed */
     uint64_t frozen_index; /* the entry that has set FROZEN_YES; 0: the stream is not frozen */
     bool is_copy;          /* it gets records only from a copier, or it stands for a mirror */
 

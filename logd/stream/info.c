@@ -5,7 +5,6 @@
 #include "common/bus/mesh.h"
 #include "common/bus/nodes.h"
 #include "common/wire/cluster.h"
-#include "logd/base/range.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
 #include "logd/stream/kept_bytes.h"

@@ -58,7 +58,6 @@ static void wait_for(struct stream *stream, const struct bus_message *message, u
     }
     struct wait *wait = MEM_NEW(struct wait);
     *wait = (struct wait){.round = round, .held = *held};
-    list_init(&wait->link);
     list_push_back(waits, &wait->link);
     (*held)->waits++;
 }

@@ -152,8 +152,7 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
         return 0;
     }
     if (fields.has_swept) {
-        buf_reset(&stream->compaction.swept);
-        buf_append(&stream->compaction.swept, fields.swept);
+        buf_set(&stream->compaction.swept, fields.swept);
     }
     /* During recovery, next_offset may be too low: the journal has released sealed records. */
     uint64_t end = stream->replica != NULL ? stream->next_offset : UINT64_MAX;

@@ -4,7 +4,6 @@
 #include "logd/stream/stream.h"
 
 #include "common/wire/client.pb-c.h"
-#include "logd/base/range.h"
 #include "logd/stream/group_index.h"
 #include "logd/ids/ids.h"
 #include "logd/ids/origins.h"
@@ -486,9 +485,7 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
     INVARIANT(entry->index == self->applied_index + 1);
 
     self->applied_index = entry->index;
-    if (position + frame_bytes > logd->applied_position) {
-        logd->applied_position = position + frame_bytes;
-    }
+    logd->applied_position = max_u64(logd->applied_position, position + frame_bytes);
     logd->idle_seconds = 0;
     if (!self->deleted) {
         extents_add(&self->extents, entry, position, frame_bytes);

@@ -1,7 +1,6 @@
 /* streams: the table of all streams, and the configurations to be proposed for them. Streams stay
  * in the table until the daemon ends, so that requests for deleted ones get the right error. */
 
-#include "logd/base/range.h"
 #include "logd/stream/body.h"
 #include "logd/stream/table.h"
 

@@ -68,8 +68,7 @@ void trim_extents(struct stream *stream)
     struct extents *extents = &stream->extents;
     uint64_t first = stream->first_offset;
     if (stream->replica != NULL && replica_is_member(stream->replica)) {
-        struct journal_stats stats;
-        journal_stats_read(stream->logd->journal, &stats);
+        struct journal_stats stats = journal_stats_read(stream->logd->journal);
         extents_keep(extents, stats.first_seq << 32);
     }
     const struct extent *extent = extents_find_offset(extents, first);

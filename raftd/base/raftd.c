@@ -20,6 +20,11 @@ const struct catalog *raftd_catalog(const struct raftd *self)
     return self->parts.catalog;
 }
 
+uint32_t raftd_node(const struct raftd *self)
+{
+    return (uint32_t) catalog_node(self->parts.catalog);
+}
+
 const char *raftd_data_dir(const struct raftd *self)
 {
     return self->conf->daemon.data_dir;

@@ -31,6 +31,7 @@ struct survey;
 
 struct bus *raftd_bus(struct raftd *self);
 const struct catalog *raftd_catalog(const struct raftd *self);
+uint32_t raftd_node(const struct raftd *self); /* 0 before the bootstrap command */
 const char *raftd_data_dir(const struct raftd *self);
 struct watch *raftd_watch(struct raftd *self);
 

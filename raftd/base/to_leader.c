@@ -120,11 +120,7 @@ static void leader_look(struct wheel_timer *timer, void *ud)
     (void) timer;
     struct leader *self = ud;
     struct list due;
-    struct list *node;
-    list_init(&due);
-    while ((node = list_pop_front(&self->waiting)) != NULL) {
-        list_push_back(&due, node);
-    }
+    list_take_all(&due, &self->waiting);
     while (!list_is_empty(&due)) {
         struct passed *passed = LIST_ENTRY(due.next, struct passed, link);
         if (passed_try(passed)) {

@@ -151,7 +151,7 @@ struct catalog_stream *catalog_stream_of(const struct catalog *self, struct span
                                          struct span name)
 {
     LOCAL_BUF(key);
-    catalog_stream_key(&key, namespace_, name);
+    name_join(&key, namespace_, name);
     return hash_get(self->streams, buf_span(&key));
 }
 
@@ -159,7 +159,7 @@ struct catalog_group *catalog_group_of(const struct catalog *self,
                                        const struct catalog_stream *stream, struct span name)
 {
     LOCAL_BUF(key);
-    catalog_group_key(&key, span_of(stream->key), name);
+    name_join(&key, span_of(stream->key), name);
     return hash_get(self->groups, buf_span(&key));
 }
 
@@ -167,7 +167,7 @@ struct catalog_exchange *catalog_exchange_of(const struct catalog *self, struct 
                                              struct span name)
 {
     LOCAL_BUF(key);
-    catalog_stream_key(&key, namespace_, name);
+    name_join(&key, namespace_, name);
     return hash_get(self->exchanges, buf_span(&key));
 }
 

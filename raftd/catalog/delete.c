@@ -114,7 +114,7 @@ int catalog_missing(const struct catalog *self, struct span namespace_, struct s
 {
     LOCAL_BUF(key);
     struct catalog_stream *stream;
-    catalog_stream_key(&key, namespace_, name);
+    name_join(&key, namespace_, name);
     bool is_deleted = catalog_deleted_count(self) > 0 &&
                       catalog_find_deleted(self, buf_span(&key), NULL, &stream) > 0;
     return is_deleted ? ERR_STREAM_DELETED : ERR_NOT_FOUND;
@@ -191,7 +191,7 @@ static void catalog_delete_stream(struct catalog *self, const Railgun__CatalogDe
         return;
     }
     LOCAL_BUF(key);
-    catalog_stream_key(&key, span_of(message->namespace_), span_of(what->name));
+    name_join(&key, span_of(message->namespace_), span_of(what->name));
     outcome->error = catalog_choose_deleted(self, buf_span(&key), has_id ? &id : NULL, &stream,
                                             &outcome->detail);
     if (outcome->error == 0 && message->has_deleted_us &&
@@ -258,7 +258,7 @@ int catalog_apply_undelete(struct catalog *self, const Railgun__CatalogUndelete 
     struct catalog_stream *living =
         catalog_stream_of(self, span_of(message->namespace_), span_of(what->name));
     LOCAL_BUF(key);
-    catalog_stream_key(&key, span_of(message->namespace_), span_of(what->name));
+    name_join(&key, span_of(message->namespace_), span_of(what->name));
     outcome->error = catalog_choose_deleted(self, buf_span(&key), has_id ? &id : NULL, &deleted,
                                             &outcome->detail);
     if (living != NULL &&

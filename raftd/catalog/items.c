@@ -15,18 +15,6 @@
 #include "raftd/catalog/catalog.h"
 #include "raftd/spec/push.h"
 
-void catalog_stream_key(struct buf *out, struct span namespace_, struct span name)
-{
-    buf_append(out, namespace_);
-    buf_append_byte(out, '/');
-    buf_append(out, name);
-}
-
-void catalog_group_key(struct buf *out, struct span stream_key, struct span group)
-{
-    catalog_stream_key(out, stream_key, group);
-}
-
 void catalog_endpoint_key(struct buf *out, uint64_t node, const char *daemon)
 {
     buf_printf(out, "%" PRIu64 "/%s", node, daemon);
@@ -36,7 +24,7 @@ struct catalog_stream *catalog_stream_new(struct span namespace_, struct span na
 {
     struct catalog_stream *self = MEM_NEW(struct catalog_stream);
     LOCAL_BUF(key);
-    catalog_stream_key(&key, namespace_, name);
+    name_join(&key, namespace_, name);
     self->key = mem_strdup(buf_text(&key));
     self->name = self->key + namespace_.size + 1;
     list_init(&self->groups);
@@ -48,7 +36,7 @@ struct catalog_group *catalog_group_new(struct catalog_stream *stream, struct sp
 {
     struct catalog_group *self = MEM_NEW(struct catalog_group);
     LOCAL_BUF(key);
-    catalog_group_key(&key, span_of(stream->key), name);
+    name_join(&key, span_of(stream->key), name);
     self->key = mem_strdup(buf_text(&key));
     self->name = self->key + strlen(stream->key) + 1;
     self->stream = stream;
@@ -62,7 +50,7 @@ struct catalog_exchange *catalog_exchange_new(struct span namespace_, struct spa
 {
     struct catalog_exchange *self = MEM_NEW(struct catalog_exchange);
     LOCAL_BUF(key);
-    catalog_stream_key(&key, namespace_, name);
+    name_join(&key, namespace_, name);
     self->key = mem_strdup(buf_text(&key));
     self->name = self->key + namespace_.size + 1;
     spec_init(&self->spec, SPEC_EXCHANGE);

@@ -9,6 +9,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/list.h"
+#include "common/base/name.h"
 #include "common/base/span.h"
 #include "common/base/uuid.h"
 #include "common/wire/catalog.pb-c.h"
@@ -101,10 +102,6 @@ struct catalog_endpoint {
     char *endpoint; /* owned */
 };
 
-/* Make the key. Names do not contain '/'. */
-/* The key of an exchange has the same form as that of a stream. */
-void catalog_stream_key(struct buf *out, struct span namespace_, struct span name);
-void catalog_group_key(struct buf *out, struct span stream_key, struct span group);
 void catalog_endpoint_key(struct buf *out, uint64_t node, const char *daemon);
 struct span catalog_stream_namespace(const struct catalog_stream *self); /* borrowed */
 

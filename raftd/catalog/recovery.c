@@ -35,8 +35,7 @@ struct recovery_owner {
 static void recovery_log_problem(const char *event, int error, struct buf *problem,
                                  const char *remedy)
 {
-    char shown[512];
-    (void) str_escape(buf_span(problem), shown, sizeof(shown));
+    const char *shown = STR_ESCAPE(512, buf_span(problem));
     log_error(event, "error=%s detail=\"%s\" remedy=\"%s\"", err_name(error), shown, remedy);
 }
 
@@ -529,8 +528,6 @@ void recovery_release(struct recovery *self)
     catalog_log_close(&self->log);
     catalog_store_close(&self->store);
     catalog_destroy(&self->catalog);
-    if (self->lock_fd >= 0) {
-        (void) close(self->lock_fd);
-        self->lock_fd = -1;
-    }
+    fs_close(self->lock_fd);
+    self->lock_fd = -1;
 }

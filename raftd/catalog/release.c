@@ -38,10 +38,9 @@ void catalog_release_turn(struct catalog_release *self, const struct recovery *p
     }
     struct journal *journal = catalog_log_journal(parts->log);
     struct replica *replica = catalog_log_replica(parts->log);
-    struct journal_stats stats;
     uint64_t applied = catalog_log_applied_position(parts->log);
     self->next_ms = now_ms + RENEW_MS;
-    journal_stats_read(journal, &stats);
+    struct journal_stats stats = journal_stats_read(journal);
     int error = self->saver != NULL ? saver_result(self->saver) : 0;
     if (self->position == 0 && applied >> 32 > stats.first_seq &&
         journal_file_bytes(journal, stats.first_seq, (applied >> 32) - 1) > self->copy_bytes) {

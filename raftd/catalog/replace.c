@@ -78,8 +78,7 @@ int replace_put_log_aside(const char *data_dir)
     int error = replace_remove_folder(data_dir, "journal.bad");
     LOCAL_FD(dir_fd, error != 0 ? error : fs_open_dir(data_dir));
     error = dir_fd < 0 ? dir_fd : fs_rename(NULL, dir_fd, "journal", "journal.bad");
-    error = error != 0 ? error : fs_sync_dir(NULL, dir_fd);
-    return error;
+    return error != 0 ? error : fs_sync_dir(NULL, dir_fd);
 }
 
 /* --- the generation that is awaited --- */

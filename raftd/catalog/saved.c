@@ -138,8 +138,7 @@ int catalog_restore_endpoint(struct catalog *self, struct span bytes)
         return ERR_BAD_FORMAT;
     }
     const struct catalog_endpoint *endpoint;
-    int error = catalog_put_endpoint(self, message, &endpoint);
-    return error != 0 ? ERR_BAD_FORMAT : 0;
+    return catalog_put_endpoint(self, message, &endpoint) != 0 ? ERR_BAD_FORMAT : 0;
 }
 
 int catalog_restore_state(struct catalog *self, struct span bytes)

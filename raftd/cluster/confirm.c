@@ -66,10 +66,8 @@ bool confirm_answer(struct raftd *raftd, const struct bus_message *message)
         .type = message->type, .subject = ONLY_HERE, .meta = message->meta};
     struct round *self = MEM_NEW(struct round);
     struct bits asked = {0};
-    *self = (struct round){.bus = raftd_bus(raftd),
-                           .ticket = message->ticket,
-                           .own = (uint32_t) catalog_node(raftd_catalog(raftd)),
-                           .open = 1};
+    *self = (struct round){
+        .bus = raftd_bus(raftd), .ticket = message->ticket, .own = raftd_node(raftd), .open = 1};
     WALK_EACH (struct bus_link, link, bus_link_next, self->bus) {
         if (bus_link_node(link) == 0 && strcmp(bus_link_name(link), "logd-0") == 0) {
             self->open += bus_request(link, &to_logd, WAIT_MS, on_logd, self, NULL) == 0;

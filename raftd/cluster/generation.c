@@ -45,7 +45,7 @@ uint32_t generation_leader(const struct generation *self)
 {
     uint32_t node = raftd_leader_node(self->raftd);
     if (raftd_leads(self->raftd)) {
-        return (uint32_t) catalog_node(raftd_catalog(self->raftd));
+        return raftd_node(self->raftd);
     }
     bool is_reached = node != 0 && leader_link_to(raftd_bus(self->raftd), node) != NULL;
     return is_reached && self->awaited == 0 ? node : 0;

@@ -137,7 +137,7 @@ void membership_announce(struct membership *self)
         memcpy(node->nats, self->nats, sizeof(node->nats));
         memcpy(node->kafka, self->kafka, sizeof(node->kafka));
     }
-    const struct cluster_node *known = table != NULL ? cluster_table_find(table, node->node) : NULL;
+    const struct cluster_node *known = cluster_table_find(table, node->node);
     uint64_t drained = known != NULL ? known->drained : 0;
     /* A node can be drained until its process ends. In this case, `drained` is the epoch of that
      * process. If this process has another epoch, the drain is over: report this by sending the
@@ -161,8 +161,7 @@ void membership_announce(struct membership *self)
 void membership_on_node(struct membership *self, uint32_t sender, struct span message)
 {
     struct cluster_node node;
-    const struct cluster_table *table = catalog_nodes(catalog_of(self));
-    const struct cluster_node *known = table != NULL ? cluster_table_find(table, sender) : NULL;
+    const struct cluster_node *known = cluster_table_find(catalog_nodes(catalog_of(self)), sender);
     if (known != NULL && cluster_node_read(message, &node) == 0 && node.node == sender &&
         memcmp(node.public_key, known->public_key, KEYS_SIZE) == 0 &&
         (!cluster_node_equal(&node, known) || node.drained != 0)) {

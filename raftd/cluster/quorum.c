@@ -119,8 +119,7 @@ static bool quorum_is_up(const struct quorum *self, uint32_t node)
 static bool quorum_has_others(const struct quorum *self, const struct cluster_table *nodes)
 {
     for (size_t i = 0; i < nodes->node_count; i++) {
-        if (nodes->nodes[i].incarnation != 0 &&
-            nodes->nodes[i].node != catalog_node(raftd_catalog(self->raftd))) {
+        if (nodes->nodes[i].incarnation != 0 && nodes->nodes[i].node != raftd_node(self->raftd)) {
             return true;
         }
     }
@@ -129,8 +128,8 @@ static bool quorum_has_others(const struct quorum *self, const struct cluster_ta
 
 static bool quorum_is_drained(const struct quorum *self, uint32_t number)
 {
-    const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self->raftd));
-    const struct cluster_node *node = nodes != NULL ? cluster_table_find(nodes, number) : NULL;
+    const struct cluster_node *node =
+        cluster_table_find(catalog_nodes(raftd_catalog(self->raftd)), number);
     return node != NULL && node->drained != 0;
 }
 
@@ -169,7 +168,7 @@ static void quorum_look_at_members(struct quorum *self, const struct cluster_tab
     struct raft_members now;
     struct raft_members target;
     if (own.node == 0) {
-        uint32_t node = (uint32_t) catalog_node(raftd_catalog(self->raftd));
+        uint32_t node = raftd_node(self->raftd);
         /* if this fails, it is tried again */
         if (quorum_has_others(self, nodes) && catalog_log_grow(self->log, node) == 0) {
             leader_set(self->leader, 0, false); /* requests wait until this node leads the group */

@@ -270,11 +270,10 @@ static void check_named_streams(struct decision *self, uint32_t node,
                         stream->key);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__TRANSACTION_HANGS &&
                    stream != NULL) {
-            char id[128];
             reasons_add(self->reasons, about(REASON_TRANSACTION_HANGS, 0),
                         "the Kafka transaction '%s' is past its timeout, and holds back the "
                         "readers of stream %s",
-                        str_escape(problem.cause, id, sizeof(id)), stream->key);
+                        STR_ESCAPE(128, problem.cause), stream->key);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__PUSH_LOST) {
             add_push_lost(self, stream, &problem);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT) {
@@ -372,8 +371,8 @@ static void check_silent_node(struct decision *self, const struct report *report
 
 static bool is_removing(const struct decision *self, uint32_t number)
 {
-    const struct cluster_table *table = catalog_nodes(self->input->catalog);
-    const struct cluster_node *node = table != NULL ? cluster_table_find(table, number) : NULL;
+    const struct cluster_node *node =
+        cluster_table_find(catalog_nodes(self->input->catalog), number);
     return node != NULL && node->is_removing;
 }
 

@@ -5,6 +5,7 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/base/search.h"
 #include "common/wire/cluster.h"
 #include "common/wire/near.h"
 
@@ -120,10 +121,7 @@ bool daemon_report_misses(const struct daemon_report_view *self, uint32_t node, 
 static bool connects(const struct reports *self, const struct report *from, const struct report *to,
                      struct span name)
 {
-    bool votes = false;
-    for (unsigned i = 0; i < self->voters.count; i++) {
-        votes = votes || self->voters.nodes[i] == to->node;
-    }
+    bool votes = search_u32(self->voters.nodes, self->voters.count, to->node);
     return span_is(name, "raftd-0") ? votes : cluster_is_near(self->count, from->index, to->index);
 }
 
@@ -299,10 +297,7 @@ static void guess_voters(const struct reports *self, const struct catalog_stream
     for (unsigned i = 0; moves && i < placement->member_count; i++) {
         uint32_t node = placement->members[i].node;
         bool is_left_out = hash64_get(self->learners, learner_key(stream->log_group, node)) != NULL;
-        for (unsigned k = 0; k < voters->count; k++) {
-            is_left_out = is_left_out || voters->nodes[k] == node;
-        }
-        if (!is_left_out) {
+        if (!is_left_out && !search_u32(voters->nodes, voters->count, node)) {
             voters->nodes[voters->count++] = node;
         }
     }

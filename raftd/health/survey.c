@@ -69,11 +69,6 @@ struct waiter {
     void *ud;
 };
 
-static uint32_t own_node(const struct survey *self)
-{
-    return (uint32_t) catalog_node(raftd_catalog(self->raftd));
-}
-
 static bool is_ok(struct span verdict)
 {
     return span_is(health_view(verdict_view(verdict).health).state, "ok");
@@ -111,21 +106,8 @@ static void tell_readiness(const struct survey *self, struct bus_link *link)
     }
 }
 
-static bool is_catching_up(struct span verdict, uint32_t node)
-{
-    struct view_list nodes = verdict_view(verdict).catching_up;
-    for (uint64_t other; view_next_number(&nodes, &other);) {
-        if (other == node) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void log_change(struct span before, struct span after)
 {
-    char state[32];
-    char reason[512];
     struct health_view health = health_view(verdict_view(after).health);
     struct span first = {0};
     if (span_equal(health.state, health_view(verdict_view(before).health).state)) {
@@ -133,8 +115,7 @@ static void log_change(struct span before, struct span after)
     }
     (void) view_next_bytes(&health.reasons, &first); /* a healthy cluster has none */
     log_info("the state of the cluster has changed", "state=\"%s\" reason=\"%s\"",
-             str_escape(health.state, state, sizeof(state)),
-             str_escape(health_reason_view(first).text, reason, sizeof(reason)));
+             STR_ESCAPE(32, health.state), STR_ESCAPE(512, health_reason_view(first).text));
 }
 
 static void take_verdict(struct survey *self, struct span verdict, bool is_removed)
@@ -143,7 +124,8 @@ static void take_verdict(struct survey *self, struct span verdict, bool is_remov
     bool knows_leaders = verdict_view(verdict).leaderless == 0 ||
                          loop_now_ms(self->loop) >= self->started_ms + HEALTH_ELECTION_MS;
     bool has_caught_up =
-        self->has_caught_up || (knows_leaders && !is_catching_up(verdict, own_node(self)));
+        self->has_caught_up || (knows_leaders && !view_has_number(verdict_view(verdict).catching_up,
+                                                                  raftd_node(self->raftd)));
     log_change(buf_span(&self->verdict), verdict);
     buf_set(&self->verdict, verdict);
     if (has_caught_up == self->has_caught_up && is_removed == self->is_removed) {
@@ -228,7 +210,7 @@ static void question_ask(struct question *self, struct span ask)
     struct survey *survey = self->round->survey;
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_HEALTH_NODE, .meta = ask};
     struct bus_link *link = leader_link_to(survey->bus, self->report->node);
-    bool is_own = self->report->node == own_node(survey);
+    bool is_own = self->report->node == raftd_node(survey->raftd);
     struct span version = span_of(is_own         ? RAILGUN_VERSION
                                   : link != NULL ? bus_link_version(link)
                                                  : "");
@@ -250,7 +232,7 @@ static struct reports *reports_for(const struct survey *self)
     const struct cluster_table *table = catalog_nodes(raftd_catalog(self->raftd));
     size_t count = table != NULL ? table->node_count : 0;
     struct reports *reports = reports_new(count != 0 ? count : 1);
-    reports->own = own_node(self);
+    reports->own = raftd_node(self->raftd);
     reports->nodes[0].node = reports->own;
     reports->is_large = cluster_is_large(catalog_mode(raftd_catalog(self->raftd)), count);
     for (size_t i = 0; i < count; i++) {
@@ -281,7 +263,7 @@ static void round_begin(struct survey *self)
         const struct report *last =
             self->reports != NULL ? reports_find(self->reports, node) : NULL;
         if (last == NULL || last->logd != REPORT_LOGD_REPORTS ||
-            (node != own_node(self) && leader_link_to(self->bus, node) == NULL)) {
+            (node != raftd_node(self->raftd) && leader_link_to(self->bus, node) == NULL)) {
             pb_append_varint(&ask, REPORT_ASK__SILENT, node);
         }
     }
@@ -476,7 +458,7 @@ bool survey_can_take_replicas(const struct survey *self, uint32_t node)
     const struct report *report = self->reports != NULL ? reports_find(self->reports, node) : NULL;
     bool is_current =
         loop_now_ms(self->loop) <= self->taken_ms + EVERY_MS_MAX + SURVEY_ROUND_MS_MAX;
-    return (node == own_node(self) || leader_link_to(self->bus, node) != NULL) &&
+    return (node == raftd_node(self->raftd) || leader_link_to(self->bus, node) != NULL) &&
            (report == NULL || !is_current || reports_can_take_replicas(self->reports, node));
 }
 

@@ -14,8 +14,7 @@ static int seed_read(struct span text, uint16_t port, struct seed *ret_seed)
     size_t prefix = sizeof(service) - 1;
     if (text.size > prefix && memcmp(text.data, service, prefix) == 0) {
         ret_seed->port = 0;
-        return str_copy(ret_seed->host, sizeof(ret_seed->host),
-                        span_make(text.data + prefix, text.size - prefix)) == 0
+        return str_copy(ret_seed->host, sizeof(ret_seed->host), span_after(text, prefix)) == 0
                    ? 0
                    : ERR_BAD_FORMAT;
     }
@@ -35,8 +34,7 @@ static int seed_read(struct span text, uint16_t port, struct seed *ret_seed)
         number = span_make(colon, text.size - host.size);
     }
     if (number.size != 0 &&
-        (number.data[0] != ':' ||
-         str_to_u64(span_make(number.data + 1, number.size - 1), &value) != 0)) {
+        (number.data[0] != ':' || str_to_u64(span_after(number, 1), &value) != 0)) {
         return ERR_BAD_FORMAT;
     }
     /* the joining port is a little higher */

@@ -113,7 +113,7 @@ static bool may_forget(struct reconciler *self, const struct plan_node *node)
     struct raftd *raftd = self->raftd;
     LOCAL_BUF(reason);
     return plan_forgets(&self->plan, node) && !is_asked(self, node->number) &&
-           node->number != catalog_node(raftd_catalog(raftd)) &&
+           node->number != raftd_node(raftd) &&
            (node->is_removing || !raftd_votes(raftd, node->number)) &&
            !raftd_is_pending(raftd, span_of(NODES_KEY)) &&
            quorum_can_spare(raftd_quorum(raftd), node->number) &&
@@ -253,7 +253,7 @@ static void read_states(struct reconciler *self)
         node->is_well = survey_can_take_replicas(raftd_survey(raftd), node->number);
         node->is_up =
             node->is_well || (reports != NULL && reports_logd_is_up(reports, node->number) &&
-                              (node->number == catalog_node(raftd_catalog(raftd)) ||
+                              (node->number == raftd_node(raftd) ||
                                leader_link_to(raftd_bus(raftd), node->number) != NULL));
     }
     self->states_ms = loop_now_ms(self->loop);

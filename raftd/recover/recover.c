@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
+#include "common/base/search.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -42,11 +43,6 @@ struct command {
     int error;                      /* of the first node that has refused */
     struct buf detail;
 };
-
-static uint32_t own_node(const struct command *self)
-{
-    return (uint32_t) catalog_node(raftd_catalog(self->raftd));
-}
 
 static void finish(struct command *self, int error)
 {
@@ -133,7 +129,7 @@ static void start_step(struct command *self)
     for (size_t i = 0; i < self->node_count && self->error == 0; i++) {
         uint32_t node = self->nodes[i];
         self->calls[i] = (struct step_call){self, node};
-        if (node == own_node(self)) {
+        if (node == raftd_node(self->raftd)) {
             int error = recover_step(self->raftd, buf_span(&step), &said);
             take_answer(self, node, error, buf_span(&said));
         } else if (bus_request(leader_link_to(raftd_bus(self->raftd), node), &out, wait_ms,
@@ -147,12 +143,8 @@ static void start_step(struct command *self)
 
 static void add_node(struct command *self, uint32_t node)
 {
-    for (size_t i = 0; i < self->node_count; i++) {
-        if (self->nodes[i] == node) {
-            return;
-        }
-    }
-    if (node != 0 && self->node_count < CLUSTER_NODES_MAX) {
+    if (node != 0 && self->node_count < CLUSTER_NODES_MAX &&
+        !search_u32(self->nodes, self->node_count, node)) {
         self->nodes[self->node_count++] = node;
     }
 }
@@ -172,7 +164,7 @@ static int choose_step(struct command *self)
         }
         return self->answers.count == 0 ? ERR_NO_QUORUM : 0;
     }
-    int error = answers_judge(&self->answers, &self->loss, own_node(self), &self->detail);
+    int error = answers_judge(&self->answers, &self->loss, raftd_node(self->raftd), &self->detail);
     if (error != 0) {
         return error;
     }
@@ -220,7 +212,7 @@ static void begin_command(struct raftd *raftd, const struct bus_message *message
     self->loss = (struct catalog_loss){.nodes = self->request->lost,
                                        .node_count = self->request->n_lost,
                                        .generation = entropy_u64() | 1};
-    add_node(self, own_node(self));
+    add_node(self, raftd_node(self->raftd));
     WALK_EACH (const struct bus_link, link, bus_link_next, raftd_bus(raftd)) {
         add_node(self, bus_link_node(link));
     }

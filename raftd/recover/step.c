@@ -16,16 +16,11 @@
 #include "raftd/requests/handle.h"
 #include "raftd/base/raftd.h"
 
-static uint32_t own_node(const struct raftd *raftd)
-{
-    return (uint32_t) catalog_node(raftd_catalog(raftd));
-}
-
 static int check_links(struct raftd *raftd, const struct catalog_loss *loss, struct buf *detail)
 {
-    if (catalog_loss_has(loss, own_node(raftd))) {
+    if (catalog_loss_has(loss, raftd_node(raftd))) {
         buf_printf(detail, "node %" PRIu32 " is not lost: it runs. Stop it, or do not name it",
-                   own_node(raftd));
+                   raftd_node(raftd));
         return ERR_DIFFERS;
     }
     WALK_EACH (const struct bus_link, link, bus_link_next, raftd_bus(raftd)) {
@@ -34,14 +29,14 @@ static int check_links(struct raftd *raftd, const struct catalog_loss *loss, str
             buf_printf(detail,
                        "node %" PRIu32 " is not lost: node %" PRIu32
                        " reaches it. Stop it, or do not name it",
-                       node, own_node(raftd));
+                       node, raftd_node(raftd));
             return ERR_DIFFERS;
         }
         if (bus_link_level(link) < CLUSTER_LEVEL_REPAIR) {
             buf_printf(detail,
                        "%s of node %" PRIu32 " has version %s. Install version " RAILGUN_VERSION
                        " on all nodes that stay, and restart them",
-                       bus_link_name(link), node != 0 ? node : own_node(raftd),
+                       bus_link_name(link), node != 0 ? node : raftd_node(raftd),
                        bus_link_version(link));
             return ERR_UNSUPPORTED;
         }
@@ -85,7 +80,7 @@ static int begin(struct raftd *raftd, struct catalog *whole, const struct catalo
     LOCAL_BUF(copy);
     catalog_begin_generation(whole, loss);
     struct replica_hard base = {
-        .id = {own_node(raftd), (uint32_t) entropy_u64() | 1},
+        .id = {raftd_node(raftd), (uint32_t) entropy_u64() | 1},
         .commit = catalog_revision(whole),
         .commit_term = loss->known.term + 1,
         .members_at = catalog_revision(whole),
@@ -139,7 +134,7 @@ static int do_step(struct raftd *raftd, const Railgun__RecoverStep *step,
     if (error != 0) {
         buf_reset(out);
         buf_printf(out, "raftd of node %" PRIu32 " cannot write to its data directory: %s",
-                   own_node(raftd), err_text(error));
+                   raftd_node(raftd), err_text(error));
     }
     return error == 0 || error == ERR_STORAGE_FULL ? error : ERR_READ_ONLY;
 }

@@ -51,7 +51,7 @@ static bool handle_delete_exists(const struct raftd *self, enum spec_kind kind,
         return catalog_find_exchange(catalog, key) != NULL;
     }
     LOCAL_BUF(group_key);
-    catalog_group_key(&group_key, key, span_of(what->group));
+    name_join(&group_key, key, span_of(what->group));
     return catalog_find_group(catalog, buf_span(&group_key)) != NULL;
 }
 
@@ -68,7 +68,7 @@ int handle_delete(struct raftd *self, struct call *call)
         return call_refuse(call, ERR_BAD_REQUEST, "namespace: not a valid name");
     }
     LOCAL_BUF(key);
-    catalog_stream_key(&key, span_of(namespace_), span_of(request->delete_->name));
+    name_join(&key, span_of(namespace_), span_of(request->delete_->name));
     if (handle_delete_exists(self, kind, request->delete_, buf_span(&key)) ||
         raftd_is_pending(self, buf_span(&key))) {
         Railgun__CatalogDelete command = {MESSAGE(catalog_delete),
@@ -114,7 +114,7 @@ int handle_undelete(struct raftd *self, struct call *call)
         return call_refuse(call, ERR_BAD_REQUEST, problem);
     }
     LOCAL_BUF(key);
-    catalog_stream_key(&key, span_of(namespace_), span_of(what->name));
+    name_join(&key, span_of(namespace_), span_of(what->name));
     Railgun__CatalogUndelete command = {MESSAGE(catalog_undelete),
                                         .namespace_ = borrowed(namespace_), .undelete = what};
     raftd_propose(self, RAFTD_COMMAND(.undelete = &command), call->ticket, buf_span(&key));

@@ -48,8 +48,8 @@ static int find_node(const struct raftd *self, uint32_t number, struct buf *deta
 
 static bool is_removing(struct raftd *self, uint32_t number)
 {
-    const struct cluster_table *table = catalog_nodes(raftd_catalog(self));
-    const struct cluster_node *node = table != NULL ? cluster_table_find(table, number) : NULL;
+    const struct cluster_node *node =
+        cluster_table_find(catalog_nodes(raftd_catalog(self)), number);
     return node != NULL && node->is_removing;
 }
 
@@ -81,9 +81,9 @@ void drain_put_needed_by(struct raftd *self, uint32_t node, struct buf *out)
 static uint64_t epoch_of(struct raftd *self, uint32_t node)
 {
     const struct bus_link *link = leader_link_to(raftd_bus(self), node);
-    return node == catalog_node(raftd_catalog(self)) ? bus_epoch(raftd_bus(self))
-           : link != NULL                            ? bus_link_epoch(link)
-                                                     : 0;
+    return node == raftd_node(self) ? bus_epoch(raftd_bus(self))
+           : link != NULL           ? bus_link_epoch(link)
+                                    : 0;
 }
 
 static int drain(struct raftd *self, const Railgun__Cluster *request, uint64_t ticket,
@@ -184,8 +184,7 @@ static int remove_node(struct raftd *self, const struct bus_message *message,
                            "remove those first");
         return ERR_NO_QUORUM;
     }
-    if (request->node == catalog_node(raftd_catalog(self)) &&
-        quorum_hand_over(raftd_quorum(self))) {
+    if (request->node == raftd_node(self) && quorum_hand_over(raftd_quorum(self))) {
         leader_set(raftd_leader(self), 0, false);
         leader_pass(raftd_leader(self), message); /* the next leader removes this node */
         return 0;
@@ -200,7 +199,7 @@ static bool is_voter_of_two(struct raftd *self, const struct reports *reports, u
 {
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self));
     return nodes != NULL && nodes->node_count == 2 && reports->voters.count <= 1 &&
-           raftd_leads(self) && node == catalog_node(raftd_catalog(self));
+           raftd_leads(self) && node == raftd_node(self);
 }
 
 /* --- both --- */

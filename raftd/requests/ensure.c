@@ -141,7 +141,7 @@ static bool has_replicas(const struct catalog *catalog, const struct ensure_requ
                          uint64_t count)
 {
     LOCAL_BUF(key);
-    catalog_stream_key(&key, request->namespace_, request->name);
+    name_join(&key, request->namespace_, request->name);
     const struct catalog_stream *stream = catalog_find_stream(catalog, buf_span(&key));
     return stream != NULL && stream->spec.numbers[SPEC_STREAM_REPLICAS] == count;
 }
@@ -178,7 +178,7 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
     struct founding founding = {0};
     int error = 0;
     LOCAL_BUF(key);
-    catalog_stream_key(&key, request->namespace_, request->name);
+    name_join(&key, request->namespace_, request->name);
     struct ensure_decision decision;
     catalog_decide(raftd_catalog(self), request, &decision);
     catalog_dead_decide(raftd_catalog(self), request, &decision);

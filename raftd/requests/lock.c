@@ -62,7 +62,7 @@ static void handle_lock_look(const struct raftd *self, const Railgun__Lock *what
     outcome->kind = kind;
     if (kind == SPEC_GROUP) {
         LOCAL_BUF(group_key);
-        catalog_group_key(&group_key, key, span_of(what->group));
+        name_join(&group_key, key, span_of(what->group));
         group = catalog_find_group(raftd_catalog(self), buf_span(&group_key));
     }
     if (stream == NULL) {
@@ -86,7 +86,7 @@ int handle_lock(struct raftd *self, struct call *call)
     }
     LOCAL_BUF(key);
     struct catalog_outcome now = {.command = CATALOG_LOCK};
-    catalog_stream_key(&key, span_of(namespace_), span_of(what->name));
+    name_join(&key, span_of(namespace_), span_of(what->name));
     handle_lock_look(self, what, kind, namespace_, buf_span(&key), &now);
     if ((now.error == 0 && what->n_paths > 0) || raftd_is_pending(self, buf_span(&key))) {
         Railgun__CatalogLock command = {MESSAGE(catalog_lock), .namespace_ = borrowed(namespace_),

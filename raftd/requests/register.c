@@ -16,7 +16,7 @@ void handle_register_reply(struct raftd *self, uint64_t ticket)
     LOCAL_BUF(meta);
     VIEW_WRITE(&meta, catalog_register_ok,
                .cluster = uuid_span(catalog_cluster(raftd_catalog(self))),
-               WITH(node, catalog_node(raftd_catalog(self))));
+               WITH(node, raftd_node(self)));
     raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_REGISTER, buf_span(&meta));
 }
 
@@ -31,8 +31,7 @@ int handle_register(struct raftd *self, struct call *call)
         strlen(request->endpoint) > REGISTER_ENDPOINT_MAX) {
         return call_refuse(call, ERR_BAD_REQUEST, "endpoint: must have 1 to 512 bytes");
     }
-    Railgun__CatalogEndpoint wanted = {MESSAGE(catalog_endpoint),
-                                       WITH(node, catalog_node(raftd_catalog(self))),
+    Railgun__CatalogEndpoint wanted = {MESSAGE(catalog_endpoint), WITH(node, raftd_node(self)),
                                        .daemon = request->daemon, .endpoint = request->endpoint};
     LOCAL_BUF(key);
     catalog_endpoint_key(&key, wanted.node, wanted.daemon);

@@ -66,13 +66,13 @@ static int check_stream(const struct catalog *catalog, const struct catalog_stre
 
 static int check_node(struct raftd *self, uint32_t number, struct buf *detail)
 {
-    const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self));
-    const struct cluster_node *node = nodes != NULL ? cluster_table_find(nodes, number) : NULL;
+    const struct cluster_node *node =
+        cluster_table_find(catalog_nodes(raftd_catalog(self)), number);
     if (node == NULL || uuid_is_nil(&node->disk)) {
         buf_printf(detail, "there is no node %" PRIu32, number);
         return ERR_NOT_FOUND;
     }
-    if (number != catalog_node(raftd_catalog(self)) && !leader_link_to(raftd_bus(self), number)) {
+    if (number != raftd_node(self) && !leader_link_to(raftd_bus(self), number)) {
         buf_printf(detail, "node %" PRIu32 " is down", number);
         return ERR_NO_QUORUM;
     }

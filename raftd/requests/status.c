@@ -37,9 +37,8 @@ static const char *state_of(struct raftd *raftd, const struct reports *reports,
 static void put_node(struct raftd *raftd, const struct reports *reports,
                      const struct report *report, struct buf *out)
 {
-    const struct cluster_table *table = catalog_nodes(raftd_catalog(raftd));
     const struct cluster_node *node =
-        table != NULL ? cluster_table_find(table, report->node) : NULL;
+        cluster_table_find(catalog_nodes(raftd_catalog(raftd)), report->node);
     struct cluster_node alone = {0};
     if (node == NULL) {
         hosts_name(alone.name);

@@ -61,9 +61,8 @@ static void append_disk(struct buf *list, uint64_t log_group, struct span disk)
 /* The disk that the cluster knows of this node; empty: none. */
 static struct span known_disk(const struct catalog *catalog)
 {
-    const struct cluster_table *nodes = catalog_nodes(catalog);
     const struct cluster_node *node =
-        nodes != NULL ? cluster_table_find(nodes, (uint32_t) catalog_node(catalog)) : NULL;
+        cluster_table_find(catalog_nodes(catalog), (uint32_t) catalog_node(catalog));
     return node != NULL && !uuid_is_nil(&node->disk) ? uuid_span(&node->disk) : (struct span){0};
 }
 
@@ -176,8 +175,8 @@ void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_me
     Railgun__CatalogNumbers lost = catalog_lost(raftd_catalog(self));
     Railgun__CatalogWatchOk ok = {
         MESSAGE(catalog_watch_ok), WITH(cluster, binary_of(&cluster, sizeof(cluster))),
-        WITH(node, catalog_node(raftd_catalog(self))),
-        WITH(revision, catalog_revision(raftd_catalog(self))), .lost = &lost};
+        WITH(node, raftd_node(self)), WITH(revision, catalog_revision(raftd_catalog(self))),
+        .lost = &lost};
     ok.disks = logd_disks_note(raftd_data_dir(self), raftd_catalog(self), request);
     LOCAL_BUF(meta);
     scan_pack(&meta, &ok.base);

@@ -2,6 +2,7 @@
  * must never change. */
 #include "raftd/spec/subjects.h"
 
+#include "common/base/str.h"
 #include "common/base/topic.h"
 
 struct matcher {
@@ -9,23 +10,12 @@ struct matcher {
     size_t count;
 };
 
-/* Take the text before the next space. `rest` must not be empty. */
-static struct span take_matcher(struct span *rest)
-{
-    const uint8_t *space = memchr(rest->data, ' ', rest->size);
-    struct span matcher =
-        span_make(rest->data, space != NULL ? (size_t) (space - rest->data) : rest->size);
-    size_t taken = matcher.size + (space != NULL);
-    *rest = span_make(rest->data + taken, rest->size - taken);
-    return matcher;
-}
-
 const char *subjects_check(struct span text)
 {
     static const char spaces[] = "one space must be between two subjects, and nowhere else";
     const char *reason = text.size != 0 && text.data[text.size - 1] == ' ' ? spaces : NULL;
     for (unsigned count = 0; reason == NULL && text.size != 0; count++) {
-        struct span matcher = take_matcher(&text);
+        struct span matcher = str_take(&text, ' ');
         reason = count == SUBJECTS_MAX ? "more than 1000 subjects"
                  : matcher.size == 0   ? spaces
                                        : topic_check_matcher(matcher);
@@ -75,10 +65,10 @@ bool subjects_overlap(struct span one, struct span other)
     struct matcher a;
     struct matcher b;
     while (one.size != 0 && other.size != 0) {
-        struct span first = take_matcher(&one);
+        struct span first = str_take(&one, ' ');
         a.count = topic_split(first, a.words);
         for (struct span rest = other; rest.size != 0;) {
-            struct span second = take_matcher(&rest);
+            struct span second = str_take(&rest, ' ');
             if (begin_differently(first, second)) {
                 continue;
             }

@@ -121,8 +121,7 @@ static uint64_t hash_settings(const struct store_copy *self)
     if (restored != NULL) {
         scan_pack(&facts, &restored->base);
     }
-    uint64_t hash = hash_bytes(buf_span(&facts), self->seed);
-    return hash;
+    return hash_bytes(buf_span(&facts), self->seed);
 }
 
 /* Append what the store should have, except for revision and time. */

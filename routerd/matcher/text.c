@@ -14,9 +14,7 @@ struct matcher_text *matcher_text_new(struct span text)
     struct matcher_text *self = mem_new(sizeof(*self) + text.size);
     self->size = (uint8_t) text.size;
     self->has_wildcard = topic_has_wildcard(text);
-    if (text.size > 0) {
-        memcpy(self->bytes, text.data, text.size);
-    }
+    span_copy(self->bytes, text);
     return self;
 }
 

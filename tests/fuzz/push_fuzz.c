@@ -2,6 +2,7 @@
  * push.allow. The whole input is tried as each of them. */
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/run/networks.h"
 #include "common/wire/pb.h"
 #include "common/wire/push_secret.h"
 #include "pushd/allow.h"
@@ -26,7 +27,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     INVARIANT(pb_is_text(span_of(answer.text)));
     INVARIANT((push_secret_read(span_make(data, size), &key) == 0) == (key.size >= 24));
     (void) push_headers_problem(span_make(data, size));
-    if (allow_list_is_valid(text)) {
+    if (networks_are_valid(text)) {
         (void) allow_address(text, false, &(union address){.in.sin_family = AF_INET});
     }
     buf_release(&key);

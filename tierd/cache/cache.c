@@ -35,8 +35,7 @@ struct cache {
 
 int cache_refused(struct span text, struct buf *problem)
 {
-    char shown[200];
-    buf_printf(problem, "it refuses: %s", str_escape(text, shown, sizeof(shown)));
+    buf_printf(problem, "it refuses: %s", STR_ESCAPE(200, text));
     return ERR_DENIED;
 }
 

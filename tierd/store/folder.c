@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/store/fs_list.h"
 #include "common/store/objects.h"
@@ -180,15 +181,10 @@ struct walk {
     bool has_more;
 };
 
-static int compare_names(const void *a, const void *b)
-{
-    return strcmp(*(char *const *) a, *(char *const *) b);
-}
-
 /* Sort, and keep only the smallest names. */
 static void entries_settle(struct entries *self)
 {
-    qsort(self->names, self->count, sizeof(self->names[0]), compare_names);
+    qsort(self->names, self->count, sizeof(self->names[0]), compare_text_pointers);
     while (self->count > STEP) {
         mem_free(self->names[--self->count]);
         self->is_cut = true;

@@ -128,7 +128,6 @@ static void add_reason(const struct s3 *self, struct buf *out)
 /* The store's own words come first, because the end of a long text is cut off on its way. */
 static void tell_answer(struct s3 *self)
 {
-    char shown[300];
     LOCAL_BUF(text);
     const struct s3_answer *answer = &self->answer;
     struct span code = code_of(self);
@@ -141,7 +140,7 @@ static void tell_answer(struct s3 *self)
         buf_printf(&text, ": %s", known[i].text);
     } else if (answer->status < HTTP_REDIRECT_END && answer->location[0] != '\0') {
         buf_printf(&text, ": the store has another address: try %s",
-                   str_escape(span_of(answer->location), shown, sizeof(shown)));
+                   STR_ESCAPE(300, span_of(answer->location)));
     } else if (code.size == 0) {
         buf_append_text(&text, answer->proxy[0] != '\0'
                                    ? ": this may be the answer of the proxy"
@@ -349,8 +348,7 @@ static int s3_put(struct store_base *base, const char *name, struct span content
                                     .content = content,
                                     .out = &nothing,
                                     .out_max = 1 << 16};
-    int error = ask(s3_of(base), &request);
-    return error == 0 ? 0 : ERR_TIER_UNAVAILABLE;
+    return ask(s3_of(base), &request) == 0 ? 0 : ERR_TIER_UNAVAILABLE;
 }
 
 static int s3_get(struct store_base *base, const char *name, uint64_t position, uint64_t size,

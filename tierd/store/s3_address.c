@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/base/err.h"
+#include "common/base/hex.h"
 #include "common/base/str.h"
 #include "tierd/store/store.h"
 
@@ -25,20 +26,13 @@ void s3_url_encode(struct buf *out, struct span text, bool keep_slashes)
     }
 }
 
-static int hex_digit(uint8_t byte)
-{
-    const char *digits = "0123456789abcdef";
-    const char *found = byte != 0 ? strchr(digits, tolower(byte)) : NULL;
-    return found != NULL ? (int) (found - digits) : -1;
-}
-
 int s3_url_decode(struct buf *out, struct span text)
 {
     for (size_t i = 0; i < text.size; i++) {
         uint8_t byte = text.data[i];
         if (byte == '%') {
-            int high = i + 2 < text.size ? hex_digit(text.data[i + 1]) : -1;
-            int low = i + 2 < text.size ? hex_digit(text.data[i + 2]) : -1;
+            int high = i + 2 < text.size ? hex_value(text.data[i + 1]) : -1;
+            int low = i + 2 < text.size ? hex_value(text.data[i + 2]) : -1;
             if (high < 0 || low < 0) {
                 return ERR_BAD_FORMAT;
             }
@@ -56,8 +50,7 @@ int s3_url_decode(struct buf *out, struct span text)
 
 static int refuse(struct buf *problem, const char *what, struct span text, const char *remedy)
 {
-    char shown[100];
-    buf_printf(problem, "%s \"%s\": %s", what, str_escape(text, shown, sizeof(shown)), remedy);
+    buf_printf(problem, "%s \"%s\": %s", what, STR_ESCAPE(100, text), remedy);
     return ERR_BAD_CONFIG;
 }
 
@@ -82,7 +75,7 @@ static int take_endpoint(struct s3_address *self, struct span value, struct buf 
     if (!is_url) {
         return refuse(problem, "invalid endpoint", value, remedy);
     }
-    rest = span_make(rest.data + 2, rest.size - 2);
+    rest = span_after(rest, 2);
     if (rest.size != 0 && rest.data[rest.size - 1] == '/') {
         rest.size--;
     }

@@ -123,7 +123,6 @@ static int on_trace(CURL *curl, curl_infotype type, char *data, size_t size, voi
 {
     static const char start[] = "Uses proxy env variable ";
     struct s3_exchange *self = ud;
-    char host[80];
     (void) curl;
     if (type != CURLINFO_TEXT || size < sizeof(start) ||
         memcmp(data, start, sizeof(start) - 1) != 0 || self->call == NULL) {
@@ -141,8 +140,7 @@ static int on_trace(CURL *curl, curl_infotype type, char *data, size_t size, voi
     }
     const char *user_end = strrchr(url, '@'); /* never show the password */
     (void) snprintf(self->answer->proxy, sizeof(self->answer->proxy), "%s (%s)",
-                    str_escape(span_of(user_end != NULL ? user_end + 1 : url), host, sizeof(host)),
-                    name);
+                    STR_ESCAPE(80, span_of(user_end != NULL ? user_end + 1 : url)), name);
     return 0;
 }
 

@@ -7,20 +7,14 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "common/base/hex.h"
 #include "common/base/invariant.h"
-
-static void to_hex(const uint8_t hash[SHA256_DIGEST_LENGTH], char ret_text[S3_HASH_SIZE])
-{
-    for (size_t i = 0; i < SHA256_DIGEST_LENGTH; i++) {
-        (void) snprintf(ret_text + 2 * i, 3, "%02x", hash[i]);
-    }
-}
 
 void s3_hash(struct span content, char ret_hash[S3_HASH_SIZE])
 {
     uint8_t hash[SHA256_DIGEST_LENGTH];
     (void) SHA256(content.data, content.size, hash); /* returns `hash` */
-    to_hex(hash, ret_hash);
+    hex_format(hash, SHA256_DIGEST_LENGTH, ret_hash);
 }
 
 void s3_md5(struct span content, char ret_md5[S3_MD5_SIZE])
@@ -56,7 +50,7 @@ static void make_signature(const struct credentials *credentials, const char *da
     derive(key, "s3");
     derive(key, "aws4_request");
     derive(key, text);
-    to_hex(key, ret_signature);
+    hex_format(key, SHA256_DIGEST_LENGTH, ret_signature);
     explicit_bzero(secret, sizeof(secret));
 }
 

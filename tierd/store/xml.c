@@ -3,18 +3,6 @@
 
 #include "common/base/err.h"
 
-static struct span from(struct span text, size_t position)
-{
-    return span_make(text.data + position, text.size - position);
-}
-
-/* The position of the first such byte; the size of the text if there is none. */
-static size_t find(struct span text, char byte)
-{
-    const uint8_t *found = text.size != 0 ? memchr(text.data, byte, text.size) : NULL;
-    return found != NULL ? (size_t) (found - text.data) : text.size;
-}
-
 static size_t name_size(struct span tag)
 {
     size_t size = 0;
@@ -27,17 +15,17 @@ static size_t name_size(struct span tag)
 int xml_next(struct span *rest, struct xml_element *ret_element)
 {
     for (;;) {
-        size_t begin = find(*rest, '<');
+        size_t begin = span_find(*rest, '<');
         if (begin == rest->size) {
-            *rest = from(*rest, begin);
+            *rest = span_after(*rest, begin);
             return 0;
         }
-        struct span tag = from(*rest, begin + 1);
-        size_t end = find(tag, '>');
+        struct span tag = span_after(*rest, begin + 1);
+        size_t end = span_find(tag, '>');
         if (end == tag.size || end == 0) {
             return ERR_BAD_FORMAT;
         }
-        *rest = from(tag, end + 1);
+        *rest = span_after(tag, end + 1);
         tag.size = end;
         if (strchr("/?!", tag.data[0]) != NULL) {
             continue; /* the end of an element, or no element */
@@ -47,7 +35,7 @@ int xml_next(struct span *rest, struct xml_element *ret_element)
         if (ret_element->name.size == 0) {
             return ERR_BAD_FORMAT;
         }
-        size_t text_end = find(*rest, '<');
+        size_t text_end = span_find(*rest, '<');
         if (tag.data[tag.size - 1] != '/' && text_end + 1 < rest->size &&
             rest->data[text_end + 1] == '/') {
             ret_element->text.size = text_end;

@@ -164,8 +164,7 @@ TEST(removed_records_are_sealed_as_blanks_and_scans_still_get_large_pages)
 static bool has_released(void *ud)
 {
     const struct stream *stream = ud;
-    struct journal_stats stats;
-    journal_stats_read(stream->logd->journal, &stats);
+    struct journal_stats stats = journal_stats_read(stream->logd->journal);
     return stats.first_seq > 1;
 }
 

@@ -202,8 +202,7 @@ static bool all_have_released(void *ud)
     const struct trio *trio = ud;
     bool all = true;
     for (unsigned i = 0; i < TRIO; i++) {
-        struct journal_stats stats;
-        journal_stats_read(trio->nodes[i].node.logd->journal, &stats);
+        struct journal_stats stats = journal_stats_read(trio->nodes[i].node.logd->journal);
         all = all && stats.first_seq > 2;
     }
     return all;
@@ -249,8 +248,7 @@ TEST(a_node_that_starts_alone_releases_no_file_that_its_replica_needs)
     for (uint64_t end_ms = loop_now_ms(alone->loop) + 500; loop_now_ms(alone->loop) < end_ms;) {
         trio_turn(&trio);
     }
-    struct journal_stats stats;
-    journal_stats_read(alone->logd->journal, &stats);
+    struct journal_stats stats = journal_stats_read(alone->logd->journal);
     ck_assert_uint_eq(stats.first_seq, 1);
 }
 

@@ -531,7 +531,7 @@ TEST_WITHIN(no_id_is_refused_because_the_memory_for_ids_is_small, 60)
         }
     }
     node_run_until(&node, spill_is_over, &node);
-    ck_assert_uint_gt(ids_cold_memory(node_ids(&node)), SMALL_BYTES / 4);
+    ck_assert_uint_gt(node_ids(&node)->cold_memory, SMALL_BYTES / 4);
     /* there are few runs, because each one makes lookups slower */
     ck_assert_uint_lt(node_ids(&node)->next_run, id / 100);
     publish_numbers(&node, 0, id, "+0@0 0=DUPLICATE@");
@@ -623,7 +623,7 @@ static void check_copy_by_rows(unsigned times)
         count += LIST_ENTRY(item, struct ids_run, link)->count;
     }
     ck_assert_uint_gt(count, 0);
-    ck_assert_uint_eq(count, ids_cold_count(node_ids(&node)));
+    ck_assert_uint_eq(count, node_ids(&node)->cold_count);
 }
 
 TEST(a_copy_of_ids_sends_each_row_once)
@@ -713,8 +713,7 @@ TEST(a_purge_forgets_ids_only_on_request)
 static bool a_file_is_released(void *ud)
 {
     struct node *node = ud;
-    struct journal_stats stats;
-    journal_stats_read(node->logd->journal, &stats);
+    struct journal_stats stats = journal_stats_read(node->logd->journal);
     return stats.first_seq > 2;
 }
 

@@ -558,8 +558,7 @@ TEST_WITHIN(chunks_that_a_removed_replica_has_left_are_deleted_at_the_next_start
 static bool has_released_files(void *ud)
 {
     const struct node *node = ud;
-    struct journal_stats stats;
-    journal_stats_read(node->logd->journal, &stats);
+    struct journal_stats stats = journal_stats_read(node->logd->journal);
     return stats.first_seq > 2;
 }
 

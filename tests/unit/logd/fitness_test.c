@@ -270,8 +270,7 @@ TEST_WITH(disks, a_purge_frees_a_full_follower_that_lags_behind)
 static bool has_released(void *ud)
 {
     struct disks *self = ud;
-    struct journal_stats stats;
-    journal_stats_read(logd_at(self, self->asked)->journal, &stats);
+    struct journal_stats stats = journal_stats_read(logd_at(self, self->asked)->journal);
     return stats.files_recycled != 0;
 }
 

@@ -13,7 +13,6 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "logd/base/range.h"
 #include "tests/lib/test.h"
 
 enum { NODE_DEADLINE_MS = 8000 };

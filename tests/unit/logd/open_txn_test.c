@@ -49,8 +49,7 @@ static void lose_database(struct node *node)
 static bool has_released(void *ud)
 {
     const struct node *node = ud;
-    struct journal_stats stats;
-    journal_stats_read(node->logd->journal, &stats);
+    struct journal_stats stats = journal_stats_read(node->logd->journal);
     return stats.first_seq > 1;
 }
 

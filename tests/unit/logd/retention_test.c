@@ -462,7 +462,6 @@ TEST_WITHIN(retention_agrees_with_a_model_over_random_events, 120)
             node_check_records(&node, NODE_STREAM, model.first, model.next, 0);
         }
     }
-    struct journal_stats stats;
-    journal_stats_read(node.logd->journal, &stats);
+    struct journal_stats stats = journal_stats_read(node.logd->journal);
     ck_assert_uint_gt(stats.first_seq, 1);
 }

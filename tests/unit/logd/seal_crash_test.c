@@ -123,12 +123,11 @@ static void turn(void *ud)
 {
     struct crash *self = ud;
     const struct logd *logd = self->node.logd;
-    struct journal_stats stats;
     loop_turn(self->node.loop);
     if (!self->is_running || journal_queued_bytes(logd->journal) != 0) {
         return;
     }
-    journal_stats_read(logd->journal, &stats);
+    struct journal_stats stats = journal_stats_read(logd->journal);
     uint64_t files = chunks_files(logd->chunks);
     if (stats.first_seq == self->first_seq && files == self->files &&
         self->syncs == self->seen_syncs) {

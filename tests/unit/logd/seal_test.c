@@ -42,8 +42,7 @@ struct wanted {
 static bool is_released_upto(void *ud)
 {
     const struct wanted *wanted = ud;
-    struct journal_stats stats;
-    journal_stats_read(wanted->node->logd->journal, &stats);
+    struct journal_stats stats = journal_stats_read(wanted->node->logd->journal);
     return stats.first_seq >= wanted->first;
 }
 

@@ -175,9 +175,7 @@ TEST_WITH(node, a_purge_of_everything_includes_all_publishes_before_it)
 
 static uint64_t first_file(const struct node *node)
 {
-    struct journal_stats stats;
-    journal_stats_read(node->logd->journal, &stats);
-    return stats.first_seq;
+    return journal_stats_read(node->logd->journal).first_seq;
 }
 
 static void small_files(struct node *node)

@@ -1,4 +1,5 @@
 /* The pure parts of pushd: allowed addresses, and the meaning of answers. Connects nowhere. */
+#include "common/run/networks.h"
 #include "common/wire/push_secret.h"
 #include "pushd/allow.h"
 #include "pushd/answer.h"
@@ -36,7 +37,7 @@ TEST(only_public_addresses_are_allowed_without_a_list)
 TEST(a_list_allows_exactly_its_networks)
 {
     const char *list = "10.1.0.0/17, fd00::7 192.168.0.9,";
-    ck_assert(allow_list_is_valid(list) && allow_list_is_valid(""));
+    ck_assert(networks_are_valid(list) && networks_are_valid(""));
     ck_assert(allows(list, false, "10.1.127.255") && !allows(list, false, "10.1.128.0"));
     ck_assert(allows(list, false, "fd00::7") && !allows(list, false, "fd00::8"));
     ck_assert(allows(list, false, "::ffff:192.168.0.9") && !allows(list, false, "192.168.0.8"));
@@ -46,7 +47,7 @@ TEST(a_list_allows_exactly_its_networks)
     static const char *const wrong[] = {"localhost", "10.0.0.0/33", "10.0.0.0/",
                                         "10.0.0",    "::/129",      "/8"};
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
-        ck_assert_msg(!allow_list_is_valid(wrong[i]), "%s", wrong[i]);
+        ck_assert_msg(!networks_are_valid(wrong[i]), "%s", wrong[i]);
     }
 }
 

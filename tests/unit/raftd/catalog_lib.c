@@ -387,7 +387,7 @@ const struct catalog_stream *find_deleted(const struct catalog *catalog, const c
 const struct catalog_stream *find_stream(const struct catalog *catalog, const char *name)
 {
     struct buf key CLOSED_BY(buf_release) = {0};
-    catalog_stream_key(&key, span_of("default"), span_of(name));
+    name_join(&key, span_of("default"), span_of(name));
     const struct catalog_stream *stream = catalog_find_stream(catalog, buf_span(&key));
     return stream;
 }
@@ -397,8 +397,8 @@ const struct catalog_group *find_group(const struct catalog *catalog, const char
 {
     struct buf stream_key CLOSED_BY(buf_release) = {0};
     struct buf key CLOSED_BY(buf_release) = {0};
-    catalog_stream_key(&stream_key, span_of("default"), span_of(stream));
-    catalog_group_key(&key, buf_span(&stream_key), span_of(group));
+    name_join(&stream_key, span_of("default"), span_of(stream));
+    name_join(&key, buf_span(&stream_key), span_of(group));
     const struct catalog_group *found = catalog_find_group(catalog, buf_span(&key));
     return found;
 }
@@ -407,7 +407,7 @@ const struct catalog_exchange *find_exchange(const struct catalog *catalog, cons
                                              const char *name)
 {
     struct buf key CLOSED_BY(buf_release) = {0};
-    catalog_stream_key(&key, span_of(namespace_), span_of(name));
+    name_join(&key, span_of(namespace_), span_of(name));
     const struct catalog_exchange *exchange = catalog_find_exchange(catalog, buf_span(&key));
     return exchange;
 }

@@ -325,7 +325,7 @@ TEST(a_node_is_reached_at_its_last_address_while_the_name_server_is_silent)
     unsigned asked = names_asked;
     pthread_mutex_lock(&names_lock);
     for (int i = 0; i < 2; i++) {
-        bus_link_fail(two.client.side.link);
+        bus_link_close(two.client.side.link);
         run_until(two.loop, side_is_down, &two.client.side);
         run_until(two.loop, two_are_up, &two);
     }

@@ -25,7 +25,6 @@ TEST_WITHIN(a_thousand_groups_share_syncs_and_come_back, 120)
 {
     enum { MANY = 1000, EACH = 5 };
     struct follower *node CLOSED_BY(follower_free) = follower_new(test_folder(), MANY);
-    struct journal_stats stats;
     node->entry_bytes_max = 1000;
     follower_start(node);
     for (unsigned k = 0; k < EACH; k++) {
@@ -42,7 +41,7 @@ TEST_WITHIN(a_thousand_groups_share_syncs_and_come_back, 120)
             }
         }
     }
-    journal_stats_read(node->journal, &stats);
+    struct journal_stats stats = journal_stats_read(node->journal);
     ck_assert_uint_lt(stats.rounds, MANY);
     follower_stop(node);
     node->power.read_bytes = 0;
@@ -57,13 +56,11 @@ TEST_WITHIN(a_thousand_groups_share_syncs_and_come_back, 120)
 /* Release what can be released now. Returns the number of the oldest file that stays. */
 static uint64_t release(struct follower *node)
 {
-    struct journal_stats stats;
     for (unsigned i = 0; i < 2; i++) { /* the first time only renews the hard states */
         follower_release(node);
         follower_settle(node);
     }
-    journal_stats_read(node->journal, &stats);
-    return stats.first_seq;
+    return journal_stats_read(node->journal).first_seq;
 }
 
 TEST(a_file_stays_until_the_entries_of_an_idle_group_in_it_are_committed)

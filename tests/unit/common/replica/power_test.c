@@ -158,7 +158,6 @@ static void play_round(struct run *self, unsigned life)
 static void live(struct run *self, unsigned life)
 {
     struct follower *node = self->node;
-    struct journal_stats stats;
     node->power.before_sync = cut_power;
     node->power.ud = self;
     follower_start_and_check(node);
@@ -176,7 +175,7 @@ static void live(struct run *self, unsigned life)
         }
     }
     play_round(self, life);
-    journal_stats_read(node->journal, &stats);
+    struct journal_stats stats = journal_stats_read(node->journal);
     self->released_bytes += stats.released_bytes;
     node->power.is_off = true;
     follower_settle(node);

@@ -99,8 +99,7 @@ TEST(completions_come_in_order_with_positions_below_durable_upto)
     ck_assert_uint_eq(done.good, 1000);
     ck_assert_uint_eq(done.last_wseq, 1000);
     ck_assert_uint_gt(journal_durable_upto(journal), done.last_position);
-    struct journal_stats stats;
-    journal_stats_read(journal, &stats);
+    struct journal_stats stats = journal_stats_read(journal);
     ck_assert_uint_eq(stats.frames, 1000);
     ck_assert_uint_le(stats.rounds, 101);
 }
@@ -297,8 +296,7 @@ struct recycled {
 static bool were_recycled(void *ud)
 {
     const struct recycled *self = ud;
-    struct journal_stats stats;
-    journal_stats_read(self->journal, &stats);
+    struct journal_stats stats = journal_stats_read(self->journal);
     return stats.files_recycled >= self->count;
 }
 
@@ -311,8 +309,7 @@ TEST_WITHIN(released_files_are_used_again_and_their_old_bytes_never_validate, 30
     for (unsigned life = 0; life < 4; life++) {
         lib_fill(journal, 1, life * 500 + 1, 500, 8000);
         struct recycled wanted = {journal, 0};
-        struct journal_stats stats;
-        journal_stats_read(journal, &stats);
+        struct journal_stats stats = journal_stats_read(journal);
         wanted.count = stats.files_recycled + stats.files - 1;
         journal_release_before(journal, journal_durable_upto(journal));
         ck_assert(lib_eventually(were_recycled, &wanted));

@@ -68,7 +68,7 @@ TEST(outq_writes_copies_and_slices_in_the_order_they_were_put)
     ck_assert_int_eq(outq_put_slice(&f.q, &large), 0);
     put_text(&f, "middle");
     ck_assert_int_eq(outq_put_slice(&f.q, &small), 0);
-    ck_assert_uint_eq(outq_bytes(&f.q), 4 + 5000 + 6 + 10);
+    ck_assert_uint_eq(f.q.bytes, 4 + 5000 + 6 + 10);
     ck_assert_uint_eq(outq_pool_bytes(f.pool), 5020);
     ck_assert_int_eq(outq_write(&f.q, f.fds[0], SIZE_MAX, &written), 0);
 
@@ -146,7 +146,7 @@ TEST(outq_stops_after_about_bytes_max)
     ck_assert_int_eq(outq_write(&f.q, f.fds[0], 2500, &written), 0);
     ck_assert_uint_ge(written, 2500);
     ck_assert_uint_le(written, 3500);
-    ck_assert_uint_eq(outq_bytes(&f.q), 10000 - written);
+    ck_assert_uint_eq(f.q.bytes, 10000 - written);
 }
 
 TEST(outq_reports_a_closed_peer)

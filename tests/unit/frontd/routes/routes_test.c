@@ -11,9 +11,7 @@
 
 static struct routes_counts counts(void)
 {
-    struct routes_counts result;
-    routes_count(fake.routes, &result);
-    return result;
+    return routes_count(fake.routes);
 }
 
 /* Start with one routerd that is ready. */

@@ -568,13 +568,12 @@ void fake_start(void)
     fake.frontd.subscriptions = subscriptions_new(fake.frontd.topics_owner, &fake.frontd);
     fake.frontd.switching = switch_new(fake.frontd.topics_owner, &fake.frontd);
     fake.frontd.inlets = inlets_new(fake.frontd.topics_owner, &fake.frontd);
-    fake.frontd.watchers = watchers_new(&fake.frontd);
+    fake.frontd.watchers = watchers_new(fake.frontd.topics_owner, &fake.frontd);
 }
 
 void fake_stop(void)
 {
-    struct subscriptions_counts counts;
-    subscriptions_count(fake.frontd.subscriptions, &counts);
+    struct subscriptions_counts counts = subscriptions_count(fake.frontd.subscriptions);
     ck_assert_uint_eq(counts.count, 0);
     ck_assert_uint_eq(counts.queued_messages, 0);
     ck_assert_uint_eq(counts.queued_bytes, 0);
@@ -583,7 +582,6 @@ void fake_stop(void)
     ck_assert_uint_eq(fake.exchange.counts.matched,
                       fake.exchange.counts.delivered + fake.exchange.counts.dropped);
     owner_destroy(&fake.frontd.topics_owner);
-    watchers_destroy(&fake.frontd.watchers);
     ck_assert_uint_eq(fake.exchange.references, 0);
     buf_release(&fake.frontd.scratch);
     for (unsigned i = 0; i < FAKE_NEIGHBOURS; i++) {

@@ -59,7 +59,7 @@ static const char *take_all(struct fixture *self, uint32_t count_max)
                 uint32_t one = 0;
                 size_t size = messages_prefix(rest, 1, UINT64_MAX, &one);
                 buf_append_byte(&out, rest.data[size - 1]); /* the payload is the last field */
-                rest = messages_behind(rest, size);
+                rest = span_after(rest, size);
             }
             subscription_queue_taken(self->queue, &part);
         } else {

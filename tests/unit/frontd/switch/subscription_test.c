@@ -425,7 +425,7 @@ TEST(memory_is_bounded_with_a_thousand_stalled_subscribers)
             fake_run_end(&run);
             expect_sums();
         }
-        subscriptions_count(fake.frontd.subscriptions, &counts);
+        counts = subscriptions_count(fake.frontd.subscriptions);
         ck_assert_uint_le(counts.memory_bytes, 128 << 20);
         ck_assert_uint_le(fake.outbound, 80 << 20);
     }

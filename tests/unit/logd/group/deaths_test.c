@@ -448,13 +448,12 @@ TEST(a_delay_lasts_though_a_dead_letter_is_moved_before_anybody_joins)
     Railgun__DlqSpec dlq = RAILGUN__DLQ_SPEC__INIT;
     struct group *group CLOSED_BY(end) = group_make(&dlq, false);
     struct group_state *state = group_replicated(group);
-    struct group_numbers numbers;
     group_state_try(state, 1, 2, (struct group_tries){1, 1});
     group_state_die(state, &(struct dead_letters){.first = 1, .last = 1});
     group_state_delay(state, 2, 2, now_ms + 60000);
     group_note_moved(group, 1, 1, 1, 7);
     group_tick(group, now_ms, 1000);
-    group_numbers(group, &numbers);
+    struct group_numbers numbers = group_numbers(group);
     ck_assert_uint_eq(numbers.delayed, 1);
     commit(group);
 }

@@ -176,16 +176,15 @@ TEST(in_strict_order_an_acknowledgement_covers_everything_below_it)
     struct group *group CLOSED_BY(group_destroy) = group_made(false);
     struct group_member one;
     struct ack_results results = {0};
-    struct group_numbers numbers;
     join(group, &one, 1, 0);
     settle(group);
     expect_deliver(group, 20, &one, 1, 10);
     /* these messages were never delivered */
     group_handle_range(group, &one, GROUP_ACK, 15, 16, &results);
-    group_numbers(group, &numbers);
+    struct group_numbers numbers = group_numbers(group);
     ck_assert_uint_eq(numbers.floor, 0);
     group_handle_range(group, &one, GROUP_ACK, 4, 6, &results);
-    group_numbers(group, &numbers);
+    numbers = group_numbers(group);
     ck_assert_uint_eq(numbers.floor, 6);
     ack_results_release(&results);
     group_leave(group, &one, false);

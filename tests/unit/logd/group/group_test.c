@@ -283,13 +283,12 @@ TEST(up_to_covers_what_the_member_holds_and_no_more)
     expect_page(group, 101, &a, 11, 5);
     group_ack_up_to(group, &a, 12);
     ck_assert_uint_eq(a.acked, 7);
-    struct group_numbers numbers;
-    group_numbers(group, &numbers);
+    struct group_numbers numbers = group_numbers(group);
     ck_assert_uint_eq(numbers.floor, 5);
     ck_assert_uint_eq(numbers.acked_above, 2);
     ck_assert_uint_eq(numbers.held, 8);
     group_ack_up_to(group, &b, UINT64_MAX);
-    group_numbers(group, &numbers);
+    numbers = group_numbers(group);
     ck_assert_uint_eq(numbers.floor, 12);
 }
 
@@ -386,8 +385,7 @@ TEST(damaged_offsets_are_skipped_and_stay_unacknowledged)
     ck_assert_str_eq(handle(group, &a, GROUP_ACK, 1, 20), "6-9:NOT_DELIVERED");
     ck_assert_str_eq(handle(group, &a, GROUP_ACK, 1, 20),
                      "1-5:ALREADY 6-9:NOT_DELIVERED 10-20:ALREADY");
-    struct group_numbers numbers;
-    group_numbers(group, &numbers);
+    struct group_numbers numbers = group_numbers(group);
     ck_assert_uint_eq(numbers.floor, 5);
     ck_assert_uint_eq(numbers.skipped, 4);
 }
@@ -403,8 +401,7 @@ TEST(damage_found_at_redelivery_skips_only_ready_messages)
     ck_assert(group_next(group, 11, &page));
     ck_assert_uint_eq(group_skip_end(group, &page, 8), 4);
     group_skip(group, &page, 8);
-    struct group_numbers numbers;
-    group_numbers(group, &numbers);
+    struct group_numbers numbers = group_numbers(group);
     ck_assert_uint_eq(numbers.skipped, 2);
     ck_assert_uint_eq(numbers.held, 8);
 }
@@ -467,13 +464,12 @@ TEST(a_group_without_members_keeps_its_state)
     ck_assert_str_eq(handle(group, &a, GROUP_ACK, 1, 4), "");
     group_leave(group, &a, false);
     group_rest(group); /* has no effect yet, because some changes are not proposed */
-    struct group_numbers numbers;
-    group_numbers(group, &numbers);
+    struct group_numbers numbers = group_numbers(group);
     ck_assert_uint_eq(numbers.floor, 4);
     ck_assert_uint_eq(numbers.ready, 6);
     commit(group);
     group_rest(group);
-    group_numbers(group, &numbers);
+    numbers = group_numbers(group);
     ck_assert_uint_eq(numbers.floor, 4);
     ck_assert_uint_eq(numbers.ready, 6); /* computed from the replicated state */
     join(group, &a, 2, 3, 10000);

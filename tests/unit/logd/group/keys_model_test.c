@@ -9,7 +9,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/log.pb-c.h"
 #include "common/wire/pb.h"
-#include "logd/base/range.h"
 #include "logd/group/keys.h"
 #include "tests/lib/pb_find.h"
 #include "tests/lib/test.h"
@@ -471,9 +470,8 @@ static void step(struct world *self)
 
 static void check_memory(struct world *self)
 {
-    struct group_numbers numbers;
     struct group_keys_info info;
-    group_numbers(self->group, &numbers);
+    struct group_numbers numbers = group_numbers(self->group);
     group_keys_info(self->group, &info);
     HOLDS(numbers.held + numbers.ready + numbers.delayed + info.waiting <= WINDOW + self->replays,
           "memory is not bounded");

@@ -102,14 +102,13 @@ uint64_t model_next_expected(const struct model *model, bool *ret_is_again)
 
 void model_compare(const struct model *model)
 {
-    struct group_numbers numbers;
     struct seen seen = {.model = model};
     AGREE(group_invariant(model->group));
     AGREE_EQ(group_member_count(model->group), model_count_here(model));
     if (model_count_here(model) == 0) {
         return; /* the member's memory may be released */
     }
-    group_numbers(model->group, &numbers);
+    struct group_numbers numbers = group_numbers(model->group);
     AGREE(group_pending_list(model->group, 0, OFFSETS * 2, see, &seen));
     uint64_t floor = model->floor_first;
     while (floor < OFFSETS && model->offsets[floor + 1].where == ACKED) {

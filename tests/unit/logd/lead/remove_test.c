@@ -8,7 +8,6 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
-#include "logd/base/range.h"
 #include "logd/stream/retention.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/lead/talk.h"

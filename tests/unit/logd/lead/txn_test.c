@@ -9,7 +9,6 @@
 #include "common/wire/pb.h"
 #include "logd/append/append.h"
 #include "logd/base/kinds.h"
-#include "logd/base/range.h"
 #include "logd/txn/outputs.h"
 #include "logd/recovery/snapshot.h"
 #include "tests/lib/pb_find.h"

@@ -1,8 +1,8 @@
 /* The outbox, and how far a restore sets a group back. */
 #include "common/wire/fields.h"
+#include "common/wire/offset_set.h"
 #include "common/wire/pb.h"
 #include "common/wire/rewind.h"
-#include "logd/base/range.h"
 #include "logd/records/outbox.h"
 #include "tests/lib/test.h"
 
