@@ -2,13 +2,10 @@
  * spans it returns point into the given bytes.
  *
  * batch_check sees every record before it is stored. It may accept only what every protobuf library
- * can read. Records with only a payload have a fast path; all others go through pb_next. */
+ * can read. Records with only a payload have a fast path; all others go through field_next. */
 #include "common/wire/batch.h"
 
-#include <assert.h>
-
 #include "common/base/err.h"
-
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -32,11 +29,18 @@ struct batch_limits batch_limits_default(void)
     };
 }
 
-/* Find the bytes of a field 1 at the front of [at, end), if its length takes one or two bytes.
- * Returns where they begin, or NULL: use pb_next. */
-static inline const uint8_t *simple_field(const uint8_t *at, const uint8_t *end, size_t *ret_size)
+/* Is this byte the whole tag of a field with bytes? */
+static inline bool is_simple_tag(uint8_t tag)
 {
-    if (end - at < 3 || at[0] != TAG_RECORDS) {
+    return (tag & 0x87) == PB_BYTES && tag >> 3 != 0;
+}
+
+/* Find the bytes of the field at the front of [at, end), if it has this tag and its length takes
+ * one or two bytes. Returns where they begin, or NULL: use pb_next. */
+static inline const uint8_t *simple_field(const uint8_t *at, const uint8_t *end, uint8_t tag,
+                                          size_t *ret_size)
+{
+    if (end - at < 3 || at[0] != tag) {
         return NULL;
     }
     size_t size = at[1];
@@ -59,9 +63,8 @@ static inline const uint8_t *simple_field(const uint8_t *at, const uint8_t *end,
 static inline const uint8_t *plain_payload(const uint8_t *record, size_t record_size,
                                            size_t *ret_size)
 {
-    static_assert((int) TAG_RECORDS == (int) TAG_PAYLOAD, "one reader serves both");
     size_t size = 0;
-    const uint8_t *payload = simple_field(record, record + record_size, &size);
+    const uint8_t *payload = simple_field(record, record + record_size, TAG_PAYLOAD, &size);
     if (payload == NULL || payload + size != record + record_size) {
         return NULL;
     }
@@ -83,7 +86,7 @@ static inline int raw_next(struct span *rest, struct span *ret_raw)
     }
     size_t size = 0;
     const uint8_t *end = rest->data + rest->size;
-    const uint8_t *record = simple_field(rest->data, end, &size);
+    const uint8_t *record = simple_field(rest->data, end, TAG_RECORDS, &size);
     if (record != NULL) {
         *ret_raw = span_make(record, size);
         *rest = span_make(record + size, (size_t) (end - record) - size);
@@ -101,6 +104,31 @@ static inline int raw_next(struct span *rest, struct span *ret_raw)
     *ret_raw = field.bytes;
     *rest = after;
     return 1;
+}
+
+/* Like pb_next, but the usual fields of a record stay in registers. */
+static inline __attribute__((always_inline)) int field_next(struct span *rest,
+                                                            struct pb_field *ret_field)
+{
+    if (rest->size == 0) {
+        return 0;
+    }
+    size_t size = 0;
+    uint8_t tag = rest->data[0];
+    const uint8_t *end = rest->data + rest->size;
+    const uint8_t *bytes = simple_field(rest->data, end, tag, &size);
+    if (bytes != NULL && is_simple_tag(tag)) {
+        *ret_field = (struct pb_field){
+            .number = tag >> 3U, .type = PB_BYTES, .bytes = span_make(bytes, size)};
+        *rest = span_make(bytes + size, (size_t) (end - bytes) - size);
+        return 1;
+    }
+    struct span after = span_make(rest->data, rest->size);
+    struct pb_field field = {0};
+    int result = pb_next(&after, &field);
+    *ret_field = field;
+    *rest = span_make(after.data, after.size);
+    return result;
 }
 
 /* Read the two fields of a Header. Returns 0 or ERR_PROTOCOL. */
@@ -141,7 +169,7 @@ struct record_extent {
 };
 
 /* Earlier releases have stored any field with these numbers, so another type is no error. */
-static void record_read_extra(const struct pb_field *field, struct batch_record *record)
+static inline void record_read_extra(const struct pb_field *field, struct batch_record *record)
 {
     if (field->type == PB_VARINT && field->number == RECORD__EVENT_MS) {
         record->event_ms = field->value;
@@ -157,8 +185,8 @@ static void record_read_extra(const struct pb_field *field, struct batch_record 
 }
 
 /* Read and check the fields of a record. Returns 0 or ERR_PROTOCOL. */
-static int record_read(struct span raw, struct batch_record *ret_record,
-                       struct record_extent *ret_extent)
+static inline __attribute__((always_inline)) int
+record_read(struct span raw, struct batch_record *ret_record, struct record_extent *ret_extent)
 {
     struct batch_record record = {.raw = raw};
     struct record_extent extent = {0};
@@ -167,7 +195,7 @@ static int record_read(struct span raw, struct batch_record *ret_record,
     struct span value;
     int result = 0;
 
-    while ((result = pb_next(&raw, &field)) == 1) {
+    while ((result = field_next(&raw, &field)) == 1) {
         if (field.number == 0 || field.number > RECORD__NOT_BEFORE_US) {
             record_read_extra(&field, &record);
             continue;
@@ -312,21 +340,18 @@ int batch_next_key(struct span *rest, struct span *ret_key)
     if (result != 1) {
         return result;
     }
-    /* The usual fields have a tag of one byte, and a length of one or two. */
     const uint8_t *end = raw.data + raw.size;
     for (const uint8_t *at = raw.data; at != end;) {
-        size_t left = (size_t) (end - at);
-        size_t head = left >= 2 && at[1] < 0x80 ? 2 : 3;
-        bool is_usual = left >= head && (at[0] & 0x87) == PB_BYTES && at[head - 1] < 0x80;
-        size_t size = !is_usual ? left : head == 2 ? at[1] : (at[1] & 0x7fU) | (size_t) at[2] << 7;
-        if (head + size > left) {
+        size_t size = 0;
+        const uint8_t *bytes = simple_field(at, end, at[0], &size);
+        if (bytes == NULL || !is_simple_tag(at[0])) {
             key = record_view(raw).key;
             break;
         }
         if (at[0] == PB_TAG(RECORD__KEY, PB_BYTES)) {
-            key = span_make(at + head, size);
+            key = span_make(bytes, size);
         }
-        at += head + size;
+        at = bytes + size;
     }
     *ret_key = key;
     return 1;
@@ -438,7 +463,7 @@ struct batch_record batch_extras(struct span raw)
 {
     struct batch_record record = {0};
     struct pb_field field;
-    while (pb_next(&raw, &field) == 1) {
+    while (field_next(&raw, &field) == 1) {
         record_read_extra(&field, &record);
     }
     return record;
