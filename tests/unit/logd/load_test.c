@@ -12,6 +12,7 @@
 #include "logd/consumers/groups.h"
 #include "logd/ids/private.h"
 #include "logd/recovery/snapshot.h"
+#include "logd/stream/peaks.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/cluster_lib.h"
 
@@ -135,6 +136,7 @@ static void go_on_without_third(struct moving *self)
 static uint64_t digest(struct stream *stream)
 {
     struct snapshot snapshot = {0};
+    peaks_destroy(&stream->peaks); /* they are only a cache, which a replay does not fill */
     snapshot_make(&snapshot, stream);
     uint64_t hash = hash_bytes(buf_span(&snapshot.content), ids_count(stream->ids));
     snapshot_drop(&snapshot);

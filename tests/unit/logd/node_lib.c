@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -559,12 +560,23 @@ ssize_t node_read_around(void *ud, int fd, void *data, size_t size, uint64_t pos
 
 void node_damage_chunks(const struct node *node)
 {
-    char command[700];
-    (void) snprintf(command, sizeof(command),
-                    "for f in '%s'/data/chunks/*.rgc; do printf X | dd of=\"$f\" bs=1 "
-                    "seek=$(($(stat -c %%s \"$f\") / 2)) conv=notrunc status=none; done",
-                    node->folder);
-    ck_assert_int_eq(system(command), 0); // NOLINT: a path of our own
+    char pattern[700];
+    glob_t files;
+    (void) snprintf(pattern, sizeof(pattern), "%s/data/chunks/*.rgc", node->folder);
+    ck_assert_int_eq(glob(pattern, 0, NULL, &files), 0);
+    for (size_t i = 0; i < files.gl_pathc; i++) {
+        uint8_t byte;
+        int fd = open(files.gl_pathv[i], O_RDWR | O_CLOEXEC);
+        if (fd < 0 && errno == ENOENT) {
+            continue; /* logd has just deleted it */
+        }
+        off_t middle = lseek(fd, 0, SEEK_END) / 2;
+        ck_assert_int_eq(pread(fd, &byte, 1, middle), 1);
+        byte++; /* a fixed value might be there already */
+        ck_assert_int_eq(pwrite(fd, &byte, 1, middle), 1);
+        (void) close(fd);
+    }
+    globfree(&files);
 }
 
 void node_seal_early(struct logd_options *options)

@@ -115,8 +115,10 @@ TEST_WITH(shipping, records_are_uploaded_again_if_the_store_lacks_some_in_the_mi
     depot_drop(depot, depot->count - 2);
     node->options.local_bytes = 1;
     shipping_restart(shipping);
+    /* The file with the last record is never evicted, and it may be large. */
+    uint64_t end = shipping_publish(shipping, 5000);
     shipping_wait(shipping, next - 4000);
-    node_check_records(node, NODE_STREAM, 1, next, 0);
+    node_check_records(node, NODE_STREAM, 1, end, 0);
 }
 
 /* Each fault may cost time, but no record. */
