@@ -24,6 +24,7 @@ enum {
     PROBLEM_BYTES_MAX = 500,
     BUSY_TRIES = 50,
     FAILURES_QUIET = 5, /* an election at either site is no problem */
+    FAILING_QUIET_S = 5,
 };
 
 /* Send a Copy, and learn from its answer where the copy stands. */
@@ -122,7 +123,7 @@ static size_t page_bytes_max(const struct copy *self)
 static bool is_verifying(const struct copy *self)
 {
     return self->info.verified != 0 && self->info.verified < MIRROR_VERIFIED &&
-           self->attempt.state_failures == 0;
+           self->attempt.state_failing_s == 0;
 }
 
 /* A reader of its own leaves alone what the other one has fetched ahead. */
@@ -156,11 +157,11 @@ static void read_state(struct copy *self)
     if (type->state(attempt->reader, since_us, state, &attempt->state_why) != 0) {
         source_state_release(state);
         uint64_t took_us = client_now_us() - began_us;
-        attempt->state_failures += (unsigned) max_u64(took_us / 1000000, 1);
+        attempt->state_failing_s += (unsigned) max_u64(took_us / 1000000, 1);
         attempt->state_due_us = began_us + FROZEN_STATE_US + 3 * took_us;
         return;
     }
-    attempt->state_failures = 0;
+    attempt->state_failing_s = 0;
     attempt->state_due_us = since_us + (state->frozen != 0 ? FROZEN_STATE_US : STATE_US);
     if (!type->is_railgun) {
         uint64_t still = hash_bytes(buf_span(&state->groups), state->end);
@@ -349,7 +350,8 @@ static int report(struct copy *self, bool has_compared)
     if (self->sight.end != 0 && (attempt->goal.end == 0 || self->sight.end <= self->next)) {
         attempt->goal = self->sight;
     }
-    if (attempt->goal.end != 0 && attempt->goal.end <= self->next && attempt->state_failures == 0) {
+    if (attempt->goal.end != 0 && attempt->goal.end <= self->next &&
+        attempt->state_failing_s == 0) {
         request.source_end = attempt->goal.end;
         request.complete_us = attempt->goal.stamp_us;
         attempt->goal = self->sight;
@@ -363,7 +365,7 @@ static int report(struct copy *self, bool has_compared)
     }
     request.has_problem = true;
     request.problem =
-        copy_problem(attempt->state_failures > FAILURES_QUIET ? &attempt->state_why : &problem);
+        copy_problem(attempt->state_failing_s > FAILING_QUIET_S ? &attempt->state_why : &problem);
     return tell(self, request);
 }
 

@@ -50,7 +50,7 @@ struct attempt {
     struct source_state state; /* waits for its records, unless its end is 0 */
     struct sight state_sight;  /* before it was read */
     uint64_t state_due_us;
-    unsigned state_failures; /* in a row; a slow one counts once for each second */
+    unsigned state_failing_s; /* each failure in a row adds its duration, at least a second */
     struct buf state_why;
     struct hash64 *groups; /* hashes of the groups that the copy has, with their settings */
     struct buf taken;      /* names of groups that cannot be copied, each after a space */
