@@ -45,19 +45,19 @@ $(B)/tests/machine.so: tests/machine/daemon.c tests/machine/daemon.h
 	$(Q)$(CC) -std=c17 -D_GNU_SOURCE -I. $(WARN) -O1 -g -shared -fPIC -o $@ $<
 
 # The simulator of common/raft. One seed determines all that happens in a run (tests/sim/sim.h).
-$(B)/tests/sim/sim: $(call objects,tests/sim) $(call archive,common/raft) $(call archive,common/base)
+$(B)/tests/sim/sim: $(call objects,tests/sim) $(B)/examples/raft/check.o $(call archive,common/raft) $(call archive,common/base)
 	@mkdir -p $(@D)
 	$(call say,link,$@)
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
 
 # The simulator without its main function, for tests/unit/sim, which tests its checker.
-$(B)/lib/tests_sim.a: $(filter-out %/main.o,$(call objects,tests/sim))
+$(B)/lib/tests_sim.a: $(filter-out %/main.o,$(call objects,tests/sim)) $(B)/examples/raft/check.o
 	@mkdir -p $(@D)
 	@rm -f $@
 	$(Q)ar rcs $@ $^
 
 # The search through all small states of common/raft (tests/sim/bfs/search.c).
-$(B)/tests/sim/search: $(call objects,tests/sim/bfs) $(call archive,common/raft) $(call archive,common/base)
+$(B)/tests/sim/search: $(call objects,tests/sim/bfs) $(B)/examples/raft/check.o $(call archive,common/raft) $(call archive,common/base)
 	@mkdir -p $(@D)
 	$(call say,link,$@)
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
@@ -84,7 +84,7 @@ $(B)/tests/fuzz/jetstream_fuzz $(B)/fuzz/jetstream_fuzz: $(call archive,frontd)
 $(B)/tests/fuzz/matcher_fuzz $(B)/fuzz/matcher_fuzz: $(call archive,routerd)
 $(B)/tests/fuzz/store_fuzz $(B)/fuzz/store_fuzz: $(call archive,tierd)
 $(foreach t,copied_group txn,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call archive,logd)
-$(B)/tests/fuzz/raft_packet_fuzz $(B)/fuzz/raft_packet_fuzz: $(call objects,examples/raft)
+$(foreach t,raft raft_packet,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call objects,examples/raft)
 $(B)/tests/fuzz/kafka_login_fuzz $(B)/fuzz/kafka_login_fuzz: $(B)/copier/kafka/login.o
 $(B)/tests/fuzz/kafka_login_fuzz $(B)/fuzz/kafka_login_fuzz: LIBS += -lrdkafka
 $(B)/tests/fuzz/nats_source_fuzz $(B)/fuzz/nats_source_fuzz: $(B)/copier/nats/login.o $(B)/copier/nats/api.o
@@ -149,7 +149,7 @@ plan: ## simulate healing and balancing: NODES (200) with STREAMS (100000) fail,
 	@build/release/tests/sim/plan/plan $(or $(NODES),200) $(or $(STREAMS),100000) $(or $(HOURS),168) $(or $(SEED),1)
 mutants: ## plant each known bug into the consensus core and let the simulator find it (MUTANTS=n: so many, by the commit; MUTANT=n: that one)
 	@$(BUILD_NOW) $(B)/tests/sim/sim
-	@BUG=$(MUTANT) $(PLANT) LIBRARIES="$(call archive,common/raft) $(call archive,common/base) -lpthread -lm" python3 tests/planted/planted.py raft $(B) $(or $(MUTANTS),0)
+	@BUG=$(MUTANT) $(PLANT) LIBRARIES="$(B)/examples/raft/check.o $(call archive,common/raft) $(call archive,common/base) -lpthread -lm" python3 tests/planted/planted.py raft $(B) $(or $(MUTANTS),0)
 kills: ## kill the leader of a stream with three replicas KILLS (1000) times while it is used, and show how long programs wait
 	@$(BUILD_NOW) all $(SYSTEM_BIN)
 	@: > $(B)/kills.log

@@ -351,10 +351,4 @@ raft_term raft_term_of(const struct raft *self);
 struct raft_id raft_leader(const struct raft *self);
 const char *raft_state_name(enum raft_state state);
 
-/* A hash of the whole state. Replicas with the same history have the same hash. */
-uint64_t raft_hash(const struct raft *self);
-/* Check the invariants of one replica, for tests after every step. Returns NULL, or the broken
- * invariant (static text). */
-const char *raft_check(const struct raft *self);
-
 #endif

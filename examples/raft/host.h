@@ -15,7 +15,7 @@
 #define EXAMPLES_RAFT_HOST_H
 
 #include "examples/raft/packet.h"
-#include "common/raft/trace.h"
+#include "examples/raft/trace.h"
 
 struct raft_host;
 

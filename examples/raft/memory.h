@@ -4,7 +4,7 @@
 #ifndef EXAMPLES_RAFT_MEMORY_H
 #define EXAMPLES_RAFT_MEMORY_H
 
-#include "common/raft/storage.h"
+#include "examples/raft/storage.h"
 
 struct raft_memory;
 

@@ -5,7 +5,7 @@
 #define EXAMPLES_RAFT_PACKET_H
 
 #include "common/base/buf.h"
-#include "common/raft/storage.h"
+#include "examples/raft/storage.h"
 
 enum { RAFT_PACKET_ENTRIES_MAX = 1024, RAFT_PACKET_ENTRY_BYTES = 17 };
 

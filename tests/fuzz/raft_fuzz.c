@@ -10,6 +10,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/invariant.h"
 #include "common/raft/node.h"
+#include "examples/raft/check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/mem.h"
+#include "examples/raft/check.h"
 
 static uint64_t entry_key(unsigned group, raft_index index, raft_term term)
 {

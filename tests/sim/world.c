@@ -9,6 +9,7 @@
 
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "examples/raft/check.h"
 
 static void replica_dump(const struct replica *replica)
 {

@@ -15,6 +15,7 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/raft/state.h"
+#include "examples/raft/check.h"
 
 enum {
     NODES = 3,

@@ -9,6 +9,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "tests/lib/test.h"
+#include "examples/raft/check.h"
 
 /* --- the log as the core reads it --- */
 

@@ -17,7 +17,7 @@ enum { NODES = 3 };
 
 struct counter { /* one replica of a replicated number */
     struct raft *raft;
-    struct raft_memory *disk; /* for real use: a storage on disk (common/raft/storage.h) */
+    struct raft_memory *disk; /* for real use: a storage on disk (examples/raft/storage.h) */
     struct raft_storage *storage;
     struct buf inbox[16]; /* for real use: a socket */
     unsigned inbox_count;

@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "tests/lib/test.h"
 #include "tests/unit/common/raft/cluster.h"
+#include "examples/raft/check.h"
 
 /* Create stopped nodes. Each text lists the terms of one node's log, a digit for each entry. The
  * first entry is always the configuration, of term 1. */

@@ -9,6 +9,7 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "tests/lib/test.h"
+#include "examples/raft/check.h"
 
 struct packet {
     struct packet *next;

@@ -1,12 +1,13 @@
 /* trace: writes all calls and outputs of a replica as text. A replica behaves the same with and
  * without it. */
-#include "common/raft/trace.h"
+#include "examples/raft/trace.h"
 
 #include <string.h>
 
 #include "common/base/mem.h"
 #include "tests/lib/test.h"
 #include "tests/unit/common/raft/router.h"
+#include "examples/raft/check.h"
 
 TEST(a_message_is_a_line_of_text)
 {

@@ -1,8 +1,8 @@
 /* trace: inputs and outputs of a replica as lines of text, for logs. The core itself does no
  * tracing, because the driver sees all inputs and outputs as values. To replay a run, record the
  * inputs: the same inputs lead to the same state (raft_hash). */
-#ifndef COMMON_RAFT_TRACE_H
-#define COMMON_RAFT_TRACE_H
+#ifndef EXAMPLES_RAFT_TRACE_H
+#define EXAMPLES_RAFT_TRACE_H
 
 #include "common/base/buf.h"
 #include "common/raft/raft.h"

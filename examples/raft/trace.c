@@ -1,5 +1,5 @@
 /* trace: messages, outputs and members as text. Owns nothing. */
-#include "common/raft/trace.h"
+#include "examples/raft/trace.h"
 
 #include <inttypes.h>
 

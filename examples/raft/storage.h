@@ -5,8 +5,8 @@
  * A storage begins with the log in memory (trail.h). Entries from raft_recv, raft_propose and
  * RAFT_OUTPUT_ENTRY go there at once, with raft_storage_put. The disk follows with `write`, in the
  * order of wseq. One thread owns it. */
-#ifndef COMMON_RAFT_STORAGE_H
-#define COMMON_RAFT_STORAGE_H
+#ifndef EXAMPLES_RAFT_STORAGE_H
+#define EXAMPLES_RAFT_STORAGE_H
 
 #include "common/base/span.h"
 #include "common/raft/trail.h"
