@@ -100,7 +100,9 @@ static void gather_read(struct gathering *self, const struct stream_page *read)
     struct page_walk walk = page_walk_begin(read);
     struct range run = {0};
     while (!self->is_full && page_walk_next(&walk)) {
-        pass_removed(self, walk.offset);
+        if (self->at != walk.offset) {
+            pass_removed(self, walk.offset);
+        }
         if (walk.offset > run.last && !wanted_next(self, walk.offset, &run)) {
             self->is_full = true;
         } else if (walk.offset < run.first) {
