@@ -110,7 +110,8 @@ static inline struct literal *literal_find(const struct key_filter *self, struct
     struct literal *literal = self->buckets[bucket_of(self, word)];
     for (; literal != NULL; literal = literal->next) {
         if (literal->word.code == word.code && literal->word.text.size == word.text.size &&
-            (word.text.size <= sizeof(word.code) || span_equal(literal->word.text, word.text))) {
+            (__builtin_expect(word.text.size <= sizeof(word.code), 1) ||
+             span_equal(literal->word.text, word.text))) {
             break;
         }
     }
@@ -193,7 +194,7 @@ static inline __attribute__((always_inline)) bool lanes_match(const struct key_f
         states[i] = self->lanes[i].begins;
         ended |= states[i] & self->lanes[i].ends;
     }
-    for (size_t at = 0; key.size > 0 && at <= key.size;) {
+    for (size_t at = key.size == 0 ? 1 : 0; at <= key.size;) { /* an empty key has no words */
         const struct literal *literal = literal_find(self, word_take(key, &at));
         uint64_t alive = 0;
         ended = 0;
@@ -216,11 +217,17 @@ static inline __attribute__((always_inline)) bool lanes_match(const struct key_f
     return ended != 0;
 }
 
+static __attribute__((noinline)) bool all_lanes_match(const struct key_filter *self,
+                                                      struct span key)
+{
+    return lanes_match(self, self->count, key);
+}
+
 bool key_filter_matches(const struct key_filter *self, struct span key)
 {
     if (self == NULL) {
         return true;
     }
     /* Most filters have one lane. With a constant, its state stays in a register. */
-    return self->count == 1 ? lanes_match(self, 1, key) : lanes_match(self, self->count, key);
+    return self->count == 1 ? lanes_match(self, 1, key) : all_lanes_match(self, key);
 }
