@@ -122,6 +122,9 @@ $(B)/%.o: %.c | $(PB_HDR)
 # With sanitizers, optimising takes longer than it saves in the tests, except in these folders.
 BUSY := common/base common/wire common/store common/chunk common/raft common/mesh routerd/matcher frontd/switch logd/group tests/sim
 $(foreach d,$(BUSY),build/asan/$(d)/%.o): private CFLAGS_ALL += -O1
+# These folders are large, and run little. The same checks compile faster as calls than inline.
+ASAN_CALLS := $(if $(findstring clang,$(CC)),,--param asan-instrumentation-with-call-threshold=0)
+$(foreach d,adminctl tests/system tests/unit,build/asan/$(d)/%.o): private CFLAGS_ALL += $(ASAN_CALLS)
 
 # The page of the dashboard is compiled into frontd.
 $(B)/frontd/dashboard/page.o: $(wildcard frontd/dashboard/page/*)
