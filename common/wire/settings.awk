@@ -81,7 +81,8 @@ function largest(counts,    k, most) {
 function put_header(    r, id, prefix, member, k) {
     print "#ifndef COMMON_WIRE_SETTINGS_H\n#define COMMON_WIRE_SETTINGS_H"
     for (r = 1; r <= rows; r++) {
-        if (number[r] >= count[kind[r]] || seen[kind[r], number[r]]++) fail("bad number: " path[r])
+        if (number[r] >= count[kind[r]] || seen[kind[r], number[r]]++)
+            fail("bad number of " path[r] ": the newest row must have " (count[kind[r]] - 1))
         prefix = "SPEC_" toupper(kind[r]) "_"
         id = prefix toupper(path[r])
         sub(/\./, "_", id)
