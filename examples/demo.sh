@@ -34,7 +34,8 @@ mkdir -p "$dir"
 lines=$(wc -l < "$book")
 
 say "1. A node: frontd, routerd, logd, raftd"
-show up --port 0 --nats-port 0 --kafka-port 0 --detach
+show up --port 0 --nats-port 0 --kafka-port 0 --detach > "$dir/started"
+cat "$dir/started"
 show status
 echo "The dashboard is at http://127.0.0.1:$(cat "$dir/run/frontd-0.port")/ while the demo runs."
 
@@ -186,8 +187,8 @@ echo "  the pipeline counted $counted words on $(ctl read counts | wc -l) pages"
 echo "  the book has exactly as many"
 
 say "10. A Kafka client (kcat) produces the book, and a NATS client (libnats) consumes it"
-kafka=$(cat "$dir/run/frontd-15.kafka.address")
-nats=$(cat "$dir/run/frontd-15.nats.address")
+kafka=$(awk '$1 ~ /^kafka/ { print $2 }' "$dir/started")
+nats=$(awk '$1 ~ /^nats/ { print $2 }' "$dir/started")
 cc -o "$dir/jetstream" "${book%/*}/nats/jetstream.c" -lnats
 grep . "$book" > "$dir/full-lines" # kcat leaves out empty ones
 count=$(wc -l < "$dir/full-lines")

@@ -70,7 +70,7 @@ function c_option(r,    option, target, help) {
     target = path[r]
     if (has_flag(r, "needs_unit")) sub(/_ms$/, "", target)
     help = row[r, "help"]
-    sub(/%/, row[r, "default"], help)
+    sub(/%\)/, row[r, "default"] ")", help)
     return "{\"" substr(option[1], 3) "\", \"" target "\", \"" option[2] "\", \"" help "\"}"
 }
 function add(list, item) { lists[list] = lists[list] " \\\n    " item "," }
@@ -89,6 +89,8 @@ function put_header(    r, id, prefix, member, k) {
         sub(/_(MS|US|PERCENT)$/, "", id)
         print "#define " id " " number[r] "\n#define " id "_LIMIT " c_number(high[r])
         if (!is_text(r)) print "#define " id "_DEFAULT " c_default(r)
+        if (type[r] == "number" && high[r] !~ /^[A-Z]/ && c_default(r) + 0 > c_number(high[r]) + 0)
+            fail("the default of " path[r] " is above its limit")
         add(prefix "ROWS", c_row(r, id))
         if (row[r, "option"] != "") add(prefix "OPTIONS", c_option(r))
         member = path[r]

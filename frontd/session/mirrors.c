@@ -11,6 +11,9 @@
 #include "frontd/session/spec_rights.h"
 
 enum { MIRRORS_MAX = 100 }; /* each is a process on every node, and all must fit into one frame */
+_Static_assert(ENSURE__NAME == DESCRIBE__NAME && DELETE__NAME == DESCRIBE__NAME &&
+                   ENSURE__KIND == DESCRIBE__KIND && DELETE__KIND == DESCRIBE__KIND,
+               "describe_view reads all three");
 
 static const struct catalog_stream *next_mirror(const struct catalog *catalog, size_t *cursor)
 {
