@@ -164,6 +164,11 @@ bool reports_logd_is_up(const struct reports *self, uint32_t node)
     return logd_at(self, node) != REPORT_LOGD_DOWN;
 }
 
+bool report_lacks_logd(const struct report *self)
+{
+    return self->logd == REPORT_LOGD_SILENT || (self->is_up && self->logd == REPORT_LOGD_DOWN);
+}
+
 bool reports_can_take_replicas(const struct reports *self, uint32_t node)
 {
     struct daemon_report_view logd;

@@ -81,6 +81,8 @@ struct span daemon_report_why(const struct daemon_report_view *self,
 /* Does another node reach this daemon? */
 bool reports_reach(const struct reports *self, uint32_t node, struct span name);
 bool reports_logd_is_up(const struct reports *self, uint32_t node);
+/* Does the node run, although its logd has not reported? logd may hang, restart, or be late. */
+bool report_lacks_logd(const struct report *self);
 /* Is its logd up, and is nothing known against its disk or its catalogue? */
 bool reports_can_take_replicas(const struct reports *self, uint32_t node);
 /* Does its logd say that its disk is full, or that less than `bytes` are free? */

@@ -90,8 +90,7 @@ static void read_nodes(struct reading *self)
             node->is_named = daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING) != 0;
         }
         /* a logd that restarts cannot tell whether it has the last copy of some records */
-        node->is_named = node->is_named ||
-                         (report != NULL && report->is_up && report->logd != REPORT_LOGD_REPORTS);
+        node->is_named = node->is_named || (report != NULL && report_lacks_logd(report));
         (void) hash64_put(self->by_number, known->node, node); /* each node comes once */
     }
     hash_destroy(&zones);

@@ -21,6 +21,8 @@
 #include "raftd/base/raftd.h"
 #include "raftd/health/survey.h"
 #include "raftd/leader/reconciler.h"
+#include "raftd/store/claim.h"
+#include "raftd/store/object_store.h"
 
 enum {
     NEEDED_BY_MAX = 20,
@@ -142,7 +144,10 @@ static bool moves_first(struct raftd *self, const struct reports *reports, uint3
     bool is_needed = false;
     uint64_t left = count_moving(raftd_catalog(self), reports, node, &is_needed);
     struct daemon_report_view logd;
-    if (report->logd == REPORT_LOGD_DOWN && (left == 0 || !is_saved || is_needed)) {
+    /* Only logd knows whether it has records that the object store has lost. */
+    bool is_unsure = is_saved && report_lacks_logd(report) &&
+                     object_store_has_key(claim_store(raftd_claim(self)));
+    if (report->logd == REPORT_LOGD_DOWN && ((left == 0 && !is_unsure) || !is_saved || is_needed)) {
         return false;
     }
     left += reconciler_empty(raftd_reconciler(self), node);
@@ -150,7 +155,8 @@ static bool moves_first(struct raftd *self, const struct reports *reports, uint3
     if (has_moved && report_find_daemon(report, span_of("logd-0"), &logd)) {
         left = daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING);
     }
-    if (left != 0 && (is_saved ? !is_removing(self, node) : !report->is_drained)) {
+    bool waits = left != 0 || is_unsure;
+    if (waits && (is_saved ? !is_removing(self, node) : !report->is_drained)) {
         Railgun__ClusterCommand change = {MESSAGE(cluster_command), WITH(drain_node, node),
                                           WITH(drained, CLUSTER_DRAINED),
                                           UNLESS_0(removing, is_saved)};
@@ -164,8 +170,13 @@ static bool moves_first(struct raftd *self, const struct reports *reports, uint3
                    left, left == 1 ? "" : "s",
                    has_moved ? "with records to find in the object store first" : "left to move");
         answer_waiting(self, ticket, buf_span(&text), is_saved);
+    } else if (is_unsure) {
+        answer_waiting(self, ticket,
+                       span_of("the node's logd does not answer, and may have records to find in "
+                               "the object store first. If its disk is lost, stop the node"),
+                       is_saved);
     }
-    return left != 0;
+    return waits;
 }
 
 static int remove_node(struct raftd *self, const struct bus_message *message,

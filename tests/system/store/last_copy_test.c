@@ -86,6 +86,21 @@ TEST_WITHIN(one_of_three_nodes_is_removed_only_after_it_has_uploaded_what_the_st
     RUN(&cluster, 0, "$A store check && $A read s | cmp - $D/all");
 }
 
+TEST_WITHIN(a_node_whose_logd_hangs_is_not_removed_with_the_last_copy, 240)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    evict_on_two(&cluster, 3);
+    damage_oldest_object(&cluster);
+    cluster_hang(&cluster, 2, "logd-0");
+    RUN(&cluster, 0,
+        "until grep -qs 'logd does not answer' $D/said; do "
+        "$A node remove 3 --yes 3 --timeout 5s 2> $D/said && exit 1; done; true");
+    cluster_resume(&cluster, 2, "logd-0");
+    RUN(&cluster, 0, "until [ $($A node ls | grep -c '^ *[0-9]') = 2 ]; do sleep 0.1; done");
+    cluster_crash(&cluster, 2);
+    RUN(&cluster, 0, "$A store check && $A read s | cmp - $D/all");
+}
+
 TEST_WITHIN(a_replica_that_a_repair_has_not_chosen_first_uploads_what_the_store_has_lost, 240)
 {
     struct cluster cluster CLOSED_BY(cluster_close);
