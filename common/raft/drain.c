@@ -33,7 +33,7 @@ static bool drain_entries(struct raft *self, struct raft_output *ret_output)
          * first, the next leader ends the joint phase: it finds the joint configuration in its
          * log. */
         struct raft_members joint;
-        raft_members_collect(self, &joint);
+        raft_members_read(self, &joint);
         raft_members_leave(&joint, &ret_output->entry.members);
         drain_entry(self, RAFT_ENTRY_CONFIG, ret_output);
         return true;

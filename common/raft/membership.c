@@ -7,7 +7,7 @@
 
 #include "common/base/err.h"
 
-void raft_members_collect(const struct raft *self, struct raft_members *ret_members)
+void raft_members_read(const struct raft *self, struct raft_members *ret_members)
 {
     memset(ret_members, 0, sizeof(*ret_members));
     for (unsigned i = 0; i < self->peer_count; i++) {
@@ -203,7 +203,7 @@ int raft_propose_config(struct raft *self, const struct raft_members *target, ra
     }
     struct raft_members now;
     struct raft_members next;
-    raft_members_collect(self, &now);
+    raft_members_read(self, &now);
     int error = raft_members_next(&now, target, target->explicit_leave != 0, &next);
     if (error < 0) {
         return error;

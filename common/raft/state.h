@@ -272,7 +272,6 @@ enum raft_tally raft_tally(const struct raft *self);
 /* Make these members active. Called for each configuration entry when it enters or leaves the
  * log. */
 void raft_members_activate(struct raft *self, const struct raft_members *members, raft_index index);
-void raft_members_collect(const struct raft *self, struct raft_members *ret_members);
 void raft_drop_departed(struct raft *self);
 /* This leader is no longer a voter: may it step down? */
 bool raft_may_leave(const struct raft *self);

@@ -60,11 +60,6 @@ bool raft_progress_read(const struct raft *self, unsigned i, struct raft_progres
     return true;
 }
 
-void raft_members_read(const struct raft *self, struct raft_members *ret_members)
-{
-    raft_members_collect(self, ret_members);
-}
-
 enum raft_state raft_state_of(const struct raft *self)
 {
     return (enum raft_state) self->state;

@@ -121,7 +121,7 @@ static int message_fields(struct span raw, struct es_message *message, uint64_t 
         if (field.number == ES_MESSAGE__HEADERS) {
             struct span name;
             struct span value;
-            if (es_header_next(&rest, &name, &value) != 1) {
+            if (batch_header_next(&rest, &name, &value) != 1) {
                 return ERR_PROTOCOL;
             }
             message->headers++;
@@ -217,12 +217,6 @@ int es_next(struct span *rest, const struct es_limits *limits, struct es_message
         return 1;
     }
     return next_any(rest, limits, ret_message);
-}
-
-int es_header_next(struct span *rest, struct span *ret_name, struct span *ret_value)
-{
-    return batch_header_next(rest, ret_name,
-                             ret_value); /* the headers of a Record have the same field number */
 }
 
 /* --- frames --- */

@@ -41,7 +41,7 @@ struct es_message {
     struct span payload;
     struct span key;
     struct span reply_to;
-    uint32_t headers;  /* number of headers; read them with es_header_next */
+    uint32_t headers;  /* number of headers; read them with batch_header_next */
     struct span raw;   /* the EsMessage's bytes */
     struct span field; /* the same message with tag and length */
 };
@@ -55,8 +55,6 @@ int es_next(struct span *rest, const struct es_limits *limits, struct es_message
  * same errors. `field` stays empty. */
 int es_message_read(struct span raw, const struct es_limits *limits,
                     struct es_message *ret_message);
-/* Walk the headers: start with *rest = message->raw. Returns 1 for a header, 0 or ERR_PROTOCOL. */
-int es_header_next(struct span *rest, struct span *ret_name, struct span *ret_value);
 
 /* Append one message as a `messages` field. `headers` are encoded fields (es_header_append). Absent
  * parts have size 0. */

@@ -130,8 +130,8 @@ bool jet_copy_read(struct jet *self, const struct es_message *native, struct nat
     struct span name;
     struct span reply;
     struct span headers;
-    if (es_header_next(&rest, &name, &reply) != 1 || !span_is(name, HEADER_SUBJECTS) ||
-        es_header_next(&rest, &name, &headers) != 1) {
+    if (batch_header_next(&rest, &name, &reply) != 1 || !span_is(name, HEADER_SUBJECTS) ||
+        batch_header_next(&rest, &name, &headers) != 1) {
         return false;
     }
     struct span subject = str_take(&reply, ' ');

@@ -8,6 +8,7 @@
 #include "common/base/text.h"
 #include "common/base/topic.h"
 #include "common/show/jet_config.h"
+#include "common/wire/batch.h"
 #include "common/wire/es.h"
 
 enum { WORDS_MAX = 5, LOWER_CASE_BIT = 0x20 };
@@ -238,7 +239,7 @@ void nats_headers_write(struct span message, struct buf *block)
     struct span name;
     struct span value;
     buf_append_text(block, VERSION);
-    for (bool is_first = true; es_header_next(&message, &name, &value) == 1; is_first = false) {
+    for (bool is_first = true; batch_header_next(&message, &name, &value) == 1; is_first = false) {
         if (is_first && is_status(name, value)) {
             buf_append_byte(block, ' ');
         } else {

@@ -3,6 +3,7 @@
 
 #include "common/base/err.h"
 #include "common/base/topic.h"
+#include "common/wire/batch.h"
 #include "common/wire/es.h"
 
 #include "frontd/responses/reply_to.h"
@@ -47,7 +48,7 @@ static int reply_publish(struct session *self, const struct frame_view *view,
     if (topic_check_reply(reply->reply_to) != NULL) {
         return session_refuse(self, view, ERR_BAD_REQUEST, "reply_to is malformed");
     }
-    while (es_header_next(&rest, &name, &value) == 1) {
+    while (batch_header_next(&rest, &name, &value) == 1) {
         es_header_append(&headers, name, value);
     }
     es_append(&body, topic, message.payload, topic_is_inbox(topic) ? key : message.key,

@@ -2,6 +2,7 @@
  * does. Either both accept and agree in every field, or both refuse. If only ours refuses, there
  * must be a reason that es.h or hot.h names. Messages are read with wide limits first, then with
  * the usual ones, which may only refuse more. Input: a byte for the frame, then its bytes. */
+#include "common/wire/batch.h"
 #include "common/wire/es.h"
 
 #include "common/base/err.h"
@@ -103,11 +104,11 @@ static void message_compare(const struct es_message *ours, const Railgun__EsMess
     INVARIANT(ours->headers == theirs->n_headers);
     for (size_t i = 0; i < theirs->n_headers; i++) {
         const Railgun__Header *header = theirs->headers[i];
-        INVARIANT(es_header_next(&rest, &name, &value) == 1);
+        INVARIANT(batch_header_next(&rest, &name, &value) == 1);
         INVARIANT(is_same_text(name, header->name));
         INVARIANT(is_same(value, header->has_value, header->value));
     }
-    INVARIANT(es_header_next(&rest, &name, &value) == 0);
+    INVARIANT(batch_header_next(&rest, &name, &value) == 0);
 }
 
 /* Compare the readers on a single EsMessage. */

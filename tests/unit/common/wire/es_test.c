@@ -1,3 +1,4 @@
+#include "common/wire/batch.h"
 #include "common/wire/es.h"
 
 #include "common/base/err.h"
@@ -51,11 +52,11 @@ static void message_compare(const struct es_message *ours, const Railgun__EsMess
     ck_assert(ours->headers == theirs->n_headers);
     for (size_t i = 0; i < theirs->n_headers; i++) {
         const Railgun__Header *header = theirs->headers[i];
-        ck_assert(es_header_next(&rest, &name, &value) == 1);
+        ck_assert(batch_header_next(&rest, &name, &value) == 1);
         ck_assert(is_same_text(name, header->name));
         ck_assert(is_same(value, header->has_value, header->value));
     }
-    ck_assert(es_header_next(&rest, &name, &value) == 0);
+    ck_assert(batch_header_next(&rest, &name, &value) == 0);
 }
 
 /* Read an EsPublish with both readers. If ours accepts it, protobuf-c must accept it and read the
