@@ -96,7 +96,7 @@ TEST_WITHIN(a_node_whose_logd_hangs_is_not_removed_with_the_last_copy, 240)
         "until grep -qs 'logd does not answer' $D/said; do "
         "$A node remove 3 --yes 3 --timeout 5s 2> $D/said && exit 1; done; true");
     cluster_resume(&cluster, 2, "logd-0");
-    RUN(&cluster, 0, "until [ $($A node ls | grep -c '^ *[0-9]') = 2 ]; do sleep 0.1; done");
+    RUN(&cluster, 0, "$A node remove 3 --yes 3");
     cluster_crash(&cluster, 2);
     RUN(&cluster, 0, "$A store check && $A read s | cmp - $D/all");
 }
