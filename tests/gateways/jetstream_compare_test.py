@@ -43,19 +43,19 @@ class Differs(Enum):
     ORDER = "Redeliveries may follow"
     STAYED = "shortly after its acknowledgement"
     LEFT_OUT = "records that the old filter excluded"
-    TWO_HOLDERS = "both consumers must acknowledge"
+    TWO_HOLDERS = "after both consumers acknowledge"
     NEW_FILTER = "Widening the filter does not bring them back"
     GIVEN_UP = "stream removes messages that are given up"
     REMOVED_LATER = "Records beyond a limit are removed asynchronously"
     LOWER_LIMIT = "If you lower `max_ack_pending`"
     ACK_ALL = "held by another open connection"
-    READER = "longer for ephemeral consumers"
+    READER = "keeps the record for about 4 s"
     SEQUENCES = "its own consumer sequence numbers"
     PENDING = "the pending count"
     FLOOR = "`ack_floor` and `delivered`"
     FAR_PURGE = "Purging beyond the last sequence"
     ADVISORIES = "when a stream limit removes a message"
-    TOMBSTONE = "also matches a deleted key"
+    TOMBSTONE = "treats a deleted key as absent"
 
 
 def is_wild(subject: str) -> bool:
