@@ -42,7 +42,7 @@ class Differs(Enum):
 
     ORDER = "Redeliveries may follow"
     STAYED = "shortly after its acknowledgement"
-    LEFT_OUT = "records that the old filter excluded"
+    LEFT_OUT = "older records that match the new filter"
     TWO_HOLDERS = "after both consumers acknowledge"
     NEW_FILTER = "Widening the filter does not bring them back"
     GIVEN_UP = "stream removes messages that are given up"
