@@ -27,7 +27,8 @@ static struct clocks_view wall_clocks(const struct stream *self)
         return (struct clocks_view){.median_us = clocks_real_us(logd)};
     }
     /* of two clocks, believe the one that continues the log; in a new log, the lower one */
-    return clocks_of(logd, &members, self->ts_us != 0 ? stream_present_us(self) : 0);
+    bool is_new = self->last_ts_us == 0 && self->timeline.count == 0;
+    return clocks_of(logd, &members, is_new ? self->ts_us : stream_present_us(self));
 }
 
 uint64_t stream_wall_us(const struct stream *self)

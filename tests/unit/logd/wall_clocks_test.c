@@ -56,13 +56,14 @@ static struct stream *leading(struct skewed *self)
     return node_stream(&self->trio.nodes[trio_leader(&self->trio)].node, TRIO_STREAM);
 }
 
-/* Does the node know how wrong its clock is? */
+/* Does the node know how wrong its clock is? A correction needs both other clocks. */
 static bool knows_error(void *ud)
 {
     struct skewed *self = ud;
     struct logd *logd = self->trio.nodes[self->asked].node.logd;
     int64_t missed_s = clocks_error_s(logd) - self->ahead_s[self->asked];
-    return missed_s >= -1 && missed_s <= 1 &&
+    int64_t left_s = (int64_t) (clocks_real_us(logd) - right_us()) / SECOND_US;
+    return llabs(missed_s) <= 1 && llabs(left_s) <= 1 &&
            fitness_well_since_ms(logd->fitness, (self->asked + 1) % TRIO + 1) != 0 &&
            fitness_well_since_ms(logd->fitness, (self->asked + 2) % TRIO + 1) != 0;
 }
@@ -112,6 +113,16 @@ TEST(a_leader_whose_clock_is_ahead_from_the_start_stores_the_right_times)
 TEST(a_leader_whose_clock_is_behind_from_the_start_stores_the_right_times)
 {
     check_from_the_start(-HOURS_S);
+}
+
+TEST(a_new_stream_believes_the_earlier_of_two_clocks)
+{
+    struct skewed skewed CLOSED_BY(skewed_end);
+    uint64_t began_us = right_us();
+    skewed_open(&skewed, HOURS_S);
+    trio_kill(&skewed.trio, (FIRST + 1) % TRIO, 0);
+    check_times(&skewed, began_us);
+    check_times(&skewed, began_us);
 }
 
 static bool clocks_differ(void *ud)
