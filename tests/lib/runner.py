@@ -81,9 +81,9 @@ class Job:
         """Return the lines that say why it failed, or else its last lines."""
         lines = [line for line in self.output.splitlines() if line and not CHATTER.match(line)]
         causes = list(filter(CAUSE.match, lines))
+        before = [f"after {name}" for name in self.results()][-1:] if not causes else []
+        causes += [f"{what} ({where})" for where, what in EXCEPTION.findall(self.output)]
         if not self.tests:
-            before = [f"after {name}" for name in self.results()][-1:] if not causes else []
-            causes += [f"{what} ({where})" for where, what in EXCEPTION.findall(self.output)]
             causes = (causes or lines[-9:]) + before
         return [line[:600] for line in causes[:10] or lines[-10:]]
 

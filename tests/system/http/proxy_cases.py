@@ -198,6 +198,7 @@ def compressed() -> None:
 
 
 def health() -> None:
+    wait_for(lambda: ask("GET", "/v1/health").status == 200)  # frontd may start before logd
     assert ask("GET", "/v1/health").json() == {"state": "ready"}
     os.kill(pid_of("logd-0"), signal.SIGKILL)
     wait_for(lambda: ask("GET", "/v1/health").status == 503)

@@ -617,6 +617,22 @@ TEST(only_the_entries_in_a_bad_sector_are_damaged)
 
 enum { SECTOR = 4096, KILLED_COUNT = 40 };
 
+static bool is_gone(void *path)
+{
+    return access(path, F_OK) != 0;
+}
+
+/* Wait until the files are gone, too: a copy of the folder that is made meanwhile has gaps. */
+static void release_full_files(struct journal *journal, const char *dir)
+{
+    uint64_t position = journal_durable_upto(journal);
+    char last[256];
+    (void) snprintf(last, sizeof(last), "%s/%010u.jnl", dir, (unsigned) (position >> 32) - 1);
+    ck_assert(!is_gone(last));
+    journal_release_before(journal, position);
+    ck_assert(lib_eventually(is_gone, last));
+}
+
 /* Write KILLED_COUNT entries, and copy the folder while the journal is open, as a killed process
  * leaves it. `is_reused`: their file has entries of an earlier use, too. */
 static void make_killed(const char *running, const char *killed, bool is_reused)
@@ -624,7 +640,7 @@ static void make_killed(const char *running, const char *killed, bool is_reused)
     struct journal *journal CLOSED_BY(journal_close) = lib_open(running, NULL);
     if (is_reused) {
         lib_fill(journal, 2, 1, 4 * BIG_COUNT, BIG_BYTES);
-        journal_release_before(journal, journal_durable_upto(journal));
+        release_full_files(journal, running);
         lib_fill(journal, 2, 4 * BIG_COUNT + 1, 2 * BIG_COUNT, BIG_BYTES);
     }
     lib_fill(journal, 1, 1, KILLED_COUNT, BIG_BYTES);
