@@ -359,11 +359,10 @@ void groups_catch_up(struct groups *self, struct hosted *hosted)
 
 void groups_before_trim(struct groups *self)
 {
-    if (self->agenda.sleepers == NULL) {
-        return;
-    }
-    LIST_EACH (struct hosted, hosted, &self->active, active) {
-        groups_catch_up(self, hosted);
+    if (self->agenda.sleepers != NULL) {
+        LIST_EACH (struct hosted, hosted, &self->active, active) {
+            groups_catch_up(self, hosted);
+        }
     }
     (void) groups_propose_changes(self); /* if the log takes nothing now, the trim fails, too */
 }

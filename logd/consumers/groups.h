@@ -39,7 +39,7 @@ int groups_check_position(struct groups *self, struct span position, uint64_t *r
  * first: then it returns ERR_AGAIN, and sets *ret_index to the entry to wait for. */
 int groups_commit_position(struct groups *self, struct span position, uint64_t *ret_index);
 
-/* Call it before a trim is proposed: records that no filter wants must not count as a gap. */
+/* Call it before a trim is proposed: acknowledged or unwanted records must not count as a gap. */
 void groups_before_trim(struct groups *self);
 /* The records below `first_offset` were trimmed: skip what was pending there. */
 void groups_trim(struct groups *self, uint64_t first_offset);

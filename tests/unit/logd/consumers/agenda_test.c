@@ -118,3 +118,17 @@ TEST(removed_records_that_nobody_wanted_are_no_gap)
     groups_trim(fake.stream.groups, fake.stream.first);
     ck_assert_uint_eq(fake.events[RAILGUN__EVENT__TYPE__GAP], 0);
 }
+
+TEST(records_that_were_acknowledged_just_before_their_removal_are_no_gap)
+{
+    attach(CONSUMER, FAKE_GROUP, NULL);
+    publish(10);
+    (void) talk_expect_deliver(&talk_front, CONSUMER, 1, 10);
+    talk_ack(&talk_front, CONSUMER, 1, 10, false);
+    (void) talk_expect_reply(0);
+    groups_before_trim(fake.stream.groups);
+    fake_restart(fake.log_count);
+    fake.stream.first = fake.stream.next;
+    groups_trim(fake.stream.groups, fake.stream.first);
+    ck_assert_uint_eq(fake.events[RAILGUN__EVENT__TYPE__GAP], 0);
+}
