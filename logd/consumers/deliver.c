@@ -364,7 +364,7 @@ void groups_before_trim(struct groups *self)
             groups_catch_up(self, hosted);
         }
     }
-    (void) groups_propose_changes(self); /* if the log takes nothing now, the trim fails, too */
+    (void) groups_propose_changes(self); /* after an error, a gap may be reported too large */
 }
 
 /* Do all that is due in one group. Returns false if it must wait until records can be read. */
