@@ -319,7 +319,9 @@ def closing_sends_acknowledgements_and_gives_back_the_rest(scene: Scene) -> None
     first("ack", of="c", offsets=[2])
     first("close", of="c")
     second("consume", "c", stream="s", group="g")
-    same(second.offsets("c", 3), [1, 3, 4])
+    # A shared group redelivers what came back first, and a library may return 4 before it leaves.
+    offsets = second.offsets("c", 3)
+    assert offsets in ([1, 3, 4], [4, 1, 3]), offsets
     second("ack", of="c", offsets=[1, 4])
     scene.disconnect(second)
     first("consume", "c", stream="s", group="g")
