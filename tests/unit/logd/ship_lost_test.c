@@ -444,7 +444,12 @@ TEST_WITHIN(a_follower_uploads_a_lost_object_before_it_evicts_the_last_copy, 60)
     scene_begin(&scene);
     scene_evict(&scene, scene.leader, scene.first);
     harm(&scene.depot, find_object(&scene.depot, scene.first, &object), REMOVED);
-    scene_evict(&scene, (scene.leader + 1) % TRIO, scene.first);
+    depot_close(&scene.depot); /* the nodes stand still meanwhile, and may elect another leader */
+    (void) trio_publish(&scene.trio, 301, 1);
+    trio_agree(&scene.trio);
+    unsigned other = (scene.leader + 1) % TRIO;
+    unsigned follower = other != trio_leader(&scene.trio) ? other : (other + 1) % TRIO;
+    scene_evict(&scene, follower, scene.first);
     (void) find_object(&scene.depot, scene.first, &object);
     ck_assert_uint_eq(object.last, scene.next - 1);
     scene_end(&scene);

@@ -147,6 +147,9 @@ TEST_WITH(shipping, an_upload_whose_answer_is_lost_is_tried_again)
 TEST_WITH(shipping, an_object_that_was_damaged_on_its_way_is_not_used)
 {
     survives(shipping, &shipping->depot.damage_put);
+    /* The upload itself has noticed the damage, not the check before the eviction. */
+    struct metrics *metrics = shipping->node.logd->options.metrics;
+    ck_assert_uint_eq(*metrics_counter(metrics, "railgun_ship_reuploads_total", ""), 0);
 }
 
 TEST_WITH(shipping, a_download_that_fails_is_tried_again)
@@ -533,7 +536,7 @@ TEST_WITH(shipping, damaged_chunks_are_read_from_the_store)
     uint64_t next = shipping_publish(shipping, 10000);
     struct wanted wanted = {shipping, next - 4000};
     node_run_until(node, is_shipped, &wanted);
-    shell(node, "for f in data/chunks/*; do printf damage | dd of=$f bs=1 conv=notrunc "
+    shell(node, "for f in data/chunks/*.rgc; do printf damage | dd of=$f bs=1 conv=notrunc "
                 "seek=$(($(stat -c %s $f) / 2)) 2> /dev/null; done");
     unsigned parts = shipping->depot.parts;
     node_check_records(node, NODE_STREAM, 1, wanted.end, 0);
