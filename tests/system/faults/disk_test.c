@@ -359,6 +359,22 @@ TEST_WITHIN(logd_goes_on_while_another_program_fills_the_disk, 120)
     node_down(&node);
 }
 
+/* The next start may need that space. */
+TEST_WITHIN(ordinary_saves_on_a_full_disk_leave_the_reserve_of_the_database, 120)
+{
+    struct node *node = node_on_small_disk();
+    if (node == NULL) {
+        return;
+    }
+    node_start_all(node);
+    node_expect(node, "$A stream ensure orders && echo first | $A pub orders", 0);
+    node_expect(node, "! cat /dev/zero > $D/data/logd/other", 0);
+    node_expect(node, "for i in $(seq 60); do $A consume orders -g g$i -n 1 || exit; done", 0);
+    node_expect(node, "sleep 3; test -s $D/data/logd/db/room", 0);
+    node_expect(node, "rm $D/data/logd/other", 0);
+    node_down(&node);
+}
+
 TEST_WITHIN(logd_starts_on_a_full_disk_with_more_message_ids_than_its_memory_holds, 120)
 {
     struct node *node = node_on_small_disk();
