@@ -129,7 +129,8 @@ def find_in_logd(bug: Bug, build_dir: Path, folder: Path) -> str:
 
 def find_in_system(bug: Bug, build_dir: Path, folder: Path, names: str) -> str:
     """Run system tests with the program that the bug is in. Returns the first that fails, if any."""
-    program = bug.changes[0].file.split("/")[0]
+    # The only shared code with such bugs is what the gateways use.
+    program = bug.changes[0].file.split("/")[0].replace("common", "frontd")
     libraries = [build_dir / "lib" / f"{name}.a" for name in (program, "client")]
     tests = folder / "tests/system/system"
     if program == "client":  # the library is in the tests themselves
