@@ -12,7 +12,7 @@ JOBS  ?= $(shell nproc)
 # For targets that people type: builds in parallel, without -j on their command line.
 BUILD_NOW = $(MAKE) --no-print-directory -j$(JOBS)
 
-VERSION := 0.3.0
+VERSION := 0.4.0
 PKGS    := libczmq libzmq libprotobuf-c libconfig
 # Warnings depend on the compiler and on optimisation. They are errors except in the default build.
 WARN := -Wall -Wextra $(if $(filter debug,$(BUILD)),,-Werror) -Wconversion -Wsign-conversion -Wshadow -Wcast-qual -Wswitch-enum -Wvla -Wformat=2 \

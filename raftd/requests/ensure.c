@@ -220,10 +220,11 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
             error = level_need(self, CLUSTER_LEVEL_GROUPS, "the retention interest", problem);
         }
         if (error == 0 && for_transactions) { /* see to_raftd_raise_level in frontd */
-            bool names_level =
-                request->kind == SPEC_EXCHANGE && request->version == CLUSTER_LEVEL_JOBS;
-            error = level_need(self, names_level ? CLUSTER_LEVEL_JOBS : CLUSTER_LEVEL_GROUPS,
-                               "this request", problem);
+            bool names_level = request->kind == SPEC_EXCHANGE &&
+                               request->version >= CLUSTER_LEVEL_JOBS &&
+                               request->version <= CLUSTER_LEVEL_NEWEST;
+            uint32_t level = names_level ? (uint32_t) request->version : CLUSTER_LEVEL_GROUPS;
+            error = level_need(self, level, "this request", problem);
         }
         if (error == 0 && may_create) {
             error = handle_ensure_place(self, ensure->ensure, &founding, problem);
