@@ -8,7 +8,7 @@
 #include "common/chunk/writer.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
-#include "common/wire/kafka_txn.h"
+#include "common/gateways/kafka_txn.h"
 #include "common/wire/pb.h"
 #include "common/wire/view.h"
 

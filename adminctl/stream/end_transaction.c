@@ -1,7 +1,7 @@
 /* stream end-transaction: does for a Kafka transaction what its coordinator does at the timeout.
  * Must never abort in one stream what the table of transactions may commit in others. */
 #include "common/base/err.h"
-#include "common/wire/kafka_txn.h"
+#include "common/gateways/kafka_txn.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/request.h"

@@ -8,7 +8,7 @@
 #include "adminctl/base/parallel.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
-#include "common/wire/kafka_txn.h"
+#include "common/gateways/kafka_txn.h"
 #include "common/wire/mirror.h"
 
 enum { LOOK_MS = 20, TELL_MS = 2000, OTHERS_MS = 5000 };

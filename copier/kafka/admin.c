@@ -7,7 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.view.h"
-#include "common/wire/kafka_topic.h"
+#include "common/gateways/kafka_topic.h"
 #include "copier/kafka/private.h"
 
 enum { GROUPS_AT_ONCE = 100, OFFSETS_PARTITIONS = 50 /* Kafka's default */ };

@@ -7,7 +7,7 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/wire/client.view.h"
-#include "common/wire/kafka_topic.h"
+#include "common/gateways/kafka_topic.h"
 #include "copier/kafka/private.h"
 
 enum { TOPICS_US = 2000000, THREADS = 16 };

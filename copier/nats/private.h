@@ -9,7 +9,7 @@
 #include "common/base/err.h"
 #include "common/base/json_reader.h"
 #include "common/base/minmax.h"
-#include "common/show/jet_message.h"
+#include "common/gateways/jet_message.h"
 #include "copier/page.h"
 
 /* The texts are lines of `secret`, or NULL. */

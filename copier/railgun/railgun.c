@@ -6,7 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/text.h"
-#include "common/wire/kafka_txn.h"
+#include "common/gateways/kafka_txn.h"
 #include "common/wire/mirror.h"
 #include "copier/site.h"
 

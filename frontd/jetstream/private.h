@@ -10,7 +10,7 @@
 #ifndef FRONTD_JETSTREAM_PRIVATE_H
 #define FRONTD_JETSTREAM_PRIVATE_H
 
-#include "common/show/jet_message.h"
+#include "common/gateways/jet_message.h"
 #include "common/wire/fields.h"
 
 #include "frontd/jetstream/jetstream.h"

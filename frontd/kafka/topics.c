@@ -2,7 +2,7 @@
 #include "frontd/kafka/topics.h"
 
 #include "common/wire/client.view.h"
-#include "common/wire/kafka_txn.h"
+#include "common/gateways/kafka_txn.h"
 
 #include "frontd/session/auth.h"
 #include "common/base/label.h"

@@ -2,7 +2,7 @@
 #ifndef FRONTD_KAFKA_TOPICS_H
 #define FRONTD_KAFKA_TOPICS_H
 
-#include "common/wire/kafka_topic.h"
+#include "common/gateways/kafka_topic.h"
 
 #include "frontd/kafka/call.h"
 

@@ -10,7 +10,7 @@
 #ifndef FRONTD_KAFKA_ADMIN_TXN_TABLE_H
 #define FRONTD_KAFKA_ADMIN_TXN_TABLE_H
 
-#include "common/wire/kafka_txn.h"
+#include "common/gateways/kafka_txn.h"
 
 #include "frontd/kafka/call.h"
 

@@ -7,7 +7,7 @@
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/base/topic.h"
-#include "common/show/jet_config.h"
+#include "common/gateways/jet_config.h"
 #include "common/wire/batch.h"
 #include "common/wire/es.h"
 

@@ -7,7 +7,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
-#include "common/wire/kafka_txn.h"
+#include "common/gateways/kafka_txn.h"
 
 #include "frontd/session/auth.h"
 #include "frontd/stream/stored.h"

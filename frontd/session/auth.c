@@ -10,7 +10,7 @@
 #include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/daemon/freshness.h"
-#include "common/wire/kafka_txn.h"
+#include "common/gateways/kafka_txn.h"
 
 #include "frontd/catalog/kept_users.h"
 #include "frontd/conn/listener.h"

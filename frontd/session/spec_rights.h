@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "common/show/jet_config.h"
+#include "common/gateways/jet_config.h"
 #include "common/wire/client.pb-c.h"
 
 #include "frontd/session/session.h"

@@ -8,7 +8,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/str.h"
-#include "common/wire/kafka_txn.h"
+#include "common/gateways/kafka_txn.h"
 #include "logd/append/private.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"

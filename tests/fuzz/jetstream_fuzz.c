@@ -2,7 +2,7 @@
  * must be JSON, and must be accepted when they send it back. */
 #include "common/base/invariant.h"
 
-#include "common/show/jet_config.h"
+#include "common/gateways/jet_config.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

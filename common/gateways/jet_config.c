@@ -1,6 +1,6 @@
 /* jet_config: see the header. Settings are written again from their values before they are stored,
  * so a label never holds a client's malformed JSON. */
-#include "common/show/jet_config.h"
+#include "common/gateways/jet_config.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

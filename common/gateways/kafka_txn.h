@@ -1,6 +1,6 @@
 /* kafka_txn: what the Kafka gateway and adminctl both know about the table of transactions. */
-#ifndef COMMON_WIRE_KAFKA_TXN_H
-#define COMMON_WIRE_KAFKA_TXN_H
+#ifndef COMMON_GATEWAYS_KAFKA_TXN_H
+#define COMMON_GATEWAYS_KAFKA_TXN_H
 
 #include "common/wire/kafka.pb-c.h"
 #include "common/wire/kafka.view.h"

@@ -1,8 +1,8 @@
 /* jet_message: how JetStream's names and headers map to native ones. No I/O. */
-#ifndef COMMON_SHOW_JET_MESSAGE_H
-#define COMMON_SHOW_JET_MESSAGE_H
+#ifndef COMMON_GATEWAYS_JET_MESSAGE_H
+#define COMMON_GATEWAYS_JET_MESSAGE_H
 
-#include "common/show/jet_config.h"
+#include "common/gateways/jet_config.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.view.h"
 

@@ -1,5 +1,5 @@
 /* jet_message: see the header. */
-#include "common/show/jet_message.h"
+#include "common/gateways/jet_message.h"
 
 #include <openssl/sha.h>
 

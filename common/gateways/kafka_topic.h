@@ -1,8 +1,8 @@
 /* kafka_topic: how a topic of Kafka is kept in streams. Partition 0 of "orders" is the stream
  * "orders", and partition 2 is "orders._p2". A label of the first stream gives their number.
  * Kafka's offsets are ours minus 1. */
-#ifndef COMMON_WIRE_KAFKA_TOPIC_H
-#define COMMON_WIRE_KAFKA_TOPIC_H
+#ifndef COMMON_GATEWAYS_KAFKA_TOPIC_H
+#define COMMON_GATEWAYS_KAFKA_TOPIC_H
 
 #include "common/base/buf.h"
 #include "common/base/name.h"

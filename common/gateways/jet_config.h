@@ -1,6 +1,6 @@
 /* jet_config: JetStream's JSON, and how its settings map to specifications. No I/O. */
-#ifndef COMMON_SHOW_JET_CONFIG_H
-#define COMMON_SHOW_JET_CONFIG_H
+#ifndef COMMON_GATEWAYS_JET_CONFIG_H
+#define COMMON_GATEWAYS_JET_CONFIG_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 /* kafka_topic: see the header. Must not let limits remove the records of a topic that is only
  * compacted. */
-#include "common/wire/kafka_topic.h"
+#include "common/gateways/kafka_topic.h"
 
 #include <inttypes.h>
 #include <stdio.h>
