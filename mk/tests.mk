@@ -160,30 +160,30 @@ kills: ## kill the leader of a stream with three replicas KILLS (1000) times whi
 damage: ## flip a bit in each file of a node, cut it short, zero its end and delete it, alone and on one node of three: SEEDS (2) times, from seed FIRST (1) on
 	@$(BUILD_NOW) all $(SYSTEM_BIN)
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),2) - 1))); do \
-	    DAMAGE_SEED=$$seed DAMAGE_COUNT=0 CK_TIMEOUT_MULTIPLIER=20 $(SYSTEM_BIN) any_damaged_file || exit 1; done
+	    SEED=$$seed DAMAGE_COUNT=0 CK_TIMEOUT_MULTIPLIER=20 $(SYSTEM_BIN) any_damaged_file || exit 1; done
 partitions: ## let links, daemons, disks and clocks of three nodes fail while programs and an operator use them: SEEDS (20) times four storms, from seed FIRST (1) on
 	@$(BUILD_NOW) all $(SYSTEM_BIN)
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),20) - 1))); do \
-	    echo "seed $$seed"; PARTITION_SEED=$$seed PARTITION_FAULTS=16 PARTITION_LONG_FAULTS=5 CK_TIMEOUT_MULTIPLIER=10 \
+	    echo "seed $$seed"; SEED=$$seed PARTITION_FAULTS=16 PARTITION_LONG_FAULTS=5 CK_TIMEOUT_MULTIPLIER=10 \
 	        $(SYSTEM_BIN) streams_survive_failing || exit 1; done
 kafka-storms: ## let three nodes fail, restart and grow under Kafka's producers and groups: SEEDS (5) times FAULTS (30) faults, from seed FIRST (1) on
 	@$(BUILD_NOW) all
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
-	    echo "seed $$seed"; KAFKA_SEED=$$seed KAFKA_FAULTS=$(or $(FAULTS),30) \
+	    echo "seed $$seed"; SEED=$$seed KAFKA_FAULTS=$(or $(FAULTS),30) \
 	        /usr/bin/python3 -B tests/gateways/kafka_storm_test.py $(B) || exit 1; done
 jetstream-storms: ## the same under JetStream's publishers and consumers
 	@$(BUILD_NOW) all
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
-	    echo "seed $$seed"; JETSTREAM_SEED=$$seed JETSTREAM_FAULTS=$(or $(FAULTS),30) \
+	    echo "seed $$seed"; SEED=$$seed JETSTREAM_FAULTS=$(or $(FAULTS),30) \
 	        /usr/bin/python3 -B tests/gateways/jetstream_storm_test.py $(B) || exit 1; done
 kafka-txn-storms: ## let nodes and workers fail, and requests come late, under Kafka's transactions: SEEDS (3) times FAULTS (18) faults, from seed FIRST (1) on
 	@$(BUILD_NOW) all
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),3) - 1))); do \
-	    echo "seed $$seed"; /usr/bin/python3 -B tests/gateways/kafka_txn_storm_test.py $(B) \
-	        $$seed $(or $(FAULTS),18) || exit 1; done
+	    echo "seed $$seed"; SEED=$$seed /usr/bin/python3 -B tests/gateways/kafka_txn_storm_test.py $(B) \
+	        $(or $(FAULTS),18) || exit 1; done
 jetstream-compare: ## do the same random operations on nats-server and on a node: SEEDS (300), from seed FIRST (1) on
 	@$(BUILD_NOW) all
-	@JETSTREAM_SEED=$(or $(FIRST),1) JETSTREAM_SEEDS=$(or $(SEEDS),300) \
+	@SEED=$(or $(FIRST),1) JETSTREAM_RUNS=$(or $(SEEDS),300) \
 	    /usr/bin/python3 -B tests/gateways/jetstream_compare_test.py $(B)
 LISTS ?= logd history cluster keyed table_storm $(basename $(notdir $(wildcard tests/planted/state_*.txt)))
 planted: ## plant each known bug and let the fault tests or the unit tests find it (PLANTED=n: that one; COUNT=n: so many of each list, by the commit; LISTS=history: only that list)

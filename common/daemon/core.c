@@ -62,6 +62,14 @@ static void leave_out(const char *line)
     }
 }
 
+/* The log's own functions must not run in a signal handler. */
+static void tell_crash(void)
+{
+    static const char line[] = "level=fatal event=\"crashed\"\n";
+    ssize_t written = write(STDERR_FILENO, line, sizeof(line) - 1);
+    (void) written; /* there is nobody else to tell */
+}
+
 static void on_crash(int number, siginfo_t *info, void *context)
 {
     char line[256];
@@ -81,6 +89,9 @@ static void on_crash(int number, siginfo_t *info, void *context)
     if (fd >= 0) {
         (void) close(fd);
         filter_write(filter_usual);
+    }
+    if (number != SIGQUIT) {
+        tell_crash();
     }
     /* SA_RESETHAND has restored the default action. A fault happens again on return; a signal that
      * was sent has to be sent again. SI_KERNEL can mean a fault or a sent signal, such as Ctrl+\ in

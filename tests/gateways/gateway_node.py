@@ -25,6 +25,7 @@ from typing import Any
 
 HERE = Path(__file__).resolve().parent
 PATIENCE = 90  # seconds for one step
+SEED = int(os.environ.get("SEED") or 1)
 
 
 class Skipped(Exception):

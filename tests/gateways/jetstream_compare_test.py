@@ -1,6 +1,6 @@
 """The same random operations on Debian's nats-server and on Railgun: clients must see the same.
 
-A seed decides two streams and what happens to them. JETSTREAM_SEEDS=N and JETSTREAM_SEED=FIRST
+A seed decides two streams and what happens to them. JETSTREAM_RUNS=N and SEED=FIRST
 choose other seeds than the first few (`make jetstream-compare`).
 
 Nothing depends on timing. What a server does in the background is waited for.
@@ -19,11 +19,11 @@ from enum import Enum
 from pathlib import Path
 from typing import Any, TypeVar
 
-from gateway_node import HERE, PATIENCE, Node, wait_for
+from gateway_node import HERE, PATIENCE, SEED, Node, wait_for
 from jetstream_peer import NATS_SERVER, SECOND, Message, Peer, nats_server
 
 T = TypeVar("T")
-SEEDS = 10
+RUNS = 10
 STEPS = 120
 HOUR = 3600 * SECOND
 WORDS = ["a.x", "a.y", "b.x", "c"]
@@ -614,8 +614,7 @@ def main() -> None:
     if not Path(NATS_SERVER).exists():
         print("skipped jetstream_compare_test: nats-server is not installed")
         return
-    first = int(os.environ.get("JETSTREAM_SEED", 1))
-    seeds = range(first, first + int(os.environ.get("JETSTREAM_SEEDS", SEEDS)))
+    seeds = range(SEED, SEED + int(os.environ.get("JETSTREAM_RUNS", RUNS)))
     manual = " ".join((HERE / "../../docs/use/jetstream.md").read_text().split())
     assert not [each for each in Differs if each.value not in manual]
     env = {"RAILGUN_LOGD_RETENTION_INTERVAL": "10ms"}

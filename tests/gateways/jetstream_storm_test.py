@@ -2,7 +2,7 @@
 
 No acknowledged publish may be lost or stored twice, no confirmed acknowledgement may be lost, and
 all programs must go on while a majority works. JETSTREAM_FAULTS=N chooses N faults instead of the
-short list, by JETSTREAM_SEED (`make jetstream-storms`).
+short list, by SEED (`make jetstream-storms`).
 """
 
 import json
@@ -16,7 +16,7 @@ from functools import partial
 from typing import Any
 
 from gateway_cluster import Cluster, enter_network
-from gateway_node import Skipped, node_command
+from gateway_node import SEED, Skipped, node_command
 
 
 def storm(cluster: Cluster, ask: Callable[[str], str]) -> None:
@@ -28,7 +28,7 @@ def storm(cluster: Cluster, ask: Callable[[str], str]) -> None:
     def server() -> int:
         return int(dice.choice(ask("nodes").split())) - 1
 
-    dice = random.Random(int(os.environ.get("JETSTREAM_SEED", 1)))
+    dice = random.Random(SEED)
     roles = {"leader": leader, "server": server}
     faults: dict[str, Callable[[int], Any]] = {
         "kill": cluster.kill,

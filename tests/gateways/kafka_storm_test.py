@@ -2,7 +2,7 @@
 
 Nothing acknowledged may be lost, stored twice or out of order; groups may skip nothing; and all
 must go on while a majority works. A planned change may cost no commit and repeat no record.
-KAFKA_SEED chooses the victims. With KAFKA_FAULTS=N it also chooses N faults, instead of the short
+SEED chooses the victims. With KAFKA_FAULTS=N it also chooses N faults, instead of the short
 list (`make kafka-storms`); KAFKA_PLAN names them, with commas.
 One group uses the new consumer protocol, if librdkafka has it.
 """
@@ -25,7 +25,7 @@ from typing import Any
 import confluent_kafka as rd  # type: ignore[import]
 from confluent_kafka import admin
 from gateway_cluster import Cluster, enter_network
-from gateway_node import HERE, PATIENCE, Node, wait_for
+from gateway_node import HERE, PATIENCE, SEED, Node, wait_for
 
 PARTITIONS = range(4)
 CLASSIC = {"session.timeout.ms": 10000, "heartbeat.interval.ms": 300}
@@ -39,7 +39,6 @@ if rd.libversion()[1] >= 0x020C0000:
 # while it changed its connection to the coordinator.
 UNSENT = rd.KafkaError._NO_OFFSET, rd.KafkaError._WAIT_COORD
 OPEN_MAX = 200  # records of one producer without a report
-SEED = int(os.environ.get("KAFKA_SEED", 1))
 SETTINGS: dict[str, Any] = {
     "bootstrap.servers": "10.9.0.1,10.9.0.2,10.9.0.3",
     "socket.timeout.ms": 3000,

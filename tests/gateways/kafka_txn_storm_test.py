@@ -1,6 +1,6 @@
 """Workers copy between topics with Kafka's transactions, while nodes and workers fail.
 
-    kafka_txn_storm_test.py BUILD_DIR [SEED FAULTS]
+    kafka_txn_storm_test.py BUILD_DIR [FAULTS]
 
 A proxy delays requests all the time. No output may be lost, doubled, aborted or part of a torn
 transaction, neither for Kafka's readers nor for native ones. A worker may get no fatal error but
@@ -25,7 +25,7 @@ from pathlib import Path
 import confluent_kafka as rd  # type: ignore[import]
 from confluent_kafka import admin
 from gateway_cluster import Cluster, enter_network
-from gateway_node import HERE, PATIENCE, run, wait_for
+from gateway_node import HERE, PATIENCE, SEED, run, wait_for
 from kafka_delay_proxy import BROKERS, Proxy
 from kafka_storm_test import GROUPS, SETTINGS, succeeds, use_newest_client
 from kafka_txn_worker import OUTPUTS
@@ -64,7 +64,7 @@ class Storm:
         self.stack = stack
         self.cluster = Cluster(stack, "--kafka")
         self.proxy = Proxy(seed)
-        self.group = [*GROUPS.values()][seed % len(GROUPS)]
+        self.group = [*GROUPS.values()][(seed + 1) % len(GROUPS)]
         self.reports = stack.enter_context(tempfile.NamedTemporaryFile("a"))
         for topic in "in", *OUTPUTS:
             wait_for(partial(self.create, topic))
@@ -213,9 +213,9 @@ class Storm:
             assert not re.findall(r'event="daemon ended".* signal=(?:6|11)\b.*', logs), logs[-8000:]
 
 
-def main(seed: str = "2", faults: str = "kill") -> None:
+def main(faults: str = "kill") -> None:
     with ExitStack() as stack:
-        storm = Storm(stack, int(seed))
+        storm = Storm(stack, SEED)
         storm.blow(faults)
         storm.check()
     print("1 passed, 0 failed")

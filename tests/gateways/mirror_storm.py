@@ -1,6 +1,6 @@
 """mirror_storm: programs switch between two sites, while nodes and the link between them fail.
 
-    PYTHONPATH=BUILD_DIR/sdk/python mirror_storm.py BUILD_DIR SEED SWITCHES FAULTS NODES [WORD]
+    PYTHONPATH=BUILD_DIR/sdk/python mirror_storm.py BUILD_DIR SWITCHES FAULTS NODES [WORD]
 
 FAULTS of the switches meet a fault, whose name contains WORD. NODES is 3 or 1, for each site. In
 the end, the streams are checked (mirror_loads.py), and one site is lost. After a failure, the logs
@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import Any
 
 from gateway_cluster import Cluster, enter_network
-from gateway_node import PATIENCE, Node, build_dir, run, wait_for
+from gateway_node import PATIENCE, SEED, Node, build_dir, run, wait_for
 from mirror_loads import Bills, Pipeline, StrictQueue
 from table_loads import Table, now
 from table_storm import PORT, SETTINGS, Clients, connect, stop_and_check, tell, verify
@@ -318,10 +318,11 @@ class Storm(Clients):
 
 def main() -> None:
     logging.disable()  # the library reports each interruption
-    seed, switches, faults, size = map(int, sys.argv[2:6])
+    random.seed(SEED)
+    switches, faults, size = map(int, sys.argv[2:5])
     with ExitStack() as stack:
-        storm = Storm(stack, seed, size)
-        storm.blow(switches, faults, "".join(sys.argv[6:]))
+        storm = Storm(stack, SEED, size)
+        storm.blow(switches, faults, "".join(sys.argv[5:]))
         storm.check()
         storm.lose_the_source()
         for site in storm.source, storm.standby:

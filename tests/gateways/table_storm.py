@@ -1,8 +1,8 @@
 """table_storm: programs use tables, a compacted stream and a work queue on nodes that fail.
 
-    PYTHONPATH=BUILD_DIR/sdk/python table_storm.py BUILD_DIR [SEED FAULTS]
+    PYTHONPATH=BUILD_DIR/sdk/python table_storm.py BUILD_DIR [FAULTS]
 
-Without a seed, three nodes get a short list of faults. With one, there are four nodes. In the end,
+Without FAULTS, three nodes get a short list of faults. With it, there are four nodes. In the end,
 the streams are checked (table_loads.py), restored from the object store, and checked again. After a
 failure, the logs of the nodes are in BUILD_DIR/table-storm.
 """
@@ -27,7 +27,7 @@ from pathlib import Path
 
 import railgun
 from gateway_cluster import Cluster, enter_network
-from gateway_node import PATIENCE, Node, build_dir, run, wait_for
+from gateway_node import PATIENCE, SEED, Node, build_dir, run, wait_for
 from table_loads import Batches, Load, Program, Queue, Table, now, values_of
 
 SETTINGS = {
@@ -314,9 +314,9 @@ class Storm(Clients):
                 load.check(client.stream(load.name))
 
 
-def main(seed: int = 1, faults: int = 0) -> None:
+def main(faults: int = 0) -> None:
     with ExitStack() as stack:
-        storm = Storm(stack, seed, is_long=faults != 0)
+        storm = Storm(stack, SEED, is_long=faults != 0)
         storm.blow(storm.plan(faults) or SHORT_PLAN)
         storm.check_disks_and_store()
     print("1 passed, 0 failed")

@@ -2,12 +2,14 @@
 #include "tests/lib/test.h"
 
 #include "common/base/mem.h"
+#include "tests/lib/crashes.h"
 
 #include <ftw.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -17,6 +19,32 @@ extern const struct test_entry __stop_railgun_tests[];
 enum { TEST_SECONDS_DEFAULT = 30, TEST_FOLDERS_MAX = 64 };
 
 static char test_root[64];
+
+/* What the processes of the running test have found. They share this memory with their parent. */
+static struct findings {
+    bool has_timed_out;
+    bool has_failed;  /* an assertion that is no timeout */
+    bool has_crashed; /* a daemon */
+} * findings;
+
+_Thread_local bool test_is_late;
+
+bool test_in_time(bool is_in_time)
+{
+    test_is_late = !is_in_time;
+    return is_in_time;
+}
+
+void test_note_failure(void)
+{
+    *(test_is_late ? &findings->has_timed_out : &findings->has_failed) = true;
+}
+
+uint64_t test_seed(void)
+{
+    const char *given = getenv("SEED");
+    return given != NULL && given[0] != '\0' ? strtoull(given, NULL, 10) : 1;
+}
 
 /* Sanitizers call these functions at the start. An allocation that is too large must return NULL
  * instead of ending the process. */
@@ -33,10 +61,14 @@ const char *__tsan_default_options(void)
 
 static int remove_one(const char *path, const struct stat *info, int type, struct FTW *walk)
 {
-    (void) info;
-    (void) type;
+    const char *suffix = strrchr(path, '.');
     (void) walk;
-    return remove(path);
+    if (type == FTW_F && S_ISREG(info->st_mode) && suffix != NULL && strcmp(suffix, ".log") == 0 &&
+        crashes_print(path)) {
+        findings->has_crashed = true;
+    }
+    (void) remove(path); /* it may be a mounted disk */
+    return 0;
 }
 
 static int leaks_are_allowed;
@@ -62,9 +94,8 @@ double test_slowness(void)
 #endif
 }
 
-/* The folders of this test's process. They are removed when it ends, not after all tests, because
- * the folders of a hundred nodes would fill the disk. Folders of a killed test are removed at the
- * end. */
+/* The folders of this test's process. It removes them itself, because only it sees the disks that
+ * it has mounted. The parent removes the folders of a test that has failed. */
 static char test_folders[TEST_FOLDERS_MAX][128];
 static int test_folder_count;
 static pid_t test_pid;
@@ -121,6 +152,14 @@ static double seconds_of(const struct test_entry *entry)
 static bool run_one(const struct test_entry *entry)
 {
     const char *name = running_test = entry->test->name;
+    const char *parent = getenv("TEST_DIR");
+    (void) snprintf(test_root, sizeof(test_root), "%s/rgt-XXXXXX",
+                    parent != NULL ? parent : "/tmp");
+    if (mkdtemp(test_root) == NULL) {
+        perror("mkdtemp");
+        return false;
+    }
+    *findings = (struct findings){0};
     TCase *tcase = tcase_create(name);
     /* Allow twice the given time, because a busy machine may be several times slower than ours. The
      * timeout only has to stop tests that hang. */
@@ -134,14 +173,26 @@ static bool run_one(const struct test_entry *entry)
     (void) fflush(stdout);
     srunner_run(runner, name, name, CK_SILENT);
     bool has_passed = srunner_ntests_run(runner) == 1 && srunner_ntests_failed(runner) == 0;
+    bool is_timeout = false;
     TestResult **failures = srunner_failures(runner);
     for (int i = 0; i < srunner_ntests_failed(runner); i++) {
         (void) printf("%s:%d:%c:%s: %s\n", tr_lfile(failures[i]), tr_lno(failures[i]),
                       tr_rtype(failures[i]) == CK_FAILURE ? 'F' : 'E', name, tr_msg(failures[i]));
+        is_timeout = tr_rtype(failures[i]) == CK_FAILURE
+                         ? findings->has_timed_out
+                         : strcmp(tr_msg(failures[i]), "Test timeout expired") == 0;
     }
     mem_free(failures);
     srunner_free(runner);
-    (void) printf("%s %s %.2f s\n", has_passed ? "ok" : "FAILED", name, now_seconds() - start);
+    (void) nftw(test_root, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+    if (findings->has_crashed) {
+        (void) printf("%s:%d:E:%s: a daemon has crashed\n", entry->test->file, entry->test->line,
+                      name);
+    }
+    has_passed = has_passed && !findings->has_crashed;
+    is_timeout = is_timeout && !findings->has_crashed && !findings->has_failed;
+    (void) printf("%s %s %.2f s%s\n", has_passed ? "ok" : "FAILED", name, now_seconds() - start,
+                  is_timeout ? " (timeout)" : "");
     return has_passed;
 }
 
@@ -165,11 +216,10 @@ int main(int argc, char **argv)
         }
         return 0;
     }
-    const char *parent = getenv("TEST_DIR");
-    (void) snprintf(test_root, sizeof(test_root), "%s/rgt-XXXXXX",
-                    parent != NULL ? parent : "/tmp");
-    if (mkdtemp(test_root) == NULL) {
-        perror("mkdtemp");
+    findings =
+        mmap(NULL, sizeof(*findings), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (findings == MAP_FAILED) {
+        perror("mmap");
         return 1;
     }
     int count = 0, passed = 0;
@@ -179,7 +229,6 @@ int main(int argc, char **argv)
             passed += run_one(entry);
         }
     }
-    (void) nftw(test_root, remove_one, 16, FTW_DEPTH | FTW_PHYS);
     if (count == 0) {
         (void) fprintf(stderr, "%s: no test matches '%s'\n", argv[0], argc > 1 ? argv[1] : "");
         return 1;

@@ -5,6 +5,8 @@
 #define TESTS_LIB_TEST_H
 
 #include <check.h>
+#include <stdbool.h>
+#include <stdint.h>
 
 #include "tests/lib/manual_clock.h"
 
@@ -50,13 +52,30 @@ void test_end(void) __attribute__((weak));
         }                                                                                          \
     })
 
+/* A helper that waits passes its result through this function: false means that its deadline has
+ * passed. If that happens within the condition of a ck_assert or ck_assert_msg that then fails, the
+ * failure is a timeout. The runner repeats no other failure. Returns its argument. */
+bool test_in_time(bool is_in_time);
+
+extern _Thread_local bool test_is_late;
+void test_note_failure(void);
+#undef ck_assert_msg
+#define ck_assert_msg(fact, ...)                                                                   \
+    (test_is_late = false, (fact))                                                                 \
+        ? _mark_point(__FILE__, __LINE__)                                                          \
+        : (test_note_failure(),                                                                    \
+           _ck_assert_failed(__FILE__, __LINE__, "Assertion '" #fact "' failed", ##__VA_ARGS__))
+
+/* Returns the seed for all random choices of a test: SEED from the environment, or else 1. */
+uint64_t test_seed(void);
+
 /* Call `close` for a variable at the end of its block, for the newest variable first:
  * `struct buf bytes CLOSED_BY(buf_release) = {0};`. `close` gets the address of the variable. */
 #define CLOSED_BY(close) __attribute__((cleanup(close)))
 
 /* Returns a unique path for a file or folder of this test, below the system's temporary folder. It
  * is removed with its content when the test ends. The harness owns the string. To keep the folders,
- * name an existing one in RAILGUN_TEST_KEEP. */
+ * name an existing one in RAILGUN_TEST_KEEP. The test fails if a file *.log in it reports a crash. */
 const char *test_folder(void);
 
 /* Do not count leaks in this test. Some libraries leak memory after a failure: Berkeley DB when it

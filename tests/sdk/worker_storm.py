@@ -2,7 +2,7 @@
 """worker_storm: workers crash, hang and restart on three nodes. Every good job must be done, and
 the dead letters must be exactly the bad jobs.
 
-    worker_storm.py BUILD_DIR [SEED [ROUNDS]]
+    worker_storm.py BUILD_DIR [ROUNDS]
 
 The libraries share a group. With several rounds, they also share a keyed one, and each has one of
 its own. nats.js has a work queue with the same jobs. In each round, jobs are published while
@@ -220,8 +220,9 @@ def restart_node(node: Node, is_wanted: bool) -> None:
         node.start()
 
 
-def main(seed: int = 1, rounds: int = 1) -> None:
+def main(rounds: int = 1) -> None:
     """Run one storm."""
+    seed = int(os.environ.get("SEED") or 1)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the nodes are ended
     os.environ["PATH"] = f"{BUILD}/bin:{os.environ['PATH']}"
     with ExitStack() as stack:

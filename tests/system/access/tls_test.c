@@ -356,7 +356,8 @@ static int shake_as(const struct node *node, const char *host)
     ck_assert_int_eq(tls_connect(context, fd, host, &tls), 0);
     int result = ERR_AGAIN;
     while (result == ERR_AGAIN && !tls_is_open(tls)) {
-        ck_assert_int_eq(poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, LONG * 1000), 1);
+        ck_assert(
+            test_in_time(poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, LONG * 1000) == 1));
         result = tls_receive(tls, room, sizeof(room), &size);
     }
     ck_assert_int_eq(close(fd), 0);

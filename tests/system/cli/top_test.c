@@ -37,7 +37,8 @@ static void wait_for(int terminal, struct buf *shown, const char *text)
     uint64_t deadline_ms = deadline_in(60);
     while (strstr(buf_text(shown), text) == NULL) {
         struct pollfd ready = {.fd = terminal, .events = POLLIN};
-        ck_assert_msg(now_ms() < deadline_ms, "no '%s' in: %s", text, buf_text(shown));
+        ck_assert_msg(test_in_time(now_ms() < deadline_ms), "no '%s' in: %s", text,
+                      buf_text(shown));
         if (poll(&ready, 1, 100) == 1) {
             ssize_t size = read(terminal, buf_reserve(shown, 4096), 4096);
             ck_assert_msg(size > 0, "it ended without '%s': %s", text, buf_text(shown));

@@ -193,7 +193,7 @@ static void client_run(struct client *self, client_until_fn *is_true, const void
     self->is_late = false;
     loop_timer_start(self->loop, &self->deadline, (uint64_t) (CLIENT_WAIT_MS * test_slowness()));
     while (!is_true(self, ud)) {
-        ck_assert(!self->is_late);
+        ck_assert(test_in_time(!self->is_late));
         (void) loop_run(self->loop);
     }
     wheel_cancel(loop_wheel(self->loop), &self->deadline);

@@ -3,7 +3,7 @@
  * records, or says what is wrong. fsck agrees with the start. The files are listed, so new kinds
  * are covered, too.
  *
- * DAMAGE_SEED chooses the bytes, the node, and whether it was stopped or killed. DAMAGE_COUNT says
+ * The seed chooses the bytes, the node, and whether it was stopped or killed. DAMAGE_COUNT says
  * how many damages are tried; 0: all. DAMAGE_FILE leaves only the files whose names contain it.
  * `make damage` tries all. */
 #include "tests/lib/test.h"
@@ -199,7 +199,7 @@ static const char *try_damage(struct trial *self)
 
 static void damage_files(int nodes, uint64_t usual_count)
 {
-    uint64_t seed = setting("DAMAGE_SEED", 1);
+    uint64_t seed = test_seed();
     const char *only = getenv("DAMAGE_FILE");
     struct trial trial = {.node = (int) (seed % (uint64_t) nodes)};
     struct trial *self = &trial;

@@ -72,7 +72,7 @@ static void last_long(struct storm *storm, enum fault fault, enum change change)
 
 static void run_long_faults(const enum fault *faults, size_t count, uint64_t usual_rounds)
 {
-    uint64_t seed = setting("PARTITION_SEED", 1);
+    uint64_t seed = test_seed();
     uint64_t rounds = setting("PARTITION_LONG_FAULTS", usual_rounds);
     struct storm storm;
     if (!storm_begin(&storm, seed, LONG_PAUSE_US)) {
@@ -87,7 +87,7 @@ static void run_long_faults(const enum fault *faults, size_t count, uint64_t usu
 
 TEST_WITHIN(replicated_streams_survive_failing_links_and_nodes, 240)
 {
-    uint64_t seed = setting("PARTITION_SEED", 1);
+    uint64_t seed = test_seed();
     uint64_t rounds = setting("PARTITION_FAULTS", 4);
     struct storm storm;
     if (!storm_begin(&storm, seed, SHORT_PAUSE_US)) {
@@ -101,7 +101,7 @@ TEST_WITHIN(replicated_streams_survive_failing_links_and_nodes, 240)
 
 TEST_WITHIN(replicated_streams_survive_failing_stores_and_majorities, 300)
 {
-    uint64_t seed = setting("PARTITION_SEED", 1);
+    uint64_t seed = test_seed();
     uint64_t rounds = setting("PARTITION_LONG_FAULTS", 1);
     struct storm storm;
     ck_assert_int_eq(setenv("RAILGUN_RAFTD_STORE_MAX_LAG", "2s", 1), 0);

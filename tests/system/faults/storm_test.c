@@ -82,11 +82,8 @@ static void kill_and_start(struct node *node, const struct storm *storm, unsigne
 
 static void run(struct storm storm)
 {
-    const char *seed = getenv("RAILGUN_TEST_SEED");
     struct prng prng;
-    if (seed != NULL) {
-        ck_assert_int_eq(str_to_u64(span_of(seed), &storm.load.seed), 0);
-    }
+    storm.load.seed *= test_seed();
     prng_init(&prng, storm.load.seed);
     /* Small journal files, so that some kills happen while logd begins a new one. Either it seals
      * them soon, or it saves its database often. */

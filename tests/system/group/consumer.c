@@ -9,7 +9,8 @@ struct rg_record expect_offset(struct rg_consumer *consumer, uint64_t offset)
 {
     struct rg_record record = {0};
     int result = rg_consumer_next(consumer, LONG_MS, &record);
-    ck_assert_msg(result == RG_OK, "%lu did not come: %s", offset, rg_error_name(result));
+    ck_assert_msg(test_in_time(result != RG_ERR_AGAIN) && result == RG_OK, "%lu did not come: %s",
+                  offset, rg_error_name(result));
     ck_assert_uint_eq(record.offset, offset);
     return record;
 }

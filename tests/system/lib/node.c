@@ -475,8 +475,8 @@ void node_wait_ready(struct node *self, enum node_daemon daemon, double seconds)
         }
         struct pollfd wait = {.fd = own->notify_fd, .events = POLLIN};
         (void) poll(&wait, 1, 20);
-        ck_assert_msg(now_ms() < deadline, "%s is not ready after %.0f s", daemon_names[daemon],
-                      seconds);
+        ck_assert_msg(test_in_time(now_ms() < deadline), "%s is not ready after %.0f s",
+                      daemon_names[daemon], seconds);
     }
     if (own->plain[0] != '\0') {
         log_in(self);
@@ -749,7 +749,7 @@ void node_inject(struct node *self, enum node_daemon daemon, const char *injecti
             (wait.revents & POLLIN) != 0 ? read(ends[0], said + size, sizeof(said) - 1 - size) : 0;
         size += more > 0 ? (size_t) more : 0;
         said[size] = 0;
-        ck_assert_msg(now_ms() < deadline && (wait.revents & POLLHUP) == 0,
+        ck_assert_msg(test_in_time(now_ms() < deadline) && (wait.revents & POLLHUP) == 0,
                       "strace does not attach: %s", said);
     }
     own->tracer_fd = ends[0];

@@ -41,7 +41,7 @@ bool deadline_turn(uint64_t deadline_ms)
 {
     static _Thread_local uint64_t last_deadline_ms, last_turn_ms, first_turn_ms;
     uint64_t now = now_ms();
-    if (now >= deadline_ms) {
+    if (!test_in_time(now < deadline_ms)) {
         return false;
     }
     /* A look that starts a program is expensive. Pause twice as long as it took, so that waiting
@@ -69,7 +69,7 @@ bool child_wait(pid_t pid, uint64_t deadline_ms, int *ret_status)
         ready = poll(&wait, 1, now < deadline_ms ? (int) (deadline_ms - now) : 0);
     } while (ready < 0 && errno == EINTR);
     (void) close(fd);
-    if (ready <= 0) {
+    if (!test_in_time(ready > 0)) {
         return false;
     }
     ck_assert_int_eq(waitpid(pid, ret_status, 0), pid);
@@ -185,9 +185,9 @@ int process_run(struct process *self, double seconds, const char *const *words, 
     process_start(self, words, input);
     if (!process_wait(self, seconds)) {
         process_look(self);
-        ck_abort_msg("%s %s has not ended after %.0f s; it printed:\n%s%s", words[0],
-                     words[1] != NULL ? words[1] : "", seconds, buf_text(&self->out),
-                     buf_text(&self->err));
+        ck_assert_msg(test_in_time(false), "%s %s has not ended after %.0f s; it printed:\n%s%s",
+                      words[0], words[1] != NULL ? words[1] : "", seconds, buf_text(&self->out),
+                      buf_text(&self->err));
     }
     return self->exit;
 }

@@ -9,6 +9,7 @@
 #include <sys/types.h>
 
 #include "common/base/buf.h"
+#include "tests/lib/test.h"
 
 /* --- deadlines: every wait has one; slow builds get more time --- */
 
@@ -27,7 +28,7 @@ bool deadline_turn(uint64_t deadline_ms);
         while (!wait_holds && deadline_turn(wait_until_ms)) {                                      \
             wait_holds = (fact);                                                                   \
         }                                                                                          \
-        wait_holds || (fact);                                                                      \
+        test_in_time(wait_holds || (fact));                                                        \
     })
 
 /* --- processes --- */

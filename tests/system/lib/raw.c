@@ -263,7 +263,7 @@ enum raw_got raw_receive(struct raw *self, double seconds, struct raw_frame *ret
             (void) raw_send(self, 0, ret_frame->corr, RAW_PONG, &pong.base);
         }
     } while (receive_some(self, deadline));
-    return self->is_closed ? RAW_CLOSED : RAW_NOTHING;
+    return test_in_time(self->is_closed) ? RAW_CLOSED : RAW_NOTHING;
 }
 
 static void describe_error(const struct raw_frame *frame, char out[256])
@@ -281,8 +281,8 @@ void raw_expect(struct raw *self, uint32_t field, struct raw_frame *ret_frame)
 {
     char text[256] = "";
     enum raw_got got = raw_receive(self, ANSWER_SECONDS, ret_frame);
-    ck_assert_msg(got == RAW_FRAME, "waited for frame %u: %s", field,
-                  got == RAW_CLOSED ? "closed" : "nothing came");
+    ck_assert_msg(test_in_time(got != RAW_NOTHING) && got == RAW_FRAME, "waited for frame %u: %s",
+                  field, got == RAW_CLOSED ? "closed" : "nothing came");
     describe_error(ret_frame, text);
     ck_assert_msg(ret_frame->field == field, "waited for frame %u, got %u%s", field,
                   ret_frame->field, text);
@@ -357,7 +357,7 @@ static void await_answer(struct raw *self, uint64_t corr, struct raw_frame *ret_
 {
     do {
         enum raw_got got = raw_receive(self, ANSWER_SECONDS, ret_frame);
-        ck_assert_msg(got == RAW_FRAME, "no answer: %s",
+        ck_assert_msg(test_in_time(got != RAW_NOTHING) && got == RAW_FRAME, "no answer: %s",
                       got == RAW_CLOSED ? "closed" : "nothing came");
     } while (ret_frame->corr != corr);
 }

@@ -116,7 +116,7 @@ TEST_WITHIN(a_push_is_exactly_once_while_receiver_daemons_and_nodes_are_killed, 
     struct cluster cluster CLOSED_BY(cluster_close);
     struct example receiver CLOSED_BY(example_close);
     struct prng prng;
-    uint64_t seed = entropy_u64();
+    uint64_t seed = test_seed();
     prng_init(&prng, seed);
     ck_assert_int_eq(setenv("RAILGUN_PUSHD_PUSH_IDLE_INTERVAL", "200ms", 1), 0);
     ck_assert_int_eq(setenv("RAILGUN_PUSHD_PUSH_ALLOW", "127.0.0.1", 1), 0);

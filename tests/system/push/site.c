@@ -71,7 +71,7 @@ void site_wait_info(struct site *self, const char *text, int line)
 
 static bool is_readable(int fd, int timeout_ms)
 {
-    return poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, timeout_ms) == 1;
+    return test_in_time(poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, timeout_ms) == 1);
 }
 
 bool site_has_request(const struct site *self)

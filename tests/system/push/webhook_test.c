@@ -165,7 +165,7 @@ TEST_WITHIN(a_push_replaces_a_busy_connection_so_that_it_follows_dns, 120)
     RUN("push");
     site_accept(site);
     for (time_t end = time(NULL) + 60; (size = read(site->connection, bytes, sizeof(bytes))) > 0;) {
-        ck_assert_msg(time(NULL) < end, "the connection is still in use");
+        ck_assert_msg(test_in_time(time(NULL) < end), "the connection is still in use");
         if (bytes[size - 1] == '}') {
             (void) send(site->connection, answer, strlen(answer), MSG_NOSIGNAL); /* or it ends */
         }

@@ -330,19 +330,20 @@ TEST_WITHIN(a_restore_says_when_records_expire_at_once_and_can_keep_them, 300)
              "restore --no-max-age; is old $A read s");
 }
 
-/* RAILGUN_TEST_STEPS and RAILGUN_TEST_SEED choose a longer run, or another one. */
+/* RAILGUN_TEST_STEPS chooses a longer run. */
 TEST_WITHIN(random_changes_drills_and_restores_agree_with_a_model, 3600)
 {
     struct home homes[2];
     char program[4096];
     char steps[24];
     const char *given = getenv("RAILGUN_TEST_STEPS");
-    const char *seed = getenv("RAILGUN_TEST_SEED");
+    char seed[24];
+    (void) snprintf(seed, sizeof(seed), "%llu", (unsigned long long) test_seed());
     (void) snprintf(steps, sizeof(steps), "%d", STEPS);
     home_open(&homes[0]);
     home_open(&homes[1]);
     run((const char *const[]){"/usr/bin/python3", "-B", "tests/store/chain.py",
                               program_path("bin/adminctl", program), given != NULL ? given : steps,
-                              seed != NULL ? seed : "1", homes[0].dir, homes[1].dir, NULL},
+                              seed, homes[0].dir, homes[1].dir, NULL},
         homes, given != NULL ? 3500 : 2 * LONG);
 }

@@ -131,7 +131,7 @@ void stage_finish(struct rg_client *client, struct rg_consumer *consumer, const 
 {
     uint64_t until_ms = deadline_in(STAGE_WAIT_S);
     while (copy_next(consumer, target, 20) || !is_finished(client, group, target, total)) {
-        ck_assert_msg(now_ms() < until_ms, "%s has %llu records", target,
+        ck_assert_msg(test_in_time(now_ms() < until_ms), "%s has %llu records", target,
                       (unsigned long long) stage_records(client, target));
     }
     (void) rg_flush(client, STAGE_WAIT_MS); /* some may have failed */

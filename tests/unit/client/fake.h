@@ -110,7 +110,7 @@ uint32_t fake_count(struct span publish_body);
         pthread_mutex_lock(&(object)->lock);                                                       \
         while (!(fact)) {                                                                          \
             if (pthread_cond_timedwait(&(object)->changed, &(object)->lock, &until_) != 0) {       \
-                ck_abort_msg(__VA_ARGS__);                                                         \
+                ck_assert_msg(test_in_time(false), __VA_ARGS__);                                   \
             }                                                                                      \
         }                                                                                          \
         pthread_mutex_unlock(&(object)->lock);                                                     \

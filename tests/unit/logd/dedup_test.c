@@ -784,10 +784,7 @@ static void model_batch(struct model *model, struct prng *prng, char text[1024],
 
 static void model_run(uint64_t ids_bytes)
 {
-    const char *given = getenv("DEDUP_SEED"); /* the seed of a failed run, to repeat it */
-    uint64_t seed = given != NULL ? strtoull(given, NULL, 10) : entropy_u64() % 1000000000;
-    printf("DEDUP_SEED=%llu\n", (unsigned long long) seed);
-    (void) fflush(stdout);
+    uint64_t seed = test_seed();
     struct prng prng;
     prng_init(&prng, seed);
     struct node node CLOSED_BY(node_end);

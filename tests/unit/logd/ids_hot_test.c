@@ -176,9 +176,7 @@ static void model_run(uint64_t seed, uint64_t steps, uint64_t puts, uint64_t key
 
 TEST(ids_in_memory_are_found_as_in_a_plain_list)
 {
-    const char *given = getenv("IDS_SEED"); /* the seed of a failed run, to repeat it */
-    uint64_t seed = given != NULL ? strtoull(given, NULL, 10) : entropy_u64() % 1000000000;
-    printf("IDS_SEED=%llu\n", (unsigned long long) seed);
+    uint64_t seed = test_seed();
     model_run(seed, 20000, 700, 500, false);
     model_run(seed + 1, 20000, 470, 400, true); /* the list is often empty */
     model_run(seed + 2, 20000, 900, 3000, true);

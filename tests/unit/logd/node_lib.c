@@ -54,7 +54,7 @@ void node_run_until(struct node *node, node_until_fn *is_true, void *ud)
             loop_now_us(node->loop) + (uint64_t) (NODE_DEADLINE_MS * test_slowness()) * 1000;
         while (!is_true(ud)) {
             node->turn(node->turn_ud);
-            ck_assert_msg(loop_now_us(node->loop) < deadline_us,
+            ck_assert_msg(test_in_time(loop_now_us(node->loop) < deadline_us),
                           "what the test waits for did not happen");
         }
         return;
@@ -65,7 +65,7 @@ void node_run_until(struct node *node, node_until_fn *is_true, void *ud)
     loop_timer_start(node->loop, &until.look, 0);
     (void) loop_run(node->loop);
     wheel_cancel(loop_wheel(node->loop), &until.look);
-    ck_assert_msg(!until.late, "what the test waits for did not happen");
+    ck_assert_msg(test_in_time(!until.late), "what the test waits for did not happen");
 }
 
 /* --- raftd --- */

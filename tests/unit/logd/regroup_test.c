@@ -567,7 +567,7 @@ TEST_WITHIN(a_stream_moves_although_nodes_die, 120)
 {
     struct trio trio CLOSED_BY(trio_end);
     struct prng prng;
-    prng_init(&prng, entropy_u64());
+    prng_init(&prng, test_seed());
     trio_begin(&trio);
     uint64_t count = 10;
     uint32_t highest = 1;

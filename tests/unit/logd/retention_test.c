@@ -380,9 +380,7 @@ static void lives_step(struct lives *self)
 
 TEST_WITHIN(no_record_leaves_early_whatever_happens_to_clocks_and_files, 60)
 {
-    const char *seed_text = getenv("CLOCK_SEED");
-    uint64_t seed = seed_text != NULL ? strtoull(seed_text, NULL, 10) : entropy_u64();
-    printf("CLOCK_SEED=%lu\n", seed);
+    uint64_t seed = test_seed();
     static struct lives lives;
     lives = (struct lives){.next = 1, .true_us = YEAR_US};
     prng_init(&lives.rand, seed);
@@ -431,9 +429,7 @@ TEST_WITHIN(retention_agrees_with_a_model_over_random_events, 120)
     struct node node CLOSED_BY(node_end);
     node_init(&node);
     struct prng rand;
-    const char *seed_text = getenv("TRIM_SEED");
-    uint64_t seed = seed_text != NULL ? strtoull(seed_text, NULL, 10) : entropy_u64();
-    printf("TRIM_SEED=%lu\n", seed);
+    uint64_t seed = test_seed();
     prng_init(&rand, seed);
     node.options.journal.file_bytes = 1 << 20;
     node.options.limits.batch_bytes_max = 256 << 10;

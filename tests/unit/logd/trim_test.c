@@ -322,8 +322,7 @@ TEST_WITHIN(groups_are_the_same_after_files_were_released_with_and_without_the_d
     struct node node CLOSED_BY(node_end);
     small_files(&node);
     struct prng rand;
-    uint64_t seed = entropy_u64();
-    printf("seed=%lu\n", seed);
+    uint64_t seed = test_seed();
     prng_init(&rand, seed);
     for (uint64_t id = 1; id <= GROUPS; id++) { /* the catalogue must contain the groups */
         struct buf group = {0};

@@ -95,7 +95,7 @@ static void live(struct node *node, uint64_t until)
         catalog_log_submit(node->parts.log);
         while (node->applied < index) {
             struct pollfd waiting = {.fd = catalog_log_fd(node->parts.log), .events = POLLIN};
-            ck_assert_int_eq(poll(&waiting, 1, 9000), 1);
+            ck_assert(test_in_time(poll(&waiting, 1, 9000) == 1));
             catalog_log_poll(node->parts.log);
         }
     }

@@ -133,7 +133,7 @@ void run_until(struct loop *loop, until_fn *is_true, void *ud)
         loop_turn(loop);
     }
     wheel_cancel(loop_wheel(loop), &deadline);
-    ck_assert_msg(!until.expired, "waited in vain");
+    ck_assert_msg(test_in_time(!until.expired), "waited in vain");
 }
 
 static bool until_never(void *ud)

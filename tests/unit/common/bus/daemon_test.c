@@ -187,7 +187,7 @@ static void start(struct running *self, const char *const *arguments)
 static void read_more(struct running *self)
 {
     struct pollfd wait = {.fd = self->output, .events = POLLIN};
-    ck_assert_int_eq(poll(&wait, 1, (int) (8000 * test_slowness())), 1);
+    ck_assert(test_in_time(poll(&wait, 1, (int) (8000 * test_slowness())) == 1));
     ssize_t got = read(self->output, self->text + self->used, sizeof(self->text) - 1 - self->used);
     ck_assert_int_gt((int) got, 0);
     self->used += (size_t) got;
@@ -222,7 +222,7 @@ static const char *await_notice(struct running *self, const char *text)
     static char notice[2000];
     struct pollfd wait = {.fd = self->notify, .events = POLLIN};
     do {
-        ck_assert_int_eq(poll(&wait, 1, (int) (8000 * test_slowness())), 1);
+        ck_assert(test_in_time(poll(&wait, 1, (int) (8000 * test_slowness())) == 1));
         ssize_t got = recv(self->notify, notice, sizeof(notice) - 1, 0);
         ck_assert_int_gt((int) got, 0);
         notice[got] = '\0';

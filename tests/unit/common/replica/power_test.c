@@ -206,6 +206,5 @@ static void run(uint64_t seed)
 
 TEST_WITHIN(every_group_comes_back_when_the_power_goes_at_any_sync, 300)
 {
-    const char *seed = getenv("RAILGUN_TEST_SEED");
-    run(seed != NULL ? strtoull(seed, NULL, 10) : 1);
+    run(test_seed());
 }

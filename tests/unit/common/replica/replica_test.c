@@ -135,7 +135,7 @@ static void poll_until_quiet(struct fixture *self, const struct group *group)
     journal_submit(self->journal);
     while (group->replica != NULL && replica_in_flight(group->replica) > 0 && self->poisoned == 0) {
         struct pollfd waiting = {.fd = journal_fd(self->journal), .events = POLLIN};
-        ck_assert_int_eq(poll(&waiting, 1, 9000), 1);
+        ck_assert(test_in_time(poll(&waiting, 1, 9000) == 1));
         (void) replica_set_poll(self->set);
         journal_submit(self->journal);
     }

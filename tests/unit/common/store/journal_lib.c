@@ -185,7 +185,7 @@ void lib_wait(struct journal *journal, struct lib_done *done, unsigned count)
 {
     while (done->count < count) {
         struct pollfd waiting = {journal_fd(journal), POLLIN, 0};
-        ck_assert(poll(&waiting, 1, 9000) >= 1);
+        ck_assert(test_in_time(poll(&waiting, 1, 9000) >= 1));
         (void) journal_poll(journal, lib_note_done, done);
     }
 }

@@ -451,9 +451,7 @@ static void model_run(uint64_t seed)
 
 TEST_WITHIN(what_is_confirmed_is_in_every_route, 120)
 {
-    const char *given = getenv("SEED");
-    uint64_t seed = given != NULL ? strtoull(given, NULL, 10) : entropy_u64();
-    (void) fprintf(stderr, "SEED=%llu\n", (unsigned long long) seed);
+    uint64_t seed = test_seed();
     model_run(seed);
 }
 

@@ -619,15 +619,9 @@ static unsigned run(uint64_t seed, bool is_relaxed)
 
 TEST_WITHIN(a_random_exclusive_group_has_one_owner_and_keeps_its_order, 60)
 {
-    uint64_t seed = entropy_u64() >> 16;
-    const char *given = getenv("EXCLUSIVE_SEED"); /* the seed of a failed run, to repeat it */
+    uint64_t seed = test_seed();
     unsigned rounds = test_slowness() > 1 ? 20 : 100;
     unsigned useful = 0;
-    if (given != NULL) {
-        seed = strtoull(given, NULL, 10);
-    }
-    printf("EXCLUSIVE_SEED=%llu\n", (unsigned long long) seed);
-    (void) fflush(stdout);
     for (unsigned i = 0; i < rounds; i++) {
         useful += run(seed + i, i % 2 == 1);
     }

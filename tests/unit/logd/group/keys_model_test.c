@@ -1,6 +1,6 @@
 /* A keyed group with a small window under random events: nacks, delays, dead letters, deadlines,
  * members that come and go, failovers, retention, purges, replays and seeks. One key is busy, and
- * mostly blocked until all others are done. RAILGUN_TEST_SEEDS sets the number of runs. */
+ * mostly blocked until all others are done. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -512,8 +512,7 @@ static void run(struct world *self)
 TEST_WITHIN(a_keyed_group_keeps_each_key_in_order_and_loses_nothing_whatever_happens, 600)
 {
     static struct world world;
-    const char *seeds = getenv("RAILGUN_TEST_SEEDS");
-    for (uint64_t seed = seeds != NULL ? strtoull(seeds, NULL, 10) : 300; seed > 0; seed--) {
+    for (uint64_t seed = test_seed(); seed < test_seed() + 300; seed++) {
         world_begin(&world, seed);
         run(&world);
         drop_leader(&world);

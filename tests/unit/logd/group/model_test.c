@@ -679,14 +679,8 @@ static void run(uint64_t seed)
 
 TEST_WITHIN(a_group_agrees_with_a_model_that_knows_each_offset, 60)
 {
-    uint64_t seed = entropy_u64() >> 16;
-    const char *given = getenv("GROUP_SEED"); /* the seed of a failed run, to repeat it */
+    uint64_t seed = test_seed();
     unsigned rounds = test_slowness() > 1 ? 60 : 300;
-    if (given != NULL) {
-        seed = strtoull(given, NULL, 10);
-    }
-    printf("GROUP_SEED=%llu\n", (unsigned long long) seed);
-    (void) fflush(stdout); /* a broken invariant ends the process */
     for (unsigned i = 0; i < rounds; i++) {
         run(seed + i);
     }

@@ -285,8 +285,7 @@ static void world_run(struct world *self, uint64_t seed)
 TEST_WITHIN(every_good_job_is_done_and_only_bad_ones_are_dead_letters, 120)
 {
     static struct world world;
-    const char *seeds = getenv("RAILGUN_TEST_SEEDS");
-    for (uint64_t seed = seeds != NULL ? strtoull(seeds, NULL, 10) : 300; seed > 0; seed--) {
+    for (uint64_t seed = test_seed(); seed < test_seed() + 300; seed++) {
         world_run(&world, seed);
     }
 }

@@ -432,10 +432,7 @@ TEST_WITHIN(replicas_have_the_same_state_whatever_happens, 60)
 {
     struct world *world = MEM_NEW(struct world);
     struct buf spec CLOSED_BY(buf_release) = {0};
-    const char *given = getenv("LEAD_SEED"); /* the seed of a failed run, to repeat it */
-    uint64_t seed = given != NULL ? strtoull(given, NULL, 10) : 1;
-    printf("LEAD_SEED=%" PRIu64 "\n", seed);
-    (void) fflush(stdout);
+    uint64_t seed = test_seed();
     prng_init(&world->prng, seed);
     world->next_payload = 1000;
     world->version = 1;

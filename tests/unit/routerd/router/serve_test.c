@@ -270,7 +270,7 @@ static void expire(struct wheel_timer *timer, void *ud)
             loop_turn((host)->loop);                                                               \
         }                                                                                          \
         wheel_cancel(loop_wheel((host)->loop), &deadline);                                         \
-        ck_assert_msg(!is_over, "in vain: %s", #fact);                                             \
+        ck_assert_msg(test_in_time(!is_over), "in vain: %s", #fact);                               \
     } while (0)
 
 static uint64_t subscriptions(const struct host *host)

@@ -236,11 +236,11 @@ TEST(a_folder_of_another_user_is_explained)
     uint64_t object_size = 0;
     struct store *store CLOSED_BY(store_close) = open_folder(folder);
     put(store, ONE, "x");
-    if (getuid() != 0) {
-        return; /* only root can become another user */
-    }
     ck_assert_int_eq(chmod(folder, 0777), 0);
-    ck_assert_int_eq(seteuid(NOBODY), 0);
+    if (getuid() != 0 || seteuid(NOBODY) != 0) {
+        test_skip("only root can become another user");
+        return;
+    }
     int error = store_get(store, ONE, 0, 0, &out, &object_size);
     ck_assert_int_eq(seteuid(0), 0);
     ck_assert_int_eq(error, ERR_TIER_UNAVAILABLE);
