@@ -602,7 +602,10 @@ enum rg_slow_policy {
     /* nothing: up to 64 MiB wait, and its publishers are slowed down. Beyond that, or after 10 s
      * without progress, like RG_DISCONNECT. Not together with credit. */
     RG_WAIT,
-    RG_NO_ECHO = 0x100 /* add it with `|`: leave out what this client publishes itself */
+    RG_NO_ECHO = 0x100, /* add it with `|`: leave out what this client publishes itself */
+    /* add it with `|`: while this member of a group keeps up, it comes first for what is published
+     * on its node */
+    RG_PREFER_NEAR = 0x200
 };
 
 enum rg_es_event_type {

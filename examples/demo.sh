@@ -119,6 +119,7 @@ sort "$dir/half.1" "$dir/half.2" > "$dir/half.sorted"
 cmp "$book" "$dir/all"
 cmp "$dir/book.sorted" "$dir/half.sorted"
 echo "  the subscriber of book.# has all $lines lines in order; the two members of the group share them: $(wc -l < "$dir/half.1") and $(wc -l < "$dir/half.2")"
+for member in 1 2; do [ "$(wc -l < "$dir/half.$member")" -ge $((lines / 4)) ]; done
 show es pub nobody.listens hello --receipt
 
 say "7. A request that a command answers; without a responder it fails at once"
@@ -203,6 +204,7 @@ echo "  the NATS client got all $count lines in order, and has acknowledged them
 show down
 
 say "11. Three nodes: the publisher knows only node 1, which is killed"
+export RAILGUN_RAFTD_CLUSTER_ADVERTISE=127.0.0.1 # so the nodes listen on loopback only
 on 1 up --port 0 --cluster-port 18100 --detach > /dev/null
 token=$(on 1 cluster token)
 for node in 2 3; do

@@ -8,6 +8,7 @@
 #include "frontd/rgp/describe_exchange.h"
 #include "frontd/routes/exchange.h"
 #include "frontd/switch/inlet.h"
+#include "frontd/switch/open_requests.h"
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/responses/responses.h"
 #include "frontd/routers/routers.h"
@@ -47,6 +48,7 @@ static void routes_came(void *ud)
 static const struct request_events request_events = {
     .on_delivered = responses_delivered,
     .on_undelivered = responses_undelivered,
+    .on_chosen = responses_chosen,
     .on_forwarded = responses_forwarded,
 };
 
@@ -61,6 +63,7 @@ void topics_build(struct frontd *frontd)
                                                         .ud = frontd,
                                                         .look_up = routers_lookup,
                                                         .check_pause = routers_check_pause});
+    frontd->open_requests = open_requests_new(owner, frontd->loop);
     frontd->responses = responses_new(owner, frontd);
     frontd->request_events = &request_events;
     frontd->switching = switch_new(owner, frontd);

@@ -224,6 +224,7 @@ static int print_all(struct sub *self, uint64_t count, uint64_t idle_ms)
 static struct rg_subscribe_options given_options;
 static uint64_t given_sub_count = UINT64_MAX;
 static uint64_t given_idle_ms;
+static bool given_prefer_near;
 static unsigned given_policy = RG_DROP_OLD;
 static uint64_t given_max_messages;
 static const char *given_format = "%T %p\\n";
@@ -232,6 +233,8 @@ static const struct option_spec es_sub_specs[] = {
      "exchange (default: the namespace's own)"},
     {"group", 'g', OPTION_TEXT, &given_options.group, "GROUP",
      "join a group: one of its members gets each message"},
+    {"prefer-near", 0, OPTION_FLAG, &given_prefer_near, NULL,
+     "in a group: come first for what is sent on this member's node"},
     {"sticky", 0, OPTION_FLAG, &given_options.sticky_by_key, NULL,
      "send messages with the same key to the same member of the group"},
     {"count", 'n', OPTION_NUMBER, &given_sub_count, "N", "end after N messages"},
@@ -252,7 +255,8 @@ static int es_sub(struct ctl *ctl)
     }
     struct sub self = {.ctl = ctl, .format = given_format};
     /* the choices of --policy have the same order as the enum */
-    given_options.policy = (enum rg_slow_policy) given_policy;
+    given_options.policy =
+        (enum rg_slow_policy)(given_policy | (given_prefer_near ? RG_PREFER_NEAR : 0));
     given_options.max_messages =
         given_max_messages > UINT32_MAX ? UINT32_MAX : (uint32_t) given_max_messages;
     int result = message_subscribe(ctl, &given_options, &self.subscription);

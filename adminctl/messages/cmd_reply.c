@@ -110,6 +110,7 @@ static bool given_echo;
 static struct rg_subscribe_options given_options;
 static uint64_t given_count = UINT64_MAX;
 static uint64_t given_idle_ms;
+static bool given_prefer_near;
 static const char *given_to;
 static const struct option_spec reply_specs[] = {
     {"exec", 'e', OPTION_TEXT, &answering.command, "CMD",
@@ -119,6 +120,8 @@ static const struct option_spec reply_specs[] = {
     {"echo", 0, OPTION_FLAG, &given_echo, NULL, "send the request's payload back"},
     {"group", 'g', OPTION_TEXT, &given_options.group, "GROUP",
      "join a group: one of its members gets each request"},
+    {"prefer-near", 0, OPTION_FLAG, &given_prefer_near, NULL,
+     "in a group: come first for what is sent on this member's node"},
     {"exchange", 'x', OPTION_TEXT, &given_options.exchange, "NAME",
      "exchange (default: the namespace's own)"},
     {"count", 'n', OPTION_NUMBER, &given_count, "N", "end after N replies"},
@@ -141,6 +144,7 @@ static int cmd_reply(struct ctl *ctl)
     if (ctl->argument_count == 0) {
         return ctl_usage("reply: give the topics as a MATCHER, as for `es sub`");
     }
+    given_options.policy = given_prefer_near ? RG_PREFER_NEAR : RG_DROP_OLD;
     int result = message_subscribe(ctl, &given_options, &answering.subscription);
     if (result != 0) {
         return result;

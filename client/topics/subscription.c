@@ -132,7 +132,7 @@ static void subscription_free(struct rg_subscription *self)
 
 static int options_check(const struct rg_subscribe_options *options)
 {
-    if (((unsigned) options->policy & ~(unsigned) RG_NO_ECHO) > RG_WAIT) {
+    if (((unsigned) options->policy & ~(unsigned) (RG_NO_ECHO | RG_PREFER_NEAR)) > RG_WAIT) {
         return error_note(ERR_USAGE, "rg_subscribe: unknown policy %d", (int) options->policy);
     }
     if (options->matcher_count > 64) {
@@ -157,14 +157,15 @@ static int options_check(const struct rg_subscribe_options *options)
 static void request_build(struct buf *out, const char *client_name,
                           const struct rg_subscribe_options *options)
 {
-    unsigned policy = (unsigned) options->policy & ~(unsigned) RG_NO_ECHO;
+    unsigned policy = (unsigned) options->policy & ~(unsigned) (RG_NO_ECHO | RG_PREFER_NEAR);
     Railgun__EsSubscribe request = {
         MESSAGE(es_subscribe),
         .exchange = borrowed(options->exchange),
         .n_matchers = options->matcher_count,
         .group = borrowed(options->group),
         .consumer = borrowed(options->name != NULL ? options->name : client_name),
-        UNLESS_0(no_echo, policy != (unsigned) options->policy),
+        UNLESS_0(no_echo, (options->policy & RG_NO_ECHO) != 0),
+        UNLESS_0(prefer_near, (options->policy & RG_PREFER_NEAR) != 0),
         /* both enums have the same numbers */
         UNLESS_0(policy, (Railgun__EsSubscribe__Policy) policy),
         UNLESS_0(max_messages, options->max_messages),

@@ -139,10 +139,10 @@ static void join_port_on_timer(struct wheel_timer *timer, void *ud)
     }
 }
 
-int join_port_open(struct loop *loop, uint16_t port, const uint8_t secret_key[32], join_ask_fn *ask,
-                   void *ud, struct join_port **ret_port)
+int join_port_open(struct loop *loop, uint16_t port, bool is_local, const uint8_t secret_key[32],
+                   join_ask_fn *ask, void *ud, struct join_port **ret_port)
 {
-    int fd = bus_listen_tcp(port);
+    int fd = bus_listen_tcp(port, is_local);
     if (fd < 0) {
         return fd;
     }

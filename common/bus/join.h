@@ -17,9 +17,10 @@ struct join_port;
 /* A machine asks a question. Answer it now or later with join_port_answer, or never. */
 typedef void join_ask_fn(void *ud, uint64_t asker, struct span question);
 
-/* Listen on all addresses. Returns 0; ERR_LOCKED if another process has the port; or ERR_IO. */
-int join_port_open(struct loop *loop, uint16_t port, const uint8_t secret_key[32], join_ask_fn *ask,
-                   void *ud, struct join_port **ret_port);
+/* Listen on all addresses. Returns 0; ERR_LOCKED if another process has the port; or ERR_IO.
+ * `is_local`: only at 127.0.0.1. */
+int join_port_open(struct loop *loop, uint16_t port, bool is_local, const uint8_t secret_key[32],
+                   join_ask_fn *ask, void *ud, struct join_port **ret_port);
 void join_port_close(struct join_port **self); /* accepts NULL */
 /* Answer a question. Does nothing if the asker has disconnected. */
 void join_port_answer(struct join_port *self, uint64_t asker, struct span answer);

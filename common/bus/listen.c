@@ -163,14 +163,15 @@ int bus_bind(struct bus *self)
 /* --- for other nodes --- */
 
 /* Listen on IPv4 and IPv6, or only on IPv4 if the system has no IPv6. */
-int bus_listen_tcp(uint16_t port)
+int bus_listen_tcp(uint16_t port, bool is_local)
 {
     struct sockaddr_in6 any6 = {.sin6_family = AF_INET6, .sin6_port = htons(port)};
     struct sockaddr_in any4 = {.sin_family = AF_INET, .sin_port = htons(port)};
     int yes = 1;
     int no = 0;
 
-    int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    any4.sin_addr.s_addr = htonl(is_local ? INADDR_LOOPBACK : INADDR_ANY);
+    int fd = is_local ? -1 : socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     bool has_ipv6 = fd >= 0;
     if (!has_ipv6) {
         fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -194,7 +195,7 @@ int bus_listen_tcp(uint16_t port)
     return fd;
 }
 
-int bus_listen(struct bus *self, uint16_t cluster_port)
+int bus_listen(struct bus *self, uint16_t cluster_port, bool is_local)
 {
     char endpoint[32];
     uint16_t port = bus_port(cluster_port, self->name);
@@ -206,7 +207,7 @@ int bus_listen(struct bus *self, uint16_t cluster_port)
     if (port == 0) {
         return ERR_IO;
     }
-    int fd = bus_listen_tcp(port);
+    int fd = bus_listen_tcp(port, is_local);
     if (fd < 0) {
         return fd;
     }

@@ -29,8 +29,9 @@ int bus_set_identity(struct bus *self, const struct bus_identity *identity);
  * above 65535. */
 uint16_t bus_port(uint16_t cluster_port, const char *daemon);
 /* Listen for known nodes at this daemon's port, on all addresses. Needs an identity. Returns 0,
- * also if it listens there already; ERR_LOCKED if another process has the port; or ERR_IO. */
-int bus_listen(struct bus *self, uint16_t cluster_port);
+ * also if it listens there already; ERR_LOCKED if another process has the port; or ERR_IO.
+ * `is_local`: only at 127.0.0.1. */
+int bus_listen(struct bus *self, uint16_t cluster_port, bool is_local);
 
 struct bus_node {
     uint32_t node;

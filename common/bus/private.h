@@ -299,8 +299,8 @@ void bus_listener_init(struct bus_listener *self, struct bus *bus);
 /* Wait until peers have read our last answers and disconnected, but no longer than a second. */
 void bus_listener_close(struct bus_listener *self, unsigned accepted);
 /* A listening TCP socket on all addresses. Returns a descriptor >= 0; ERR_LOCKED: another process
- * has the port; ERR_IO. */
-int bus_listen_tcp(uint16_t port);
+ * has the port; ERR_IO. `is_local`: only at 127.0.0.1. */
+int bus_listen_tcp(uint16_t port, bool is_local);
 
 /* --- nodes.c --- */
 

@@ -37,7 +37,7 @@ int nodes_begin(struct bus *bus, const struct cluster_identity *identity)
     memcpy(us.public_key, identity->self.public_key, BUS_KEY_SIZE);
     memcpy(us.secret_key, identity->secret_key, BUS_KEY_SIZE);
     int error = bus_set_identity(bus, &us);
-    return error != 0 ? error : bus_listen(bus, identity->self.port);
+    return error != 0 ? error : bus_listen(bus, identity->self.port, identity->is_local);
 }
 
 void nodes_tell(struct bus *bus, const struct cluster_identity *identity,

@@ -213,6 +213,7 @@ int cluster_identity_read(struct span bytes, struct cluster_identity *ret_identi
     if (!is_valid) {
         return ERR_BAD_FORMAT;
     }
+    identity.is_local = message->is_local != 0;
     *ret_identity = identity;
     return 0;
 }
@@ -224,7 +225,8 @@ void cluster_identity_write(const struct cluster_identity *self, struct buf *out
                     span_make(self->cluster.bytes, sizeof(self->cluster.bytes)));
     cluster_node_write(&self->self, &part);
     VIEW_WRITE(out, cluster_identity, WITH(self, buf_span(&part)),
-               WITH(secret_key, span_make(self->secret_key, CLUSTER_KEY_SIZE)));
+               WITH(secret_key, span_make(self->secret_key, CLUSTER_KEY_SIZE)),
+               .is_local = self->is_local);
     if (self->contact.node != 0) {
         buf_reset(&part);
         cluster_node_write(&self->contact, &part);

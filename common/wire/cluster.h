@@ -71,7 +71,14 @@ struct cluster_identity {
     struct cluster_node self;
     uint8_t secret_key[CLUSTER_KEY_SIZE];
     struct cluster_node contact; /* the node through which it joined; 0: it founded the cluster */
+    bool is_local;               /* see cluster_is_local */
 };
+
+/* With this value of cluster.advertise, all nodes are on one machine, and listen on loopback. */
+static inline bool cluster_is_local(const char *advertise)
+{
+    return span_is(span_of(advertise), "127.0.0.1");
+}
 
 /* Each function that reads returns 0 or ERR_BAD_FORMAT. */
 struct Railgun__ClusterNode;

@@ -85,9 +85,9 @@ void es_header_append(struct buf *headers, struct span name, struct span value);
  * end, or ERR_PROTOCOL. It does not check `messages`: use es_next. */
 int es_block_next(struct span *rest, struct es_block_view *ret_block);
 uint64_t es_block_id(const struct es_block_view *block, uint32_t index);
-/* Append one block. `ids` are in the machine's byte order. `messages` are fields written by
- * es_append. */
-void es_block_append(struct buf *out, const uint64_t *ids, uint32_t id_count, uint32_t count,
-                     bool is_group, uint64_t request, uint32_t timeout_ms, struct span messages);
+/* Append one block. `ids` replace those of `block`, and are in the machine's byte order.
+ * Its `messages` are fields written by es_append. */
+void es_block_append(struct buf *out, const uint64_t *ids, uint32_t id_count,
+                     const struct es_block_view *block);
 
 #endif

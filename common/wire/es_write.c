@@ -46,9 +46,8 @@ void es_header_append(struct buf *headers, struct span name, struct span value)
 /* The fields of a block before its messages take at most this many bytes, plus the ids. */
 enum { BLOCK_HEAD_BYTES_MAX = 64 };
 
-static uint8_t *block_head_put(uint8_t *at, const uint64_t *ids, uint32_t id_count, uint32_t count,
-                               bool is_group, uint64_t request, uint32_t timeout_ms,
-                               size_t messages_size)
+static uint8_t *block_head_put(uint8_t *at, const uint64_t *ids, uint32_t id_count,
+                               const struct es_block_view *block)
 {
     if (id_count != 0) {
         at = pb_put_varint(pb_put_tag(at, ES_BLOCK__IDS, PB_BYTES), (uint64_t) id_count * 8);
@@ -56,40 +55,44 @@ static uint8_t *block_head_put(uint8_t *at, const uint64_t *ids, uint32_t id_cou
             bytes_put_u64(at, ids[i]);
         }
     }
-    if (count != 0) {
-        at = pb_put_varint(pb_put_tag(at, ES_BLOCK__COUNT, PB_VARINT), count);
+    if (block->count != 0) {
+        at = pb_put_varint(pb_put_tag(at, ES_BLOCK__COUNT, PB_VARINT), block->count);
     }
-    if (is_group) {
+    if (block->is_group) {
         at = pb_put_varint(pb_put_tag(at, ES_BLOCK__IS_GROUP, PB_VARINT), 1);
     }
-    if (request != 0) {
+    if (block->request != 0) {
         at = pb_put_tag(at, ES_BLOCK__REQUEST, PB_FIXED64);
-        bytes_put_u64(at, request);
+        bytes_put_u64(at, block->request);
         at += 8;
     }
-    if (timeout_ms != 0) {
-        at = pb_put_varint(pb_put_tag(at, ES_BLOCK__TIMEOUT_MS, PB_VARINT), timeout_ms);
+    if (block->timeout_ms != 0) {
+        at = pb_put_varint(pb_put_tag(at, ES_BLOCK__TIMEOUT_MS, PB_VARINT), block->timeout_ms);
     }
-    return pb_put_varint(pb_put_tag(at, ES_BLOCK__MESSAGES, PB_BYTES), messages_size);
+    if (block->detours != 0) {
+        at = pb_put_varint(pb_put_tag(at, ES_BLOCK__DETOURS, PB_VARINT), block->detours);
+    }
+    return pb_put_varint(pb_put_tag(at, ES_BLOCK__MESSAGES, PB_BYTES), block->messages.size);
 }
 
-void es_block_append(struct buf *out, const uint64_t *ids, uint32_t id_count, uint32_t count,
-                     bool is_group, uint64_t request, uint32_t timeout_ms, struct span messages)
+void es_block_append(struct buf *out, const uint64_t *ids, uint32_t id_count,
+                     const struct es_block_view *block)
 {
-    size_t head = 1 + pb_varint_size(messages.size);
+    size_t head = 1 + pb_varint_size(block->messages.size);
     head += id_count != 0 ? 1 + pb_varint_size((uint64_t) id_count * 8) + (size_t) id_count * 8 : 0;
-    head += count != 0 ? 1 + pb_varint_size(count) : 0;
-    head += is_group ? 2 : 0;
-    head += request != 0 ? 1 + 8 : 0;
-    head += timeout_ms != 0 ? 1 + pb_varint_size(timeout_ms) : 0;
+    head += block->count != 0 ? 1 + pb_varint_size(block->count) : 0;
+    head += block->is_group ? 2 : 0;
+    head += block->request != 0 ? 1 + 8 : 0;
+    head += block->detours != 0 ? 1 + pb_varint_size(block->detours) : 0;
+    head += block->timeout_ms != 0 ? 1 + pb_varint_size(block->timeout_ms) : 0;
 
-    uint8_t *start = buf_reserve(out, BLOCK_HEAD_BYTES_MAX + head + messages.size);
+    uint8_t *start = buf_reserve(out, BLOCK_HEAD_BYTES_MAX + head + block->messages.size);
     uint8_t *at =
-        pb_put_varint(pb_put_tag(start, ES_FORWARD__BLOCKS, PB_BYTES), head + messages.size);
-    at = block_head_put(at, ids, id_count, count, is_group, request, timeout_ms, messages.size);
-    if (messages.size != 0) {
-        memcpy(at, messages.data, messages.size);
-        at += messages.size;
+        pb_put_varint(pb_put_tag(start, ES_FORWARD__BLOCKS, PB_BYTES), head + block->messages.size);
+    at = block_head_put(at, ids, id_count, block);
+    if (block->messages.size != 0) {
+        memcpy(at, block->messages.data, block->messages.size);
+        at += block->messages.size;
     }
     buf_advance(out, (size_t) (at - start));
 }

@@ -82,7 +82,7 @@ static void send_bytes(struct socket *self, struct buf *bytes)
     buf_release(bytes);
 }
 
-static void socket_quiet(void *ud)
+static void socket_ping(void *ud)
 {
     const struct socket *self = ud;
     outlet_send(self->session, 0, 0, BODY(PING), (struct span){0});
@@ -251,7 +251,8 @@ static void upgrade(struct web_call *call)
                                          .send_messages = outlet_send_messages};
     static const struct conn_protocol protocol = {.on_input = socket_input,
                                                   .on_last = socket_last,
-                                                  .on_quiet = socket_quiet,
+                                                  .ping = socket_ping,
+                                                  .has_heartbeats = true,
                                                   .on_closed = socket_closed};
     const char *key = web_header(call, "Sec-WebSocket-Key");
     const char *namespace_ = web_param(call, "namespace");

@@ -229,6 +229,7 @@ static void subscribe(struct web_call *call)
     struct span name = param(call, "policy");
     LOCAL_BUF(body);
     bool is_sticky = false;
+    bool is_near = false;
     uint64_t messages_max = 0;
     size_t policy = 0;
     while (name.size != 0 && policies[policy] != NULL && !span_is(name, policies[policy])) {
@@ -239,6 +240,7 @@ static void subscribe(struct web_call *call)
     } else if (str_ends_with(web_param(call, "topic"), ".")) {
         web_fail(call, ERR_BAD_REQUEST, "the matcher ends with a dot; in a URL, write # as %23");
     } else if (web_param_flag(call, "sticky", &is_sticky) &&
+               web_param_flag(call, "prefer_near", &is_near) &&
                web_param_number(call, "max_messages", UINT32_MAX, &messages_max)) {
         call->events = &events;
         call->ends_with_client = true;
@@ -248,7 +250,8 @@ static void subscribe(struct web_call *call)
         }
         VIEW_WRITE(&body, es_subscribe, WITH(group, param(call, "group")),
                    WITH(policy, (uint32_t) policy), WITH(max_messages, (uint32_t) messages_max),
-                   WITH(sticky_by_key, is_sticky), WITH(consumer, span_of("http")));
+                   WITH(sticky_by_key, is_sticky), .prefer_near = is_near,
+                   WITH(consumer, span_of("http")));
         web_ask(call, CHANNEL, BODY(ES_SUBSCRIBE), buf_span(&body));
     }
 }
@@ -315,8 +318,8 @@ static void reply(struct web_call *call)
 
 static const struct web_route routes[] = {
     {"POST", "/v1/topics/{topic}", publish, "exchange key", WEB_BODY_IN_PIECES},
-    {"GET", "/v1/topics/{topic}", subscribe, "exchange group sticky policy max_messages",
-     WEB_VIEWER},
+    {"GET", "/v1/topics/{topic}", subscribe,
+     "exchange group prefer_near sticky policy max_messages", WEB_VIEWER},
     {"POST", "/v1/requests/{topic}", request, "exchange key timeout replies", 0},
     {"POST", "/v1/replies/{address}", reply, "key", 0},
     {0},

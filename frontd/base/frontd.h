@@ -48,6 +48,7 @@ struct frontd {
     struct channels *channels;
     struct crowd *crowd;
     struct watchers *watchers;
+    struct open_requests *open_requests;
     struct to_logd *logd;
     struct peers *peers;
     struct stored *stored;

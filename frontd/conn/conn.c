@@ -418,20 +418,33 @@ static bool conn_frame_is_slow(const struct conn *self, uint64_t now_ms)
     return self->partial_size < (now_ms - self->partial_since_ms) / 1000 * FRAME_RATE_MIN;
 }
 
-static void conn_ping_if_quiet(struct conn *self, uint64_t now_ms)
+uint64_t conn_heard_ms(const struct conn *self)
 {
-    if (now_ms - self->sent_ms < self->heartbeat_ms || !outq_is_empty(&self->out)) {
-        return;
+    return self->is_blocked ? conn_now_ms(self) : self->received_ms;
+}
+
+bool conn_ping(struct conn *self)
+{
+    if (!conn_takes_frames(self) || (self->protocol != NULL && self->protocol->ping == NULL)) {
+        return false;
     }
     if (self->protocol != NULL) {
-        self->protocol->on_quiet(self->protocol_ud);
+        self->protocol->ping(self->protocol_ud);
     } else {
         LOCAL_BUF(frame);
         frame_append(&frame, 0, 0, RAILGUN__FRAME__BODY_PING, (struct span){0});
         struct span part = buf_span(&frame);
         conn_send(self, &part, 1, NULL);
     }
-    self->sent_ms = now_ms;
+    return true;
+}
+
+static void conn_ping_if_quiet(struct conn *self, uint64_t now_ms)
+{
+    if (now_ms - self->sent_ms >= self->heartbeat_ms && outq_is_empty(&self->out) &&
+        conn_ping(self)) {
+        self->sent_ms = now_ms;
+    }
 }
 
 static void conn_timer_fire(struct wheel_timer *timer, void *ud)
@@ -445,7 +458,7 @@ static void conn_timer_fire(struct wheel_timer *timer, void *ud)
         conn_abort(self);
         return;
     }
-    if (self->protocol != NULL && self->protocol->on_quiet == NULL) {
+    if (self->protocol != NULL && !self->protocol->has_heartbeats) {
         return;
     }
     if (self->sm.state == CONN_CONNECTED && self->refusal != 0 && self->protocol == NULL &&

@@ -62,8 +62,10 @@ struct conn_protocol {
     /* The connection is about to finish: this is the last chance to send. `error` and `detail` are
      * those of conn_fail, or 0 and NULL. */
     void (*on_last)(void *ud, int error, const char *detail);
-    /* Send a heartbeat. NULL: conn watches neither the time for Hello nor silence. */
-    void (*on_quiet)(void *ud);
+    /* Send something that the client answers. NULL: the protocol has no such thing. */
+    void (*ping)(void *ud);
+    /* Needs `ping`. Without it, conn watches neither the time for Hello nor silence. */
+    bool has_heartbeats;
     /* As in conn_events, and called before them. on_room may be NULL. */
     void (*on_room)(void *ud);
     void (*on_closed)(void *ud);
@@ -171,6 +173,10 @@ void conn_wake(struct conn *self);
 bool conn_keep_input(struct conn *self, uint64_t bytes);
 /* When something was last written to the socket. */
 uint64_t conn_sent_ms(const struct conn *self);
+/* When the last input came. While nothing is read, it is the current time. */
+uint64_t conn_heard_ms(const struct conn *self);
+/* Send something that the client answers. Returns false if that is not possible. */
+bool conn_ping(struct conn *self);
 
 /* Send an Error for the whole connection, then close it. Does nothing if it is closing already. */
 void conn_fail(struct conn *self, int error, const char *detail);

@@ -198,7 +198,8 @@ static void ask(struct dashboard *self, struct http_request *request, uint32_t t
 {
     static const struct gateway_protocol protocol = {
         .outlet = {GATEWAY_OUTLET("railgun")},
-        .conn = {ask_input, .on_last = ask_last, .on_quiet = ask_quiet, .on_closed = ask_closed},
+        .conn = {ask_input, .on_last = ask_last, .ping = ask_quiet, .has_heartbeats = true,
+                 .on_closed = ask_closed},
         .step = ask_step,
         .steps_max = UINT16_MAX,
         .on_frame = ask_frame,

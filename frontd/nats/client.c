@@ -178,6 +178,11 @@ static bool knows_streams(struct nats_client *self)
     return false;
 }
 
+static void client_ping(void *ud)
+{
+    send_text(ud, "PING\r\n");
+}
+
 static void client_tick(struct wheel_timer *timer, void *ud)
 {
     struct nats_client *self = ud;
@@ -188,7 +193,7 @@ static void client_tick(struct wheel_timer *timer, void *ud)
     } else if (self->pings++ > PINGS_MAX) {
         conn_fail(self->gateway.conn, ERR_HEARTBEAT_LOST, NULL);
     } else if (self->pings > 1) {
-        send_text(self, "PING\r\n");
+        client_ping(self);
     }
     loop_timer_start(frontd->loop, timer, PING_HEARTBEATS * frontd->settings->heartbeat_ms);
 }
@@ -407,7 +412,7 @@ static void nats_begin(void *state, struct session *session)
 {
     static const struct gateway_protocol protocol = {
         .outlet = {GATEWAY_OUTLET("nats"), .key_start = nats_key_start},
-        .conn = {client_input, client_end, client_last, .on_closed = client_closed},
+        .conn = {client_input, client_end, client_last, client_ping, .on_closed = client_closed},
         .step = client_step,
         .steps_max = STEPS_PER_TURN,
         .on_frame = client_frame,

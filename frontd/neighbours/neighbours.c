@@ -411,8 +411,7 @@ static void neighbours_turn_end(void *ud)
 }
 
 bool neighbours_forward(struct neighbours *self, unsigned frontd, const uint64_t *ids,
-                        uint32_t id_count, uint32_t count, bool is_group, uint64_t request,
-                        uint32_t timeout_ms, struct span messages)
+                        uint32_t id_count, const struct es_block_view *block)
 {
     struct neighbour *neighbour = neighbour_at(self, frontd);
     if (neighbour == NULL) {
@@ -423,8 +422,7 @@ bool neighbours_forward(struct neighbours *self, unsigned frontd, const uint64_t
         /* if reserving fails, the buffer grows by doubling */
         (void) buf_reserve(&neighbour->gathered, GATHER_BYTES);
     }
-    es_block_append(&neighbour->gathered, ids, id_count, count, is_group, request, timeout_ms,
-                    messages);
+    es_block_append(&neighbour->gathered, ids, id_count, block);
     neighbour->turn_bytes += neighbour->gathered.size - before;
     if (neighbour->gathered.size >= GATHER_BYTES - (GATHER_BYTES >> 3)) {
         neighbour_flush(neighbour);

@@ -9,6 +9,7 @@
 
 #include "common/base/span.h"
 #include "common/bus/bus.h"
+#include "common/wire/es.h"
 
 #include "common/run/owner.h"
 #include "frontd/base/frontd.h"
@@ -42,8 +43,7 @@ unsigned neighbours_count(const struct neighbours *self); /* neighbours with a s
 /* Forward a run of messages to subscriptions on another frontd. Copies the bytes; they are sent at
  * the end of the turn. Returns false if there is no session. */
 bool neighbours_forward(struct neighbours *self, unsigned frontd, const uint64_t *ids,
-                        uint32_t id_count, uint32_t count, bool is_group, uint64_t request,
-                        uint32_t timeout_ms, struct span messages);
+                        uint32_t id_count, const struct es_block_view *block);
 /* Send a one-way message after the messages forwarded so far. Returns false if there is no
  * session. */
 bool neighbours_tell(struct neighbours *self, unsigned frontd, uint16_t type, struct span meta);

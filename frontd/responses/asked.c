@@ -12,6 +12,7 @@
 
 #include "frontd/switch/inlet.h"
 #include "frontd/responses/given.h"
+#include "frontd/switch/open_requests.h"
 #include "frontd/switch/switch.h"
 
 enum {
@@ -42,6 +43,7 @@ struct asked_set {
 static void asked_free(struct asked *self)
 {
     mem_free(self->remotes);
+    mem_free(self->members);
     buf_release(&self->name);
     mem_free(self);
 }
@@ -154,6 +156,9 @@ static void asked_unlink(struct asked *self)
     sm_move(&self->sm, ASKED_ENDED);
     (void) hash64_remove(set->by_number, self->number);
     given_forget_all(&self->given);
+    while (self->member_count != 0) {
+        open_requests_remove(frontd->open_requests, self->members[--self->member_count]);
+    }
     wheel_cancel(loop_wheel(frontd->loop), &self->timer);
     if (self->claim != NULL) {
         routers_release(frontd->routers, &self->claim);
@@ -191,8 +196,12 @@ void asked_end(struct asked *self, int error, const char *detail)
 
 static void asked_late(struct wheel_timer *timer, void *ud)
 {
+    struct asked *self = ud;
     (void) timer;
-    asked_end((struct asked *) ud, ERR_RS_TIMEOUT, NULL);
+    for (size_t i = 0; self->replies == 0 && i < self->member_count; i++) {
+        open_requests_expired(self->set->frontd->open_requests, self->members[i]);
+    }
+    asked_end(self, ERR_RS_TIMEOUT, NULL);
 }
 
 static struct asked *asked_take(struct asked_set *self)
@@ -200,8 +209,10 @@ static struct asked *asked_take(struct asked_set *self)
     struct asked *asked = LIST_POP(&self->spare, struct asked, of_session);
     if (asked != NULL) {
         self->spare_count--;
-        *asked =
-            (struct asked){.remotes = asked->remotes, .remote_capacity = asked->remote_capacity};
+        *asked = (struct asked){.remotes = asked->remotes,
+                                .remote_capacity = asked->remote_capacity,
+                                .members = asked->members,
+                                .member_capacity = asked->member_capacity};
     } else {
         asked = MEM_NEW(struct asked);
     }
@@ -402,6 +413,18 @@ void asked_forwarded(struct asked *self, unsigned neighbour, uint32_t receivers)
     }
     remote->receivers += receivers;
     self->remote_left += receivers;
+}
+
+void asked_chosen(struct asked *self, uint64_t member)
+{
+    MEM_GROW(self->members, self->member_count, self->member_capacity, 2);
+    self->members[self->member_count++] = member;
+    open_requests_add(self->set->frontd->open_requests, member);
+}
+
+void asked_returned(struct asked *self)
+{
+    self->local_left++;
 }
 
 /* Remove up to `count` receivers at this neighbour. Returns how many were removed. */

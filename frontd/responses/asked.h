@@ -56,6 +56,9 @@ struct asked {
     struct asked_remote *remotes; /* the frontds to which the request was sent */
     size_t remote_count;
     size_t remote_capacity;
+    uint64_t *members; /* of groups, for which it counts in open_requests.h */
+    size_t member_count;
+    size_t member_capacity;
     uint64_t early; /* receivers that dropped the request while it was still being sent */
     bool is_sending;
     bool is_any_lost; /* a receiver got the request and was lost */
@@ -107,6 +110,9 @@ struct asked *asked_find_named(const struct asked_set *self, struct span namespa
  * ERR_RS_CLOSED if the requester could not take it, which ends the request. */
 int asked_reply(struct asked *self, const struct slice *message, bool *ret_is_more_wanted);
 void asked_forwarded(struct asked *self, unsigned neighbour, uint32_t receivers);
+void asked_chosen(struct asked *self, uint64_t member);
+/* The request is back, and waits for another member: that counts as a local receiver. */
+void asked_returned(struct asked *self);
 /* `count` receivers, here (ROUTE_LOCAL) or at this neighbour, will not reply. */
 void asked_receivers_gone(struct asked *self, unsigned neighbour, uint32_t count,
                           bool is_undelivered);

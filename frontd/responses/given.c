@@ -12,6 +12,7 @@
 #include "common/wire/router.view.h"
 
 #include "frontd/neighbours/neighbours.h"
+#include "frontd/switch/open_requests.h"
 #include "frontd/switch/switch.h"
 
 enum {
@@ -89,6 +90,9 @@ void given_forget(struct given *self)
 {
     struct given_set *set = self->set;
     (void) hash_remove(set->by_key, key_span(&self->key));
+    if (self->member != 0) {
+        open_requests_remove(set->frontd->open_requests, self->member);
+    }
     list_remove(&self->of_session);
     list_remove(&self->of_request);
     list_remove(&self->of_age);
@@ -137,7 +141,7 @@ static struct given *given_new(struct given_set *self)
 }
 
 void given_add(struct given_set *self, struct session *session, const struct given_key *key,
-               struct list *of_request, uint32_t timeout_ms)
+               struct list *of_request, uint32_t timeout_ms, uint64_t member)
 {
     struct given *given = given_find(self, key);
     if (given != NULL) {
@@ -149,6 +153,10 @@ void given_add(struct given_set *self, struct session *session, const struct giv
     given->session = session;
     given->count = 1;
     given->replying = 0;
+    given->member = member;
+    if (member != 0) {
+        open_requests_add(self->frontd->open_requests, member);
+    }
     (void) hash_put(self->by_key, key_span(&given->key), given); /* the key was not in the table */
     list_push_back(&session->awaiting, &given->of_session);
     list_push_back(&self->by_age, &given->of_age);

@@ -31,6 +31,7 @@ struct given {
     struct list of_age;
     struct wheel_timer timer; /* the deadline of a request of another frontd */
     struct given_set *set;
+    uint64_t member;         /* for which it counts in open_requests.h; 0: none */
     struct session *session; /* NULL: closed, but some of its replies are on their way */
     uint32_t count;          /* how many of the session's subscriptions got it */
     /* replies of this client that are on their way to the requester's frontd */
@@ -45,7 +46,7 @@ uint64_t given_set_count(const struct given_set *self);
  * `of_request`. For a request of another frontd, `of_request` is NULL, and the entry is forgotten
  * after timeout_ms. */
 void given_add(struct given_set *self, struct session *session, const struct given_key *key,
-               struct list *of_request, uint32_t timeout_ms);
+               struct list *of_request, uint32_t timeout_ms, uint64_t member);
 /* Returns NULL if there is no such entry, or if it was forgotten. */
 struct given *given_find(const struct given_set *self, const struct given_key *key);
 void given_forget(struct given *self);

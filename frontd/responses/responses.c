@@ -10,6 +10,8 @@
 #include "common/wire/bus.pb-c.h"
 
 #include "frontd/responses/private.h"
+#include "frontd/switch/messages.h"
+#include "frontd/switch/reroute.h"
 #include "frontd/switch/switch.h"
 
 enum { NUMBER_SIZE = 8 };
@@ -75,7 +77,7 @@ void responses_count(const struct responses *self, struct responses_counts *ret_
 /* --- receivers --- */
 
 void responses_delivered(struct responses *self, struct session *responder, unsigned origin,
-                         uint64_t request, uint32_t timeout_ms)
+                         uint64_t request, uint32_t timeout_ms, uint64_t member)
 {
     struct given_key key = {responder->publisher, origin, request};
     struct list *of_request = NULL;
@@ -86,7 +88,16 @@ void responses_delivered(struct responses *self, struct session *responder, unsi
         }
         of_request = &asked->given;
     }
-    given_add(self->given, responder, &key, of_request, timeout_ms);
+    given_add(self->given, responder, &key, of_request, timeout_ms,
+              origin != ROUTE_LOCAL ? member : 0);
+}
+
+void responses_chosen(struct responses *self, uint64_t request, uint64_t member)
+{
+    struct asked *asked = asked_find(self->asked, request);
+    if (asked != NULL) {
+        asked_chosen(asked, member);
+    }
 }
 
 static void lost_one(struct responses *self, unsigned from, uint64_t request, bool is_undelivered)
@@ -139,6 +150,7 @@ bool responses_take_back(struct responses *self, struct session *responder, stru
     }
     run->request = address.request;
     run->origin = origin;
+    run->refused_by = given->member;
     run->timeout_ms = due_ms > now_ms ? (uint32_t) (due_ms - now_ms) : 1;
     if (--given->count == 0) {
         given_forget(given);
@@ -236,11 +248,42 @@ void responses_on_reply(struct responses *self, struct bus_message *message)
     (void) bus_reply(bus, message->ticket, &out);
 }
 
+/* Look for another member of the group. */
+static void take_returned(struct responses *self, uint64_t request, struct span bytes)
+{
+    struct frontd *frontd = self->frontd;
+    struct rs_returned_view returned = rs_returned_view(bytes);
+    struct asked *asked = asked_find(self->asked, request);
+    struct exchange *exchange = NULL;
+    uint64_t now_ms = loop_now_ms(frontd->loop);
+    if (asked == NULL || asked->due_ms <= now_ms || !messages_are_sound(returned.message, 1) ||
+        exchanges_ref(frontd->exchanges, asked->session->namespace_, returned.exchange,
+                      &exchange) != 0) {
+        return;
+    }
+    struct run run = {
+        .messages = returned.message,
+        .count = 1,
+        .request = request,
+        .origin = ROUTE_LOCAL,
+        .timeout_ms = (uint32_t) (asked->due_ms - now_ms),
+        .detours = returned.detours,
+    };
+    reroute_add(frontd, returned.member, exchange, returned.group);
+    if (reroute_take(frontd, returned.member, &run, false)) {
+        asked_returned(asked);
+    }
+    exchanges_unref(frontd->exchanges, &exchange);
+}
+
 void responses_on_lost(struct responses *self, unsigned from, const struct bus_message *message)
 {
     /* If the rest is malformed, ignore it: the requests in it end with their timeout. */
     struct rs_lost_view lost = rs_lost_view(message->meta);
     for (uint64_t request = 0; view_next_number(&lost.requests, &request);) {
+        if (lost.returned.size != 0) {
+            take_returned(self, request, lost.returned);
+        }
         lost_one(self, from, request, lost.undelivered);
     }
 }

@@ -32,9 +32,11 @@ struct asked_set *responses_asked(const struct responses *self);
  * `receivers` instead. Then it is not reported. */
 
 /* A request of the frontd `origin` (ROUTE_LOCAL: this one) was written to the output of this
- * session. Nobody waits for a reply after timeout_ms. */
+ * session. Nobody waits for a reply after timeout_ms. `member` is 0 outside groups. */
 void responses_delivered(struct responses *self, struct session *responder, unsigned origin,
-                         uint64_t request, uint32_t timeout_ms);
+                         uint64_t request, uint32_t timeout_ms, uint64_t member);
+/* One of our requests was given to this member of a group, on any frontd. */
+void responses_chosen(struct responses *self, uint64_t request, uint64_t member);
 /* A subscription got the request and dropped it, or the subscription does not exist. */
 void responses_undelivered(struct responses *self, unsigned origin, uint64_t request);
 /* During switch_run: one of our requests was forwarded to `receivers` subscriptions of this

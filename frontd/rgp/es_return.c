@@ -17,6 +17,7 @@
 #include "frontd/switch/messages.h"
 #include "frontd/responses/responses.h"
 #include "frontd/routes/routes.h"
+#include "frontd/switch/reroute.h"
 #include "frontd/switch/switch.h"
 
 struct es_return {
@@ -76,6 +77,10 @@ static int return_one(struct session *session, struct exchange *exchange, struct
     if (route != NULL) {
         switch_to_group(frontd, exchange, route, group, &run, &result);
         run_release(&run);
+    }
+    if (run.refused_by != 0 && result.receivers == 0 &&
+        reroute_take(frontd, run.refused_by, &run, true)) {
+        return 0;
     }
     if (run.request != 0 && (result.receivers == 0 || result.is_forwarded)) {
         responses_gone_from_here(frontd->responses, &run);

@@ -153,6 +153,10 @@ static bool subscribe_options(const struct session *self, const struct frame_vie
             return problem_set(problem, ERR_BAD_REQUEST, "%s", reason);
         }
     }
+    options->prefer_near = subscribe->prefer_near != 0;
+    if (options->prefer_near && options->group.size == 0) {
+        return problem_set(problem, ERR_BAD_REQUEST, "prefer_near: for groups only");
+    }
     options->sticky_by_key = subscribe->sticky_by_key != 0;
     if (options->sticky_by_key && options->group.size == 0) {
         return problem_set(problem, ERR_BAD_REQUEST, "sticky_by_key: for groups only");

@@ -170,6 +170,7 @@ static void build_members(struct route_builder *builder, const struct route_memb
     };
     for (uint64_t id = 0; view_next_number(&ids, &id);) {
         *builder->ids++ = id;
+        members->has_near |= (id & NEAR_ID_BIT) != 0 && name_node(view->frontd) == 0;
         tagged += id >> TAG_SHIFT >= TAG_MIN;
     }
     if (tagged > 1 && name_instance(view->frontd) < NUMBERS_OWN_MAX) {

@@ -26,9 +26,14 @@
 #include "frontd/routes/exchange.h"
 #include "frontd/base/frontd.h"
 
+/* Set in the ids of members with `prefer_near`. It counts only on their own node: version 0.3.0
+ * sets it at random. */
+#define NEAR_ID_BIT (UINT64_C(1) << 47)
+
 struct route_members { /* subscriptions on one frontd */
     uint32_t frontd;   /* number of the frontd */
     bool is_local;
+    bool has_near; /* it is on this node, and an id has NEAR_ID_BIT */
     uint32_t count;
     uint32_t tagged; /* so many of the last ids have tags (tags.h); then all are sorted */
     const uint64_t *ids;

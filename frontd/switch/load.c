@@ -25,6 +25,7 @@ struct switch_load {
     uint64_t queued;
     unsigned frontd;
     bool has_credit;
+    enum member_state state;
 };
 
 /* An EsLoad message that is being built. */
@@ -34,6 +35,7 @@ struct telling {
     struct buf ids;
     struct buf queued;
     struct buf has_credit;
+    struct buf states;
     unsigned count;
 };
 
@@ -44,40 +46,50 @@ static void tell_fire(struct wheel_timer *timer, void *ud)
     switch_tell_loads(self->frontd);
 }
 
+static void switch_end(void *ud)
+{
+    struct switch_state *self = ud;
+    bits_release(&self->cut_nodes);
+}
+
 struct switch_state *switch_new(struct owner *owner, struct frontd *frontd)
 {
     struct switch_state *self = OWNER_NEW(owner, struct switch_state);
     self->frontd = frontd;
     prng_init(&self->prng, entropy_u64());
     self->loads = owner_hash64(owner, mem_free);
-    self->departed = departed_new(owner, frontd);
+    self->reroute = reroute_new(owner, frontd);
     list_init(&self->changed);
     list_init(&self->told);
     owner_timer(owner, &self->timer, tell_fire, self);
     owner_buf(owner, &self->gone);
     owner_buf(owner, &self->scratch);
+    owner_on_end(owner, switch_end, self);
     return self;
 }
 
 /* --- members on other frontds --- */
 
-bool switch_load_of(const struct switch_state *self, uint64_t id, uint64_t *ret_queued)
+bool switch_load_of(const struct switch_state *self, uint64_t id, struct switch_pick *ret_pick)
 {
     const struct switch_load *load = hash64_get(self->loads, id);
-    *ret_queued = load != NULL ? load->queued : 0;
+    *ret_pick = (struct switch_pick){.id = id};
+    if (load != NULL) {
+        ret_pick->queued = load->queued;
+        ret_pick->state = load->state;
+    }
     return load == NULL || load->has_credit;
 }
 
-static void load_put(struct switch_state *self, unsigned from, uint64_t id, uint64_t queued,
-                     bool has_credit)
+static void load_put(struct switch_state *self, const struct switch_load *told)
 {
-    struct switch_load *load = hash64_get(self->loads, id);
-    if (queued == 0 && has_credit) {
-        if (load != NULL) {
-            (void) hash64_remove(self->loads, id);
-            mem_free(load);
-            inlets_resume(self->frontd->inlets, id);
-        }
+    struct switch_load *load = hash64_get(self->loads, told->id);
+    bool is_idle = told->queued == 0 && told->has_credit;
+    if (is_idle && load != NULL) {
+        inlets_resume(self->frontd->inlets, told->id);
+    }
+    if (is_idle && told->state == MEMBER_READY) {
+        mem_free(hash64_remove(self->loads, told->id));
         return;
     }
     if (load == NULL) {
@@ -85,27 +97,39 @@ static void load_put(struct switch_state *self, unsigned from, uint64_t id, uint
             return; /* the member counts as idle; if it is not, its frontd picks another one */
         }
         load = MEM_NEW(struct switch_load);
-        load->id = id;
-        (void) hash64_put(self->loads, id, load); /* the key was not in the table */
+        (void) hash64_put(self->loads, told->id, load); /* the key was not in the table */
     }
-    load->frontd = from;
-    load->queued = queued;
-    load->has_credit = has_credit;
+    *load = *told;
 }
 
 void switch_on_load(struct frontd *frontd, unsigned from, const struct bus_message *message)
 {
     struct es_load_view loads = es_load_view(message->meta);
-    uint64_t id = 0;
-    uint64_t queued = 0;
+    struct switch_load told = {.frontd = from};
     uint64_t has_credit = 0;
-    while (view_next_number(&loads.ids, &id) && view_next_number(&loads.queued, &queued) &&
+    uint64_t state = 0;
+    while (view_next_number(&loads.ids, &told.id) &&
+           view_next_number(&loads.queued, &told.queued) &&
            view_next_number(&loads.has_credit, &has_credit)) {
-        load_put(frontd->switching, from, id, queued, has_credit != 0);
+        bool has_state = view_next_number(&loads.states, &state) && state <= MEMBER_SILENT;
+        told.has_credit = has_credit != 0;
+        told.state = has_state ? (enum member_state) state : MEMBER_READY;
+        load_put(frontd->switching, &told);
+    }
+}
+
+void switch_note_cut(struct frontd *frontd, uint32_t node, bool is_cut)
+{
+    if (is_cut) {
+        bits_add(&frontd->switching->cut_nodes, node);
+    } else {
+        bits_remove(&frontd->switching->cut_nodes, node);
     }
 }
 
 /* --- our members --- */
+
+static const struct member_load IDLE = {.told_credit = true};
 
 static void telling_send(struct telling *self)
 {
@@ -116,6 +140,7 @@ static void telling_send(struct telling *self)
     pb_append_bytes(&meta, ES_LOAD__IDS, buf_span(&self->ids));
     pb_append_bytes(&meta, ES_LOAD__QUEUED, buf_span(&self->queued));
     pb_append_bytes(&meta, ES_LOAD__HAS_CREDIT, buf_span(&self->has_credit));
+    pb_append_bytes(&meta, ES_LOAD__STATES, buf_span(&self->states));
     unsigned cursor = 0;
     int neighbour = self->neighbour;
     if (neighbour < 0) {
@@ -130,6 +155,7 @@ static void telling_send(struct telling *self)
     buf_reset(&self->ids);
     buf_reset(&self->queued);
     buf_reset(&self->has_credit);
+    buf_reset(&self->states);
     self->count = 0;
 }
 
@@ -139,15 +165,17 @@ static void telling_end(struct telling *self)
     buf_release(&self->ids);
     buf_release(&self->queued);
     buf_release(&self->has_credit);
+    buf_release(&self->states);
 }
 
-static void telling_add(struct telling *self, uint64_t id, uint64_t queued, bool has_credit)
+static void telling_add(struct telling *self, uint64_t id, const struct member_load *load)
 {
     bytes_put_u64(buf_reserve(&self->ids, 8), id);
     buf_advance(&self->ids, 8);
     uint8_t *at = buf_reserve(&self->queued, PB_VARINT_SIZE_MAX);
-    buf_advance(&self->queued, (size_t) (pb_put_varint(at, queued) - at));
-    buf_append_byte(&self->has_credit, has_credit ? 1 : 0);
+    buf_advance(&self->queued, (size_t) (pb_put_varint(at, load->told_queued) - at));
+    buf_append_byte(&self->has_credit, load->told_credit ? 1 : 0);
+    buf_append_byte(&self->states, load->told_state);
     if (++self->count == LOADS_IN_MESSAGE) {
         telling_send(self);
     }
@@ -159,10 +187,13 @@ static void telling_add_member(struct telling *self, struct subscription *member
 {
     load->told_queued = subscription_queued_bytes(member);
     load->told_credit = subscription_is_willing(member);
-    if (load->told_queued == 0 && load->told_credit) {
+    load->told_state = (uint8_t) health_state(member);
+    if (subscription_is_idle(member)) {
+        load->told_queued = 0;
+    } else if (load->told_queued == 0 && load->told_credit) {
         load->told_queued = 1;
     }
-    telling_add(self, subscription_id(member), load->told_queued, load->told_credit);
+    telling_add(self, subscription_id(member), load);
 }
 
 static void tell_later(struct switch_state *self)
@@ -175,7 +206,7 @@ static void tell_later(struct switch_state *self)
 /* Has the load changed much since it was last sent? */
 static bool load_is_old(struct subscription *member, const struct member_load *load)
 {
-    uint64_t queued = subscription_queued_bytes(member);
+    uint64_t queued = subscription_is_idle(member) ? 0 : subscription_queued_bytes(member);
     return subscription_is_willing(member) != load->told_credit ||
            queued > load->told_queued * 2 + QUEUED_STEP ||
            queued * 2 + QUEUED_STEP < load->told_queued;
@@ -187,7 +218,7 @@ void switch_tell_loads(struct frontd *frontd)
     struct telling telling = {.frontd = frontd, .neighbour = -1};
     self->is_urgent = false;
     for (size_t at = 0; at + 8 <= self->gone.size; at += 8) {
-        telling_add(&telling, bytes_get_u64(self->gone.data + at), 0, true);
+        telling_add(&telling, bytes_get_u64(self->gone.data + at), &IDLE);
     }
     buf_reset(&self->gone);
     LIST_EACH (struct member_load, load, &self->told, of_told) {
@@ -198,11 +229,11 @@ void switch_tell_loads(struct frontd *frontd)
     }
     LIST_POP_EACH (struct member_load, load, &self->changed, of_changed) {
         struct subscription *member = subscription_of_load(load);
-        if (!subscription_is_idle(member)) {
+        if (!subscription_is_idle(member) || health_state(member) != MEMBER_READY) {
             telling_add_member(&telling, member, load);
             list_move_back(&self->told, &load->of_told);
         } else if (list_is_linked(&load->of_told)) {
-            telling_add(&telling, subscription_id(member), 0, true);
+            telling_add(&telling, subscription_id(member), &IDLE);
             list_remove(&load->of_told);
         }
     }
@@ -212,14 +243,22 @@ void switch_tell_loads(struct frontd *frontd)
     }
 }
 
+void switch_tell_soon(struct frontd *frontd)
+{
+    struct switch_state *self = frontd->switching;
+    if (!self->is_urgent) {
+        self->is_urgent = true;
+        loop_timer_start(frontd->loop, &self->timer, TELL_URGENT_MS);
+    }
+}
+
 void switch_load_changed(struct frontd *frontd, struct subscription *member)
 {
     struct switch_state *self = frontd->switching;
     struct member_load *load = subscription_load(member);
     list_push_once(&self->changed, &load->of_changed);
-    if ((subscription_id(member) & WAIT_ID_BIT) != 0 && !self->is_urgent) {
-        self->is_urgent = true;
-        loop_timer_start(frontd->loop, &self->timer, TELL_URGENT_MS);
+    if ((subscription_id(member) & WAIT_ID_BIT) != 0) {
+        switch_tell_soon(frontd);
     }
     tell_later(self);
 }
@@ -244,8 +283,7 @@ void switch_neighbour_up(struct frontd *frontd, unsigned neighbour)
     struct switch_state *self = frontd->switching;
     struct telling telling = {.frontd = frontd, .neighbour = (int) neighbour};
     LIST_EACH (struct member_load, load, &self->told, of_told) {
-        telling_add(&telling, subscription_id(subscription_of_load(load)), load->told_queued,
-                    load->told_credit);
+        telling_add(&telling, subscription_id(subscription_of_load(load)), load);
     }
     telling_end(&telling);
     if (!list_is_empty(&self->changed) || !list_is_empty(&self->told)) {

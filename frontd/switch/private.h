@@ -3,13 +3,16 @@
 #ifndef FRONTD_SWITCH_PRIVATE_H
 #define FRONTD_SWITCH_PRIVATE_H
 
+#include "common/base/bits.h"
 #include "common/base/hash.h"
 #include "common/base/list.h"
 #include "common/base/rand.h"
 #include "common/base/wheel.h"
+#include "common/wire/es.h"
 
 #include "frontd/base/frontd.h"
-#include "frontd/switch/departed.h"
+#include "frontd/switch/health.h"
+#include "frontd/switch/reroute.h"
 #include "frontd/switch/switch.h"
 
 enum { SWITCH_PICKS_MAX = 256 };
@@ -20,12 +23,13 @@ struct switch_pick {
     uint64_t id;
     uint64_t queued;
     unsigned frontd;
+    enum member_state state;
 };
 
 struct switch_state {
     struct frontd *frontd;
     struct prng prng;
-    struct departed *departed;
+    struct reroute *reroute;
     /* table of struct switch_load: members on other frontds that are not idle */
     struct hash64 *loads;
     struct list changed; /* list of struct member_load: changes that were not sent yet */
@@ -34,10 +38,28 @@ struct switch_state {
     /* ids of removed members that other frontds still think busy: uint64_t each */
     struct buf gone;
     struct wheel_timer timer;
-    bool is_urgent; /* the timer runs for a subscription with the policy WAIT */
+    bool is_urgent; /* the timer runs for switch_tell_soon */
+    struct bits cut_nodes;
     struct buf scratch;
     struct switch_pick picks[SWITCH_PICKS_MAX];
 };
+
+static inline struct es_block_view run_as_block(const struct run *run, bool is_group)
+{
+    return (struct es_block_view){
+        .count = run->count,
+        .is_group = is_group,
+        .request = run->request,
+        .timeout_ms = run->timeout_ms,
+        .detours = run->detours,
+        .messages = run->messages,
+    };
+}
+
+/* --- switch.c --- */
+
+/* Returns NULL if the route has no such group. */
+const struct route_group *switch_find_group(const struct route *route, struct span name);
 
 /* --- group.c --- */
 
@@ -50,6 +72,9 @@ bool switch_group_has_room(struct frontd *frontd, const struct route_group *grou
 /* --- load.c --- */
 
 /* Get the load of a member on another frontd. Returns false if it has no credit. */
-bool switch_load_of(const struct switch_state *self, uint64_t id, uint64_t *ret_queued);
+bool switch_load_of(const struct switch_state *self, uint64_t id, struct switch_pick *ret_pick);
+/* Other frontds must not wait for changed loads as long as usual. */
+void switch_tell_soon(struct frontd *frontd);
+void switch_note_cut(struct frontd *frontd, uint32_t node, bool is_cut);
 
 #endif

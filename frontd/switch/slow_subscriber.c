@@ -82,10 +82,10 @@ void slow_subscriber_sent(struct session *subscriber, const struct run *run, uin
 void slow_subscriber_forwarded(const struct run *run, const uint64_t *ids, uint32_t count)
 {
     for (uint32_t i = 0; i < count && run->publisher != NULL; i++) {
-        uint64_t unread = 0;
+        struct switch_pick load;
         if ((ids[i] & WAIT_ID_BIT) != 0 &&
-            switch_load_of(run->publisher->frontd->switching, ids[i], &unread) && unread != 0) {
-            slow_down(run->publisher, ids[i], run->messages.size, unread);
+            switch_load_of(run->publisher->frontd->switching, ids[i], &load) && load.queued != 0) {
+            slow_down(run->publisher, ids[i], run->messages.size, load.queued);
         }
     }
 }

@@ -10,6 +10,7 @@
 #include "common/wire/client.view.h"
 
 #include "frontd/switch/messages.h"
+#include "frontd/switch/reroute.h"
 #include "frontd/switch/slow_subscriber.h"
 #include "frontd/switch/subscription_private.h"
 #include "frontd/switch/switch.h"
@@ -136,8 +137,9 @@ static void subscription_tell_request(const struct subscription *self, unsigned 
 {
     const struct frontd *frontd = self->session->frontd;
     if (request != 0) {
-        frontd->request_events->on_delivered(frontd->responses, self->session, origin, request,
-                                             timeout_ms);
+        frontd->request_events->on_delivered(
+            frontd->responses, self->session, origin, request, timeout_ms,
+            self->registration.group.size != 0 ? self->registration.id : 0);
     }
 }
 
@@ -324,6 +326,10 @@ static __attribute__((noinline)) uint32_t subscription_offer_slowly(struct subsc
 
 static bool is_unwanted_echo(const struct subscription *self, const struct run *run)
 {
+    /* The publisher of a rerouted run is not known. The policy WAIT prefers an echo to a loss. */
+    if (run->detours != 0) {
+        return self->no_echo && self->policy != SUBSCRIPTION_WAIT;
+    }
     return run->publisher == self->session && (self->no_echo || self->session->refuses_echo);
 }
 
@@ -380,6 +386,7 @@ uint32_t subscription_take(struct subscription *self, struct run *run)
     if (!subscription_is_receiving(self) || is_unwanted_echo(self, run)) {
         return 0;
     }
+    health_watch(self);
     if (self->queue == NULL) {
         size = subscription_fits(self, run->messages, run->count, &put);
         if (put != 0) {
@@ -417,15 +424,14 @@ void subscription_pass_on_queue(struct subscription *self)
 {
     struct subscriptions *table = subscription_table(self);
     struct subscription_queue_part part;
-    struct subscription *other = NULL;
     if (self->queue == NULL || self->member == NULL) {
         return;
     }
     uint64_t bytes_before = subscription_queue_bytes(self->queue);
     uint32_t messages_before = subscription_queue_messages(self->queue);
     subscription_queue_gap_told(self->queue); /* no client is left to report the gap to */
-    while (subscription_queue_next(self->queue, UINT32_MAX, UINT64_MAX, &part) &&
-           (other = subscriptions_other_member(table, self->registration.id)) != NULL) {
+    while (subscription_queue_next(self->queue, UINT32_MAX, UINT64_MAX, &part)) {
+        struct subscription *other = subscriptions_other_member(table, self->registration.id);
         struct run run = {
             .messages = part.messages,
             .count = part.count,
@@ -434,15 +440,18 @@ void subscription_pass_on_queue(struct subscription *self)
             .origin = part.origin,
             .timeout_ms = part.timeout_ms,
         };
-        uint32_t taken = subscription_take(other, &run);
+        uint32_t taken = other != NULL ? subscription_take(other, &run) : 0;
         run_release(&run);
+        if (taken == 0 && reroute_take(table->frontd, self->registration.id, &run, false)) {
+            taken = run.count;
+        }
         if (taken == 0) {
             break;
         }
         size_t size = messages_prefix(part.messages, taken, UINT64_MAX, &part.count);
         part.messages = messages_first(part.messages, size);
         subscription_queue_taken(self->queue, &part);
-        self->registration.exchange->counts.matched -= taken; /* `other` has counted them again */
+        self->registration.exchange->counts.matched -= taken; /* they are counted again */
     }
     subscription_account_queue(self, bytes_before, messages_before);
 }

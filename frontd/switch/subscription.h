@@ -32,7 +32,8 @@ struct subscriptions;
 /* Tells frontd/responses what happens to messages that are requests (responses.h). */
 struct request_events {
     void (*on_delivered)(struct responses *responses, struct session *responder, unsigned origin,
-                         uint64_t request, uint32_t timeout_ms);
+                         uint64_t request, uint32_t timeout_ms, uint64_t member);
+    void (*on_chosen)(struct responses *responses, uint64_t request, uint64_t member);
     void (*on_undelivered)(struct responses *responses, unsigned origin, uint64_t request);
     void (*on_forwarded)(struct responses *responses, uint64_t request, unsigned neighbour,
                          uint32_t receivers);
@@ -49,6 +50,7 @@ struct subscription_options {
         matchers;      /* encoded `matchers` fields of RouteSubscription, in normal form; copied */
     struct span group; /* copied */
     bool sticky_by_key;
+    bool prefer_near;
     bool no_echo;
     unsigned policy; /* enum subscription_policy */
     uint32_t messages_max;
@@ -78,6 +80,8 @@ struct run {
     uint64_t request;
     unsigned origin; /* the frontd that sent the messages; ROUTE_LOCAL: this one */
     uint32_t timeout_ms;
+    uint32_t detours;          /* so many members have not taken it (reroute.h) */
+    uint64_t refused_by;       /* the last of them, if this frontd knows it; else 0 */
     struct session *publisher; /* NULL: not on this frontd, or not known any more */
     bool is_shared;            /* the run goes to several subscriptions, which may share the copy */
     const uint8_t *last;       /* start of the last message; NULL: not known yet */
@@ -130,11 +134,14 @@ struct member_load {
     struct list of_told;
     uint64_t told_queued;
     bool told_credit;
+    uint8_t told_state; /* enum member_state */
 };
 struct member_load *subscription_load(struct subscription *self); /* NULL: not in a group */
 struct subscription *subscription_of_load(struct member_load *load);
 /* Is the queue of this member empty, and does it have credit? */
 bool subscription_is_idle(const struct subscription *self);
+/* Let reroute.h pass on what this member does not take. */
+void subscription_allow_reroute(const struct subscription *self);
 /* Find another member with credit in the group of member `id`, which may have left recently. Each
  * call returns the next one in turn. Returns NULL if there is none. */
 struct subscription *subscriptions_other_member(struct subscriptions *self, uint64_t id);

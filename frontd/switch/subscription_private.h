@@ -8,6 +8,7 @@
 
 #include "frontd/conn/conn.h"
 #include "frontd/session/session.h"
+#include "frontd/switch/health.h"
 #include "frontd/switch/subscription.h"
 #include "frontd/switch/subscription_queue.h"
 
@@ -40,6 +41,8 @@ struct member {
     struct member_group *group; /* NULL: a slow subscription with WAIT, which only has a load */
     struct subscription *subscription;
     struct member_load load;
+    struct wheel_timer health_timer;
+    enum member_state state;
     bool is_idle; /* the value that was last passed to switch_load_changed */
 };
 
@@ -98,8 +101,7 @@ struct subscriptions {
 
 /* Send queued messages, as far as there is room. */
 void subscription_flush_all(struct subscription *self);
-/* A member is leaving: give its queued messages to other local members of its group, as far as they
- * have credit. */
+/* A member is leaving: give its queued messages to other members of its group. */
 void subscription_pass_on_queue(struct subscription *self);
 /* Drop queued messages and free the queue. */
 void subscription_drop_queue(struct subscription *self);

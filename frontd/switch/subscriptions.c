@@ -1,8 +1,8 @@
 /* subscriptions: the table of all subscriptions: ids, opening and removing, answers to EsSubscribe,
  * and local members of groups. Owns the subscriptions and the pool of their queues. An id has 16
- * bits for WAIT_ID_BIT and this process (its instance and a random part), 24 for the generation and
- * 24 for the slot, so it is found without a search. A slot is retired when it has used all its
- * generations. A tag (frontd/routes/tags.h) replaces the first 16 bits. */
+ * bits for WAIT_ID_BIT and this process (its instance and a random part), NEAR_ID_BIT, 23 for the
+ * generation and 24 for the slot, so it is found without a search. A slot is retired when it has
+ * used all its generations. A tag (frontd/routes/tags.h) replaces the first 16 bits. */
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
@@ -23,7 +23,7 @@ enum {
     SLOT_BITS = 24,
     SLOT_MASK = (1 << SLOT_BITS) - 1,
     SLOTS_MIN = 64,
-    GENERATIONS = 1 << 24,
+    GENERATIONS = 1 << 23,
     RANDOM_BITS = 10, /* random bits in the upper 16 bits; the rest is the instance */
     LINEAR_MAX = 16,  /* up to this many subscriptions of a session are searched one by one */
 };
@@ -110,7 +110,7 @@ static uint64_t slot_id(const struct session *session, uint32_t slot,
         struct span words = session->outlet->key_start(session, options->number);
         base = words.size != 0 ? (uint64_t) tag_of(words) << TAG_SHIFT : base;
     }
-    return base | generation << SLOT_BITS | slot;
+    return base | (options->prefer_near ? NEAR_ID_BIT : 0) | generation << SLOT_BITS | slot;
 }
 
 struct subscription *subscriptions_find(const struct subscriptions *self, uint64_t id)
@@ -180,6 +180,7 @@ void subscription_track_load(struct subscription *self)
     member->load.told_credit = true;
     list_init(&member->of_group);
     self->member = member;
+    health_init(self);
 }
 
 static void group_join(struct subscription *self)
@@ -214,6 +215,15 @@ static void tombstone_put(struct subscriptions *self, uint64_t id, struct member
     self->next_tombstone = (self->next_tombstone + 1) % SUBSCRIPTION_TOMBSTONES;
 }
 
+void subscription_allow_reroute(const struct subscription *self)
+{
+    const struct registration *member = &self->registration;
+    struct frontd *frontd = self->session->frontd;
+    if (member->group.size != 0 && neighbours_count(frontd->neighbours) != 0) {
+        reroute_add(frontd, member->id, member->exchange, member->group);
+    }
+}
+
 static void group_leave(struct subscription *self)
 {
     struct member *member = self->member;
@@ -224,10 +234,7 @@ static void group_leave(struct subscription *self)
     struct member_group *group = member->group;
     switch_member_gone(self->session->frontd, self);
     list_remove(&member->of_group);
-    if (group != NULL && self->policy == SUBSCRIPTION_WAIT &&
-        neighbours_count(table->frontd->neighbours) != 0) {
-        departed_add(table->frontd->switching->departed, &self->registration);
-    }
+    health_release(self);
     if (group != NULL && list_is_empty(&group->members)) {
         for (size_t i = 0; table->tombstones != NULL && i < SUBSCRIPTION_TOMBSTONES; i++) {
             if (table->tombstones[i].group == group) {
@@ -380,6 +387,7 @@ void subscription_remove(struct subscription *self)
         (void) pending_end(self); /* the caller has answered EsSubscribe */
     }
     routers_remove(frontd->routers, &self->registration);
+    subscription_allow_reroute(self);
     subscription_pass_on_queue(self);
     subscription_drop_queue(self);
     group_leave(self);
@@ -499,6 +507,7 @@ void subscriptions_on_cut(void *subscriptions, uint32_t node, bool is_cut)
     LOCAL_BUF(body);
     const char *detail = STR_FORMAT(64, "node %" PRIu32 " %s", node,
                                     is_cut ? "is cut off" : "was cut off and is back");
+    switch_note_cut(self->frontd, node, is_cut);
     VIEW_WRITE(&body, group_event, WITH(type, RAILGUN__GROUP_EVENT__TYPE__EVENT_MISSED),
                WITH(detail, span_of(detail)));
     for (uint32_t i = 0; i < self->slot_count; i++) {

@@ -50,8 +50,9 @@ static void switch_remote(struct frontd *frontd, struct exchange *exchange,
                           const struct route_members *members, const struct run *run,
                           struct switch_result *result)
 {
+    struct es_block_view block = run_as_block(run, false);
     if (neighbours_forward(frontd->neighbours, members->frontd, members->ids, members->count,
-                           run->count, false, run->request, run->timeout_ms, run->messages)) {
+                           &block)) {
         result->receivers += members->count;
         result->outputs++;
         result->is_forwarded = true;
@@ -197,14 +198,23 @@ void switch_run(struct frontd *frontd, struct exchange *exchange, const struct r
     }
 }
 
+const struct route_group *switch_find_group(const struct route *route, struct span name)
+{
+    for (uint32_t i = 0; i < route->group_count; i++) {
+        if (span_equal(route->groups[i].name, name)) {
+            return &route->groups[i];
+        }
+    }
+    return NULL;
+}
+
 void switch_to_group(struct frontd *frontd, struct exchange *exchange, const struct route *route,
                      struct span name, struct run *run, struct switch_result *ret_result)
 {
+    const struct route_group *group = switch_find_group(route, name);
     *ret_result = (struct switch_result){0};
-    for (uint32_t i = 0; i < route->group_count; i++) {
-        if (span_equal(route->groups[i].name, name)) {
-            switch_group(frontd, exchange, &route->groups[i], run, ret_result);
-        }
+    if (group != NULL) {
+        switch_group(frontd, exchange, group, run, ret_result);
     }
 }
 
@@ -215,7 +225,8 @@ void switch_to_group(struct frontd *frontd, struct exchange *exchange, const str
 static uint32_t forward_group(struct frontd *frontd, uint64_t id, struct run *run)
 {
     struct exchange *exchange = subscriptions_exchange_of(frontd->subscriptions, id);
-    struct subscription *to = subscriptions_find(frontd->subscriptions, id);
+    struct subscription *meant = subscriptions_find(frontd->subscriptions, id);
+    struct subscription *to = meant;
     struct run rest = *run;
     uint32_t taken = 0;
     if (to == NULL || !subscription_has_credit(to)) {
@@ -235,8 +246,11 @@ static uint32_t forward_group(struct frontd *frontd, uint64_t id, struct run *ru
         taken += count;
         to = now != 0 ? subscriptions_other_member(frontd->subscriptions, id) : NULL;
     }
-    if (rest.count != 0 && run->request == 0 &&
-        departed_take(frontd->switching->departed, id, &rest)) {
+    if (rest.count != 0 && meant != NULL) {
+        subscription_allow_reroute(meant);
+        switch_tell_soon(frontd);
+    }
+    if (rest.count != 0 && reroute_take(frontd, id, &rest, false)) {
         return run->count;
     }
     if (exchange != NULL) {
@@ -276,6 +290,7 @@ void switch_on_forward(struct frontd *frontd, unsigned from, const struct bus_me
                 .request = block.request,
                 .origin = from,
                 .timeout_ms = block.timeout_ms,
+                .detours = block.detours,
             };
             receivers = block.is_group ? forward_group(frontd, es_block_id(&block, 0), &run)
                                        : forward_plain(frontd, &block, &run);

@@ -1,10 +1,8 @@
 /* switch: sends runs of messages along a route: to local subscriptions, to other frontds, and to
  * one member of each group.
  *
- * A group's messages go to members with credit, local ones first. Of two random members, the one
- * with fewer queued bytes is chosen. Long runs are split evenly. A group with the policy WAIT
- * shares its messages among all members that keep up, near or far. Frontds tell each other the load
- * of members that are not idle (EsLoad). @thread loop */
+ * A group's messages are split evenly among its best members (rank_of in group.c), on any node.
+ * Frontds tell each other the load of members that are not idle (EsLoad). @thread loop */
 #ifndef FRONTD_SWITCH_SWITCH_H
 #define FRONTD_SWITCH_SWITCH_H
 

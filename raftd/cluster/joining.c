@@ -329,7 +329,8 @@ int joining_open_port(struct joining *self)
     }
     join_port_close(&self->port);
     memcpy(self->port_key, shared_key(self), CLUSTER_KEY_SIZE);
-    return join_port_open(self->loop, port, self->port_key, on_question, self, &self->port);
+    return join_port_open(self->loop, port, cluster_is_local(self->advertise), self->port_key,
+                          on_question, self, &self->port);
 }
 
 void joining_close_port(struct joining *self)

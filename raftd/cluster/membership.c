@@ -67,6 +67,7 @@ static void identity_locate(struct membership *self)
     struct cluster_node *node = &self->identity.self;
     const char *advertise = self->options.advertise;
     hosts_name(node->name);
+    self->identity.is_local = cluster_is_local(advertise);
     node->port = self->options.cluster_port;
     if (advertise[0] != '\0') {
         (void) snprintf(node->host, sizeof(node->host), "%s", advertise);

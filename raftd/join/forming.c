@@ -141,8 +141,9 @@ int forming_open(const struct forming_options *options, struct forming **ret_for
     if (error != 0) {
         log_error("the data directory cannot be used", "dir=\"%s\" error=%s reason=\"%s\"",
                   options->data_dir, err_name(error), err_reason(error));
-    } else if ((error = join_port_open(options->loop, port, options->secret->port_key, on_question,
-                                       self, &self->port)) != 0) {
+    } else if ((error = join_port_open(options->loop, port, cluster_is_local(options->advertise),
+                                       options->secret->port_key, on_question, self,
+                                       &self->port)) != 0) {
         log_error("the port for joining cannot be used",
                   "port=%u error=%s remedy=\"free it, or use another cluster.port\"",
                   (unsigned) port, err_name(error));

@@ -40,8 +40,8 @@ class Raw:
         """Send the text and a PING. Return what comes before PONG, or before the end."""
         self.send(text + "PING\r\n")
         lines = []
-        while (line := self.file.readline()) not in (b"PONG\r\n", b""):
-            lines.append(line.decode())
+        while (line := self.line()) not in ("PONG\r\n", ""):
+            lines.append(line)
         return "".join(lines)
 
     def request(self, subject: str, body: object = None) -> Any:
@@ -52,8 +52,10 @@ class Raw:
         return json.loads(self.line())
 
     def line(self) -> str:
-        """Wait for a line."""
-        return self.file.readline().decode()
+        """Wait for a line. Pings are answered."""
+        while (line := self.file.readline()) == b"PING\r\n":
+            self.send("PONG\r\n")
+        return line.decode()
 
 
 def token_of(node: Node, name: str, *options: str) -> str:

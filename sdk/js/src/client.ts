@@ -90,7 +90,7 @@ export class Client implements AsyncDisposable {
       }
       checkOptions(options, {
         exchange: 1, group: 1, stickyByKey: 1, policy: 1, maxMessages: 1, maxBytes: 1, prefetch: 1,
-        noEcho: 1, name: 1, onEvent: 1, signal: 1,
+        noEcho: 1, preferNear: 1, name: 1, onEvent: 1, signal: 1,
       });
       const subscription = new Subscription(this.#session, matchers, options);
       return subscription.start(options.signal, () => subscription.open());

@@ -45,6 +45,8 @@ export interface SubscribeOptions extends Abortable {
   stickyByKey?: boolean;
   /** Leave out what this client sends. */
   noEcho?: boolean;
+  /** While this member of a group keeps up, it comes first for what is sent on its node. */
+  preferNear?: boolean;
   /**
    * What is dropped if this subscriber is too slow. Default: "drop_old". With "wait", nothing is;
    * but if over 64 MiB are not taken, the subscription ends with OVERLOADED.
@@ -247,7 +249,7 @@ export class Subscription extends Channel<TopicMessage> {
     return { esSubscribe: {
       exchange, matchers: this.#matchers, group, stickyByKey, policy, maxMessages, maxBytes,
       noEcho: this.#options.noEcho, credit: this.grantsCredit ? credit : undefined,
-      consumer: name ?? this.session.options.name,
+      consumer: name ?? this.session.options.name, preferNear: this.#options.preferNear,
     } };
   }
 

@@ -313,7 +313,8 @@ static PyObject *open_subscription(PyObject *Py_UNUSED(module), PyObject *argume
         options.ud = self->source;
         self->source->is_member = options.group != NULL && options.group[0] != '\0';
         self->source->credit = self->source->is_member ? CREDIT_OF_MEMBER : CREDIT_MIN;
-        self->source->has_credit = ((unsigned) options.policy & ~(unsigned) RG_NO_ECHO) != RG_WAIT;
+        self->source->has_credit =
+            ((unsigned) options.policy & ~(unsigned) (RG_NO_ECHO | RG_PREFER_NEAR)) != RG_WAIT;
         options.credit_messages = self->source->has_credit ? self->source->credit : 0;
         options.pull_messages = 2 * CREDIT_OF_MEMBER;
         int result = rg_subscribe(link->client, &options, &self->source->subscription);

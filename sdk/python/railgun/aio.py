@@ -356,20 +356,22 @@ class Client:
             timeout: Seconds | None = None, max_messages: int = 10_000,
             policy: Literal["drop_old", "drop_new", "conflate", "disconnect", "wait"] = "drop_old",
             sticky_by_key: bool = False, no_echo: bool = False, name: str | None = None,
-            on_event: OnEvent | None = None) -> Subscription:
+            prefer_near: bool = False, on_event: OnEvent | None = None) -> Subscription:
         """Subscribes to topics. In a matcher, `*` stands for one word and `#` for any number.
 
         `group`: each message goes to one of its members; with `sticky_by_key`, by its key.
         A member that may fall 16 MiB behind needs a client of its own: it holds up all answers.
         `policy`: what the server does when `max_messages` wait for this subscriber. With "wait",
         it drops nothing; such a subscriber needs a client of its own, too, if it may fall behind.
+        `prefer_near`: while this member keeps up, it comes first for what is sent on its node.
         `no_echo`: leave out what this client sends.
         `timeout` and `on_event` are as in `Stream.consume`."""
         session = self._session
         check_not_empty("group", group)
         policies = ("drop_old", "drop_new", "conflate", "disconnect", "wait")
+        flags = 0x100 * bool(no_echo) + 0x200 * bool(prefer_near)
         options = {"exchange": exchange, "group": group, "name": name, "max_messages": max_messages,
-                   "policy": (choice_of("policy", policy, policies) or 0) + 0x100 * bool(no_echo),
+                   "policy": (choice_of("policy", policy, policies) or 0) + flags,
                    "sticky_by_key": sticky_by_key}
         source = await session.call(_native.open_subscription, session.link, session, matchers,
                                     options)

@@ -3,6 +3,7 @@
 #include "tests/lib/test.h"
 #include "tests/system/lib/cluster.h"
 
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -331,12 +332,24 @@ TEST_WITHIN(nodes_with_several_frontds_and_routerds_know_all_subscribers, 180)
     nodes_close(&nodes);
 }
 
+static struct rg_subscription *join(struct nodes *self, int index,
+                                    struct rg_subscribe_options options)
+{
+    struct rg_subscription *member = NULL;
+    options.matchers = (const char *const[]){"work"};
+    options.matcher_count = 1;
+    options.group = "workers";
+    ck_assert_int_eq(rg_subscribe(self->clients[index], &options, &member), 0);
+    return member;
+}
+
 static void check_group(struct nodes *nodes)
 {
     struct rg_subscription *far = subscribe(nodes, 0, "work", "workers");
     publish(nodes, 1, "work", "to the only member");
     expect(far, "to the only member");
-    struct rg_subscription *near = subscribe(nodes, 1, "work", "workers");
+    struct rg_subscription *near =
+        join(nodes, 1, (struct rg_subscribe_options){.policy = RG_PREFER_NEAR});
     for (int i = 0; i < 10; i++) {
         ck_assert_uint_eq(matched(nodes, 1, "work"), 1);
         expect(near, "");
@@ -347,7 +360,7 @@ static void check_group(struct nodes *nodes)
     rg_subscription_close(&far);
 }
 
-TEST_WITHIN(a_group_gives_each_message_to_one_member_and_prefers_the_same_node, 120)
+TEST_WITHIN(a_group_gives_each_message_to_one_member_and_can_prefer_the_same_node, 120)
 {
     struct nodes nodes;
     nodes_open(&nodes, 3);
@@ -360,6 +373,91 @@ static void answer(void *ud, struct rg_subscription *subscription,
 {
     (void) subscription;
     (void) rg_reply(ud, delivery->reply_to, delivery->payload.data, delivery->payload.size);
+}
+
+/* Add what three members have got to their shares. Returns the sum of these. */
+static unsigned collect(struct rg_subscription *members[3], unsigned shares[3])
+{
+    struct rg_es_delivery delivery;
+    for (int i = 0; i < 3; i++) {
+        while (rg_subscription_next(members[i], 0, &delivery) == 0) {
+            shares[i]++;
+        }
+    }
+    return shares[0] + shares[1] + shares[2];
+}
+
+TEST_WITHIN(members_on_all_nodes_share_the_messages_and_take_over_from_a_full_one, 120)
+{
+    struct nodes nodes;
+    struct rg_subscription *members[3];
+    unsigned shares[3] = {0};
+    nodes_open(&nodes, 3);
+    for (int i = 0; i < 3; i++) {
+        members[i] =
+            join(&nodes, i, (struct rg_subscribe_options){.credit_messages = i == 2 ? 5 : 0});
+    }
+    for (int i = 0; i < 3000; i++) {
+        publish(&nodes, 0, "work", "job");
+    }
+    ck_assert(WAIT_FOR(collect(members, shares) == 3000, LONG));
+    ck_assert_uint_gt(shares[0], 750);
+    ck_assert_uint_gt(shares[1], 750);
+    ck_assert_uint_eq(shares[2], 5);
+    for (int i = 0; i < 3; i++) {
+        rg_subscription_close(&members[i]);
+    }
+    nodes_close(&nodes);
+}
+
+static void *ask_for_work(void *client)
+{
+    void *reply = NULL;
+    ck_assert_int_eq(rg_request(client, "work", "job", 3, LONG_MS, &reply, NULL), 0);
+    rg_free(reply);
+    return NULL;
+}
+
+static bool has_sent_one(struct nodes *self, int index)
+{
+    return CLUSTER_CTL(&self->cluster, index, "es", "info") == 0 &&
+           cluster_said(&self->cluster, "\"requests\": 1");
+}
+
+TEST_WITHIN(requests_avoid_a_busy_responder_and_move_to_another_node_when_it_leaves, 120)
+{
+    struct nodes nodes;
+    pthread_t thread;
+    nodes_open(&nodes, 3);
+    struct rg_subscription *busy = join(&nodes, 1, (struct rg_subscribe_options){0});
+    ck_assert_int_eq(pthread_create(&thread, NULL, ask_for_work, nodes.clients[0]), 0);
+    ck_assert(WAIT_FOR(has_sent_one(&nodes, 0), LONG));
+    struct rg_subscription *idle = join(
+        &nodes, 2, (struct rg_subscribe_options){.on_message = answer, .ud = nodes.clients[2]});
+    for (int i = 0; i < 30; i++) {
+        (void) ask_for_work(nodes.clients[0]);
+    }
+    rg_subscription_close(&busy);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    rg_subscription_close(&idle);
+    nodes_close(&nodes);
+}
+
+TEST_WITHIN(nodes_that_advertise_loopback_listen_only_there, 120)
+{
+    struct nodes nodes;
+    ck_assert_int_eq(setenv("RAILGUN_RAFTD_CLUSTER_ADVERTISE", "127.0.0.1", 1), 0);
+    nodes_open(&nodes, 2);
+    for (int i = 0; i < 2; i++) {
+        const char *port = nodes.cluster.ports[i];
+        ck_assert_int_eq(
+            cluster_shell(&nodes.cluster, i,
+                          "ss -Hltn sport ge %s and sport le $((%s + 99)) | "
+                          "awk '$4 !~ /^127.0.0.1:/ { open++ } END { exit open || NR < 4 }'",
+                          port, port),
+            0);
+    }
+    nodes_close(&nodes);
 }
 
 static void check_requests(struct nodes *nodes)

@@ -112,7 +112,7 @@ static void listen_somewhere(struct trio_node *self)
         if (self->cluster_port == 0) {
             self->cluster_port = (uint16_t) (20000 + entropy_u64() % 10000);
         }
-        error = bus_listen(self->node.bus, self->cluster_port);
+        error = bus_listen(self->node.bus, self->cluster_port, false);
         self->cluster_port = error == 0 ? self->cluster_port : 0;
     }
     ck_assert_int_eq(error, 0);

@@ -57,7 +57,7 @@ TEST(the_joining_port_answers_many_questions_in_a_row)
     keys_make(self.public_key, secret);
     do {
         self.number = (uint16_t) (20000 + entropy_u64() % 10000);
-    } while (join_port_open(self.loop, self.number, secret, echo, &self, &self.port) != 0);
+    } while (join_port_open(self.loop, self.number, false, secret, echo, &self, &self.port) != 0);
     ck_assert_int_eq(pthread_create(&thread, NULL, ask_often, &self), 0);
     run_until(self.loop, is_done, &self);
     ck_assert_int_eq(pthread_join(thread, NULL), 0);

@@ -58,7 +58,7 @@ static void node_listen(struct node *self)
         if (self->cluster_port == 0 || i > 0) {
             self->cluster_port = (uint16_t) (20000 + entropy_u64() % 10000);
         }
-        rc = bus_listen(self->side.bus, self->cluster_port);
+        rc = bus_listen(self->side.bus, self->cluster_port, false);
     }
     ck_assert_int_eq(rc, 0);
 }
@@ -389,7 +389,7 @@ TEST(a_node_that_restarts_gets_a_new_session)
         run_until(two.loop, side_is_down, &two.client.side);
         node_open(&two.server, two.loop, 1, "raftd-0");
         ck_assert_int_eq(node_know(&two.server, &two.client, "127.0.0.1"), 0);
-        ck_assert_int_eq(bus_listen(two.server.side.bus, two.server.cluster_port), 0);
+        ck_assert_int_eq(bus_listen(two.server.side.bus, two.server.cluster_port, false), 0);
         run_until(two.loop, two_are_up, &two);
         run_through(two.loop, &two.client.side);
     }
@@ -419,7 +419,7 @@ TEST(a_daemon_that_connects_to_us_is_connected_at_once)
     run_until(two.loop, peer_is_waiting, back);
     loop_timer_start(two.loop, &back->timer, 3600000); /* after many attempts, the pause is long */
     node_open(&two.client, two.loop, 2, "logd-0");
-    ck_assert_int_eq(bus_listen(two.client.side.bus, two.client.cluster_port), 0);
+    ck_assert_int_eq(bus_listen(two.client.side.bus, two.client.cluster_port, false), 0);
     ck_assert_int_eq(node_know(&two.client, &two.server, "127.0.0.1"), 0);
     (void) bus_connect_node(two.client.side.bus, 1, "raftd-0");
     run_until(two.loop, peer_is_up, back);

@@ -405,8 +405,13 @@ TEST(blocks_are_written_and_read_as_protobuf_does)
     struct buf body CLOSED_BY(buf_release) = {0};
     es_append(&messages, span_of(text_topic), span_of(text_payload), none, none, none);
     es_append(&messages, span_of(text_topic), none, none, none, none);
-    es_block_append(&body, ids, 3, 2, true, 77, 5000, buf_span(&messages));
-    es_block_append(&body, ids, 1, 0, false, 0, 0, none);
+    es_block_append(&body, ids, 3,
+                    &(struct es_block_view){.count = 2,
+                                            .is_group = true,
+                                            .request = 77,
+                                            .timeout_ms = 5000,
+                                            .messages = buf_span(&messages)});
+    es_block_append(&body, ids, 1, &(struct es_block_view){.messages = none});
 
     Railgun__EsForward *theirs = railgun__es_forward__unpack(NULL, body.size, body.data);
     ck_assert_ptr_nonnull(theirs);

@@ -195,8 +195,9 @@ static bool forward(uint64_t id, uint32_t count, size_t size)
         es_append(&messages, span_of("a"), span_make(payload, size), (struct span){0},
                   (struct span){0}, (struct span){0});
     }
-    bool result =
-        neighbours_forward(sides[0].neighbours, 1, &id, 1, count, false, 0, 0, buf_span(&messages));
+    bool result = neighbours_forward(
+        sides[0].neighbours, 1, &id, 1,
+        &(struct es_block_view){.count = count, .messages = buf_span(&messages)});
     return result;
 }
 

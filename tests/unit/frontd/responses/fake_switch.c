@@ -110,7 +110,7 @@ void deliver(struct client *client, unsigned origin, uint64_t number, uint32_t t
 {
     client_give(client, run);
     responses_delivered(client->session.frontd->responses, &client->session, origin, number,
-                        timeout_ms);
+                        timeout_ms, 0);
 }
 
 /* Offer the request to a client on this frontd. Returns false if the client is closed or refuses

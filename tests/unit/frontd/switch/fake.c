@@ -75,6 +75,17 @@ uint64_t conn_sent_ms(const struct conn *self)
     return 0;
 }
 
+uint64_t conn_heard_ms(const struct conn *self)
+{
+    return self->frozen_ms != 0 ? self->frozen_ms : loop_now_ms(&fake.loop);
+}
+
+bool conn_ping(struct conn *self)
+{
+    self->pings++;
+    return true;
+}
+
 void conn_allow_outbound(struct conn *self, uint64_t bytes)
 {
     (void) self;
@@ -272,14 +283,12 @@ int neighbours_next(const struct neighbours *self, unsigned *cursor)
 }
 
 bool neighbours_forward(struct neighbours *self, unsigned frontd, const uint64_t *ids,
-                        uint32_t id_count, uint32_t count, bool is_group, uint64_t request,
-                        uint32_t timeout_ms, struct span messages)
+                        uint32_t id_count, const struct es_block_view *block)
 {
     if (!neighbours_is_up(self, frontd)) {
         return false;
     }
-    es_block_append(&fake.neighbours[frontd].forwards, ids, id_count, count, is_group, request,
-                    timeout_ms, messages);
+    es_block_append(&fake.neighbours[frontd].forwards, ids, id_count, block);
     return true;
 }
 
@@ -332,14 +341,22 @@ void routers_release(struct routers *self, struct claim **claim)
 }
 
 void responses_delivered(struct responses *self, struct session *responder, unsigned origin,
-                         uint64_t request, uint32_t timeout_ms)
+                         uint64_t request, uint32_t timeout_ms, uint64_t member)
 {
+    (void) member;
     (void) self;
     (void) responder;
     (void) origin;
     (void) timeout_ms;
     fake.delivered++;
     fake.delivered_request = request;
+}
+
+void responses_chosen(struct responses *self, uint64_t request, uint64_t member)
+{
+    (void) self;
+    (void) request;
+    open_requests_add(fake.frontd.open_requests, member);
 }
 
 void responses_undelivered(struct responses *self, unsigned origin, uint64_t request)
@@ -536,6 +553,7 @@ struct subscription *fake_subscribe(struct conn *conn, struct fake_options optio
 static const struct request_events request_events = {
     .on_delivered = responses_delivered,
     .on_undelivered = responses_undelivered,
+    .on_chosen = responses_chosen,
     .on_forwarded = responses_forwarded,
 };
 
@@ -565,6 +583,7 @@ void fake_start(void)
     fake.frontd.counters.errors = &fake.errors;
     fake.frontd.request_events = &request_events;
     fake.frontd.topics_owner = owner_new(fake.frontd.loop);
+    fake.frontd.open_requests = open_requests_new(fake.frontd.topics_owner, &fake.loop);
     fake.frontd.subscriptions = subscriptions_new(fake.frontd.topics_owner, &fake.frontd);
     fake.frontd.switching = switch_new(fake.frontd.topics_owner, &fake.frontd);
     fake.frontd.inlets = inlets_new(fake.frontd.topics_owner, &fake.frontd);

@@ -12,6 +12,7 @@
 #include "frontd/routes/exchange.h"
 #include "frontd/base/frontd.h"
 #include "frontd/switch/inlet.h"
+#include "frontd/switch/open_requests.h"
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/responses/responses.h"
 #include "frontd/routes/routes.h"
@@ -40,6 +41,8 @@ struct conn {
     int failed; /* the error that was passed to conn_fail */
     char detail[128];
     unsigned retries;
+    uint64_t frozen_ms; /* since when the client has sent nothing; 0: it is not frozen */
+    unsigned pings;
 };
 
 struct fake_route {

@@ -97,7 +97,9 @@ static void forward_to_leaver(struct conn *conn, const char *topic)
     uint64_t id = subscription_id(member);
     subscription_cancel(member);
     fake_messages(&messages, topic, 5, 10);
-    es_block_append(&blocks, &id, 1, 5, true, 0, 0, buf_span(&messages));
+    es_block_append(
+        &blocks, &id, 1,
+        &(struct es_block_view){.count = 5, .is_group = true, .messages = buf_span(&messages)});
     switch_on_forward(&fake.frontd, 1, &(struct bus_message){.body.bytes = buf_span(&blocks)});
     fake_turn(10);
 }
@@ -135,7 +137,9 @@ TEST(messages_for_a_waiting_member_that_has_left_go_to_another_frontd)
     route->is_waiting = true;
     subscription_cancel(member);
     fake_messages(&messages, "a", 5, 10);
-    es_block_append(&blocks, &id, 1, 5, true, 0, 0, buf_span(&messages));
+    es_block_append(
+        &blocks, &id, 1,
+        &(struct es_block_view){.count = 5, .is_group = true, .messages = buf_span(&messages)});
     switch_on_forward(&fake.frontd, 1, &(struct bus_message){.body.bytes = buf_span(&blocks)});
     fake_turn(10);
     route->is_waiting = false;

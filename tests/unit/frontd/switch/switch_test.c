@@ -7,6 +7,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/es.h"
 #include "common/wire/pb.h"
+#include "frontd/switch/reroute.h"
 #include "tests/unit/frontd/switch/fake.h"
 
 enum { MEMBERS = 4 };
@@ -114,7 +115,7 @@ TEST(a_stalled_member_gets_less_than_the_others)
     for (unsigned i = 0; i < 100; i++) {
         (void) pass(&f, 512, 0);
     }
-    ck_assert_uint_lt(f.conns[2]->outbound, 256 << 10);
+    ck_assert_uint_lt(f.conns[2]->outbound, fake.settings.es_outbound_bytes / 2 + (16 << 10));
     ck_assert_uint_eq(fake.exchange.counts.dropped, 0);
     f.conns[2]->is_stalled = false;
     fake_drain(f.conns[2]);
@@ -137,17 +138,15 @@ TEST(when_all_members_are_full_the_rest_is_dropped)
     ck_assert_uint_eq(fake.exchange.queued, MEMBERS * 100);
 }
 
-TEST(remote_members_get_messages_only_without_credit_at_local_ones)
+TEST(remote_members_get_the_same_share_as_local_ones)
 {
     struct fixture f CLOSED_BY(close_group);
     uint64_t far[] = {1001, 1002};
     open_group(&f, (struct fake_options){.needs_credit = true});
     fake.neighbours[1].is_up = true;
     fake_route_group(f.route, "workers", false, 1, far, 2);
-    subscription_grant(f.members[0], 5, 1 << 20);
-    (void) pass(&f, 5, 0);
-    ck_assert_uint_eq(fake.neighbours[1].forwards.size, 0);
-    struct switch_result result = pass(&f, 10, 0);
+    subscription_grant(f.members[0], 100, 1 << 20);
+    struct switch_result result = pass(&f, 15, 0);
     ck_assert(result.is_forwarded);
     struct span rest = buf_span(&fake.neighbours[1].forwards);
     struct es_block_view block;
@@ -317,7 +316,12 @@ static void forward(const uint64_t *ids, uint32_t id_count, uint32_t count, uint
     struct buf body CLOSED_BY(buf_release) = {0};
     struct buf messages CLOSED_BY(buf_release) = {0};
     fake_messages(&messages, "a", count, 10);
-    es_block_append(&body, ids, id_count, told_count, is_group, request, 1000, buf_span(&messages));
+    es_block_append(&body, ids, id_count,
+                    &(struct es_block_view){.count = told_count,
+                                            .is_group = is_group,
+                                            .request = request,
+                                            .timeout_ms = 1000,
+                                            .messages = buf_span(&messages)});
     struct payload *owner CLOSED_BY(payload_unref) = payload_copy(buf_span(&body));
     struct bus_message message = {.body = {owner, payload_span(owner)}};
     switch_on_forward(&fake.frontd, 2, &message);
@@ -497,4 +501,67 @@ TEST(queued_messages_of_a_member_that_leaves_go_to_the_others)
     ck_assert_uint_eq(fake.exchange.queued, 0);
     ck_assert_uint_eq(fake.exchange.counts.dropped, dropped);
     f.conns[0] = fake_conn();
+}
+
+TEST(a_member_that_answers_no_ping_is_skipped_until_it_answers)
+{
+    struct fixture f CLOSED_BY(close_group);
+    open_group(&f, (struct fake_options){0});
+    f.conns[0]->frozen_ms = loop_now_ms(&fake.loop);
+    for (unsigned i = 0; i < 25; i++) {
+        (void) pass(&f, MEMBERS, 0);
+        fake_turn(100);
+    }
+    ck_assert_uint_eq(f.conns[0]->pings, 1);
+    ck_assert_uint_eq(f.conns[1]->pings, 0);
+    (void) got(f.conns[0]);
+    (void) pass(&f, 400, 0);
+    ck_assert_uint_eq(got(f.conns[0]), 0);
+    f.conns[0]->frozen_ms = 0;
+    fake_turn(250);
+    (void) pass(&f, 400, 0);
+    ck_assert_uint_eq(got(f.conns[0]), 100);
+}
+
+TEST(a_member_that_let_a_request_expire_comes_last_for_a_while)
+{
+    struct fixture f CLOSED_BY(close_group);
+    struct open_requests *open = fake.frontd.open_requests;
+    open_group(&f, (struct fake_options){0});
+    open_requests_add(open, f.ids[0]);
+    open_requests_expired(open, f.ids[0]);
+    open_requests_remove(open, f.ids[0]);
+    for (unsigned i = 1; i < MEMBERS; i++) {
+        (void) pass(&f, 1, i);
+    }
+    for (unsigned i = 0; i < MEMBERS; i++) {
+        ck_assert_uint_eq(got(f.conns[i]), i != 0);
+    }
+    fake_turn(OPEN_REQUESTS_EXPIRED_MS);
+    (void) pass(&f, 1, 9);
+    ck_assert_uint_eq(got(f.conns[0]), 1);
+}
+
+TEST(messages_that_no_member_takes_do_not_circle_for_ever)
+{
+    struct fixture f CLOSED_BY(close_group);
+    uint64_t far = 1001;
+    struct buf *sent = &fake.neighbours[1].forwards;
+    open_group(&f, (struct fake_options){.needs_credit = true});
+    fake.neighbours[1].is_up = true;
+    fake_route_group(f.route, "workers", false, 1, &far, 1);
+    forward(f.ids, 1, 5, 5, true, 0);
+    for (unsigned i = 0; i < REROUTE_DETOURS_MAX; i++) {
+        struct buf back CLOSED_BY(buf_release) = {0};
+        struct es_block_view block;
+        fake_turn(10);
+        struct span rest = buf_span(sent);
+        ck_assert_int_eq(es_block_next(&rest, &block), 1);
+        es_block_append(&back, f.ids, 1, &block);
+        buf_reset(sent);
+        switch_on_forward(&fake.frontd, 1, &(struct bus_message){.body.bytes = buf_span(&back)});
+    }
+    fake_turn(10);
+    ck_assert_uint_eq(sent->size, 0);
+    ck_assert_uint_eq(fake.exchange.counts.dropped, 5);
 }
