@@ -138,10 +138,10 @@ void handler_run(struct request request)
     if (handler->view != NULL) {
         INVARIANT(handler->view->size <= sizeof(view));
         error = view_decode(handler->view, meta, view);
-        error = handler->message != NULL ? scan_check(meta, handler->message, NULL) : error;
+        error = handler->message != NULL ? scan_check(meta, handler->message, &scan_own) : error;
         request.fields = view;
     } else if (handler->message != NULL) {
-        error = scan_unpack(meta, handler->message, NULL, &unpacked);
+        error = scan_unpack(meta, handler->message, &scan_own, &unpacked);
         request.fields = unpacked;
     }
     if (error == 0 || (handler->flags & LENIENT) != 0) {

@@ -168,11 +168,6 @@ static const char *page_end(const Railgun__AccessOk *page)
 static int fetch_pages(struct ctl *ctl, const Railgun__Access *request, const char *what,
                        Railgun__AccessOk **ret_answer)
 {
-    static const struct scan_limits limits = {.depth_max = 8,
-                                              .fields_max = 1 << 24,
-                                              .repeated_max = 1 << 18,
-                                              .memory_factor = 64,
-                                              .memory_extra = 1 << 20};
     Railgun__Access next = *request;
     LOCAL_BUF(pages); /* encoded messages are joined by appending them */
     int result = 0;
@@ -187,7 +182,7 @@ static int fetch_pages(struct ctl *ctl, const Railgun__Access *request, const ch
             scan_pack(&pages, &page->base);
         }
     }
-    if (result == 0 && scan_unpack(buf_span(&pages), &railgun__access_ok__descriptor, &limits,
+    if (result == 0 && scan_unpack(buf_span(&pages), &railgun__access_ok__descriptor, &scan_own,
                                    (ProtobufCMessage **) (void *) ret_answer) != 0) {
         result = what != NULL ? ctl_fail(ctl, ERR_PROTOCOL, NULL, "cannot %s", what) : CTL_FAILED;
     }

@@ -9,14 +9,6 @@
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
 
-/* Less strict than the usual limits: the answer may be a page of a long list, and comes from our
- * own server. */
-static const struct scan_limits ask_limits = {.depth_max = 8,
-                                              .fields_max = 1 << 20,
-                                              .repeated_max = 1 << 18,
-                                              .memory_factor = 64,
-                                              .memory_extra = 1 << 20};
-
 int ask_explain(struct ctl *ctl, int error, const Railgun__Error *refusal, const char *what)
 {
     const char *detail = refusal != NULL ? refusal->detail : rg_last_error(ctl->client);
@@ -76,7 +68,7 @@ int ask_quietly(struct ctl *ctl, const ProtobufCMessage *request, ProtobufCMessa
     } else if (error == 0 && answer_field != field[1].id) {
         error = ERR_PROTOCOL;
     } else if (error == 0) {
-        error = scan_unpack(span_make(body, size), field[1].descriptor, &ask_limits, ret_answer);
+        error = scan_unpack(span_make(body, size), field[1].descriptor, &scan_own, ret_answer);
     }
     if (error == 0) {
         note_unconfirmed(*ret_answer);

@@ -27,11 +27,7 @@ static int ask_once(const struct census *self, const Railgun__Repair *step,
     };
     int error = ASK_QUIETLY(self->ctl, &request, &answer, ret_refusal);
     if (error == 0) {
-        struct scan_limits limits = scan_limits_default();
-        limits.memory_factor = 64; /* the messages have many small fields */
-        error = scan_unpack(span_make(answer->repair.data, answer->repair.len),
-                            &railgun__repair_ok__descriptor, &limits,
-                            (ProtobufCMessage **) (void *) ret_answer);
+        error = SCAN_UNPACK(bytes_of(answer->repair), railgun__repair_ok, ret_answer);
     }
     return error;
 }

@@ -8,13 +8,17 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/chunk/relatives.h"
 
 #include "adminctl/repair/histories.h"
+#include "adminctl/repair/lost_groups.h"
 
 enum { LOOK_MS = 20, BUSY_MS = 15000, FINISH_MS = 60000 };
 
 #define AGAIN "run the command again"
+
+static const char NO_GROUPS[] = "its groups cannot be compared with the catalogue";
 
 /* The answers of all nodes about one stream. */
 struct round {
@@ -337,29 +341,6 @@ static Railgun__RepairOk *ask_store(struct repair *self, struct census *census, 
     return answer;
 }
 
-/* The groups of a replica, of which the catalogue takes those that it has lost. Free both results.
- * An entry that deletes a group comes after the others of that group. */
-static Railgun__CatalogGroup *list_groups(const Railgun__ReplicaReport *report,
-                                          Railgun__CatalogReplicas *message)
-{
-    size_t count = report != NULL ? report->n_groups : 0;
-    Railgun__CatalogGroup *groups = MEM_NEW_ARRAY(count + 1, Railgun__CatalogGroup);
-    message->groups = MEM_NEW_ARRAY(count + 1, Railgun__CatalogGroup *);
-    for (size_t i = 0; i < count; i++) {
-        const Railgun__EntryGroup *entry = report->groups[i];
-        bool is_newest = !entry->deleted;
-        for (size_t later = i + 1; later < count; later++) {
-            is_newest = is_newest && report->groups[later]->group_id != entry->group_id;
-        }
-        groups[i] = (Railgun__CatalogGroup){MESSAGE(catalog_group), WITH(group_id, entry->group_id),
-                                            .name = entry->name, .spec = entry->spec};
-        if (is_newest) {
-            message->groups[message->n_groups++] = &groups[i];
-        }
-    }
-    return groups;
-}
-
 static void send_choice(struct repair *self, struct census *census,
                         Railgun__CatalogReplicas *message)
 {
@@ -397,7 +378,7 @@ static void send_choice(struct repair *self, struct census *census,
 
 static void choose(struct repair *self, struct census *census,
                    const struct diagnosis_choice *choice, ProtobufCBinaryData disk,
-                   const Railgun__StoreVerdict *store)
+                   const Railgun__StoreVerdict *store, const struct replica_groups *groups)
 {
     ProtobufCBinaryData known = id_of(self, census);
     struct uuid id = uuid_random();
@@ -416,12 +397,17 @@ static void choose(struct repair *self, struct census *census,
         WITH(fresh, choice->report == NULL ||
                         (store != NULL && store->kind == RAILGUN__STORE_VERDICT__KIND__DIFFERENT)),
     };
-    Railgun__CatalogReplicas message = {MESSAGE(catalog_replicas), .survivor = &survivor,
-                                        .repair = &repair};
-    Railgun__CatalogGroup *groups = list_groups(choice->report, &message);
+    Railgun__CatalogReplicas message = {
+        MESSAGE(catalog_replicas), .survivor = &survivor, .repair = &repair,
+        .n_groups = min_u64(groups->count, LOST_GROUPS_AT_ONCE), .groups = groups->items};
     send_choice(self, census, &message);
-    mem_free((void *) message.groups);
-    mem_free(groups);
+    size_t lost;
+    int error = self->state == REPAIR_BEGUN
+                    ? lost_groups_find(groups, census, message.n_groups, true, &lost)
+                    : 0;
+    if (error != 0) {
+        fail(self, error, NO_GROUPS, AGAIN);
+    }
 }
 
 /* --- a stream that has a majority --- */
@@ -433,10 +419,9 @@ static struct diagnosis diagnosis_of(const struct census_stream *stream,
                               census->is_on_hold};
 }
 
-/* Send the groups of the stream's newest replica to the catalogue. `step` is IS_LOST or CHOOSE.
- * Returns 0 or an error; *ret_lost is the number of lost groups, for IS_LOST. */
-static int send_groups(const struct census_stream *stream, struct census *census,
-                       Railgun__Repair__Step step, size_t *ret_lost)
+/* lost_groups_find for the stream's newest replica. */
+static int send_groups(const struct census_stream *stream, struct census *census, bool enters,
+                       size_t *ret_lost)
 {
     struct diagnosis counted = diagnosis_of(stream, census);
     const struct node_answer *newest = diagnosis_newest(&counted);
@@ -444,23 +429,10 @@ static int send_groups(const struct census_stream *stream, struct census *census
     if (newest == NULL) {
         return 0;
     }
-    Railgun__RepairOk *replica =
-        census_ask_replica(census, RAILGUN__REPAIR__STEP__REPORT, newest->node, stream->log_group);
-    if (replica == NULL) {
-        return ERR_NO_QUORUM;
-    }
-    Railgun__CatalogReplicas message = {MESSAGE(catalog_replicas),
-                                        WITH(log_group, stream->log_group)};
-    Railgun__CatalogGroup *groups = list_groups(replica->replicas[0], &message);
-    LOCAL_MESSAGE(Railgun__RepairOk, answer);
-    LOCAL_MESSAGE(Railgun__Error, refusal);
-    Railgun__Repair request = {MESSAGE(repair), .step = step, .log_group = stream->log_group,
-                               .choice = &message};
-    int error = message.n_groups != 0 ? census_ask(census, &request, &answer, &refusal) : 0;
-    *ret_lost = answer != NULL ? answer->n_lost_groups : 0;
-    mem_free((void *) message.groups);
-    mem_free(groups);
-    SCAN_FREE(&replica);
+    struct replica_groups groups = {0};
+    int error = replica_groups_read(&groups, census, newest->node, stream->log_group);
+    error = error != 0 ? error : lost_groups_find(&groups, census, 0, enters, ret_lost);
+    replica_groups_release(&groups);
     return error;
 }
 
@@ -468,7 +440,7 @@ static int send_groups(const struct census_stream *stream, struct census *census
 static void repair_groups(struct repair *self, struct census *census)
 {
     size_t lost = 0;
-    int error = send_groups(self->stream, census, RAILGUN__REPAIR__STEP__IS_LOST, &lost);
+    int error = send_groups(self->stream, census, census->accepts_loss, &lost);
     if (lost != 0) {
         ctl_note("the catalogue has lost %zu of the groups of stream '%s' in namespace '%s'. A "
                  "repair enters them again, and loses no records",
@@ -476,11 +448,8 @@ static void repair_groups(struct repair *self, struct census *census)
         self->only_groups = true;
         self->state = census->accepts_loss ? REPAIR_DONE : REPAIR_PLANNED;
     }
-    if (lost != 0 && census->accepts_loss) {
-        error = send_groups(self->stream, census, RAILGUN__REPAIR__STEP__CHOOSE, &lost);
-    }
     if (error != 0) {
-        fail(self, error, "its groups cannot be compared with the catalogue", AGAIN);
+        fail(self, error, NO_GROUPS, AGAIN);
     }
 }
 
@@ -508,17 +477,21 @@ static void begin_with(struct repair *self, struct census *census,
     if (store != NULL) {
         describe_store_loss(self, store);
     }
+    struct replica_groups groups = {0};
     if (!census->accepts_loss) {
         self->state = REPAIR_PLANNED;
     } else if (self->next_offset < next_before) {
         fail(self, ERR_DIFFERS, "its best replica has gone while the command ran",
              "run it without --accept-loss, to see what is left");
-    } else if (!is_unchanged(census, self, round)) {
+    } else if ((choice.report != NULL &&
+                replica_groups_read(&groups, census, choice.node, self->stream->log_group) != 0) ||
+               !is_unchanged(census, self, round)) {
         self->state = REPAIR_OUTDATED;
     } else {
         choose(self, census, &choice, round->answers[choice.survivor - round->nodes]->disk,
-               store != NULL ? store->store : NULL);
+               store != NULL ? store->store : NULL, &groups);
     }
+    replica_groups_release(&groups);
     SCAN_FREE(&store);
 }
 
@@ -563,8 +536,7 @@ bool repair_is_needed(const struct census_stream *stream, struct census *census)
         is_needed = diagnosis_choose(&round.diagnosis, 0).verdict != DIAGNOSIS_HAVE_MAJORITY;
         round_release(&round);
     }
-    return is_needed || send_groups(stream, census, RAILGUN__REPAIR__STEP__IS_LOST, &lost) != 0 ||
-           lost != 0;
+    return is_needed || send_groups(stream, census, false, &lost) != 0 || lost != 0;
 }
 
 /* Has this node done its part? A logd that has the catalogue's revision has stopped its replica. */

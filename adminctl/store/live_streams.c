@@ -293,7 +293,7 @@ static void assign(void *to, const ProtobufCMessage *message)
     LOCAL_BUF(packed);
     scan_free(to);
     scan_pack(&packed, message);
-    int error = scan_unpack(buf_span(&packed), message->descriptor, NULL, to);
+    int error = scan_unpack(buf_span(&packed), message->descriptor, &scan_own, to);
     INVARIANT(error == 0); /* it was unpacked before */
 }
 

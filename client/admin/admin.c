@@ -20,7 +20,7 @@ int admin_ask(struct rg_client *client, uint32_t field, const ProtobufCMessage *
     scan_pack(&call.body, request);
     int result = call_ask(client, &call, ok_field);
     if (result == 0) {
-        result = scan_unpack(call.ret_body.bytes, body_type_of(ok_field), NULL, ret_ok);
+        result = scan_unpack(call.ret_body.bytes, body_type_of(ok_field), &scan_own, ret_ok);
         result = result < 0 ? error_note(result, "the answer cannot be read") : 0;
     }
     call_release(&call);

@@ -9,7 +9,7 @@
 #include "client/admin/admin.h"
 #include "client/base/to_wire.h"
 
-enum { LOOK_LIMIT_MAX = 4000 }; /* SCAN_UNPACK does not accept more */
+enum { LOOK_LIMIT_MAX = 4000 }; /* the server lists no more */
 
 /* --- info --- */
 

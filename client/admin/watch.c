@@ -74,7 +74,7 @@ int watches_events(struct rg_client *client, uint32_t channel, struct span body)
         return 0; /* the watch was closed before this arrived */
     }
     struct rg_watch *self = LIST_ENTRY(found, struct rg_watch, channel);
-    if (scan_check(body, &railgun__events__descriptor, NULL) != 0) {
+    if (scan_check(body, &railgun__events__descriptor, &scan_own) != 0) {
         return ERR_PROTOCOL;
     }
     if (self->queued_bytes + body.size > WATCH_QUEUE_BYTES_MAX) {

@@ -179,7 +179,7 @@ int call_ask(struct rg_client *client, struct call *call, uint32_t ok_field)
     /* Refuse text that is not UTF-8. Otherwise the server would close the connection, and all open
      * requests on it would fail. */
     const ProtobufCMessageDescriptor *type = body_type_of(call->field);
-    if (type != NULL && scan_check(buf_span(&call->body), type, NULL) == ERR_PROTOCOL) {
+    if (type != NULL && scan_check(buf_span(&call->body), type, &scan_own) == ERR_PROTOCOL) {
         return error_note(ERR_BAD_REQUEST, "a text in it is not UTF-8");
     }
     client_lock(client);

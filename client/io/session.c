@@ -96,7 +96,7 @@ static int session_hello_ok(struct rg_client *client, const Railgun__HelloOk *ok
 static int session_ping(struct rg_client *client, const struct frame_view *view)
 {
     if (view->body.size > PING_BYTES_MAX ||
-        scan_check(view->body, &railgun__ping__descriptor, NULL) < 0) {
+        scan_check(view->body, &railgun__ping__descriptor, &scan_own) < 0) {
         return ERR_PROTOCOL;
     }
     /* Pong has the same field as Ping */
@@ -218,7 +218,7 @@ static int session_notice(struct rg_client *client, const struct frame_view *vie
 {
     LOCAL_MESSAGE(ProtobufCMessage, unpacked);
     struct channel *channel = channel_find(client, view->channel);
-    int result = scan_unpack(view->body, body_type_of(view->field), NULL, &unpacked);
+    int result = scan_unpack(view->body, body_type_of(view->field), &scan_own, &unpacked);
     const void *message = unpacked;
     if (result < 0) {
         return result;

@@ -99,7 +99,7 @@ static int ask_host(const struct invitation *invitation, size_t place,
                          buf_span(&question), JOIN_MS_MAX, &text);
     }
     if (error == 0) {
-        error = SCAN_UNPACK(buf_span(&text), railgun__cluster_join_ok, &answer);
+        error = SCAN_UNPACK_FOREIGN(buf_span(&text), railgun__cluster_join_ok, &answer);
     }
     if (error == 0 && answer->error != 0) {
         error = err_find((int) answer->error) != NULL ? -(int) answer->error : ERR_INTERNAL;

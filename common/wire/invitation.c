@@ -116,7 +116,7 @@ static int packed_read(struct span bytes, struct invitation *ret_invitation)
         return ERR_BAD_FORMAT;
     }
     struct span packed = span_make(bytes.data, bytes.size - CHECKSUM_SIZE);
-    int error = SCAN_UNPACK(packed, railgun__cluster_invitation, &message);
+    int error = SCAN_UNPACK_FOREIGN(packed, railgun__cluster_invitation, &message);
     if (error == 0) {
         error = invitation_from(message, ret_invitation);
     }

@@ -6,10 +6,13 @@
  * limits are unpacked. The allocator has the same limit, in case the sum is wrong. */
 #include "common/wire/scan.h"
 
+#include <limits.h>
+
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 
 enum {
@@ -46,6 +49,14 @@ struct scan_limits scan_limits_default(void)
         .memory_extra = (size_t) 1 << 20,
     };
 }
+
+const struct scan_limits scan_own = {
+    .depth_max = 8,
+    .fields_max = UINT_MAX,
+    .repeated_max = UINT_MAX,
+    .memory_factor = 64,
+    .memory_extra = (size_t) 64 << 20,
+};
 
 static size_t memory_bound(size_t bytes, const struct scan_limits *limits)
 {
@@ -343,6 +354,28 @@ int scan_unpack(struct span bytes, const ProtobufCMessageDescriptor *type,
     }
     *ret_message = message;
     return 0;
+}
+
+void scan_drop_unknown(ProtobufCMessage *message)
+{
+    for (unsigned i = 0; i < message->n_unknown_fields; i++) {
+        mem_free(message->unknown_fields[i].data);
+    }
+    MEM_FREE(message->unknown_fields);
+    message->n_unknown_fields = 0;
+    for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
+        const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
+        if (field->type != PROTOBUF_C_TYPE_MESSAGE || !field_is_set(message, field)) {
+            continue;
+        }
+        if (field->label != PROTOBUF_C_LABEL_REPEATED) {
+            scan_drop_unknown(MEMBER_AT(ProtobufCMessage *, message, field->offset));
+            continue;
+        }
+        for (size_t j = 0; j < MEMBER_AT(size_t, message, field->quantifier_offset); j++) {
+            scan_drop_unknown(MEMBER_AT(ProtobufCMessage **, message, field->offset)[j]);
+        }
+    }
 }
 
 void scan_free(ProtobufCMessage **message)

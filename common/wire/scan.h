@@ -1,7 +1,10 @@
 /* scan: unpacks untrusted bytes safely with protobuf-c. protobuf-c 1.4.1 has no limits: a frame of
  * 34 KB with 10,000 nested messages overflows the stack, and 1 MiB of empty messages takes 44 MiB
  * of memory. So the bytes are checked first (depth, fields, repeated fields, memory needed), and
- * then unpacked by an allocator with the same memory limit. */
+ * then unpacked by an allocator with the same memory limit.
+ *
+ * The default limits are for strangers, and apply where their bytes come in. Our own messages wrap
+ * those bytes, or grow with the cluster, so they are read with `scan_own`. */
 #ifndef COMMON_WIRE_SCAN_H
 #define COMMON_WIRE_SCAN_H
 
@@ -21,6 +24,8 @@ struct scan_limits {
     size_t memory_extra;
 };
 struct scan_limits scan_limits_default(void);
+/* For what a daemon has written: any number of fields. Memory is limited in case of damage. */
+extern const struct scan_limits scan_own;
 
 /* Returns 0; ERR_PROTOCOL: malformed; or ERR_TOO_LARGE: over a limit. Refuses everything that
  * pb_next refuses. Stricter than protobuf-c: strings must be UTF-8 without a NUL, a singular
@@ -34,6 +39,10 @@ int scan_check(struct span bytes, const ProtobufCMessageDescriptor *type,
 int scan_unpack(struct span bytes, const ProtobufCMessageDescriptor *type,
                 const struct scan_limits *limits, ProtobufCMessage **ret_message);
 
+/* Remove the unknown fields of an unpacked message, at any depth. Do so before a stranger's message
+ * is passed on: a newer reader may know their numbers, and nobody has checked their values. */
+void scan_drop_unknown(ProtobufCMessage *message);
+
 /* Accepts NULL. Sets the pointer to NULL. */
 void scan_free(ProtobufCMessage **message);
 
@@ -42,10 +51,13 @@ void scan_pack(struct buf *out, const ProtobufCMessage *message);
 /* Append it as the field `number` of another message. */
 void scan_pack_field(struct buf *out, uint32_t number, const ProtobufCMessage *message);
 
-/* scan_unpack for a typed pointer, with the default limits:
+/* scan_unpack for a typed pointer, for our own messages and for those of strangers:
  *     Railgun__Ensure *ensure;
  *     int error = SCAN_UNPACK(bytes, railgun__ensure, &ensure); */
 #define SCAN_UNPACK(bytes, lower, ret_message)                                                     \
+    scan_unpack((bytes), &lower##__descriptor, &scan_own,                                          \
+                (ProtobufCMessage **) (void *) (ret_message))
+#define SCAN_UNPACK_FOREIGN(bytes, lower, ret_message)                                             \
     scan_unpack((bytes), &lower##__descriptor, NULL, (ProtobufCMessage **) (void *) (ret_message))
 #define SCAN_FREE(message) scan_free((ProtobufCMessage **) (void *) (message))
 

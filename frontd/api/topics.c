@@ -140,7 +140,7 @@ static void publish_answer(struct web_call *call, const struct gateway_answer *a
     if (answer->type != BODY(ES_PUBLISH_OK)) {
         return;
     }
-    /* a varint for each message: more than SCAN_UNPACK takes */
+    /* a varint for each message */
     struct view_list matched = es_publish_ok_view(answer->body).matched;
     for (uint64_t count = 0; view_next_number(&matched, &count); self->published++) {
         self->matched += count;

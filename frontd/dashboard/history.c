@@ -298,7 +298,7 @@ static void respond(struct web_call *call, const ProtobufCMessageDescriptor *typ
         buf_reset(&body);
         put(&body, sample, wanted);
         if (sample->at_ms != 0 && sample->open == 0 &&
-            scan_unpack(buf_span(&body), type, NULL, &numbers) == 0) {
+            scan_unpack(buf_span(&body), type, &scan_own, &numbers) == 0) {
             buf_printf(&out, "%s\n{\"age_ms\": %" PRIu64 ", \"numbers\": ", before,
                        loop_now_ms(call->frontd->loop) - sample->at_ms);
             message_json(&out, numbers);

@@ -24,7 +24,7 @@ const ProtobufCMessageDescriptor *operate_message_of(uint32_t type)
 bool operate_json_append(struct buf *out, const ProtobufCMessageDescriptor *type, struct span body)
 {
     LOCAL_MESSAGE(ProtobufCMessage, message);
-    if (scan_unpack(body, type, NULL, &message) != 0) {
+    if (scan_unpack(body, type, &scan_own, &message) != 0) {
         return false;
     }
     message_json(out, message);

@@ -253,12 +253,12 @@ static void log_change(const struct session *self, struct request *request,
     }
 }
 
-int handle_cluster(struct session *self, const struct frame_view *view, struct payload *owner)
+int handle_cluster(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
     struct request *request = NULL;
     struct cluster_view cluster = cluster_view(view->body);
     uint32_t op = cluster.op;
-    (void) owner;
+    (void) frame;
     if (op == OP(CLOSE_CONNECTION)) {
         return describe_connections_close(self, view);
     }

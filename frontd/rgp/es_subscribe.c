@@ -233,7 +233,7 @@ int handle_es_subscribe(struct session *self, const struct frame_view *view, str
 {
     LOCAL_MESSAGE(Railgun__EsSubscribe, subscribe);
     (void) owner;
-    int result = SCAN_UNPACK(view->body, railgun__es_subscribe, &subscribe);
+    int result = SCAN_UNPACK_FOREIGN(view->body, railgun__es_subscribe, &subscribe);
     if (result == 0) {
         result = subscribe_open(self, view, subscribe);
     }

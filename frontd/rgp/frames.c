@@ -131,13 +131,11 @@ static void frame_log(struct session *self, const struct frame_view *view,
                  buf_text(&detail));
 }
 
-/* Handle a frame that is not read in place. */
+/* Handle a frame that is not read in place. Only what this frontd knows of it is passed on, with
+ * each field once. So the frame is far from the limits of any later reader. */
 static int frame_handle(struct session *self, const struct frame_view *view,
                         const struct frame_kind *kind)
 {
-    if (kind->raftd.type != 0) {
-        return pass_to_raftd(self, view, &kind->raftd, effect_answer, NULL);
-    }
     const ProtobufCFieldDescriptor *field =
         protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, view->field);
     LOCAL_MESSAGE(ProtobufCMessage, message);
@@ -145,11 +143,21 @@ static int frame_handle(struct session *self, const struct frame_view *view,
     if (result != 0) {
         return result;
     }
+    LOCAL_SECRET(body);
+    struct frame_view known = *view;
+    scan_drop_unknown(message);
+    if (protobuf_c_message_get_packed_size(message) < view->body.size) {
+        scan_pack(&body, message);
+        known.body = buf_span(&body);
+    }
+    if (kind->raftd.type != 0) {
+        return pass_to_raftd(self, &known, &kind->raftd, effect_answer, NULL);
+    }
     Railgun__Frame frame = RAILGUN__FRAME__INIT;
     frame.body_case = (Railgun__Frame__BodyCase) view->field;
     frame.hello = (void *) message; /* all bodies are members of one union */
-    return kind->handle != NULL ? kind->handle(self, view, &frame)
-                                : pass_to_logd(self, view, &kind->logd, &frame, message);
+    return kind->handle != NULL ? kind->handle(self, &known, &frame)
+                                : pass_to_logd(self, &known, &kind->logd, &frame, message);
 }
 
 /* On a removed node, the operator may look at everything. But changes would never reach the

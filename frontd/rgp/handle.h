@@ -22,6 +22,7 @@ request_handler_fn handle_cancel;
 request_handler_fn handle_describe;
 request_handler_fn handle_list;
 request_handler_fn handle_access;
+request_handler_fn handle_cluster;
 request_handler_fn handle_set_floor;
 request_handler_fn handle_transact;
 /* May this session use Kafka's transactions? Returns like session_need_level_of. */
@@ -40,7 +41,6 @@ session_handler_fn handle_pull;
 session_handler_fn handle_ack;
 session_handler_fn handle_extend;
 session_handler_fn handle_settle;
-session_handler_fn handle_cluster;
 session_handler_fn handle_restore;
 session_handler_fn handle_copy;
 session_handler_fn handle_es_publish;

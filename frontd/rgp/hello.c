@@ -119,7 +119,7 @@ int handle_hello(struct session *self, const struct frame_view *view, struct pay
     if (conn_state(self->conn) != CONN_CONNECTED) {
         return session_refuse(self, view, ERR_BAD_REQUEST, "Hello was sent before");
     }
-    int result = SCAN_UNPACK(view->body, railgun__hello, &hello);
+    int result = SCAN_UNPACK_FOREIGN(view->body, railgun__hello, &hello);
     if (result != 0) {
         return result;
     }

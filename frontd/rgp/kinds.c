@@ -107,7 +107,7 @@ static const struct frame_kind kinds[] = {
                      .logd = {BUS(LOG_DEDUP), BODY(DEDUP_OK), .is_safe = true},
                      .is_logged = dedup_is_logged},
     [BODY(VERIFY)] = {ACCESS_OPERATE, ABOUT_NOTHING, .handle = handle_verify},
-    [BODY(CLUSTER)] = {ACCESS_OPERATE, ABOUT_NOTHING, .in_place = handle_cluster},
+    [BODY(CLUSTER)] = {ACCESS_OPERATE, ABOUT_NOTHING, .handle = handle_cluster},
     /* no check: these are about channels and requests that the client was allowed to open */
     [BODY(CREDIT)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_credit},
     [BODY(PULL)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_pull},

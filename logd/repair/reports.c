@@ -15,7 +15,7 @@
 
 enum {
     PAGE_MAX = 256,
-    GROUPS_MAX = 1000,  /* of a stream */
+    GROUPS_MAX = 1000,  /* in one report */
     CORRUPT_MAX = 1000, /* ranges of a stream */
     PAUSE_MS = 60000,
     QUESTIONS_MAX = 16,
@@ -121,35 +121,68 @@ static void put_log(struct buf *out, const struct stream *stream)
     put_voters(out, REPLICA_REPORT__OLD_VOTERS, &members, RAFT_OLD);
 }
 
+/* The groups whose IDs are above `after`, up to `last`. */
 struct listing {
     struct buf *out;
-    unsigned count;
+    uint64_t after;
+    uint64_t last;
+    uint64_t *ids; /* all above `after` */
+    size_t count;
+    size_t capacity;
 };
+
+static int note_group(void *ud, uint64_t group_id, bool dropped, struct span state)
+{
+    (void) dropped;
+    (void) state;
+    struct listing *self = ud;
+    if (group_id > self->after) {
+        MEM_GROW(self->ids, self->count, self->capacity, 16);
+        self->ids[self->count++] = group_id;
+    }
+    return 0;
+}
 
 static int put_group(void *ud, uint64_t group_id, bool dropped, struct span state)
 {
-    (void) dropped;
     struct listing *self = ud;
-    VIEW_WRITE(self->out, replica_report,
-               WITH_MESSAGE(groups, entry_group, WITH(group_id, group_id),
-                            WITH(name, group_state_view(state).name),
-                            WITH(spec, group_state_view(state).spec)));
-    return ++self->count == GROUPS_MAX;
+    if (group_id > self->after && group_id <= self->last) {
+        VIEW_WRITE(self->out, replica_report,
+                   WITH_MESSAGE(groups, entry_group, WITH(group_id, group_id), .deleted = dropped,
+                                WITH(name, group_state_view(state).name),
+                                WITH(spec, group_state_view(state).spec)));
+    }
+    return 0;
 }
 
-static void put_groups(struct buf *out, const struct stream *stream)
+/* Visit the groups, and then their entries that are not applied yet. */
+static void visit_groups(const struct stream *stream, groups_save_fn *visit,
+                         struct listing *listing)
 {
-    struct listing listing = {out, 0};
     struct journal_entry entry;
-    int is_full = groups_visit(stream->groups, put_group, &listing);
+    (void) groups_visit(stream->groups, visit, listing); /* the visitors return 0 */
     for (uint64_t index = stream->applied_index + 1;
-         !is_full && stream->replica != NULL && replica_entry(stream->replica, index, &entry);
-         index++) {
+         stream->replica != NULL && replica_entry(stream->replica, index, &entry); index++) {
         if (entry.kind == LOG_KIND_GROUP) {
-            pb_append_bytes(out, REPLICA_REPORT__GROUPS, entry.payload.bytes);
-            is_full = ++listing.count == GROUPS_MAX;
+            struct entry_group_view group = entry_group_view(entry.payload.bytes);
+            LOCAL_BUF(state);
+            VIEW_WRITE(&state, group_state, .name = group.name, .spec = group.spec);
+            (void) visit(listing, group.group_id, group.deleted, buf_span(&state));
         }
     }
+}
+
+static void put_groups(struct buf *out, const struct stream *stream, uint64_t after)
+{
+    struct listing listing = {.out = out, .after = after, .last = UINT64_MAX};
+    visit_groups(stream, note_group, &listing);
+    if (listing.count > GROUPS_MAX) {
+        SORT_NUMBERS(listing.ids, listing.count);
+        listing.last = listing.ids[GROUPS_MAX - 1];
+        pb_append_varint(out, REPLICA_REPORT__GROUPS_AFTER, listing.last);
+    }
+    visit_groups(stream, put_group, &listing);
+    mem_free(listing.ids);
 }
 
 /* If there are too many ranges, the last one covers the rest. */
@@ -368,7 +401,7 @@ static void put_one(struct reports *self, const Railgun__Repair *request, struct
         pb_append_varint(out, REPLICA_REPORT__TS_US,
                          ts_us == 0 && is_last ? stream->last_ts_us : ts_us);
     } else if (stream != NULL) {
-        put_groups(out, stream);
+        put_groups(out, stream, request->after);
         put_corrupt(out, stream->corrupt);
         if (stream->leaving < STREAM_GIVEN_UP && !self->logd->is_removing) {
             pb_append_varint(out, REPLICA_REPORT__LOCAL_FROM, leave_local_from(stream));

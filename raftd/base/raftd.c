@@ -156,6 +156,14 @@ static int raftd_log(struct raftd *self, Railgun__CatalogCommand *command, uint6
     command->steady_us = steady_us(self->steady);
     LOCAL_BUF(packed);
     scan_pack(&packed, &command->base);
+    /* A raftd stops for good at a command that it cannot read. Earlier releases read commands with
+     * the limits for strangers. */
+    bool has_older = catalog_level(self->parts.catalog) < CLUSTER_LEVEL_SIZES;
+    int error =
+        scan_check(buf_span(&packed), command->base.descriptor, has_older ? NULL : &scan_own);
+    if (error != 0) {
+        return error == ERR_TOO_LARGE ? error : ERR_BAD_REQUEST;
+    }
     return catalog_log_propose(self->parts.log, buf_span(&packed), ret_index);
 }
 

@@ -238,7 +238,8 @@ static void watch_push(struct watch *self)
     self->bytes += self->gathering.content.size;
     *watch_slot(self, self->revision) = self->gathering;
     self->gathering = (struct watch_change){0};
-    while (self->bytes > WATCH_HISTORY_BYTES_MAX && self->count > 1) {
+    /* Also the newest one, if it is too large for an event: a snapshot is sent in parts. */
+    while (self->bytes > WATCH_HISTORY_BYTES_MAX) {
         watch_forget_oldest(self);
     }
 }

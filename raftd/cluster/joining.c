@@ -201,7 +201,7 @@ static void decide(struct joining *self, uint64_t asker, bool is_passed, struct 
     LOCAL_MESSAGE(Railgun__ClusterJoin, join);
     struct cluster_node node;
     uint64_t token = 0;
-    if (SCAN_UNPACK(question, railgun__cluster_join, &join) == 0) {
+    if (SCAN_UNPACK_FOREIGN(question, railgun__cluster_join, &join) == 0) {
         token = find_token(self, bytes_of(join->secret));
     }
     bool has_secret = join != NULL && is_secret(self, bytes_of(join->secret));

@@ -53,7 +53,7 @@ static const char *read_answer(struct span text, struct seed *seed)
 {
     LOCAL_MESSAGE(Railgun__ClusterJoinOk, answer);
     const char *problem = "";
-    if (SCAN_UNPACK(text, railgun__cluster_join_ok, &answer) != 0 ||
+    if (SCAN_UNPACK_FOREIGN(text, railgun__cluster_join_ok, &answer) != 0 ||
         (answer->error == 0 && (answer->seed == NULL || read_seed(answer->seed, seed) != 0))) {
         problem = "runs another version";
     } else if (answer->error != 0) {

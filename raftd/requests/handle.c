@@ -69,6 +69,9 @@ void handle_request(struct raftd *self, const struct bus_message *message)
     }
     const ProtobufCMessageDescriptor *type = requests[row].type;
     int error = type != NULL ? scan_unpack(message->meta, type, NULL, &call.decoded) : 0;
+    if (call.decoded != NULL) { /* an older frontd passes on a client's bytes as they are */
+        scan_drop_unknown(call.decoded);
+    }
     error = error != 0 ? error : requests[row].handle(self, &call);
     if (error != 0) {
         handle_refuse(self, call.ticket, error,

@@ -17,6 +17,21 @@ void handle_lock_reply(struct raftd *self, uint64_t ticket, const struct catalog
     raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_LOCK, buf_span(&meta));
 }
 
+/* A raftd stops at the lock of a field that it does not know. Later fields have higher numbers. */
+static uint32_t level_of_fields(enum spec_kind kind, uint64_t mask)
+{
+    static const unsigned last_of_level[][CLUSTER_LEVEL_NEWEST - CLUSTER_LEVEL_OLDEST] = {
+        [SPEC_STREAM] = {SPEC_STREAM_EPOCHS_ABOVE, SPEC_STREAM_SUBJECTS, SPEC_STREAM_MIRROR_SECRET},
+        [SPEC_GROUP] = {SPEC_GROUP_DLQ_BREAKER_MIN, SPEC_GROUP_LABELS, SPEC_GROUP_COPIED},
+    };
+    uint32_t level = CLUSTER_LEVEL_OLDEST;
+    while (level < CLUSTER_LEVEL_NEWEST &&
+           mask >> last_of_level[kind][level - CLUSTER_LEVEL_OLDEST] > 1) {
+        level++;
+    }
+    return level;
+}
+
 /* Check the form. Returns 0, or an error with its reason in `problem`. */
 static int handle_lock_read(struct raftd *self, const Railgun__CatalogLock *request,
                             enum spec_kind *ret_kind, const char **ret_namespace,
@@ -43,11 +58,8 @@ static int handle_lock_read(struct raftd *self, const Railgun__CatalogLock *requ
     error = lock_read(*ret_kind, what->paths, what->n_paths, &mask, &reason);
     if (error != 0) {
         buf_printf(problem, "paths: unknown field \"%s\"", reason);
-    } else if (*ret_kind == SPEC_STREAM && mask >> SPEC_STREAM_TABLE != 0) {
-        error = level_need(self, CLUSTER_LEVEL_JOBS, "a lock of this field", problem);
-    } else if (*ret_kind == SPEC_GROUP ? mask >> SPEC_GROUP_MAX_WAITING != 0
-                                       : mask >> SPEC_STREAM_LABELS != 0) {
-        error = level_need(self, CLUSTER_LEVEL_GROUPS, "a lock of this field", problem);
+    } else {
+        error = level_need(self, level_of_fields(*ret_kind, mask), "a lock of this field", problem);
     }
     return error;
 }

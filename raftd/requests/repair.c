@@ -110,6 +110,7 @@ int handle_repair(struct raftd *self, struct call *call)
                     railgun__repair, &repair) != 0) {
         return ERR_BAD_REQUEST;
     }
+    scan_drop_unknown(&repair->base);
     bool changes = repair->step == RAILGUN__REPAIR__STEP__CHOOSE;
     /* A lone node raises its level for the change only. In a cluster, older logds cannot report. */
     bool is_alone = catalog_nodes(raftd_catalog(self)) == NULL;

@@ -120,7 +120,8 @@ static Railgun__LogdDisks *logd_disks_note(const char *data_dir, const struct ca
     LOCAL_BUF(before);
     LOCAL_BUF(list);
     int error = small_file_load(data_dir, FILE_NAME, &before);
-    if (error == 0 && scan_check(buf_span(&before), &railgun__logd_disks__descriptor, NULL) == 0) {
+    if (error == 0 &&
+        scan_check(buf_span(&before), &railgun__logd_disks__descriptor, &scan_own) == 0) {
         buf_append(&list, buf_span(&before)); /* a damaged list begins again */
     }
     bool is_complete = note(&list, catalog, watch);
