@@ -346,6 +346,7 @@ static const struct daemon_program raftd_program = {
     .start = raftd_start,
     .drain = raftd_drain,
     .stop = raftd_stop,
+    .message_bytes_max = 1 << 30, /* another raftd gets the whole catalogue in one message */
     .report = reporter_write_own,
     .put_metrics = gauges_put_health,
     .handlers = {.on_up = raftd_on_up,

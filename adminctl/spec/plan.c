@@ -1,6 +1,6 @@
-/* plan: see the header. To plan, it sends an Ensure with MODE_CHECK for each object, which changes
- * nothing. To apply, it sends the same with MODE_UPDATE. If a part of the file would be refused,
- * nothing is applied. */
+/* plan: see the header. The file becomes one EnsureAll, so the server decides, and changes
+ * everything or nothing. Below level 5, the server only checks it, and the objects are then sent
+ * one by one. A server of an earlier release also checks them one by one, with MODE_CHECK. */
 #include "adminctl/spec/plan.h"
 
 #include <inttypes.h>
@@ -50,17 +50,14 @@ static void step_read(struct step *self, bool applied)
     default:
         self->action = "refused";
         self->error = ERR_VERSION_CONFLICT;
-        self->detail =
-            "the stored configuration differs: copy it to the file, or give a higher version";
         break;
     }
     self->version = self->answer->version;
 }
 
-static void step_ask(struct ctl *ctl, const struct planfile_object *object, bool dry_run,
-                     bool allow_data_loss, struct step *ret_step)
+static Railgun__Ensure request_of(const struct planfile_object *object, bool dry_run,
+                                  bool allow_data_loss)
 {
-    struct step step = {.action = "refused"};
     Railgun__Ensure request = {
         MESSAGE(ensure),
         WITH(kind, object->kind),
@@ -80,6 +77,14 @@ static void step_ask(struct ctl *ctl, const struct planfile_object *object, bool
     } else {
         request.exchange = (Railgun__ExchangeSpec *) object->spec;
     }
+    return request;
+}
+
+static void step_ask(struct ctl *ctl, const struct planfile_object *object, bool dry_run,
+                     bool allow_data_loss, struct step *ret_step)
+{
+    struct step step = {.action = "refused"};
+    Railgun__Ensure request = request_of(object, dry_run, allow_data_loss);
     step.error = ASK_QUIETLY(ctl, &request, &step.answer, &step.refusal);
     if (step.error == 0 && !object->has_version) {
         ensure_without_version(step.answer);
@@ -116,6 +121,9 @@ static Railgun__Diff **step_diffs(const struct step *step, size_t *ret_count)
 
 static const char *step_detail(const struct step *step)
 {
+    if (step->error == ERR_VERSION_CONFLICT) {
+        return "the stored configuration differs: copy it to the file, or give a higher version";
+    }
     if (step->detail != NULL) {
         return step->detail;
     }
@@ -204,7 +212,7 @@ static bool is_verdict(const struct step *step)
            (step->refusal != NULL && info != NULL && info->class_ == ERR_CLASS_REJECT);
 }
 
-/* --- dead letters: rules that the server cannot check before the streams of the file exist --- */
+/* --- dead letters: rules that MODE_CHECK cannot check before the streams of the file exist --- */
 
 /* The dead-letter stream that the file gives for a group, or NULL. */
 static const char *dead_letters_of(const struct planfile_object *object)
@@ -280,33 +288,118 @@ static bool steps_check_dead_letters(const struct planfile *file, struct step *s
 
 /* --- running the plan --- */
 
-/* Plan every object. Streams come before groups, so that a dead-letter stream is created as the
- * file describes it, and not by its group. Returns 0, CTL_CONFLICT if some are refused, or another
- * exit code after printing the error. */
-static int steps_ask(struct ctl *ctl, const struct planfile *file, bool dry_run,
-                     bool allow_data_loss, struct step *steps)
+struct run {
+    struct ctl *ctl;
+    const struct planfile *file;
+    struct step *steps; /* in the order of the file */
+    size_t *order;      /* their indexes, in the order in which they are applied */
+    bool allow_data_loss;
+};
+
+/* Streams come before groups, so that a dead-letter stream is created as the file describes it, and
+ * not by its group. Free the result. */
+static size_t *order_of(const struct planfile *file)
 {
-    int result = 0;
+    size_t *order = MEM_NEW_ARRAY(file->count + 1, size_t);
+    size_t count = 0;
     for (unsigned pass = 0; pass < 2; pass++) {
         for (size_t i = 0; i < file->count; i++) {
-            bool is_group = file->objects[i].kind == RAILGUN__KIND__KIND_GROUP;
-            if (is_group != (pass == 1)) {
-                continue;
-            }
-            step_release(&steps[i]);
-            step_ask(ctl, &file->objects[i], dry_run, allow_data_loss, &steps[i]);
-            if (!is_verdict(&steps[i])) {
-                return ask_explain(ctl, steps[i].error, steps[i].refusal, "check the plan");
-            }
-            if (steps[i].error != 0) {
-                result = CTL_CONFLICT;
+            if ((file->objects[i].kind == RAILGUN__KIND__KIND_GROUP) == (pass == 1)) {
+                order[count++] = i;
             }
         }
     }
-    if (dry_run && steps_check_dead_letters(file, steps)) {
-        result = CTL_CONFLICT;
+    return order;
+}
+
+/* These four return 0, CTL_CONFLICT if some objects are refused, or another exit code after
+ * printing the error. */
+static int check_one_by_one(const struct run *self)
+{
+    bool is_refused = false;
+    for (size_t i = 0; i < self->file->count; i++) {
+        struct step *step = &self->steps[i];
+        step_ask(self->ctl, &self->file->objects[i], true, self->allow_data_loss, step);
+        if (!is_verdict(step)) {
+            return ask_explain(self->ctl, step->error, step->refusal, "check the plan");
+        }
+        is_refused = is_refused || step->error != 0;
     }
-    return result;
+    return steps_check_dead_letters(self->file, self->steps) || is_refused ? CTL_CONFLICT : 0;
+}
+
+static int apply_one_by_one(const struct run *self)
+{
+    for (size_t i = 0; i < self->file->count; i++) {
+        const struct planfile_object *object = &self->file->objects[self->order[i]];
+        struct step *step = &self->steps[self->order[i]];
+        step_release(step);
+        step_ask(self->ctl, object, false, self->allow_data_loss, step);
+        if (step->error != 0) {
+            int result = ctl_fail_with(
+                step->error, step_detail(step),
+                "run it again. After `adminctl cluster upgrade`, a file is applied in one step",
+                "only %zu of %zu objects are applied: cannot ensure %s '%s'", i, self->file->count,
+                kind_text(object->kind), object->group != NULL ? object->group : object->name);
+            return result == CTL_CONFLICT ? CTL_FAILED : result; /* that would mean "no change" */
+        }
+    }
+    return 0;
+}
+
+static int take_outcomes(const struct run *self, const Railgun__EnsureAllOk *answer, bool dry_run)
+{
+    bool is_refused = false;
+    for (size_t i = 0; i < answer->n_outcomes; i++) {
+        is_refused = is_refused || answer->outcomes[i]->ok == NULL;
+    }
+    bool is_applied = !dry_run && !is_refused;
+    for (size_t i = 0; i < answer->n_outcomes; i++) {
+        Railgun__EnsureOutcome *outcome = answer->outcomes[i];
+        struct step *step = &self->steps[self->order[i]];
+        *step =
+            (struct step){.action = "refused", .answer = outcome->ok, .refusal = outcome->refusal};
+        outcome->ok = NULL;
+        outcome->refusal = NULL;
+        if (step->answer != NULL) {
+            step_read(step, is_applied);
+        } else {
+            step->error =
+                step->refusal != NULL ? -(int) (step->refusal->code & INT32_MAX) : ERR_PROTOCOL;
+        }
+        step->version = is_applied ? step->version : outcome->version_before;
+        if (!is_verdict(step)) {
+            return ask_explain(self->ctl, step->error, step->refusal, "check the plan");
+        }
+    }
+    return is_refused ? CTL_CONFLICT : 0;
+}
+
+static int run_all(const struct run *self, bool dry_run)
+{
+    size_t count = self->file->count;
+    Railgun__Ensure *ensures = MEM_NEW_ARRAY(count + 1, Railgun__Ensure);
+    Railgun__EnsureAll request = {MESSAGE(ensure_all), .n_ensures = count,
+                                  .ensures = MEM_NEW_ARRAY(count + 1, Railgun__Ensure *),
+                                  WITH(dry_run, dry_run)};
+    LOCAL_MESSAGE(Railgun__EnsureAllOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    for (size_t i = 0; i < count; i++) {
+        ensures[i] = request_of(&self->file->objects[self->order[i]], false, self->allow_data_loss);
+        request.ensures[i] = &ensures[i];
+    }
+    int error = ASK_QUIETLY(self->ctl, &request, &answer, &refusal);
+    mem_free((void *) request.ensures);
+    mem_free(ensures);
+    if (error == ERR_UNKNOWN_FRAME || (error == ERR_UNSUPPORTED && !dry_run)) {
+        int result = error == ERR_UNKNOWN_FRAME ? check_one_by_one(self) : 0;
+        return result != 0 || dry_run ? result : apply_one_by_one(self);
+    }
+    if (error != 0 || answer->n_outcomes != count) {
+        return ask_explain(self->ctl, error != 0 ? error : ERR_PROTOCOL, refusal,
+                           dry_run ? "check the plan" : "apply the plan");
+    }
+    return take_outcomes(self, answer, dry_run);
 }
 
 static int plan_file(struct ctl *ctl, const struct planfile *file, struct step *steps, bool dry_run,
@@ -316,13 +409,17 @@ static int plan_file(struct ctl *ctl, const struct planfile *file, struct step *
     if (result != 0) {
         return result;
     }
-    result = steps_ask(ctl, file, true, allow_data_loss, steps);
-    if (result == 0 && !dry_run) {
-        result = steps_ask(ctl, file, false, allow_data_loss, steps);
-    } else if (result == CTL_CONFLICT && !dry_run) {
+    const struct run run = {ctl, file, steps, order_of(file), allow_data_loss};
+    result = run_all(&run, dry_run);
+    mem_free(run.order);
+    if (result == CTL_CONFLICT && !dry_run) {
         ctl_note("nothing was applied, because a part of the file is refused");
     }
-    if (result == 0 || result == CTL_CONFLICT) {
+    bool has_all = true; /* other errors have the exit code of a conflict, too */
+    for (size_t i = 0; i < file->count; i++) {
+        has_all = has_all && steps[i].action != NULL;
+    }
+    if (has_all && (result == 0 || result == CTL_CONFLICT)) {
         int shown = steps_show(ctl, file, steps);
         result = result == 0 ? shown : result;
     }

@@ -269,9 +269,10 @@ int rg_exchange_ensure(struct rg_client *client, const char *exchange,
 static bool field_may_repeat(uint32_t field)
 {
     return field == RAILGUN__FRAME__BODY_READ || field == RAILGUN__FRAME__BODY_ENSURE ||
-           field == RAILGUN__FRAME__BODY_DESCRIBE || field == RAILGUN__FRAME__BODY_LIST ||
-           field == RAILGUN__FRAME__BODY_PENDING || field == RAILGUN__FRAME__BODY_UNDELETE ||
-           field == RAILGUN__FRAME__BODY_LOCK || field == RAILGUN__FRAME__BODY_PING;
+           field == RAILGUN__FRAME__BODY_ENSURE_ALL || field == RAILGUN__FRAME__BODY_DESCRIBE ||
+           field == RAILGUN__FRAME__BODY_LIST || field == RAILGUN__FRAME__BODY_PENDING ||
+           field == RAILGUN__FRAME__BODY_UNDELETE || field == RAILGUN__FRAME__BODY_LOCK ||
+           field == RAILGUN__FRAME__BODY_PING;
 }
 
 /* Requests that rg_raw_request refuses, because only the library can handle their answers. */

@@ -4,6 +4,7 @@
 
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/bus/private.h"
@@ -31,7 +32,8 @@ void *bus_socket(const struct bus *self, int type, bool is_tcp)
      * whatever arrives counts as an answer. So each side sends its own heartbeats more often than
      * the other one expects something. */
     int silence_ms = is_tcp ? 2000 : 6000;
-    int64_t message_max = (int64_t) self->message_bytes_max;
+    /* This also applies to strangers. Nodes send larger messages in pieces. */
+    int64_t message_max = (int64_t) min_u64(self->message_bytes_max, BUS_MESSAGE_BYTES);
     int failed = zmq_setsockopt(socket, ZMQ_MAXMSGSIZE, &message_max, sizeof(message_max));
     failed |= socket_set(socket, ZMQ_HEARTBEAT_IVL, is_tcp ? 1000 : 2000);
     failed |= socket_set(socket, ZMQ_HEARTBEAT_TIMEOUT, silence_ms);

@@ -520,7 +520,9 @@ static void daemon_prepare_process(void)
 /* Open the bus and lock the daemon's name. Fails if another process has this name. */
 static int daemon_open_bus(struct daemon_context *self)
 {
-    struct bus_options options = {.run_dir = self->conf->run_dir, .name = self->name};
+    struct bus_options options = {.run_dir = self->conf->run_dir,
+                                  .name = self->name,
+                                  .message_bytes_max = self->program->message_bytes_max};
     struct bus_handlers handlers = {
         .on_up = daemon_on_up,
         .on_down = daemon_on_down,

@@ -109,6 +109,7 @@ struct daemon_program {
     /* After this time the service manager is told that the daemon has started, even if it is not
      * ready. 0: 10 s. */
     uint64_t started_ms;
+    uint64_t message_bytes_max; /* as in bus_options */
     /* Append the daemon's own fields of a DaemonReport (report.h). `ask` is a ReportAsk. May be
      * NULL. */
     void (*report)(void *self, struct span ask, struct buf *out);

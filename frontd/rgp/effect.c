@@ -33,6 +33,7 @@ static_assert(ENSURE_OK__UNCONFIRMED == DELETE_OK__UNCONFIRMED, "finish sends al
 static_assert(ENSURE_OK__UNCONFIRMED == UNDELETE_OK__UNCONFIRMED, "finish sends all of them");
 static_assert(ENSURE_OK__UNCONFIRMED == LOCK_OK__UNCONFIRMED, "finish sends all of them");
 static_assert(ENSURE_OK__UNCONFIRMED == ACCESS_OK__UNCONFIRMED, "finish sends all of them");
+static_assert(ENSURE_OK__UNCONFIRMED == ENSURE_ALL_OK__UNCONFIRMED, "finish sends all of them");
 
 enum state {
     UNREACHED, /* its logd has not answered, and may act on the old catalogue */
@@ -50,7 +51,7 @@ struct node {
 };
 
 struct effect {
-    struct request *request; /* the client's: `keep` has the guarded stream, `meta` the answer */
+    struct request *request; /* the client's: `keep` has the guarded streams, `meta` the answer */
     struct node *nodes;      /* the first one is this node */
     size_t count;
     unsigned open;
@@ -65,7 +66,7 @@ struct effect {
 void effect_guard(struct request *request, const struct catalog_stream *stream)
 {
     if (stream != NULL) {
-        buf_append(&request->keep, stream->message);
+        pb_append_bytes(&request->keep, CATALOG_CHANGES__STREAMS, stream->message);
     }
 }
 
@@ -80,13 +81,13 @@ static enum state state_of(const struct effect *self, uint64_t number)
     return OUTDATED;
 }
 
-/* May the guarded stream have a leader that has not heard of the change? Such a leader needs a
+/* May this guarded stream have a leader that has not heard of the change? Such a leader needs a
  * session with one of any majority, and would hear of it there. */
-static bool may_take_publishes(const struct effect *self)
+static bool may_have_old_leader(const struct effect *self, struct span message)
 {
-    struct catalog_stream_view stream = catalog_stream_view(buf_span(&self->request->keep));
+    struct catalog_stream_view stream = catalog_stream_view(message);
     struct view_list replicas = stream.members.count != 0 ? stream.members : stream.founders;
-    bool is_on_founder = stream.encoded.size != 0 && replicas.count == 0;
+    bool is_on_founder = replicas.count == 0;
     bool has_unreached = is_on_founder && state_of(self, CLUSTER_FOUNDER) == UNREACHED;
     unsigned confirmed = 0;
     VIEW_EACH (catalog_replica, replica, replicas) {
@@ -95,6 +96,17 @@ static bool may_take_publishes(const struct effect *self)
         has_unreached = has_unreached || state == UNREACHED;
     }
     return self->count > 1 && has_unreached && 2 * confirmed <= replicas.count;
+}
+
+static bool may_take_publishes(const struct effect *self)
+{
+    struct view_list guarded = catalog_changes_view(buf_span(&self->request->keep)).streams;
+    for (struct span stream; view_next_bytes(&guarded, &stream);) {
+        if (may_have_old_leader(self, stream)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void refuse(const struct effect *self)

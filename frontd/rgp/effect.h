@@ -14,7 +14,7 @@
 
 /* Call it before raftd is asked, if records may be lost as long as this stream accepts publishes
  * without knowing of the change. If that is still possible afterwards, the client gets TIMEOUT.
- * `stream` may be NULL. */
+ * `stream` may be NULL. A request may guard several streams. */
 void effect_guard(struct request *request, const struct catalog_stream *stream);
 
 /* The client gets raftd's answer as the message request->answer, whose field `revision` has the

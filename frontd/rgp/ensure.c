@@ -6,8 +6,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+#include "common/wire/scan.h"
 
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/rgp/effect.h"
@@ -31,8 +30,6 @@ static void ensure_done(struct request *request, enum bus_outcome outcome,
     effect_answer(request, outcome, reply);
 }
 
-/* The client has allowed the loss of data without the right to, and raftd was not told. raftd
- * answers DIFFERS if data would be lost. */
 static void ensure_without_loss_done(struct request *request, enum bus_outcome outcome,
                                      const struct bus_message *reply)
 {
@@ -40,8 +37,7 @@ static void ensure_without_loss_done(struct request *request, enum bus_outcome o
         ensure_done(request, outcome, reply);
         return;
     }
-    session_fail_request(request, ERR_DENIED,
-                         "a change that may remove records needs manage, or the role admin");
+    session_fail_request(request, ERR_DENIED, ENSURE_LOSS_DENIED);
 }
 
 /* Check kind and names of what is to be changed. Returns NULL if they are valid. */
@@ -71,14 +67,14 @@ static bool sets_interest(struct session *self, const Railgun__Ensure *ensure)
     return spec.remove_acked && spec.retention == RAILGUN__STREAM_SPEC__RETENTION__INTEREST;
 }
 
-static int ensure_ask(struct session *self, const struct frame_view *view,
-                      const Railgun__Ensure *ensure)
+static bool allow_change(struct session *self, const struct frame_view *view,
+                         const Railgun__Ensure *ensure, struct ensure_allowed *ret_allowed)
 {
     char text[128];
     const char *problem =
         names_problem(ensure->kind, ensure->name, ensure->group, text, sizeof(text));
     if (problem != NULL) {
-        return session_refuse(self, view, ERR_BAD_REQUEST, problem);
+        return session_refuse(self, view, ERR_BAD_REQUEST, problem) != 0;
     }
     struct rules_wish manage = {ACCESS_MANAGE, RULES_STREAM, span_of(ensure->name), {0}};
     if (ensure->kind == RAILGUN__KIND__KIND_GROUP) {
@@ -89,48 +85,52 @@ static int ensure_ask(struct session *self, const struct frame_view *view,
     if ((ensure->has_origin && !auth_allows(self, view, ACCESS_ROOT)) ||
         !spec_rights_allow_dlq(self, view, ensure->name, ensure->group, ensure->group_spec) ||
         (!may_manage && !spec_rights_allow_change(self, view, ensure))) {
-        return 0;
+        return false;
     }
     bool sets_fence = ensure->kind == RAILGUN__KIND__KIND_STREAM &&
                       ensure->mode != RAILGUN__ENSURE__MODE__MODE_CHECK && ensure->stream != NULL &&
                       ensure->stream->fence != NULL && ensure->stream->fence[0] != '\0';
-    const struct catalog_stream *guarded = sets_fence || sets_interest(self, ensure)
-                                               ? session_stream(self, span_of(ensure->name))
-                                               : NULL;
-    if (may_manage || !ensure->allow_data_loss) {
-        return pass_to_raftd(self, view, &ENSURE, ensure_done, guarded);
-    }
-    LOCAL_BUF(body);
-    struct frame_view harmless = *view;
-    buf_append(&body, view->body);
-    pb_append_varint(&body, ENSURE__ALLOW_DATA_LOSS, 0); /* the last value of a field counts */
-    harmless.body = buf_span(&body);
-    return pass_to_raftd(self, &harmless, &ENSURE, ensure_without_loss_done, guarded);
+    ret_allowed->guarded = sets_fence || sets_interest(self, ensure)
+                               ? session_stream(self, span_of(ensure->name))
+                               : NULL;
+    ret_allowed->hides_loss = !may_manage && ensure->allow_data_loss;
+    return true;
 }
 
-/* Pass the request on with the client's user as the maker of the push. */
-static int ensure_push(struct session *self, const struct frame_view *view, Railgun__Ensure *ensure)
+bool ensure_allow(struct session *self, const struct frame_view *view, Railgun__Ensure *ensure,
+                  struct buf *body, struct ensure_allowed *ret_allowed)
 {
-    if (!pushes_allow_ensure(self, view, ensure)) {
-        return 0;
+    if (!mirrors_allow_ensure(self, view, ensure) ||
+        !spec_rights_allow_keys(self, view, ensure->group_spec) ||
+        !spec_rights_allow_subjects(self, view, ensure->stream)) {
+        return false;
     }
-    LOCAL_SECRET(body);
-    struct frame_view with_maker = *view;
-    pushes_pack_ensure(self, ensure, &body);
-    with_maker.body = buf_span(&body);
-    return ensure_ask(self, &with_maker, ensure);
+    bool is_push = ensure->group_spec != NULL && ensure->group_spec->push != NULL;
+    if ((is_push && !pushes_allow_ensure(self, view, ensure)) ||
+        !allow_change(self, view, ensure, ret_allowed)) {
+        return false;
+    }
+    ensure->allow_data_loss = ensure->allow_data_loss && !ret_allowed->hides_loss;
+    if (is_push) { /* with the client's user as its maker */
+        pushes_pack_ensure(self, ensure, body);
+    } else {
+        scan_pack(body, &ensure->base);
+    }
+    return true;
 }
 
 int handle_ensure(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
-    Railgun__Ensure *ensure = frame->ensure;
-    if (!mirrors_allow_ensure(self, view, ensure) ||
-        !spec_rights_allow_keys(self, view, ensure->group_spec) ||
-        !spec_rights_allow_subjects(self, view, ensure->stream)) {
+    LOCAL_SECRET(body);
+    struct ensure_allowed allowed = {0};
+    if (!ensure_allow(self, view, frame->ensure, &body, &allowed)) {
         return 0;
     }
-    bool is_push = ensure->group_spec != NULL && ensure->group_spec->push != NULL;
-    return is_push ? ensure_push(self, view, ensure) : ensure_ask(self, view, ensure);
+    struct frame_view passed = *view;
+    passed.body = buf_span(&body);
+    return pass_to_raftd(self, &passed, &ENSURE,
+                         allowed.hides_loss ? ensure_without_loss_done : ensure_done,
+                         allowed.guarded);
 }
 
 int handle_delete(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)

@@ -118,9 +118,7 @@ static void frame_describe(const struct frame_view *view, const struct rules_wis
     }
 }
 
-/* The frame has opened a request that changes a stream, group or exchange: log who does this. */
-static void frame_log(struct session *self, const struct frame_view *view,
-                      const struct frame_kind *kind)
+void frame_log(struct session *self, const struct frame_view *view, const struct frame_kind *kind)
 {
     struct rules_wish wish = {0};
     LOCAL_BUF(detail);
@@ -169,6 +167,22 @@ static bool is_refused_after_removal(const struct session *self, const struct fr
             kind->verb == ACCESS_MANAGE || kind->writes);
 }
 
+int frame_admit(struct session *self, const struct frame_view *view, const struct frame_kind *kind)
+{
+    if (is_refused_after_removal(self, kind)) {
+        return session_refuse_step(self, view, ERR_DENIED, removal_reason(self->frontd->removal));
+    }
+    if ((self->mirror != NULL || kind->about == ABOUT_KIND) && !mirrors_allow_frame(self, view)) {
+        return 1;
+    }
+    if (kind->verb != ACCESS_FREE && !session_is_marked(self, view->corr, SESSION_CORR_OWN) &&
+        (self->who.rules != NULL || (self->who.verbs & kind->verb) == 0 ||
+         kind->verb == ACCESS_ENSURE || kind->verb == ACCESS_MANAGE)) {
+        return frame_check(self, view, kind);
+    }
+    return 0;
+}
+
 int session_frame(void *ud, struct span frame, struct payload *owner)
 {
     struct session *self = ud;
@@ -193,17 +207,7 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
         /* Corr 0 gets no answer: an Error with corr 0 would close the connection. */
         return session_refuse(self, &view, ERR_UNKNOWN_FRAME, NULL);
     }
-    if (is_refused_after_removal(self, kind)) {
-        return session_refuse(self, &view, ERR_DENIED, removal_reason(self->frontd->removal));
-    }
-    if ((self->mirror != NULL || kind->about == ABOUT_KIND) && !mirrors_allow_frame(self, &view)) {
-        return 0;
-    }
-    if (kind->verb != ACCESS_FREE && !session_is_marked(self, view.corr, SESSION_CORR_OWN) &&
-        (self->who.rules != NULL || (self->who.verbs & kind->verb) == 0 ||
-         kind->verb == ACCESS_ENSURE || kind->verb == ACCESS_MANAGE)) {
-        result = frame_check(self, &view, kind);
-    }
+    result = frame_admit(self, &view, kind);
     /* quotas limit only publishes, replies and transactions */
     bool is_limited = self->quota != NULL && (kind->verb == ACCESS_PUB || kind->has_quota);
     result = result == 0 && is_limited ? quotas_check_publish(self, &view) : result;

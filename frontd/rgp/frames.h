@@ -4,6 +4,8 @@
 
 #include "frontd/session/session.h"
 
+struct frame_kind;
+
 /* Sends messages of client.proto as frames. */
 extern const struct outlet frames_outlet;
 
@@ -20,6 +22,11 @@ bool session_open_owner(struct frontd *frontd, int fd, const struct limits_addre
 /* Handle a frame, without its length, as conn_events.on_frame says. For other protocols, which
  * must never call it from inside their outlet. */
 int session_frame(void *session, struct span frame, struct payload *owner);
+/* Two steps of session_frame, for a frame that is a part of another one. May the client send it?
+ * Returns 0 if so, 1 if it was refused and answered, or ERR_PROTOCOL. */
+int frame_admit(struct session *self, const struct frame_view *view, const struct frame_kind *kind);
+/* The session's newest request changes a stream, group or exchange: log who does this. */
+void frame_log(struct session *self, const struct frame_view *view, const struct frame_kind *kind);
 /* End the session as if its connection had closed, and return a new one on this connection, with
  * the same outlet. It begins with Hello. The connection must be CONNECTED or READY. Never call it
  * from inside an outlet. */

@@ -41,6 +41,7 @@ session_handler_fn handle_pull;
 session_handler_fn handle_ack;
 session_handler_fn handle_extend;
 session_handler_fn handle_settle;
+session_handler_fn handle_ensure_all;
 session_handler_fn handle_restore;
 session_handler_fn handle_copy;
 session_handler_fn handle_es_publish;
@@ -58,6 +59,19 @@ session_handler_fn handle_txn;
  * all. Append them to the GroupInfo `out`, unless it is NULL. */
 uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespace_,
                                 struct span stream, struct span group, struct buf *out);
+
+/* An Ensure that the client may make. */
+struct ensure_allowed {
+    const struct catalog_stream *guarded; /* for effect_guard */
+    /* The client has allowed the loss of data without the right to, and raftd is not told. If it
+     * answers DIFFERS, the client gets DENIED with ENSURE_LOSS_DENIED. */
+    bool hides_loss;
+};
+#define ENSURE_LOSS_DENIED "a change that may remove records needs manage, or the role admin"
+/* Check what the settings of an Ensure need, and append it to `body` as raftd gets it. Returns
+ * false if it was refused and answered. */
+bool ensure_allow(struct session *self, const struct frame_view *view, Railgun__Ensure *ensure,
+                  struct buf *body, struct ensure_allowed *ret_allowed);
 
 /* Let raftd create a consumer's group with this GroupSpec, unless it exists. Takes the request,
  * whose `done` must call ensure_group_done. */

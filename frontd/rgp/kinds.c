@@ -120,6 +120,7 @@ static const struct frame_kind kinds[] = {
     [BODY(REPLY)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_reply, .has_quota = true},
     [BODY(TXN)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_txn, .has_quota = true,
                    .writes = true},
+    [BODY(ENSURE_ALL)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_ensure_all},
     [BODY(DESCRIBE)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_describe},
     [BODY(LIST)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_list},
     [BODY(ACCESS)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_access},

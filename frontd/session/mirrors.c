@@ -114,7 +114,7 @@ bool mirrors_allow_ensure(struct session *session, const struct frame_view *view
     }
     bool is_new = spec != NULL && spec->mirror != NULL &&
                   session_stream(session, span_of_field(ensure->name)) == NULL;
-    size_t count = 0;
+    size_t count = is_new && session->plan != NULL ? session->plan->mirrors++ : 0;
     for (size_t at = 0; is_new && next_mirror(session->frontd->catalog, &at) != NULL;) {
         count++;
     }

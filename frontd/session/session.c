@@ -76,6 +76,10 @@ void session_send(struct session *self, uint32_t channel, uint64_t corr, uint32_
             pb_append_varint(&error, ERROR__OUTPUT, self->output_at_fault - 1);
         }
         body = buf_span(&error);
+        if (self->plan != NULL) {
+            buf_set(self->plan->refusal, body);
+            return;
+        }
     }
     self->outlet->send(self, channel, corr, field, body);
 }

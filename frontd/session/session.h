@@ -36,6 +36,14 @@ struct identity {
 #define SESSION_CORR_OWN     (UINT64_C(1) << 62)
 #define SESSION_CORR_NO_ECHO (UINT64_C(1) << 61)
 
+/* While the Ensures of an EnsureAll are checked. */
+struct session_plan {
+    struct buf *refusal; /* takes the Error instead of the client */
+    /* What the earlier Ensures add to the catalogue: */
+    struct hash *limited; /* the names of streams with max_bytes or max_records */
+    size_t mirrors;
+};
+
 struct session {
     struct frontd *frontd;
     struct conn *conn;
@@ -72,7 +80,8 @@ struct session {
     uint64_t page_bytes;    /* of the last records for it (crowd.h); 0: there were none */
     struct list channels;   /* struct channel */
     uint64_t channel_count;
-    struct hash64 *by_number; /* channels by number; NULL until needed */
+    struct hash64 *by_number;  /* channels by number; NULL until needed */
+    struct session_plan *plan; /* usually NULL */
     /* ephemeral messages */
     struct span namespace_;    /* the namespace in the client's Hello */
     char *namespace_text;      /* owns the text of namespace_; NULL if it is the default */

@@ -27,8 +27,12 @@ static const struct catalog_group *group_named(const struct session *session, st
 /* --- dead letters --- */
 
 /* Do new records push older ones out of this stream? */
-static bool has_size_limit(const struct catalog_stream *stream)
+static bool has_size_limit(const struct session *session, struct span name)
 {
+    const struct catalog_stream *stream = session_stream(session, name);
+    if (session->plan != NULL && hash_get(session->plan->limited, name) != NULL) {
+        return true;
+    }
     return stream != NULL && (stream_spec_view(stream->spec).max_bytes != 0 ||
                               stream_spec_view(stream->spec).max_records != 0);
 }
@@ -82,8 +86,8 @@ bool spec_rights_allow_dlq(struct session *session, const struct frame_view *vie
     if (!rules_allow(session->who.rules, ACCESS_PUB, &wish, NULL)) {
         return auth_deny(session, view, &wish, "a rule denies pub for the dead-letter stream");
     }
-    if (has_size_limit(session_stream(session, target)) &&
-        !may(session, ACCESS_PUB, target, none) && !may(session, ACCESS_MANAGE, target, none)) {
+    if (has_size_limit(session, target) && !may(session, ACCESS_PUB, target, none) &&
+        !may(session, ACCESS_MANAGE, target, none)) {
         return auth_deny(session, view, &wish,
                          "dead letters would push records out of their stream: this needs pub or "
                          "manage there");

@@ -60,6 +60,7 @@ static bool may_be_answered_from_state(uint16_t type)
 {
     return type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION ||
            type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE ||
+           type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE_ALL ||
            type == RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE ||
            type == RAILGUN__BUS_TYPE__BUS_CATALOG_UNDELETE ||
            type == RAILGUN__BUS_TYPE__BUS_CATALOG_LOCK ||

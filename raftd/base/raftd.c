@@ -148,6 +148,17 @@ struct steady *raftd_steady(struct raftd *self)
     return self->steady;
 }
 
+bool raftd_log_takes(const struct raftd *self, size_t bytes)
+{
+    enum { HEAD_BYTES = 32 }; /* its times, and the field's number and length */
+    return journal_takes(catalog_log_journal(self->parts.log), bytes + HEAD_BYTES);
+}
+
+int raftd_try_steps(struct raftd *self, struct span message, struct catalog_steps *ret_steps)
+{
+    return catalog_try_steps(self->parts.catalog, message, ret_steps);
+}
+
 static int raftd_log(struct raftd *self, Railgun__CatalogCommand *command, uint64_t *ret_index)
 {
     command->has_now_us = 1;

@@ -53,6 +53,10 @@ bool raftd_is_pending(const struct raftd *self, struct span key);
  * result is false. */
 bool raftd_propose(struct raftd *self, Railgun__CatalogCommand *command, uint64_t ticket,
                    struct span key);
+/* Can the log hold a command with a field of this size? */
+bool raftd_log_takes(const struct raftd *self, size_t bytes);
+/* catalog_try_steps for this raftd's catalogue. */
+int raftd_try_steps(struct raftd *self, struct span message, struct catalog_steps *ret_steps);
 /* Propose a command without a request. An error is logged, and nothing else happens. */
 int raftd_propose_own(struct raftd *self, Railgun__CatalogCommand *command);
 

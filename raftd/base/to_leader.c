@@ -56,6 +56,7 @@ static void passed_wait(struct passed *self)
 static bool is_repeatable(const struct passed *self)
 {
     return self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE ||
+           self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE_ALL ||
            self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION;
 }
 

@@ -5,7 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
-#include "common/wire/scan.h"
+#include "common/wire/message.h"
 #include "raftd/spec/mirror.h"
 #include "raftd/spec/subjects.h"
 
@@ -197,6 +197,30 @@ static const Railgun__Quota *quota_of(const struct catalog *self,
     return is_free ? NULL : users_quota(self->users, request->namespace_);
 }
 
+uint64_t catalog_streams_in(const struct catalog *self, struct span namespace_)
+{
+    if (self->others != NULL) {
+        return hash64_count(self->streams_by_group) - self->others->streams;
+    }
+    uint64_t count = 0;
+    HASH64_EACH (const struct catalog_stream, stream, self->streams_by_group) {
+        count += span_equal(catalog_stream_namespace(stream), namespace_);
+    }
+    return count;
+}
+
+uint64_t catalog_groups_in(const struct catalog *self, struct span namespace_)
+{
+    if (self->others != NULL) {
+        return hash64_count(self->groups_by_id) - self->others->groups;
+    }
+    uint64_t count = 0;
+    WALK_EACH (const struct catalog_group, group, catalog_next_group, self) {
+        count += span_equal(catalog_stream_namespace(group->stream), namespace_);
+    }
+    return count;
+}
+
 const char *catalog_streams_problem(const struct catalog *self,
                                     const struct ensure_request *request)
 {
@@ -208,11 +232,7 @@ const char *catalog_streams_problem(const struct catalog *self,
         hash64_count(self->streams_by_group) < quota->streams) {
         return NULL;
     }
-    uint64_t count = 0;
-    HASH64_EACH (const struct catalog_stream, stream, self->streams_by_group) {
-        count += span_equal(catalog_stream_namespace(stream), request->namespace_);
-    }
-    return count >= quota->streams
+    return catalog_streams_in(self, request->namespace_) >= quota->streams
                ? "no more streams can be created: the namespace has as many as its quota allows, "
                  "deleted ones included" FREE_NOW
                : NULL;
@@ -228,13 +248,10 @@ static const char *groups_problem(const struct catalog *self, const struct ensur
     if (quota == NULL || quota->groups == 0 || hash64_count(self->groups_by_id) < quota->groups) {
         return NULL;
     }
-    uint64_t count = 0;
-    WALK_EACH (const struct catalog_group, group, catalog_next_group, self) {
-        count += span_equal(catalog_stream_namespace(group->stream), request->namespace_);
-    }
-    return count >= quota->groups ? "the namespace has as many groups as its quota allows, those "
-                                    "of deleted streams included" FREE_NOW
-                                  : NULL;
+    return catalog_groups_in(self, request->namespace_) >= quota->groups
+               ? "the namespace has as many groups as its quota allows, those "
+                 "of deleted streams included" FREE_NOW
+               : NULL;
 }
 
 const char *catalog_subjects_problem(const struct catalog *self, struct span namespace_,
@@ -250,6 +267,14 @@ const char *catalog_subjects_problem(const struct catalog *self, struct span nam
         }
     }
     return NULL;
+}
+
+/* If so, thousands of streams can change at once without being compared with each other. */
+static bool keeps_subjects(const struct catalog *self, const struct spec *current,
+                           const struct spec *next)
+{
+    return self->mode.level >= CLUSTER_LEVEL_SIZES && current != NULL &&
+           !spec_field_differs(current, next, SPEC_STREAM_SUBJECTS);
 }
 
 void catalog_decide(const struct catalog *self, const struct ensure_request *request,
@@ -274,7 +299,8 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
                                   ? catalog_streams_problem(self, request)
                                   : NULL;
         int error = problem != NULL ? ERR_QUOTA : ERR_BAD_CONFIG;
-        if (problem == NULL && ret_decision->action != ENSURE_DO_NOTHING) {
+        if (problem == NULL && ret_decision->action != ENSURE_DO_NOTHING &&
+            !keeps_subjects(self, current, &ret_decision->effective)) {
             problem = catalog_subjects_problem(self, request->namespace_, stream,
                                                &ret_decision->effective);
         }
@@ -370,9 +396,10 @@ void catalog_stream_set_founders(struct catalog_stream *stream, const struct cat
     }
 }
 
-static void take_decision(const struct ensure_decision *decision, uint64_t *version,
-                          struct spec *spec)
+static void take_decision(const struct catalog *self, const struct ensure_decision *decision,
+                          uint64_t *version, struct spec *spec)
 {
+    catalog_before_change(self, version, spec);
     *version = decision->version;
     spec_release(spec);
     spec_copy(spec, &decision->effective);
@@ -382,6 +409,7 @@ static void take_decision(const struct ensure_decision *decision, uint64_t *vers
 static void set_groups_copied(struct catalog *self, struct catalog_stream *stream, bool are_copied)
 {
     LIST_EACH (struct catalog_group, group, &stream->groups, link) {
+        catalog_before_change(self, &group->version, &group->spec);
         spec_set(&group->spec, SPEC_GROUP_COPIED, are_copied);
         catalog_tell(self, &(struct catalog_change){.kind = CATALOG_GROUP_PUT, .group = group});
     }
@@ -405,7 +433,7 @@ static void put_stream(struct catalog *self, const struct ensure_request *reques
         spec_mirror_count_switch(&old->spec, self->mode.recoveries != 0 ? fresh->now_us : 0,
                                  &decision->effective);
     }
-    take_decision(decision, &stream->version, &stream->spec);
+    take_decision(self, decision, &stream->version, &stream->spec);
     if (old == NULL) {
         stream->id = fresh->id;
         stream->log_group = self->next_log_group++;
@@ -426,7 +454,7 @@ static void put_group(struct catalog *self, const struct ensure_request *request
     struct catalog_stream *stream = catalog_stream_of(self, request->namespace_, request->name);
     struct catalog_group *old = catalog_group_of(self, stream, request->group);
     struct catalog_group *group = old != NULL ? old : catalog_group_new(stream, request->group);
-    take_decision(decision, &group->version, &group->spec);
+    take_decision(self, decision, &group->version, &group->spec);
     if (old == NULL) {
         group->id = self->next_group_id++;
         group->created_us = now_us;
@@ -445,13 +473,13 @@ static void put_exchange(struct catalog *self, const struct ensure_request *requ
         exchange->created_us = now_us;
         catalog_add_exchange(self, exchange);
     }
-    take_decision(decision, &exchange->version, &exchange->spec);
+    take_decision(self, decision, &exchange->version, &exchange->spec);
     catalog_tell(self,
                  &(struct catalog_change){.kind = CATALOG_EXCHANGE_PUT, .exchange = exchange});
 }
 
-static int catalog_apply_ensure(struct catalog *self, const Railgun__CatalogCommand *command,
-                                struct ensure_decision *ret_decision)
+int catalog_apply_ensure(struct catalog *self, const Railgun__CatalogCommand *command,
+                         struct ensure_decision *ret_decision)
 {
     struct catalog_new fresh = {.now_us = command->now_us, .grows = command->grows};
     if (!command->has_fresh_id ||
@@ -584,7 +612,8 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
                 (command->delete_ != NULL) + (command->endpoint != NULL) +
                 (command->undelete != NULL) + (command->reap != NULL) + (command->lock != NULL) +
                 (command->lost != NULL) + (command->cluster != NULL) + (command->access != NULL) +
-                (command->replicas != NULL) + (command->mode != NULL) + command->has_roster;
+                (command->replicas != NULL) + (command->mode != NULL) + command->has_roster +
+                command->has_steps;
     if (parts != 1 || (self->node == 0) != (command->bootstrap != NULL)) {
         return ERR_BAD_FORMAT; /* only the first command sets the identity */
     }
@@ -598,6 +627,10 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
     if (command->ensure != NULL) {
         outcome->command = CATALOG_ENSURE;
         return catalog_apply_ensure(self, command, &outcome->ensure);
+    }
+    if (command->has_steps) {
+        outcome->command = CATALOG_STEPS;
+        return catalog_apply_steps(self, bytes_of(command->steps), time.now_us, &outcome->steps);
     }
     if (command->delete_ != NULL) {
         outcome->command = CATALOG_DELETE;
@@ -679,4 +712,5 @@ void catalog_outcome_release(struct catalog_outcome *self)
     if (self->command == CATALOG_ENSURE) {
         ensure_decision_release(&self->ensure);
     }
+    catalog_steps_release(&self->steps);
 }

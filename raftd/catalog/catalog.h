@@ -140,8 +140,24 @@ enum catalog_command {
     CATALOG_REPLICAS,
     CATALOG_MODE,
     CATALOG_ROSTER,
+    CATALOG_STEPS,
     CATALOG_NOTHING, /* the empty command */
 };
+
+/* The decisions about the commands of a CatalogSteps. */
+struct catalog_steps {
+    struct catalog_step {
+        struct ensure_decision decision;
+        uint64_t version_before; /* 0: the object did not exist */
+    } * items;
+    size_t count;
+};
+/* What an encoded CatalogSteps would do now. Each command sees the changes of the earlier ones; an
+ * empty one counts as refused. Afterwards the catalogue is as before. Returns 0 (release the steps)
+ * or ERR_BAD_FORMAT. */
+int catalog_try_steps(struct catalog *self, struct span message, struct catalog_steps *ret_steps);
+bool catalog_steps_are_refused(const struct catalog_steps *self);
+void catalog_steps_release(struct catalog_steps *self);
 
 struct catalog_outcome {
     enum catalog_command command;
@@ -149,6 +165,7 @@ struct catalog_outcome {
     int error;
     const char *detail;            /* more about the error; never freed; may be NULL */
     struct ensure_decision ensure; /* the decision about an ensure */
+    struct catalog_steps steps;    /* the decisions about several */
     struct uuid stream_id;         /* the stream that was deleted or undeleted */
     uint64_t due_us;               /* deletes: end of the grace period; 0: the stream is removed */
     enum spec_kind kind;           /* locks: the kind of the object */

@@ -8,6 +8,11 @@
 #include "common/wire/rosters.h"
 #include "raftd/catalog/catalog.h"
 
+struct catalog_counts {
+    uint64_t streams;
+    uint64_t groups;
+};
+
 struct catalog {
     struct hash *streams;            /* streams by key, without deleted ones */
     struct hash64 *streams_by_group; /* streams by log group, with deleted ones */
@@ -31,6 +36,9 @@ struct catalog {
     bool in_snapshot;  /* a snapshot is being received */
     bool is_behind;    /* changes could not be read: a new snapshot is needed */
     uint64_t snapshot; /* number of the last snapshot */
+    /* Only set while steps.c runs commands: */
+    struct catalog_undo *undo;           /* if they are only tried */
+    const struct catalog_counts *others; /* of all namespaces except theirs */
     catalog_change_fn *on_change;
     void *ud;
 };
@@ -53,6 +61,13 @@ const char *catalog_subjects_problem(const struct catalog *self, struct span nam
 /* Why no stream can be created in this namespace, or NULL. */
 const char *catalog_streams_problem(const struct catalog *self,
                                     const struct ensure_request *request);
+
+/* What counts towards the quota of a namespace. */
+uint64_t catalog_streams_in(const struct catalog *self, struct span namespace_);
+uint64_t catalog_groups_in(const struct catalog *self, struct span namespace_);
+
+/* An Ensure must call this before it changes an object, so that a trial can be undone. */
+void catalog_before_change(const struct catalog *self, uint64_t *version, struct spec *spec);
 
 /* Returns NULL if there is none. */
 struct catalog_stream *catalog_stream_of(const struct catalog *self, struct span namespace_,
@@ -118,6 +133,10 @@ struct catalog_time {
 };
 
 /* Commands. Each returns 0 with its outcome, or ERR_BAD_FORMAT. */
+int catalog_apply_ensure(struct catalog *self, const Railgun__CatalogCommand *command,
+                         struct ensure_decision *ret_decision);
+int catalog_apply_steps(struct catalog *self, struct span message, uint64_t now_us,
+                        struct catalog_steps *ret_steps);
 int catalog_apply_delete(struct catalog *self, const Railgun__CatalogDelete *message,
                          const struct catalog_time *time, struct catalog_outcome *outcome);
 int catalog_apply_undelete(struct catalog *self, const Railgun__CatalogUndelete *message,

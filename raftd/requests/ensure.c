@@ -1,6 +1,6 @@
 /* ensure: BUS_CATALOG_ENSURE. If nothing changes, it is answered from the current state.
  * Otherwise a command is proposed, and the answer is the decision made when it is applied. */
-#include "raftd/requests/handle.h"
+#include "raftd/requests/ensure.h"
 
 #include <inttypes.h>
 
@@ -10,7 +10,6 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "raftd/leader/reconciler.h"
-#include "raftd/requests/level.h"
 #include "raftd/base/raftd.h"
 #include "raftd/spec/mirror.h"
 #include "raftd/spec/push.h"
@@ -28,38 +27,39 @@ static void put_diffs(const struct ensure_decision *decision, uint32_t field, st
     }
 }
 
-void handle_ensure_reply(struct raftd *self, uint64_t ticket,
-                         const struct ensure_decision *decision)
+void handle_ensure_write(const struct raftd *self, const struct ensure_decision *decision,
+                         struct buf *out)
 {
     const struct uuid *id = &decision->stream_id;
-    LOCAL_BUF(meta);
     if (decision->error == 0) {
-        VIEW_WRITE(&meta, ensure_ok, .result = decision->result);
-        put_diffs(decision, ENSURE_OK__DIFF, &meta);
-        VIEW_WRITE(&meta, ensure_ok, WITH(version, decision->version),
+        VIEW_WRITE(out, ensure_ok, .result = decision->result);
+        put_diffs(decision, ENSURE_OK__DIFF, out);
+        VIEW_WRITE(out, ensure_ok, WITH(version, decision->version),
                    .stream_id = uuid_is_nil(id) ? span_of("") : uuid_span(id),
                    WITH(revision, catalog_revision(raftd_catalog(self))));
     } else {
-        VIEW_WRITE(&meta, error, .code = (uint32_t) -decision->error,
+        VIEW_WRITE(out, error, .code = (uint32_t) -decision->error,
                    .text = span_of(err_text(decision->error)),
                    .detail = span_of(decision->detail != NULL ? decision->detail : ""));
-        put_diffs(decision, ERROR__DIFF, &meta);
+        put_diffs(decision, ERROR__DIFF, out);
     }
+}
+
+void handle_ensure_reply(struct raftd *self, uint64_t ticket,
+                         const struct ensure_decision *decision)
+{
+    LOCAL_BUF(meta);
+    handle_ensure_write(self, decision, &meta);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE,
                                .status = decision->error,
                                .meta = buf_span(&meta)};
     (void) bus_reply(raftd_bus(self), ticket, &out); /* the sender may be gone */
 }
 
-/* The first replicas of a new stream, as in catalog_stream. Without founders, it is on node 1. */
-struct founding {
-    struct catalog_replicas founders;
-    bool grows;
-};
-
 /* Choose the node of a single replica. Returns 0, or an error with the reason in `problem`. */
 static int handle_ensure_place_one(struct raftd *self, const struct cluster_table *nodes,
-                                   bool grows, struct founding *ret_founding, struct buf *problem)
+                                   bool grows, level_fn *need, struct founding *ret_founding,
+                                   struct buf *problem)
 {
     const struct cluster_node *first = cluster_table_find(nodes, CLUSTER_FOUNDER);
     *ret_founding = (struct founding){0};
@@ -70,7 +70,7 @@ static int handle_ensure_place_one(struct raftd *self, const struct cluster_tabl
         return 0;
     }
     int error =
-        level_need(self, CLUSTER_LEVEL_PLAN, "without node 1, a stream with one replica", problem);
+        need(self, CLUSTER_LEVEL_PLAN, "without node 1, a stream with one replica", problem);
     reconciler_found(raftd_reconciler(self), 1, &ret_founding->founders);
     ret_founding->grows = grows && ret_founding->founders.count != 0;
     if (error == 0 && ret_founding->founders.count == 0 && first == NULL) {
@@ -82,11 +82,12 @@ static int handle_ensure_place_one(struct raftd *self, const struct cluster_tabl
 
 /* Choose the replicas of the stream that this request may create. A group or a promotion may
  * create dead-letter streams. Returns 0, or an error with the reason in `problem`. */
-static int handle_ensure_place(struct raftd *self, const Railgun__Ensure *ensure,
+static int handle_ensure_place(struct raftd *self, const struct spec *spec, level_fn *need,
                                struct founding *ret_founding, struct buf *problem)
 {
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self));
-    uint32_t wanted = ensure->stream != NULL ? ensure->stream->replicas : 0;
+    uint32_t wanted =
+        spec->kind == SPEC_STREAM ? (uint32_t) spec->numbers[SPEC_STREAM_REPLICAS] : 0;
     *ret_founding = (struct founding){0};
     if (nodes == NULL) {
         return 0;
@@ -110,31 +111,30 @@ static int handle_ensure_place(struct raftd *self, const Railgun__Ensure *ensure
     for (size_t i = 0; i < nodes->node_count; i++) {
         disks += !uuid_is_nil(&nodes->nodes[i].disk);
     }
-    return handle_ensure_place_one(self, nodes, disks < CATALOG_REPLICAS_USUAL, ret_founding,
+    return handle_ensure_place_one(self, nodes, disks < CATALOG_REPLICAS_USUAL, need, ret_founding,
                                    problem);
 }
 
-static void handle_ensure_propose(struct raftd *self, Railgun__CatalogEnsure *ensure,
-                                  struct founding *founding, uint64_t ticket, struct span key)
+void handle_ensure_command(Railgun__CatalogEnsure *ensure, struct founding *founding,
+                           struct ensure_command *ret_command)
 {
+    struct ensure_command *command = ret_command;
     struct uuid origin;
-    struct span given = span_make(ensure->ensure->origin.data, ensure->ensure->origin.len);
-    struct uuid fresh =
-        uuid_from_bytes(given, &origin) == 0 ? relatives_new(&origin) : uuid_random();
-    struct uuid fresh_dlq = uuid_random();
-    Railgun__CatalogCommand command = RAILGUN__CATALOG_COMMAND__INIT;
-    command.ensure = ensure;
-    command.has_fresh_id = 1;
-    command.fresh_id = (ProtobufCBinaryData){sizeof(fresh.bytes), fresh.bytes};
-    command.has_fresh_dlq_id = ensure->ensure->kind == RAILGUN__KIND__KIND_GROUP;
-    command.fresh_dlq_id = (ProtobufCBinaryData){sizeof(fresh_dlq.bytes), fresh_dlq.bytes};
-    struct catalog_replica_messages packed;
-    catalog_replicas_pack(&founding->founders, &packed);
-    command.has_grows = founding->grows;
-    command.grows = founding->grows;
-    command.n_founders = founding->founders.count;
-    command.founders = packed.pointers;
-    raftd_propose(self, &command, ticket, key);
+    command->fresh = uuid_from_bytes(bytes_of(ensure->ensure->origin), &origin) == 0
+                         ? relatives_new(&origin)
+                         : uuid_random();
+    command->fresh_dlq = uuid_random();
+    catalog_replicas_pack(&founding->founders, &command->founders);
+    command->message = (Railgun__CatalogCommand){
+        MESSAGE(catalog_command),
+        .ensure = ensure,
+        WITH(fresh_id, binary_of(&command->fresh, sizeof(struct uuid))),
+        .has_fresh_dlq_id = ensure->ensure->kind == RAILGUN__KIND__KIND_GROUP,
+        .fresh_dlq_id = binary_of(&command->fresh_dlq, sizeof(struct uuid)),
+        UNLESS_0(grows, founding->grows),
+        .n_founders = founding->founders.count,
+        .founders = command->founders.pointers,
+    };
 }
 
 static bool has_replicas(const struct catalog *catalog, const struct ensure_request *request,
@@ -160,7 +160,7 @@ static int handle_ensure_check_replicas(struct raftd *self, const struct ensure_
     if (wanted % 2 == 1 &&
         (wanted <= count || has_replicas(raftd_catalog(self), request, wanted))) {
         return wanted == CATALOG_REPLICAS_MAX
-                   ? level_need(self, CLUSTER_LEVEL_PLAN, "replicas: 5", problem)
+                   ? level_check(self, CLUSTER_LEVEL_PLAN, "replicas: 5", problem)
                    : 0;
     }
     buf_printf(problem, "replicas: %" PRIu64 " given; only 1%s possible", wanted,
@@ -168,6 +168,59 @@ static int handle_ensure_check_replicas(struct raftd *self, const struct ensure_
                : count >= CATALOG_REPLICAS_USUAL ? " or 3 are"
                                                  : " is");
     return ERR_BAD_CONFIG;
+}
+
+static bool has_pending(const struct raftd *self, const struct ensure_request *request)
+{
+    LOCAL_BUF(key);
+    name_join(&key, request->namespace_, request->name);
+    return raftd_is_pending(self, buf_span(&key));
+}
+
+bool handle_ensure_may_change(const struct raftd *self, const struct ensure_request *request,
+                              const struct ensure_decision *decision)
+{
+    return decision->action != ENSURE_DO_NOTHING || has_pending(self, request);
+}
+
+int handle_ensure_prepare(struct raftd *self, const struct ensure_request *request,
+                          const struct ensure_decision *decision, level_fn *need,
+                          struct founding *ret_founding, struct buf *problem)
+{
+    bool is_pending = has_pending(self, request);
+    bool may_create =
+        request->kind == SPEC_STREAM
+            ? decision->action == ENSURE_DO_CREATE || is_pending ||
+                  spec_is_given(&request->wanted, SPEC_STREAM_COPY_OF)
+            : request->kind == SPEC_GROUP && (is_pending || catalog_dead_is_named(decision));
+    int error =
+        spec_is_push(&request->wanted) ? need(self, CLUSTER_LEVEL_GROUPS, "a push", problem) : 0;
+    if (error == 0 && spec_push_has_headers(&request->wanted)) {
+        error = need(self, CLUSTER_LEVEL_JOBS, "a push with headers", problem);
+    }
+    if (error == 0 && spec_uses_removal(&request->wanted)) {
+        error = need(self, CLUSTER_LEVEL_JOBS,
+                     "a stream with table, per_key, refuse_when_full or remove_acked", problem);
+    }
+    if (error == 0 && spec_uses_mirrors(&request->wanted)) {
+        error = need(self, CLUSTER_LEVEL_JOBS, "a mirror or a frozen stream", problem);
+    }
+    if (error == 0 && spec_uses_keys(&request->wanted)) {
+        error = need(self, CLUSTER_LEVEL_GROUPS, "a keyed or filtered group", problem);
+    }
+    if (error == 0 && spec_uses_labels(&request->wanted)) {
+        error =
+            need(self, CLUSTER_LEVEL_GROUPS, "a specification with labels or subjects", problem);
+    }
+    if (error == 0 && request->wanted.kind == SPEC_STREAM &&
+        request->wanted.numbers[SPEC_STREAM_RETENTION] ==
+            RAILGUN__STREAM_SPEC__RETENTION__INTEREST) {
+        error = need(self, CLUSTER_LEVEL_GROUPS, "the retention interest", problem);
+    }
+    if (error == 0 && may_create) {
+        error = handle_ensure_place(self, &request->wanted, need, ret_founding, problem);
+    }
+    return error;
 }
 
 /* Returns an error, with the reason in `problem`, if the request was not answered or proposed. */
@@ -182,55 +235,25 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
     struct ensure_decision decision;
     catalog_decide(raftd_catalog(self), request, &decision);
     catalog_dead_decide(raftd_catalog(self), request, &decision);
-    bool is_pending = raftd_is_pending(self, buf_span(&key));
     bool for_transactions = ensure->for_transactions;
     ensure->has_for_transactions = 0; /* it does not belong into the log */
-    if (decision.action == ENSURE_DO_NOTHING && !is_pending && !for_transactions) {
+    if (!handle_ensure_may_change(self, request, &decision) && !for_transactions) {
         handle_ensure_reply(self, ticket, &decision);
     } else {
-        bool may_create =
-            request->kind == SPEC_STREAM
-                ? decision.action == ENSURE_DO_CREATE || is_pending ||
-                      spec_is_given(&request->wanted, SPEC_STREAM_COPY_OF)
-                : request->kind == SPEC_GROUP && (is_pending || catalog_dead_is_named(&decision));
-        error = spec_is_push(&request->wanted)
-                    ? level_need(self, CLUSTER_LEVEL_GROUPS, "a push", problem)
-                    : 0;
-        if (error == 0 && spec_push_has_headers(&request->wanted)) {
-            error = level_need(self, CLUSTER_LEVEL_JOBS, "a push with headers", problem);
-        }
-        if (error == 0 && spec_uses_removal(&request->wanted)) {
-            error = level_need(self, CLUSTER_LEVEL_JOBS,
-                               "a stream with table, per_key, refuse_when_full or remove_acked",
-                               problem);
-        }
-        if (error == 0 && spec_uses_mirrors(&request->wanted)) {
-            error = level_need(self, CLUSTER_LEVEL_JOBS, "a mirror or a frozen stream", problem);
-        }
-        if (error == 0 && spec_uses_keys(&request->wanted)) {
-            error = level_need(self, CLUSTER_LEVEL_GROUPS, "a keyed or filtered group", problem);
-        }
-        if (error == 0 && spec_uses_labels(&request->wanted)) {
-            error = level_need(self, CLUSTER_LEVEL_GROUPS,
-                               "a specification with labels or subjects", problem);
-        }
-        if (error == 0 && request->wanted.kind == SPEC_STREAM &&
-            request->wanted.numbers[SPEC_STREAM_RETENTION] ==
-                RAILGUN__STREAM_SPEC__RETENTION__INTEREST) {
-            error = level_need(self, CLUSTER_LEVEL_GROUPS, "the retention interest", problem);
-        }
-        if (error == 0 && for_transactions) { /* see to_raftd_raise_level in frontd */
+        if (for_transactions) { /* see to_raftd_raise_level in frontd */
             bool names_level = request->kind == SPEC_EXCHANGE &&
                                request->version >= CLUSTER_LEVEL_JOBS &&
                                request->version <= CLUSTER_LEVEL_NEWEST;
             uint32_t level = names_level ? (uint32_t) request->version : CLUSTER_LEVEL_GROUPS;
             error = level_need(self, level, "this request", problem);
         }
-        if (error == 0 && may_create) {
-            error = handle_ensure_place(self, ensure->ensure, &founding, problem);
+        if (error == 0) {
+            error = handle_ensure_prepare(self, request, &decision, level_need, &founding, problem);
         }
         if (error == 0) {
-            handle_ensure_propose(self, ensure, &founding, ticket, buf_span(&key));
+            struct ensure_command command;
+            handle_ensure_command(ensure, &founding, &command);
+            raftd_propose(self, &command.message, ticket, buf_span(&key));
         }
     }
     ensure_decision_release(&decision);
@@ -253,10 +276,9 @@ static void handle_ensure_limit_to_level(const struct raftd *self, Railgun__Ensu
     }
 }
 
-int handle_ensure(struct raftd *self, struct call *call)
+int handle_ensure_read(struct raftd *self, Railgun__CatalogEnsure *ensure,
+                       struct ensure_request *ret_request, struct buf *problem)
 {
-    Railgun__CatalogEnsure *ensure = call->ensure;
-    struct buf *problem = &call->detail;
     struct ensure_request request;
     handle_ensure_limit_to_level(self, ensure->ensure);
     int error = ensure_read(ensure->namespace_, ensure->ensure, &request, problem);
@@ -276,9 +298,21 @@ int handle_ensure(struct raftd *self, struct call *call)
     error = error != 0 ? error : spec_check(&request.wanted, problem);
     error = error != 0 ? error : spec_mirror_check(&request, problem);
     error = error != 0 ? error : handle_ensure_check_replicas(self, &request, problem);
-    if (error == 0) {
-        error = handle_ensure_decide(self, ensure, &request, call->ticket, problem);
+    if (error != 0) {
+        ensure_request_release(&request);
+        return error;
     }
-    ensure_request_release(&request);
+    *ret_request = request;
+    return 0;
+}
+
+int handle_ensure(struct raftd *self, struct call *call)
+{
+    struct ensure_request request;
+    int error = handle_ensure_read(self, call->ensure, &request, &call->detail);
+    if (error == 0) {
+        error = handle_ensure_decide(self, call->ensure, &request, call->ticket, &call->detail);
+        ensure_request_release(&request);
+    }
     return error;
 }

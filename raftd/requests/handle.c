@@ -53,6 +53,7 @@ static const struct {
     [RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS] = {handle_access, &railgun__access__descriptor},
     [RAILGUN__BUS_TYPE__BUS_CATALOG_REPLICAS] = {handle_replicas,
                                                  &railgun__catalog_replicas__descriptor},
+    [RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE_ALL] = {handle_ensure_all, NULL},
     [RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION] = {handle_revision, NULL},
     [RAILGUN__BUS_TYPE__BUS_CATALOG_ROSTER] = {handle_roster, NULL},
     [RAILGUN__BUS_TYPE__BUS_CATALOG_SIGN] = {handle_sign, NULL},
@@ -96,6 +97,9 @@ void handle_outcome(struct raftd *self, uint64_t ticket, const struct catalog_ou
         break; /* no requester waits for an answer */
     case CATALOG_ENSURE:
         handle_ensure_reply(self, ticket, &outcome->ensure);
+        break;
+    case CATALOG_STEPS:
+        handle_ensure_all_reply(self, ticket, outcome);
         break;
     case CATALOG_CLUSTER:
         handle_cluster_reply(self, ticket, outcome);

@@ -51,6 +51,7 @@ handle_fn handle_access;
 handle_fn handle_cluster;
 handle_fn handle_delete;
 handle_fn handle_ensure;
+handle_fn handle_ensure_all;
 handle_fn handle_lock;
 handle_fn handle_register;
 handle_fn handle_replicas;
@@ -64,6 +65,7 @@ handle_reply_fn handle_cluster_reply;
 void handle_ensure_reply(struct raftd *self, uint64_t ticket,
                          const struct ensure_decision *decision);
 handle_reply_fn handle_delete_reply;
+handle_reply_fn handle_ensure_all_reply;
 handle_reply_fn handle_lock_reply;
 handle_reply_fn handle_undelete_reply;
 void handle_access_reply(struct raftd *self, uint64_t ticket);

@@ -33,7 +33,7 @@ void level_enforce(struct raftd *raftd, struct catalog_log *log)
     }
 }
 
-int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct buf *detail)
+int level_check(struct raftd *raftd, uint32_t level, const char *feature, struct buf *detail)
 {
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(raftd));
     if (catalog_level(raftd_catalog(raftd)) >= level) {
@@ -52,6 +52,15 @@ int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct 
                        level, bus_link_name(link), bus_link_version(link), RESTART);
             return ERR_UNSUPPORTED;
         }
+    }
+    return 0;
+}
+
+int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct buf *detail)
+{
+    int error = level_check(raftd, level, feature, detail);
+    if (error != 0 || catalog_level(raftd_catalog(raftd)) >= level) {
+        return error;
     }
     log_info("the level is raised", "level=%" PRIu32 " for=\"%s\"", level, feature);
     Railgun__CatalogModeChange change = {MESSAGE(catalog_mode_change), WITH(level, level)};

@@ -13,7 +13,10 @@ struct raftd;
  * or if this node is alone: then it goes to that level first, and no higher. Otherwise returns an
  * error, usually ERR_UNSUPPORTED, and `detail` says that `feature` needs `adminctl cluster
  * upgrade`. */
-int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct buf *detail);
+typedef int level_fn(struct raftd *raftd, uint32_t level, const char *feature, struct buf *detail);
+level_fn level_need;
+/* Returns the same, but never raises the level. */
+level_fn level_check;
 
 /* Shut out the releases that do not support the catalogue's level: from the bus, and from the
  * journal. Call it at the start, and when the mode has changed. */

@@ -5,6 +5,9 @@
 
 #include <string.h>
 
+#include "common/base/str.h"
+#include "tests/system/lib/raw.h"
+
 enum { LONG = 60, PLANNED = 4, UNAVAILABLE = 5 };
 
 #define RUN(cluster, index, code, ...)                                                             \
@@ -431,5 +434,31 @@ TEST_WITHIN(voters_that_a_recovered_catalogue_does_not_know_are_replaced_one_at_
         OK(&cluster, 0, "$A pub %s 101", streams[s]);
         expect_records(&cluster, streams[s], 101);
     }
+    cluster_close(&cluster);
+}
+
+TEST_WITHIN(a_repair_enters_more_lost_groups_than_one_message_holds, 300)
+{
+    enum { GROUPS = 1100 };
+    struct cluster cluster;
+    cluster_open_healthy(&cluster, 3);
+    copy_catalogue(&cluster);
+    OK(&cluster, 0, "$A stream ensure s; seq 9 | $A pub s");
+    struct node *node CLOSED_BY(node_destroy) = cluster_node(&cluster, 0);
+    for (unsigned first = 0; first < GROUPS; first += 100) {
+        struct raw *client CLOSED_BY(raw_close) = raw_open(node);
+        struct raw_frame answer;
+        for (unsigned i = first; i < first + 100; i++) {
+            (void) raw_post_consume(client, i + 1, "s", STR_FORMAT(16, "g-%u", i), 0);
+        }
+        for (unsigned i = 0; i < 100; i++) {
+            raw_expect(client, RAW_CONSUME_OK, &answer);
+        }
+    }
+    wait_for_three(&cluster, "s");
+    restore_catalogue(&cluster);
+    OK(&cluster, 0, "$A stream repair --all --accept-loss; [ $($A group ls s | grep -c g-) = %d ]",
+       GROUPS);
+    expect_records(&cluster, "s", 9);
     cluster_close(&cluster);
 }

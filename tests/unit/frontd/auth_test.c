@@ -127,6 +127,7 @@ static const struct permission {
     {BODY(VERIFY), "operator"},
     {BODY(TRANSACT), "operator"},
     {BODY(COPY), "operator"},
+    {BODY(ENSURE_ALL), "*"}, /* each Ensure is checked: tests/system/cli/plan_test.c */
     {BODY(DESCRIBE), "*"},
     {BODY(LIST), "*"},
     {BODY(REPLY), "*"},

@@ -1,0 +1,187 @@
+/* catalog_steps: several Ensures that change the catalogue together, or not at all. They are first
+ * tried with the code that applies them, and undone. So a trial knows every rule. Nobody must hear
+ * of a trial's changes, and it must leave nothing behind: only the leader makes some trials. */
+#include "raftd/catalog/private.h"
+
+#include "common/base/err.h"
+#include "common/base/invariant.h"
+#include "common/base/mem.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/scan.h"
+
+/* --- undoing --- */
+
+struct catalog_undo {
+    struct before {
+        uint64_t *version_at;
+        struct spec *spec_at;
+        uint64_t version;
+        struct spec spec;
+    } * changes;
+    size_t count;
+    size_t capacity;
+};
+
+void catalog_before_change(const struct catalog *self, uint64_t *version, struct spec *spec)
+{
+    struct catalog_undo *undo = self->undo;
+    if (undo != NULL) {
+        MEM_GROW(undo->changes, undo->count, undo->capacity, 16);
+        struct before *before = &undo->changes[undo->count++];
+        *before = (struct before){.version = *version};
+        before->version_at = version;
+        before->spec_at = spec;
+        spec_copy(&before->spec, spec);
+    }
+}
+
+/* `trial` is a shallow copy of `self`: they share the tables. */
+static void undo_trial(struct catalog *trial, const struct catalog *self)
+{
+    for (size_t i = trial->undo->count; i != 0; i--) {
+        const struct before *before = &trial->undo->changes[i - 1];
+        spec_release(before->spec_at);
+        *before->spec_at = before->spec;
+        *before->version_at = before->version;
+    }
+    for (uint64_t id = self->next_group_id; id < trial->next_group_id; id++) {
+        catalog_drop_group(trial, hash64_get(trial->groups_by_id, id));
+    }
+    for (uint64_t id = self->next_log_group; id < trial->next_log_group; id++) {
+        catalog_drop_stream(trial, hash64_get(trial->streams_by_group, id));
+    }
+    HASH_EACH (struct catalog_exchange, exchange, trial->exchanges) {
+        if (exchange->version == 0) {
+            catalog_drop_exchange(trial, exchange);
+        }
+    }
+}
+
+/* --- running --- */
+
+static uint64_t stored_version(const struct catalog *self, struct span namespace_,
+                               const Railgun__Ensure *ensure)
+{
+    struct span name = span_or_empty(ensure->name);
+    if (ensure->kind == RAILGUN__KIND__KIND_EXCHANGE) {
+        const struct catalog_exchange *exchange = catalog_exchange_of(self, namespace_, name);
+        return exchange != NULL ? exchange->version : 0;
+    }
+    const struct catalog_stream *stream = catalog_stream_of(self, namespace_, name);
+    if (stream == NULL || ensure->kind == RAILGUN__KIND__KIND_STREAM) {
+        return stream != NULL ? stream->version : 0;
+    }
+    const struct catalog_group *group =
+        catalog_group_of(self, stream, span_or_empty(ensure->group));
+    return group != NULL ? group->version : 0;
+}
+
+/* Without a version, an Ensure must agree with what is stored, whichever version that has. */
+static void compare_with_stored(struct ensure_decision *decision)
+{
+    decision->result = ENSURE_UNCHANGED;
+    for (unsigned i = 0; i < decision->diff_count; i++) {
+        if (strcmp(decision->diffs[i].class_, "locked") != 0) {
+            decision->error = ERR_VERSION_CONFLICT;
+        }
+    }
+}
+
+static int run_step(struct catalog *self, struct span namespace_, struct span bytes,
+                    uint64_t now_us, struct catalog_step *step)
+{
+    LOCAL_MESSAGE(Railgun__CatalogCommand, command);
+    if (bytes.size == 0) {
+        ensure_decide_error(ERR_BAD_REQUEST, NULL, &step->decision);
+        return 0;
+    }
+    if (SCAN_UNPACK(bytes, railgun__catalog_command, &command) != 0 || command->ensure == NULL ||
+        command->ensure->ensure == NULL ||
+        !span_equal(span_or_empty(command->ensure->namespace_), namespace_)) {
+        return ERR_BAD_FORMAT;
+    }
+    command->now_us = now_us;
+    step->version_before = stored_version(self, namespace_, command->ensure->ensure);
+    int error = catalog_apply_ensure(self, command, &step->decision);
+    if (step->decision.result == ENSURE_STALE_VERSION && !command->ensure->ensure->has_version) {
+        compare_with_stored(&step->decision);
+    }
+    return error;
+}
+
+static int run(struct catalog *self, struct span message, uint64_t now_us,
+               struct catalog_steps *ret_steps)
+{
+    struct catalog_steps_view all;
+    int error = catalog_steps_view_read(message, &all);
+    struct catalog_steps steps = {MEM_NEW_ARRAY(all.commands.count + 1, struct catalog_step), 0};
+    const struct catalog_counts others = {
+        hash64_count(self->streams_by_group) - catalog_streams_in(self, all.namespace_),
+        hash64_count(self->groups_by_id) - catalog_groups_in(self, all.namespace_)};
+    self->others = &others;
+    for (struct span command; error == 0 && view_next_bytes(&all.commands, &command);) {
+        error = run_step(self, all.namespace_, command, now_us, &steps.items[steps.count++]);
+    }
+    self->others = NULL;
+    if (error != 0) {
+        catalog_steps_release(&steps);
+        return ERR_BAD_FORMAT;
+    }
+    *ret_steps = steps;
+    return 0;
+}
+
+static int try_at(struct catalog *self, struct span message, uint64_t now_us,
+                  struct catalog_steps *ret_steps)
+{
+    struct catalog_undo undo = {0};
+    struct catalog trial = *self;
+    size_t objects =
+        hash_count(self->streams) + hash_count(self->groups) + hash_count(self->exchanges);
+    trial.on_change = NULL;
+    trial.undo = &undo;
+    trial.hints = mem_copy(self->hints, HINT_BITS / 8);
+    int error = run(&trial, message, now_us, ret_steps);
+    undo_trial(&trial, self);
+    INVARIANT(objects ==
+              hash_count(self->streams) + hash_count(self->groups) + hash_count(self->exchanges));
+    mem_free(trial.hints);
+    mem_free(undo.changes);
+    return error;
+}
+
+int catalog_try_steps(struct catalog *self, struct span message, struct catalog_steps *ret_steps)
+{
+    return try_at(self, message, 0, ret_steps);
+}
+
+int catalog_apply_steps(struct catalog *self, struct span message, uint64_t now_us,
+                        struct catalog_steps *ret_steps)
+{
+    int error = try_at(self, message, now_us, ret_steps);
+    if (error == 0 && !catalog_steps_are_refused(ret_steps)) {
+        catalog_steps_release(ret_steps);
+        error = run(self, message, now_us, ret_steps);
+        INVARIANT(error == 0 && !catalog_steps_are_refused(ret_steps));
+    }
+    return error;
+}
+
+bool catalog_steps_are_refused(const struct catalog_steps *self)
+{
+    for (size_t i = 0; i < self->count; i++) {
+        if (self->items[i].decision.error != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void catalog_steps_release(struct catalog_steps *self)
+{
+    for (size_t i = 0; i < self->count; i++) {
+        ensure_decision_release(&self->items[i].decision);
+    }
+    mem_free(self->items);
+    *self = (struct catalog_steps){0};
+}

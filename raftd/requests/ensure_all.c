@@ -1,0 +1,152 @@
+/* ensure_all: BUS_CATALOG_ENSURE_ALL. A dry run and a real run take the same steps, except that the
+ * real one proposes the command. It is decided again when it is applied. Must never raise the
+ * level: that would be a change. */
+#include "raftd/requests/ensure.h"
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
+#include "common/wire/fields.h"
+#include "raftd/base/raftd.h"
+
+enum { DIFFS_BYTES_MAX = 16 << 20 }; /* then the answer leaves them out, to fit into a frame */
+
+struct part {
+    Railgun__CatalogEnsure message;
+    struct ensure_request request;
+    struct founding founding;
+    int error; /* the leader refuses it */
+    struct buf problem;
+};
+
+struct parts {
+    char *namespace_;
+    struct part *items;
+    size_t count;
+};
+
+static void answer(struct raftd *self, uint64_t ticket, const struct catalog_steps *steps,
+                   bool is_applied)
+{
+    LOCAL_BUF(meta);
+    for (size_t i = 0; i < steps->count; i++) {
+        struct ensure_decision shown = steps->items[i].decision;
+        shown.diff_count = meta.size < DIFFS_BYTES_MAX ? shown.diff_count : 0;
+        if (!is_applied && shown.action == ENSURE_DO_CREATE) {
+            shown.stream_id = (struct uuid){0};
+        }
+        size_t outcome = pb_begin(&meta, ENSURE_ALL_OK__OUTCOMES);
+        size_t field =
+            pb_begin(&meta, shown.error == 0 ? ENSURE_OUTCOME__OK : ENSURE_OUTCOME__REFUSAL);
+        handle_ensure_write(self, &shown, &meta);
+        pb_end(&meta, field);
+        VIEW_WRITE(&meta, ensure_outcome, .version_before = steps->items[i].version_before);
+        pb_end(&meta, outcome);
+    }
+    VIEW_WRITE(&meta, ensure_all_ok, WITH(revision, catalog_revision(raftd_catalog(self))));
+    raftd_reply(self, ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE_ALL, buf_span(&meta));
+}
+
+void handle_ensure_all_reply(struct raftd *self, uint64_t ticket,
+                             const struct catalog_outcome *outcome)
+{
+    answer(self, ticket, &outcome->steps, !catalog_steps_are_refused(&outcome->steps));
+}
+
+static struct parts parts_read(struct raftd *self, struct span namespace_, struct view_list ensures)
+{
+    struct parts parts = {mem_text(namespace_.data, namespace_.size),
+                          MEM_NEW_ARRAY(ensures.count + 1, struct part), 0};
+    for (struct span bytes; view_next_bytes(&ensures, &bytes);) {
+        struct part *part = &parts.items[parts.count++];
+        part->message =
+            (Railgun__CatalogEnsure){MESSAGE(catalog_ensure), .namespace_ = parts.namespace_};
+        part->error = SCAN_UNPACK(bytes, railgun__ensure, &part->message.ensure);
+        if (part->error == 0) {
+            scan_drop_unknown(&part->message.ensure->base);
+            part->error = handle_ensure_read(self, &part->message, &part->request, &part->problem);
+        }
+    }
+    return parts;
+}
+
+static void parts_release(struct parts *self)
+{
+    for (size_t i = 0; i < self->count; i++) {
+        ensure_request_release(&self->items[i].request);
+        SCAN_FREE(&self->items[i].message.ensure);
+        buf_release(&self->items[i].problem);
+    }
+    mem_free(self->items);
+    mem_free(self->namespace_);
+}
+
+/* Write them as a CatalogSteps. */
+static struct span parts_write(const struct parts *self, struct buf *out)
+{
+    buf_reset(out);
+    VIEW_WRITE(out, catalog_steps, .namespace_ = span_of(self->namespace_));
+    for (size_t i = 0; i < self->count; i++) {
+        struct part *part = &self->items[i];
+        struct ensure_command command = {.message = RAILGUN__CATALOG_COMMAND__INIT};
+        if (part->error == 0) {
+            handle_ensure_command(&part->message, &part->founding, &command);
+        }
+        scan_pack_field(out, CATALOG_STEPS__COMMANDS, &command.message.base);
+    }
+    return buf_span(out);
+}
+
+/* Check levels and choose nodes, and add the leader's refusals to `steps`. Returns whether a part
+ * may change something. */
+static bool parts_prepare(struct raftd *self, const struct parts *parts,
+                          const struct catalog_steps *steps)
+{
+    bool may_change = false;
+    for (size_t i = 0; i < parts->count; i++) {
+        struct part *part = &parts->items[i];
+        struct ensure_decision *decision = &steps->items[i].decision;
+        if (decision->error == 0 && handle_ensure_may_change(self, &part->request, decision)) {
+            may_change = true;
+            part->error = handle_ensure_prepare(self, &part->request, decision, level_check,
+                                                &part->founding, &part->problem);
+        }
+        if (part->error != 0) {
+            ensure_decision_release(decision);
+            ensure_decide_error(part->error, buf_text(&part->problem), decision);
+        }
+    }
+    return may_change;
+}
+
+int handle_ensure_all(struct raftd *self, struct call *call)
+{
+    struct catalog_ensure_all_view request = catalog_ensure_all_view(call->message->meta);
+    struct ensure_all_view all = ensure_all_view(request.all);
+    struct parts parts = parts_read(self, request.namespace_, all.ensures);
+    struct catalog_steps steps = {0};
+    LOCAL_SECRET(message);
+    int error = raftd_try_steps(self, parts_write(&parts, &message), &steps);
+    bool changes =
+        error == 0 && parts_prepare(self, &parts, &steps) && !catalog_steps_are_refused(&steps);
+    bool has_level = catalog_level(raftd_catalog(self)) >= CLUSTER_LEVEL_SIZES;
+    if (error != 0) {
+        error = ERR_BAD_REQUEST;
+    } else if (changes && has_level && !raftd_log_takes(self, parts_write(&parts, &message).size)) {
+        error = call_refuse(
+            call, ERR_TOO_LARGE,
+            "together, the changes take more than half of raftd's journal.file_bytes: split them");
+    } else if (!changes || all.dry_run) {
+        answer(self, call->ticket, &steps, false);
+    } else if (!has_level) {
+        error = call_refuse(call, ERR_UNSUPPORTED,
+                            "several changes at once need level 5: run `adminctl cluster upgrade`");
+    } else {
+        raftd_propose(self, RAFTD_COMMAND(WITH(steps, binary_of(message.data, message.size))),
+                      call->ticket, span_of("/steps"));
+    }
+    catalog_steps_release(&steps);
+    parts_release(&parts);
+    return error;
+}
