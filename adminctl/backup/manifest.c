@@ -7,6 +7,7 @@
 #include "common/base/json_reader.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/gateways/gateway_state.h"
 #include "common/show/fields.h"
 #include "common/wire/scan.h"
 
@@ -40,8 +41,10 @@ struct backup_group *backup_add_group(struct backup *self)
 
 static void put_spec(struct output *out, const ProtobufCMessage *spec)
 {
+    LOCAL_MESSAGE(ProtobufCMessage, portable); /* an earlier release may restore it */
+    portable = gateway_message_as_labels(spec);
     output_object(out, "spec");
-    setting_show(out, spec);
+    setting_show(out, portable != NULL ? portable : spec);
     output_end(out);
 }
 

@@ -6,6 +6,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/gateways/gateway_state.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -84,7 +85,9 @@ static void put_origin(Railgun__Ensure *request, const struct uuid *origin)
 int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *backup,
                    const struct uuid *origin, struct uuid *ret_id, bool *ret_is_new)
 {
-    Railgun__StreamSpec spec = *backup->spec;
+    LOCAL_MESSAGE(Railgun__StreamSpec, portable); /* the server may be an earlier release */
+    portable = gateway_message_as_labels(&backup->spec->base);
+    Railgun__StreamSpec spec = portable != NULL ? *portable : *backup->spec;
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     Railgun__Ensure request = {MESSAGE(ensure), .kind = RAILGUN__KIND__KIND_STREAM,
                                .version = backup->version,
@@ -170,6 +173,8 @@ int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group
                   const struct uuid *origin)
 {
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
+    LOCAL_MESSAGE(Railgun__GroupSpec, portable);
+    portable = group->spec != NULL ? gateway_message_as_labels(&group->spec->base) : NULL;
     struct rg_client *client = ctl->client;
     struct rg_start start = {RG_START_OFFSET, group->position + 1};
     Railgun__Ensure request = {
@@ -178,7 +183,7 @@ int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group
         .group = group->name,
         .version = group->version,
         .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY,
-        .group_spec = group->spec,
+        .group_spec = portable != NULL ? portable : group->spec,
     };
     put_origin(&request, origin);
     int result = ensure(ctl, stream, &request, &answer);

@@ -8,6 +8,7 @@
 
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/gateways/gateway_state.h"
 #include "common/show/fields.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
@@ -33,19 +34,17 @@ static int replicas_check(const Railgun__StreamSpec *wanted, const Railgun__Stre
                       what, (unsigned) stored->replicas);
 }
 
-/* The stream of partition 0 has a label with the number of a Kafka topic's partitions. */
 static void note_partitions(const char *name, const Railgun__StreamSpec *stored)
 {
-    struct span labels = span_of(stored != NULL && stored->labels != NULL ? stored->labels : "");
-    uint64_t count = 0;
-    while (labels.size != 0) {
-        struct span value = str_take(&labels, '\n');
-        if (span_is(str_take(&value, '='), "kafka.partitions") && str_to_u64(value, &count) == 0 &&
-            count > 1) {
-            ctl_note("'%s' is only partition 0 of a Kafka topic with %" PRIu64 " partitions. To "
-                     "change all of them, use a Kafka client or the dashboard",
-                     name, count);
-        }
+    LOCAL_BUF(spec);
+    if (stored != NULL) {
+        scan_pack(&spec, &stored->base);
+    }
+    uint32_t count = gateway_state_of(GATEWAY_STREAM, buf_span(&spec)).partitions;
+    if (count > 1) {
+        ctl_note("'%s' is only partition 0 of a Kafka topic with %" PRIu32 " partitions. To "
+                 "change all of them, use a Kafka client or the dashboard",
+                 name, count);
     }
 }
 

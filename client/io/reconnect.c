@@ -212,6 +212,7 @@ static void reconnect_greet(struct rg_client *client)
         .namespace_ = client->login.namespace_[0] != 0 ? client->login.namespace_ : NULL,
         WITH(heartbeat_ms, client->options.heartbeat_ms),
         WITH(drops_copies, true),
+        WITH(reads_gateway_fields, true),
         .n_streams = client->scout.asked.count,
         .streams = client->scout.asked.items,
         .auth = client->login.token != NULL ? &auth : NULL,

@@ -1,4 +1,4 @@
-/* label: gateways keep their own settings in the `labels` of a stream or group. */
+/* label: lines of the form NAME=VALUE, such as labels and the settings of gateways. */
 #ifndef COMMON_BASE_LABEL_H
 #define COMMON_BASE_LABEL_H
 

@@ -1,5 +1,5 @@
 /* jet_config: see the header. Settings are written again from their values before they are stored,
- * so a label never holds a client's malformed JSON. */
+ * so a specification never holds a client's malformed JSON. */
 #include "common/gateways/jet_config.h"
 
 #include <inttypes.h>
@@ -8,6 +8,7 @@
 
 #include "common/base/json.h"
 #include "common/base/json_reader.h"
+#include "common/base/label.h"
 #include "common/base/minmax.h"
 #include "common/base/text.h"
 #include "common/base/topic.h"
@@ -21,7 +22,7 @@
 #define RETENTION(name) RAILGUN__STREAM_SPEC__RETENTION__##name
 
 enum { IN_FLIGHT_MAX = 1000000, DEDUP_MS = 120000, DEDUP_MS_MIN = 1000 };
-enum { LABEL_SUBJECTS_SIZE_MAX = 4096 }; /* a longer list is kept only as matchers */
+enum { KEPT_SUBJECTS_SIZE_MAX = 4096 }; /* a longer list is kept only as matchers */
 
 /* --- objects --- */
 
@@ -127,11 +128,11 @@ bool jet_object_has_only(const struct jet_object *self, const char *names, struc
     return true;
 }
 
-/* --- labels, subjects and times --- */
+/* --- stored settings, subjects and times --- */
 
-void jet_settings_read(struct jet_object *self, struct span labels)
+void jet_settings_read(struct jet_object *self, enum gateway_kind kind, struct span spec)
 {
-    (void) jet_object_read(self, label_of(labels, JET_LABEL_CONFIG));
+    (void) jet_object_read(self, gateway_setting(kind, spec, JET_SETTING_CONFIG));
 }
 
 void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct span bytes)
@@ -140,20 +141,16 @@ void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct
     pb_append_bytes(out, number, bytes);
 }
 
-/* Append the field `labels` with these settings, and all other lines of the old one. */
-static void labels_append(struct buf *spec, uint32_t field, struct span config, struct span old)
+/* Append the fields that keep these settings. */
+static void config_append(struct buf *spec, enum gateway_kind kind, struct span config,
+                          struct span old)
 {
-    size_t begin = pb_begin(spec, field);
-    for (struct span rest = old; rest.size != 0;) {
-        struct span line = str_take(&rest, '\n');
-        if (!span_begins_with(line, span_of(JET_LABEL_CONFIG "="))) {
-            buf_append(spec, line);
-            buf_append_byte(spec, '\n');
-        }
+    LOCAL_BUF(line);
+    label_append(&line, "", span_of(JET_SETTING_CONFIG), config);
+    gateway_settings_replace(kind, old, JET_SETTING_CONFIG, buf_span(&line), spec);
+    if (kind == GATEWAY_GROUP) { /* a client may work on a message without being a member */
+        VIEW_WRITE(spec, group_spec, .kept_while_delayed = true);
     }
-    buf_append_text(spec, JET_LABEL_CONFIG "=");
-    buf_append(spec, config);
-    pb_end(spec, begin);
 }
 
 bool nats_has_room_for_word(size_t words, size_t size)
@@ -496,7 +493,7 @@ struct jet_traits jet_traits_of(struct span spec)
 {
     struct stream_spec_view native = stream_spec_view(spec);
     LOCAL_OBJECT(config);
-    jet_settings_read(&config, native.labels);
+    jet_settings_read(&config, GATEWAY_STREAM, spec);
     bool is_native = config.count == 0;
     return (struct jet_traits){
         .is_silent = jet_flag(&config, "no_ack"),
@@ -609,7 +606,7 @@ static bool stream_check(const struct jet_object *config, struct span old, struc
     static const char *const lasting[] = {"sealed", "deny_delete", "deny_purge", "allow_msg_ttl"};
     static const char *const limits[] = {"max_msgs", "max_bytes", "max_msgs_per_subject"};
     LOCAL_OBJECT(stored);
-    jet_settings_read(&stored, stream_spec_view(old).labels);
+    jet_settings_read(&stored, GATEWAY_STREAM, old);
     for (size_t i = 0; i < sizeof(lasting) / sizeof(lasting[0]); i++) {
         if (jet_flag(&stored, lasting[i]) && !jet_flag(config, lasting[i])) {
             return refuse(problem, span_of(lasting[i]), " cannot be turned off");
@@ -639,17 +636,17 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
 {
     struct jet_object config;
     struct buf given = {0};
-    LOCAL_BUF(label);
+    LOCAL_BUF(kept);
     LOCAL_BUF(subjects);
     (void) jet_object_read(&config, json);
     struct span list = jet_json(&config, "subjects");
     bool has_subjects = is_absent(list) || matchers_append(&subjects, list, ' ');
     object_begin(&given, json, name);
-    buf_append_text(&given, list.size > LABEL_SUBJECTS_SIZE_MAX ? ",\"subjects\":null" : "");
+    buf_append_text(&given, list.size > KEPT_SUBJECTS_SIZE_MAX ? ",\"subjects\":null" : "");
     implied_append(&given, &config);
     buf_release(&config.bytes);
-    bool is_valid = object_end(&label, stream_settings, &given, problem);
-    (void) jet_object_read(&config, buf_span(&label));
+    bool is_valid = object_end(&kept, stream_settings, &given, problem);
+    (void) jet_object_read(&config, buf_span(&kept));
     if (is_valid && (!has_subjects || (subjects.size == 0 && old.size == 0 &&
                                        !jet_matcher_append(&subjects, name)))) {
         is_valid = refuse(problem, span_of("subjects"), " has an invalid subject");
@@ -660,7 +657,7 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
     if (subjects.size != 0) {
         pb_append_bytes(spec, STREAM_SPEC__SUBJECTS, buf_span(&subjects));
     }
-    labels_append(spec, STREAM_SPEC__LABELS, buf_span(&label), stream_spec_view(old).labels);
+    config_append(spec, GATEWAY_STREAM, buf_span(&kept), old);
     buf_release(&config.bytes);
     return is_valid;
 }
@@ -668,13 +665,13 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
 void jet_stream_config(struct buf *out, struct span name, struct span spec)
 {
     struct stream_spec_view native = stream_spec_view(spec);
-    struct span label = label_of(native.labels, JET_LABEL_CONFIG);
+    struct span kept = gateway_setting(GATEWAY_STREAM, spec, JET_SETTING_CONFIG);
     struct dedup_spec_view dedup = dedup_spec_view(native.dedup);
     struct span subjects = native.subjects;
     LOCAL_OBJECT(stored);
     struct buf all = {0};
     LOCAL_BUF(stored_subjects);
-    object_begin(&all, jet_object_read(&stored, label) ? label : span_of(""), name);
+    object_begin(&all, jet_object_read(&stored, kept) ? kept : span_of(""), name);
     buf_append_text(&all, ",\"description\":");
     json_string(&all, native.description);
     if (!matchers_append(&stored_subjects, jet_json(&stored, "subjects"), ' ') ||
@@ -757,7 +754,7 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
 {
     struct jet_object config;
     struct buf given = {0};
-    LOCAL_BUF(label);
+    LOCAL_BUF(kept);
     LOCAL_BUF(filter);
     (void) jet_object_read(&config, json);
     object_begin(&given, json, name);
@@ -770,13 +767,13 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
     }
     buf_release(&config.bytes);
     if (old.size != 0) { /* only a pause request changes this */
-        jet_settings_read(&config, group_spec_view(old).labels);
+        jet_settings_read(&config, GATEWAY_GROUP, old);
         buf_append_text(&given, ",\"pause_until\":");
         json_string(&given, jet_text(&config, "pause_until"));
         buf_release(&config.bytes);
     }
-    bool is_valid = object_end(&label, group_settings, &given, problem);
-    (void) jet_object_read(&config, buf_span(&label));
+    bool is_valid = object_end(&kept, group_settings, &given, problem);
+    (void) jet_object_read(&config, buf_span(&kept));
     struct span to = jet_text(&config, "deliver_subject");
     const char *fixed = old.size != 0 ? fixed_setting(&config, name, old) : NULL;
     if (is_valid && !filter_append(&filter, &config)) {
@@ -798,7 +795,7 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
                WITH(inactive_ttl_ms, jet_ms(&config, "inactive_threshold")));
     VIEW_WRITE(spec, group_spec, WITH(description, jet_text(&config, "description")),
                WITH(filter, buf_span(&filter)));
-    labels_append(spec, GROUP_SPEC__LABELS, buf_span(&label), group_spec_view(old).labels);
+    config_append(spec, GATEWAY_GROUP, buf_span(&kept), old);
     buf_release(&config.bytes);
     return is_valid;
 }
@@ -806,15 +803,15 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
 void jet_group_config(struct buf *out, struct span name, struct span spec)
 {
     struct group_spec_view native = group_spec_view(spec);
-    struct span label = label_of(native.labels, JET_LABEL_CONFIG);
+    struct span kept = gateway_setting(GATEWAY_GROUP, spec, JET_SETTING_CONFIG);
     struct span filter = native.filter;
     uint64_t in_flight = native.max_in_flight;
     uint64_t wait_ms = native.ack_wait_ms;
     LOCAL_OBJECT(stored);
     struct buf all = {0};
     LOCAL_BUF(stored_filter);
-    bool is_native = !jet_object_read(&stored, label) || label.size == 0;
-    object_begin(&all, is_native ? span_of("{\"ack_policy\":\"explicit\"}") : label, name);
+    bool is_native = !jet_object_read(&stored, kept) || kept.size == 0;
+    object_begin(&all, is_native ? span_of("{\"ack_policy\":\"explicit\"}") : kept, name);
     if (is_native) {
         buf_append_text(&all, ",\"durable_name\":");
         json_string(&all, name);
@@ -853,15 +850,22 @@ void jet_dead_append(struct buf *spec, struct span queue)
 void jet_group_pause(struct buf *spec, struct span name, struct span old, struct span until)
 {
     struct buf json = {0};
-    LOCAL_BUF(label);
-    LOCAL_BUF(field);
+    LOCAL_BUF(kept);
     jet_group_config(&json, name, old);
     json.size--; /* the closing brace */
     buf_append_text(&json, ",\"pause_until\":");
     json_string(&json, until);
-    (void) object_end(&label, group_settings, &json, NULL);
-    labels_append(&field, GROUP_SPEC__LABELS, buf_span(&label), group_spec_view(old).labels);
-    jet_spec_replace(spec, old, GROUP_SPEC__LABELS, group_spec_view(buf_span(&field)).labels);
+    (void) object_end(&kept, group_settings, &json, NULL);
+    pb_append_without(spec, old, GROUP_SPEC__GATEWAY);
+    config_append(spec, GATEWAY_GROUP, buf_span(&kept), old);
+}
+
+void jet_group_until(struct buf *spec, struct span old, uint64_t until)
+{
+    LOCAL_BUF(line);
+    buf_printf(&line, JET_SETTING_UNTIL "=%" PRIu64, until);
+    pb_append_without(spec, old, GROUP_SPEC__GATEWAY);
+    gateway_settings_replace(GATEWAY_GROUP, old, JET_SETTING_UNTIL, buf_span(&line), spec);
 }
 
 bool jet_config_equal(jet_config_fn *show, struct span name, struct span spec, struct span other)

@@ -8,7 +8,8 @@
 #include "common/base/buf.h"
 #include "common/base/span.h"
 
-#include "common/base/label.h"
+#include "common/base/str.h"
+#include "common/gateways/gateway_state.h"
 
 enum { JET_FIELDS_MAX = 96, JET_JSON_SIZE_MAX = 64 << 10, JET_NS_PER_MS = 1000000 };
 
@@ -52,8 +53,8 @@ uint64_t jet_ms(const struct jet_object *self, const char *name);
 /* Returns false, and appends the reason, if a member is set that is not in the list of words. */
 bool jet_object_has_only(const struct jet_object *self, const char *names, struct buf *problem);
 
-/* Read the settings that are kept in `labels`. */
-void jet_settings_read(struct jet_object *self, struct span labels);
+/* Read the settings that are kept in a specification. */
+void jet_settings_read(struct jet_object *self, enum gateway_kind kind, struct span spec);
 /* Append a specification in which one field has other bytes. */
 void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct span bytes);
 /* Can a longer subject than this one be valid? If not, `>` at its end is the same as `*`. */
@@ -85,7 +86,9 @@ void jet_dead_append(struct buf *spec, struct span queue);
 #define DEAD_SUFFIX "-dead"
 /* Append the GroupSpec `old` with another `pause_until`; empty: none. */
 void jet_group_pause(struct buf *spec, struct span name, struct span old, struct span until);
-/* Append the settings of a stream or group as JSON. Native fields come before labels. */
+/* Append the GroupSpec `old` with this JET_SETTING_UNTIL. */
+void jet_group_until(struct buf *spec, struct span old, uint64_t until);
+/* Append the settings of a stream or group as JSON. Native fields come before stored JSON. */
 void jet_stream_config(struct buf *out, struct span name, struct span spec);
 void jet_group_config(struct buf *out, struct span name, struct span spec);
 /* Would clients see the same settings for both specifications? */
@@ -105,9 +108,5 @@ struct jet_traits {
     uint64_t max_age_ms;
 };
 struct jet_traits jet_traits_of(struct span spec);
-
-#define JET_LABEL_CONFIG "nats.config"
-/* last_per_subject: below this offset, only the last record of each subject is delivered */
-#define JET_LABEL_UNTIL "nats.until"
 
 #endif

@@ -10,8 +10,6 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 
-#define LABEL_PREFIX "kafka.config."
-
 enum { HOUR_MS = 3600 * 1000, DAY_MS = 24 * HOUR_MS };
 
 static const struct limit {
@@ -114,10 +112,11 @@ static uint64_t limit_value(struct span settings, const struct limit *limit)
 
 void kafka_settings_of(struct span stream_spec, struct buf *out)
 {
-    const struct span prefix = span_of(LABEL_PREFIX);
+    const struct span prefix = span_of(KAFKA_SETTING_PREFIX);
     struct stream_spec_view spec = stream_spec_view(stream_spec);
     const uint64_t values[LIMIT_COUNT] = {spec.max_age_ms, spec.max_bytes, spec.record_max_bytes};
-    for (struct span name, value; label_next(&spec.labels, &name, &value);) {
+    struct span lines = gateway_state_of(GATEWAY_STREAM, stream_spec).settings;
+    for (struct span name, value; label_next(&lines, &name, &value);) {
         if (span_begins_with(name, prefix)) {
             label_append(out, "", span_after(name, prefix.size), value);
         }
@@ -156,28 +155,17 @@ void kafka_settings_to_compaction(struct span settings, uint64_t per_key, struct
         WITH(tombstone_ms, max_u64(time_named(settings, "delete.retention.ms", DAY_MS), 1)));
 }
 
-void kafka_settings_to_labels(struct span settings, struct span old_spec, int64_t count,
-                              struct buf *spec)
+void kafka_settings_to_first(struct span settings, struct span old_spec, int64_t count,
+                             struct buf *spec)
 {
-    struct span old = stream_spec_view(old_spec).labels;
-    LOCAL_BUF(labels);
-    for (struct span rest = old, name, value; label_next(&rest, &name, &value);) {
-        if (name.size != 0 && !span_begins_with(name, span_of(LABEL_PREFIX)) &&
-            !span_is(name, KAFKA_PARTITIONS_LABEL)) {
-            label_append(&labels, "", name, value);
-        }
-    }
-    if (count > 1) {
-        buf_printf(&labels, KAFKA_PARTITIONS_LABEL "=%" PRId64 "\n", count);
-    }
+    LOCAL_BUF(lines);
     for (struct span rest = settings, name, value; label_next(&rest, &name, &value);) {
         const struct limit *limit = limit_named(name);
         if (limit == NULL || limit_value(settings, limit) == 0) {
-            label_append(&labels, LABEL_PREFIX, name, value);
+            label_append(&lines, KAFKA_SETTING_PREFIX, name, value);
         }
     }
-    if (labels.size != 0 || old.size != 0) { /* without labels, no level is needed */
-        pb_append_bytes(spec, STREAM_SPEC__LABELS,
-                        span_make(labels.data, labels.size - (labels.size != 0)));
-    }
+    VIEW_WRITE(spec, stream_spec, WITH(partitions, count > 1 ? (uint32_t) count : 0));
+    gateway_settings_replace(GATEWAY_STREAM, old_spec, KAFKA_SETTING_PREFIX, buf_span(&lines),
+                             spec);
 }

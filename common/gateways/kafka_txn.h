@@ -18,4 +18,8 @@ static inline void kafka_txn_fence(struct kafka_txn_view *row)
     row->committer = 0;
 }
 
+/* Does this publish have a row about a transaction that has begun earlier? A full disk must not
+ * keep that open. It refuses new transactions and epochs, which would use up its reserve. */
+bool kafka_txn_is_urgent(struct span stream, struct span expect, struct span batch);
+
 #endif

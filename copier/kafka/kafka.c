@@ -225,8 +225,8 @@ static int reader_describe(struct reader *self, struct source_info *ret_info, st
         ret_info->lag_max_ms = stream_spec_view(buf_span(&ret_info->spec)).tombstone_ms;
     }
     if (self->partition == 0) {
-        kafka_settings_to_labels(settings, span_of(""), reader_find(self).partitions,
-                                 &ret_info->spec);
+        kafka_settings_to_first(settings, span_of(""), reader_find(self).partitions,
+                                &ret_info->spec);
     }
     return result;
 }

@@ -246,10 +246,9 @@ static int search_until(struct reader *self, const struct jet_object *info,
     uint64_t until = next;
     int result = search_time(self, info, config, &until, self->end, why);
     if (until > next) {
-        LOCAL_BUF(labels);
-        buf_append(&labels, group_spec_view(buf_span(spec)).labels);
-        buf_printf(&labels, "\n" JET_LABEL_UNTIL "=%" PRIu64, until);
-        VIEW_WRITE(spec, group_spec, .labels = buf_span(&labels));
+        LOCAL_BUF(changed);
+        jet_group_until(&changed, buf_span(spec), until);
+        buf_set(spec, buf_span(&changed));
     }
     return result;
 }

@@ -88,19 +88,14 @@ void jet_channel_lost(struct jet_member *self, int error, struct span detail, bo
 
 /* --- attaching --- */
 
-static void spec_replace(struct jet_member *self, uint32_t number, struct span bytes)
-{
-    LOCAL_BUF(spec);
-    jet_spec_replace(&spec, buf_span(&self->spec), number, bytes);
-    jet_member_set_spec(self, buf_span(&spec));
-}
-
 static void start_at(struct jet_member *self, uint64_t offset)
 {
     LOCAL_BUF(start);
+    LOCAL_BUF(spec);
     VIEW_WRITE(&start, start, WITH(at, RAILGUN__START__AT__AT_OFFSET), WITH(offset, offset),
                .allow_future = true);
-    spec_replace(self, GROUP_SPEC__START, buf_span(&start));
+    jet_spec_replace(&spec, buf_span(&self->spec), GROUP_SPEC__START, buf_span(&start));
+    jet_member_set_spec(self, buf_span(&spec));
 }
 
 static void consume_ask(struct jet_call *call, struct jet_member *self, uint32_t channel,
@@ -114,7 +109,7 @@ static void consume_ask(struct jet_call *call, struct jet_member *self, uint32_t
                .spec = self->is_new || self->is_in_memory ? buf_span(&self->spec) : span_of(""),
                WITH(ephemeral, self->is_in_memory),
                WITH(on_gap, RAILGUN__CONSUME__ON_GAP__GAP_FIRST), .takes_skips = true,
-               .counts_remaining = true);
+               .counts_remaining = true, .strict_deadlines = true);
     jet_ask(call, channel, BODY(CONSUME), buf_span(&body), done);
 }
 
@@ -206,7 +201,6 @@ static void attached(struct jet_call *call, const struct gateway_answer *answer)
 static void start_found(struct jet_call *call, const struct gateway_answer *answer)
 {
     struct jet_member *self = member_after(call, answer);
-    LOCAL_BUF(labels);
     uint64_t first = call->scan.count != 0 ? call->scan.first : call->scan.end;
     if (self == NULL) {
         return;
@@ -216,9 +210,9 @@ static void start_found(struct jet_call *call, const struct gateway_answer *answ
     }
     start_at(self, self->starts_at_last && call->scan.last != 0 ? call->scan.last : first);
     if (call->scan.keeps_offsets) {
-        buf_append(&labels, self->settings.labels);
-        buf_printf(&labels, "\n" JET_LABEL_UNTIL "=%" PRIu64, call->scan.end);
-        spec_replace(self, GROUP_SPEC__LABELS, buf_span(&labels));
+        LOCAL_BUF(spec);
+        jet_group_until(&spec, buf_span(&self->spec), call->scan.end);
+        jet_member_set_spec(self, buf_span(&spec));
     }
     consume_ask(call, self, self->channel, attached);
 }

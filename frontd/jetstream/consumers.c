@@ -53,8 +53,8 @@ static void update_check(struct jet_call *call, const struct catalog_group *grou
 {
     LOCAL_OBJECT(wanted);
     LOCAL_OBJECT(stored);
-    jet_settings_read(&wanted, group_spec_view(spec).labels);
-    jet_settings_read(&stored, group_spec_view(group->spec).labels);
+    jet_settings_read(&wanted, GATEWAY_GROUP, spec);
+    jet_settings_read(&stored, GATEWAY_GROUP, group->spec);
     if (span_equal(jet_text(&wanted, "deliver_subject"), jet_text(&stored, "deliver_subject"))) {
         update(call, group, spec);
     } else {
@@ -215,7 +215,7 @@ void jet_consumer_delete(struct jet_call *call, struct span json)
     }
     VIEW_WRITE(&body, delete, WITH(kind, RAILGUN__KIND__KIND_GROUP),
                WITH(name, buf_span(&call->stream)), WITH(group, buf_span(&call->group)));
-    jet_settings_read(&config, group_spec_view(group != NULL ? group->spec : span_of("")).labels);
+    jet_settings_read(&config, GATEWAY_GROUP, group != NULL ? group->spec : span_of(""));
     if (config.count != 0 && is_reader(&config) && may_consume(call)) { /* readers clean up */
         jet_ask_own(call, BODY(DELETE), buf_span(&body), jet_deleted);
     } else {

@@ -119,7 +119,7 @@ static bool delivers_to(const struct jet *jet, struct span stream, struct span c
     if (group == NULL) {
         return false;
     }
-    jet_settings_read(&config, group_spec_view(group->spec).labels);
+    jet_settings_read(&config, GATEWAY_GROUP, group->spec);
     return span_equal(jet_text(&config, "deliver_subject"), subject);
 }
 

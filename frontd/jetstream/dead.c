@@ -37,7 +37,7 @@ static bool uses_dead(struct span queue, struct span spec)
     struct group_spec_view group = group_spec_view(spec);
     struct dlq_spec_view dlq = dlq_spec_view(group.dlq);
     return spec_names_dead_of(dlq.stream, queue) && dlq.max_failed == 0 &&
-           label_of(group.labels, JET_LABEL_CONFIG).size != 0;
+           gateway_setting(GATEWAY_GROUP, spec, JET_SETTING_CONFIG).size != 0;
 }
 
 bool jet_dead_exists(const struct jet *jet, struct span queue)
@@ -45,10 +45,11 @@ bool jet_dead_exists(const struct jet *jet, struct span queue)
     const struct span none = {0};
     const struct catalog_stream *dead = dead_of(jet, queue);
     const struct catalog_group *group = NULL;
-    if (dead == NULL || stream_spec_view(dead->spec).labels.size != 0) {
-        return spec_is_dead_of_queue(dead);
+    struct gateway_state state = gateway_state_of(GATEWAY_STREAM, dead != NULL ? dead->spec : none);
+    if (dead == NULL || state.labels.size != 0 || gateway_state_is_given(&state)) {
+        return state.belongs_to_queue;
     }
-    do { /* version 0.2.0 has set no label */
+    do { /* version 0.2.0 has not marked it */
         group = catalog_next_group(jet->frontd->catalog, jet->session->namespace_,
                                    group != NULL ? queue : none, group != NULL ? group->name : none,
                                    queue, none);
@@ -69,9 +70,9 @@ void jet_dead_ensure(struct jet_call *call, bool updates, jet_done_fn *done)
 {
     const struct catalog_stream *queue = jet_find_stream(call->jet, buf_span(&call->stream));
     const struct catalog_stream *dead = dead_of(call->jet, buf_span(&call->stream));
-    bool is_labelled = spec_is_dead_of_queue(dead);
+    bool is_marked = spec_is_dead_of_queue(dead);
     bool sets_limits = queue != NULL && (updates || dead == NULL);
-    bool differs = dead == NULL || !is_labelled;
+    bool differs = dead == NULL || !is_marked;
     LOCAL_BUF(body);
     pb_append_varint(&body, ENSURE__KIND, RAILGUN__KIND__KIND_STREAM);
     name_append(&body, ENSURE__NAME, buf_span(&call->stream));
@@ -88,8 +89,8 @@ void jet_dead_ensure(struct jet_call *call, bool updates, jet_done_fn *done)
         VIEW_WRITE(&body, stream_spec, WITH(max_age_ms, wanted.max_age_ms),
                    WITH(max_bytes, wanted.max_bytes), WITH(max_records, wanted.max_records));
     }
-    if (!is_labelled) {
-        pb_append_bytes(&body, STREAM_SPEC__LABELS, span_of(DEAD_LABEL));
+    if (!is_marked) {
+        VIEW_WRITE(&body, stream_spec, .belongs_to_queue = true);
     }
     if (dead == NULL && queue != NULL) {
         VIEW_WRITE(&body, stream_spec, WITH(replicas, stream_spec_view(queue->spec).replicas),

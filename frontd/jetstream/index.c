@@ -117,12 +117,12 @@ static void group_add(struct jetstream *self, const struct hash *old, struct spa
                       const struct catalog_group *group)
 {
     static const char name[] = "\"deliver_subject\"";
-    struct span label = label_of(group_spec_view(group->spec).labels, JET_LABEL_CONFIG);
+    struct span json = gateway_setting(GATEWAY_GROUP, group->spec, JET_SETTING_CONFIG);
     LOCAL_OBJECT(config);
-    if (label.size == 0 || memmem(label.data, label.size, name, sizeof(name) - 1) == NULL) {
+    if (json.size == 0 || memmem(json.data, json.size, name, sizeof(name) - 1) == NULL) {
         return;
     }
-    (void) jet_object_read(&config, label);
+    (void) jet_object_read(&config, json);
     struct span subject = jet_text(&config, "deliver_subject");
     struct span key = key_of(self, namespace_, subject);
     bool is_new = !has_push(old, key, group);

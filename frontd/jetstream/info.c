@@ -50,7 +50,7 @@ static struct span spec_of(struct jet_call *call)
 void jet_pause_append(struct buf *out, struct span spec, bool is_group_paused)
 {
     LOCAL_OBJECT(config);
-    jet_settings_read(&config, group_spec_view(spec).labels);
+    jet_settings_read(&config, GATEWAY_GROUP, spec);
     uint64_t until_us = jet_time_read(jet_text(&config, "pause_until"));
     uint64_t left_us = until_us - min_u64(until_us, timesource_real_us(timesource_system()));
     buf_printf(out, "\"paused\":%s,\"pause_remaining\":%" PRIu64 ",",
@@ -123,7 +123,7 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     struct group_spec_view spec = group_spec_view(spec_of(call));
     uint64_t next = group_info_view(buf_span(&call->info)).next_offset;
     uint64_t left = remaining(buf_span(&call->info));
-    (void) str_to_u64(label_of(spec.labels, JET_LABEL_UNTIL), &until);
+    (void) str_to_u64(gateway_setting(GATEWAY_GROUP, spec.encoded, JET_SETTING_UNTIL), &until);
     const struct jet_member *member = jet_member_of(call);
     bool is_table = stream_spec_view(jet_spec_of(call->jet, buf_span(&call->stream))).table;
     if (member != NULL && member->is_new && member->counted_end != 0) {

@@ -93,7 +93,7 @@ struct jet_member {
     bool is_headers_only;
     bool starts_at_last;
     bool is_last_per_subject;
-    uint64_t until;   /* see JET_LABEL_UNTIL */
+    uint64_t until;   /* see JET_SETTING_UNTIL */
     struct buf lasts; /* uint64_t: the offsets below it that are delivered */
     /* A watcher is an ordered push consumer of a table. Its client ends a list or a download at the
      * pending count 0, but logd's count is only an upper bound. So its matches are counted. */

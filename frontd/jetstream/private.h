@@ -241,7 +241,7 @@ void jet_consumer_pause(struct jet_call *call, struct span json);
 void jet_consumer_delete(struct jet_call *call, struct span json);
 
 /* --- retention.c --- */
-/* Read the settings that are kept in the labels of the call's stream. */
+/* Read the settings that are kept in the specification of the call's stream. */
 void jet_stream_settings(const struct jet_call *call, struct jet_object *ret_config);
 /* Does the call's stream remove what is acknowledged? */
 bool jet_retention_is_acked(const struct jet_call *call);

@@ -47,7 +47,7 @@ static bool has_rival(const struct jet_call *call, struct span filter)
 void jet_stream_settings(const struct jet_call *call, struct jet_object *ret_config)
 {
     struct span spec = jet_spec_of(call->jet, buf_span(&call->stream));
-    jet_settings_read(ret_config, stream_spec_view(spec).labels);
+    jet_settings_read(ret_config, GATEWAY_STREAM, spec);
 }
 
 bool jet_retention_is_acked(const struct jet_call *call)
@@ -66,7 +66,7 @@ bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span o
     LOCAL_OBJECT(config);
     bool is_allowed = false;
     jet_stream_settings(call, &settings);
-    jet_settings_read(&config, group_spec_view(buf_span(spec)).labels);
+    jet_settings_read(&config, GATEWAY_GROUP, buf_span(spec));
     bool is_queue = span_is(jet_text(&settings, "retention"), "workqueue");
     if (is_queue && !span_is(jet_text(&config, "ack_policy"), "explicit")) {
         jet_refuse(call, JET_QUEUE_NEEDS_ACKS, "a work queue needs the ack_policy explicit");

@@ -36,7 +36,7 @@ void jet_member_set_spec(struct jet_member *self, struct span spec)
     self->is_headers_only = jet_flag(&config, "headers_only");
     self->starts_at_last = span_is(jet_text(&config, "deliver_policy"), "last");
     self->is_last_per_subject = span_is(jet_text(&config, "deliver_policy"), "last_per_subject");
-    (void) str_to_u64(label_of(self->settings.labels, JET_LABEL_UNTIL), &self->until);
+    (void) str_to_u64(gateway_setting(GATEWAY_GROUP, spec, JET_SETTING_UNTIL), &self->until);
 }
 
 bool jet_member_is_current(struct jet_member *self)

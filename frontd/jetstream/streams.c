@@ -116,7 +116,7 @@ static bool renews_queue(const struct jet_call *call, struct span spec,
 {
     struct stream_spec_view was = stream_spec_view(old->spec);
     return stream_spec_view(spec).remove_acked && !was.remove_acked &&
-           label_of(was.labels, JET_LABEL_CONFIG).size != 0 &&
+           gateway_setting(GATEWAY_STREAM, old->spec, JET_SETTING_CONFIG).size != 0 &&
            auth_may(call->jet->session,
                     &(struct rules_wish){ACCESS_MANAGE, RULES_STREAM, old->name, {0}});
 }
@@ -132,7 +132,7 @@ static bool fit_to_level(const struct jet *jet, struct buf *spec, struct buf *pr
 static void keep_replicas(struct buf *spec, struct span old)
 {
     LOCAL_OBJECT(stored);
-    jet_settings_read(&stored, stream_spec_view(old).labels);
+    jet_settings_read(&stored, GATEWAY_STREAM, old);
     if (jet_number(&stored, "num_replicas") == stream_spec_view(buf_span(spec)).replicas) {
         VIEW_WRITE(spec, stream_spec, .replicas = stream_spec_view(old).replicas);
     }

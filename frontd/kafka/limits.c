@@ -65,13 +65,13 @@ static bool fits_native_limits(const struct frontd *frontd, const struct catalog
 }
 
 /* The value of a setting message.timestamp.*.max.ms, or of the older one for both directions. */
-static uint64_t distance_ms_max(const struct catalog_stream *first, const char *label)
+static uint64_t distance_ms_max(const struct catalog_stream *first, const char *name)
 {
     static const char both[] = "kafka.config.message.timestamp.difference.max.ms";
     uint64_t ms = INT64_MAX;
-    bool has_own = str_to_u64(kafka_label(first, label), &ms) == 0 && ms < INT64_MAX;
-    return has_own || str_to_u64(kafka_label(first, both), &ms) == 0 ? min_u64(ms, INT64_MAX)
-                                                                     : INT64_MAX;
+    bool has_own = str_to_u64(kafka_setting(first, name), &ms) == 0 && ms < INT64_MAX;
+    return has_own || str_to_u64(kafka_setting(first, both), &ms) == 0 ? min_u64(ms, INT64_MAX)
+                                                                       : INT64_MAX;
 }
 
 static bool has_near_times(const struct catalog_stream *first, struct span batch)

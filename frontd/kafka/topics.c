@@ -5,36 +5,32 @@
 #include "common/gateways/kafka_txn.h"
 
 #include "frontd/session/auth.h"
-#include "common/base/label.h"
 
-struct span kafka_label(const struct catalog_stream *first, const char *name)
+struct span kafka_setting(const struct catalog_stream *first, const char *name)
 {
-    return label_of(stream_spec_view(first->spec).labels, name);
+    return gateway_setting(GATEWAY_STREAM, first->spec, name);
 }
 
 int64_t kafka_partition_count(const struct catalog_stream *first)
 {
-    uint64_t count = 0;
-    return str_to_u64(kafka_label(first, KAFKA_PARTITIONS_LABEL), &count) == 0 && count != 0 &&
-                   count <= KAFKA_PARTITIONS_MAX
-               ? (int64_t) count
-               : 1;
+    uint32_t count = gateway_state_of(GATEWAY_STREAM, first->spec).partitions;
+    return count != 0 ? count : 1;
 }
 
 bool kafka_has_append_time(const struct catalog_stream *first)
 {
-    return span_is(kafka_label(first, "kafka.config.message.timestamp.type"), "LogAppendTime");
+    return span_is(kafka_setting(first, "kafka.config.message.timestamp.type"), "LogAppendTime");
 }
 
 bool kafka_is_compacted(const struct catalog_stream *first)
 {
-    struct span policy = kafka_label(first, "kafka.config.cleanup.policy");
+    struct span policy = kafka_setting(first, "kafka.config.cleanup.policy");
     return memmem(policy.data, policy.size, "compact", strlen("compact")) != NULL;
 }
 
 bool kafka_keeps_all(const struct catalog_stream *first)
 {
-    return span_is(kafka_label(first, "kafka.config.cleanup.policy"), "compact");
+    return span_is(kafka_setting(first, "kafka.config.cleanup.policy"), "compact");
 }
 
 static bool sees(const struct session *session, struct span stream)

@@ -6,8 +6,8 @@
 
 #include "frontd/kafka/call.h"
 
-/* `first` is the topic's first stream. A label that it lacks is empty. */
-struct span kafka_label(const struct catalog_stream *first, const char *name);
+/* `first` is the topic's first stream. A setting that it lacks is empty. */
+struct span kafka_setting(const struct catalog_stream *first, const char *name);
 int64_t kafka_partition_count(const struct catalog_stream *first);
 /* Do the topic's records show the time of storing, whatever their producer has said? */
 bool kafka_has_append_time(const struct catalog_stream *first);

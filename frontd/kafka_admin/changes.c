@@ -193,8 +193,8 @@ static void ensure_stream(struct kafka_call *call, struct change *change, struct
                                stream, &body);
     }
     if (is_first) {
-        kafka_settings_to_labels(change->settings, stream != NULL ? stream->spec : span_of(""),
-                                 change->count, &body);
+        kafka_settings_to_first(change->settings, stream != NULL ? stream->spec : span_of(""),
+                                change->count, &body);
     }
     pb_end(&body, spec);
     kafka_ask(call, BODY(ENSURE), buf_span(&body),

@@ -125,6 +125,15 @@ static bool lacks_level(const struct frontd *frontd, const Railgun__Consume *con
     return consume->transactional && catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_GROUPS;
 }
 
+/* An earlier logd takes counts_remaining for both. */
+static int deadlines_need_level(struct session *self, const struct frame_view *view,
+                                const Railgun__Consume *consume)
+{
+    return consume->has_strict_deadlines && consume->strict_deadlines != consume->counts_remaining
+               ? session_need_level_of(self, view, CLUSTER_LEVEL_SIZES, "strict_deadlines")
+               : 0;
+}
+
 int handle_consume(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
     Railgun__Consume *consume = frame->consume;
@@ -143,6 +152,7 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
     int result = session_find_stream(self, view, span_of_field(consume->stream),
                                      span_make(consume->stream_id.data, consume->stream_id.len),
                                      ERR_NOT_FOUND, &stream);
+    result = result == 0 ? deadlines_need_level(self, view, consume) : result;
     if (result == 0) {
         result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
     }

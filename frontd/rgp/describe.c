@@ -21,6 +21,7 @@
 #include "frontd/rgp/describe_exchange.h"
 #include "frontd/rgp/describe_node.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/labels.h"
 #include "frontd/session/pushes.h"
 #include "frontd/stream/to_logd.h"
 
@@ -125,24 +126,29 @@ static void replicas_append(struct buf *out, const struct frontd *frontd,
     VIEW_WRITE(out, stream_info, .copying = is_placed && !entry.settled);
 }
 
-static void stream_head(struct buf *out, const struct catalog_stream *stream)
+static void stream_head(struct buf *out, const struct session *session,
+                        const struct catalog_stream *stream)
 {
+    LOCAL_BUF(room);
     VIEW_WRITE(out, stream_info, WITH(name, stream->name), WITH(stream_id, uuid_span(&stream->id)),
-               WITH(version, stream->version), WITH(spec, stream->spec),
+               WITH(version, stream->version),
+               WITH(spec, labels_show(session, GATEWAY_STREAM, stream->spec, &room)),
                WITH(created_us, stream->created_us), WITH(groups, (uint32_t) stream->group_count),
                WITH(log_group, stream->log_group),
                .locked = catalog_stream_view(stream->message).locked);
 }
 
-static void group_head(struct buf *out, const struct catalog_stream *stream,
-                       const struct catalog_group *group)
+static void group_head(struct buf *out, const struct session *session,
+                       const struct catalog_stream *stream, const struct catalog_group *group)
 {
     if (group == NULL) { /* in memory only: logd adds the name and the configuration */
         pb_append_bytes(out, GROUP_INFO__STREAM, stream->name);
         return;
     }
+    LOCAL_BUF(room);
     VIEW_WRITE(out, group_info, WITH(stream, group->stream), WITH(name, group->name),
-               WITH(version, group->version), WITH(spec, group->spec),
+               WITH(version, group->version),
+               WITH(spec, labels_show(session, GATEWAY_GROUP, group->spec, &room)),
                .locked = catalog_group_view(group->message).locked);
 }
 
@@ -221,7 +227,7 @@ static int describe_ask(struct session *self, const struct frame_view *view,
     }
     if (is_group) {
         request->number = DESCRIBE_OK__GROUP;
-        group_head(&request->keep, stream, group);
+        group_head(&request->keep, self, stream, group);
         pushes_append_info(frontd, stream, group, &request->keep);
         if (frontd->ports == NULL) { /* gateways ask in order to find native consumers */
             (void) describe_kafka_members(frontd, stream->namespace_, stream->name, name,
@@ -229,7 +235,7 @@ static int describe_ask(struct session *self, const struct frame_view *view,
         }
     } else {
         request->number = DESCRIBE_OK__STREAM;
-        stream_head(&request->keep, stream);
+        stream_head(&request->keep, self, stream);
         replicas_append(&request->keep, frontd, stream);
         VIEW_WRITE(&ref, log_stream_info, WITH(ship, describe->ship != 0),
                    WITH(check, describe->check));

@@ -12,6 +12,7 @@
 #include "frontd/rgp/effect.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/labels.h"
 #include "frontd/session/mirrors.h"
 #include "frontd/session/pushes.h"
 #include "frontd/session/spec_rights.h"
@@ -116,7 +117,7 @@ bool ensure_allow(struct session *self, const struct frame_view *view, Railgun__
     } else {
         scan_pack(body, &ensure->base);
     }
-    return true;
+    return labels_fit_ensure(self, view, body);
 }
 
 int handle_ensure(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
@@ -152,13 +153,14 @@ void ensure_group(struct session *self, struct request *request, struct span str
                   struct span group, struct span spec, bool for_transactions)
 {
     struct rules_wish about = {ACCESS_CONSUME, RULES_STREAM, stream, group};
+    LOCAL_BUF(room);
     struct ensure_view ensure = {
         .kind = RAILGUN__KIND__KIND_GROUP,
         .name = stream,
         .group = group,
         .version = 1,
         .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY,
-        WITH(group_spec, spec),
+        WITH(group_spec, labels_fit_new_group(self, spec, &room)),
     };
     LOCAL_BUF(meta);
     VIEW_WRITE(&meta, catalog_ensure, .namespace_ = self->namespace_, .ensure_view = &ensure,

@@ -50,8 +50,7 @@ bool spec_names_dead_of(struct span name, struct span queue)
 
 bool spec_is_dead_of_queue(const struct catalog_stream *stream)
 {
-    return stream != NULL &&
-           span_begins_with(stream_spec_view(stream->spec).labels, span_of(DEAD_LABEL));
+    return stream != NULL && gateway_state_of(GATEWAY_STREAM, stream->spec).belongs_to_queue;
 }
 
 /* A consumer may keep the jobs that it gives up in the stream that belongs to its queue. */
@@ -205,7 +204,7 @@ bool spec_rights_allow_keys(struct session *session, const struct frame_view *vi
         return spec_rights_allow_level(session, view, CLUSTER_LEVEL_GROUPS,
                                        "a keyed or filtered group");
     }
-    return spec == NULL || span_of_field(spec->labels).size == 0 ||
+    return spec == NULL || (span_of_field(spec->labels).size == 0 && spec->gateway == NULL) ||
            spec_rights_allow_level(session, view, CLUSTER_LEVEL_GROUPS, "a group with labels");
 }
 
@@ -213,7 +212,9 @@ bool spec_rights_allow_subjects(struct session *session, const struct frame_view
                                 const Railgun__StreamSpec *spec)
 {
     const char *rest = spec != NULL && spec->subjects != NULL ? spec->subjects : "";
-    bool is_plain = spec == NULL || (rest[0] == '\0' && span_of_field(spec->labels).size == 0);
+    bool is_plain = spec == NULL || (rest[0] == '\0' && span_of_field(spec->labels).size == 0 &&
+                                     span_of_field(spec->gateway).size == 0 &&
+                                     spec->partitions <= 1 && !spec->belongs_to_queue);
     while (rest[0] != '\0' && session->who.rules != NULL) {
         struct rules_wish wish = {
             ACCESS_SUB, RULES_TOPIC, span_make(rest, strcspn(rest, " ")), {0}};

@@ -31,9 +31,8 @@ bool spec_rights_allow_change(struct session *session, const struct frame_view *
 bool spec_rights_allow_subjects(struct session *session, const struct frame_view *view,
                                 const Railgun__StreamSpec *spec);
 
-/* JetStream keeps the jobs that a queue gives up in a stream whose name has this suffix, and whose
- * labels begin with this line. */
-#define DEAD_LABEL "nats.dead_letters=true"
+/* JetStream keeps the jobs that a queue gives up in a stream whose name has DEAD_SUFFIX, and which
+ * has belongs_to_queue. */
 bool spec_names_dead_of(struct span name, struct span queue);
 bool spec_is_dead_of_queue(const struct catalog_stream *stream); /* accepts NULL */
 /* Has the cluster this level, or can raftd raise it by itself? */

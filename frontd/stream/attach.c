@@ -3,6 +3,7 @@
 #include "frontd/stream/attach.h"
 
 #include "common/base/err.h"
+#include "common/gateways/gateway_state.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -24,7 +25,11 @@ unsigned attach_differs(struct buf *out, uint32_t number, struct span wanted, st
 {
     LOCAL_MESSAGE(Railgun__GroupSpec, one);
     LOCAL_MESSAGE(Railgun__GroupSpec, other);
+    LOCAL_BUF(wanted_room);
+    LOCAL_BUF(stored_room);
     unsigned count = 0;
+    wanted = gateway_spec_as(GATEWAY_GROUP, GATEWAY_AS_FIELDS, wanted, &wanted_room);
+    stored = gateway_spec_as(GATEWAY_GROUP, GATEWAY_AS_FIELDS, stored, &stored_room);
     if (wanted.size != 0 && SCAN_UNPACK(wanted, railgun__group_spec, &one) == 0 &&
         SCAN_UNPACK(stored, railgun__group_spec, &other) == 0) {
         count = spec_diff_group(out, number, one, other);
@@ -252,6 +257,8 @@ static void attach_encode(struct buf *out, struct channel *channel,
         .transactional = consume->transactional,
         .takes_skips = consume->takes_skips,
         .counts_remaining = consume->counts_remaining,
+        .has_strict_deadlines = consume->has_strict_deadlines,
+        .strict_deadlines = consume->strict_deadlines,
         .tells_busy = consume->tells_busy,
     };
     log_attach_view_write(out, &attach);

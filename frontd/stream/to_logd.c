@@ -3,6 +3,7 @@
 
 #include "common/base/err.h"
 #include "common/bus/nodes.h"
+#include "common/gateways/kafka_txn.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
@@ -246,6 +247,9 @@ void to_logd_publish(struct to_logd *self, struct request *request,
     reach_stream(self->reach, stream);
     if (publish->has_expect) {
         pb_append_bytes(meta, LOG_PUBLISH__EXPECT, publish->expect);
+        if (kafka_txn_is_urgent(stream->name, publish->expect, batch->bytes)) {
+            pb_append_varint(meta, LOG_PUBLISH__URGENT, 1);
+        }
     }
     if (publish->fence.size != 0) {
         pb_append_bytes(meta, LOG_PUBLISH__FENCE, publish->fence);

@@ -86,27 +86,19 @@ uint64_t append_open_count(const struct append *self)
 
 /* --- proposing --- */
 
-/* Is it a row about a Kafka transaction that has begun earlier? A full disk must not keep that
- * open. New transactions and epochs are refused, so that their rows do not use up the reserve. */
-static bool is_urgent(const struct publish *publish)
+/* May it use the reserve of a full disk? A frontd of version 0.3.0 does not say. */
+static bool is_urgent(const struct publish *publish, const struct log_publish_view *ask)
 {
-    struct span rest = publish->batch.bytes;
-    struct batch_record record;
-    if (!publish->stream->spec.table || publish->expect.key_offset == 0 ||
-        !span_is(stream_name(publish->stream), KAFKA_TXN_TABLE) ||
-        batch_next(&rest, &record) != 1) {
-        return false;
-    }
-    struct kafka_txn_view row = kafka_txn_view(record.payload);
-    return row.number <= publish->expect.key_offset &&
-           (row.state != KAFKA_TXN(EMPTY) || row.streams.size != 0);
+    return ask->urgent ||
+           (ask->has_expect && bus_link_level(publish->from) < CLUSTER_LEVEL_SIZES &&
+            kafka_txn_is_urgent(stream_name(publish->stream), ask->expect, publish->batch.bytes));
 }
 
 static uint8_t publish_kind(const struct publish *publish)
 {
     return publish->forwarded.index != 0   ? LOG_KIND_FORWARDED
            : publish->is_transactional     ? LOG_KIND_PENDING
-           : is_urgent(publish)            ? LOG_KIND_URGENT
+           : publish->is_urgent            ? LOG_KIND_URGENT
            : publish->origin.producer != 0 ? LOG_KIND_PUBLISH
                                            : LOG_KIND_BATCH;
 }
@@ -567,6 +559,7 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     publish->chained = meta.chained;
     publish->fence_version = stream->fence_version;
     publish->batch = slice_ref(&message->body);
+    publish->is_urgent = is_urgent(publish, &meta.ask);
     uint32_t record;
     error = publish_check_batch(logd, publish, &record);
     if (error != 0) {

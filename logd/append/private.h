@@ -49,6 +49,7 @@ struct publish {
     uint32_t with_id;
     bool atomic;
     bool is_transactional;
+    bool is_urgent;
     bool is_large;        /* see common/wire/large.h */
     struct origin origin; /* only in clusters in which streams can have several replicas */
     bool is_past;         /* a later publish of its producer is stored, so this one must not be */

@@ -22,7 +22,7 @@ enum log_kind {
     LOG_KIND_END = 16,       /* EntryEnd */
     LOG_KIND_COPY = 17,      /* CopyInfo of client.proto */
     LOG_KIND_PENDING = 21,   /* an origin, the number of its Kafka transaction, then a batch */
-    LOG_KIND_URGENT = 22, /* like LOG_KIND_PUBLISH: a row that a Kafka transaction needs to end */
+    LOG_KIND_URGENT = 22,    /* like LOG_KIND_PUBLISH, but see LogPublish.urgent */
 };
 
 #endif

@@ -73,9 +73,10 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
                                        &attach->name, &attach->address);
     member->takes_skips = attach->ask.takes_skips;
     member->share.tells_busy = attach->ask.tells_busy;
-    member->share.is_jetstream = attach->ask.counts_remaining; /* no other client asks for that */
-    if (attach->ask
-            .counts_remaining) { /* JetStream: max_ack_pending keeps the order during delays */
+    member->counts_remaining = attach->ask.counts_remaining;
+    member->share.is_jetstream = attach->ask.has_strict_deadlines ? attach->ask.strict_deadlines
+                                                                  : attach->ask.counts_remaining;
+    if (member->share.is_jetstream) { /* max_in_flight keeps the order during delays */
         group_count_delayed(hosted->group);
     }
     group_member_set_standing(hosted->group, &member->share, attach->ask.priority,

@@ -3,7 +3,7 @@
  * catalogue, accepts no members meanwhile, and repeats the request until there is an answer. The
  * group ends when the catalogue reports its deletion. */
 
-#include "common/base/str.h"
+#include "common/gateways/gateway_state.h"
 #include "logd/consumers/body.h"
 
 /* --- consumers that get nothing --- */
@@ -67,19 +67,17 @@ static bool may_expire(const struct hosted *hosted)
            groups_why_closed(hosted->groups, hosted, span_of("")) == NULL;
 }
 
-/* A client of JetStream may work on a message, or wait for its next attempt, without being a
+/* In some groups, a client may work on a message, or wait for its next attempt, without being a
  * member. Such messages are delayed, and the group is in use until the last of them is due. */
 static uint64_t in_use_for_ms(const struct groups *self, const struct hosted *hosted)
 {
     struct span spec = buf_span(&group_replicated(hosted->group)->spec);
-    for (struct span labels = group_spec_view(spec).labels; labels.size != 0;) {
-        if (span_begins_with(str_take(&labels, '\n'), span_of("nats.config="))) {
-            uint64_t due_ms = group_last_due_ms(hosted->group);
-            uint64_t clock_ms = stream_wait_ms(self->stream);
-            return due_ms > clock_ms ? due_ms - clock_ms : 0;
-        }
+    if (!gateway_state_of(GATEWAY_GROUP, spec).kept_while_delayed) {
+        return 0;
     }
-    return 0;
+    uint64_t due_ms = group_last_due_ms(hosted->group);
+    uint64_t clock_ms = stream_wait_ms(self->stream);
+    return due_ms > clock_ms ? due_ms - clock_ms : 0;
 }
 
 void groups_idle(struct groups *self, struct hosted *hosted)

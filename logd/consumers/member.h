@@ -43,6 +43,7 @@ struct member {
     bool knows_handover;     /* its frontd was told of a handover, and of no role since */
     bool comes_back;         /* it drains only to attach through another frontd */
     bool takes_skips;        /* its client can read deliveries with gaps */
+    bool counts_remaining;   /* its client gets Deliver.remaining */
     bool is_revived;         /* idle.c has attached this member again */
     int cancel_error;        /* the reason, if the member was cancelled */
     uint64_t cancel_last;    /* everything up to here was acknowledged; 0: not reported */

@@ -73,7 +73,7 @@ static uint64_t match_from(struct groups *self, struct hosted *hosted, uint64_t 
 void groups_append_remaining(struct groups *self, const struct group_page *page, uint64_t next)
 {
     const struct member *member = member_of(page->member);
-    if (member->share.is_jetstream) {
+    if (member->counts_remaining) {
         uint64_t end = stream_stable_offset(self->stream);
         uint64_t at = page->is_again ? group_cursor(member->hosted->group) : next;
         at = match_from(self, member->hosted, at, end);

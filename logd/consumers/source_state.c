@@ -1,6 +1,7 @@
 /* groups_source_state: answers ReadState: what a mirror needs of a stream besides its records. The
  * removed set comes first, then the groups by ID. Keeps nothing between the parts. */
 
+#include "common/gateways/gateway_state.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/stream/body.h"
@@ -86,11 +87,13 @@ static int append_groups(struct groups *self, struct state_cursor_view *cursor, 
         }
         uint64_t at = group->id == cursor->group_id ? cursor->at : 0;
         LOCAL_BUF(part);
+        LOCAL_BUF(room);
+        struct span spec = gateway_spec_as(GATEWAY_GROUP, GATEWAY_AS_LABELS, group->spec, &room);
         cursor->at = hosted != NULL ? append_part(self, hosted, at, &part) : 0;
         result = cursor->at != 0;
         cursor->group_id = group->id + (cursor->at == 0);
         VIEW_WRITE(out, source_state,
-                   WITH_MESSAGE(groups, source_group, .name = group->name, WITH(spec, group->spec),
+                   WITH_MESSAGE(groups, source_group, .name = group->name, WITH(spec, spec),
                                 .version = group_index_version(stream->logd->groups, group->id),
                                 .state = buf_span(&part)));
     }
@@ -139,10 +142,12 @@ void groups_handle_read_state(const struct request *request)
     } else if (cursor.frozen == frozen) {
         VIEW_WRITE(&state, source_state, .frozen = frozen);
     }
+    LOCAL_BUF(room);
+    struct span spec = entry_config_view(buf_span(&stream->config)).spec;
     buf_reset(&self->meta);
     VIEW_WRITE(&self->meta, read_state_ok, .state = buf_span(&state), .next = buf_span(&next),
                .stream_id = uuid_span(stream_id(stream)), .version = stream->version,
-               WITH(spec, entry_config_view(buf_span(&stream->config)).spec));
+               WITH(spec, gateway_spec_as(GATEWAY_STREAM, GATEWAY_AS_LABELS, spec, &room)));
     copy_append_info(stream, READ_STATE_OK__COPY, &self->meta);
     groups_answer(self, ticket, request->message->type, &self->meta);
 }

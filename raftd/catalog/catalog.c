@@ -6,6 +6,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/message.h"
+#include "raftd/spec/gateway.h"
 #include "raftd/spec/mirror.h"
 #include "raftd/spec/subjects.h"
 
@@ -290,8 +291,9 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
         struct ensure_request copy = *request;
         copy.may_change_replicas = self->mode.level >= CLUSTER_LEVEL_PLAN;
         const struct spec *current = stream != NULL ? &stream->spec : NULL;
-        spec_mirror_decide(&copy, current, current, stream != NULL ? stream->version : 0,
-                           stream != NULL ? stream->locked : 0, ret_decision);
+        spec_gateway_decide(self->mode.level, &copy, current, current,
+                            stream != NULL ? stream->version : 0,
+                            stream != NULL ? stream->locked : 0, ret_decision);
         if (ret_decision->error == ERR_NOT_FOUND && request->mode == ENSURE_MODE_UPDATE_ONLY) {
             ret_decision->error = catalog_missing(self, request->namespace_, request->name);
         }
@@ -313,9 +315,9 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
         ensure_decide_error(error, error == ERR_NOT_FOUND ? "no such stream" : NULL, ret_decision);
     } else {
         const struct catalog_group *group = catalog_group_of(self, stream, request->group);
-        spec_mirror_decide(request, &stream->spec, group != NULL ? &group->spec : NULL,
-                           group != NULL ? group->version : 0, group != NULL ? group->locked : 0,
-                           ret_decision);
+        spec_gateway_decide(self->mode.level, request, &stream->spec,
+                            group != NULL ? &group->spec : NULL, group != NULL ? group->version : 0,
+                            group != NULL ? group->locked : 0, ret_decision);
         const char *problem =
             ret_decision->action == ENSURE_DO_CREATE ? groups_problem(self, request) : NULL;
         if (problem != NULL) {

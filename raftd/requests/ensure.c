@@ -11,6 +11,7 @@
 #include "common/wire/fields.h"
 #include "raftd/leader/reconciler.h"
 #include "raftd/base/raftd.h"
+#include "raftd/spec/gateway.h"
 #include "raftd/spec/mirror.h"
 #include "raftd/spec/push.h"
 
@@ -297,6 +298,9 @@ int handle_ensure_read(struct raftd *self, Railgun__CatalogEnsure *ensure,
      * must decide the same. */
     error = error != 0 ? error : spec_check(&request.wanted, problem);
     error = error != 0 ? error : spec_mirror_check(&request, problem);
+    error = error != 0
+                ? error
+                : spec_gateway_check(catalog_level(raftd_catalog(self)), &request.wanted, problem);
     error = error != 0 ? error : handle_ensure_check_replicas(self, &request, problem);
     if (error != 0) {
         ensure_request_release(&request);

@@ -29,7 +29,7 @@ static void check(struct span json, spec_fn *make, jet_config_fn *show)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    if (size <= 4096) { /* longer settings do not fit into a label */
+    if (size <= 4096) { /* longer settings do not fit into a specification */
         check(span_make(data, size), jet_stream_spec, jet_stream_config);
         check(span_make(data, size), jet_group_spec, jet_group_config);
     }

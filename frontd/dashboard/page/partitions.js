@@ -22,12 +22,12 @@ export async function topicOf(info) {
   /** @type {Stream | undefined} */
   const first = name === info.name ? info
     : await get(["streams", name]).catch(ignore(403, 404, 410));
-  const labels = String(first?.spec.labels);
-  const count = Number(labels.match(/^kafka\.partitions=([0-9]+)$/m)?.[1]);
+  const lines = String(first?.spec.gateway ?? first?.spec.labels); // below level 5: labels
+  const count = Number(first?.spec.partitions ?? lines.match(/^kafka\.partitions=([0-9]+)$/m)?.[1]);
   const streams = Array.from({ length: count > 0 && count <= PARTITIONS_MAX ? count : 1 },
     (_, i) => (i === 0 ? name : `${name}._p${i}`));
   return streams.includes(info.name)
-    ? { name, streams, isCompacted: /^kafka\.config\.cleanup\.policy=.*compact/m.test(labels) }
+    ? { name, streams, isCompacted: /^kafka\.config\.cleanup\.policy=.*compact/m.test(lines) }
     : { name: info.name, streams: [info.name], isCompacted: false };
 }
 

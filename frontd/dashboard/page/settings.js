@@ -186,7 +186,8 @@ async function apply({ names, version, body }, query) {
  * @param {Change} own @param {KafkaTopic} topic @returns {Promise<Change[]>}
  */
 async function forPartitions(own, topic) {
-  const body = { ...own.body, labels: undefined, subjects: undefined }; // they belong to one stream
+  // These belong to one stream.
+  const body = { ...own.body, labels: undefined, subjects: undefined, partitions: undefined };
   return (await partitionsOf(topic)).reverse().map(({ name, version }) =>
     (name === own.names[1] ? own : { names: ["streams", name], version: version + 1, body }));
 }

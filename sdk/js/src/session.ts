@@ -157,7 +157,7 @@ export class Session {
       checkTokenIsSafe(this.#login, address);
       const hello: Hello = {
         versionMin: 1, versionMax: 1, client: this.options.name ?? "railgun.js", namespace, streams,
-        heartbeatMs: this.#heartbeatMs, dropsCopies: true,
+        heartbeatMs: this.#heartbeatMs, dropsCopies: true, readsGatewayFields: true,
         auth: token ? { mechanism: "token", data: new TextEncoder().encode(token) } : undefined,
       };
       this.#links.add(new Link({

@@ -1,6 +1,7 @@
 /* Pull is credit that ends; a consumer that keeps its own position sets the floor. */
 #include "tests/lib/test.h"
 #include "tests/lib/pb_find.h"
+#include "tests/system/lib/ctl.h"
 #include "tests/system/lib/node.h"
 #include "tests/system/lib/raw.h"
 
@@ -54,7 +55,7 @@ static void expect_pull(struct raw *raw, uint64_t messages, uint32_t wait_ms, st
     ck_assert_uint_eq(got.remaining, wanted.remaining);
 }
 
-static struct raw *puller_open(const struct node *node)
+static struct raw *puller_open_with(const struct node *node, bool has_lax_deadlines)
 {
     struct raw *raw = raw_open(node);
     Railgun__Consume consume = RAILGUN__CONSUME__INIT;
@@ -65,9 +66,15 @@ static struct raw *puller_open(const struct node *node)
     consume.group = group;
     consume.has_takes_skips = consume.takes_skips = true;
     consume.has_counts_remaining = consume.counts_remaining = true;
+    consume.has_strict_deadlines = has_lax_deadlines;
     ck_assert(raw_send(raw, CHANNEL, 100, RAW_CONSUME, &consume.base));
     raw_expect(raw, RAW_CONSUME_OK, &frame);
     return raw;
+}
+
+static struct raw *puller_open(const struct node *node)
+{
+    return puller_open_with(node, false);
 }
 
 TEST(an_expired_pull_takes_no_messages_from_other_workers)
@@ -86,6 +93,20 @@ TEST(an_expired_pull_takes_no_messages_from_other_workers)
     post_pull(first, 1, 3600000);
     ck_assert_uint_eq(raw_publish(second, "jobs", "seven", &code), 7);
     ck_assert_uint_eq(pull_result(first).messages, 1);
+}
+
+TEST(a_consumer_can_ask_for_the_count_without_strict_deadlines)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct process said CLOSED_BY(process_release) = {0};
+    raw_prepare(node, "jobs", "g", 0, 2);
+    ck_assert_int_eq(SHELL("$A group set jobs g ack_wait=1h"), OK);
+    struct raw *first = puller_open_with(node, true);
+    expect_pull(first, 1, 3600000, (struct pulled){1, 1});
+    expect_pull(first, 1, 3600000, (struct pulled){1, 0});
+    raw_close(&first); /* with strict deadlines, its messages would wait for an hour */
+    struct raw *second CLOSED_BY(raw_close) = puller_open_with(node, true);
+    expect_pull(second, 1, 3600000, (struct pulled){1, 0});
 }
 
 TEST(an_open_pull_outlives_a_restart_of_logd)

@@ -130,14 +130,13 @@ def a_change_reaches_all_partitions_of_a_kafka_topic(page: Browser, cluster: Clu
     """Partition 2 is missing, and the last stream only has a name like a partition."""
     labels = "kafka.partitions=4\nkafka.config.cleanup.policy=compact"
     for name in PARTITIONS:
-        cluster.ctl("stream", "ensure", name)
-    cluster.ctl("stream", "set", "state", "--labels", labels)
+        cluster.ctl("stream", "ensure", name, "--labels", labels if name == "state" else "")
 
     def stored(path: str) -> list[object]:
         return [info(cluster, "stream", name)["spec"].get(path) or None for name in PARTITIONS]
 
     page.open(f"{cluster.url}/#/streams/state")
-    page.shows("kafka.partitions")
+    page.shows("kafka.config.cleanup.policy")
     page.click("Change…")
     fill(page, others="subjects=state.x", max_age_ms="1h")
     plan_has(page, "3 of the 4 partitions of the Kafka topic state", "max_age_ms: for ever → 1h")

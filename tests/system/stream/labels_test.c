@@ -1,5 +1,7 @@
 /* What other protocols keep in streams: labels, subjects, and event_ms and is_null of records. */
+#include "common/wire/scan.h"
 #include "tests/system/lib/ctl.h"
+#include "tests/system/lib/raw.h"
 
 TEST(no_subject_belongs_to_two_streams)
 {
@@ -54,4 +56,24 @@ TEST(event_times_and_null_records_survive_every_copy)
     ck_assert_int_ne(
         SHELL("echo '{\"is_null\": true, \"payload\": \"x\"}' | $A stream import a --skip 0"), OK);
     ck_assert(process_complained(&said, "must be empty"));
+}
+
+/* Its backup would lose fields that it does not know. */
+TEST(an_older_client_reads_the_state_of_gateways_in_labels)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct process said CLOSED_BY(process_release) = {0};
+    ck_assert_int_eq(SHELL("$A stream ensure a --labels k=v --set partitions=2 "
+                           "--set belongs_to_queue=true --set gateway=kafka.config.a=b && "
+                           "$A group ensure a g --labels x=y --set gateway=nats.until=7"),
+                     OK);
+    struct raw *raw CLOSED_BY(raw_close) = raw_open(node);
+    LOCAL_MESSAGE(Railgun__DescribeOk, stream);
+    LOCAL_MESSAGE(Railgun__DescribeOk, group);
+    stream = raw_describe(raw, "a", NULL);
+    group = raw_describe(raw, "a", "g");
+    ck_assert_str_eq(stream->stream->spec->labels,
+                     "nats.dead_letters=true\nkafka.partitions=2\nkafka.config.a=b\nk=v");
+    ck_assert_str_eq(group->group->spec->labels, "nats.until=7\nx=y");
+    ck_assert_ptr_null(stream->stream->spec->gateway);
 }

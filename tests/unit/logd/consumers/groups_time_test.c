@@ -169,12 +169,13 @@ static void begin_unused(void)
 
 /* The only consumer of a group with these labels delays two messages, the longer for 100 s, and
  * leaves. */
-static void leave_delayed(char *labels)
+static void leave_delayed(char *labels, bool is_kept)
 {
     Railgun__GroupSpec spec = RAILGUN__GROUP_SPEC__INIT;
     spec.has_inactive_ttl_ms = 1;
     spec.inactive_ttl_ms = 20000;
     spec.labels = labels;
+    spec.has_kept_while_delayed = spec.kept_while_delayed = is_kept;
     talk_publish(2);
     talk_attach_with(&talk_front, 5, 2, &spec, 1);
     talk_nack(&talk_front, 5, 1, 100000, false);
@@ -195,13 +196,19 @@ static void expect_deletion_after(uint64_t ms)
 
 TEST(a_consumer_of_jetstream_is_in_use_until_its_last_message_is_due)
 {
-    leave_delayed((char[]){"team=a\nnats.config={}"});
+    leave_delayed((char[]){"team=a\nnats.config={}"}, false);
+    expect_deletion_after(120000);
+}
+
+TEST(a_group_with_kept_while_delayed_needs_no_label_for_that)
+{
+    leave_delayed((char[]){"team=a"}, true);
     expect_deletion_after(120000);
 }
 
 TEST(delayed_messages_keep_no_native_group)
 {
-    leave_delayed((char[]){"team=a"});
+    leave_delayed((char[]){"team=a"}, false);
     expect_deletion_after(20000);
 }
 
