@@ -183,6 +183,7 @@ static int read_page(struct copy *self, struct page *page)
             min_u64((uint64_t) self->mirror->jobs * REST_US, REST_US_MAX)) {
         return 0;
     }
+    page->takes_sizes = copy_ok_view(buf_span(&self->answer)).takes_sizes;
     int result =
         page->is_at_end ? 0 : type->read(attempt->reader, page_bytes_max(self), page, &self->why);
     result = result == 0 ? describe(self) : result;

@@ -57,8 +57,7 @@ static int check_anchor(struct copy *self, const struct page *anchor, bool has_n
     /* A compacted Railgun stream may remove a record before those that it has displaced. */
     bool may_lack = ours.from <= self->info.skipped ||
                     (self->mirror->type->is_railgun && settings_are_keyed(self));
-    bool is_same =
-        ours.count != 0 ? span_equal(page_bytes(anchor, 0, 1), page_bytes(&ours, 0, 1)) : may_lack;
+    bool is_same = ours.count != 0 ? page_has_same(anchor, 0, &ours, 0) : may_lack;
     if (has_new_id) {
         is_same &= span_equal(buf_span(&anchor->records), buf_span(&ours.records));
         buf_set(&self->attempt.info.id, self->info.source_id);
@@ -74,8 +73,7 @@ static int check_page(struct copy *self, const struct page *page)
     int result = self->mirror->type->peek(self->attempt.reader, page->next, &again, &self->why);
     uint32_t at = page_find(page, page_offset(&again, 0));
     if (result == 0 && again.count != 0 &&
-        (page_offset(page, at) != page_offset(&again, 0) ||
-         !span_equal(page_bytes(page, at, at + 1), page_bytes(&again, 0, 1)))) {
+        (page_offset(page, at) != page_offset(&again, 0) || !page_has_same(page, at, &again, 0))) {
         buf_append_text(&self->why, "the source has changed while it was read");
         return ERR_AGAIN;
     }
@@ -168,8 +166,7 @@ int history_verify(struct copy *self, uint64_t *ret_offset)
                 break;
             }
             if (is_here && is_there) {
-                bool is_equal =
-                    span_equal(page_bytes(&ours, i, i + 1), page_bytes(theirs, k, k + 1));
+                bool is_equal = page_has_same(&ours, i, theirs, k);
                 result = is_equal ? 0 : ERR_DIFFERS;
             } else if (offset >= state->first && offset != self->info.skipped &&
                        !offset_set_has(&state->removed, offset)) {

@@ -6,6 +6,7 @@
 #include "common/base/minmax.h"
 #include "common/base/search.h"
 #include "common/wire/fields.h"
+#include "common/wire/record_size.h"
 
 struct page_record {
     uint64_t offset;
@@ -45,6 +46,30 @@ struct span page_bytes(const struct page *self, uint32_t first, uint32_t end)
     size_t from = first != 0 ? record_at(self, first - 1)->end : 0;
     return first < end ? span_make(self->batch.data + from, record_at(self, end - 1)->end - from)
                        : span_of("");
+}
+
+bool page_has_same(const struct page *self, uint32_t index, const struct page *other,
+                   uint32_t other_index)
+{
+    LOCAL_BUF(ours);
+    LOCAL_BUF(theirs);
+    record_sizes_drop(page_bytes(self, index, index + 1), &ours);
+    record_sizes_drop(page_bytes(other, other_index, other_index + 1), &theirs);
+    return span_equal(buf_span(&ours), buf_span(&theirs));
+}
+
+void page_set_size(struct page *self, uint64_t size)
+{
+    struct page_record *records = (struct page_record *) (void *) self->records.data;
+    struct buf plain = self->batch;
+    struct pb_field field;
+    self->batch = (struct buf){0};
+    record_sizes_share(buf_span(&plain), size, &self->batch);
+    buf_release(&plain);
+    struct span rest = buf_span(&self->batch);
+    for (uint32_t i = 0; i < self->count && pb_next(&rest, &field) == 1; i++) {
+        records[i].end = self->batch.size - rest.size;
+    }
 }
 
 uint32_t page_find(const struct page *self, uint64_t offset)

@@ -46,6 +46,7 @@ struct page {
     uint64_t from; /* the engine sets both to the first offset that it wants */
     uint64_t next;
     bool is_at_end;   /* no record could be read beyond `next`, at some moment during the call */
+    bool takes_sizes; /* set by the engine: the source may call page_set_size */
     uint64_t refused; /* the first record whose subject is not valid here; 0: none */
     struct buf batch;
     uint32_t count;

@@ -7,7 +7,6 @@
 #include "logd/consumers/groups.h"
 #include "logd/stream/body.h"
 #include "logd/stream/info.h"
-#include "logd/stream/trim.h"
 
 enum { PIECE_ITEMS = 100 }; /* streams and groups to look at for one piece */
 
@@ -63,11 +62,11 @@ static void put_group(void *ud, const char *name, const struct groups_item *item
     }
 }
 
-static void put_stream(struct detailed *self, const struct stream *stream)
+static void put_stream(struct detailed *self, struct stream *stream)
 {
     const uint64_t values[GROUP_LAG] = {
         [STREAM_RECORDS] = info_records(stream),
-        [STREAM_BYTES] = trim_live_bytes(stream),
+        [STREAM_BYTES] = size_shown(stream),
         [STREAM_NEXT_OFFSET] = stream->next_offset,
         [STREAM_HIDDEN] = removal_kept(stream, stream_stable_offset(stream), UINT64_MAX)};
     for (unsigned i = 0; i < (values[STREAM_HIDDEN] != 0 ? GROUP_LAG : STREAM_HIDDEN); i++) {
@@ -87,7 +86,7 @@ static void detailed_piece(void *ud, struct buf *out)
         return;
     }
     for (self->items = 0; self->next < self->count && self->items < PIECE_ITEMS; self->items++) {
-        const struct stream *stream = streams_find(self->logd, self->log_groups[self->next++]);
+        struct stream *stream = streams_find(self->logd, self->log_groups[self->next++]);
         if (stream != NULL && !stream_is_gone(stream) && stream->groups != NULL) {
             self->stream = stream_path(stream);
             if (self->stream.size != 0) {

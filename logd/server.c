@@ -28,7 +28,6 @@
 #include "logd/consumers/dead_elsewhere.h"
 #include "logd/consumers/forward.h"
 #include "logd/stream/remove_request.h"
-#include "logd/stream/kept_bytes.h"
 #include "logd/txn/outputs.h"
 #include "logd/base/clocks.h"
 #include "logd/base/events.h"
@@ -174,7 +173,7 @@ static void logd_turn_stream(struct logd *self, struct stream *stream)
     remove_requests_turn(stream);
     table_turn(stream);
     compaction_turn(stream);
-    kept_bytes_turn(stream);
+    size_turn(stream);
     removal_turn(stream);
     /* While draining, do not wait to batch acknowledgements. After a clean stop, acknowledged
      * messages must not be delivered again. */
@@ -271,6 +270,7 @@ static void logd_turn_end(void *ud)
         logd_turn_stream(self, stream);
     }
     read_rate_end_turn(self->read_rate);
+    self->counting_work = 0;
     if (tables_turn(self->tables)) {
         streams_propose_configs(self);
         append_retry(self->append);

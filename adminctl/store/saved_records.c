@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/chunk/writer.h"
+#include "common/wire/batch.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/gateways/kafka_txn.h"
@@ -134,6 +135,27 @@ static int copy_block(const struct sending *self, const struct lost_stream *stre
     return result;
 }
 
+/* Like add_stored, for the records before this block. Their sum leaves out the later records, so
+ * that the stream knows its size without reading the store. */
+static int add_stored_before(struct sending *self, const struct lost_stream *stream,
+                             const struct lost_piece *piece, const struct uuid *id,
+                             struct chunk_block block, uint64_t *next)
+{
+    struct lost_piece part = *piece;
+    struct chunk_sum *sum = &part.chunk.sum;
+    uint64_t end = block.first;
+    LOCAL_BUF(content);
+    struct chunk_records records;
+    for (bool more = true; more && lost_read_block(self->ctl, piece, &block, &content, &records);
+         more = chunk_block_next(&piece->chunk, &block)) {
+        for (struct chunk_batch batch; chunk_batch_next(&records, &batch) == 1;) {
+            sum->size -= min_u64(sum->size, batch_measure(batch.batch).size);
+            sum->records -= min_u64(sum->records, batch.batch.size != 0 ? batch.count : 0);
+        }
+    }
+    return add_stored(self, stream, &part, id, end, next);
+}
+
 /* Copy the newest records before `end` to the new cluster. So it knows their message IDs, and also
  * the one of the last record, which publishers may ask for. */
 static int copy_newest(struct sending *self, const struct lost_stream *stream,
@@ -144,7 +166,7 @@ static int copy_newest(struct sending *self, const struct lost_stream *stream,
     if (!find_copied(stream, self->left, &piece->chunk, &block) || block.first >= end) {
         return 0;
     }
-    int result = block.first > *next ? add_stored(self, stream, piece, id, block.first, next) : 0;
+    int result = block.first > *next ? add_stored_before(self, stream, piece, id, block, next) : 0;
     for (bool more = true; result == 0 && more; more = chunk_block_next(&piece->chunk, &block)) {
         LOCAL_BUF(content);
         struct chunk_records records;

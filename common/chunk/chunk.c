@@ -82,6 +82,20 @@ static bool index_is_valid(struct chunk *self)
     return ts_us <= self->last_ts_us;
 }
 
+static struct chunk_sum read_sum(const struct chunk *self)
+{
+    uint64_t records = bytes_get_u64(self->head.data + AT_SUM_RECORDS);
+    if (records != 0) {
+        return (struct chunk_sum){bytes_get_u64(self->head.data + AT_SUM_SIZE), records - 1, false};
+    }
+    struct chunk_sum sum = {.is_encoded = true};
+    for (struct chunk_block block = {0}; chunk_block_next(self, &block);) {
+        sum.size += block.raw_bytes;
+        sum.records += block.records;
+    }
+    return sum;
+}
+
 /* Check the tag and derive the key of this chunk. */
 static int authenticate(struct chunk *self, const uint8_t *stream_key)
 {
@@ -120,6 +134,7 @@ int chunk_open(struct chunk *self, struct span heads, const uint8_t *key)
         return ERR_NO_MEMORY;
     }
     buf_append(&self->head, head);
+    self->sum = read_sum(self);
     error = key != NULL ? authenticate(self, key) : 0;
     if (error == 0 && !index_is_valid(self)) {
         error = ERR_CORRUPT;

@@ -34,6 +34,14 @@ enum {
     CHUNK_BLANK_MAX = 1 << 30,        /* offsets of a blank, and of a block */
 };
 
+/* The size (batch_measure) of so many records. They include all records of a chunk. A part of a
+ * chunk may keep the sum of the whole. */
+struct chunk_sum {
+    uint64_t size;
+    uint64_t records;
+    bool is_encoded; /* the head has no sum: these are the bytes and offsets of its blocks */
+};
+
 /* Zeroed is closed. */
 struct chunk {
     struct uuid stream;
@@ -47,6 +55,7 @@ struct chunk {
     uint32_t blocks;
     uint32_t bytes; /* of all blocks */
     uint32_t data;  /* position of the first block */
+    struct chunk_sum sum;
     struct buf head;
     uint8_t key[CHUNK_KEY_BYTES]; /* of this chunk alone */
 };

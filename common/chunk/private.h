@@ -25,6 +25,8 @@ enum {
     AT_STREAM = 48,
     AT_KEY_ID = 64,
     AT_SALT = 80,
+    AT_SUM_SIZE = 96,
+    AT_SUM_RECORDS = 104, /* plus 1; 0: the head has no sum */
 
     /* an entry of the index */
     ENTRY_FIRST = 0,

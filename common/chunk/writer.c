@@ -42,6 +42,7 @@ struct chunk_writer {
     uint32_t block_count;
     uint64_t next; /* the offset after the last record */
     uint64_t last_ts_us;
+    struct chunk_sum sum;
     /* the block that is being filled */
     uint32_t records;      /* including those of blanks */
     uint32_t stored;       /* without them */
@@ -247,6 +248,8 @@ int chunk_writer_add(struct chunk_writer *self, uint64_t base, uint32_t count, u
     INVARIANT(!chunk_writer_is_full(self));
     struct chunk_batch part = {.base = base, .ts_us = ts_us};
     int error = batch.size > BATCH_BYTES_MAX ? ERR_TOO_LARGE : 0;
+    self->sum.size += batch_measure(batch).size;
+    self->sum.records += batch.size != 0 ? count : 0;
     while (error == 0 && self->is_for_gets && batch.size > GET_BLOCK_BYTES &&
            batch_slice(batch, 0, count, GET_BLOCK_BYTES, &part.batch, &part.count) == 0 &&
            part.count < count && part.batch.size < batch.size) {
@@ -348,6 +351,8 @@ int chunk_writer_join(struct chunk_writer *self, const struct chunk *chunk, stru
     if (blocks.size != chunk->bytes || from < self->next || chunk->last < from || from >= end) {
         return ERR_BAD_REQUEST;
     }
+    self->sum.size += chunk->sum.size;
+    self->sum.records += chunk->sum.records;
     int error = end_block(self);
     struct chunk_block block = {0};
     while (error == 0 && chunk_block_next(chunk, &block)) {
@@ -386,6 +391,12 @@ static void put_position(uint8_t *head, size_t size, size_t position)
     bytes_put_u32(head + AT_CRC, crc32c_extend(0, span_make(head + AT_DATA, size - AT_DATA)));
 }
 
+static void put_sum(uint8_t *head, struct chunk_sum sum)
+{
+    bytes_put_u64(head + AT_SUM_SIZE, sum.size);
+    bytes_put_u64(head + AT_SUM_RECORDS, sum.records + 1);
+}
+
 int chunk_writer_finish(struct chunk_writer *self, struct buf *out)
 {
     int error = end_block(self);
@@ -396,6 +407,7 @@ int chunk_writer_finish(struct chunk_writer *self, struct buf *out)
     size_t size = self->head.size;
     bytes_put_u32(head + AT_BLOCKS, self->block_count);
     bytes_put_u64(head + AT_LAST_TS, self->last_ts_us);
+    put_sum(head, self->sum);
     if (self->is_encrypted) {
         uint8_t nothing = 0;
         error = chunk_encrypt(self->key, 0, span_make(head + AT_VERSION, size - AT_VERSION),
@@ -447,6 +459,9 @@ int chunk_copy_part(const struct chunk *chunk, const struct uuid *stream, uint64
     if (has_block) { /* no later record is older */
         bytes_put_u64(head + AT_LAST_TS, block.ts_us);
     }
+    if (!chunk->sum.is_encoded) {
+        put_sum(head, chunk->sum);
+    }
     memset(head + AT_TAG, 0, TAG_BYTES);
     head[AT_CIPHER] = CIPHER_NONE;
     bytes_put_u32(head + AT_BLOCKS, blocks);
@@ -476,6 +491,8 @@ int chunk_guess_head(const struct chunk_object *object, const struct uuid *strea
     header[AT_CODEC] = CODEC_ZSTD;
     bytes_put_u32(header + AT_BLOCKS, (uint32_t) blocks);
     bytes_put_u64(header + AT_LAST_TS, object->last_ts_us);
+    /* With one record more than the object can have, the sum is only an upper bound. */
+    put_sum(header, (struct chunk_sum){object->raw_bytes, object->last - object->first + 2, false});
     memcpy(header + AT_STREAM, stream->bytes, sizeof(stream->bytes));
     buf_append(out, span_make(header, sizeof(header)));
     uint64_t first = object->first;

@@ -31,7 +31,7 @@ struct extent {
     bool is_damaged;
 };
 
-/* What counts towards the size of a stream. */
+/* At most so many bytes belong to records. */
 static inline uint32_t extent_record_bytes(const struct extent *self)
 {
     return self->own_bytes - self->control_bytes;
@@ -39,8 +39,8 @@ static inline uint32_t extent_record_bytes(const struct extent *self)
 
 struct journal_entry;
 
-/* How much of a frame does not count towards the size of its stream: all of a transaction, and of a
- * large entry without records, such as a snapshot with an outbox. Outputs count in their target. */
+/* How much of a frame is left out of extent_record_bytes: all of a transaction, and of a large
+ * entry without records, such as a snapshot with an outbox. */
 uint32_t extent_uncounted(const struct journal_entry *entry, uint32_t frame_bytes);
 
 /* An extent of one frame. */

@@ -6,6 +6,7 @@
 #include "common/wire/batch.h"
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -15,6 +16,9 @@ enum {
     TAG_PAYLOAD = PB_TAG(RECORD__PAYLOAD, PB_BYTES),
     PREFETCH_BYTES = 2048,
     CACHE_LINE_BYTES = 64,
+    /* The most that an ID, numbers, tags and lengths take. Anything beyond it counts as content. */
+    RECORD_FRAME_BYTES = 256,
+    HEADER_FRAME_BYTES = 16,
 };
 
 struct batch_limits batch_limits_default(void)
@@ -181,6 +185,8 @@ static inline void record_read_extra(const struct pb_field *field, struct batch_
     } else if (field->type == PB_VARINT && field->number == RECORD__TTL_MS) {
         record->ttl_ms = field->value;
         record->has_ttl_ms = true;
+    } else if (field->type == PB_VARINT && field->number == RECORD__SIZE) {
+        record->has_size = true;
     }
 }
 
@@ -257,6 +263,7 @@ record_check(struct span raw, const struct batch_limits *limits, struct batch_su
     }
     summary->with_id += extent.has_id ? 1 : 0;
     summary->needs_table |= record.replaces || record.has_ttl_ms;
+    summary->has_sizes |= record.has_size;
     summary->payload_bytes += record.payload.size;
     return 0;
 }
@@ -355,6 +362,56 @@ int batch_next_key(struct span *rest, struct span *ret_key)
     }
     *ret_key = key;
     return 1;
+}
+
+static uint64_t header_content(struct span header)
+{
+    uint64_t size = 0;
+    for (struct pb_field field; field_next(&header, &field) == 1;) {
+        size += field.type == PB_BYTES ? field.bytes.size : 0;
+    }
+    return size;
+}
+
+static __attribute__((noinline)) void record_measure(struct span raw, struct batch_measure *sum)
+{
+    uint64_t content = 0;
+    uint64_t frame = RECORD_FRAME_BYTES;
+    uint64_t most = UINT64_MAX;
+    uint64_t event_ms = UINT64_MAX;
+    struct span rest = raw;
+    for (struct pb_field field; field_next(&rest, &field) == 1;) {
+        if (field.type == PB_VARINT) {
+            most = field.number == RECORD__SIZE ? field.value : most;
+            event_ms = field.number == RECORD__EVENT_MS ? field.value & INT64_MAX : event_ms;
+        } else if (field.type == PB_BYTES && field.number == RECORD__HEADERS) {
+            content += header_content(field.bytes);
+            frame += HEADER_FRAME_BYTES;
+        } else if (field.type == PB_BYTES &&
+                   (field.number == RECORD__PAYLOAD || field.number == RECORD__KEY)) {
+            content += field.bytes.size;
+        }
+    }
+    sum->size += min_u64(max_u64(content, raw.size > frame ? raw.size - frame : 1), most);
+    sum->event_ms = max_u64(sum->event_ms, event_ms != UINT64_MAX ? event_ms : 0);
+    sum->has_untimed |= event_ms == UINT64_MAX;
+}
+
+struct batch_measure batch_measure(struct span batch)
+{
+    struct batch_measure sum = {0};
+    uint64_t plain_size = 0;
+    for (struct span raw; raw_next(&batch, &raw) == 1;) {
+        size_t size = 0;
+        if (plain_payload(raw.data, raw.size, &size) != NULL && size != 0) {
+            plain_size += size;
+        } else {
+            record_measure(raw, &sum);
+        }
+    }
+    sum.size += plain_size;
+    sum.has_untimed |= plain_size != 0;
+    return sum;
 }
 
 int batch_header_next(struct span *rest, struct span *ret_name, struct span *ret_value)

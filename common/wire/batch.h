@@ -34,6 +34,7 @@ struct batch_record {
     bool has_ttl_ms;
     bool is_null;
     bool replaces;
+    bool has_size;
     struct span raw; /* the Record's bytes */
 };
 
@@ -42,6 +43,7 @@ struct batch_summary {
     uint32_t with_id;
     uint64_t payload_bytes;
     bool needs_table; /* a record has `replaces` or `ttl_ms` */
+    bool has_sizes;   /* a record has `size` */
 };
 
 /* Check form and limits of the whole batch. If it returns 0, *ret_summary is set. Otherwise
@@ -61,6 +63,18 @@ int batch_next(struct span *rest, struct batch_record *ret_record);
 
 /* The same, but faster, for a checked batch: read only the key. It is empty if there is none. */
 int batch_next_key(struct span *rest, struct span *ret_key);
+
+struct batch_measure {
+    /* What the records count for max_bytes and quotas. A record counts its payload, its key and
+     * the names and values of its headers, and at least 1 byte. That is less than Kafka and NATS
+     * count without compression. Record.size lowers it. This rule must never count more in a later
+     * release, or the upgrade would remove records. */
+    uint64_t size;
+    uint64_t event_ms; /* the highest one */
+    bool has_untimed;  /* a record has no event_ms */
+};
+/* All that a stream must know of a checked batch to append it. */
+struct batch_measure batch_measure(struct span batch);
 
 /* Walk a record's headers: start with *rest = record->raw. Returns 1 for a header, 0 at the end, or
  * ERR_PROTOCOL. */

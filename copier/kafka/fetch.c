@@ -2,6 +2,7 @@
  * so nothing that was fetched ahead outlives the call. Must never commit or reset a position. */
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
+#include "common/gateways/kafka_size.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "copier/kafka/private.h"
@@ -149,6 +150,9 @@ int fetch_page(struct reader *reader, size_t bytes_max, struct page *page, struc
         reader->gap_from = page->count != 0 ? page_offset(page, page->count - 1) + 1 : page->from;
     }
     reader->gap_end = page->next;
+    if (result == 0 && page->takes_sizes) { /* librdkafka does not show the stored batches */
+        page_set_size(page, kafka_size_estimate(buf_span(&page->batch)));
+    }
     return result;
 }
 

@@ -3,12 +3,15 @@
  * never report an offset for a batch that failed. */
 #include "frontd/kafka/private.h"
 
+#include "common/gateways/kafka_size.h"
 #include "common/wire/mirror.h"
+#include "common/wire/record_size.h"
 
 #include "frontd/kafka/limits.h"
 #include "frontd/kafka/old_records.h"
 #include "frontd/kafka/partitions.h"
 #include "frontd/kafka/records.h"
+#include "frontd/kafka/topics.h"
 #include "frontd/session/quotas.h"
 
 enum {
@@ -118,6 +121,41 @@ static bool has_keys(struct kafka_call *call, struct kafka_partition *partition,
     return partition->error == KAFKA_OK;
 }
 
+/* What Kafka would count for these records; UINT64_MAX: nobody compresses them. */
+static uint64_t compressed_size(const struct kafka_call *call, const struct catalog_stream *stream,
+                                const struct kafka_partition *partition, struct span records)
+{
+    const struct catalog *catalog = call->frontd->catalog;
+    uint64_t sent = call->kafka->plain.size != 0 ? partition->records.size : UINT64_MAX;
+    if (catalog_mode(catalog)->level < CLUSTER_LEVEL_SIZES) {
+        return UINT64_MAX;
+    }
+    const struct catalog_stream *first =
+        catalog_find_stream(catalog, stream->namespace_, partition->topic);
+    return kafka_compresses_anew(first, kafka_records_codec(partition->records))
+               ? min_u64(sent, kafka_size_estimate(records))
+               : sent;
+}
+
+/* Returns the Publish in `scratch`, or a copy in `plain` whose records count `size` bytes. Its
+ * batch is `records`, and `begin` is from kafka_begin_sized. */
+static struct span with_sizes(struct kafka *kafka, size_t begin, struct span records, uint64_t size,
+                              size_t size_max)
+{
+    enum { TAG_AND_LENGTH = 2 };
+    struct span body = buf_span(&kafka->scratch);
+    struct buf *out = &kafka->plain;
+    if (size >= records.size) {
+        return body;
+    }
+    buf_set(out, span_make(body.data, begin - TAG_AND_LENGTH));
+    size_t batch = kafka_begin_sized(out, PUBLISH__BATCH, records.size);
+    record_sizes_share(records, size, out);
+    kafka_end_sized(out, batch, records.size);
+    buf_append(out, span_after(body, (size_t) (records.data - body.data) + records.size));
+    return out->size - batch <= size_max ? buf_span(out) : body;
+}
+
 /* Returns how many bytes it has worked on. */
 static size_t publish(struct kafka_call *call, struct kafka_partition *partition)
 {
@@ -164,7 +202,9 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
     if (exists && !self->must_close &&
         kafka_takes_batch(call->frontd, stream, partition, records) &&
         (!partition->is_compacted || has_keys(call, partition, records))) {
-        kafka_ask(call, BODY(PUBLISH), buf_span(body), on_published, partition);
+        uint64_t size = compressed_size(call, stream, partition, records);
+        kafka_ask(call, BODY(PUBLISH), with_sizes(kafka, begin, records, size, size_max),
+                  on_published, partition);
     }
     return body->size + kafka->plain.size;
 }

@@ -161,6 +161,12 @@ enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct b
                              : refuse(ret_batch, KAFKA_INVALID_RECORD, "bytes follow the records");
 }
 
+unsigned kafka_records_codec(struct span bytes)
+{
+    bool is_new = bytes.size >= HEADER_SIZE && bytes.data[AT_CHECKSUM - 1] == FORMAT;
+    return is_new ? bytes.data[AT_ATTRIBUTES + 1] & COMPRESSION_BITS : KAFKA_PLAIN;
+}
+
 /* --- to Kafka --- */
 
 static uint8_t *put_bytes(uint8_t *at, struct span bytes, bool is_null)

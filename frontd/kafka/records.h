@@ -21,6 +21,9 @@ struct kafka_batch {
 enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct buf *plain,
                                     struct buf *out, struct kafka_batch *ret_batch);
 
+/* The number of a batch's compression; 0: it has none, or an older format. */
+unsigned kafka_records_codec(struct span bytes);
+
 /* The records of a ReadOk that have not been taken yet. */
 struct kafka_page {
     struct view_list times;

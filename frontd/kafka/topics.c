@@ -22,6 +22,18 @@ bool kafka_has_append_time(const struct catalog_stream *first)
     return span_is(kafka_setting(first, "kafka.config.message.timestamp.type"), "LogAppendTime");
 }
 
+bool kafka_compresses_anew(const struct catalog_stream *first, unsigned codec)
+{
+    static const char *const names[] = {"gzip", "snappy", "lz4", "zstd"};
+    struct span type = kafka_setting(first, "kafka.config.compression.type");
+    for (unsigned i = 0; i < sizeof(names) / sizeof(*names); i++) {
+        if (span_is(type, names[i])) {
+            return codec != i + 1;
+        }
+    }
+    return false;
+}
+
 bool kafka_is_compacted(const struct catalog_stream *first)
 {
     struct span policy = kafka_setting(first, "kafka.config.cleanup.policy");

@@ -9,6 +9,8 @@
 /* `first` is the topic's first stream. A setting that it lacks is empty. */
 struct span kafka_setting(const struct catalog_stream *first, const char *name);
 int64_t kafka_partition_count(const struct catalog_stream *first);
+/* Would Kafka compress a batch that comes with this codec, because the topic wants another? */
+bool kafka_compresses_anew(const struct catalog_stream *first, unsigned codec);
 /* Do the topic's records show the time of storing, whatever their producer has said? */
 bool kafka_has_append_time(const struct catalog_stream *first);
 /* Then each record needs a key. */

@@ -4,17 +4,14 @@
 #include "logd/append/private.h"
 
 #include "logd/stream/body.h"
-#include "logd/stream/kept_bytes.h"
 #include "logd/stream/last_keys.h"
 #include "logd/stream/single_read.h"
 #include "logd/stream/table.h"
-#include "logd/stream/trim.h"
 
 enum {
     SCAN_WAIT_US = 2000000,
     SCAN_WAIT_SHORT_US = 100000, /* if that holds up a publish that needs no scan */
     SCAN_POLL_MS = 5,
-    COUNTED_BYTES_MAX = 64 << 20, /* a larger stream is not read only to learn its size */
 };
 
 #define NO_KEY_MEMORY "memory.keys: logd has no memory for more records in tables"
@@ -272,13 +269,6 @@ static bool has_limits(const struct stream *stream)
            (stream->spec.max_records != 0 || stream->spec.max_bytes != 0);
 }
 
-/* The stored size includes removed records, and what the log adds to each batch. */
-static bool needs_exact_bytes(const struct stream *stream)
-{
-    uint64_t most = stream->spec.max_bytes;
-    return most != 0 && (most <= COUNTED_BYTES_MAX || removal_hidden(stream)->total != 0);
-}
-
 static int check_limits(struct publish *publish, struct span batch, struct answer_error *refusal)
 {
     struct stream *stream = publish->stream;
@@ -290,15 +280,15 @@ static int check_limits(struct publish *publish, struct span batch, struct answe
     if (stream->spec.remove_acked && stream->groups != NULL) { /* a new leader may find some */
         (void) stream->logd->listeners->finished_remove(stream->groups);
     }
-    struct growth kept = index != NULL ? (struct growth){index->kept, index->kept_bytes}
-                                       : (struct growth){removal_kept(stream, 0, UINT64_MAX),
-                                                         trim_live_bytes(stream)};
+    bool has_max_bytes = stream->spec.refuse_when_full && stream->spec.max_bytes != 0;
+    struct growth kept = {index != NULL ? index->kept : removal_kept(stream, 0, UINT64_MAX),
+                          size_at_most(stream)};
     if (find_limit(publish, kept) == NULL) {
         return 0;
     }
     if (index != NULL) {
         error = measure_growth(publish, index, batch);
-    } else if (needs_exact_bytes(stream) && !kept_bytes(stream, &kept.bytes)) {
+    } else if (has_max_bytes && !size_count(stream, &kept.bytes)) {
         refusal->detail = "the stream's bytes are being counted";
         return ERR_OVERLOADED;
     }
@@ -338,7 +328,8 @@ int publish_admit(struct append *self, struct publish *publish, const struct scr
 {
     const struct stream *stream = publish->stream;
     publish->held_for = 0;
-    publish->growth = (struct growth){screening->count, screening->batch.bytes.size};
+    publish->growth = (struct growth){
+        screening->count, has_limits(stream) ? batch_measure(screening->batch.bytes).size : 0};
     if (waits_for_settings(publish) || table_holds_publishes(stream)) {
         return ERR_AGAIN;
     }

@@ -4,6 +4,7 @@
 
 #include "common/base/key_filter.h"
 #include "common/wire/large.h"
+#include "common/wire/record_size.h"
 #include "logd/stream/body.h"
 
 int publish_meta_read(struct span meta, struct publish_meta *ret_meta)
@@ -191,6 +192,24 @@ static int publish_pick(struct publish *publish, const struct batch_limits *limi
     return 0;
 }
 
+/* Only the Kafka gateway may lower the size of a record. Others may pass on a record that they
+ * have read, so it is no error. */
+static int publish_drop_sizes(struct publish *publish)
+{
+    if (publish->is_large) {
+        return 0;
+    }
+    LOCAL_BUF(batch);
+    record_sizes_drop(publish->batch.bytes, &batch);
+    struct payload *copy = payload_copy(buf_span(&batch));
+    if (copy == NULL) {
+        return ERR_OVERLOADED;
+    }
+    slice_release(&publish->batch);
+    publish->batch = (struct slice){copy, payload_span(copy)};
+    return 0;
+}
+
 int publish_check_batch(struct logd *logd, struct publish *publish, uint32_t *ret_record)
 {
     struct batch_limits limits = logd->options.limits;
@@ -219,10 +238,12 @@ int publish_check_batch(struct logd *logd, struct publish *publish, uint32_t *re
         publish->with_id = summary.with_id;
         publish->needs_table = summary.needs_table;
         /* if all records were duplicates, no entry would tell the next publish of this one */
-        return publish->chained.is_set && summary.with_id != 0 ? ERR_UNSUPPORTED : 0;
+        error = publish->chained.is_set && summary.with_id != 0 ? ERR_UNSUPPORTED : 0;
+        return error == 0 && summary.has_sizes ? publish_drop_sizes(publish) : error;
     }
     if (!publish->atomic && (error == ERR_TOO_LARGE || error == ERR_BAD_REQUEST)) {
-        return publish_pick(publish, &limits);
+        error = publish_pick(publish, &limits);
+        return error == 0 && publish->count != 0 ? publish_drop_sizes(publish) : error;
     }
     return error;
 }

@@ -204,8 +204,9 @@ struct logd {
     struct remote_streams *remote_streams;
     struct dead_answers *dead_answers;
     struct forwarder *forwarder;
-    uint64_t outbox_bytes; /* memory of the outboxes of all streams */
-    bool has_outboxes;     /* it has led a stream with transactions since it started */
+    uint64_t outbox_bytes;  /* memory of the outboxes of all streams */
+    uint64_t counting_work; /* bytes that were read in this turn to learn sizes */
+    bool has_outboxes;      /* it has led a stream with transactions since it started */
     /* by link id: a table of the streams that had members of that link, by log group */
     struct hash64 *links;
 

@@ -42,6 +42,7 @@ static void load_chunk(struct chunks *self, const struct chunk *chunk, struct ch
     struct chunk_block block = {0};
     place.head_bytes = (uint32_t) chunk->head.size;
     place.has_blanks = chunk->has_blanks;
+    place.sum = chunk->sum;
     while (chunk_block_next(chunk, &block)) {
         if (block.number != 1 && block.first != place.last + 1) {
             place.last_ts_us = block.ts_us; /* not later than this */
@@ -299,37 +300,24 @@ uint64_t chunks_ts_us(const struct chunks *self, const struct uuid *stream, uint
 
 /* --- sizes --- */
 
-struct mark {
-    uint64_t offset;
-    uint64_t bytes; /* of the place's records before `offset` */
-};
-
-/* Find the offset after this many bytes of the place's records, but at most `offset`. All records
- * of a block count as equally large. */
-static struct mark go(const struct chunks *self, const struct chunk_place *place, uint64_t offset,
-                      uint64_t bytes)
+/* The bytes of the place's records before `offset`. All records of a block count as equally
+ * large. */
+static uint64_t bytes_before(const struct chunks *self, const struct chunk_place *place,
+                             uint64_t offset)
 {
-    struct mark at = {place->first, 0};
+    uint64_t bytes = 0;
     struct chunk chunk = {0};
     struct chunk_block block = {0};
     if (open_chunk(self, place, &chunk) != 0) {
-        return at;
+        return 0;
     }
-    while (at.offset < offset && at.bytes < bytes && at.offset <= place->last &&
-           chunk_block_next(&chunk, &block)) {
-        if (block.first < place->first) {
-            continue;
+    while (chunk_block_next(&chunk, &block) && block.first < offset) {
+        if (block.first >= place->first) {
+            bytes += block.raw_bytes * min_u64(offset - block.first, block.records) / block.records;
         }
-        uint64_t size = block.raw_bytes;
-        uint64_t by_bytes =
-            ((bytes - at.bytes < size ? bytes - at.bytes : size) * block.records + size - 1) / size;
-        uint64_t records = min_u64(by_bytes, offset - block.first);
-        records = min_u64(records, block.records);
-        at.offset = block.first + records;
-        at.bytes += size * records / block.records;
     }
     chunk_close(&chunk);
-    return at;
+    return bytes;
 }
 
 uint64_t chunks_bytes(const struct chunks *self, const struct uuid *stream)
@@ -352,20 +340,6 @@ uint64_t chunks_local_bytes(const struct chunks *self, const struct uuid *stream
     return (uint64_t) bytes;
 }
 
-uint64_t chunks_offset_after(const struct chunks *self, const struct uuid *stream, uint64_t *bytes)
-{
-    const struct place_list *list = places_get(self, stream);
-    uint64_t left = list != NULL ? *bytes + list->removed : 0;
-    for (size_t i = 0; list != NULL && i < list->count; i++) {
-        if (left < list->places[i].raw_bytes) {
-            return go(self, &list->places[i], UINT64_MAX, left).offset;
-        }
-        left -= list->places[i].raw_bytes;
-    }
-    *bytes = list != NULL ? left : *bytes;
-    return 0;
-}
-
 void chunks_trim(struct chunks *self, const struct uuid *stream, uint64_t first_offset)
 {
     struct place_list *list = places_get(self, stream);
@@ -379,7 +353,7 @@ void chunks_trim(struct chunks *self, const struct uuid *stream, uint64_t first_
         mem_free(list);
     } else {
         list->removed = list->places[0].first < first_offset
-                            ? go(self, &list->places[0], first_offset, UINT64_MAX).bytes
+                            ? bytes_before(self, &list->places[0], first_offset)
                             : 0;
     }
 }

@@ -53,6 +53,7 @@ struct chunk_place {
     uint32_t head_bytes;
     struct chunk_file *file; /* for chunks_read */
     bool has_blanks;         /* then last_ts_us may be lower than the times of earlier places */
+    struct chunk_sum sum;    /* of the whole chunk */
     struct chunk_waste waste;
 };
 
@@ -86,9 +87,6 @@ int chunks_read_block(const struct chunks *self, const struct chunk_place *place
 uint64_t chunks_bytes(const struct chunks *self, const struct uuid *stream);
 /* About how much of the disk they take. */
 uint64_t chunks_local_bytes(const struct chunks *self, const struct uuid *stream);
-/* Skip this many bytes of the stream's records in chunks, from the first one on. Returns the offset
- * after them; or 0 if there are fewer bytes, and *bytes is how many are left to skip. */
-uint64_t chunks_offset_after(const struct chunks *self, const struct uuid *stream, uint64_t *bytes);
 
 /* The stream's records below this offset are no longer needed; UINT64_MAX: the stream was deleted.
  * Deletes files in which nothing is needed. */

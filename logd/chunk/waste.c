@@ -147,17 +147,6 @@ bool waste_measure(struct chunks *self, const struct waste_stream *stream, uint6
     return true;
 }
 
-uint64_t waste_bytes(const struct chunks *self, const struct uuid *stream)
-{
-    const struct place_list *list = places_get(self, stream);
-    uint64_t bytes = 0;
-    for (size_t i = 0; list != NULL && i < list->count; i++) {
-        uint64_t waste = list->places[i].waste.bytes;
-        bytes += waste - (i == 0 ? min_u64(waste, list->removed) : 0);
-    }
-    return bytes;
-}
-
 /* --- choosing --- */
 
 /* Returns true if a file did not fit. */

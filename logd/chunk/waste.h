@@ -25,8 +25,6 @@ struct waste_walk {
 /* Measure the stream's places until walk->bytes reaches `bytes_max`. Returns true at their end. */
 bool waste_measure(struct chunks *self, const struct waste_stream *stream, uint64_t bytes_max,
                    struct waste_walk *walk);
-/* The part of chunks_bytes that is known to be waste. */
-uint64_t waste_bytes(const struct chunks *self, const struct uuid *stream);
 
 /* Visit the records of files that are about half waste, and of small places next to them or to each
  * other. Their kept records have at most WASTE_KEPT_BYTES, and need about `room` bytes of the disk

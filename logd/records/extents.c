@@ -186,25 +186,6 @@ uint64_t extents_live_bytes(const struct extents *self)
     return self->bytes - extent_share(&self->items[self->live], self->first_offset);
 }
 
-uint64_t extents_offset_after(const struct extents *self, uint64_t bytes)
-{
-    size_t i = self->live;
-    if (i < self->count) {
-        bytes += extent_share(&self->items[i], self->first_offset);
-    }
-    for (; i < self->count; i++) {
-        const struct extent *item = &self->items[i];
-        uint64_t size = extent_record_bytes(item);
-        if (size > bytes) {
-            extents_wide records = (extents_wide) item->records * bytes;
-            uint64_t whole = (uint64_t) ((records + size - 1) / size);
-            return item->base + whole;
-        }
-        bytes -= size;
-    }
-    return extents_end_offset(self);
-}
-
 const struct extent *extents_find_offset(const struct extents *self, uint64_t offset)
 {
     size_t at;

@@ -43,9 +43,6 @@ uint64_t extents_needed(const struct extents *self, uint64_t last_index);
 /* Counted bytes of journal frames, from the first kept record on. If this record is inside
  * an extent, the part of the extent before it does not count. */
 uint64_t extents_live_bytes(const struct extents *self);
-/* Skip this many bytes of frames, beginning with the first kept record. Returns the offset after
- * them. The bytes are counted as in extents_live_bytes. */
-uint64_t extents_offset_after(const struct extents *self, uint64_t bytes);
 
 /* Returns the first extent with records at or after `offset`, or NULL. It contains `offset` unless
  * there is a hole. */

@@ -201,6 +201,7 @@ int database_decode_stream(struct stream *stream, struct span value)
     stream->ts_us = stream->last_ts_us;
     error = state.config.size != 0 ? stream_take_config(stream, state.config) : 0;
     peaks_read(stream, value);
+    size_load(stream, state.sizes);
     if (error == 0 && stream->ids != NULL) {
         ids_load(stream->ids, state.ids_from, state.ids_forgotten);
     }
@@ -369,6 +370,7 @@ static int database_save_stream(struct database *self, struct bdb_txn *txn, stru
     database_encode_stream(stream, value);
     outbox_write(&stream->outbox, true, value);
     peaks_write(stream, value);
+    size_save(stream, value);
     if (stream->clock.is_known) {
         VIEW_WRITE(value, stream_state, WITH(ahead_us, (uint64_t) stream->clock.ahead_us),
                    WITH(wait_ahead_us, (uint64_t) stream->clock.wait_ahead_us));

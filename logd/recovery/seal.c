@@ -181,7 +181,7 @@ static void find_pins(struct sealer *self)
             extents_find_offset(&stream->extents, stream->extents.first_offset);
         if (item != NULL && can_seal(stream)) {
             oldest = min_u64(oldest, item->position >> 32);
-            live += trim_journal_bytes(stream, 0, survey_blanks_below(stream));
+            live += trim_journal_bytes(stream, survey_blanks_below(stream));
         }
     }
     if (oldest == last || live > journal_file_bytes(logd->journal, stats.first_seq, last - 1) / 2) {

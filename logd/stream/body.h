@@ -24,6 +24,7 @@
 #include "logd/stream/producer_txns.h"
 #include "logd/stream/removal.h"
 #include "logd/stream/ship_state.h"
+#include "logd/stream/size.h"
 #include "logd/stream/stream.h"
 #include "logd/records/tail.h"
 #include "logd/records/timeline.h"
@@ -160,10 +161,10 @@ struct stream {
     struct removal removal;
     struct producer_txns txns;
     struct compaction compaction;
-    struct kept_bytes *kept_bytes; /* NULL: nobody has asked */
-    struct shipped shipped;        /* what is in the object store */
-    struct outbox outbox;          /* as the source of transactions */
-    struct received received;      /* as their target */
+    struct stream_size size;
+    struct shipped shipped;   /* what is in the object store */
+    struct outbox outbox;     /* as the source of transactions */
+    struct received received; /* as their target */
     struct ship_state ship;
     struct extents extents;
     struct tail_stream tail;

@@ -57,7 +57,7 @@ static int add_tombstone(struct round *self, const struct key_record *record)
         batch_append(&self->tombstones, (struct span){0}, (struct span){0}, walk.key,
                      buf_span(&extras));
     }
-    self->read_bytes += record->size;
+    self->read_bytes += key_record_bytes(record);
     stream_page_release(&page);
     return 0;
 }

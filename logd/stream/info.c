@@ -1,4 +1,4 @@
-/* info: reports a stream's numbers. Reads only memory. */
+/* info: reports a stream's numbers. */
 #include "logd/stream/info.h"
 
 #include "common/base/name.h"
@@ -7,10 +7,8 @@
 #include "common/wire/cluster.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
-#include "logd/stream/kept_bytes.h"
 #include "logd/stream/read_index.h"
 #include "logd/stream/retention.h"
-#include "logd/stream/trim.h"
 #include "logd/stream/table.h"
 
 enum { INFO_CORRUPT_MAX = 100, INFO_MISSING_MAX = 16 };
@@ -98,20 +96,6 @@ static void info_put_first(struct buf *meta, struct stream *stream)
                .first_kept = hidden->total != 0 ? first : 0);
 }
 
-static uint64_t info_bytes(struct stream *stream)
-{
-    enum { COUNTED_RECORDS_MAX = 100000 }; /* a longer queue is not read only to show its size */
-    uint64_t bytes;
-    if (stream->spec.remove_acked && stream_leads(stream) && removal_hidden(stream)->total != 0 &&
-        (stream->kept_bytes != NULL ||
-         removal_kept(stream, 0, UINT64_MAX) <= COUNTED_RECORDS_MAX) &&
-        kept_bytes(stream, &bytes)) {
-        return bytes;
-    }
-    const struct key_index *index = table_peek(stream);
-    return index != NULL ? index->kept_bytes : trim_kept_bytes(stream);
-}
-
 void info_answer_stream(struct stream *stream, struct bus_message *message, uint64_t pinned_bytes)
 {
     struct logd *logd = stream->logd;
@@ -121,7 +105,7 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
                WITH(next_offset, stream->next_offset), WITH(records, info_records(stream)),
                .shipped = stream->shipped.end);
     info_put_shipping(meta, stream);
-    VIEW_WRITE(meta, stream_info, WITH(bytes, info_bytes(stream)),
+    VIEW_WRITE(meta, stream_info, WITH(bytes, size_shown(stream)),
                WITH(last_ts_us, stream->last_ts_us),
                WITH(groups, (uint32_t) stream->logd->listeners->groups_count(stream->groups)),
                WITH(log_group, stream->log_group));
@@ -161,7 +145,7 @@ static void info_put_count(struct buf *item, struct logd *logd,
     }
     if (!stream_leads(stream)) {
         if (is_any) {
-            pb_append_varint(item, LIST_ITEM__BYTES, trim_live_bytes(stream));
+            pb_append_varint(item, LIST_ITEM__BYTES, size_for_quota(stream));
         }
         return;
     }
@@ -171,7 +155,7 @@ static void info_put_count(struct buf *item, struct logd *logd,
     } else {
         logd->listeners->groups_append_freeze(stream->groups, item);
         VIEW_WRITE(item, list_item, WITH(records, info_records(stream)),
-                   WITH(bytes, is_any ? trim_live_bytes(stream) : info_bytes(stream)));
+                   WITH(bytes, is_any ? size_for_quota(stream) : size_shown(stream)));
         copy_append_info(stream, LIST_ITEM__COPY, item);
         if (stream->copy.applied.size != 0) {
             pb_append_varint(item, LIST_ITEM__LEADER,
@@ -196,7 +180,7 @@ static void info_put_used(struct buf *meta, const struct logd *logd, struct view
             used->streams++;
             used->groups +=
                 stream->groups != NULL ? stream->logd->listeners->groups_count(stream->groups) : 0;
-            used->bytes += info_bytes(stream);
+            used->bytes += size_shown(stream);
         }
     }
     for (size_t i = 0; i < namespaces.count; i++) {

@@ -17,7 +17,8 @@ struct key_record {
     uint64_t offset;
     uint64_t expires_ms; /* 0: never */
     struct key_hash hash;
-    uint32_t size;
+    uint32_t size;       /* as in batch_measure */
+    uint16_t stored_kib; /* what reading it costs */
     bool has_key : 1;
     bool is_tombstone : 1;
     bool replaces : 1;
@@ -28,6 +29,13 @@ struct key_record {
     uint32_t older;     /* the records of a key form a ring */
     uint32_t newer;
 };
+
+/* About how many bytes the record has in a batch. */
+static inline uint32_t key_record_bytes(const struct key_record *self)
+{
+    uint32_t stored = (uint32_t) self->stored_kib << 10;
+    return stored > self->size ? stored : self->size;
+}
 
 struct key_index {
     uint64_t keys;

@@ -56,28 +56,16 @@ static void grow(struct stream *stream, struct growing *self, struct range more,
     ranges_set(all, self->peak.first, self->peak.last, self->peak.value);
 }
 
-/* The highest timestamp in a checked batch that was stored at `ts_us`. */
-static uint64_t highest_ms(struct span batch, uint64_t ts_us)
+/* The highest timestamp in a batch that was stored at `ts_us`. */
+static uint64_t highest_ms(struct batch_measure measure, uint64_t ts_us)
 {
-    uint64_t highest = 0;
-    for (struct pb_field field; pb_next(&batch, &field) == 1;) {
-        struct span raw = field.bytes;
-        uint64_t time_ms = ts_us / 1000;
-        bool is_short_payload = raw.size >= 2 && raw.size < 0x80 && raw.data[1] == raw.size - 2 &&
-                                raw.data[0] == PB_TAG(RECORD__PAYLOAD, PB_BYTES);
-        if (!is_short_payload) { /* those come by the million, and have no event_ms */
-            struct batch_record extras = batch_extras(raw);
-            time_ms = extras.has_event_ms ? extras.event_ms & INT64_MAX : time_ms;
-        }
-        highest = max_u64(highest, time_ms);
-    }
-    return highest;
+    return max_u64(measure.event_ms, measure.has_untimed ? ts_us / 1000 : 0);
 }
 
-void peaks_add(struct stream *stream, const struct stored *batch)
+void peaks_add(struct stream *stream, const struct stored *batch, struct batch_measure measure)
 {
     struct range more = {batch->base, batch->base + batch->count - 1,
-                         highest_ms(batch->batch.bytes, batch->ts_us)};
+                         highest_ms(measure, batch->ts_us)};
     grow(stream, &peaks_of(stream)->applied, more, batch->batch.bytes.size);
 }
 
@@ -151,7 +139,7 @@ static void scan(struct stream *stream, const struct stream_page *page, uint64_t
     struct peaks *self = stream->peaks;
     struct range seen = {page->base_offset, page->base_offset + page->count - 1, 0};
     for (struct page_walk walk = page_walk_begin(page); page_walk_next(&walk);) {
-        seen.value = max_u64(seen.value, highest_ms(walk.bytes, walk.ts_us));
+        seen.value = max_u64(seen.value, highest_ms(batch_measure(walk.bytes), walk.ts_us));
         if (seen.value >= wanted_ms) {
             (void) pick_add(pick, &walk); /* cannot fail: it is empty */
             return;

@@ -8,6 +8,7 @@
 #ifndef LOGD_STREAM_PEAKS_H
 #define LOGD_STREAM_PEAKS_H
 
+#include "common/wire/batch.h"
 #include "logd/stream/pick.h"
 
 struct peaks;
@@ -15,7 +16,7 @@ struct stored;
 
 void peaks_destroy(struct peaks **self); /* accepts NULL */
 /* The batch was applied. */
-void peaks_add(struct stream *stream, const struct stored *batch);
+void peaks_add(struct stream *stream, const struct stored *batch, struct batch_measure measure);
 
 /* Append the peaks to a StreamState. Neighbours are joined, so that it stays small. */
 void peaks_write(const struct stream *stream, struct buf *state);

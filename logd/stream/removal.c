@@ -7,7 +7,6 @@
 #include "logd/stream/remove_request.h"
 #include "logd/stream/last_keys.h"
 #include "logd/stream/table.h"
-#include "logd/stream/kept_bytes.h"
 
 enum { DUE_MS = 100 };
 
@@ -59,7 +58,7 @@ void removal_hide(struct stream *stream, uint64_t first, uint64_t last)
         return;
     }
     table_remove(stream, first, last);
-    kept_bytes_forget(stream, first, last);
+    size_forget(stream, first, last);
     if (self->due.total == 0) {
         self->due_at_ms = loop_now_ms(stream->logd->loop) + DUE_MS;
         logd_flush_at(stream->logd, stream, self->due_at_ms);
@@ -172,7 +171,11 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
         last_keys_drop(stream);
         for (struct range run = {0}; offset_set_find_from(&offsets, run.last + 1, &run);) {
             table_remove(stream, run.first, run.last);
-            kept_bytes_forget(stream, run.first, run.last);
+        }
+    }
+    if (entry->index <= self->proposed_index || self->hidden.total == 0) {
+        for (struct range run = {0}; offset_set_find_from(&offsets, run.last + 1, &run);) {
+            size_forget(stream, run.first, run.last);
         }
     }
     return 0;
@@ -198,7 +201,7 @@ void removal_abort(struct stream *stream, const struct offset_set *offsets)
         if (self->hidden.total != 0) {
             offset_set_add(&self->hidden, run.first, run.last);
         }
-        kept_bytes_forget(stream, run.first, run.last);
+        size_forget(stream, run.first, run.last);
     }
     if (offset_set_has(offsets, stream->next_offset - 1)) {
         buf_reset(&stream->last_id); /* such records have no IDs */
@@ -209,7 +212,6 @@ void removal_abort(struct stream *stream, const struct offset_set *offsets)
 void removal_trim(struct stream *stream)
 {
     struct removal *self = &stream->removal;
-    kept_bytes_forget(stream, 0, stream->first_offset - 1);
     offset_set_drop_below(&self->removed, stream->first_offset);
     offset_set_drop_below(&self->hidden, stream->first_offset);
     offset_set_drop_below(&self->due, stream->first_offset);
@@ -219,7 +221,7 @@ void removal_follow(struct stream *stream)
 {
     table_drop(stream);
     compaction_stop(stream);
-    kept_bytes_release(stream);
+    size_follow(stream);
     offset_set_release(&stream->removal.hidden);
     offset_set_release(&stream->removal.due);
     stream->removal.proposed_index = 0;

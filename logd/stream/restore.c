@@ -317,7 +317,8 @@ static void answer(const struct stream *stream, uint64_t ticket)
                    .takes_skips = logd_has_level(stream->logd, CLUSTER_LEVEL_JOBS));
     } else {
         type = RAILGUN__BUS_TYPE__BUS_LOG_COPY;
-        VIEW_WRITE(meta, copy_ok, WITH(next_offset, stream->next_offset));
+        VIEW_WRITE(meta, copy_ok, WITH(next_offset, stream->next_offset),
+                   .takes_sizes = logd_has_level(stream->logd, CLUSTER_LEVEL_SIZES));
         copy_append_info(stream, COPY_OK__COPY, meta);
     }
     answer_ok(stream->logd, ticket, type, buf_span(meta), NULL);

@@ -5,13 +5,11 @@
 
 #include "common/store/steady.h"
 #include "logd/stream/body.h"
-#include "logd/stream/kept_bytes.h"
 #include "logd/stream/trim.h"
 #include "logd/stream/table.h"
 
 enum {
     RETENTION_LOOKS_PER_TURN = 64,
-    RETENTION_COUNTED_BYTES_MAX = 1 << 30,
     RETENTION_SOON_MS = 5,
     RETENTION_AGAIN_MS = 60000,   /* next check if the stream cannot be read */
     RETENTION_NEVER_MS = 3600000, /* longest time between two checks */
@@ -159,23 +157,6 @@ static uint64_t age_cut(struct retained *retained, uint64_t now_ms, uint64_t *re
     return cut;
 }
 
-/* The first offset that max_bytes keeps; 0: all stay for now. `bytes` is above the limit, but may
- * include removed records. */
-static uint64_t bytes_cut(struct stream *stream, uint64_t bytes, uint64_t max_bytes)
-{
-    if (stream->spec.table) {
-        return key_index_offset_after(table_peek(stream), bytes - max_bytes);
-    }
-    /* Next to a blank, an estimate may be wrong by a whole block. Only large limits can bear
-     * that. */
-    bool is_exact = removal_hidden(stream)->total != 0 && max_bytes <= RETENTION_COUNTED_BYTES_MAX;
-    if (!is_exact && !stream->spec.remove_acked && stream->spec.per_key == 0) {
-        return trim_offset_after(stream, bytes - max_bytes);
-    }
-    bool is_over = stream_leads(stream) && kept_bytes(stream, &bytes) && bytes > max_bytes;
-    return is_over ? kept_bytes_cut(stream, bytes - max_bytes) : 0;
-}
-
 /* --- checking --- */
 
 static void look_at(struct retention *self, struct retained *retained, uint64_t at_ms)
@@ -254,7 +235,6 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
     if (!stream->logd->listeners->finished_remove(stream->groups)) {
         return step_ms; /* finished records would push out others */
     }
-    const struct key_index *keys = table_peek(stream);
     if (table_delays_retention(stream)) {
         return step_ms; /* displaced records would count */
     }
@@ -263,16 +243,16 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
     struct retention_facts facts = {
         .first_offset = stream->first_offset,
         .next_offset = stream->next_offset,
-        .bytes = keys != NULL ? keys->kept_bytes : trim_live_bytes(stream),
     };
     if (limits->max_records != 0) {
         uint64_t newest = removal_newest(stream, UINT64_MAX, limits->max_records);
         facts.removed = offset_set_count(removal_hidden(stream), newest, UINT64_MAX);
     }
     bool is_complete = !limits->acked || acked_facts(stream, &facts);
-    if (limits->max_bytes != 0 && facts.bytes > limits->max_bytes &&
+    if (limits->max_bytes != 0 && size_at_most(stream) > limits->max_bytes &&
         (!limits->acked || limits->force)) {
-        facts.bytes_cut = bytes_cut(stream, facts.bytes, limits->max_bytes);
+        (void) size_count(stream, &facts.bytes); /* if it is too low, another check follows */
+        facts.bytes_cut = size_cut(stream, facts.bytes - min_u64(facts.bytes, limits->max_bytes));
     }
     if (limits->max_age_ms != 0 && (!limits->acked || limits->force)) {
         facts.age_cut = age_cut(retained, now_ms, &again_ms);

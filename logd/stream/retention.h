@@ -6,8 +6,7 @@
  * limits:
  *
  *   max_records  exact: the newest records stay
- *   max_bytes    approximate: in the 256 KiB around the cut, all records count as equally large.
- *                The newest record stays whatever its size. Exact with per_key or remove_acked
+ *   max_bytes    the newest records that fit stay (size.h), and the newest one in any case
  *   max_age_ms   by stored times, exact to the batch. Removal may be late by 1 % of max_age_ms, or
  *                by 1 s if that is longer, but never by more than 60 s
  *   ACKED        removes what every durable group has settled, and nothing else unless the stream

@@ -187,13 +187,13 @@ static int scan_index(struct scan *self, struct pick *pick, uint64_t *ret_corrup
             return 0;
         }
         int error =
-            record->size <= UNPACED_BYTES_MAX
+            key_record_bytes(record) <= UNPACED_BYTES_MAX
                 ? single_read(self->stream, record->offset, &page, ret_corrupt_last)
                 : read_rate_read(self->stream, record->offset, 1, 1, &page, ret_corrupt_last);
         if (error != 0) {
             return error;
         }
-        search->scanned += record->size + SINGLE_BYTES;
+        search->scanned += key_record_bytes(record) + SINGLE_BYTES;
         goes_on = scan_page(self, &page, pick) && !search_is_spent(search);
         stream_page_release(&page);
         if (self->offset == record->offset) {

@@ -76,6 +76,7 @@ static void stream_release(struct stream *stream)
     ranges_destroy(&stream->corrupt);
     ranges_destroy(&stream->to_blank);
     removal_release(stream);
+    sums_release(&stream->size.sums);
     peaks_destroy(&stream->peaks);
     shipped_release(&stream->shipped);
     ranges_destroy(&stream->ship.missing);
@@ -440,7 +441,9 @@ static void stream_apply_batch(struct stream *self, const struct journal_entry *
         } else {
             removal_apply_blank(self, entry);
         }
-        peaks_add(self, &stored);
+        struct batch_measure measure = batch_measure(stored.batch.bytes);
+        size_add(self, &stored, measure.size);
+        peaks_add(self, &stored, measure);
         table_add(self, &stored);
     } else {
         self->first_offset = self->next_offset;

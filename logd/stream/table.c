@@ -239,12 +239,14 @@ struct key_hash table_hash(const struct stream *stream, struct span key)
 bool table_next_record(const struct stream *stream, struct span *rest,
                        struct key_record *ret_record, struct batch_record *ret_fields)
 {
-    size_t before = rest->size;
+    struct span own = *rest;
     if (batch_next(rest, ret_fields) != 1) {
         return false;
     }
+    own.size -= rest->size;
     *ret_record = (struct key_record){.hash = table_hash(stream, ret_fields->key),
-                                      .size = (uint32_t) (before - rest->size),
+                                      .size = (uint32_t) batch_measure(own).size,
+                                      .stored_kib = (uint16_t) min_u64(own.size >> 10, UINT16_MAX),
                                       .has_key = ret_fields->key.size != 0,
                                       .is_tombstone = ret_fields->is_null,
                                       .replaces = ret_fields->replaces};

@@ -4,7 +4,6 @@
 #include "logd/stream/trim.h"
 
 #include "logd/chunk/chunks.h"
-#include "logd/chunk/waste.h"
 #include "logd/base/events.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
@@ -127,7 +126,7 @@ uint64_t trim_live_bytes(const struct stream *stream)
     return chunks_bytes(stream->logd->chunks, &stream->id) + extents_live_bytes(&stream->extents);
 }
 
-uint64_t trim_journal_bytes(const struct stream *stream, uint64_t from, uint64_t below)
+uint64_t trim_journal_bytes(const struct stream *stream, uint64_t below)
 {
     const struct extents *extents = &stream->extents;
     const struct offset_set *removed = &stream->removal.removed;
@@ -139,30 +138,14 @@ uint64_t trim_journal_bytes(const struct stream *stream, uint64_t from, uint64_t
         uint64_t end = extents->items[i].base + extents->items[i].records;
         part += extent_record_bytes(&extents->items[i]);
         if (end > first && (part >= bytes / ESTIMATE_PARTS || i + 1 == extents->count)) {
-            double share =
-                (double) offset_set_count(removed, max_u64(first, from), min_u64(end, below)) /
-                (double) (end - first);
+            double share = (double) offset_set_count(removed, first, min_u64(end, below)) /
+                           (double) (end - first);
             kept -= min_u64(kept, (uint64_t) ((double) part * share));
             first = end;
             part = 0;
         }
     }
     return kept;
-}
-
-uint64_t trim_kept_bytes(const struct stream *stream)
-{
-    const struct chunks *chunks = stream->logd->chunks;
-    uint64_t bytes = chunks_bytes(chunks, &stream->id);
-    uint64_t waste = stream->removal.removed.total != 0 ? waste_bytes(chunks, &stream->id) : 0;
-    uint64_t from = stream->spec.restored_end; /* a restore's removed offsets never had bytes */
-    return bytes - min_u64(bytes, waste) + trim_journal_bytes(stream, from, UINT64_MAX);
-}
-
-uint64_t trim_offset_after(const struct stream *stream, uint64_t bytes)
-{
-    uint64_t offset = chunks_offset_after(stream->logd->chunks, &stream->id, &bytes);
-    return offset != 0 ? offset : extents_offset_after(&stream->extents, bytes);
 }
 
 /* Forget everything below the stream's first offset. */

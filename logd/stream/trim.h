@@ -28,15 +28,11 @@ void trim_chunks(struct stream *stream);
 /* The stream's records below this offset were uploaded, and are not needed here. `ud` is the logd
  * (chunks_find_stored). */
 uint64_t trim_stored_below(void *ud, const struct uuid *id);
-/* The size of the stream's records: in the journal as stored there, in chunks before
- * compression. */
+/* About how many bytes must be read for all of the stream's records: in the journal as stored
+ * there, in chunks before compression. This is not the stream's size (size.h). */
 uint64_t trim_live_bytes(const struct stream *stream);
-/* An estimate of the same without removed records (removal.h). Reads nothing. */
-uint64_t trim_kept_bytes(const struct stream *stream);
-/* Its part in the journal, if only records from `from` to before `below` count as removed. */
-uint64_t trim_journal_bytes(const struct stream *stream, uint64_t from, uint64_t below);
-/* Skip this many bytes from the first record on, and return the offset after them. */
-uint64_t trim_offset_after(const struct stream *stream, uint64_t bytes);
+/* An estimate of its part in the journal, without the removed records before `below`. */
+uint64_t trim_journal_bytes(const struct stream *stream, uint64_t below);
 
 /* Handle BUS_LOG_PURGE. Answers when the purge is durable. */
 void purge_handle(const struct request *request);

@@ -9,6 +9,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/record_size.h"
 #include "tests/fuzz/lib/strict.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -184,7 +185,7 @@ static void walk_unchecked(struct span batch, uint32_t skip, uint32_t records_ma
     (void) batch_slice(batch, skip, records_max, bytes_max, &slice, &taken);
 }
 
-/* In old data, unknown fields may have the numbers from event_ms to ttl_ms, and any wire type.
+/* In old data, unknown fields may have the numbers from event_ms to size, and any wire type.
  * protobuf-c refuses them, or takes them for a bool. */
 static bool has_old_fields(struct span batch)
 {
@@ -192,7 +193,7 @@ static bool has_old_fields(struct span batch)
     struct pb_field field;
     while (batch_next(&batch, &record) == 1) {
         while (pb_next(&record.raw, &field) == 1) {
-            if (field.number >= RECORD__EVENT_MS && field.number <= RECORD__TTL_MS &&
+            if (field.number >= RECORD__EVENT_MS && field.number <= RECORD__SIZE &&
                 field.type != PB_VARINT) {
                 return true;
             }
@@ -210,6 +211,20 @@ static bool has_bad_record(const Railgun__RecordBatch *batch)
         }
     }
     return false;
+}
+
+/* Sizes only ever lower what a batch counts, and change nothing else. */
+static void sizes_compare(struct span batch, uint64_t size)
+{
+    LOCAL_BUF(plain);
+    LOCAL_BUF(sized);
+    LOCAL_BUF(again);
+    record_sizes_drop(batch, &plain);
+    record_sizes_share(batch, size, &sized);
+    record_sizes_drop(buf_span(&sized), &again);
+    INVARIANT(batch_measure(batch).size < batch.size);
+    INVARIANT(batch_measure(buf_span(&sized)).size <= size);
+    INVARIANT(span_equal(buf_span(&plain), buf_span(&again)));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -240,6 +255,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         limits_compare(batch, summary.records, &limits);
         slices_join(batch, summary.records, data[1], data[2] * 4U);
         build_compare(batch);
+        sizes_compare(batch, data[2]);
     } else if (result == ERR_BAD_REQUEST) {
         INVARIANT(theirs == NULL || has_bad_record(theirs) || has_old_fields(batch));
         INVARIANT(at_fault != UINT32_MAX);

@@ -107,11 +107,8 @@ TEST_WITHIN(a_stream_takes_no_more_bytes_than_it_may, 60)
     ck_assert_uint_eq(numbers.next, 301);
     publish(raw, 301, 1, 60000);
     publish(raw, 302, 1, 60000);
-    /* logd does not know the size of each record. For records that are stored together, it assumes
-     * equal sizes. These sizes differ much, so it may remove one record too many or too few. */
     ck_assert(WAIT_FOR(ask_stream(node).bytes <= 100000, LONG));
-    ck_assert_uint_gt(ask_stream(node).first, numbers.first);
-    ck_assert_uint_le(ask_stream(node).first, 302);
+    ck_assert_uint_eq(ask_stream(node).first, 302);
 }
 
 TEST_WITHIN(old_records_are_removed, 60)

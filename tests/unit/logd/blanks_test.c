@@ -153,7 +153,7 @@ TEST(removed_records_are_sealed_as_blanks_and_scans_still_get_large_pages)
     }
     keep_every(&node, stream, 10);
     (void) check_kept(stream);
-    ck_assert_uint_lt(trim_kept_bytes(stream), trim_live_bytes(stream) / 8);
+    ck_assert_uint_eq(size_shown(stream), 1001 * 20);
     seal(&node, stream);
     ck_assert_uint_lt(sealed_bytes(stream), 30000);
     ck_assert_uint_le(check_kept(stream), 2);
@@ -195,7 +195,8 @@ TEST(blanks_outlive_a_crash_and_the_loss_of_the_database)
 
 static bool is_measured(void *ud)
 {
-    return trim_kept_bytes(ud) < trim_live_bytes(ud);
+    const struct stream *stream = ud;
+    return chunks_find(stream->logd->chunks, &stream->id, 1)->waste.bytes != 0;
 }
 
 TEST(a_few_large_records_give_their_space_back_in_an_idle_stream)

@@ -174,8 +174,8 @@ TEST(skipped_offsets_are_removed_ones_also_after_the_database_is_lost)
     ck_assert_int_eq(restore_skips(&node, 1, skip), 0);                  /* repeated */
     ck_assert_int_eq(restore_skips(&node, 3 * skip + 3, UINT64_MAX), 0); /* only a part is taken */
     struct stream *restored = node_stream(&node, NODE_STREAM);
-    restored->spec.restored_end = restored->next_offset;
-    ck_assert_uint_eq(trim_kept_bytes(restored), trim_live_bytes(restored));
+    ck_assert_uint_gt(size_shown(restored), 0);
+    ck_assert_uint_eq(size_shown(restored), size_at_most(restored));
     for (unsigned life = 0; life < 3; life++) {
         const struct stream *stream = node_stream(&node, NODE_STREAM);
         ck_assert_uint_eq(stream->next_offset, 3 * skip + 3 + CHUNK_BLANK_MAX);

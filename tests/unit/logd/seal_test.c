@@ -200,7 +200,9 @@ TEST(sizes_and_purges_count_records_in_chunks)
         ck_assert_uint_gt(bytes, (next - first) * 1000);
         ck_assert_uint_lt(bytes, (next - first) * 1030 + 30000);
         /* As retention does: remove some bytes. */
-        uint64_t before = trim_offset_after(stream, 300000);
+        ck_assert(size_count(stream, &bytes));
+        ck_assert_uint_eq(bytes, (next - first) * 1000);
+        uint64_t before = size_cut(stream, 300000);
         ck_assert_uint_gt(before, bytes > 300000 ? first + 250 : first);
         ck_assert_uint_le(before, first + 300 < next ? first + 300 : next);
         node_purge(&node, NODE_STREAM, before);

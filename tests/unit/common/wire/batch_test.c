@@ -318,7 +318,7 @@ static void walk_all(struct span batch)
     exact_free(copy);
 }
 
-/* Earlier releases stored any field with the numbers from event_ms to ttl_ms, so we still read
+/* Earlier releases stored any field with the numbers from event_ms to size, so we still read
  * other types there. protobuf-c does not. */
 static bool has_new_field_of_another_type(struct span batch)
 {
@@ -326,7 +326,7 @@ static bool has_new_field_of_another_type(struct span batch)
     struct pb_field field;
     while (batch_next(&batch, &record) == 1) {
         while (pb_next(&record.raw, &field) == 1) {
-            if (field.number >= RECORD__EVENT_MS && field.number <= RECORD__TTL_MS &&
+            if (field.number >= RECORD__EVENT_MS && field.number <= RECORD__SIZE &&
                 field.type != PB_VARINT) {
                 return true;
             }

@@ -11,7 +11,6 @@
 #include "common/wire/fields.h"
 #include "logd/consumers/body.h"
 #include "logd/stream/group_index.h"
-#include "logd/stream/kept_bytes.h"
 #include "logd/stream/retention.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/lead/talk.h"
@@ -87,7 +86,7 @@ static uint64_t send_sized(struct span keys, size_t size)
 
 static void put(const char *keys)
 {
-    talk_expect(send_sized(span_of(keys), 93), 0); /* 100 bytes with a key of one letter */
+    talk_expect(send_sized(span_of(keys), 99), 0); /* 100 bytes with a key of one letter */
 }
 
 static const char *kept(void)
@@ -328,8 +327,7 @@ TEST(kept_bytes_are_exact_after_any_removal)
     for (uint64_t last = 1; last <= 400; last++) {
         size_t size = 1 + prng_below(&dice, last % 8 == 0 ? 100000 : 1000);
         uint64_t chosen = 1 + prng_below(&dice, last);
-        sizes[last] =
-            batch_append_size(span_make("", size), span_of(""), span_of("a"), span_of(""));
+        sizes[last] = size + 1;
         talk_expect(send_sized(span_of("a"), size), 0);
         if (last % 97 == 0) {
             elect((leader() + 1) % RIG_NODES);
@@ -339,7 +337,8 @@ TEST(kept_bytes_are_exact_after_any_removal)
             removal_hide(stream(), chosen, chosen);
         }
         uint64_t bytes;
-        while (!kept_bytes(stream(), &bytes)) {
+        while (!size_count(stream(), &bytes)) {
+            rig_settle();
         }
         for (uint64_t at = 1; at <= last; at++) {
             bytes -= sizes[at] * removal_kept(stream(), at, at + 1);

@@ -56,6 +56,9 @@ static struct slice batch_of(const char *text)
             record.has_ttl_ms |= *text == '~';
             record.id = *text == '=' ? key : record.id;
         }
+        if (record.has_ttl_ms) { /* as in NATS; it makes the record larger */
+            batch_header_append(&extras, span_of("ttl"), span_of("1h"));
+        }
         batch_extras_append(&extras, &record);
         batch_append(&batch, span_of(record.is_null ? "" : "abc"), record.id, key,
                      buf_span(&extras));
@@ -412,14 +415,14 @@ TEST(table_that_is_full_takes_only_what_does_not_enlarge_it)
     uint64_t last = put("a");
     is_full(put("a"), "max_records:");
     ends(last, 0);
-    STREAM(.refuse_when_full = true, .max_bytes = 60);
+    STREAM(.refuse_when_full = true, .max_bytes = 24);
     ends(put("a"), 0);
     is_full(put("a"), "max_bytes:");
 }
 
 TEST(table_limits_count_only_kept_records)
 {
-    TABLE(.per_key = 1, .max_bytes = 30, .max_records = 4);
+    TABLE(.per_key = 1, .max_bytes = 12, .max_records = 4);
     put("a b b b b b b");
     fail_over();
     table_drop(led());

@@ -46,7 +46,6 @@ TEST(transactions_and_large_snapshots_do_not_count_as_bytes)
         position += 200 + txn_bytes;
     }
     ck_assert_uint_eq(extents_live_bytes(&extents), 100 * 200);
-    ck_assert_uint_eq(extents_offset_after(&extents, (uint64_t) 35 * 200), 36);
     extents_trim(&extents, 36, 200);
     ck_assert_uint_eq(extents_live_bytes(&extents), 65 * 200);
     extents_trim(&extents, 101, 200);

@@ -1,0 +1,291 @@
+/* size: see the header. Owns the stream's sums. They differ between replicas, so they must never
+ * decide how an entry is applied. */
+#include "logd/stream/size.h"
+
+#include "logd/chunk/chunks.h"
+#include "logd/stream/body.h"
+#include "logd/stream/retention.h"
+#include "logd/stream/table.h"
+#include "logd/stream/trim.h"
+#include "logd/stream/visit.h"
+
+enum {
+    RECORD_WORK = 32,        /* besides its bytes */
+    TURN_WORK = 2 << 20,     /* for all streams together */
+    STEP_WORK = 16 << 10,    /* a read costs at least so much */
+    OLD_BYTES_MAX = 1 << 30, /* more chunks without sums are not read only to count them */
+    FETCH_PARTS = 32,        /* see size_count */
+    QUOTA_DISK_PER_BYTE = 4,
+};
+
+static struct sums *sums_of(struct stream *stream)
+{
+    sums_fit(&stream->size.sums, stream->first_offset, stream->next_offset);
+    return &stream->size.sums;
+}
+
+void size_add(struct stream *stream, const struct stored *batch, uint64_t size)
+{
+    uint64_t records = batch->batch.bytes.size != 0 ? batch->count : 0;
+    struct sum run = {.first = batch->base,
+                      .end = batch->base + batch->count,
+                      .records = records,
+                      .size = size,
+                      .work = batch->batch.bytes.size + records * RECORD_WORK};
+    sums_fit(&stream->size.sums, stream->first_offset, batch->base);
+    sums_append(&stream->size.sums, run, removal_hidden(stream));
+}
+
+void size_forget(struct stream *stream, uint64_t first, uint64_t last)
+{
+    sums_forget(&stream->size.sums, first, last);
+}
+
+void size_follow(struct stream *stream)
+{
+    sums_check(&stream->size.sums, removal_logged(stream));
+    stream->size.is_wanted = false;
+}
+
+void size_save(struct stream *stream, struct buf *state)
+{
+    size_t begin = pb_begin(state, STREAM_STATE__SIZES);
+    sums_write(sums_of(stream), state);
+    pb_end(state, begin);
+}
+
+void size_load(struct stream *stream, struct span sizes)
+{
+    sums_read(&stream->size.sums, sizes);
+    sums_check(sums_of(stream), removal_logged(stream));
+}
+
+uint64_t size_at_most(struct stream *stream)
+{
+    const struct key_index *index = table_peek(stream);
+    if (index != NULL) {
+        return index->kept_bytes;
+    }
+    const struct sums *sums = sums_of(stream);
+    uint64_t size = sums->size[SUM_EXACT] + sums->size[SUM_STALE];
+    if (sums->runs[SUM_UNKNOWN] == 0) {
+        return size;
+    }
+    /* The stored bytes of the first extent are an estimate. */
+    return max_u64(size, trim_live_bytes(stream) + EXTENT_SPAN_MAX);
+}
+
+/* --- counting --- */
+
+static bool is_evicted(const struct stream *stream, uint64_t offset)
+{
+    return chunks_is_evicted(stream->logd->chunks, &stream->id, offset);
+}
+
+static bool may_read(struct stream *stream, uint64_t offset)
+{
+    uint64_t limit = stream->spec.max_bytes;
+    return !is_evicted(stream, offset) ||
+           (limit != 0 && size_at_most(stream) > limit + limit / FETCH_PARTS);
+}
+
+/* The place of the record, if the sum in its chunk's head may stand for reading it. The records of
+ * a chunk without a sum then count as they are encoded, as they did when it was written. */
+static const struct chunk_place *find_summed(const struct stream *stream, uint64_t offset)
+{
+    const struct chunks *chunks = stream->logd->chunks;
+    const struct chunk_place *place = chunks_find(chunks, &stream->id, offset);
+    bool is_good = place != NULL && place->first <= offset &&
+                   (!place->sum.is_encoded || is_evicted(stream, offset) ||
+                    chunks_bytes(chunks, &stream->id) > OLD_BYTES_MAX);
+    return is_good ? place : NULL;
+}
+
+struct counting {
+    struct sum part;
+    struct sums *sums;
+};
+
+static bool count_record(void *ud, const struct page_walk *record)
+{
+    struct counting *self = ud;
+    if (self->part.work >= sums_work_max(self->sums)) {
+        self->part.end = record->offset;
+        sums_put(self->sums, self->part);
+        self->part = (struct sum){.first = record->offset};
+    }
+    self->part.records++;
+    self->part.size += batch_measure(record->bytes).size;
+    self->part.work += record->bytes.size + RECORD_WORK;
+    return true;
+}
+
+/* Count the offsets from `at` to before `end`. Returns false if some have to wait. */
+static bool count_by_reading(struct stream *stream, uint64_t at, uint64_t end, bool is_paced)
+{
+    struct logd *logd = stream->logd;
+    struct counting counting = {{.first = at}, &stream->size.sums};
+    struct visit visit = {
+        .stream = stream, .on_record = count_record, .ud = &counting, .is_paced = is_paced};
+    if (logd->counting_work >= TURN_WORK) {
+        logd_flush_at(logd, stream, loop_now_ms(logd->loop) + 1);
+        return false;
+    }
+    bool is_done = visit_records(&visit, &at, end);
+    logd->counting_work += max_u64(visit.work, STEP_WORK);
+    if (at > counting.part.first) {
+        counting.part.end = at;
+        sums_put(counting.sums, counting.part);
+    }
+    return is_done;
+}
+
+/* Count the beginning of a run, or move *from past the run. Returns false if it has to wait. */
+static bool count_step(struct stream *stream, struct sum run, bool is_paced, uint64_t *from)
+{
+    const struct chunk_place *place = find_summed(stream, run.first);
+    struct sum part = {.first = run.first,
+                       .end = place != NULL ? min_u64(run.end, place->last + 1) : run.end};
+    uint64_t kept = removal_kept(stream, part.first, part.end);
+    if (kept == 0) {
+        sums_put(&stream->size.sums, part);
+    } else if (place != NULL && (kept == place->sum.records || run.state == SUM_UNKNOWN)) {
+        part.records = place->sum.records;
+        part.size = place->sum.size;
+        part.work = place->raw_bytes + kept * RECORD_WORK;
+        part.state = kept == part.records ? SUM_EXACT : SUM_STALE;
+        sums_put(&stream->size.sums, part);
+    } else if (may_read(stream, run.first)) {
+        return count_by_reading(stream, part.first, part.end, is_paced);
+    } else {
+        *from = run.end;
+    }
+    return true;
+}
+
+static bool count_all(struct stream *stream, bool is_paced)
+{
+    struct sums *sums = sums_of(stream);
+    const struct sum *run;
+    bool goes_on = true;
+    for (uint64_t from = 0; goes_on && (run = sums_find_inexact(sums, from)) != NULL;) {
+        if (run->state == SUM_UNKNOWN) {
+            stream_mark_unsaved(stream, STREAM_UNSAVED_OFFSETS);
+        }
+        goes_on = count_step(stream, *run, is_paced, &from);
+    }
+    stream->size.is_wanted |= !goes_on;
+    return goes_on;
+}
+
+bool size_count(struct stream *stream, uint64_t *ret_size)
+{
+    const struct key_index *index = table_peek(stream);
+    bool is_done = index != NULL || count_all(stream, false);
+    *ret_size = index != NULL ? index->kept_bytes : stream->size.sums.size[SUM_EXACT];
+    return is_done;
+}
+
+void size_turn(struct stream *stream)
+{
+    if (stream->size.is_wanted && (table_peek(stream) != NULL || count_all(stream, true))) {
+        stream->size.is_wanted = false;
+        retention_look(stream);
+    }
+}
+
+/* --- cutting --- */
+
+struct cutting {
+    uint64_t excess;
+    bool is_encoded; /* the run may have been counted like that: see find_summed */
+};
+
+static bool cut_record(void *ud, const struct page_walk *record)
+{
+    struct cutting *self = ud;
+    bool must_go = self->excess != 0;
+    uint64_t size = self->is_encoded ? record->bytes.size : batch_measure(record->bytes).size;
+    self->excess -= min_u64(self->excess, size);
+    return must_go;
+}
+
+/* The first offset to keep in a run whose size is above `excess`. */
+static uint64_t cut_run(struct stream *stream, const struct sum *run, uint64_t excess)
+{
+    uint64_t at = run->first;
+    const struct chunk_place *place = find_summed(stream, at);
+    struct cutting cutting = {excess, place != NULL && place->sum.is_encoded};
+    struct visit visit = {.stream = stream, .on_record = cut_record, .ud = &cutting};
+    if (!is_evicted(stream, at) || excess > stream->spec.max_bytes / FETCH_PARTS) {
+        stream->size.is_wanted |= !visit_records(&visit, &at, run->end);
+    }
+    return at;
+}
+
+uint64_t size_cut(struct stream *stream, uint64_t excess)
+{
+    const struct key_index *index = table_peek(stream);
+    if (index != NULL) {
+        return key_index_offset_after(index, excess);
+    }
+    const struct sums *sums = sums_of(stream);
+    uint64_t cut = stream->first_offset;
+    for (size_t i = 0; i < sums->count && excess != 0; i++) {
+        const struct sum *run = &sums->items[i];
+        uint64_t size = run->state == SUM_EXACT ? run->size : 0;
+        if (size > excess) {
+            return cut_run(stream, run, excess);
+        }
+        excess -= size;
+        cut = run->end;
+    }
+    return cut;
+}
+
+/* --- showing --- */
+
+static uint64_t scaled(uint64_t size, uint64_t part, uint64_t whole)
+{
+    return whole != 0 ? (uint64_t) ((double) size * (double) part / (double) whole) : 0;
+}
+
+/* A record that is not counted is taken to be like those of its run, or else like all others. */
+static uint64_t estimate(struct stream *stream)
+{
+    struct sums *sums = sums_of(stream);
+    uint64_t size = sums->size[SUM_EXACT];
+    uint64_t unknown = 0;
+    for (const struct sum *run = sums_find_inexact(sums, 0); run != NULL;
+         run = sums_find_inexact(sums, run->end)) {
+        uint64_t kept = removal_kept(stream, run->first, run->end);
+        size += scaled(run->size, kept, run->records);
+        unknown += run->records == 0 ? kept : 0;
+    }
+    uint64_t known = removal_kept(stream, 0, UINT64_MAX) - unknown;
+    uint64_t most = trim_live_bytes(stream);
+    return size + (known != 0 ? min_u64(scaled(size, unknown, known), most)
+                              : scaled(most, unknown, stream->next_offset - stream->first_offset));
+}
+
+uint64_t size_shown(struct stream *stream)
+{
+    const struct key_index *index = table_peek(stream);
+    if (index != NULL) {
+        return index->kept_bytes;
+    }
+    if (stream_is_open(stream) && !stream->deleted) {
+        (void) count_all(stream, false); /* the rest is estimated */
+    }
+    return estimate(stream);
+}
+
+/* The journal has its own bound, and all of it may just have become chunks. Other chunks are
+ * compressed, and at most about half waste. So this concerns only records with hardly anything but
+ * an ID, false sizes in a backup, and removed records that wait for an absent object store. */
+uint64_t size_for_quota(struct stream *stream)
+{
+    uint64_t disk = chunks_local_bytes(stream->logd->chunks, &stream->id);
+    disk -= min_u64(disk, stream->logd->options.seal_above);
+    return max_u64(size_shown(stream), disk / QUOTA_DISK_PER_BYTE);
+}

@@ -1,0 +1,136 @@
+"""A stream's size counts only kept records, never more than Kafka or NATS, and stays with them."""
+
+import json
+from contextlib import ExitStack
+
+from gateway_cluster import Cluster, enter_network
+from gateway_node import Node, main, run, wait_for
+from jetstream_peer import Peer
+from kafka.record import default_records  # type: ignore[import]
+from kafka_settings_test import create
+from kafka_wire_test import Client
+from mirror_sites import Site
+from operate_test import attempt, with_old_data
+
+GZIP = 1
+LINES = [b"%05d " % i + b"the same words again " * 20 for i in range(1000)]
+PLAIN = sum(map(len, LINES))
+
+
+def batch(codec: int) -> bytes:
+    builder = default_records.DefaultRecordBatchBuilder(2, codec, 0, -1, -1, -1, 1 << 30)
+    for i, line in enumerate(LINES):
+        builder.append(i, 1000, None, line, [])
+    return bytes(builder.build())
+
+
+SENT = len(batch(GZIP))
+
+
+def kept(node: Node, stream: str) -> tuple[int, int]:
+    """Return the number of records and their size; zeros if there is no answer."""
+    code, text = attempt(node, "stream", "info", stream, "-o", "json")
+    info = json.loads(text) if code == 0 else {}
+    return info.get("records", 0), info.get("bytes", 0)
+
+
+def fill(node: Node, topic: str) -> tuple[int, int]:
+    create(node, topic, 1, {"retention.bytes": str(3 * SENT)})
+    for _ in range(3):
+        assert Client(node).produce(topic, batch(GZIP))[0] == 0
+    records, size = kept(node, topic)
+    assert records == 3000 and 3 * SENT - 9 < size <= 3 * SENT
+    return records, size
+
+
+def test_readers_take_no_room(node: Node) -> None:
+    node.adminctl("stream", "ensure", "news", "--max-bytes", "2K")
+    for i in range(20):
+        node.adminctl("pub", "news", "x" * 100)
+        node.adminctl("consume", "news", "-g", f"g{i}", "-n", "1")
+    assert kept(node, "news") == (20, 2000)
+    node.adminctl("pub", "news", "x" * 149)
+    wait_for(lambda: kept(node, "news") == (19, 1949))
+
+
+def test_a_quota_does_not_count_overwritten_values(node: Node) -> None:
+    inside = "--namespace", "small"
+    node.adminctl("stream", "ensure", "state", "--table", "true", "--per-key", "1", *inside)
+    node.adminctl("pub", "state", "--key", "schema", "1", *inside)
+    node.adminctl("pub", "state", "--key", "all", *inside, stdin=("x" * 100000 + "\n") * 30)
+    node.adminctl("quota", "set", "small", "--bytes", "1M")
+    for _ in range(3):
+        node.adminctl("pub", "state", "--key", "schema", "2", *inside)
+    node.adminctl("quota", "set", "small", "--bytes", "90K")
+    wait_for(lambda: "QUOTA" in attempt(node, "pub", "state", "--key", "k", "3", *inside)[1])
+
+
+def test_a_full_stream_has_taken_what_nats_takes_and_stays_full_over_a_crash(node: Node) -> None:
+    def publish(number: int) -> str:
+        return peer.request("full", "x" * 45, f"Nats-Msg-Id: {number:040}\r\n").payload
+
+    peer = Peer(node.address("nats"))
+    peer.api("STREAM.CREATE.full", {"name": "full", "max_bytes": 2000, "discard": "new"})
+    assert all("error" not in publish(i) for i in range(20))
+    node.kill("logd")
+    wait_for(lambda: "maximum bytes" in publish(20))
+    assert kept(node, "full") == (20, 2000)
+    peer.api("STREAM.MSG.DELETE.full", {"seq": 7, "no_erase": True})
+    assert "error" not in publish(21) and "maximum bytes" in publish(22)
+    peer.close()
+
+
+def test_a_topic_counts_compressed_bytes_whoever_compresses(node: Node) -> None:
+    fill(node, "logs")
+    assert Client(node).produce("logs", batch(GZIP))[0] == 0
+    wait_for(lambda: 3000 <= kept(node, "logs")[0] < 3010)
+    for kind in "producer", "gzip":
+        create(node, kind, 1, {"compression.type": kind})
+        assert Client(node).produce(kind, batch(0))[0] == 0
+    assert kept(node, "producer")[1] == PLAIN and 0 < kept(node, "gzip")[1] <= SENT
+
+
+def test_backups_mirrors_and_the_store_keep_the_size(_: Node) -> None:
+    with Node() as old, Node() as new:
+        fill(old, "stored")
+        old.adminctl("stream", "set", "stored", "--max-bytes", "1M")
+        old.adminctl("pub", "stored", "x" * 50000)
+        wanted = kept(old, "stored")
+        store, key, file = old.dir / "store", old.dir / "key", str(old.dir / "backup")
+        store.mkdir()
+        old.adminctl("store", "set", f"dir:{store}")
+        key.write_text(old.adminctl("store", "key"))
+        old.adminctl("store", "ship", "--wait")
+        new.adminctl("restore", "--from", f"dir:{store}", "--key", str(key))
+        assert kept(new, "stored") == wanted
+        old.adminctl("stream", "backup", "stored", file)
+        for name in "a", "b":
+            old.adminctl("stream", "restore", file, "--as", name)
+            assert kept(old, name) == wanted
+        source, target = Site(old, "default"), Site(new, "default")
+        target.do(f"mirror ensure a --from {source.url} --streams a --secret-file -", source.secret)
+        target.do(f"mirror ensure b --from kafka://{old.address('kafka')} --streams b")
+        wait_for(lambda: kept(new, "a") == wanted and kept(new, "b")[0] == wanted[0])
+        assert 0 < kept(new, "b")[1] <= wanted[1]
+        new.adminctl("mirror", "verify", "b")
+
+
+def test_each_leader_knows_the_size(_: Node) -> None:
+    with ExitStack() as stack:
+        cluster = Cluster(stack, "--kafka-port", "0")
+        wanted = fill(cluster.nodes[0], "logs")
+        for node in cluster.nodes:
+            node.kill("logd")
+            wait_for(lambda: kept(cluster.nodes[0], "logs") == wanted)
+
+
+def test_compressed_sizes_wait_for_level_5(_: Node) -> None:
+    with with_old_data("--kafka-port", "0") as node:
+        node.adminctl("stream", "ensure", "old")
+        assert Client(node).produce("old", batch(GZIP))[0] == 0
+        assert kept(node, "old") == (1000, PLAIN)
+
+
+if __name__ == "__main__" and enter_network():
+    run("ip", "link", "set", "lo", "up")
+    main(globals())
