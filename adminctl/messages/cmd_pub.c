@@ -342,8 +342,9 @@ static int explain(struct pub *self, bool has_rest, uint64_t us)
         ask_why(self);
     }
     if (self->error == RG_ERR_QUOTA && self->detail[0] == 0) {
-        (void) snprintf(self->detail, sizeof(self->detail),
-                        "the namespace stores as many bytes as its quota allows");
+        (void) snprintf(
+            self->detail, sizeof(self->detail),
+            "the stream is full, or its namespace stores as many bytes as its quota allows");
     }
     const char *what =
         STR_FORMAT(400, self->is_one ? "%.300s" : "%.300s, line %" PRIu64,
