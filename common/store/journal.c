@@ -1,5 +1,5 @@
 /* journal: the part of the journal that runs in the owner's thread: opening, appending,
- * completions, closing. Owns the queue until it is submitted, and the memory shared with its two
+ * completions, closing. Owns the queue until it is submitted, and the memory shared with its
  * threads. After opening, this thread writes nothing to the disk itself. @thread owner */
 #include "common/base/thread.h"
 #include "common/store/journal_private.h"
@@ -40,6 +40,7 @@ static int set_options(struct journal *self, const struct journal_options *optio
         return ERR_USAGE;
     }
     self->ops = options->ops;
+    self->note.ops = options->note_ops;
     self->read_only = options->read_only;
     self->file_bytes = round_size(file_bytes);
     self->reserve_bytes = round_size(reserve);
@@ -61,6 +62,7 @@ static struct journal *journal_new(void)
     self->dir_fd = -1;
     self->event_fd = -1;
     self->next.fd = -1;
+    atomic_init(&self->note.fd, -1);
     self->wseq_next = 1;
     list_init(&self->pending);
     list_init(&self->free_blocks);
@@ -74,6 +76,7 @@ static struct journal *journal_new(void)
     (void) pthread_cond_init(&self->writer_wake, &monotonic);
     (void) pthread_cond_init(&self->preparer_wake, &monotonic);
     (void) pthread_cond_init(&self->next_change, &monotonic);
+    (void) pthread_cond_init(&self->note.wake, &monotonic);
     (void) pthread_condattr_destroy(&monotonic);
     journal_writer_init(&self->writer);
     journal_readers_init(self);
@@ -87,14 +90,25 @@ static int start_thread(pthread_t *ret_thread, void *(*run)(void *), struct jour
     return result == 0 ? 0 : err_from_errno(result);
 }
 
-static void stop_preparer(struct journal *self)
+static void stop_thread(struct journal *self, pthread_t thread, bool *is_stopping,
+                        pthread_cond_t *wake)
 {
     pthread_mutex_lock(&self->lock);
-    self->is_stopping_preparer = true;
-    pthread_cond_signal(&self->preparer_wake);
+    *is_stopping = true;
+    pthread_cond_signal(wake);
     pthread_mutex_unlock(&self->lock);
-    /* cannot fail: the thread was started and is joined only once */
-    (void) pthread_join(self->preparer.thread, NULL);
+    (void) pthread_join(thread, NULL); /* cannot fail: it was started and is joined only once */
+}
+
+static void stop_preparer(struct journal *self)
+{
+    stop_thread(self, self->preparer.thread, &self->is_stopping_preparer, &self->preparer_wake);
+}
+
+static void stop_writer(struct journal *self)
+{
+    stop_thread(self, self->writer.thread, &self->is_stopping_writer, &self->writer_wake);
+    stop_preparer(self); /* afterwards: the writer may need a new file */
 }
 
 static int start_threads(struct journal *self)
@@ -106,6 +120,11 @@ static int start_threads(struct journal *self)
     error = start_thread(&self->writer.thread, journal_writer_main, self);
     if (error != 0) {
         stop_preparer(self);
+        return error;
+    }
+    error = start_thread(&self->note.thread, journal_note_main, self);
+    if (error != 0) {
+        stop_writer(self);
         return error;
     }
     self->is_running = true;
@@ -173,6 +192,8 @@ static void journal_free(struct journal *self)
     fs_close(self->next.fd);
     fs_close(self->event_fd); /* the descriptor has no data to lose */
     fs_close(self->dir_fd);
+    fs_close(atomic_load(&self->note.fd));
+    (void) pthread_cond_destroy(&self->note.wake);
     (void) pthread_cond_destroy(&self->next_change);
     (void) pthread_cond_destroy(&self->preparer_wake);
     (void) pthread_cond_destroy(&self->writer_wake);
@@ -190,14 +211,8 @@ void journal_close(struct journal **journal)
     }
     if (self->is_running) {
         journal_submit(self);
-        pthread_mutex_lock(&self->lock);
-        self->is_stopping_writer = true;
-        pthread_cond_signal(&self->writer_wake);
-        pthread_mutex_unlock(&self->lock);
-        /* cannot fail: the thread was started and is joined only once */
-        (void) pthread_join(self->writer.thread, NULL);
-        /* stop it last: the writer may need a new file */
-        stop_preparer(self);
+        stop_writer(self);
+        stop_thread(self, self->note.thread, &self->note.is_stopping, &self->note.wake);
     }
     journal_free(self);
 }

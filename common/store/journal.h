@@ -3,8 +3,8 @@
  * durability does not cost more with more groups.
  *
  * Threads: the owner (the daemon's loop thread) calls all functions. A writer thread writes and
- * syncs, a preparer thread prepares the next file. To get completions, poll journal_fd, then call
- * journal_poll.
+ * syncs, a preparer thread prepares the next file, and a third one syncs the note of how far the
+ * journal is durable. To get completions, poll journal_fd, then call journal_poll.
  *
  * Files: DIR/<seq, 10 digits>.jnl has `file_bytes` preallocated bytes. Two kinds of files may have
  * another size, which is in their header: the first file after opening, and a file made from the
@@ -86,8 +86,9 @@ struct journal_options {
     uint64_t reserve_bytes;
     /* data entries (count > 0) get ERR_STORAGE_FULL if less disk space than this is free */
     uint64_t disk_free_min;
-    const struct fs_ops *ops; /* NULL: the system */
-    bool read_only;           /* changes nothing on disk, for `adminctl inspect` */
+    const struct fs_ops *ops;      /* NULL: the system */
+    const struct fs_ops *note_ops; /* the same, for the syncs of <seq>.begun */
+    bool read_only;                /* changes nothing on disk, for `adminctl inspect` */
 };
 
 /* What recovery found, for logs and `adminctl inspect`. */

@@ -8,14 +8,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/bytes.h"
-#include "common/base/crc32c.h"
 #include "common/base/err.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/store/fs.h"
 
-enum { SEQ_DIGITS = 10, BEGUN_BYTES = 12 };
+enum { SEQ_DIGITS = 10 };
 
 const char *journal_file_name(uint64_t seq, char name[JOURNAL_NAME_BYTES])
 {
@@ -103,46 +101,4 @@ int journal_file_adopt(const struct fs_ops *ops, int dir_fd, const char *name, i
         error = fs_sync_dir(ops, dir_fd);
     }
     return error;
-}
-
-/* --- <seq>.begun. It is not synced, and errors are ignored: if it is missing, damaged or outdated,
- * it raises no alarm. --- */
-
-static void begun_name(uint64_t seq, char name[JOURNAL_NAME_BYTES])
-{
-    (void) snprintf(name, JOURNAL_NAME_BYTES, "%010" PRIu32 ".begun", (uint32_t) seq);
-}
-
-void journal_file_begin(struct journal *journal, uint64_t seq)
-{
-    char from[JOURNAL_NAME_BYTES];
-    char to[JOURNAL_NAME_BYTES];
-    begun_name(journal->begun_seq, from);
-    begun_name(seq, to);
-    (void) fs_rename(NULL, journal->dir_fd, from, to); /* else a new one is created */
-    fs_close(journal->writer.begun_fd);
-    journal->writer.begun_fd = fs_open_file(NULL, journal->dir_fd, to, O_WRONLY | O_CREAT);
-    journal->begun_seq = seq;
-}
-
-void journal_file_note_durable(const struct journal *journal, uint64_t position)
-{
-    uint8_t bytes[BEGUN_BYTES];
-    struct iovec part = {bytes, sizeof(bytes)};
-    bytes_put_u64(bytes, position);
-    bytes_put_u32(bytes + sizeof(position), crc32c_extend(0, span_make(bytes, sizeof(position))));
-    (void) fs_pwritev_all(NULL, journal->writer.begun_fd, &part, 1, 0);
-}
-
-uint64_t journal_file_noted_durable(const struct journal *journal)
-{
-    char name[JOURNAL_NAME_BYTES];
-    uint8_t bytes[BEGUN_BYTES] = {0};
-    begun_name(journal->begun_seq, name);
-    LOCAL_FD(fd, fs_open_file(NULL, journal->dir_fd, name, O_RDONLY));
-    int error = fd < 0 ? fd : fs_pread_all(NULL, fd, bytes, sizeof(bytes), 0);
-    uint64_t position = bytes_get_u64(bytes);
-    uint32_t crc = crc32c_extend(0, span_make(bytes, sizeof(position)));
-    bool is_intact = error == 0 && crc == bytes_get_u32(bytes + sizeof(position));
-    return is_intact && position_seq(position) == journal->begun_seq ? position : 0;
 }

@@ -9,7 +9,8 @@
  *                           finished file's index --->  writes its .idx
  *   release_before ------------------------------->     recycles the file
  *
- * All arrows are lists and fields under one lock, which is held only to move list entries. */
+ * All arrows are lists and fields under one lock, which is held only to move list entries. A
+ * further thread only syncs the note (journal_note.c). */
 #ifndef COMMON_STORE_JOURNAL_PRIVATE_H
 #define COMMON_STORE_JOURNAL_PRIVATE_H
 
@@ -82,13 +83,26 @@ int journal_file_fill(const struct fs_ops *ops, int fd, uint64_t from, uint64_t 
 int journal_file_adopt(const struct fs_ops *ops, int dir_fd, const char *name, int fd,
                        struct journal_file_header *header);
 
-/* The file <seq>.begun names the newest file that may have frames. Without it, a journal that
- * has lost this file would look complete. Call this before the first frame is written. */
-void journal_file_begin(struct journal *journal, uint64_t seq);
+/* --- journal_note.c: the file <seq>.begun --- */
+
+struct journal_note {
+    const struct fs_ops *ops;
+    atomic_int fd; /* < 0: none */
+    atomic_bool is_unsynced;
+    atomic_bool is_renamed; /* since the directory was synced */
+    bool is_stopping;       /* under the journal's lock */
+    pthread_cond_t wake;
+    pthread_t thread;
+};
+
+/* The note names the newest file that may have frames. Without it, a journal that has lost this
+ * file would look complete. Call this before the first frame is written. */
+void journal_note_begin(struct journal *journal, uint64_t seq);
 /* It also has the end of the last synced round. Without that, a file whose last frames were
- * replaced by zeros would look complete. journal_file_noted_durable returns 0 if it is unknown. */
-void journal_file_note_durable(const struct journal *journal, uint64_t position);
-uint64_t journal_file_noted_durable(const struct journal *journal);
+ * replaced by zeros would look complete. journal_note_read returns 0 if it is unknown. */
+void journal_note_write(struct journal *journal, uint64_t position);
+uint64_t journal_note_read(const struct journal *journal);
+void *journal_note_main(void *arg);
 
 /* --- journal_index.c: what a file holds --- */
 
@@ -147,6 +161,7 @@ struct journal_scan {
     size_t bad_count, bad_capacity;
     uint64_t durable_upto; /* the highest durable_upto in any intact header */
     uint32_t end;          /* position after the last valid frame */
+    uint32_t entries_end;  /* the same without marks; 0: it has only marks */
     /* if > end: from `end` to here there are parts of an unfinished write, or frames after the end
      * mark */
     uint32_t dirty_end;
@@ -210,7 +225,6 @@ struct journal_reader {
 
 struct journal_writer {
     struct journal_file file; /* the file that is being written */
-    int begun_fd;             /* see journal_file_begin; < 0: none */
     uint32_t end;             /* position of the next frame */
     bool is_ended;            /* the end mark of the file is written */
     bool mark_due;            /* frames were written since the last mark */
@@ -294,16 +308,15 @@ struct journal {
 
     /* used by the writer thread, or by the owner's thread while writer_lent is set */
     struct journal_writer writer;
-    uint64_t begun_seq; /* see journal_file_begin; 0: none. Used by the writer thread */
+    uint64_t begun_seq; /* see journal_note_begin; 0: none. Used by the writer thread */
     struct journal_preparer preparer; /* used by the preparer thread */
+    struct journal_note note;
 };
 
-/* Poison the journal after a failure: nothing more is written or acknowledged. @thread writer;
- * preparer (it holds the lock) */
+/* Poison the journal after a failure: nothing more is written or acknowledged. @thread any */
 void journal_poison(struct journal *self);
 void journal_poison_locked(struct journal *self);
-/* Wait for the condition, with the lock held. Returns false when the time is over. @thread writer,
- * preparer */
+/* Wait for the condition, with the lock held. Returns false when the time is over. @thread any */
 bool journal_wait_locked(struct journal *self, pthread_cond_t *cond, int timeout_ms);
 /* Make journal_fd readable. @thread writer, preparer */
 void journal_notify(struct journal *self);

@@ -637,7 +637,11 @@ static int take_over(struct recovery *self)
     error = go_on ? continue_file(self, last)
                   : begin_new_file(self, last != NULL ? last->header.seq + 1 : 1);
     if (error == 0) {
-        journal_file_begin(self->journal, self->journal->writer.file.header.seq);
+        uint64_t seq = self->journal->writer.file.header.seq;
+        journal_note_begin(self->journal, seq);
+        /* Entries that were found behind the noted position count from now on, too. */
+        journal_note_write(self->journal,
+                           journal_position(seq, go_on ? last->scan.entries_end : 0));
     }
     return error;
 }
@@ -655,7 +659,7 @@ static int recover_files(struct recovery *self)
     if (error != 0) {
         return error;
     }
-    self->durable_upto = journal_file_noted_durable(self->journal);
+    self->durable_upto = journal_note_read(self->journal);
     for (size_t i = 0; i < self->count; i++) {
         const struct recovered *file = &self->files[i];
         uint64_t durable_upto = has_lost_its_end(file)

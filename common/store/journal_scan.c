@@ -224,6 +224,7 @@ static uint64_t scan_frame(struct journal_scan *self, struct window *window, uin
     }
     self->frames++;
     if (frame->entry.group != 0) {
+        self->entries_end = (uint32_t) (at + size);
         int error = journal_index_add(&self->index, &frame->entry, buf_span(payload), position,
                                       (uint32_t) size);
         if (error != 0) {

@@ -26,15 +26,12 @@
 void journal_writer_init(struct journal_writer *self)
 {
     self->file.fd = -1;
-    self->begun_fd = -1;
     list_init(&self->work);
 }
 
 void journal_writer_release(struct journal_writer *self)
 {
     journal_index_release(&self->index);
-    fs_close(self->begun_fd);
-    self->begun_fd = -1;
     if (self->file.fd >= 0) {
         (void) close(self->file.fd); /* nothing is lost: everything that was confirmed is synced */
         self->file.fd = -1;
@@ -300,7 +297,7 @@ static int writer_rotate(struct journal *journal, uint64_t size)
     journal->next.fd = -1;
     journal_files_add(journal, &self->file.header);
     pthread_mutex_unlock(&journal->lock);
-    journal_file_begin(journal, self->file.header.seq);
+    journal_note_begin(journal, self->file.header.seq);
     self->end = JOURNAL_FILE_HEADER_BYTES;
     self->is_ended = false;
     self->next_asked = false;
@@ -369,7 +366,7 @@ void journal_writer_round(struct journal *journal)
     }
     if (placed != 0) {
         writer_sync(journal);
-        journal_file_note_durable(journal, atomic_load(&journal->durable_upto));
+        journal_note_write(journal, atomic_load(&journal->durable_upto));
         self->mark_due = true;
     }
     if (atomic_load(&journal->is_poisoned)) {

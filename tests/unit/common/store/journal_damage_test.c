@@ -42,11 +42,18 @@ static void flip(const char *dir, const char *name, size_t at)
     mem_free(bytes);
 }
 
-/* Write ten entries of 100 bytes to file 1 and close it properly. */
+/* The offset of the mark that follows ten entries. */
+static const size_t MARK = FIRST + 10 * FRAME_100;
+
+/* Write ten entries of 100 bytes to file 1 and close it properly. If the writer was idle for a
+ * moment before, there are two marks: leave only one. */
 static void make_ten(const char *dir)
 {
-    struct journal *journal CLOSED_BY(journal_close) = lib_open(dir, NULL);
+    const uint8_t zeros[JOURNAL_FRAME_BYTES] = {0};
+    struct journal *journal = lib_open(dir, NULL);
     lib_fill(journal, 1, 1, 10, 100);
+    journal_close(&journal);
+    damage(dir, "0000000001.jnl", MARK + JOURNAL_FRAME_BYTES, zeros, sizeof(zeros));
 }
 
 TEST(damage_below_durable_upto_is_reported_and_read_around)
@@ -87,9 +94,6 @@ TEST(the_last_acknowledged_entry_is_covered_by_the_closing_mark)
         journal_close(&journal);
     }
 }
-
-/* The offset of the closing mark. */
-static const size_t MARK = FIRST + 10 * FRAME_100;
 
 static bool marked(void *ud)
 {
@@ -145,6 +149,21 @@ TEST(a_torn_tail_is_cut_and_kept_in_trash)
     ck_assert_uint_eq(again.recovery.torn_bytes, 0);
     ck_assert_uint_eq(again.corrupt_count, 0);
     ck_assert_uint_eq(lib_count_group(journal, &again, 1), 10);
+}
+
+TEST(the_same_damage_is_corruption_if_a_second_mark_follows)
+{
+    char dir[256];
+    const uint8_t zeros[50 + JOURNAL_FRAME_BYTES] = {0};
+    (void) snprintf(dir, sizeof(dir), "%s", test_folder());
+    struct journal *journal CLOSED_BY(journal_close) = lib_open(dir, NULL);
+    lib_fill(journal, 1, 1, 10, 100);
+    ck_assert(lib_eventually(marked, dir));
+    journal_close(&journal);
+    lib_save(dir, "0000000001.begun", "", 0);
+    damage(dir, "0000000001.jnl", MARK - 50, zeros, sizeof(zeros));
+    journal = lib_open(dir, &seen);
+    ck_assert_uint_eq(seen.corrupt_count, 1);
 }
 
 /* A snapshot of a running node may have a torn tail. The new file that follows must not make it
