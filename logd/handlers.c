@@ -15,6 +15,7 @@
 #include "logd/copy_request.h"
 #include "logd/recovery/release.h"
 #include "logd/repair/reports.h"
+#include "logd/ship/lag.h"
 #include "logd/ship/ship.h"
 #include "logd/stream/body.h"
 #include "logd/stream/dedup.h"
@@ -35,6 +36,7 @@ static void handle_stream_info(const struct request *request)
     const struct log_stream_info_view *ask = request->fields;
     struct stream *stream = request->stream;
     shipper_take_request(request->logd->shipper, stream, ask->ship, ask->check);
+    lag_check(request->logd->lag, stream, ask->check);
     info_answer_stream(stream, request->message,
                        release_pinned_bytes(request->logd->release, stream));
 }

@@ -12,8 +12,10 @@
 #include "logd/consumers/groups.h"
 #include "logd/copy_report.h"
 #include "logd/txn/outputs.h"
+#include "logd/recovery/snapshot.h"
 #include "logd/ship/lag.h"
 #include "logd/ship/leave.h"
+#include "logd/ship/ship.h"
 #include "logd/stream/body.h"
 #include "logd/stream/table.h"
 
@@ -132,6 +134,22 @@ static void put_missing(const struct logd *logd, struct buf *out)
     }
 }
 
+static bool has_outputs_too_large(const struct stream *stream)
+{
+    return !snapshot_stores_outputs(stream) && stream_leads(stream) && !stream_is_gone(stream) &&
+           store_max_lag_ms(shipper_store(stream->logd->shipper)) != 0;
+}
+
+static void put_large_outputs(const struct logd *logd, struct buf *out)
+{
+    STREAM_EACH (logd, stream) {
+        if (has_outputs_too_large(stream)) {
+            PUT_PROBLEM(out, OUTPUTS_TOO_LARGE, WITH(number, stream->outbox.bytes),
+                        WITH(log_group, stream->log_group));
+        }
+    }
+}
+
 /* Each snapshot of a stream has its whole removed set. */
 static void put_large_sets(const struct logd *logd, struct buf *out)
 {
@@ -223,6 +241,7 @@ void report_write(void *ud, struct span ask, struct buf *out)
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND,
                           lag_overdue_s(logd->lag));
     put_large_sets(logd, out);
+    put_large_outputs(logd, out);
     (void) put_transactions(logd, true, out);
     put_stuck(logd, out);
     put_pushes(logd, out);
@@ -250,11 +269,13 @@ static void put_metrics(void *ud, const struct metrics_out *out)
     const struct logd *logd = ud;
     uint64_t missing = 0;
     uint64_t stuck = 0;
+    uint64_t too_large = 0;
     uint64_t replicas = 0;
     uint64_t leaders = 0;
     STREAM_EACH (logd, stream) {
         missing += count_missing(stream);
         stuck += outputs_are_stuck(stream);
+        too_large += has_outputs_too_large(stream);
         replicas += has_replica(stream);
         leaders += has_replica(stream) && stream_leads(stream);
     }
@@ -264,6 +285,8 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Memory for outputs of transactions that wait for their targets.");
     metrics_put(out, "railgun_outbox_stuck_streams", stuck,
                 "Streams whose outputs a target has refused for 30 s.");
+    metrics_put(out, "railgun_outbox_not_uploaded_streams", too_large,
+                "Streams with so many waiting outputs that the object store gets none of them.");
     metrics_put(out, "railgun_open_transactions", put_transactions(logd, false, NULL),
                 "Open Kafka transactions, counted in each stream that this node leads.");
     metrics_put(out, "railgun_hanging_transactions", put_transactions(logd, true, NULL),

@@ -211,8 +211,11 @@ static void note_cache(struct worker *self, struct job *job, int error)
 static int run_get(struct worker *self, struct job *job)
 {
     const struct cache_part part = {job->name, job->position, job->size};
-    bool is_replaced = strcmp(job->name, "owner") == 0 || strncmp(job->name, "catalogue/", 10) == 0;
-    bool uses_cache = self->cache != NULL && job->size != 0 && !job->avoids_cache && !is_replaced;
+    /* These are replaced, or are read in parts only to restore or to check them. */
+    bool is_uncached = strcmp(job->name, "owner") == 0 ||
+                       strncmp(job->name, "catalogue/", 10) == 0 ||
+                       strncmp(job->name, "h/", 2) == 0 || strncmp(job->name, "r/", 2) == 0;
+    bool uses_cache = self->cache != NULL && job->size != 0 && !job->avoids_cache && !is_uncached;
     int found = ERR_NOT_FOUND;
     if (uses_cache) {
         found = cache_get(self->cache, &part, &job->out, &job->object_size);

@@ -715,6 +715,16 @@ static void tell(const struct restore_all *self)
     }
 }
 
+/* Nothing says how many records a damaged object has had, or has known of. */
+static bool may_have_lost(const struct lost_live *live)
+{
+    bool may = recents_have_damage(live->recents);
+    for (size_t i = 0; i < live->count; i++) {
+        may = may || live->items[i].is_older;
+    }
+    return may;
+}
+
 static int show(const struct restore_all *self)
 {
     const struct lost_live *live = &self->live;
@@ -731,7 +741,11 @@ static int show(const struct restore_all *self)
     output_number(out, "existing", self->existing);
     output_number(out, "deleted", live->deleted);
     output_number(out, "not_uploaded", missing);
-    output_number(out, "lost", self->counts.lost);
+    if (self->counts.lost == 0 && may_have_lost(live)) {
+        output_unknown(out, "lost");
+    } else {
+        output_number(out, "lost", self->counts.lost);
+    }
     output_number(out, "refused", self->counts.refused);
     output_number(out, "unreadable", live->unreadable);
     output_number(out, "guessed", live->guessed);

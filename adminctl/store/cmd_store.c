@@ -1,4 +1,5 @@
 /* store: the object store, where old records are kept. */
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <openssl/crypto.h>
@@ -259,10 +260,11 @@ static const char KEEP_OLD_KEY[] =
 static const char GIVE_KEY[] =
     "give the cluster the key that you have saved: `adminctl store take-over --key FILE --yes`";
 
-/* Does a master key open what a restore of this cluster would read? Owns nothing. Leaves the
- * streams' own damaged and missing objects to their leaders, which upload them again. */
+/* Does a master key open what a restore of this cluster would read? Owns nothing. The leaders of
+ * the streams have mended their own objects before, if they could. */
 
 static const char GIVE_OBJECT[] = "let the store give this object";
+static const char LET_UPLOAD[] = "repeat the command when `adminctl store ship --wait` succeeds";
 
 /* Streams that were deleted or not restored are left out. */
 static int check_streams(struct ctl *ctl, struct span masters, const struct lost_copy *copy,
@@ -287,6 +289,9 @@ static int check_streams(struct ctl *ctl, struct span masters, const struct lost
                                    error == ERR_DENIED ? remedy : GIVE_OBJECT,
                                    "a restore could not read the stream %s",
                                    entry != NULL ? entry->path : "in this object");
+        } else if (result == 0 && entry != NULL && (error != 0 || stream.is_older)) {
+            result = ctl_fail_with(ERR_TIER_UNAVAILABLE, folders.items[i].heads[0], LET_UPLOAD,
+                                   "the newest state of the stream %s is damaged", entry->path);
         }
         lost_stream_release(&stream);
     }
@@ -294,27 +299,67 @@ static int check_streams(struct ctl *ctl, struct span masters, const struct lost
     return result;
 }
 
-static int check_catalogue(const struct lost_copy *copy, const char *remedy)
+/* raftd has begun to compare both copies when the store was tested, and writes them again if one
+ * differs. Wait for that. *ret_waits: it must not write yet. */
+static int read_catalogue(struct ctl *ctl, struct span masters, struct lost_copy *ret_copy,
+                          bool *ret_waits)
 {
-    if (copy->error == ERR_NOT_FOUND) {
-        ctl_note("the store has no copy of the catalogue yet: `adminctl store ship --wait` waits "
-                 "for it");
+    enum { LOOK_MS = 200, MEND_MS = 20000, OTHER_KEY_MS = 1000 };
+    LOCAL_BUF(wait);
+    struct uuid cluster;
+    uint64_t began_ms = ctl_now_ms();
+    int result = lost_own_cluster(ctl, &cluster);
+    while (result == 0) {
+        result = store_require(ctl, &wait);
+        result = result == 0 ? lost_copy_read(ctl, masters, &cluster, ret_copy) : result;
+        int error = ret_copy->error != 0 ? ret_copy->error : ret_copy->spare_error;
+        bool is_damaged = error == ERR_CORRUPT || error == ERR_NOT_FOUND;
+        if (error == 0 || wait.size != 0 ||
+            ctl_now_ms() - began_ms > (is_damaged ? MEND_MS : OTHER_KEY_MS)) {
+            break;
+        }
+        lost_copy_release(ret_copy);
+        (void) poll(NULL, 0, LOOK_MS); /* a signal only shortens the pause */
     }
-    if (copy->error == 0 || copy->error == ERR_NOT_FOUND) {
+    *ret_waits = wait.size != 0;
+    return result;
+}
+
+static int check_catalogue(const struct lost_copy *copy, bool waits, const char *remedy)
+{
+    int error = copy->error != 0 ? copy->error : copy->spare_error;
+    if (error == ERR_NOT_FOUND && waits) {
+        ctl_note("the store lacks a copy of the catalogue so far: `adminctl store ship --wait` "
+                 "waits for it");
+        return 0;
+    }
+    if (error == 0) {
         return 0;
     }
     return ctl_fail_with(ERR_TIER_UNAVAILABLE, (const char *) copy->problem.data,
-                         copy->error == ERR_DENIED ? remedy
-                         : copy->error == ERR_CORRUPT
-                             ? "delete this object: the cluster then writes it again"
-                             : GIVE_OBJECT,
-                         "a restore could not read the catalogue");
+                         error == ERR_DENIED             ? remedy
+                         : error == ERR_TIER_UNAVAILABLE ? GIVE_OBJECT
+                                                         : LET_UPLOAD,
+                         "a restore could not read %sthe catalogue",
+                         copy->error == 0 ? "one of the two copies of " : "");
 }
 
-static int check_recent_changes(struct ctl *ctl)
+/* Nobody knows which streams a damaged object has had. So it can only be replaced if this command
+ * reaches all streams of the store. */
+static int check_recent_changes(struct ctl *ctl, const struct lost_copy *copy)
 {
     struct recents *recents = NULL;
+    bool reaches_all = ctl->namespace_ == NULL && copy->list != NULL &&
+                       (copy->list->restored == NULL || copy->list->restored->streams);
     int result = recents_read(ctl, &recents);
+    if (result == 0 && reaches_all && recents_have_damage(recents)) {
+        ctl_note("all streams are uploaded now, to replace these objects:%s",
+                 recents_problems(recents));
+        recents_destroy(&recents);
+        result = store_ship_all(ctl, true);
+        result = result == 0 ? store_missing_sweep(ctl) : result;
+        result = result == 0 ? recents_read(ctl, &recents) : result;
+    }
     if (result == 0 && recents_problems(recents)[0] != '\0') {
         result = ctl_fail_with(ERR_TIER_UNAVAILABLE, recents_problems(recents),
                                "run `adminctl store ship --wait`. When it has succeeded, delete "
@@ -330,14 +375,14 @@ static int check_recent_changes(struct ctl *ctl)
  * printing the error. `remedy` is for a key that does not fit. */
 static int key_check_run(struct ctl *ctl, struct span masters, const char *remedy)
 {
-    struct uuid cluster;
     struct lost_copy copy = {0};
-    int result = lost_own_cluster(ctl, &cluster);
-    result = result == 0 ? lost_copy_read(ctl, masters, &cluster, &copy) : result;
-    result = result == 0 ? check_catalogue(&copy, remedy) : result;
+    bool waits = false;
+    int result = read_catalogue(ctl, masters, &copy, &waits);
+    result = result == 0 ? check_catalogue(&copy, waits, remedy) : result;
     result = result == 0 ? check_streams(ctl, masters, &copy, remedy) : result;
+    result = result == 0 ? check_recent_changes(ctl, &copy) : result;
     lost_copy_release(&copy);
-    return result == 0 ? check_recent_changes(ctl) : result;
+    return result;
 }
 
 /* Check the keys of a file, or else the key that `store key` prints. */

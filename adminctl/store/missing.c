@@ -7,13 +7,12 @@
 
 #include "common/base/backoff.h"
 #include "common/base/err.h"
+#include "common/wire/store_check.h"
 
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
 
 enum {
-    CHECK_NEWEST = 1, /* Describe.check */
-    CHECK_ALL = 2,
     LOOK_MS_MAX = 200,
     START_MS = 3000, /* a node that has just started may not reach the store yet */
     HEAD_MS = 10000, /* how long to wait for a state that is uploaded again */
@@ -34,10 +33,9 @@ static int ask_check(struct ctl *ctl, const char *name, uint32_t check,
     return result;
 }
 
-int store_missing_find(struct ctl *ctl, const char *name, bool reads_all,
+static int await_check(struct ctl *ctl, const char *name, uint32_t check,
                        Railgun__DescribeOk **ret_answer)
 {
-    uint32_t check = reads_all ? CHECK_ALL : CHECK_NEWEST;
     bool is_asked = false;
     uint64_t term = 0;
     int head_ms = 0;
@@ -60,6 +58,12 @@ int store_missing_find(struct ctl *ctl, const char *name, bool reads_all,
         SCAN_FREE(ret_answer);
         (void) poll(NULL, 0, look_ms); /* a shorter pause does no harm */
     }
+}
+
+int store_missing_find(struct ctl *ctl, const char *name, bool reads_all,
+                       Railgun__DescribeOk **ret_answer)
+{
+    return await_check(ctl, name, reads_all ? STORE_CHECK_ALL : STORE_CHECK_NEWEST, ret_answer);
 }
 
 int store_missing_say(const struct ctl *ctl, const char *name, const Railgun__StreamInfo *info)
@@ -93,7 +97,7 @@ static int check_stream(void *ud, struct ctl *ctl, const char *name)
     }
     if (answer->stream->check_failed) {
         result =
-            ctl_fail_with(ERR_TIER_UNAVAILABLE, "its leader cannot read them",
+            ctl_fail_with(ERR_TIER_UNAVAILABLE, "its leader cannot read them, or upload them again",
                           "`adminctl cluster status` or the log of that node says why", "cannot %s",
                           namespaces_what(ctl, "check the objects of", name, what));
     } else {
@@ -108,4 +112,20 @@ int store_missing_check_all(struct ctl *ctl)
     int found = 0;
     int result = namespaces_each_stream(ctl, check_stream, &found);
     return result != 0 ? result : found;
+}
+
+/* The leader of any one stream does it. */
+static int sweep(void *ud, struct ctl *ctl, const char *name)
+{
+    bool *is_done = ud;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    int result = *is_done ? 0 : await_check(ctl, name, STORE_CHECK_SWEEP, &answer);
+    *is_done = result == 0;
+    return result == CTL_NOT_FOUND ? 0 : result;
+}
+
+int store_missing_sweep(struct ctl *ctl)
+{
+    bool is_done = false;
+    return namespaces_each_stream(ctl, sweep, &is_done);
 }

@@ -18,5 +18,7 @@ int store_missing_find(struct ctl *ctl, const char *name, bool reads_all,
 int store_missing_say(const struct ctl *ctl, const char *name, const Railgun__StreamInfo *info);
 /* Both, for all streams of all namespaces. */
 int store_missing_check_all(struct ctl *ctl);
+/* Let the cluster delete the damaged objects with recent changes. Upload all streams first. */
+int store_missing_sweep(struct ctl *ctl);
 
 #endif

@@ -39,9 +39,10 @@ int lost_walk(struct ctl *ctl, const char *folder, const char *after, lost_name_
     return result;
 }
 
-int lost_read(struct ctl *ctl, const char *name, uint64_t begin, size_t size, struct buf *out,
-              char **ret_problem)
+static int read_bytes(struct ctl *ctl, const char *name, uint64_t begin, size_t size,
+                      struct lost_object *object)
 {
+    struct buf *out = &object->content;
     while (out->size < size) {
         LOCAL_MESSAGE(Railgun__ClusterOk, answer);
         LOCAL_MESSAGE(Railgun__Error, refusal);
@@ -50,9 +51,10 @@ int lost_read(struct ctl *ctl, const char *name, uint64_t begin, size_t size, st
         int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
         if (error == ERR_TIER_UNAVAILABLE) {
             bool has_reason = refusal != NULL && refusal->detail != NULL;
-            *ret_problem = mem_strdup(has_reason ? refusal->detail : err_text(error));
+            object->problem = mem_strdup(has_reason ? refusal->detail : err_text(error));
         }
-        if (error == ERR_TIER_UNAVAILABLE || error == ERR_NOT_FOUND) { /* it was just deleted */
+        object->is_missing = error == ERR_NOT_FOUND;
+        if (error == ERR_TIER_UNAVAILABLE || error == ERR_NOT_FOUND) {
             return 0;
         }
         if (error != 0) {
@@ -67,37 +69,59 @@ int lost_read(struct ctl *ctl, const char *name, uint64_t begin, size_t size, st
     return 0;
 }
 
-enum { OBJECT_BYTES_MAX = 64 << 20 };
+int lost_read(struct ctl *ctl, const char *name, uint64_t begin, size_t size, struct buf *out,
+              char **ret_problem)
+{
+    struct lost_object object = {.content = *out, .problem = *ret_problem};
+    int result = read_bytes(ctl, name, begin, size, &object);
+    *out = object.content;
+    *ret_problem = object.problem;
+    return result;
+}
+
+int lost_read_whole(struct ctl *ctl, const char *name, struct lost_object *ret_object)
+{
+    enum { OBJECT_BYTES_MAX = 128 << 20 };
+    *ret_object = (struct lost_object){0};
+    return read_bytes(ctl, name, 0, OBJECT_BYTES_MAX, ret_object);
+}
+
+void lost_object_release(struct lost_object *self)
+{
+    buf_release(&self->content);
+    MEM_FREE(self->problem);
+}
 
 struct reading {
     struct ctl *ctl;
     struct recents *recents;
-    bool lacks; /* an object was empty, or was deleted meanwhile */
+    bool lacks; /* an object was deleted meanwhile */
     int result;
 };
 
 static bool read_object(void *ud, const char *name)
 {
     struct reading *self = ud;
-    LOCAL_BUF(object);
-    char *problem = NULL;
+    struct lost_object object;
+    int error = 0;
     if (!recents_lack(self->recents, span_of(name))) {
         return true;
     }
-    self->result = lost_read(self->ctl, name, 0, OBJECT_BYTES_MAX, &object, &problem);
-    self->lacks = self->lacks || (problem == NULL && object.size == 0);
-    if (problem != NULL) {
-        recents_add_problem(self->recents, name, problem);
-        buf_reset(&object);
+    self->result = lost_read_whole(self->ctl, name, &object);
+    if (object.is_missing) {
+        self->lacks = true;
+    } else if (object.problem != NULL) {
+        recents_add_problem(self->recents, name, object.problem);
+    } else if (self->result == 0) {
+        error = recents_add(self->recents, name, buf_span(&object.content));
     }
-    int error = self->result == 0 ? recents_add(self->recents, name, buf_span(&object)) : 0;
     if (error != 0) {
         self->result = ctl_refuse(ERR_IO,
                                   "the recent changes do not fit into a temporary file: %s. Set "
                                   "TMPDIR to a folder with more room",
                                   err_reason(error));
     }
-    mem_free(problem);
+    lost_object_release(&object);
     return self->result == 0;
 }
 

@@ -25,6 +25,15 @@ int lost_walk(struct ctl *ctl, const char *folder, const char *after, lost_name_
 int lost_read(struct ctl *ctl, const char *name, uint64_t begin, size_t size, struct buf *out,
               char **ret_problem);
 
+struct lost_object {
+    struct buf content;
+    bool is_missing;
+    char *problem; /* why the store does not give it now; else NULL */
+};
+/* Release the object in any case. */
+int lost_read_whole(struct ctl *ctl, const char *name, struct lost_object *ret_object);
+void lost_object_release(struct lost_object *self);
+
 /* Read all objects with recent changes (common/chunk/recents.h) for a restore. Owns nothing between
  * calls. Destroy the result in any case. Returns 0, or an exit code after printing the error. */
 int recents_read(struct ctl *ctl, struct recents **ret_recents);

@@ -18,7 +18,6 @@
 #include "adminctl/store/store.h"
 
 enum {
-    COPY_MAX = 128 << 20,
     OWNER_MAX = 4096,
     READS_MAX = 3, /* a cluster that still runs may replace the copy while it is read */
     LOOK_MS = 50,
@@ -150,14 +149,14 @@ bool lost_predecessor(const Railgun__StoreRestored *restored, struct uuid *ret_c
 static int read_name(struct ctl *ctl, struct span masters, const char *name,
                      struct lost_copy *ret_copy)
 {
-    LOCAL_BUF(object);
-    char *refusal = NULL;
-    int result = lost_read(ctl, name, 0, COPY_MAX, &object, &refusal);
+    struct lost_object object;
+    int result = lost_read_whole(ctl, name, &object);
+    const char *refusal = object.problem;
     int error = result != 0 || refusal != NULL ? ERR_TIER_UNAVAILABLE
-                : object.size == 0             ? ERR_NOT_FOUND
+                : object.is_missing            ? ERR_NOT_FOUND
                                                : 0;
     if (error == 0) {
-        error = stream_head_read(masters, buf_span(&object), &ret_copy->content);
+        error = stream_head_read(masters, buf_span(&object.content), &ret_copy->content);
         error = error == 0 ? parse(ret_copy) : error == ERR_DENIED ? error : ERR_CORRUPT;
     }
     if (error != 0) {
@@ -168,7 +167,7 @@ static int read_name(struct ctl *ctl, struct span masters, const char *name,
                    : error == ERR_NOT_FOUND ? "it is missing"
                                             : "it is damaged, or needs another master key");
     }
-    mem_free(refusal);
+    lost_object_release(&object);
     return result;
 }
 
@@ -204,6 +203,11 @@ int lost_copy_read(struct ctl *ctl, struct span masters, const struct uuid *clus
     bool second = is_second_better(&copies[0], &copies[1]);
     *ret_copy = copies[second];
     ret_copy->cluster = *cluster;
+    if (ret_copy->list != NULL) { /* it is intact, and its release writes both names */
+        ret_copy->spare_error = copies[!second].error;
+        buf_append(&ret_copy->problem, buf_span(&copies[!second].problem));
+        (void) buf_text(&ret_copy->problem); /* adds the NUL */
+    }
     lost_copy_release(&copies[!second]);
     return result;
 }

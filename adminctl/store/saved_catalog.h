@@ -29,6 +29,7 @@ struct lost_copy {
     /* 0, ERR_NOT_FOUND, ERR_CORRUPT, ERR_DENIED: it needs another master key, or
      * ERR_TIER_UNAVAILABLE */
     int error;
+    int spare_error;    /* the same for its other name, if `error` is 0 */
     struct buf problem; /* the object and the reason */
     struct buf content;
     uint64_t revision;

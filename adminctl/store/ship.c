@@ -182,7 +182,7 @@ static const struct option_spec store_ship_specs[] = {
     {"wait", 0, OPTION_FLAG, &given_waits, NULL, "return when all these records are there"},
 };
 
-static int store_ship(struct ctl *ctl)
+int store_ship_all(struct ctl *ctl, bool waits)
 {
     struct ships streams = {.said_left = UINT64_MAX,
                             .say_ms = isatty(STDERR_FILENO) == 1 ? TERMINAL_MS : SAY_MS};
@@ -191,10 +191,10 @@ static int store_ship(struct ctl *ctl)
         ctl_note("%s", buf_text(&streams.wait));
     }
     int left_out = result == 0 ? namespaces_each_stream(ctl, begin_stream, &streams) : 0;
-    while (result == 0 && given_waits && streams.done < streams.count) {
+    while (result == 0 && waits && streams.done < streams.count) {
         result = wait_for_namespace(ctl, &streams);
     }
-    result = result == 0 && given_waits ? lost_copy_wait(ctl) : result;
+    result = result == 0 && waits ? lost_copy_wait(ctl) : result;
     for (size_t i = 0; i < streams.count; i++) {
         mem_free(streams.items[i].name);
         mem_free(streams.items[i].namespace_);
@@ -202,6 +202,11 @@ static int store_ship(struct ctl *ctl)
     mem_free(streams.items);
     buf_release(&streams.wait);
     return result != 0 ? result : left_out != 0 ? left_out : streams.lost;
+}
+
+static int store_ship(struct ctl *ctl)
+{
+    return store_ship_all(ctl, given_waits);
 }
 
 /* What is left of some streams in the store. */

@@ -22,6 +22,9 @@ int store_use(struct ctl *ctl, const char *url, Railgun__Cluster *request,
  * `ret_wait` gets the reason if uploads have to wait, else "". It may be NULL. */
 int store_require(struct ctl *ctl, struct buf *ret_wait);
 
+/* Upload all streams, as `store ship` does. Returns 0, or an exit code after printing the error. */
+int store_ship_all(struct ctl *ctl, bool waits);
+
 /* Wait until all objects of these streams are deleted in the store, as long as some are being
  * deleted. Returns 0, or an exit code after printing the error. */
 int store_wait_erased(struct ctl *ctl, const struct uuid *streams, size_t count);

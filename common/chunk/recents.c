@@ -64,6 +64,11 @@ const char *recents_problems(struct recents *self)
     return buf_text(&self->text);
 }
 
+bool recents_have_damage(const struct recents *self)
+{
+    return hash_count(self->damaged) != 0;
+}
+
 /* --- objects --- */
 
 struct recents *recents_new(const char *folder)
@@ -120,7 +125,7 @@ int recents_add(struct recents *self, const char *name, struct span object)
         known = mem_strdup(name);
         (void) hash_put(self->names, span_of(known), known); /* it was not there */
     }
-    while (object.size != 0 && recent_next(&reader, &part)) {
+    while (recent_next(&reader, &part)) {
         add_part(self, &part, self->size + (uint64_t) (part.stored.data - object.data));
     }
     if (reader.is_damaged) {

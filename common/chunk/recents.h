@@ -20,11 +20,12 @@ void recents_destroy(struct recents **self);     /* accepts NULL */
 
 /* Is this the name of such an object, and was it not added yet, or only damaged? */
 bool recents_lack(const struct recents *self, struct span name);
-/* `object` is empty if it cannot be read. Returns 0, or an error of the temporary file. */
+/* An empty object is damaged. Returns 0, or an error of the temporary file. */
 int recents_add(struct recents *self, const char *name, struct span object);
 void recents_add_problem(struct recents *self, const char *name, const char *problem);
 /* Lines with the objects that are damaged, or that the store does not give now; "": none. */
 const char *recents_problems(struct recents *self);
+bool recents_have_damage(const struct recents *self);
 
 /* The newest part of this stream; NULL: it has none. */
 const struct recent_state *recents_newest(const struct recents *self, const struct uuid *id);

@@ -49,9 +49,14 @@ void snapshot_make(struct snapshot *self, struct stream *stream)
     stream->state_bytes = self->content.size - min_u64(self->content.size, stream->outbox.bytes);
 }
 
+bool snapshot_stores_outputs(const struct stream *stream)
+{
+    return stream->outbox.bytes <= STORED_OUTPUTS_BYTES_MAX;
+}
+
 void snapshot_make_for_store(struct snapshot *self, struct stream *stream)
 {
-    make(self, stream, stream->outbox.bytes <= STORED_OUTPUTS_BYTES_MAX);
+    make(self, stream, snapshot_stores_outputs(stream));
     int error = groups_visit_unused(self->stream->groups, snapshot_put_group, &self->content);
     INVARIANT(error == 0);
     VIEW_WRITE(&self->content, state_content, WITH(saved_us, clocks_real_us(self->stream->logd)),

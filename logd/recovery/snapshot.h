@@ -20,9 +20,10 @@ struct snapshot {
 
 /* Make a snapshot of the stream's current state. */
 void snapshot_make(struct snapshot *self, struct stream *stream);
-/* The same for the object store: without the records in the outbox, but with the groups that only
- * the catalogue has. */
+/* The same for the object store: also with the groups that only the catalogue has. */
 void snapshot_make_for_store(struct snapshot *self, struct stream *stream);
+/* Does such a snapshot have the records in the outbox? Not if they are too many. */
+bool snapshot_stores_outputs(const struct stream *stream);
 /* Propose the remaining parts. Returns 0 when all are proposed, or an error of replica_propose:
  * continue later, or drop the snapshot. */
 int snapshot_go_on(struct snapshot *self);

@@ -3,6 +3,7 @@
 #include "logd/ship/lag.h"
 
 #include "common/chunk/recent.h"
+#include "common/wire/store_check.h"
 #include "logd/base/clocks.h"
 #include "logd/ship/parts.h"
 #include "logd/ship/pending.h"
@@ -14,6 +15,8 @@
 enum {
     INTERVALS = 3, /* in max_lag: one to wait, the others for a restart, an election or a retry */
     LOOKS = 10,    /* in an interval, at least */
+    CHECK_LOOK_MS = 50, /* between looks while a command waits */
+    CHECK_MS = 60000,   /* how long a check waits for uploads, and how long its result counts */
 };
 
 enum stage {
@@ -42,6 +45,11 @@ struct lag {
     size_t count;
     size_t begin; /* the first one of this object */
     size_t next;
+    bool is_renewing; /* the store has lost changes, and not all were uploaded again */
+    /* the last check that was asked for: */
+    struct hash64 *askers; /* streams by log group */
+    bool is_checking;
+    uint64_t check_until_ms;
 };
 
 static uint64_t interval_ms(const struct lag *self)
@@ -89,7 +97,7 @@ static void on_written(void *ud, int error)
     }
     ++*self->objects;
     self->has_told = false;
-    sweeper_note_written(self->sweeper, self->writing.name);
+    sweeper_note_written(self->sweeper, &self->writing);
     begin_object(self);
 }
 
@@ -187,6 +195,65 @@ static void on_heads(void *ud, int error)
     begin_object(self);
 }
 
+/* --- lost objects --- */
+
+/* A command asks for one stream after the other. So a check serves each stream once. */
+void lag_check(struct lag *self, struct stream *stream, uint32_t check)
+{
+    bool sweeps = check == STORE_CHECK_SWEEP;
+    if ((check != STORE_CHECK_NEWEST && !sweeps) || !wheel_timer_is_running(&self->timer) ||
+        !may_upload(self)) {
+        return;
+    }
+    if (sweeps || hash64_get(self->askers, stream->log_group) != NULL ||
+        loop_now_ms(self->logd->loop) >= self->check_until_ms) {
+        hash64_destroy(&self->askers);
+        self->askers = hash64_new();
+        self->is_checking = true;
+        sweeper_check(self->sweeper, sweeps ? PATROL_ALL : PATROL_OWN);
+        loop_timer_start(self->logd->loop, &self->timer, 0);
+    }
+    (void) hash64_put(self->askers, stream->log_group, stream); /* it was not there */
+    stream->ship.is_checking_recent = self->is_checking;
+    stream->ship.check_failed = false;
+}
+
+static void end_check(struct lag *self, bool has_failed)
+{
+    self->is_checking = false;
+    STREAM_EACH (self->logd, stream) {
+        struct ship_state *ship = &stream->ship;
+        ship->check_failed = ship->check_failed || (ship->is_checking_recent && has_failed);
+        ship->is_checking_recent = false;
+    }
+}
+
+static void look_at_check(struct lag *self)
+{
+    uint64_t now_ms = loop_now_ms(self->logd->loop);
+    int error = may_upload(self) ? sweeper_check_error(self->sweeper) : ERR_TIER_UNAVAILABLE;
+    if (error == ERR_INCOMPLETE) {
+        self->check_until_ms = now_ms + CHECK_MS;
+    } else if (error != 0 || !self->is_renewing || now_ms >= self->check_until_ms) {
+        end_check(self, error != 0 || self->is_renewing);
+    }
+}
+
+/* A damaged object may also have had streams that others lead now. They upload these within
+ * max_lag, or say that they are behind. */
+static void mend(struct lag *self)
+{
+    self->is_renewing = self->is_renewing && !pendings_are_renewed(self->pendings);
+    if (sweeper_has_damaged(self->sweeper) && may_upload(self) &&
+        pendings_are_renewed(self->pendings) &&
+        pendings_settled_ms(self->pendings) >= store_max_lag_ms(self->store)) {
+        sweeper_sweep_damaged(self->sweeper);
+    }
+    if (self->is_checking) {
+        look_at_check(self);
+    }
+}
+
 /* --- turns --- */
 
 static void begin(struct lag *self)
@@ -216,24 +283,28 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     struct lag *self = ud;
     struct logd *logd = self->logd;
     if (interval_ms(self) == 0) { /* the store was unset */
+        end_check(self, true);
         return;
     }
     bool has_lost = sweeper_look(self->sweeper);
     if (has_lost) {
         log_warn("the object store has lost recent changes", "%s",
                  "action=\"they are uploaded again\"");
+        self->is_renewing = true;
+        self->pause_until_ms = 0;
     }
     if (has_lost || self->address != store_address_hash(self->store)) {
         self->address = store_address_hash(self->store);
         pendings_forget(self->pendings);
     }
-    if (pendings_look(self->pendings, interval_ms(self)) && self->stage == IDLE &&
-        may_upload(self) && loop_now_ms(logd->loop) >= self->pause_until_ms) {
+    bool is_due = pendings_look(self->pendings, interval_ms(self)) || has_lost;
+    if (is_due && self->stage == IDLE && may_upload(self) &&
+        loop_now_ms(logd->loop) >= self->pause_until_ms) {
         begin(self);
     }
-    uint64_t look_ms = interval_ms(self) / LOOKS;
-    loop_timer_start(logd->loop, timer,
-                     look_ms < logd->options.ship_look_ms ? look_ms : logd->options.ship_look_ms);
+    mend(self);
+    uint64_t look_ms = self->is_checking ? CHECK_LOOK_MS : interval_ms(self) / LOOKS;
+    loop_timer_start(logd->loop, timer, min_u64(look_ms, logd->options.ship_look_ms));
 }
 
 void lag_turn(struct lag *self)
@@ -284,6 +355,7 @@ static void lag_on_end(void *ud)
     listing_release(&self->listing);
     writing_release(&self->writing);
     mem_free(self->due);
+    hash64_destroy(&self->askers);
 }
 
 struct lag *lag_new(struct logd *logd)
@@ -293,6 +365,7 @@ struct lag *lag_new(struct logd *logd)
     self->logd = logd;
     self->store = shipper_store(logd->shipper);
     self->sweeper = sweeper_new(logd);
+    self->askers = hash64_new();
     self->listing =
         (struct listing){.store = self->store, .visit = on_head, .done = on_heads, .ud = self};
     self->writing = (struct writing){.store = self->store, .done = on_written, .ud = self};

@@ -2,7 +2,9 @@
  *
  * Three times within this time, the changes of all streams that this node leads go into one object
  * (common/chunk/recent.h). The uploader (upload.h) is asked instead if a stream has many new
- * records, or no head in the store yet. sweep.h deletes these objects again. */
+ * records, or no head in the store yet. sweep.h deletes these objects again.
+ *
+ * If the store loses or damages one of them, each stream begins a new series. */
 #ifndef LOGD_SHIP_LAG_H
 #define LOGD_SHIP_LAG_H
 
@@ -10,11 +12,16 @@
 
 struct lag;
 struct logd;
+struct stream;
 
 struct lag *lag_new(struct logd *logd); /* after the shipper */
 
 /* Call it at the end of each turn. */
 void lag_turn(struct lag *self);
+
+/* Check and mend these objects, if this Describe.check asks for it. The stream has
+ * `ship.is_checking_recent` meanwhile. */
+void lag_check(struct lag *self, struct stream *stream, uint32_t check);
 
 /* The age of the oldest change that is not in the store, in seconds, if it is older than
  * `store.max_lag`; else 0. */

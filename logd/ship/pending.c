@@ -24,7 +24,8 @@ struct pendings {
     /* The same of the process before this one. It counts for the streams that this node leads at
      * once: those without other replicas. */
     uint64_t inherited_us;
-    uint64_t written_us; /* what the file has */
+    uint64_t written_us;   /* what the file has */
+    uint64_t unsettled_ms; /* when another stream last had a new leader, or none; 0: never */
 };
 
 /* --- the file --- */
@@ -164,12 +165,31 @@ static void begin_series(struct pendings *self, struct pending *pending, uint64_
     }
 }
 
+/* This node does not upload the stream. `is_new`: at the last look, it did. */
+static void look_at_leader(struct pendings *self, struct pending *pending, bool is_new)
+{
+    const struct stream *stream = pending->stream;
+    if (stream_is_gone(stream) || stream->is_restoring || (stream->is_removed && !is_new)) {
+        return;
+    }
+    bool is_led = stream->replica != NULL && !stream_leads(stream) &&
+                  replica_leader(stream->replica).node != 0;
+    uint64_t term = is_led ? replica_term(stream->replica) : 0;
+    if (term == 0 || term != pending->term) {
+        self->unsettled_ms = loop_now_ms(self->logd->loop);
+    }
+    pending->term = term;
+}
+
 static void look_at(struct pendings *self, struct pending *pending, uint64_t now_us)
 {
     uint64_t facts = facts_of(self, pending->stream);
     bool is_new = facts != pending->facts;
     if (is_new) {
         begin_series(self, pending, facts);
+    }
+    if (facts == 0) {
+        look_at_leader(self, pending, is_new);
     }
     if (pending->asked.series != 0 && !pending->stream->ship.wants_head) {
         end_asking(self, pending);
@@ -214,6 +234,27 @@ void pendings_forget(struct pendings *self)
     HASH64_EACH (struct pending, pending, self->streams) {
         pending->head = HEAD_UNKNOWN;
     }
+}
+
+static bool is_renewed(const struct pending *self)
+{
+    return (self->head == HEAD_STORED && self->stored.series == self->series) || is_in_head(self);
+}
+
+bool pendings_are_renewed(const struct pendings *self)
+{
+    HASH64_EACH (const struct pending, pending, self->streams) {
+        if (pending->facts != 0 && !is_renewed(pending)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+uint64_t pendings_settled_ms(const struct pendings *self)
+{
+    return self->unsettled_ms != 0 ? loop_now_ms(self->logd->loop) - self->unsettled_ms
+                                   : UINT64_MAX;
 }
 
 uint64_t pendings_age_ms(const struct pendings *self)

@@ -32,6 +32,7 @@ struct pending {
     struct stream *stream;
     uint64_t facts;  /* a new series begins when they change; 0: another node leads */
     uint64_t series; /* random */
+    uint64_t term;   /* of the other node that leads; 0: none does */
     enum pending_head head;
     struct pending_moment stored;  /* the store has this state, if it is of this series */
     struct pending_moment asked;   /* an upload of the stream's own objects; series 0: none */
@@ -48,6 +49,11 @@ struct pendings *pendings_new(struct logd *logd);
 bool pendings_look(struct pendings *self, uint64_t interval_ms);
 /* The store may lack what was written there. */
 void pendings_forget(struct pendings *self);
+/* Does the store have each stream that this node leads, without the objects of earlier series? Ask
+ * right after a look. */
+bool pendings_are_renewed(const struct pendings *self);
+/* For how long each of the other streams here has had its leader, which has a series of its own. */
+uint64_t pendings_settled_ms(const struct pendings *self);
 /* The age of the oldest change, as of the last look; 0: there is none. */
 uint64_t pendings_age_ms(const struct pendings *self);
 /* How many streams have changes that are not in the store now. */

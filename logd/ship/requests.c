@@ -94,6 +94,7 @@ void writing_start(struct writing *self, struct buf *content)
 {
     size_t size = 0;
     uint8_t *bytes = buf_detach(content, &size);
+    self->bytes = size;
     self->content.owner = payload_wrap(bytes, size, mem_free, bytes);
     if (self->content.owner == NULL) {
         mem_free(bytes);

@@ -26,6 +26,7 @@ struct writing {
     void *ud;
     char name[CHUNK_OBJECT_NAME_BYTES];
     struct slice content;
+    uint64_t bytes; /* of the content, also afterwards */
 };
 /* Write the object `name`, if the store is usable. Takes the content, and leaves `content`
  * empty. */

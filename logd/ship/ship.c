@@ -2,6 +2,7 @@
  * work. */
 #include "logd/ship/ship.h"
 
+#include "common/wire/store_check.h"
 #include "logd/ship/audit.h"
 #include "logd/ship/clean.h"
 #include "logd/ship/due.h"
@@ -118,7 +119,8 @@ void shipper_take_request(struct shipper *self, struct stream *stream, bool ship
         shipper_ship(self, stream);
     }
     if (ships || check != 0) {
-        auditor_check(self->auditor, stream, check > 1 ? SHIP_CHECK_ALL : SHIP_CHECK_NEWEST);
+        auditor_check(self->auditor, stream,
+                      check == STORE_CHECK_ALL ? SHIP_CHECK_ALL : SHIP_CHECK_NEWEST);
     }
 }
 

@@ -29,7 +29,7 @@ struct head { /* the newest one of a stream */
 
 struct object {
     char name[CHUNK_OBJECT_NAME_BYTES];
-    uint64_t time_us;
+    bool stays_if_damaged;
     bool stays;
 };
 
@@ -44,12 +44,11 @@ struct sweeper {
     uint64_t swept_ms; /* the round after which everything was swept, see shipper_round_ms */
     uint64_t round_ms; /* the one after which it is being swept */
     bool has_lost;
-    /* this node's objects: */
-    struct hash64 *written; /* a set: hashes of the names that this process has written */
-    uint64_t expected;      /* so many of them must be in the list that is being read */
-    uint64_t listed;
-    uint64_t listed_bytes;
-    uint64_t oldest_us;
+    struct patrol *patrol;
+    enum patrol_reach wanted; /* of the next patrol */
+    enum patrol_reach reach;  /* of the last one */
+    int patrol_error;
+    bool has_damaged;
     /* the sweep: */
     struct hash *heads;
     struct buf objects; /* an array of struct object */
@@ -111,7 +110,7 @@ static void delete_next(struct sweeper *self)
         return;
     }
     const struct object *object = object_at(self, self->deleted++);
-    (void) hash64_remove(self->written, hash_bytes(span_of(object->name), 0)); /* if it is there */
+    patrol_note_deleted(self->patrol, object->name);
     if (!store_is_usable(self->store) ||
         store_remove(self->store, object->name, on_deleted, self) != 0) {
         end(self);
@@ -125,7 +124,7 @@ static void on_copied(void *ud, int error)
         end(self);
         return;
     }
-    sweeper_note_written(self, self->writing.name);
+    sweeper_note_written(self, &self->writing);
     delete_next(self);
 }
 
@@ -209,9 +208,8 @@ static void on_object(void *ud, enum bus_outcome outcome, const struct bus_messa
 {
     struct sweeper *self = ud;
     struct object *object = object_at(self, self->next);
-    object->stays =
-        request_error(outcome, reply) != 0 ||
-        (!recent_is_whole(reply->body.bytes) && object->time_us > days_ago_us(self, DAMAGED_DAYS));
+    object->stays = request_error(outcome, reply) != 0 ||
+                    (!recent_is_whole(reply->body.bytes) && object->stays_if_damaged);
     if (object->stays) {
         end_object(self);
         return;
@@ -278,10 +276,12 @@ static void on_name(void *ud, struct span name, uint64_t bytes)
     struct sweeper *self = ud;
     struct object object = {0};
     struct uuid disk;
-    if (!recent_parse_name(name, ".rgr", &disk, &object.time_us)) {
+    uint64_t time_us = 0;
+    if (!recent_parse_name(name, ".rgr", &disk, &time_us)) {
         return;
     }
-    if (uuid_equal(&disk, &self->logd->disk) || object.time_us < days_ago_us(self, OTHERS_DAYS)) {
+    if (uuid_equal(&disk, &self->logd->disk) || time_us < days_ago_us(self, OTHERS_DAYS)) {
+        object.stays_if_damaged = time_us > days_ago_us(self, DAMAGED_DAYS);
         (void) str_copy(object.name, sizeof(object.name), name); /* it fits */
         buf_append(&self->objects, span_make(&object, sizeof(object)));
     }
@@ -303,18 +303,45 @@ static void on_names(void *ud, int error)
     }
 }
 
-/* --- this node's objects --- */
+/* --- lost objects --- */
 
-static void on_own_name(void *ud, struct span name, uint64_t bytes)
+bool sweeper_has_damaged(const struct sweeper *self)
 {
-    struct sweeper *self = ud;
-    struct uuid disk;
-    uint64_t time_us = 0;
-    if (recent_parse_name(name, ".rgr", &disk, &time_us)) {
-        self->listed += hash64_get(self->written, hash_bytes(name, 0)) != NULL;
-        self->listed_bytes += bytes;
-        self->oldest_us = time_us < self->oldest_us ? time_us : self->oldest_us;
+    return self->has_damaged && !self->is_busy;
+}
+
+/* A deleted stream is not uploaded again, but can be restored during its grace period. Objects up
+ * to this time may have had records of one. */
+static uint64_t deleted_until_us(const struct sweeper *self)
+{
+    uint64_t until_us = 0;
+    STREAM_EACH (self->logd, stream) {
+        if (stream->closed && !stream->deleted && due_begin(stream) < stream->next_offset) {
+            until_us = max_u64(until_us, stream->last_ts_us + store_max_lag_ms(self->store) * 1000);
+        }
     }
+    return until_us;
+}
+
+void sweeper_sweep_damaged(struct sweeper *self)
+{
+    INVARIANT(sweeper_has_damaged(self));
+    uint64_t until_us = deleted_until_us(self);
+    WALK_EACH (const char, name, patrol_next_damaged, self->patrol) {
+        struct object object = {0};
+        struct uuid disk;
+        uint64_t time_us = 0;
+        if (!recent_parse_name(span_of(name), ".rgr", &disk, &time_us) || time_us <= until_us) {
+            continue;
+        }
+        (void) str_copy(object.name, sizeof(object.name), span_of(name)); /* it fits */
+        buf_append(&self->objects, span_make(&object, sizeof(object)));
+        log_warn("an object with recent changes is damaged",
+                 "object=%s action=\"it is deleted: its streams were uploaded again\"", name);
+    }
+    self->has_damaged = false;
+    self->round_ms = self->swept_ms; /* this is not the sweep of a round */
+    on_names(self, 0);
 }
 
 static bool is_round_young(const struct sweeper *self)
@@ -324,40 +351,39 @@ static bool is_round_young(const struct sweeper *self)
     return round_ms != 0 && loop_now_ms(logd->loop) < round_ms + logd->options.ship_ms / HOURS;
 }
 
-static void on_own_names(void *ud, int error)
+static void on_patrolled(void *ud, const struct patrol_result *result)
 {
     struct sweeper *self = ud;
     struct shipper *shipper = self->logd->shipper;
+    size_t cursor = 0;
     self->is_busy = false;
-    if (error != 0) {
-        return;
+    self->patrol_error = result->error != 0 ? ERR_TIER_UNAVAILABLE : 0;
+    self->has_lost = self->has_lost || result->has_lost;
+    self->has_damaged = result->error == 0 && patrol_next_damaged(self->patrol, &cursor) != NULL;
+    if (self->has_damaged && self->reach == PATROL_ALL) {
+        sweeper_sweep_damaged(self);
     }
-    self->has_lost = self->listed < self->expected;
-    if (self->has_lost) { /* all streams begin a new series */
-        hash64_destroy(&self->written);
-        self->written = hash64_new();
-    }
-    if ((shipper_round_ms(shipper) == 0 && self->oldest_us < days_ago_us(self, 1)) ||
-        (self->listed_bytes > OWN_BYTES_MAX && !is_round_young(self))) {
+    if ((shipper_round_ms(shipper) == 0 && result->oldest_us < days_ago_us(self, 1)) ||
+        (result->own_bytes > OWN_BYTES_MAX && !is_round_young(self))) {
         shipper_begin_round(shipper);
     }
 }
 
-static void list_own(struct sweeper *self)
+void sweeper_check(struct sweeper *self, enum patrol_reach reach)
 {
-    char folder[CHUNK_OBJECT_NAME_BYTES];
-    chunk_object_folder(&self->logd->disk, folder);
-    folder[0] = RECENT_FOLDER[0];
-    self->expected = hash64_count(self->written);
-    self->listed = 0;
-    self->listed_bytes = 0;
-    self->oldest_us = UINT64_MAX;
-    list(self, folder, on_own_name, on_own_names);
+    self->wanted = reach > self->wanted ? reach : self->wanted;
+    self->look_ms = 0;
 }
 
-void sweeper_note_written(struct sweeper *self, const char *name)
+int sweeper_check_error(const struct sweeper *self)
 {
-    (void) hash64_put(self->written, hash_bytes(span_of(name), 0), self); /* a set needs no value */
+    bool goes_on = self->wanted != PATROL_SOME || (self->is_busy && self->reach != PATROL_SOME);
+    return goes_on ? ERR_INCOMPLETE : self->patrol_error;
+}
+
+void sweeper_note_written(struct sweeper *self, const struct writing *written)
+{
+    patrol_note_written(self->patrol, written->name, written->bytes);
 }
 
 /* --- turns --- */
@@ -383,10 +409,14 @@ bool sweeper_look(struct sweeper *self)
     }
     self->look_ms = loop_now_ms(logd->loop) + store_max_lag_ms(self->store);
     self->round_ms = shipper_round_ms(logd->shipper);
-    if (self->round_ms != self->swept_ms && !(is_round_young(self) && is_uploading(logd))) {
+    self->reach = self->wanted;
+    self->wanted = PATROL_SOME;
+    if (self->reach == PATROL_SOME && self->round_ms != self->swept_ms &&
+        !(is_round_young(self) && is_uploading(logd))) {
         list(self, RECENT_FOLDER, on_name, on_names);
     } else {
-        list_own(self);
+        self->is_busy = true;
+        patrol_begin(self->patrol, self->reach);
     }
     return has_lost;
 }
@@ -395,7 +425,6 @@ static void sweeper_on_end(void *ud)
 {
     struct sweeper *self = ud;
     end(self);
-    hash64_destroy(&self->written);
     listing_release(&self->listing);
     writing_release(&self->writing);
 }
@@ -404,8 +433,8 @@ struct sweeper *sweeper_new(struct logd *logd)
 {
     struct sweeper *self = OWNER_NEW(logd->owner, struct sweeper);
     self->logd = logd;
-    self->written = hash64_new();
     self->store = shipper_store(logd->shipper);
+    self->patrol = patrol_new(logd, self->store, on_patrolled, self);
     self->deletes = metrics_counter(logd->options.metrics, "railgun_ship_deletes_total",
                                     "Objects deleted in the object store.");
     self->listing = (struct listing){.store = self->store, .ud = self};

@@ -29,6 +29,7 @@ struct ship_state {
 
     enum ship_check wants_check; /* a check that has not begun yet */
     bool is_checking;            /* until the check has ended, and what it found is mended */
+    bool is_checking_recent;     /* the same for the objects with recent changes */
     bool check_failed;           /* the store did not answer */
     uint64_t check_after_ms;     /* when to check again; 0: there is no need */
     uint64_t check_pause_ms;

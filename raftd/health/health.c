@@ -264,6 +264,12 @@ static void check_named_streams(struct decision *self, uint32_t node,
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__LARGE_SET && stream != NULL) {
             reasons_add_stream(self->reasons, about(REASON_REMOVED_SET_LARGE, 0),
                                "whose set of removed offsets takes over 16 MiB", stream->key);
+        } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_TOO_LARGE &&
+                   stream != NULL) {
+            reasons_add(self->reasons, about(REASON_STORE_BEHIND, node),
+                        "over 48 MiB of outputs wait in stream %s: they are not uploaded to the "
+                        "object store until their targets take them",
+                        stream->key);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__KEYS_FULL && stream != NULL) {
             reasons_add(self->reasons, about(REASON_KEYS_FULL, node),
                         "node %" PRIu32 " lacks memory for the keys of tables such as %s", node,

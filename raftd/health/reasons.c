@@ -63,7 +63,8 @@ static const struct {
                            "check the store, its address and its keys: adminctl store check"},
     [REASON_STORE_BEHIND] = {"store_behind", false,
                              "adminctl store status on node # says whether the store works; if "
-                             "so, read the log of its logd, or raise store.max_lag"},
+                             "so, read the log of its logd, or raise store.max_lag. If outputs "
+                             "wait, adminctl stream info says why"},
     [REASON_REMOVED_SET_LARGE] = {"removed_set_large", false,
                                   "spread the keys over several streams, or purge old records"},
     [REASON_OUTPUTS_WAIT] = {"outputs_wait", false,

@@ -206,6 +206,7 @@ static void on_checked(void *ud, enum bus_outcome outcome, const struct bus_mess
     } else if (check->address != NULL) {
         use(check, reply->meta);
     } else {
+        store_copy_doubt(claim_copy(raftd_claim(check->raftd)));
         answer(check->raftd, check->ticket, false);
     }
     if (!check->is_waiting) {

@@ -162,6 +162,15 @@ static void act(struct claim *self, enum ownership_step step)
         object_store_ask_owner(self->store, self->ownership.written, on_written, self) == 0;
 }
 
+/* A cluster that is being restored from the store, or was, must not get it through damage. */
+static bool may_replace_damaged(const struct claim *self)
+{
+    bool is_original = object_store_restored(self->store) == NULL &&
+                       catalog_stream_count(raftd_catalog(self->raftd)) != 0;
+    return self->ownership.state != OWNER_OTHER &&
+           (self->ownership.written[0] != '\0' || is_original);
+}
+
 static void on_found(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct claim *self = ud;
@@ -175,6 +184,9 @@ static void on_found(void *ud, enum bus_outcome outcome, const struct bus_messag
         (reply->body.bytes.size == 0 || str_copy(found, sizeof(found), reply->body.bytes) != 0)) {
         found[0] = '?'; /* not written by a cluster */
         found[1] = '\0';
+    }
+    if (may_replace_damaged(self) && ownership_is_damaged(&self->ownership, found)) {
+        found[0] = '\0'; /* as if it were missing */
     }
     struct ownership_marks marks = marks_of(self);
     bool is_confirmed = ownership_is_confirmed(&self->ownership, found);

@@ -24,7 +24,8 @@
 enum {
     TICK_MS = 1000,
     PAUSE_MS = 15000,
-    END_BYTES = 16, /* of an object: its tag, which differs each time */
+    END_BYTES = 16,        /* of an object: its tag, which differs each time */
+    LOOK_BYTES = 32 << 10, /* a look reads at most so much of each copy, on average */
 };
 
 struct version {
@@ -51,6 +52,10 @@ struct store_copy {
     struct buf object;
     uint64_t size; /* of the stored object */
     uint8_t end[END_BYTES];
+    uint64_t hash;
+    uint64_t looks_left; /* until the copies are read whole; the others read only their ends */
+    bool reads_whole;
+    bool is_doubted; /* read them whole as soon as possible */
 };
 
 /* --- the content --- */
@@ -207,6 +212,7 @@ static void write_copy(struct store_copy *self)
     }
     if (!self->is_stored && encrypt(self, buf_span(&content), &self->object) == 0) {
         self->size = self->object.size;
+        self->hash = hash_bytes(buf_span(&self->object), self->seed);
         memcpy(self->end, self->object.data + self->size - END_BYTES, END_BYTES);
         put(self);
     } else {
@@ -218,26 +224,33 @@ static void write_copy(struct store_copy *self)
 
 static void check(struct store_copy *self);
 
+static bool is_as_written(const struct store_copy *self, struct span found)
+{
+    return self->reads_whole ? hash_bytes(found, self->seed) == self->hash
+                             : span_equal(found, span_make(self->end, END_BYTES));
+}
+
 static void on_checked(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct store_copy *self = ud;
     self->is_busy = false;
-    if (outcome != BUS_OK || reply->status != 0 ||
-        !span_equal(reply->body.bytes, span_make(self->end, END_BYTES))) {
+    if (outcome != BUS_OK || reply->status != 0 || !is_as_written(self, reply->body.bytes)) {
         self->is_stored = false;
+        store_copy_write(self);
     } else if (++self->name < STREAM_HEAD_COPIES) {
         check(self);
     }
 }
 
-/* The object may be lost or cut off, or replaced by an earlier one that has arrived late. */
+/* The object may be lost or damaged, or replaced by an earlier one that has arrived late. */
 static void check(struct store_copy *self)
 {
     char name[CHUNK_OBJECT_NAME_BYTES];
     LOCAL_BUF(meta);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_TIER_GET};
     stream_head_copy_name(catalog_cluster(raftd_catalog(self->raftd)), self->name, name);
-    VIEW_WRITE(&meta, tier_get, WITH(name, span_of(name)), WITH(position, self->size - END_BYTES));
+    VIEW_WRITE(&meta, tier_get, WITH(name, span_of(name)),
+               WITH(position, self->reads_whole ? 0 : self->size - END_BYTES));
     out.meta = buf_span(&meta);
     self->is_busy = object_store_ask(self->store, &out, on_checked, self) == 0;
 }
@@ -275,14 +288,26 @@ void store_copy_look(struct store_copy *self)
     }
     if (!self->is_busy && self->is_stored && may_write(self)) {
         self->name = 0;
+        self->reads_whole = self->is_doubted || self->looks_left == 0;
+        self->looks_left = self->reads_whole ? self->size / LOOK_BYTES : self->looks_left - 1;
+        self->is_doubted = false;
         check(self);
     }
+}
+
+void store_copy_doubt(struct store_copy *self)
+{
+    self->is_doubted = true;
+    store_copy_look(self);
 }
 
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
     struct store_copy *self = ud;
     uint64_t now_ms = loop_now_ms(self->loop);
+    if (self->is_doubted && self->is_stored) {
+        store_copy_look(self);
+    }
     if (store_copy_lag_ms(self) == 0) {
         self->current_ms = now_ms;
     } else if (now_ms >= self->next_ms) {

@@ -21,10 +21,12 @@ struct store_copy;
 struct store_copy *store_copy_new(struct owner *owner, struct raftd *raftd,
                                   struct object_store *store, struct loop *loop, uint64_t look_ms);
 
-/* These two do nothing unless this node leads the catalogue, and the cluster may change the
+/* These three do nothing unless this node leads the catalogue, and the cluster may change the
  * store. */
 /* Check that the store still has the copy, and write it if not. */
 void store_copy_look(struct store_copy *self);
+/* The same, but compare all bytes even of a large copy. */
+void store_copy_doubt(struct store_copy *self);
 /* If something has changed, write it without a pause. */
 void store_copy_write(struct store_copy *self);
 

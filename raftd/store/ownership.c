@@ -9,6 +9,8 @@
 enum {
     GIVE_UP_CHANGES = 2, /* one may be a late write of this cluster */
     INTERVAL_MS_MAX = 60000,
+    MARK_DIGITS = 16,
+    DAMAGED_BYTES_MAX = 4,
 };
 
 static void put_mark(const struct ownership_marks *marks, uint64_t mark, char ret_text[OWNER_TEXT])
@@ -29,6 +31,22 @@ bool ownership_has_mark(const struct ownership_marks *marks, const char *text)
 bool ownership_is_confirmed(const struct ownership *self, const char *found)
 {
     return found[0] != '\0' && strcmp(found, self->written) == 0;
+}
+
+bool ownership_is_damaged(const struct ownership *self, const char *found)
+{
+    struct span rest = span_of(found);
+    struct uuid cluster;
+    if (uuid_parse(str_take(&rest, ' '), &cluster) != 0 ||
+        str_take(&rest, ' ').size != MARK_DIGITS || rest.size == 0) {
+        return true;
+    }
+    size_t size = strlen(self->written);
+    size_t others = 0;
+    for (size_t i = 0; found[i] != '\0'; i++) {
+        others += i >= size || found[i] != self->written[i];
+    }
+    return others <= DAMAGED_BYTES_MAX && !ownership_is_confirmed(self, found);
 }
 
 uint64_t ownership_interval_ms(const struct ownership *self, const char *text)

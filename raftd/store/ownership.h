@@ -67,6 +67,10 @@ bool ownership_has_mark(const struct ownership_marks *marks, const char *text);
 /* The time between two looks of the node that has written the text. */
 uint64_t ownership_interval_ms(const struct ownership *self, const char *text);
 
+/* Is this a text that no cluster has written? It lacks an ID or a mark, or it is the last one of
+ * this cluster, cut short or with a few other bytes. Two random numbers differ in more. */
+bool ownership_is_damaged(const struct ownership *self, const char *found);
+
 /* `found` is the content of the object; "": there is none. */
 enum ownership_step ownership_look(struct ownership *self, const struct ownership_marks *marks,
                                    const char *found);

@@ -2,6 +2,7 @@
 #include "tierd/store/check.h"
 
 #include <inttypes.h>
+#include <poll.h>
 #include <stdio.h>
 
 #include "common/base/err.h"
@@ -56,24 +57,110 @@ static int explain(struct store *store, const char *what, int error, struct buf 
     return ERR_TIER_UNAVAILABLE;
 }
 
-static int try_all(struct store *store, struct buf *problem)
+/* --- objects for a test --- */
+
+enum {
+    SAMPLES = 5,
+    SAMPLE_STEP = 3, /* they are not stored in the order of their names */
+    SAMPLE_NAME_BYTES = 64,
+    PAGE_NAMES = 2,
+    LIST_TRIES = 4, /* a new object may appear in lists a moment later */
+    LIST_PAUSE_MS = 500,
+};
+
+struct samples {
+    const char *stem; /* of their names */
+    struct span content;
+    /* their list: */
+    char last[STORE_NAME_SIZE];
+    unsigned found;
+    const char *flaw; /* NULL: none */
+};
+
+#define SAMPLE_NAME(self, number)                                                                  \
+    STR_FORMAT(SAMPLE_NAME_BYTES, "%s-%u", (self)->stem, (number) % SAMPLES)
+
+static const char LEAVES_OUT[] = "its lists leave out objects, or are not sorted by name";
+
+static void visit_sample(void *ud, const char *name, uint64_t size)
 {
-    const char *name = STR_FORMAT(64, "%s%016" PRIx64, FOLDER, entropy_u64());
-    const char *content = STR_FORMAT(64, "a test by Railgun, %" PRIx64 "\n", entropy_u64());
-    int error = store_put(store, name, span_of(content));
-    if (error != 0) {
-        return explain(store, "store", error, problem);
+    struct samples *self = ud;
+    (void) snprintf(self->last, sizeof(self->last), "%s", name);
+    if (self->found == SAMPLES || self->flaw != NULL) {
+        return; /* objects of other tests may follow */
     }
-    error = read_back(store, name, span_of(content));
+    if (strcmp(name, SAMPLE_NAME(self, self->found)) != 0) {
+        self->flaw = LEAVES_OUT;
+    } else if (size != self->content.size) {
+        self->flaw = "its lists do not have the right sizes of objects";
+    }
+    self->found++;
+}
+
+/* List them as logd does: after a name that does not exist, and then page by page. */
+static int list_samples(struct store *store, struct samples *self)
+{
+    int error = 0;
+    (void) snprintf(self->last, sizeof(self->last), "%s", self->stem);
+    self->found = 0;
+    self->flaw = NULL;
+    while (error == 0 && self->flaw == NULL && self->found < SAMPLES) {
+        bool has_more = false;
+        unsigned before = self->found;
+        const struct store_query query = {.prefix = FOLDER,
+                                          .after = STR_FORMAT(STORE_NAME_SIZE, "%s", self->last),
+                                          .limit = PAGE_NAMES,
+                                          .visit = visit_sample,
+                                          .ud = self};
+        error = store_list(store, &query, &has_more);
+        if (self->flaw == NULL && self->found < SAMPLES && (!has_more || self->found == before)) {
+            self->flaw = LEAVES_OUT;
+        }
+    }
+    return error;
+}
+
+static int try_samples(struct store *store, struct samples *samples, struct buf *problem)
+{
+    int error = read_back(store, SAMPLE_NAME(samples, 0U), samples->content);
     if (error != 0) {
         return explain(store, "read", error, problem);
     }
-    error = list(store);
+    error = list_samples(store, samples);
+    for (unsigned i = 1; error == 0 && samples->flaw != NULL && i < LIST_TRIES; i++) {
+        (void) poll(NULL, 0, LIST_PAUSE_MS); /* this thread gets no signals */
+        error = list_samples(store, samples);
+    }
     if (error != 0) {
         return explain(store, "list", error, problem);
     }
-    error = store_delete(store, name);
-    return error != 0 ? explain(store, "delete", error, problem) : 0;
+    if (samples->flaw != NULL) {
+        buf_printf(problem, "records could not be found again in this store: %s", samples->flaw);
+        return ERR_TIER_UNAVAILABLE;
+    }
+    return 0;
+}
+
+static int try_all(struct store *store, struct buf *problem)
+{
+    struct samples samples = {
+        .stem = STR_FORMAT(32, "%s%016" PRIx64, FOLDER, entropy_u64()),
+        .content = span_of(STR_FORMAT(64, "a test by Railgun, %" PRIx64 "\n", entropy_u64()))};
+    unsigned stored = 0;
+    int error = 0;
+    while (error == 0 && stored < SAMPLES) {
+        error = store_put(store, SAMPLE_NAME(&samples, stored * SAMPLE_STEP), samples.content);
+        stored += error == 0;
+    }
+    error = error != 0 ? explain(store, "store", error, problem)
+                       : try_samples(store, &samples, problem);
+    for (unsigned i = 0; i < stored; i++) {
+        int refusal = store_delete(store, SAMPLE_NAME(&samples, i * SAMPLE_STEP));
+        if (refusal != 0) {
+            return error != 0 ? error : explain(store, "delete", refusal, problem);
+        }
+    }
+    return error;
 }
 
 /* Which cluster uses the store? */

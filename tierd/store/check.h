@@ -1,5 +1,5 @@
-/* check: tests whether a store can be used, by storing an object and reading, listing and deleting
- * it; or, if it shall only be read, by listing. */
+/* check: tests whether a store can be used, by storing objects and reading, listing and deleting
+ * them; or, if it shall only be read, by listing. */
 #ifndef TIERD_STORE_CHECK_H
 #define TIERD_STORE_CHECK_H
 

@@ -247,19 +247,24 @@ TEST_WITHIN(a_master_key_that_was_lost_can_be_given_back, 120)
 }
 
 /* Such damage keeps the size and the end of an object. */
-TEST_WITHIN(the_check_names_damaged_objects_that_a_restore_would_need, 120)
+TEST_WITHIN(the_check_names_damaged_objects_that_it_cannot_replace, 120)
 {
     static const char story[] =
         "set -ex; flip() { for f; do printf 1234 | dd of=$f bs=1 seek=200 conv=notrunc; done; }; "
-        "finds() { if $A store check 2> $D/said; then false; else grep \"$1\" $D/said; fi; }; "
+        "finds() { if $A $2 store check 2> $D/said; then false; else grep \"$1\" $D/said; fi; }; "
         "mkdir $D/store; $A store set dir:$D/store; $A stream ensure s; $A pub s 1; "
         "$A store ship --wait; $A store check; "
         "$A pub s 2; until ls $D/store/r/*/*.rgr; do sleep 0.1; done; "
-        "bad=$(ls $D/store/r/*/*.rgr); flip $bad; finds 'r/.*: it is damaged'; "
-        "$A store ship --wait; rm $bad; $A store check; "
-        "flip $D/store/catalogue/*; finds 'delete this object'; "
-        "rm $D/store/catalogue/*.2; until ls $D/store/catalogue/*.2; do sleep 0.1; done; "
-        "$A store check";
+        /* objects of a node that is gone, which may have had other namespaces */
+        "gone=$D/store/r/$(printf %032d 7); mkdir $gone; cp $(ls $D/store/r/*/*.rgr) $gone; "
+        "flip $gone/*; finds 'r/.*: it is damaged' '-N default'; "
+        "truncate -s 0 $gone/*; finds 'r/.*: it is damaged' '-N default'; "
+        "$A store check; rmdir $gone; "
+        /* a stream that can be undeleted */
+        "$A stream ensure t; $A store ship --wait; n=$(ls $D/store/r/*/*.rgr | wc -l); "
+        "$A pub t 1; until [ $(ls $D/store/r/*/*.rgr | wc -l) != $n ]; do sleep 0.1; done; "
+        "$A stream delete t --yes t; truncate -s 0 $D/store/r/*/*; finds 'r/.*: it is damaged'; "
+        "$A stream undelete t; $A store check";
     ck_assert_int_eq(setenv("RAILGUN_RAFTD_STORE_MAX_LAG", "1s", 1), 0);
     struct node *node CLOSED_BY(node_down) = NODE_UP();
     struct process said CLOSED_BY(process_release) = {0};

@@ -104,6 +104,23 @@ TEST_WITHIN(a_new_leader_uploads_the_changes_that_the_one_before_it_had_not, 240
     loss_close(&loss);
 }
 
+TEST_WITHIN(the_check_replaces_damaged_objects_of_all_nodes_also_of_one_that_is_down, 240)
+{
+    struct loss loss;
+    loss_open(&loss, 3);
+    RUN(&loss, "for s in a b c; do $O stream ensure $s && seq 10 | $O pub $s || exit; done");
+    for (int i = 0; i < 3; i++) {
+        ck_assert(WAIT_FOR(has_uploaded(&loss, i), LONG));
+    }
+    cluster_crash(&loss.old, 1);
+    RUN(&loss, "for s in a b c; do $O pub $s 11 || exit; done; truncate -s 0 $S/r/*/*.rgr");
+    ck_assert(WAIT_FOR(shell(&loss, "$O store check") == 0, LONG));
+    cluster_crash(&loss.old, 0);
+    cluster_crash(&loss.old, 2);
+    RUN(&loss, "restore && for s in a b c; do cmp <($A read $s) <(seq 11) || exit; done");
+    loss_close(&loss);
+}
+
 TEST_WITHIN(health_and_restore_say_when_recent_changes_are_not_in_the_store, 240)
 {
     struct loss loss;

@@ -347,3 +347,36 @@ TEST_WITHIN(random_changes_drills_and_restores_agree_with_a_model, 3600)
                               seed, homes[0].dir, homes[1].dir, NULL},
         homes, given != NULL ? 3500 : 2 * LONG);
 }
+
+/* Each of these damages the files that it is given. */
+#define HARMS                                                                                      \
+    "empty() { truncate -s 0 $@; }; short() { truncate -s -9 $@; }; "                              \
+    "change() { for f; do printf wxyz | dd of=$f bs=1 seek=40 conv=notrunc; done; }; "
+
+TEST_WITHIN(the_check_mends_each_kind_of_damage_in_each_kind_of_object, 300)
+{
+    play(SHORT_LAG,
+         HARMS "up $B; $A stream ensure s; n=0; for harm in empty short change rm; do "
+               "$A pub s $((++n)); ship; $A pub s $((++n)); uploaded $a; "
+               "$harm $S/r/*/*.rgr $S/h/*/*.rgh $S/s/*/*.rgc $(copy) $(copy).2; $A store check; "
+               "C=$B restore; is \"$(seq $n | xargs)\" $B read s; "
+               "$B stream delete s --now --yes s; done");
+}
+
+TEST_WITHIN(shared_objects_catalogues_and_the_owner_heal_without_a_command, 300)
+{
+    play(SHORT_LAG, HARMS
+         "$A stream ensure s; ship; for harm in empty short change; do "
+         "$A pub s $harm; uploaded $a; bad=$(ls $S/r/*/*.rgr | tail -1); $harm $bad $S/owner; "
+         "cp $(copy).2 $a/bad; $harm $a/bad; cp $a/bad $(copy).2; "
+         "while [ -e $bad ] || cmp -s $a/bad $(copy).2; do sleep 0.1; done; done; "
+         "lose; restore; is 'empty short change' $A read s");
+}
+
+TEST_WITHIN(a_restore_does_not_take_an_empty_object_for_a_missing_one, 300)
+{
+    play(SHORT_LAG,
+         HARMS "$A stream ensure s; $A pub s 1; ship; $A pub s 2; uploaded $a; lose; "
+               "empty $S/r/*/*; ends 1 restore; said 'rgr: it is damaged'; said '^lost  *-'; "
+               "is 1 $A read s; empty $S/catalogue/*; ends 1 restore; said 'catalogue/.*damaged'");
+}

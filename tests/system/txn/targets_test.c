@@ -168,3 +168,34 @@ TEST_WITH(stuck, a_stuck_target_stops_only_its_own_group_and_a_deleted_one_stops
     stage_widen(stuck->client, "out");
     ck_assert(WAIT_FOR(stage_records(stuck->client, "out") == 11, STAGE_WAIT_S));
 }
+
+static bool health_names_outputs(struct stuck *self)
+{
+    (void) NODE_CTL(self->node, &self->said, "cluster", "status"); /* it may be degraded */
+    return process_said(&self->said, "over 48 MiB of outputs wait in stream");
+}
+
+TEST_WITHIN(health_says_when_outputs_are_too_many_for_the_object_store, 180)
+{
+    enum { FIRST = 3, COUNT = 52 };
+    static char large[1000000];
+    struct stuck stuck CLOSED_BY(stuck_end);
+    stuck_begin(&stuck);
+    node_run(stuck.node, NODE_TIERD);
+    ck_assert_int_eq(
+        node_shell(stuck.node, &stuck.said, "mkdir $D/store && $A store set dir:$D/store"), 0);
+    ck_assert(!health_names_outputs(&stuck));
+    stage_fill(stuck.client, FIRST, FIRST + COUNT);
+    for (uint64_t offset = FIRST; offset < FIRST + COUNT; offset++) {
+        (void) stage_next(stuck.consumer, offset); /* many outputs hold further messages back */
+    }
+    for (uint64_t offset = FIRST; offset < FIRST + COUNT; offset++) {
+        struct rg_message message = {.payload = {large, sizeof(large)}};
+        struct rg_txn txn = {&offset, 1, &(struct rg_output){"out", &message, 1}, 1};
+        EXPECT_OK(rg_commit_async(stuck.consumer, &txn, on_result, NULL));
+    }
+    ck_assert(WAIT_FOR(health_names_outputs(&stuck), STAGE_WAIT_S));
+    ck_assert_int_eq(
+        NODE_CTL(stuck.node, &stuck.said, "stream", "delete", "out", "--now", "--yes", "out"), 0);
+    ck_assert(WAIT_FOR(!health_names_outputs(&stuck), STAGE_WAIT_S));
+}

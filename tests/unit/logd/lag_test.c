@@ -181,6 +181,28 @@ TEST_WITH(lagging, recent_changes_that_the_store_has_lost_are_uploaded_again)
     ck_assert_uint_eq(count_objects(lagging, "h/"), HEADS);
 }
 
+/* Only the damaged object would tell a restore that records are missing. */
+TEST_WITH(lagging, a_damaged_object_stays_until_its_changes_were_uploaded_again)
+{
+    char name[CHUNK_OBJECT_NAME_BYTES];
+    struct depot *depot = lagging->depot;
+    const struct stream *stream = node_stream(lagging->node, NODE_STREAM);
+    wait_for_all(lagging);
+    for (unsigned i = 0; i < 12; i++) { /* more objects than one patrol reads */
+        publish(lagging, NODE_STREAM, 1, 10);
+        RUN_UNTIL(lagging, stream->ship.recent_end == stream->next_offset);
+    }
+    struct depot_object *object = &depot->objects[depot->count - 1];
+    (void) snprintf(name, sizeof(name), "%s", object->name);
+    object->content.data[object->content.size / 2] ^= 1;
+    depot->refuses_puts = true;
+    RUN_UNTIL(lagging, lag_overdue_s(lagging->node->logd->lag) != 0);
+    ck_assert_uint_eq(count_objects(lagging, name), 1);
+    depot->refuses_puts = false;
+    RUN_UNTIL(lagging, count_objects(lagging, name) == 0);
+    ck_assert(has_records(lagging, NODE_STREAM, 1));
+}
+
 TEST_WITH(lagging, a_stream_with_many_new_records_gets_objects_of_its_own)
 {
     const struct stream *stream = node_stream(lagging->node, NODE_STREAM);

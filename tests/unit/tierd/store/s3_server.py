@@ -21,6 +21,11 @@ Some kinds last until the next `PUT /fail/`:
   region         the bucket is in the region mock-1
   locked         objects are locked for a while, so it wants their MD5 sums
   whole          sends whole objects, also when only a part is wanted
+  unsorted       lists objects in the order in which they were stored
+  restarts       ignores where a list should begin
+  uncut          never says that a list goes on
+  blind          lists nothing
+  sizeless       lists each object with the size 0
   full           has 3,000 other objects, and refuses all but the next N requests
 """
 
@@ -214,9 +219,11 @@ class Handler(BaseHTTPRequestHandler):
         hidden = State.newest if State.fails("stale") else ""
         objects = State.objects | (OTHERS if State.kind == "full" else {})
         after = query.get("continuation-token", "+/" + query.get("start-after", ""))[2:]
+        after = "" if State.kind == "restarts" else after
+        objects = {"blind": {}, "sizeless": dict.fromkeys(objects, b"")}.get(State.kind, objects)
         keys = [
             key
-            for key in sorted(objects)
+            for key in (objects if State.kind == "unsorted" else sorted(objects))
             if key.startswith(query["prefix"]) and key > after and key != hidden
         ]
         page = [] if State.fails("empty") else keys[: int(query["max-keys"])]
@@ -225,7 +232,7 @@ class Handler(BaseHTTPRequestHandler):
             f"<ETag>&quot;1&quot;</ETag><Size>{len(objects[key])}</Size></Contents>"
             for key in page
         )
-        cut = "true" if len(page) < len(keys) else "false"
+        cut = "true" if len(page) < len(keys) and State.kind != "uncut" else "false"
         token = f"<NextContinuationToken>+/{page[-1] if page else after}</NextContinuationToken>"
         text = (
             '<?xml version="1.0"?>\n<ListBucketResult xmlns="x"><Name>bucket</Name><Prefix/>'

@@ -348,6 +348,30 @@ TEST_WITH(service, a_store_that_sends_only_whole_objects_does_not_pass_the_check
     ck_assert_ptr_nonnull(strstr(buf_text(&problem), "cannot send a part of an object"));
 }
 
+TEST_WITHIN(a_store_whose_lists_are_of_no_use_does_not_pass_the_check, 120)
+{
+    static const char *const kinds[] = {"unsorted", "restarts", "uncut", "blind", "sizeless"};
+    struct service service CLOSED_BY(service_end);
+    char address[200];
+    struct buf out CLOSED_BY(buf_release) = {0};
+    struct buf problem CLOSED_BY(buf_release) = {0};
+    service_begin(&service);
+    (void) snprintf(address, sizeof(address), "s3://bucket?endpoint=%s", service.endpoint);
+    const struct store_options options = {.address = address, .credentials = &service.credentials};
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+        service_fail(&service, kinds[i], 1);
+        buf_reset(&problem);
+        ck_assert_msg(store_check(&options, false, UINT64_MAX, &out, &problem) ==
+                          ERR_TIER_UNAVAILABLE,
+                      "%s", kinds[i]);
+        ck_assert_ptr_nonnull(strstr(buf_text(&problem), "lists"));
+    }
+    for (unsigned at = 1; at <= 10; at++) { /* one list that is out of date is no reason */
+        service_fail(&service, "stale", at);
+        ck_assert_int_eq(store_check(&options, false, UINT64_MAX, &out, &problem), 0);
+    }
+}
+
 static atomic_bool answers_names;
 
 /* Used instead of the system's function: a name server that is silent for a while. */
