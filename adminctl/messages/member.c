@@ -10,6 +10,7 @@
 #include "adminctl/records/message.h"
 
 enum { RETRY_FIRST_MS = 100, RETRY_MAX_MS = 60000, USUAL_PREFETCH = 4096 };
+enum { COMMAND_DRAIN_MS = 600 * 1000 }; /* the longest that a server allows */
 
 static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_event *event)
 {
@@ -154,6 +155,14 @@ void member_describe(struct member *self, const char *stream)
     }
 }
 
+/* If we are killed before the command ends, the group must know that this was no crash. */
+static void drain_if_stopped(void *consumer)
+{
+    if (message_is_stopped()) {
+        (void) rg_consumer_drain(consumer, COMMAND_DRAIN_MS); /* member_leave gets the result */
+    }
+}
+
 bool member_exec(const struct member *self, const struct rg_record *record, struct buf *output,
                  size_t output_max)
 {
@@ -168,8 +177,11 @@ bool member_exec(const struct member *self, const struct rg_record *record, stru
         {"RAILGUN_EPOCH", epoch},
         {"RAILGUN_NULL", rg_record_is_null(record) ? "true" : ""},
         {"RAILGUN_KEY", buf_text(&key)}};
-    return exec_run(self->command, record->payload, variables, OPTIONS_COUNT(variables), output,
-                    output_max);
+    exec_on_signal(drain_if_stopped, self->consumer);
+    bool is_done = exec_run(self->command, record->payload, variables, OPTIONS_COUNT(variables),
+                            output, output_max);
+    exec_on_signal(NULL, NULL);
+    return is_done;
 }
 
 uint64_t member_retry_ms(const struct member *self, const struct rg_record *record)

@@ -1,5 +1,5 @@
 /* exec: runs a child process with pipes for its input and, if wanted, its output. Handles both at
- * the same time, so that neither side can block the other. Owns nothing. */
+ * the same time, so that neither side can block the other. Owns only its listener. */
 #include "adminctl/records/exec.h"
 
 #include <errno.h>
@@ -19,6 +19,22 @@ struct child {
     int in;  /* our end of the command's standard input; -1: closed */
     int out; /* our end of its output; -1: none or closed */
 };
+
+static void (*listener)(void *ud);
+static void *listener_ud;
+
+void exec_on_signal(void (*notice)(void *ud), void *ud)
+{
+    listener = notice;
+    listener_ud = ud;
+}
+
+static void tell_listener(void)
+{
+    if (listener != NULL) {
+        listener(listener_ud);
+    }
+}
 
 static void close_end(int *fd)
 {
@@ -107,6 +123,7 @@ bool exec_run(const char *command, struct rg_bytes input, const struct exec_vari
     while (is_ok && (child.in >= 0 || child.out >= 0)) {
         struct pollfd ends[2] = {{.fd = child.in, .events = POLLOUT},
                                  {.fd = child.out, .events = POLLIN}};
+        tell_listener();
         if (poll(ends, 2, -1) < 0) {
             /* interrupted by a signal: the command gets it, too, and decides itself whether to
              * end */
@@ -121,7 +138,8 @@ bool exec_run(const char *command, struct rg_bytes input, const struct exec_vari
     }
     close_end(&child.in);
     close_end(&child.out);
-    while (child.pid > 0 && waitpid(child.pid, &status, 0) < 0 && errno == EINTR) {
-    }
+    do {
+        tell_listener();
+    } while (child.pid > 0 && waitpid(child.pid, &status, 0) < 0 && errno == EINTR);
     return is_ok && WIFEXITED(status) && WEXITSTATUS(status) == 0;
 }

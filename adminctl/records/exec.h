@@ -17,5 +17,7 @@ struct exec_variable { /* a variable for the command's environment */
  * command exits with 0 and prints no more than allowed. */
 bool exec_run(const char *command, struct rg_bytes input, const struct exec_variable *variables,
               size_t variable_count, struct buf *output, size_t output_max);
+/* While a command runs, call `notice` at first and after each signal. NULL: no longer. */
+void exec_on_signal(void (*notice)(void *ud), void *ud);
 
 #endif

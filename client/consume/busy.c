@@ -16,6 +16,7 @@ enum {
     STALL_MS_DEFAULT = 30000, /* for groups without ack_wait */
     CHECKS_IN_WAIT = 4,
     CHECK_US_MIN = 2000,
+    TURN_CHECK_US = 10000,
     WRITE_US = 100, /* an announcement waits so long for the I/O thread, and so often: */
     WRITE_TRIES = 200,
 };
@@ -26,6 +27,8 @@ void busy_open(struct rg_consumer *self, const struct hot_delivery *delivery)
     buf_set(&busy->skips, delivery->skips);
     busy->current = (struct hot_delivery){.base_offset = delivery->base_offset,
                                           .count = delivery->count,
+                                          .announce = delivery->announce,
+                                          .isolate_ms = delivery->isolate_ms,
                                           .skips = buf_span(&busy->skips)};
     busy->is_guarded = false;
     atomic_store_explicit(&busy->untaken, delivery->base_offset, memory_order_relaxed);
@@ -36,6 +39,7 @@ static void busy_tell(struct rg_consumer *self, bool is_busy, struct buf *body)
 {
     self->busy.is_told = is_busy;
     pb_append_varint(body, EXTEND__BUSY, is_busy);
+    pb_append_varint(body, EXTEND__AMONG_OTHERS, turn_is_among_others(self));
     channel_send(&self->channel, RAILGUN__FRAME__BODY_EXTEND, buf_span(body));
     buf_release(body);
 }
@@ -69,6 +73,59 @@ void busy_announce(struct rg_consumer *self, uint64_t offset)
         /* a timeout is the usual result */
         (void) cond_wait_until(&self->channel.changed, &client->lock, client_now_us() + WRITE_US);
     }
+}
+
+/* --- taking turns --- */
+
+static void try_again(struct rg_consumer *self)
+{
+    self->busy.awaits_turn = false;
+    consumer_wake(self);
+    consumer_schedule(self);
+    client_wake(self->client);
+}
+
+void busy_reset(struct rg_consumer *self)
+{
+    self->busy.is_told = false;
+    self->busy.awaits_turn = false;
+    self->busy.current.count = 0;
+    turn_end(self);
+}
+
+bool busy_may_begin(struct rg_consumer *self)
+{
+    if (self->busy.current.isolate_ms == 0 && !turn_is_taken()) {
+        return true;
+    }
+    (void) turn_check(self); /* only to end a turn that is done: turn_watch does the rest */
+    self->busy.awaits_turn = !turn_allows(self, self->walk.offset, self->busy.current.isolate_ms);
+    if (self->busy.turn_us == 0 && (self->busy.awaits_turn || self->busy.current.isolate_ms != 0)) {
+        self->busy.turn_us = client_now_us() + TURN_CHECK_US;
+        (void) pthread_cond_signal(&self->client->second_sender.changed);
+    }
+    return !self->busy.awaits_turn;
+}
+
+/* Returns when to call it again. */
+static uint64_t turn_watch(struct rg_consumer *self, uint64_t now_us)
+{
+    struct busy *busy = &self->busy;
+    if (busy->turn_us != 0 && now_us >= busy->turn_us) {
+        enum turn_state state = turn_check(self);
+        if (state == TURN_OVERDUE && self->channel.state == CHANNEL_UP) {
+            LOCAL_BUF(body);
+            pb_append_varint(&body, EXTEND__AMONG_OTHERS, true);
+            channel_send(&self->channel, RAILGUN__FRAME__BODY_EXTEND, buf_span(&body));
+            conn_write_soon(self->client);
+            turn_end(self);
+        }
+        if (busy->awaits_turn) {
+            try_again(self);
+        }
+        busy->turn_us = state != TURN_NONE ? now_us + TURN_CHECK_US : 0;
+    }
+    return busy->turn_us != 0 ? busy->turn_us : UINT64_MAX;
 }
 
 /* --- giving back --- */
@@ -166,7 +223,7 @@ static void overdue_nack(struct rg_consumer *self, uint64_t now_us)
     acks_queue_frame(self, &ack);
 }
 
-uint64_t busy_check(struct rg_consumer *self, uint64_t now_us)
+static uint64_t progress_check(struct rg_consumer *self, uint64_t now_us)
 {
     struct busy *busy = &self->busy;
     uint64_t stall_ms = self->ack_wait_ms != 0 ? self->ack_wait_ms : STALL_MS_DEFAULT;
@@ -196,11 +253,15 @@ uint64_t busy_check(struct rg_consumer *self, uint64_t now_us)
         busy->is_overdue = false;
         busy_give_back(self);
         /* The program may only wait for a message. Then it must say so, or it never gets one. */
-        consumer_wake(self);
-        consumer_schedule(self);
-        client_wake(self->client);
+        try_again(self);
     }
     return busy->check_us;
+}
+
+uint64_t busy_check(struct rg_consumer *self, uint64_t now_us)
+{
+    uint64_t turn_us = turn_watch(self, now_us);
+    return min_u64(turn_us, progress_check(self, now_us));
 }
 
 int rg_consumer_limit_work(struct rg_consumer *consumer, uint32_t limit_ms)

@@ -10,6 +10,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/rand.h"
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
 #include "common/wire/scan.h"
@@ -174,8 +175,7 @@ static void consumer_ended(struct channel *channel, bool was_attached)
     self->is_active = false;
     acks_reset(&self->acks);
     consumer_note_stale(self, 0, UINT64_MAX);
-    self->busy.is_told = false;
-    self->busy.current.count = 0;
+    busy_reset(self);
     if (was_attached || is_closed) {
         struct rg_event event = {
             .type = is_closed ? RG_EVENT_CLOSED
@@ -247,6 +247,7 @@ static void consumer_encode(struct channel *channel, struct buf *out)
         UNLESS_0(ephemeral, self->options.ephemeral),
         UNLESS_0(transactional, (self->flags & RG_CONSUME_TRANSACTIONAL) != 0),
         UNLESS_0(priority, self->options.priority),
+        WITH(identity, self->identity),
         WITH(takes_skips, true),
         WITH(tells_busy, true),
     };
@@ -301,6 +302,7 @@ static void consumer_free(struct rg_consumer *self)
 {
     client_lock(self->client);
     list_remove(&self->of_busy);
+    turn_leave(self);
     client_unlock(self->client);
     LIST_POP_EACH (struct event_item, item, &self->events, of_queue) {
         event_free(item);
@@ -346,6 +348,8 @@ static struct rg_consumer *consumer_new(struct rg_client *client, const char *st
     list_init(&self->events);
     acks_init(&self->acks);
     commits_init(&self->commits);
+    self->identity = entropy_u64() | 1;
+    turn_join(self);
     return self;
 }
 
@@ -476,7 +480,7 @@ static int consumer_push(struct rg_consumer *self)
 static bool consumer_can_push(const struct rg_consumer *self)
 {
     return self->options.on_message != NULL && !atomic_load(&self->is_rewinding) &&
-           (!list_is_empty(&self->deliveries) || self->walk.left != 0);
+           !self->busy.awaits_turn && (!list_is_empty(&self->deliveries) || self->walk.left != 0);
 }
 
 void consumers_call_back(struct rg_client *client)

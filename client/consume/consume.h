@@ -11,6 +11,7 @@
 #include "client/conn/channel.h"
 #include "client/consume/busy.h"
 #include "client/consume/commit.h"
+#include "client/consume/turn.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
@@ -100,6 +101,9 @@ struct rg_consumer {
     uint64_t acks_due_us;
     struct busy busy;
 
+    uint64_t identity; /* Consume.identity */
+    struct turn turn;
+
     bool has_gaps; /* its group is keyed or filtered */
     bool is_keyed;
     /* keyed groups: the program has taken all messages, and the next ones may wait for its Acks */
@@ -114,7 +118,7 @@ struct rg_consumer {
     atomic_bool is_rewinding;
     _Atomic uint64_t walk_limit;        /* records from this offset on are invalid */
     uint64_t walk_first;                /* the first offset of the current delivery */
-    uint64_t walk_last;                 /* and its last one */
+    _Atomic uint64_t walk_last;         /* and its last one */
     struct ranges *walk_skipped;        /* as in struct delivery */
     _Atomic uint64_t walk_skipped_last; /* no later offset is in walk_skipped */
     /* in-memory groups: settled by sync acknowledgements, which a new group does not know; NULL:
@@ -213,8 +217,8 @@ void consumer_give_back_walk(struct rg_consumer *self);
 
 /* --- pull.c --- */
 
-/* The next record. Returns 1, 0 if there is none, or ERR_PROTOCOL. Called by the thread that pulls
- * or pushes, without the lock. */
+/* The next record. Returns 1, 0 if there is none, ERR_AGAIN (busy_may_begin) or ERR_PROTOCOL.
+ * Called by the thread that pulls or pushes, without the lock. */
 int consumer_take(struct rg_consumer *self, struct rg_record *ret_record);
 
 /* --- ack.c --- */

@@ -113,6 +113,13 @@ static int consumer_walk(struct rg_consumer *self, struct rg_record *ret_record)
     return result;
 }
 
+/* Like consumer_walk, or ERR_AGAIN if another consumer has the turn. Lock held. */
+static int consumer_walk_in_turn(struct rg_consumer *self, struct rg_record *ret_record)
+{
+    bool has_next = self->walk.left != 0 && self->walk_generation == atomic_load(&self->generation);
+    return has_next && !busy_may_begin(self) ? ERR_AGAIN : consumer_walk(self, ret_record);
+}
+
 /* consumer_walk has just returned `result`. Go on to the first record that is not skipped, if need
  * be in the next deliveries. Lock held. */
 static int consumer_pass_skipped(struct rg_consumer *self, int result, struct rg_record *record)
@@ -121,7 +128,7 @@ static int consumer_pass_skipped(struct rg_consumer *self, int result, struct rg
         if (result == 0 && !consumer_open_next(self)) {
             break;
         }
-        result = consumer_walk(self, record);
+        result = consumer_walk_in_turn(self, record);
     }
     return result;
 }
@@ -135,19 +142,24 @@ int consumer_take(struct rg_consumer *self, struct rg_record *ret_record)
     if (atomic_load(&self->is_rewinding)) {
         return 0;
     }
-    int result = consumer_walk(self, ret_record);
+    bool needs_lock = self->busy.current.announce || turn_is_taken();
+    int result = needs_lock ? 0 : consumer_walk(self, ret_record);
     if (result == 1 && !consumer_owes_credit(self) &&
         ret_record->offset > atomic_load(&self->walk_skipped_last)) {
         return 1;
     }
     client_lock(self->client);
     busy_end(self);
+    if (needs_lock) {
+        result = consumer_walk_in_turn(self, ret_record);
+    }
     if (result == 1) {
         consumer_give_credit(self);
     }
     result = consumer_pass_skipped(self, result, ret_record);
-    if (result == 1 && ret_record->attempt > 1 && self->walk_first == self->walk_last &&
-        list_is_empty(&self->deliveries)) {
+    /* Older servers do not ask for announcements, but expect one for what comes again alone. */
+    bool is_alone = self->walk_first == self->walk_last && list_is_empty(&self->deliveries);
+    if (result == 1 && (self->busy.current.announce || (ret_record->attempt > 1 && is_alone))) {
         busy_announce(self, ret_record->offset);
     }
     client_unlock(self->client);
@@ -185,7 +197,7 @@ int rg_consumer_next(struct rg_consumer *consumer, uint32_t timeout_ms,
     uint64_t until_us = 0;
     for (;;) {
         int result = consumer_take(consumer, ret_record);
-        if (result != 0) {
+        if (result != 0 && result != ERR_AGAIN) {
             return result == 1 ? 0 : error_note(result, "a delivery cannot be read");
         }
         if (until_us == 0) {
@@ -195,7 +207,11 @@ int rg_consumer_next(struct rg_consumer *consumer, uint32_t timeout_ms,
             pthread_testcancel(); /* a busy consumer may never reach the wait in channel_wait */
         }
         client_lock(client);
-        result = consumer_wait(consumer, until_us);
+        if (result == 0) {
+            result = consumer_wait(consumer, until_us);
+        } else {
+            result = consumer->busy.awaits_turn ? channel_wait(&consumer->channel, until_us) : 0;
+        }
         client_unlock(client);
         if (result < 0) {
             return result;

@@ -4,6 +4,8 @@
  * nor do unbounded work in one turn. */
 #include "frontd/conn/private.h"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include "common/base/err.h"
@@ -21,6 +23,7 @@ enum {
     CLOSING_MS = 1000,
     STALLED_MS = 2000,
     SILENT_INTERVALS = 3,
+    UNANSWERED_MAX = 3, /* packets that TCP repeats before the peer's machine counts as gone */
 };
 
 static const struct sm_state conn_states[CONN_STATE_COUNT] = {
@@ -447,11 +450,32 @@ static void conn_ping_if_quiet(struct conn *self, uint64_t now_ms)
     }
 }
 
+void conn_allow_silence(struct conn *self, uint64_t patience_ms)
+{
+    self->patience_ms = patience_ms;
+}
+
+/* Does the peer's kernel confirm our heartbeats? That of a Unix socket is our own. */
+static bool conn_machine_answers(const struct conn *self)
+{
+    struct tcp_info info = {0};
+    socklen_t size = sizeof(info);
+    return getsockopt(self->fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0 ||
+           info.tcpi_retransmits + info.tcpi_probes < UNANSWERED_MAX ||
+           info.tcpi_last_ack_recv < self->heartbeat_ms * SILENT_INTERVALS;
+}
+
+static uint64_t conn_silence_ms_max(const struct conn *self)
+{
+    bool is_patient = self->patience_ms != 0 && conn_machine_answers(self);
+    return self->heartbeat_ms * SILENT_INTERVALS + (is_patient ? self->patience_ms : 0);
+}
+
 static void conn_timer_fire(struct wheel_timer *timer, void *ud)
 {
     struct conn *self = ud;
     uint64_t now_ms = conn_now_ms(self);
-    uint64_t silent_ms = self->heartbeat_ms * SILENT_INTERVALS;
+    uint64_t silent_ms = conn_silence_ms_max(self);
     (void) timer;
 
     if (self->sm.state == CONN_CLOSING) {

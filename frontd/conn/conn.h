@@ -136,6 +136,8 @@ void conn_restart(struct conn *self, void *ud);
 void conn_from_elsewhere(struct conn *self);
 /* Hello was accepted: allow full-size frames and start heartbeats. */
 void conn_greeted(struct conn *self, uint64_t heartbeat_ms);
+/* The program may be too busy for heartbeats: wait so much longer, while its machine answers. */
+void conn_allow_silence(struct conn *self, uint64_t patience_ms);
 void conn_set_draining(struct conn *self);
 
 /* Queue one frame: the parts in order (copied), then `tail` (not copied; may be NULL). It is

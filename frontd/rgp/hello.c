@@ -168,6 +168,9 @@ int handle_ping(struct session *self, const struct frame_view *view, struct payl
     if (ping_view_read(view->body, &ping) != 0 || ping.data.size > PING_BYTES_MAX) {
         return ERR_PROTOCOL;
     }
+    if (ping.has_patience_ms) {
+        conn_allow_silence(self->conn, ping.patience_ms);
+    }
     LOCAL_BUF(body);
     VIEW_WRITE(&body, pong, .data = ping.data);
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_PONG, buf_span(&body));

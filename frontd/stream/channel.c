@@ -334,7 +334,7 @@ static void detach_done(struct request *request, enum bus_outcome outcome,
     const struct bus_link *link = upstream_link(request->upstream);
     if (outcome != BUS_OK && link != NULL && bus_link_id(link) == request->number) {
         /* Detach again: otherwise logd would keep messages for this consumer for ever. */
-        channel_detach(frontd, request->upstream, request->consumer, true);
+        channel_detach(frontd, request->upstream, request->consumer, false);
     }
 }
 
@@ -362,7 +362,8 @@ void channels_close_session(struct session *session, bool count_failed)
     while (!list_is_empty(&session->channels)) {
         struct channel *channel = LIST_ENTRY(session->channels.next, struct channel, of_session);
         if (channel->sm.state != CHANNEL_ENSURING && channel->sm.state != CHANNEL_LOST) {
-            channel_detach(session->frontd, channel->logd, channel->consumer, count_failed);
+            channel_detach(session->frontd, channel->logd, channel->consumer,
+                           count_failed && channel->sm.state != CHANNEL_DRAINING);
         }
         channel_remove(channel);
     }

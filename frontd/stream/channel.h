@@ -151,7 +151,7 @@ void channel_send(struct channel *self, uint16_t type, struct span meta);
  * may remove the channel. */
 void channel_attach(struct channel *self);
 /* Tell this logd that the consumer is gone. Does nothing if `logd` is NULL. With `count_failed`,
- * each message that the consumer held counts as failed once. */
+ * it may have crashed. */
 void channel_detach(struct frontd *frontd, struct upstream *logd, uint64_t consumer,
                     bool count_failed);
 /* The connection is closed or finishing: detach and remove all its consumers. */

@@ -215,7 +215,13 @@ static void extend_note_busy(struct groups *self, struct member *member, struct 
 {
     struct extend_view view;
     struct hot_range range = {0};
-    if (extend_view_read(extend, &view) == 0 && view.has_busy) {
+    if (extend_view_read(extend, &view) != 0) {
+        return;
+    }
+    if (view.has_among_others) {
+        member->share.suspicion.is_among_others = view.among_others;
+    }
+    if (view.has_busy) {
         /* a broken range is refused later */
         (void) hot_range_read(view_last_bytes(view.ranges), &range);
         group_set_busy(member->hosted->group, &member->share, view.busy, range.first);

@@ -71,6 +71,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     }
     struct member *member = member_new(self, hosted, attach->link, attach->ask.consumer,
                                        &attach->name, &attach->address);
+    group_identify(hosted->group, &member->share, attach->ask.identity);
     member->takes_skips = attach->ask.takes_skips;
     member->share.tells_busy = attach->ask.tells_busy;
     member->counts_remaining = attach->ask.counts_remaining;

@@ -212,6 +212,7 @@ void member_handle_detach(struct member *member, struct bus_message *message)
         }
         return;
     }
+    member->share.suspicion.is_reported = detach.is_reported;
     member_destroy(&member, detach.count_failed);
     if (message->is_request) {
         groups_answer(self, message->ticket, message->type, NULL);

@@ -63,6 +63,8 @@ void group_do_nack(struct group *self, struct group_member *member, const struct
         if (!nack->has_delay) {
             struct group_tries tries = group_tries_at(self, at, until, &until);
             delay_ms = backoff_ms(self, tries.failed < UINT32_MAX ? tries.failed + 1 : UINT32_MAX);
+            delay_ms =
+                nack->backoff_ms_max != 0 ? min_u64(delay_ms, nack->backoff_ms_max) : delay_ms;
         }
         if (delay_ms == 0) { /* the back-off is 0 */
             group_give_back(self, member, at, until, !nack->no_count, member->number);

@@ -318,7 +318,7 @@ static bool group_next_ready(struct group *self, struct range *ret_again, bool *
 bool group_may_deliver(const struct group *self)
 {
     return self->ready_count > 0 && self->held < self->state.limits.in_flight_max &&
-           self->paused == 0 && !deaths_hold_up(self) && !suspects_hold_up(self) &&
+           self->paused == 0 && !deaths_hold_up(self) &&
            (self->keys == NULL || !keys_are_backed_up(self));
 }
 

@@ -74,6 +74,7 @@ struct group_member {
     bool tells_busy;                /* see group_set_busy; the caller sets this */
     bool is_busy;                   /* its program asks for no messages */
     struct group_standing standing; /* the member's role in an exclusive group */
+    uint64_t identity;              /* see group_identify; 0: it has none */
     struct group_suspicion suspicion;
     uint64_t delivered;
     uint64_t acked;
@@ -142,11 +143,11 @@ struct group_page {
     struct group_member *member; /* recipient */
     uint64_t first;              /* first offset */
     uint32_t records_max;
-    uint64_t bytes_max; /* > 0 */
-    bool is_again;      /* true: messages that are ready; false: new ones */
-    uint64_t last;      /* it must not go beyond this offset */
-    bool has_suspects;
-    bool is_alone; /* the member gets nothing else until it has finished this page */
+    uint64_t bytes_max;     /* > 0 */
+    bool is_again;          /* true: messages that are ready; false: new ones */
+    uint64_t last;          /* it must not go beyond this offset */
+    enum suspect_rank rank; /* of its first message */
+    bool is_alone;          /* the member gets nothing else until it has finished this page */
 };
 
 /* Find the next page to deliver. `end`: the stream's next offset. Returns false if there is nothing
@@ -219,6 +220,7 @@ struct group_nack {
     bool is_unseen; /* with no_count and no delay: GROUP_UNSEEN */
     bool has_delay;
     uint64_t delay_ms;
+    uint64_t backoff_ms_max; /* 0: no limit */
 };
 void group_handle_nack(struct group *self, struct group_member *member,
                        const struct group_nack *nack, uint64_t first, uint64_t last,

@@ -7,6 +7,8 @@
 #include "common/wire/client.view.h"
 #include "common/wire/settings.h"
 
+enum { ISOLATE_MS_DEFAULT = 20000 };
+
 static const uint64_t backoff_default_ms[] = SPEC_GROUP_BACKOFF_DEFAULT;
 
 static uint64_t or_default(uint64_t value, uint64_t standard)
@@ -22,6 +24,7 @@ static void limits_complete(struct group_limits *self)
     self->delayed_max = or_default(self->delayed_max, SPEC_GROUP_MAX_DELAYED_DEFAULT);
     self->waiting_max = or_default(self->waiting_max, SPEC_GROUP_MAX_WAITING_DEFAULT);
     self->drain_timeout_ms = or_default(self->drain_timeout_ms, SPEC_GROUP_DRAIN_TIMEOUT_DEFAULT);
+    self->isolate_ms = or_default(self->isolate_ms, ISOLATE_MS_DEFAULT);
     if (self->backoff_count == 0) {
         self->backoff_count = sizeof backoff_default_ms / sizeof backoff_default_ms[0];
         for (uint32_t i = 0; i < self->backoff_count; i++) {
@@ -74,6 +77,8 @@ int group_limits_read(struct span spec, struct group_limits *ret_limits)
                                                            : SPEC_GROUP_BACKOFF_JITTER_DEFAULT,
         .drain_timeout_ms = group.drain_timeout_ms,
         .inactive_ttl_ms = group.inactive_ttl_ms,
+        .on_crash = (enum group_on_crash) group.on_crash,
+        .isolate_ms = group.isolate_ms,
         .dlq.is_on = dlq.stream.size > 0,
         .dlq.max_failed = dlq.has_max_failed ? dlq.max_failed : SPEC_GROUP_DLQ_MAX_FAILED_DEFAULT,
         .dlq.max_distance = is_keyed ? 0 : dlq.max_distance,

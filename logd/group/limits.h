@@ -20,6 +20,9 @@ struct group_dlq_limits {
     uint32_t breaker_min;
 };
 
+/* The numbers are those of GroupSpec.OnCrash. */
+enum group_on_crash { GROUP_CRASH_ISOLATE, GROUP_CRASH_COUNT, GROUP_CRASH_IGNORE };
+
 struct group_limits {
     bool is_exclusive;
     bool is_relaxed; /* exclusive groups: ORDER_RELAXED */
@@ -36,6 +39,8 @@ struct group_limits {
     uint32_t backoff_count; /* > 0 */
     uint32_t jitter_percent;
     uint64_t drain_timeout_ms;
+    enum group_on_crash on_crash;
+    uint64_t isolate_ms;
     uint64_t inactive_ttl_ms; /* 0: never */
     struct group_dlq_limits dlq;
 };

@@ -182,7 +182,7 @@ bool group_is_standing_still(const struct group *self, uint64_t end)
                                               !group_holds_up_new(self) && group_room(self) != 0);
     if (!has_some || exclusive_waits(self) || self->paused != 0 || deaths_hold_up(self) ||
         self->held >= self->state.limits.in_flight_max ||
-        self->suspects.waits_until_ms > self->now_ms || suspects_hold_up(self) ||
+        self->suspects.waits_until_ms > self->now_ms ||
         (self->keys != NULL && keys_are_backed_up(self))) {
         return false;
     }

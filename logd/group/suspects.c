@@ -1,159 +1,47 @@
-/* group_suspects: see the header. Must never count a failure for a message that a member held
- * together with others, unless that member follows JetStream's rules. */
+/* group_suspects: delivers suspects alone; see the header. Owns the members' suspicions. Must never
+ * let a member that asks for messages wait for a suspect longer than isolate_ms. */
 #include "logd/group/suspects.h"
 
 #include "logd/group/private.h"
 
-enum {
-    /* A value in `losses` is the sum of these flags and of how often its wait was doubled. */
-    PRIME = 1 << 8,
-    CULPRIT = 1 << 9, /* a prime suspect that has failed although it got a quiet group */
-    DOUBLINGS_MAX = 10,
-    WAIT_MS = 1000,
-    SINGLE_MS = 2000,
-    TOGETHER_MS = 100,       /* members that are lost within this time may belong to one process */
-    NEEDS_QUIET = PRIME + 2, /* from this value on, the group holds nothing else meanwhile */
-    PAGE_MAX = 4096,
-};
+enum { SINGLE_MS = 2000, PAGE_MAX = 4096, PAGE_RANGES_MAX = 256 };
 
-static bool needs_quiet(uint64_t value)
+static bool has_ranks(const struct group *self)
 {
-    return value >= NEEDS_QUIET && value < CULPRIT;
+    return self->suspects.ranks != NULL && self->state.limits.on_crash == GROUP_CRASH_ISOLATE;
 }
 
-static uint64_t wait_end_ms(const struct group *self, uint64_t value)
+static uint64_t wait_end_ms(const struct group *self)
 {
-    return self->now_ms + ((uint64_t) WAIT_MS << value % PRIME);
-}
-
-void suspects_release(struct group *self)
-{
-    ranges_destroy(&self->suspects.lost_once);
-    ranges_destroy(&self->suspects.losses);
-    self->suspects.waits_until_ms = 0;
-    self->suspects.quiet_until_ms = 0;
-}
-
-void suspects_forget(struct group *self, uint64_t first, uint64_t last)
-{
-    struct group_suspects *suspects = &self->suspects;
-    if (suspects->losses != NULL) {
-        ranges_clear_range(suspects->lost_once, first, last);
-        ranges_clear_range(suspects->losses, first, last);
-        if (ranges_count(suspects->losses) + ranges_count(suspects->lost_once) == 0) {
-            suspects_release(self);
-        }
-    }
+    return self->now_ms + self->state.limits.isolate_ms;
 }
 
 uint64_t group_suspect_count(const struct group *self)
 {
-    return self->suspects.losses != NULL ? ranges_total(self->suspects.losses) : 0;
+    uint64_t count = 0;
+    if (has_ranks(self)) {
+        RANGE_EACH (range, self->suspects.ranks) {
+            count += range.value >= RANK_SUSPECT ? range_length(range.first, range.last) : 0;
+        }
+    }
+    return count;
 }
 
 /* --- losses --- */
 
-static uint64_t doubled(uint64_t value)
+static bool is_excused(const struct group *self, const struct group_member *member)
 {
-    return value + (value % PRIME < DOUBLINGS_MAX ? 1 : 0);
+    return self->state.limits.on_crash == GROUP_CRASH_IGNORE || member->suspicion.has_returned;
 }
 
-/* `at` is not in the map. Returns the last offset up to `last` for which that still holds. */
-static uint64_t before_next(const struct ranges *map, uint64_t at, uint64_t last)
+static void search_again(struct group *self)
 {
-    struct range next;
-    return ranges_find_from(map, at, &next) ? min_u64(last, next.first - 1) : last;
-}
-
-/* [first, last] was lost together with other messages. */
-static void suspect_all(struct group *self, uint64_t first, uint64_t last)
-{
-    struct group_suspects *suspects = &self->suspects;
-    for (uint64_t at = first, until = last; at <= last; at = until + 1, until = last) {
-        struct range known;
-        if (ranges_find(suspects->losses, at, &known)) {
-            until = min_u64(until, known.last);
-            ranges_set(suspects->losses, at, until, doubled(known.value));
-        } else if (ranges_find(suspects->lost_once, at, &known)) {
-            until = min_u64(until, known.last);
-            ranges_clear_range(suspects->lost_once, at, until);
-            ranges_set(suspects->losses, at, until, 0);
-        } else {
-            until = before_next(suspects->losses, at, before_next(suspects->lost_once, at, until));
-            ranges_set(suspects->lost_once, at, until, 0);
-        }
-    }
-}
-
-/* Another member is lost, too, so the last failure may not have been one. */
-static void withdraw_failure(struct group *self)
-{
-    uint64_t offset = self->suspects.failed_last;
-    struct range known;
-    if (offset != 0 && ranges_find(self->delayed, offset, &known) &&
-        ranges_find(self->suspects.losses, offset, &known)) {
-        group_count_try(self, offset, offset, 0, -1);
-        ranges_set(self->delayed_new, offset, offset, 0); /* a new counter would end its delay */
-        ranges_set(self->suspects.losses, offset, offset, doubled(known.value % CULPRIT));
-    }
-    self->suspects.failed_last = 0;
-}
-
-/* The member has lost its only message. */
-static void lose_one(struct group *self, struct group_member *member, uint64_t offset,
-                     uint64_t avoid)
-{
-    const struct group_dlq_limits *dlq = &self->state.limits.dlq;
-    struct range known = {0};
-    bool was_prime = ranges_find(self->suspects.losses, offset, &known) && known.value >= PRIME;
-    bool was_culprit = known.value >= CULPRIT;
-    bool is_unclear = !was_culprit && self->now_ms < member->suspicion.unclear_until_ms;
-    bool has_failed = !is_unclear && (!member->tells_busy || member->suspicion.announced == offset);
-    known.value |= has_failed && needs_quiet(known.value) ? CULPRIT : 0;
-    ranges_clear_range(self->suspects.lost_once, offset, offset);
-    ranges_set(self->suspects.losses, offset, offset,
-               (is_unclear ? doubled(known.value) : known.value) | PRIME);
-    self->suspects.failed_last = has_failed && !was_culprit ? offset : 0;
-    if (has_failed && was_prime && (!dlq->is_on || dlq->max_failed == 0)) {
-        /* It never becomes a dead letter, so it must let other messages go first. */
-        group_do_nack(self, member, &(struct group_nack){0}, offset, offset);
-    } else if (has_failed && self->held > 1) {
-        /* It becomes no dead letter before we know whether other members are lost, too. */
-        group_delay(self, member, true, offset, offset, self->clock_ms + TOGETHER_MS);
-    } else {
-        group_give_back(self, member, offset, offset, has_failed, avoid);
-    }
-}
-
-static void lose(struct group *self, struct group_member *member, uint64_t first, uint64_t last,
-                 uint64_t avoid)
-{
-    struct group_suspects *suspects = &self->suspects;
-    if (suspects->losses == NULL) {
-        suspects->lost_once = ranges_new();
-        suspects->losses = ranges_new();
-    }
-    /* The search begins again. */
-    suspects->page_max = 1;
-    suspects->single_until_ms = 0;
-    suspects->waits_until_ms = 0;
-    suspects->quiet_until_ms = 0;
-    MEMBER_EACH (self, other) {
-        other->suspicion.is_collecting = false;
-        if (other != member && ranges_count(other->held) != 0) {
-            other->suspicion.unclear_until_ms = self->now_ms + TOGETHER_MS;
-        }
-    }
-    if (self->now_ms < member->suspicion.unclear_until_ms) {
-        withdraw_failure(self);
-    }
-    if (ranges_total(member->held) == 1 && !member->suspicion.had_others) {
-        lose_one(self, member, first, avoid);
-    } else {
-        suspects->failed_last = 0;
-        suspect_all(self, first, last);
-        group_give_back(self, member, first, last, false, avoid);
-        member->suspicion.had_others = true;
+    self->suspects.page_max = 1;
+    self->suspects.single_until_ms = 0;
+    self->suspects.waits_until_ms = 0;
+    MEMBER_EACH (self, member) {
+        member->suspicion.is_collecting &=
+            member->suspicion.begun != NULL && ranges_count(member->suspicion.begun) != 0;
     }
 }
 
@@ -161,8 +49,11 @@ void suspects_expire(struct group *self, struct group_member *member, uint64_t f
 {
     if (member->is_jetstream || self->state.limits.is_push) {
         group_give_back(self, member, first, last, true, member->number);
+    } else if (is_excused(self, member)) {
+        group_take_back(self, member, first, last, member->number);
     } else {
-        lose(self, member, first, last, member->number);
+        losses_judge(self, member, first, last, false);
+        search_again(self);
     }
 }
 
@@ -207,16 +98,14 @@ void suspects_leave(struct group *self, struct group_member *member, bool is_los
     if (keeps_deadlines(self, member)) {
         delay_until_deadline(self, member, 0);
     }
-    if (member->suspicion.has_quiet) {
-        self->suspects.quiet_until_ms = 0;
+    if (is_lost && !is_excused(self, member) && ranges_count(member->held) != 0) {
+        losses_judge(self, member, 0, UINT64_MAX, true);
+        search_again(self);
     }
     while (ranges_lowest(member->held, &held)) {
-        if (is_lost) {
-            lose(self, member, held.first, held.last, 0);
-        } else {
-            group_take_back(self, member, held.first, held.last, 0);
-        }
+        group_take_back(self, member, held.first, held.last, 0);
     }
+    ranges_destroy(&member->suspicion.begun);
 }
 
 /* --- deliveries --- */
@@ -238,11 +127,26 @@ static struct group_member *choose(const struct group *self, struct group_member
     return chosen;
 }
 
-/* The last offset of a page that begins with these suspects: all its suspects have their value. */
+/* The libraries of version 0.3.0 do not take turns within a process. So the group does that for
+ * them: it tries the suspects of one such member at a time. */
+static bool awaits_turn(const struct group *self, const struct group_member *member)
+{
+    if (member->identity != 0 || !member->tells_busy) {
+        return false;
+    }
+    MEMBER_EACH (self, other) {
+        if (other->identity == 0 && other->suspicion.alone_until_ms != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The last offset of a page that begins with these messages, and has no other rank. */
 static uint64_t page_last(const struct group *self, struct range alike, uint64_t count)
 {
     struct range next;
-    while (--count > 0 && ranges_find_from(self->suspects.losses, alike.last + 1, &next) &&
+    while (--count > 0 && ranges_find_from(self->suspects.ranks, alike.last + 1, &next) &&
            next.value == alike.value) {
         alike.last = next.last;
     }
@@ -253,76 +157,89 @@ bool suspects_plan(struct group *self, struct group_page *page, uint64_t *count)
 {
     struct group_suspects *suspects = &self->suspects;
     struct range next;
-    if (suspects->losses == NULL || !ranges_find_from(suspects->losses, page->first, &next)) {
+    if (!has_ranks(self) || !ranges_find_from(suspects->ranks, page->first, &next)) {
         return true;
     }
     if (next.first > page->first) {
         page->last = next.first - 1;
         return true;
     }
-    bool is_prime = next.value >= PRIME;
-    bool has_waited = suspects->waits_until_ms != 0 && self->now_ms >= suspects->waits_until_ms;
-    page->member = choose(self, page->member, has_waited);
-    if (page->member == NULL || (needs_quiet(next.value) && self->held != 0 && !has_waited)) {
-        if (suspects->waits_until_ms == 0) {
-            suspects->waits_until_ms = wait_end_ms(self, next.value);
+    page->rank = (enum suspect_rank) next.value;
+    if (page->rank == RANK_SUSPECT || page->rank == RANK_PRIME) {
+        uint64_t until_ms = suspects->waits_until_ms;
+        bool has_waited = until_ms != 0 && self->now_ms >= until_ms;
+        page->member = choose(self, page->member, has_waited);
+        if (page->member == NULL || (!has_waited && awaits_turn(self, page->member))) {
+            suspects->waits_until_ms = until_ms != 0 ? until_ms : wait_end_ms(self);
+            return false;
         }
-        return false;
+        page->is_alone =
+            ranges_total(page->member->held) == 0 && !page->member->suspicion.is_collecting;
     }
-    page->has_suspects = true;
-    if (ranges_total(page->member->held) == 0) {
-        *count = min_u64(*count, is_prime ? 1 : max_u64(suspects->page_max, 1));
-        page->last = page_last(self, next, *count);
-        page->is_alone = true;
+    if (page->is_alone) {
+        *count = min_u64(*count, page->rank == RANK_PRIME ? 1 : suspects->page_max);
     }
+    page->last = page_last(self, next, min_u64(*count, PAGE_RANGES_MAX));
     return true;
+}
+
+bool group_page_is_watched(const struct group *self, const struct group_page *page)
+{
+    return page->member->identity != 0 &&
+           (page->rank != RANK_CLEAR || self->now_ms < page->member->suspicion.watched_until_ms);
+}
+
+uint32_t group_page_isolate_ms(const struct group *self, const struct group_page *page)
+{
+    bool is_apart = page->member->identity != 0 && page->rank >= RANK_SUSPECT;
+    return is_apart ? (uint32_t) self->state.limits.isolate_ms : 0;
+}
+
+/* The member's wait begins, or begins again because its program gets on. */
+static void leave_alone(struct group *self, struct group_member *member)
+{
+    member->suspicion.alone_until_ms = wait_end_ms(self);
+    if (self->suspects.wake_ms == 0 || wait_end_ms(self) < self->suspects.wake_ms) {
+        self->suspects.wake_ms = wait_end_ms(self);
+    }
 }
 
 void suspects_delivered(struct group *self, const struct group_page *page, uint64_t last)
 {
     struct group_suspects *suspects = &self->suspects;
-    struct group_suspicion *suspicion = &page->member->suspicion;
-    struct range known;
-    if (suspicion->announced >= page->first && suspicion->announced <= last) {
-        suspicion->announced = 0; /* that was about an earlier delivery */
-    }
-    if (!page->has_suspects || !ranges_find(suspects->losses, page->first, &known)) {
-        return;
-    }
-    suspects->waits_until_ms = 0;
-    suspicion->is_collecting = !page->is_alone;
+    suspects_let_go(self, page->member, page->first, last); /* of an earlier delivery */
     if (page->is_alone) {
-        suspicion->alone_until_ms = wait_end_ms(self, known.value);
-        if (needs_quiet(known.value)) {
-            suspicion->has_quiet = true;
-            suspects->quiet_until_ms = suspicion->alone_until_ms;
-        }
-        if (suspects->wake_ms == 0 || suspicion->alone_until_ms < suspects->wake_ms) {
-            suspects->wake_ms = suspicion->alone_until_ms;
-        }
+        suspects->waits_until_ms = 0;
+        leave_alone(self, page->member);
         if (suspects->single_until_ms == 0) {
             suspects->single_until_ms = self->now_ms + SINGLE_MS;
         }
+    } else if (page->rank >= RANK_SUSPECT && page->member->suspicion.is_collecting) {
+        page->member->suspicion.watched_until_ms = wait_end_ms(self);
+    }
+}
+
+void suspects_let_go(struct group *self, struct group_member *member, uint64_t first, uint64_t last)
+{
+    if (member->suspicion.begun != NULL) {
+        ranges_clear_range(member->suspicion.begun, first, last);
+    }
+    if (member->suspicion.alone_until_ms != 0) {
+        leave_alone(self, member);
     }
 }
 
 void suspects_member_is_empty(struct group *self, struct group_member *member)
 {
     struct group_suspects *suspects = &self->suspects;
-    bool had_suspects = member->suspicion.alone_until_ms != 0 || member->suspicion.is_collecting;
-    if (had_suspects && suspects->single_until_ms != 0 &&
+    struct group_suspicion *suspicion = &member->suspicion;
+    if (suspicion->alone_until_ms != 0 && suspects->single_until_ms != 0 &&
         self->now_ms >= suspects->single_until_ms) {
         suspects->page_max = min_u64(suspects->page_max * 2, PAGE_MAX);
     }
-    if (member->suspicion.has_quiet) {
-        suspects->quiet_until_ms = 0;
-    }
-    member->suspicion = (struct group_suspicion){0};
-}
-
-bool suspects_hold_up(const struct group *self)
-{
-    return self->now_ms < self->suspects.quiet_until_ms;
+    ranges_destroy(&suspicion->begun);
+    suspicion->alone_until_ms = 0;
+    suspicion->had_others = false;
 }
 
 void suspects_tick(struct group *self)
@@ -336,7 +253,8 @@ void suspects_tick(struct group *self)
         struct group_suspicion *suspicion = &member->suspicion;
         if (suspicion->alone_until_ms > self->now_ms) {
             wake_ms = min_u64(wake_ms, suspicion->alone_until_ms);
-        } else if (suspicion->alone_until_ms != 0) {
+        } else if (suspicion->alone_until_ms != 0 && !member->is_busy) {
+            suspicion->watched_until_ms = wait_end_ms(self);
             suspicion->alone_until_ms = 0;
             suspicion->is_collecting = true;
             group_member_changed(self, member);
@@ -355,9 +273,15 @@ uint64_t suspects_next_ms(const struct group *self)
 
 void group_set_busy(struct group *self, struct group_member *member, bool is_busy, uint64_t at_work)
 {
+    struct group_suspicion *suspicion = &member->suspicion;
+    struct range held;
+    if (member->is_busy && suspicion->alone_until_ms != 0) {
+        leave_alone(self, member);
+    }
     member->is_busy = is_busy;
-    if (is_busy) {
-        member->suspicion.announced = at_work;
+    if (is_busy && ranges_find(member->held, at_work, &held)) {
+        suspicion->begun = suspicion->begun != NULL ? suspicion->begun : ranges_new();
+        ranges_set(suspicion->begun, at_work, at_work, 1);
     }
     if (is_busy && at_work == 0) {
         (void) group_put_back(self, member); /* does nothing unless it is the active member */

@@ -2,61 +2,74 @@
  * is gone, or a deadline or lease is over. Part of the state machine of group.h, in the leader's
  * memory.
  *
- * A failure counts only for a message that the program was given, and could have finished. Of
- * several messages, any may be the cause, and the program may not have seen the others. So a loss
- * counts only for a message that was held alone, and the group arranges for that:
+ * 1. A message that is at work in repeated crashes becomes a suspect, and only suspects fail.
+ * 2. A suspect goes to a member that holds nothing, and fails if that is lost again.
+ * 3. A member that asks for more for isolate_ms gets more; then all suspects that it began fail.
  *
- *                lost with others              lost with others
- *    ordinary ─────────────────► lost once ─────────────────► suspect
- *        │                           │                           │
- *        └───────────────────────────┴─────── lost alone ────────┴───► prime suspect
+ * losses.c gives the ranks, and suspects.c delivers by them. The libraries keep a suspect apart
+ * from the other consumers of its process.
  *
- * - One loss changes nothing for several messages: most losses have other causes.
- * - Suspects go to a member that holds nothing, and it gets nothing else until they are done. They
- *   come one at a time. If that takes long, each page is twice as large as the one before.
- * - A prime suspect always comes alone.
- * - One process may have several members. If they are lost together, nothing counts. A prime
- *   suspect to which that happens again comes while the whole group holds nothing else. If it
- *   fails then, it is a culprit: its later losses count at once, and hold nobody up.
- * - A program may collect messages before it finishes any. So every wait for these rules ends after
- *   a time, which doubles with each loss that has not found the cause.
+ *          held           begun with others         begun           held alone
+ *   CLEAR ──────► LOST ─────────────────► BEGUN ─────────► SUSPECT ────────────► PRIME
+ *                   │                                       ▲   │  in a batch
+ *                   └────────────── begun alone ────────────┘   └──────────────► BATCH
+ *
+ * A member without an identity does not name all that it begins. So all that it loses twice is a
+ * suspect, and what it loses alone has failed at once.
  *
  * Members that follow JetStream's rules are different: each delivery counts, and their messages
  * wait for the deadline even when the member is gone. */
 #ifndef LOGD_GROUP_SUSPECTS_H
 #define LOGD_GROUP_SUSPECTS_H
 
+#include "common/base/list.h"
 #include "common/base/ranges.h"
 
 struct group;
 struct group_member;
 struct group_page;
 
-/* Part of struct group_member. It is cleared whenever the member holds nothing. */
+enum suspect_rank {
+    RANK_CLEAR,
+    RANK_LOST, /* from here on, libraries announce it */
+    RANK_BEGUN,
+    RANK_SUSPECT, /* they come one at a time; if that takes long, each page is twice as large */
+    RANK_PRIME,   /* it has failed, and always comes alone */
+    RANK_BATCH,   /* it has failed in a batch: waiting for it again would be of no use */
+};
+
+/* Part of struct group_member. */
 struct group_suspicion {
-    uint64_t announced;        /* the message that its program has said it works on; 0: none */
+    struct ranges *begun;      /* held messages that its program has announced; NULL: none */
     uint64_t alone_until_ms;   /* it holds suspects, and gets nothing else until then; 0: it may */
-    uint64_t unclear_until_ms; /* another member was just lost: until then, nothing counts */
-    bool has_quiet;            /* the group delivers nothing because of its prime suspect */
-    bool is_collecting; /* it has waited long enough, and gets suspects like other messages */
-    bool had_others;    /* it has lost some of its messages: the last one was not held alone */
+    uint64_t watched_until_ms; /* it fills a batch with suspects, and announces all until then */
+    bool is_collecting;   /* it has waited long enough, and gets suspects like other messages */
+    bool had_others;      /* it has lost some of its messages: the last one was not held alone */
+    bool has_returned;    /* its program lives, and is another member by now */
+    bool is_among_others; /* Extend.among_others; the caller sets this */
+    bool is_reported;     /* its program has said that it fails; the caller sets this */
 };
 
 /* Part of struct group. It outlasts the rest of the leader's memory, because the only worker of a
  * group leaves with each crash. */
 struct group_suspects {
-    struct ranges *lost_once; /* NULL, like `losses`, until the first loss */
-    struct ranges *losses;    /* suspects; value: see suspects.c */
+    struct ranges *ranks; /* of unsettled messages that were lost; NULL: there are none */
+    struct list losses;   /* those that can be undone, oldest first; only valid with `ranks` */
+    size_t loss_count;
     uint64_t page_max;
     uint64_t single_until_ms; /* pages do not grow before this; 0: none came since the last loss */
     uint64_t waits_until_ms;  /* no member could take the next suspect; 0: it does not wait */
-    uint64_t quiet_until_ms;  /* see suspects_hold_up */
-    uint64_t failed_last;     /* the message for which the last loss has counted; 0: none */
     uint64_t wake_ms;         /* no member's alone_until_ms is earlier; 0: there is none */
 };
 
 /* --- for the daemon --- */
 
+/* A new member has this Consume.identity, or 0. If its program was a member before, it has not
+ * crashed, and that loss is undone. */
+void group_identify(struct group *self, struct group_member *member, uint64_t identity);
+/* The values of Deliver.announce and Deliver.isolate_ms. */
+bool group_page_is_watched(const struct group *self, const struct group_page *page);
+uint32_t group_page_isolate_ms(const struct group *self, const struct group_page *page);
 /* The member's program asks for no messages (`is_busy`), or does so again. `at_work`: a message
  * that it works on; 0: none. */
 void group_set_busy(struct group *self, struct group_member *member, bool is_busy,
@@ -82,8 +95,13 @@ bool suspects_plan(struct group *self, struct group_page *page, uint64_t *count)
 void suspects_delivered(struct group *self, const struct group_page *page, uint64_t last);
 /* Call it when the member holds nothing. */
 void suspects_member_is_empty(struct group *self, struct group_member *member);
-/* Must all deliveries wait for a prime suspect? */
-bool suspects_hold_up(const struct group *self);
+/* The member no longer holds [first, last]. */
+void suspects_let_go(struct group *self, struct group_member *member, uint64_t first,
+                     uint64_t last);
+/* In losses.c: take back what the member holds of [first, last], and decide what has failed.
+ * `is_gone`: the member was lost; otherwise its time is over. */
+void losses_judge(struct group *self, struct group_member *member, uint64_t first, uint64_t last,
+                  bool is_gone);
 void suspects_tick(struct group *self);
 /* When to call suspects_tick again; UINT64_MAX: never. */
 uint64_t suspects_next_ms(const struct group *self);

@@ -209,6 +209,9 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
     if (error == 0 && spec_uses_keys(&request->wanted)) {
         error = need(self, CLUSTER_LEVEL_GROUPS, "a keyed or filtered group", problem);
     }
+    if (error == 0 && spec_has_crash_rules(&request->wanted)) {
+        error = need(self, CLUSTER_LEVEL_SIZES, "on_crash or isolate", problem);
+    }
     if (error == 0 && spec_uses_labels(&request->wanted)) {
         error =
             need(self, CLUSTER_LEVEL_GROUPS, "a specification with labels or subjects", problem);

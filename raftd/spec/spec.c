@@ -261,6 +261,12 @@ bool spec_is_keyed(const struct spec *self)
            self->numbers[SPEC_GROUP_MODE] == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
 }
 
+bool spec_has_crash_rules(const struct spec *self)
+{
+    return self->kind == SPEC_GROUP &&
+           (self->numbers[SPEC_GROUP_ON_CRASH] != 0 || self->numbers[SPEC_GROUP_ISOLATE] != 0);
+}
+
 bool spec_uses_keys(const struct spec *self)
 {
     uint64_t waiting = self->numbers[SPEC_GROUP_MAX_WAITING];

@@ -100,6 +100,7 @@ export abstract class Channel<T> extends Source<T> {
 
   #detach(error: RailgunError, cancel?: Cancel): void {
     const wasUp = this.link !== undefined;
+    this.link?.expectSilence(this, 0);
     this.session.channels.delete(this.number);
     this.number = 0;
     this.link = this.#attaching = undefined;

@@ -12,6 +12,7 @@ import { Message, type NackOptions, addOffset, outside, rangesOf } from "./messa
 import { type Start, decodeBatch, wireStart } from "./records.js";
 import type { Abortable, Session } from "./session.js";
 import type { RunOptions } from "./source.js";
+import { Turn } from "./turn.js";
 
 /**
  * - shared: the messages are divided among the members.
@@ -85,8 +86,9 @@ const byOffset = (a: Message, b: Message) => Number(a.offset - b.offset);
 
 /**
  * Deadlines (`ackWaitMs`) of the messages that it holds are extended by the library. `close` gives
- * back what is not acknowledged. If you leave a loop, or close outside of one, with a message that
- * you have begun, the group treats that like a crash: it may have been an exception.
+ * back what is not acknowledged. If you leave a loop, close outside of one, or close the client,
+ * with a message that you have begun, the group treats that like a crash, unless a signal has asked
+ * the program to stop: it may have been an exception.
  */
 export class Consumer extends Channel<Message> {
   /** @internal */
@@ -103,9 +105,23 @@ export class Consumer extends Channel<Message> {
   /** Taken by the program, in this order, and not acknowledged yet; with the time of taking. */
   readonly #held = new Map<Message, number>();
   readonly #workMs: number;
+  #takenAt = 0;
   /** The server knows that the program asks for no messages. */
   #hasToldBusy = false;
-  /** Only this message can fail if the consumer is lost. */
+  /** Messages that must be announced, with their `isolateMs`. */
+  #watched: WeakMap<Message, number> | undefined;
+  readonly #turn = new Turn({
+    isAtWork: () => this.#held.size > 0,
+    wake: () => this.changed(),
+    displaced: () => {
+      this.link?.send({ channel: this.number, extend: { amongOthers: true } });
+      void this.link?.written();
+    },
+  });
+  #identity: bigint | undefined;
+  /** If the event loop is blocked until then, the server may rightly take the program for hung. */
+  #hungAt = Infinity;
+  /** The message that was announced last. */
   #announced: Message | undefined;
   /** The announced message, until the program reads it. */
   #unread: Message | undefined;
@@ -124,7 +140,7 @@ export class Consumer extends Channel<Message> {
   #isRewinding = false;
   #draining: Promise<void> | undefined;
   #isMoving = false;
-  #extendAt = 0;
+  #extendedAt = -Infinity;
   #seeks = 0;
   #losses = 0;
   /** When the pull began that has its turn. The server takes one at a time. */
@@ -149,6 +165,7 @@ export class Consumer extends Channel<Message> {
     };
     this.#workMs = positive("maxWorkMs", options.maxWorkMs, Infinity);
     this.grantsCredit = !options.onDemand;
+    session.platform.ending?.();
     this.#committer = new Committer(session, {
       route: () => {
         this.#flush();
@@ -309,19 +326,28 @@ export class Consumer extends Channel<Message> {
     this.#flush();
   }
 
+  /** @internal A `catch` clause may do that while a loop runs. Only Node.js can tell. */
+  clientCloses(): void {
+    if (this.session.platform.ending) this.#isInLoop = false;
+  }
+
   /** @internal */
   protected async release(): Promise<void> {
-    const isInOrder = this.#isInLoop || this.#draining !== undefined;
+    const ending = this.session.platform.ending?.();
+    const isInOrder = ending === "stop" || this.#draining !== undefined
+      || (this.#isInLoop && ending !== "error");
     await this.#committer.flush();
     this.#isRewinding = false;
     this.#flush();
     // `for await` does not say whether `break` or an exception has ended it. But a message that was
     // not read has caused no exception. Older servers would count a failure for all messages.
-    const atWork = this.#announced && this.#held.has(this.#announced) ? this.#announced : undefined;
-    const countFailed = !isInOrder && [...this.#held.keys()].some((it) => it !== this.#unread)
+    const begun = [...this.#held.keys()].filter((it) => ending === "error" || it !== this.#unread);
+    const atWork = ending === "error" ? begun[0] : begun.find((it) => it === this.#announced);
+    const countFailed = !isInOrder && begun.length > 0
       && !/ 0\.[0-2]\./.test(this.link?.hello.server ?? "");
     if (countFailed && this.#spec.mode !== "exclusive") this.#returnUnseen(atWork);
     await this.cancel({ countFailed });
+    this.#turn.leave();
   }
 
   // --- counting failures: see logd/group/suspects.h ---
@@ -331,7 +357,8 @@ export class Consumer extends Channel<Message> {
     this.#hasToldBusy = busy;
     if (busy) this.#announced = atWork;
     const ranges = atWork && rangesOf([atWork]);
-    this.link?.send({ channel: this.number, extend: { busy, ranges } });
+    const amongOthers = this.#turn.isAmongOthers;
+    this.link?.send({ channel: this.number, extend: { busy, ranges, amongOthers } });
   }
 
   #asks(): void {
@@ -339,7 +366,7 @@ export class Consumer extends Channel<Message> {
     if (this.#hasToldBusy) this.#tellBusy(false);
   }
 
-  /** This message has come again, and alone. It may end the process, so the server must know. */
+  /** This message may end the process, so the server must know. */
   async #announce(message: Message): Promise<Message> {
     this.#tellBusy(true, message);
     await this.link?.written();
@@ -410,6 +437,7 @@ export class Consumer extends Channel<Message> {
       onGap: this.#resume ? "first" : options.onGap,
       spec: hasSpec ? { ...wireMode(mode), filter } : undefined, strict: hasSpec && strict,
       comeback: this.wasAttached ? this.#comeback : undefined,
+      identity: this.#identity ??= this.session.platform.random() | 1n,
       credit: this.grantsCredit ? this.prefetch : undefined,
       takesSkips: true, tellsBusy: true, priority, ephemeral, transactional,
     } };
@@ -422,6 +450,7 @@ export class Consumer extends Channel<Message> {
       throw new RailgunError(Code.UNSUPPORTED, "filters and transactions need a newer server");
     }
     this.#spec = ok.spec ?? {};
+    this.#turn.join();
     this.#streamId ??= ok.streamId?.slice();
     this.#group ??= ok.group;
     this.#resumeAfter(ok.floor ?? 0n);
@@ -468,6 +497,7 @@ export class Consumer extends Channel<Message> {
         message.attempt = range.attempt ?? 1;
         message.failed = range.failed ?? 0;
       }
+      if (deliver.announce) (this.#watched ??= new WeakMap()).set(message, deliver.isolateMs ?? 0);
       if (message.offset > this.#highest) this.#highest = message.offset;
       else this.#hasCopies = true;
       this.queue.push(message);
@@ -482,7 +512,7 @@ export class Consumer extends Channel<Message> {
     if (type === "seek") this.#seeks++;
     if (type === "ack_wait") {
       this.#spec.ackWaitMs = count;
-      this.#extendAt = 0;
+      this.#extendedAt = -Infinity;
     } else if (type === "deadline" && range) {
       this.#losses++;
       this.#takenBack(range.first ?? 0n, range.last ?? 0n);
@@ -521,27 +551,57 @@ export class Consumer extends Channel<Message> {
     if (this.end) return undefined;
     this.#asks();
     if (this.#isRewinding || this.#committer.holdsBack) return undefined;
-    const message = this.#nacks.length > 0 && this.#isStrict ? undefined : this.shift();
-    if (!message) return undefined;
-    this.#held.set(message, this.session.clock.now);
+    if (this.queued === 0 || (this.#nacks.length > 0 && this.#isStrict)) return undefined;
+    const message = this.queue[this.queue.length - this.queued];
+    const isolateMs = this.#watched?.get(message);
+    if (!this.#turn.allows(message, isolateMs ?? 0)) return undefined;
+    this.shift();
+    this.#held.set(message, this.#takenAt = this.session.clock.now);
     this.use(1, message.size);
-    return message.attempt > 1 && this.queued === 0 ? this.#announce(message) : message;
+    const mustWrite = this.#prepareForBlocking();
+    // Older servers do not ask for announcements, but expect one for what comes again alone.
+    if (isolateMs !== undefined || (message.attempt > 1 && this.queued === 0)) {
+      return this.#announce(message);
+    }
+    return mustWrite ? this.link!.written().then(() => message) : message;
+  }
+
+  /** A handler may block the event loop for all of `ackWaitMs`. Returns whether frames wait. */
+  #prepareForBlocking(): boolean {
+    const waitMs = this.#spec.ackWaitMs;
+    if (!waitMs || !this.link) return false;
+    const hasExtended = this.#extendAfter(Math.max(waitMs / 100, TICK_MS));
+    return this.link.expectSilence(this, waitMs) || hasExtended;
   }
 
   /** @internal */
   override pump(): void {
+    const waitMs = this.#spec.ackWaitMs ?? 0;
+    const now = performance.now();
+    if (now > this.#hungAt) this.#identity = undefined;
+    this.#hungAt = now + waitMs + 2 * (this.link?.hello.heartbeatMs ?? Infinity);
     super.pump();
+    this.#turn.tick();
     this.#committer.pump();
     if (this.link && !this.end && !this.#draining) this.#checkProgress();
-    const waitMs = this.#spec.ackWaitMs;
-    if (!waitMs || !this.link || performance.now() < this.#extendAt) return;
-    this.#extendAt = performance.now() + waitMs / 4;
+    if (waitMs) this.#extendAfter(waitMs / 4);
+    if (this.#held.size === 0 && this.session.clock.now > this.#takenAt) {
+      this.link?.expectSilence(this, 0);
+    }
+  }
+
+  /** Extends all deadlines, if that was last done so long ago. */
+  #extendAfter(ms: number): boolean {
+    if (!this.link || performance.now() < this.#extendedAt + ms) return false;
+    this.#extendedAt = performance.now();
+    this.#flush();
     const waiting = this.queue.slice(this.queue.length - this.queued);
     const ranges = rangesOf([...this.#held.keys(), ...waiting]);
     while (ranges.length > 0) {
       const extend = { ranges: ranges.splice(0, RANGES_IN_FRAME) };
       this.link.send({ channel: this.number, extend });
     }
+    return true;
   }
 
   /** @internal */

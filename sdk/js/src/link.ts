@@ -22,6 +22,9 @@ export interface TransportEvents {
   close: (error: RailgunError) => void;
 }
 
+/** The program handles an uncaught error, or was asked to stop. */
+export type Ending = "error" | "stop";
+
 /** What differs between Node.js and browsers. */
 export interface Platform {
   /** Called before each round of attempts, because a file may have a new token. */
@@ -30,6 +33,7 @@ export interface Platform {
   dial(address: Address, login: Login, events: TransportEvents): Transport;
   soon: (task: () => void) => void;
   random(): bigint;
+  ending?: () => Ending | undefined;
 }
 
 /** Gets the answer, or why there is none. An Error frame comes as an error. */
@@ -70,6 +74,7 @@ export class Link {
   readonly #in = new FrameReader();
   readonly #requests = new Map<number, { done: Done; deadline: number; bytes: number }>();
   readonly #transport: Transport;
+  readonly #silences = new Map<object, number>();
 
   constructor(
     private readonly owner: LinkOwner, private readonly platform: Platform,
@@ -116,6 +121,15 @@ export class Link {
     while (!this.error && this.#transport.backlog() > 0 && performance.now() < until) {
       await new Promise<void>(this.platform.soon);
     }
+  }
+
+  /** A handler of `who` may block heartbeats for so long. Returns whether that is news. */
+  expectSilence(who: object, ms: number): boolean {
+    if (ms === (this.#silences.get(who) ?? 0)) return false;
+    if (ms > 0) this.#silences.set(who, ms);
+    else this.#silences.delete(who);
+    this.send({ ping: { patienceMs: Math.max(0, ...this.#silences.values()) } });
+    return true;
   }
 
   /** `bytes` count in the publish window. Returns the request's number. Throws as `send` does. */

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import net from "node:net";
 import tls from "node:tls";
 import { Client } from "./client.js";
+import { ending } from "./ending.js";
 import { Code, RailgunError, usage } from "./errors.js";
 import type { Platform } from "./link.js";
 import { type Login, parseLogin } from "./login.js";
@@ -22,6 +23,7 @@ export async function connect(server?: string, options: ConnectOptions = {}): Pr
   return Client.connect({
     login: () => parseLogin(text.startsWith("file:") ? readLoginFile(text.slice(5)) : text.trim()),
     dial,
+    ending,
     soon: (task) => void setImmediate(task),
     random: () => randomBytes(8).readBigUInt64LE(),
   }, options);

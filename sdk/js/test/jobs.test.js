@@ -1,6 +1,7 @@
 // Who has failed: workers that crash, hang, block the event loop, or leave in order.
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import net from "node:net";
 import { test } from "node:test";
 import { Writer } from "../dist/codec.js";
 import { Code } from "../dist/node.js";
@@ -136,6 +137,90 @@ for (const [name, work] of Object.entries(THROWING)) {
     assert.deepEqual(await done, ["bad"]);
   });
 }
+
+/**
+ * Starts a worker again and again, until `done` resolves.
+ * @param {Test} t
+ * @param {Promise<unknown>} done
+ * @param {string} code
+ */
+async function restartUntil(t, done, code) {
+  for (let starts = 0; starts < 12; starts++) {
+    const { ended } = program(t, node.address, code);
+    if (await Promise.race([ended.then(() => false), done])) return done;
+  }
+  assert.fail("the worker crashes for ever");
+}
+
+for (const [name, failure] of Object.entries({
+  uncaughtException: "setImmediate(() => { throw new Error(); })",
+  unhandledRejection: "Promise.reject(new Error())",
+  catch: "Promise.reject(new Error()).catch(() => end(client))",
+})) {
+  test(`a worker that closes in ${name} has failed at its job`, async (t) => {
+    const { stream, dead } = await queueOf(t, ["1", "bad", "3"]);
+    assert.deepEqual(await restartUntil(t, dead(), `
+      const consumer = await client.stream("${stream.name}").consume({ group: "g" });
+      const end = (what) => what.close().then(() => process.exit(1));
+      process.once("${name}", () => end(consumer));
+      await consumer.run(({ text }) => text === "bad" && new Promise(() => ${failure}));`), ["bad"]);
+  });
+}
+
+test("closing after a signal is no failure, and the next signal ends the process", async (t) => {
+  const { stream } = await queueOf(t, ["1"], { onCrash: "count", dlq: undefined });
+  const worker = program(t, node.address, `
+    const stop = () => process.kill(process.pid, "SIGTERM");
+    process.once("SIGTERM", () => client.close().then(stop));
+    const consumer = await client.stream("${stream.name}").consume({ group: "g" });
+    setInterval(() => {}, 1000);
+    await consumer.run(() => new Promise(stop));`);
+  assert.equal((await worker.ended).status, "SIGTERM");
+  assert.equal((await take(await stream.consume({ group: "g" }))).failed, 0);
+});
+
+test("the crash of another queue is no failure", async (t) => {
+  const mails = await queueOf(t, ["1", "2"]), images = await queueOf(t, ["bad"]);
+  assert.deepEqual(await restartUntil(t, Promise.all([mails.dead(0), images.dead()]), `
+    for (const name of ["${mails.stream.name}", "${images.stream.name}"]) {
+      (await client.stream(name).consume({ group: "g" })).run(async ({ text }) => {
+        await new Promise((resolve) => setTimeout(resolve, text === "bad" ? 100 : 600));
+        if (text === "bad") process.exit(1);
+      });
+    }`), [[], ["bad"]]);
+});
+
+test("a cut connection of a living program is no failure", async (t) => {
+  const { stream } = await queueOf(t, ["1"], { dlq: undefined });
+  let cut = () => {};
+  const [host, port] = node.address.split(":");
+  const proxy = net.createServer((near) => {
+    const far = net.connect(Number(port), host);
+    near.on("error", () => {}).pipe(far).on("error", () => {}).pipe(near);
+    cut = () => void far.end();
+  }).listen(0, host).unref();
+  await once(proxy, "listening");
+  const client = await clientFor(t,
+    `${host}:${/** @type {net.AddressInfo} */ (proxy.address()).port}`);
+  const consumer = await client.stream(stream.name).consume({ group: "g" });
+  for (let cuts = 0; cuts < 5; cuts++) {
+    assert.equal((await take(consumer)).failed, 0);
+    await client.stream(stream.name).info();
+    cut();
+  }
+});
+
+test("a handler may block for many heartbeats within ackWaitMs", async (t) => {
+  const { stream } = await queueOf(t, ["1", "2"], { ackWaitMs: 600000 });
+  const worker = program(t, node.address, `
+    const hasty = await connect(undefined, { heartbeatMs: 400 });
+    for await (const message of hasty.stream("${stream.name}").consume({ group: "g" })) {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2000);
+      await message.ack({ sync: true });
+      if (message.text === "2") break;
+    }`);
+  await worker.succeeds();
+});
 
 test("workers that leave in order never blame the job at work", async (t) => {
   const { stream } = await queueOf(t, ["1"]);

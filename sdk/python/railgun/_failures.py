@@ -55,10 +55,18 @@ def is_failure(error: BaseException | None, *, is_new: bool = True) -> bool:
     return not any(asks_to_stop(each) or is_new and JUDGED in vars(each) for each in chain)
 
 
+def has_program_ended() -> bool:
+    """Also in `sys.excepthook`, where the program's own frames are gone."""
+    main = threading.main_thread()
+    return not main.is_alive() or (
+        threading.current_thread() is main and not hasattr(sys, "ps1")
+        and all(frame.name != "<module>" for frame in traceback.extract_stack()))
+
+
 def current_error() -> BaseException | None:
     """The exception that is on its way through `finally`, or has ended the program."""
-    has_ended = not threading.main_thread().is_alive()
-    return sys.exception() or (getattr(sys, "last_value", None) if has_ended else None)
+    last: BaseException | None = getattr(sys, "last_value", None)
+    return sys.exception() or (last if last is not None and has_program_ended() else None)
 
 
 # The consumers from which each thread, task or greenlet has taken messages.

@@ -130,6 +130,9 @@ SHAPES = {
                "finally: consumer.close()",
     "thread": "threading.Thread(target=loop).start()",
     "receive in a thread": "threading.Thread(target=receive).start()",
+    "excepthook": "sys.excepthook = lambda *_: client.close()\nreceive()",
+    "except": "for message in consume():\n try: finish(message)\n"
+              " except ValueError: client.close(); sys.exit(1)",
     "caught": "try: loop()\nexcept ValueError: pass",
     "batch": "for first in (consumer := consume()):\n"
              " finish(first, *filter(None, [consumer.receive(0), consumer.receive(0)]))",
@@ -181,6 +184,77 @@ def test_a_request_to_stop_is_no_failure(stream: Stream, start: Start, shape: st
                                          ending: str) -> None:
     stream.publish("bad")
     start(WORKER.format(failure=ending) + SHAPES[shape]).end()
+    with stream.consume("g") as consumer:
+        assert take(consumer).failed == 0
+
+
+def restart_until_done(start: Start, code: str, *streams: Stream) -> None:
+    for _ in range(20):
+        worker = start(WORKER.format(failure="os._exit(1)") + code).process
+        while worker.poll() is None:
+            if all(each.group_info("g").lag == 0 for each in streams):
+                return
+            time.sleep(0.01)
+    pytest.fail("the worker crashes for ever")
+
+
+def test_a_batch_of_a_fixed_size_fails_as_a_whole(node: Node, client: Client, stream: Stream,
+                                                  start: Start) -> None:
+    stream.ensure_group("g", dlq_stream=stream.name + "-dead", dlq_max_failed=2)
+    node.adminctl("group", "set", stream.name, "g", "--isolate", "200ms")
+    stream.publish_batch(["a", "b", "c", "d", "bad", "e", "f", "g", "h"])
+    restart_until_done(start, "consumer = consume()\n"
+                       "while True: finish(*[consumer.receive() for _ in range(3)])", stream)
+    dead = client.stream(stream.name + "-dead").read(follow=True)
+    assert [take(dead).text for _ in range(3)] == ["d", "bad", "e"]
+
+
+@pytest.mark.parametrize("shape", ["""
+def serve(name):
+    for message in consume(railgun.connect(timeout=WAIT).stream(name), prefetch=1):
+        time.sleep(0.2 if message.text == "bad" else 0.6)
+        finish(message)
+for name in names: threading.Thread(target=serve, args=[name]).start()
+""", """
+async def serve(name):
+    async for message in consume((await aio.connect(timeout=WAIT)).stream(name)):
+        await asyncio.sleep(0.2 if message.text == "bad" else 0.6)
+        finish(message)
+async def main(): await asyncio.gather(*map(serve, names))
+asyncio.run(main())
+"""], ids=["threads", "tasks"])
+def test_the_crash_of_another_queue_is_no_failure(client: Client, stream: Stream, start: Start,
+                                                  shape: str) -> None:
+    mails = client.ensure_stream(stream.name + "-mails")
+    for each, job in (stream, "bad"), (mails, "good"):
+        each.ensure_group("g", dlq_stream=each.name + "-dead", dlq_max_failed=1)
+        each.publish_batch([job] * 2)
+    restart_until_done(start, f"import time\nnames = {[mails.name, stream.name]}{shape}",
+                       stream, mails)
+    assert not list(client.stream(mails.name + "-dead").read())
+
+
+@pytest.mark.parametrize("program", ["python", "adminctl"])
+def test_a_worker_that_is_killed_in_its_drain_has_not_failed(node: Node, stream: Stream,
+                                                             start: Start, program: str) -> None:
+    node.adminctl("group", "ensure", stream.name, "g", "--on-crash", "count")
+    stream.publish("x")
+    worker = start("""
+import signal
+consumer = stream.consume("g")
+signal.signal(signal.SIGTERM, lambda *_: consumer.drain())
+print(consumer.receive().text)
+sys.stdin.read()
+""" if program == "python" else """
+os.execlp("adminctl", "adminctl", "consume", stream.name, "-g", "g", "--exec",
+          "echo x; while kill -0 $PPID; do sleep 0.1; done")
+""")
+    assert worker.line() == "x"
+    worker.process.terminate()
+    end = time.monotonic() + WAIT
+    while "draining" not in node.adminctl("group", "info", stream.name, "g", "-o", "json"):
+        assert time.monotonic() < end
+    worker.process.kill()
     with stream.consume("g") as consumer:
         assert take(consumer).failed == 0
 

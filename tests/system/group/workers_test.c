@@ -50,8 +50,13 @@ static int crash_on_bad(void *ud, struct rg_consumer *consumer, const struct rg_
 }
 
 /* Runs in a process of its own, until that is killed. */
-static void work(const struct node *node, bool is_pushed)
+static void work(const struct node *node, bool is_pushed, unsigned others)
 {
+    for (unsigned i = 0; i < others; i++) {
+        (void) join(node_client(node), (struct rg_consume_options){.on_message = crash_on_bad,
+                                                                   .auto_ack = true,
+                                                                   .prefetch_messages = 1});
+    }
     struct rg_client *client = node_client(node);
     struct rg_consumer *consumer =
         join(client, (struct rg_consume_options){.on_message = is_pushed ? crash_on_bad : NULL,
@@ -73,7 +78,7 @@ static bool shows_suspects(const struct node *node)
     return strstr(buf_text(&ctl.out), "suspects") != NULL;
 }
 
-static void crash_until_done(bool is_pushed)
+static void crash_until_done(bool is_pushed, unsigned others)
 {
     struct node *node CLOSED_BY(node_destroy) =
         node_with_jobs((struct rg_group_spec){.dlq_stream = "orders.dead", .dlq_max_failed = 2});
@@ -83,7 +88,7 @@ static void crash_until_done(bool is_pushed)
         ck_assert_uint_lt(starts, 12);
         pid_t worker = fork();
         if (worker == 0) {
-            work(node, is_pushed);
+            work(node, is_pushed, others);
         }
         bool has_crashed = false;
         ck_assert(WAIT_FOR((has_crashed = waitpid(worker, NULL, WNOHANG) == worker) ||
@@ -103,12 +108,17 @@ static void crash_until_done(bool is_pushed)
 
 TEST_WITHIN(only_the_message_that_crashes_its_worker_becomes_a_dead_letter, 120)
 {
-    crash_until_done(false);
+    crash_until_done(false, 0);
 }
 
 TEST_WITHIN(only_the_message_that_crashes_a_callback_becomes_a_dead_letter, 120)
 {
-    crash_until_done(true);
+    crash_until_done(true, 0);
+}
+
+TEST_WITHIN(the_callbacks_of_one_process_do_not_blame_each_other, 120)
+{
+    crash_until_done(true, 3);
 }
 
 /* Take and acknowledge `count` messages, which nobody must have been given before. */

@@ -13,7 +13,7 @@
 #include "logd/group/keys.h"
 #include "tests/lib/test.h"
 
-enum { JOBS = 48, MEMBERS = 4, STEP_MS = 50, STEPS_MAX = 200000 };
+enum { JOBS = 48, MEMBERS = 4, STEP_MS = 50, STEPS_MAX = 200000, ISOLATE_MS = 20000 };
 
 #define HOLDS(condition, what)                                                                     \
     do {                                                                                           \
@@ -27,6 +27,7 @@ struct spec {
     uint32_t max_failed;
     uint32_t max_delayed;
     uint64_t ack_wait_ms;
+    Railgun__GroupSpec__OnCrash on_crash;
 };
 
 static struct group *group_make(struct spec wanted)
@@ -34,6 +35,7 @@ static struct group *group_make(struct spec wanted)
     struct buf spec CLOSED_BY(buf_release) = {0};
     struct group_state state;
     pb_append_varint(&spec, GROUP_SPEC__MODE, wanted.mode);
+    pb_append_varint(&spec, GROUP_SPEC__ON_CRASH, wanted.on_crash);
     pb_append_varint(&spec, GROUP_SPEC__ACK_WAIT_MS, wanted.ack_wait_ms);
     pb_append_varint(&spec, GROUP_SPEC__MAX_DELAYED, wanted.max_delayed);
     if (wanted.max_failed != 0) {
@@ -119,6 +121,9 @@ struct world {
     uint64_t prefetch;
     uint64_t restart_ms;
     bool tells_busy;
+    bool has_identity;
+    bool is_watched[JOBS + 1]; /* these two: as its last Deliver has said */
+    bool is_suspect[JOBS + 1];
     bool is_bad[JOBS + 1];
     bool is_done[JOBS + 1];
     uint64_t takes_ms[JOBS + 1];
@@ -150,6 +155,8 @@ static void deliver_all(struct world *self)
             }
             part.first = page.is_again ? run.first : part.first;
             worker->queue[worker->queued++] = part.first;
+            self->is_watched[part.first] = group_page_is_watched(self->group, &page);
+            self->is_suspect[part.first] = group_page_isolate_ms(self->group, &page) != 0;
             (void) group_delivered(self->group, &part, 1, 1);
         }
     }
@@ -176,6 +183,24 @@ static void acks_send(struct world *self, struct worker *worker)
     worker->unsent_count = 0;
 }
 
+/* The two members of a process take turns if one has a suspect. */
+static bool has_turn(struct world *self, const struct worker *worker)
+{
+    struct worker *other = &self->workers[(worker - self->workers) ^ 1];
+    if (self->members_of_process == 1) {
+        return true;
+    }
+    acks_send(self, other);
+    if (self->is_suspect[worker->queue[0]]) {
+        return other->at_work == 0;
+    }
+    bool is_free = other->queued == 0 || !self->is_suspect[other->queue[0]];
+    for (size_t i = 0; i < other->at_work; i++) {
+        is_free = is_free && !self->is_suspect[other->begun[i]];
+    }
+    return is_free;
+}
+
 /* The program asks for a message, as the libraries do it. */
 static bool take(struct world *self, struct worker *worker)
 {
@@ -184,13 +209,14 @@ static bool take(struct world *self, struct worker *worker)
         worker->is_busy = false;
         group_set_busy(self->group, &worker->member, false, 0);
     }
-    if (worker->queued == 0) {
+    if (worker->queued == 0 || !has_turn(self, worker)) {
         return false;
     }
     uint64_t job = worker->queue[0];
     memmove(worker->queue, worker->queue + 1, --worker->queued * sizeof job);
     group_grant(self->group, &worker->member, 1, 1);
-    if (self->tells_busy && worker->queued == 0 && tries_of(self->group, job).attempt > 1) {
+    if (self->is_watched[job] ||
+        (self->tells_busy && worker->queued == 0 && tries_of(self->group, job).attempt > 1)) {
         acks_send(self, worker);
         worker->is_busy = true;
         group_set_busy(self->group, &worker->member, true, job);
@@ -231,6 +257,7 @@ static void step(struct world *self)
             worker->is_here = true;
             group_join(self->group, &worker->member, ++self->joined);
             worker->member.tells_busy = self->tells_busy;
+            group_identify(self->group, &worker->member, self->has_identity ? self->joined : 0);
             group_grant(self->group, &worker->member, self->prefetch, 1 << 20);
         }
     }
@@ -257,7 +284,8 @@ static void world_run(struct world *self, uint64_t seed)
     bool is_strict = spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
     self->tells_busy = below(self, 4) != 0;
     self->members = 1 + below(self, MEMBERS);
-    self->members_of_process = below(self, 3) == 0 ? 2 : 1;
+    self->has_identity = self->tells_busy && below(self, 4) != 0;
+    self->members_of_process = self->has_identity && below(self, 3) == 0 ? 2 : 1;
     self->threads = is_strict || below(self, 2) == 0 ? 1 : 4;
     self->prefetch = below(self, 3) == 0 ? 1 : JOBS;
     self->restart_ms = below(self, 2) * 1500;
@@ -321,18 +349,150 @@ static void crash_with(struct group *group, uint64_t end, uint64_t expected)
     commit(group);
 }
 
-TEST(a_program_that_collects_a_batch_gets_the_other_suspects_after_a_second)
+TEST(a_program_that_collects_a_batch_gets_the_other_suspects_after_a_fixed_time)
 {
     struct group *group CLOSED_BY(group_end) = group_make((struct spec){.max_failed = 1});
     static struct group_member member;
     crash_with(group, 11, 10);
     crash_with(group, 11, 10); /* one loss has changed nothing */
+    for (unsigned i = 0; i < 12; i++) {
+        crash_with(group, 11, 1);
+    }
     join(group, &member, true);
     ck_assert_uint_eq(deliver(group, 21), 1);
     ck_assert(!group_is_standing_still(group, 21));
-    ck_assert_uint_eq(group_next_ms(group), 2000);
-    group_tick(group, 2000, 2000);
+    ck_assert_uint_eq(group_next_ms(group), 1000 + ISOLATE_MS);
+    group_tick(group, 1000 + ISOLATE_MS, 1000 + ISOLATE_MS);
     ck_assert_uint_eq(deliver(group, 21), 19);
+}
+
+TEST(members_with_an_older_library_get_suspects_in_turn)
+{
+    struct group *group CLOSED_BY(group_end) = group_make((struct spec){.max_failed = 1});
+    static struct group_member members[2];
+    crash_with(group, 11, 10);
+    crash_with(group, 11, 10);
+    join(group, &members[0], true);
+    join(group, &members[1], true);
+    ck_assert_uint_eq(deliver(group, 11), 1);
+    report(group, &members[0], GROUP_ACK, 1, 1);
+    ck_assert_uint_eq(deliver(group, 11), 1);
+}
+
+/* One life of a worker with today's library, in a stream of 100 messages. */
+struct life {
+    uint64_t identity;
+    uint64_t first; /* it begins these messages, and is lost */
+    uint64_t last;
+    bool asks_on;
+};
+
+/* Returns whether it had to wait for its messages. */
+static bool live(struct group *group, uint64_t *now_ms, struct life life)
+{
+    struct group_member member;
+    struct range held;
+    bool has_waited = false;
+    join(group, &member, true);
+    group_identify(group, &member, life.identity);
+    *now_ms += 1000;
+    group_tick(group, *now_ms, *now_ms);
+    (void) deliver(group, 101);
+    report(group, &member, GROUP_ACK, 1, life.first - 1);
+    for (uint64_t offset = life.first; offset <= life.last; offset++) {
+        group_set_busy(group, &member, false, 0);
+        if (!ranges_find(member.held, offset, &held)) {
+            has_waited = true;
+            *now_ms += ISOLATE_MS;
+            group_tick(group, *now_ms, *now_ms);
+            ck_assert_uint_gt(deliver(group, 101), 0);
+        }
+        group_set_busy(group, &member, true, offset);
+    }
+    if (life.asks_on) {
+        group_set_busy(group, &member, false, 0);
+    }
+    group_leave(group, &member, true);
+    commit(group);
+    return has_waited;
+}
+
+static uint32_t failures_of(struct group *group, uint64_t offset)
+{
+    struct range range = {0};
+    bool has_tries = ranges_find(group_replicated(group)->attempts, offset, &range);
+    return has_tries ? group_tries_unpack(range.value).failed : 0;
+}
+
+TEST(a_batch_that_always_crashes_waits_once_and_fails_as_a_whole)
+{
+    struct group *group CLOSED_BY(group_end) = group_make((struct spec){.max_failed = 9});
+    uint64_t now_ms = 1000;
+    for (uint64_t i = 1; i <= 8; i++) {
+        ck_assert_int_eq(live(group, &now_ms, (struct life){i, 1, 20, false}), i == 4);
+    }
+    for (uint64_t offset = 1; offset <= 100; offset++) {
+        ck_assert_uint_eq(failures_of(group, offset), offset <= 20 ? 5 : 0);
+    }
+}
+
+TEST(a_batch_worker_that_gets_on_between_its_crashes_never_waits)
+{
+    struct group *group CLOSED_BY(group_end) = group_make((struct spec){.max_failed = 1});
+    uint64_t now_ms = 1000;
+    for (uint64_t i = 1; i <= 100; i += 10) {
+        ck_assert(!live(group, &now_ms, (struct life){i, i, i + 9, false}));
+        ck_assert_uint_eq(group_suspect_count(group), 0);
+    }
+}
+
+TEST(a_program_that_takes_all_it_can_get_has_no_batch)
+{
+    struct group *group CLOSED_BY(group_end) = group_make((struct spec){.max_failed = 9});
+    uint64_t now_ms = 1000;
+    for (uint64_t i = 1; i <= 5; i++) {
+        (void) live(group, &now_ms, (struct life){i, 1, 100, true});
+    }
+    ck_assert_uint_eq(failures_of(group, 1), 2);
+    ck_assert_uint_eq(failures_of(group, 2), 0);
+}
+
+TEST(a_program_that_returns_has_not_crashed_even_with_a_suspect)
+{
+    struct group *group CLOSED_BY(group_end) = group_make((struct spec){.max_failed = 1});
+    static struct group_member members[2];
+    uint64_t now_ms = 1000;
+    for (uint64_t i = 1; i <= 8; i++) {
+        ck_assert(!live(group, &now_ms, (struct life){i < 3 ? i : 3, 1, 1, false}));
+        ck_assert(!is_dead(group, 1));
+        if (i == 2) {
+            join(group, &members[0], true);
+            group_filter_out(group, 2, 100);
+            group_leave(group, &members[0], false);
+        }
+    }
+    for (size_t i = 0; i < 2; i++) { /* the second comes before the first is known to be lost */
+        join(group, &members[i], true);
+        group_identify(group, &members[i], 3);
+        group_tick(group, now_ms + 1000, now_ms + 1000);
+        ck_assert_uint_eq(deliver(group, 101), 1 - i);
+    }
+    group_set_busy(group, &members[0], true, 1);
+    group_leave(group, &members[0], true);
+    ck_assert_uint_eq(tries_of(group, 1).failed, 0);
+}
+
+TEST(a_group_that_does_not_isolate_counts_all_or_nothing)
+{
+    for (unsigned counts = 0; counts <= 1; counts++) {
+        struct group *group CLOSED_BY(group_end) =
+            group_make((struct spec){.on_crash = counts ? RAILGUN__GROUP_SPEC__ON_CRASH__COUNT
+                                                        : RAILGUN__GROUP_SPEC__ON_CRASH__IGNORE});
+        for (unsigned i = 0; i < 5; i++) {
+            crash_with(group, 11, 10);
+        }
+        ck_assert_uint_eq(failures_of(group, 10), counts ? 5 : 0);
+    }
 }
 
 TEST(a_message_that_the_program_has_not_begun_never_fails)
@@ -376,9 +536,8 @@ TEST(deadlines_that_pass_one_after_the_other_do_not_blame_the_last_message)
     ck_assert(!is_dead(group, 1) && !is_dead(group, 2));
 }
 
-/* Workers that fail by saying nothing, as with leases. The group cannot tell them from the members
- * of one process, and must try each message while it delivers nothing else. */
-TEST(many_bad_messages_whose_deadlines_pass_together_hold_the_group_up_only_once_each)
+/* Workers that fail by saying nothing, as with leases. */
+TEST(many_bad_messages_whose_deadlines_pass_together_do_not_wait_for_each_other)
 {
     enum { BAD = 30, FAILURES = 20, WAIT_MS = 30000 };
     struct group *group CLOSED_BY(group_end) =
@@ -386,7 +545,6 @@ TEST(many_bad_messages_whose_deadlines_pass_together_hold_the_group_up_only_once
     static struct group_member members[BAD];
     struct group_expired expired;
     uint64_t now_ms = 1000;
-    uint64_t held_up_ms = 0;
     for (size_t i = 0; i < BAD; i++) {
         group_join(group, &members[i], i + 1);
         group_grant(group, &members[i], 1, 1000);
@@ -394,7 +552,6 @@ TEST(many_bad_messages_whose_deadlines_pass_together_hold_the_group_up_only_once
     while (group_floor(group) < BAD) {
         ck_assert_uint_lt(now_ms, UINT64_C(24) * 3600 * 1000);
         (void) deliver(group, BAD + 1);
-        held_up_ms += suspects_hold_up(group) ? STEP_MS : 0;
         now_ms += STEP_MS;
         group_tick(group, now_ms, now_ms);
         while (group_expire(group, &expired)) {
@@ -402,7 +559,7 @@ TEST(many_bad_messages_whose_deadlines_pass_together_hold_the_group_up_only_once
         }
         commit(group);
     }
-    ck_assert_uint_le(held_up_ms, (uint64_t) BAD * 8000);
+    ck_assert_uint_le(now_ms, 1000 + (uint64_t) FAILURES * WAIT_MS);
 }
 
 TEST(a_busy_member_gets_nothing_and_what_it_has_not_seen_keeps_its_attempt)
