@@ -148,7 +148,9 @@ static ProtobufCMessage *take_spec(struct reading *self, const ProtobufCMessageD
     for (bool first = true; parser_next_field(parser, first, &field); first = false) {
         char *path = mem_text(field.data, field.size);
         char *value = take_value(parser);
-        if (parser->problem == NULL && setting_put(spec, path, value, self->problem) != 0) {
+        /* without a unit, a small limit would count as a mistake */
+        const char *text = strcmp(path, "max_bytes") == 0 ? STR_FORMAT(64, "%sB", value) : value;
+        if (parser->problem == NULL && setting_put(spec, path, text, self->problem) != 0) {
             (void) parser_fail(parser, "a field cannot be used");
         }
         mem_free(path);
