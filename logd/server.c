@@ -298,7 +298,6 @@ static void logd_turn_end(void *ud)
         self->look_for_unused_files = false;
         release_note(self->release);
     }
-    self->turn_now = (struct logd_now){0};
     journal_keep_free(self->journal, OUTBOX_DISK_COPIES * self->outbox_bytes);
     logd_tell_room(self);
     fitness_turn(self->fitness);
@@ -306,6 +305,7 @@ static void logd_turn_end(void *ud)
     if (!list_is_empty(&self->dirty) || is_busy) {
         loop_wake(self->loop);
     }
+    self->turn_now = (struct logd_now){0};
     logd_check_drained(self);
 }
 
@@ -544,17 +544,22 @@ static int logd_open_dir(struct logd *self)
     return logd_read_cluster(self);
 }
 
-/* Returns the steady time of the newest entry of all streams; 0: there is none. */
+/* Returns the steady time of the newest entry of all streams that are alone; 0: there is none.
+ * Other streams may have the clock of another machine. */
 static uint64_t logd_last_entry_us(const struct logd *self)
 {
     uint64_t real_us = timesource_real_us(self->time);
     uint64_t last_us = 0;
     STREAM_EACH (self, stream) {
+        if (stream->incarnation != 0) {
+            continue;
+        }
         uint64_t at_us = timeline_steady(&stream->timeline, stream->ts_us);
         if (stream->timeline.count == 0 && at_us > real_us) {
             at_us = real_us; /* the wall clock was ahead when the entry was written */
         }
-        last_us = at_us > last_us ? at_us : last_us;
+        at_us -= stream->clock.log.ahead_us;
+        last_us = at_us > last_us && at_us <= INT64_MAX ? at_us : last_us;
     }
     return last_us;
 }
@@ -576,6 +581,10 @@ static void logd_start_clock(struct logd *self, bool found)
         steady_begin_at(self->steady, last_us);
     }
     self->clock_ahead_us = (int64_t) (timesource_real_us(self->time) - steady_us(self->steady));
+    logd_renew_now(self);
+    STREAM_EACH (self, stream) {
+        stream_recover_clock(stream, !found);
+    }
     self->turn_now = (struct logd_now){0};
     loop_timer_start(self->loop, &self->clock_timer, STEADY_SAVE_MS);
 }

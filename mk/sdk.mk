@@ -54,11 +54,11 @@ worker-storms: ## let workers in C, Python, JavaScript and nats.js crash, hang a
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
 	    echo "seed $$seed"; SEED=$$seed unshare --map-root-user --net sh -c 'ip link set lo up && exec "$$@"' sh \
 	        $(PYTHON) -B tests/sdk/worker_storm.py $(B) $(or $(ROUNDS),8) || exit 1; done
-table-storms: ## let four nodes fail under tables, compaction and a work queue, then restore them: SEEDS (5) times FAULTS (21) faults, from seed FIRST (1) on
+table-storms: ## let four nodes fail under tables, compaction and a work queue, then restore them: SEEDS (5) times FAULTS (25) faults, from seed FIRST (1) on
 	@$(BUILD_NOW) all $(B)/sdk/python
 	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
 	    echo "seed $$seed"; SEED=$$seed PYTHONPATH=$(B)/sdk/python \
-	        $(PYTHON) -B tests/gateways/table_storm.py $(B) $(or $(FAULTS),21) || exit 1; done
+	        $(PYTHON) -B tests/gateways/table_storm.py $(B) $(or $(FAULTS),25) || exit 1; done
 mirror-storms: ## switch between two sites of NODES (3) under load: SWITCHES (100) times, FAULTS (24) of them with a fault, by SEED (1)
 	@$(BUILD_NOW) all $(B)/sdk/python
 	@PYTHONPATH=$(B)/sdk/python $(PYTHON) -B tests/gateways/mirror_storm.py $(B) \

@@ -36,6 +36,9 @@ void core_send(struct core *self, const struct raft_message *message)
             buf_append(out, own->payload.bytes);
         }
     }
+    if (set->handlers.sending != NULL) {
+        set->handlers.sending(set->handlers.set_ud, message);
+    }
     set->handlers.send(set->handlers.set_ud, message->to.node, buf_span(out));
 }
 

@@ -18,6 +18,7 @@
 #include "common/replica/found.h"
 #include "common/store/journal.h"
 
+struct raft_message;
 struct replica_set; /* all groups that share one journal */
 struct replica;     /* one group */
 
@@ -40,6 +41,8 @@ struct replica_handlers {
 
     /* Send bytes to replica_set_receive of another node. They may be lost. */
     void (*send)(void *set_ud, uint32_t node, struct span message);
+    /* `send` is about to get this message. May be NULL. */
+    void (*sending)(void *set_ud, const struct raft_message *message);
     /* This replica leads, and has applied everything of earlier leaders: the owner may propose. */
     void (*lead)(void *group_ud, uint64_t term);
     /* This replica does not lead. `leader` is none if it is not known. Entries that were proposed

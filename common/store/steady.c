@@ -150,7 +150,7 @@ void steady_begin_at(struct steady *self, uint64_t known_us)
 {
     uint64_t now_us = steady_us(self);
     self->offset_us += known_us - now_us;
-    /* steady_wait_us is the sum of steady_us and off_us, and must not go back. So when steady_us is
+    /* Delays use the sum of steady_us and off_us, which must not go back. So when steady_us is
      * set back, off_us grows by as much. */
     self->off_us += now_us > known_us ? now_us - known_us : 0;
     steady_save(self);
@@ -161,9 +161,9 @@ uint64_t steady_us(const struct steady *self)
     return timesource_boot_us(self->time) + self->offset_us;
 }
 
-uint64_t steady_wait_us(const struct steady *self)
+uint64_t steady_off_us(const struct steady *self)
 {
-    return steady_us(self) + self->off_us;
+    return self->off_us;
 }
 
 void steady_save(struct steady *self)

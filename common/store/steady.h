@@ -7,7 +7,7 @@
  *
  *   steady_us       leaves out the time while the machine was off. It is for the age of data: data
  *                   may be kept too long, but is never deleted too early
- *   steady_wait_us  includes the time while the machine was off. It is for delays */
+ *   steady_off_us   is that time. The sum of both is the clock for delays */
 #ifndef COMMON_STORE_STEADY_H
 #define COMMON_STORE_STEADY_H
 
@@ -31,7 +31,7 @@ void steady_close(struct steady **self);
 void steady_begin_at(struct steady *self, uint64_t known_us);
 
 uint64_t steady_us(const struct steady *self);
-uint64_t steady_wait_us(const struct steady *self);
+uint64_t steady_off_us(const struct steady *self);
 
 /* Write the time into the file. Call it every STEADY_SAVE_MS: after a crash of the machine, the
  * clock continues from the last time that was saved. */

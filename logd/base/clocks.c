@@ -10,8 +10,6 @@ enum {
     JITTER_US = SAME_US / 20, /* smaller changes are ignored, so that times advance evenly */
 };
 
-static const int64_t TOLERATED_US = CLOCKS_TOLERATED_S * INT64_C(1000000);
-
 struct other {
     int64_t ahead_us; /* its wall clock minus this node's steady clock */
     /* It answers. The clock of a node that is down still counts for the median: otherwise one wrong
@@ -132,29 +130,19 @@ bool clocks_any_differs(struct logd *logd)
     return self->lowest_us < own_us - SAME_US || self->highest_us > own_us + SAME_US;
 }
 
-struct clocks_view clocks_of(struct logd *logd, const struct raft_members *members,
-                             uint64_t expected_us)
+uint64_t clocks_median_us(struct logd *logd, const struct raft_members *members,
+                          uint64_t expected_us)
 {
     uint64_t steady_us = logd_now(logd).steady_us;
     int64_t own_us = own_ahead_us(logd);
     int64_t values[RAFT_MEMBERS_MAX + 1] = {own_us};
-    int64_t lowest_us = own_us;
-    int64_t highest_us = own_us;
     size_t count = 1;
     for (unsigned i = 0; i < members->count; i++) {
         const struct other *other = hash64_get(logd->clocks->others, members->member[i].id.node);
-        if (other == NULL) {
-            continue;
-        }
-        values[count++] = other->ahead_us;
-        if (other->is_up) {
-            lowest_us = other->ahead_us < lowest_us ? other->ahead_us : lowest_us;
-            highest_us = other->ahead_us > highest_us ? other->ahead_us : highest_us;
+        if (other != NULL) {
+            values[count++] = other->ahead_us;
         }
     }
     int64_t median_us = median(values, count, (int64_t) (expected_us - steady_us));
-    return (struct clocks_view){
-        .median_us =
-            steady_us + (uint64_t) (llabs(median_us - own_us) <= SAME_US ? own_us : median_us),
-        .differ = median_us - lowest_us > TOLERATED_US || highest_us - median_us > TOLERATED_US};
+    return steady_us + (uint64_t) (llabs(median_us - own_us) <= SAME_US ? own_us : median_us);
 }

@@ -28,13 +28,9 @@ uint64_t clocks_real_us(struct logd *logd);
 /* Does any known clock differ noticeably from this node's? If not, this node's is the median. */
 bool clocks_any_differs(struct logd *logd);
 
-struct clocks_view {
-    uint64_t median_us; /* this node's wall clock, if that is nearly the same */
-    bool differ;        /* a node that answers is more than CLOCKS_TOLERATED_S from the median */
-};
-/* Compare the wall clocks of these members. Of an even number, the one of the two middle clocks
- * counts that is nearer to `expected_us`. */
-struct clocks_view clocks_of(struct logd *logd, const struct raft_members *members,
-                             uint64_t expected_us);
+/* The median of the wall clocks of these members, or this node's if that is nearly the same. Of an
+ * even number, the one of the two middle clocks counts that is nearer to `expected_us`. */
+uint64_t clocks_median_us(struct logd *logd, const struct raft_members *members,
+                          uint64_t expected_us);
 
 #endif

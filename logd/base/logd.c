@@ -4,7 +4,7 @@
 #include "common/store/steady.h"
 #include "logd/base/core.h"
 
-enum { CLOCK_STEP_S = 60 };
+enum { CLOCK_STEP_S = 60, TURN_OLD_US = 1000, SOON_PARTS = 20 };
 
 enum { STATE_CONTROL_BYTES_MAX = 8 << 20 };
 
@@ -28,13 +28,16 @@ struct metrics *logd_metrics(struct logd *self)
     return self->options.metrics;
 }
 
-/* Report jumps of the wall clock. Nothing else has to be done, because no timer uses the wall
- * clock. */
+/* Report jumps of the wall clock. No timer uses it. But unless a jump is saved, it would count as
+ * time in which the machine was off, after a power loss. */
 static void logd_watch_clock(struct logd *self)
 {
     int64_t ahead_us = (int64_t) (self->turn_now.real_us - self->turn_now.steady_us);
     int64_t by_s = (ahead_us - self->clock_ahead_us) / 1000000;
     self->clock_ahead_us = ahead_us;
+    if (by_s != 0) {
+        logd_save_clock_within(self, 0);
+    }
     if (by_s >= CLOCK_STEP_S || by_s <= -CLOCK_STEP_S) {
         (*self->count.clock_jumps)++;
         log_warn("the wall clock was set",
@@ -52,14 +55,18 @@ struct logd_now logd_now(struct logd *self)
     return self->turn_now;
 }
 
-uint64_t logd_wait_ms(struct logd *self)
+void logd_renew_now(struct logd *self)
 {
-    return steady_wait_us(self->steady) / 1000;
+    if (steady_us(self->steady) - self->turn_now.steady_us > TURN_OLD_US) {
+        self->turn_now = (struct logd_now){0};
+    }
 }
 
-uint64_t logd_date_of_us(struct logd *self, uint64_t wait_ms)
+void logd_save_clock_within(struct logd *self, uint64_t ms)
 {
-    return timesource_real_us(self->time) + (wait_ms - logd_wait_ms(self)) * 1000;
+    if (self->clock_timer.due_ms > loop_now_ms(self->loop) + ms) {
+        loop_timer_start(self->loop, &self->clock_timer, ms);
+    }
 }
 
 void logd_fail(struct logd *self, const char *event, const char *detail)
@@ -70,6 +77,15 @@ void logd_fail(struct logd *self, const char *event, const char *detail)
     self->failed = true;
     if (self->options.on_fail != NULL) {
         self->options.on_fail(self->options.ud, event, detail);
+    }
+}
+
+void logd_save_soon(struct logd *self)
+{
+    uint64_t ms = self->options.save_ms / SOON_PARTS;
+    if (!wheel_timer_is_running(&self->save_timer) ||
+        self->save_timer.due_ms > loop_now_ms(self->loop) + ms) {
+        loop_timer_start(self->loop, &self->save_timer, ms);
     }
 }
 

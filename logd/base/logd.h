@@ -41,12 +41,12 @@ bool logd_catalog_lacks(const struct logd *self, uint64_t log_group, uint64_t re
 /* May entries of this level be written? Then older releases are shut out of the data directory. */
 bool logd_has_level(const struct logd *self, uint32_t level);
 
-/* The clock for delays, in ms. Nobody sets it, and it continues over restarts (steady_wait_us).
- * Returns the present time, not that of the turn's start: after a long turn, a delay counted from
- * its start would end too early. */
-uint64_t logd_wait_ms(struct logd *self);
-/* The wall-clock time that corresponds to `wait_ms`, to show to people. */
-uint64_t logd_date_of_us(struct logd *self, uint64_t wait_ms);
+/* If this turn has taken long, let logd_now read the clocks again. */
+void logd_renew_now(struct logd *self);
+/* Save the changed streams sooner than usual. */
+void logd_save_soon(struct logd *self);
+/* Save the steady clock sooner than usual (common/store/steady.h). */
+void logd_save_clock_within(struct logd *self, uint64_t ms);
 
 /* The stream has something to flush or deliver: groups_wake and groups_flush are called once at the
  * end of this turn. */

@@ -81,6 +81,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 {
     struct fitness *self = ud;
     bool has_sessions = false;
+    (void) logd_now(self->logd); /* an idle logd, too, must notice that its clock was set */
     HASH64_EACH (struct peer, peer, self->peers) {
         has_sessions = has_sessions || peer->link != NULL;
         if (peer->request == 0) {

@@ -14,6 +14,7 @@
 #include "logd/cluster/handover.h"
 #include "logd/cluster/old_copy.h"
 #include "logd/cluster/partners.h"
+#include "logd/cluster/times.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
 
@@ -35,6 +36,7 @@ struct neighbour {
     struct bus_peer *peer;
     struct buf out;       /* messages of this turn */
     uint64_t small_bytes; /* size of those without entries */
+    struct times times;   /* go with `out` */
     struct backlog backlog;
     struct buf copies; /* messages that overtake the backlog */
 };
@@ -48,6 +50,7 @@ struct neighbours {
     /* Messages for streams that the catalogue has not named here yet. They are kept, because a new
      * stream would have to wait for an election timeout without them. */
     struct buf early;
+    struct buf meta; /* scratch */
 };
 
 static void on_timer(struct wheel_timer *timer, void *ud)
@@ -69,6 +72,7 @@ static void neighbours_on_end(void *ud)
     }
     old_copy_close(&self->old_copy);
     buf_release(&self->early);
+    buf_release(&self->meta);
 }
 
 struct neighbours *neighbours_new(struct logd *logd)
@@ -125,17 +129,22 @@ struct bus_link *neighbours_link_for_data(struct neighbours *self, uint32_t node
     return accepted != NULL ? accepted : neighbours_link(self, node); /* see backlog.h */
 }
 
-/* Send the messages, and forget them. */
-static void send_batch(const struct logd *logd, struct bus_link *link, struct buf *messages)
+/* Send the messages and the times, and forget them. */
+static void send_batch(const struct logd *logd, struct bus_link *link, struct buf *messages,
+                       struct times *times)
 {
+    struct buf *meta = &logd->neighbours->meta;
+    buf_reset(meta);
+    times_write(times, logd, meta);
     const struct old_copy *old_copy = logd->neighbours->old_copy; /* NULL during recovery */
     struct payload *copy = old_copy != NULL ? payload_copy(buf_span(messages)) : NULL;
     if (copy != NULL) {
-        /* a LogRaft, with the level that the journal's version stands for */
-        const uint8_t level[] = {1 << 3, (uint8_t) (journal_version(logd->journal) + 1)};
-        size_t level_size = level[1] > CLUSTER_LEVEL_OLDEST ? sizeof(level) : 0;
+        uint32_t level = journal_version(logd->journal) + 1; /* that the version stands for */
+        if (level > CLUSTER_LEVEL_OLDEST) {
+            pb_append_varint(meta, LOG_RAFT__LEVEL, level);
+        }
         struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_RAFT,
-                                   .meta = span_make(level, level_size),
+                                   .meta = buf_span(meta),
                                    .subject = witness_position(old_copy_witness(old_copy)),
                                    .body = {copy, payload_span(copy)}};
         (void) bus_event(link, &out); /* if this fails, the message is lost */
@@ -148,11 +157,13 @@ static void neighbour_flush(struct neighbour *self, const struct logd *logd)
 {
     struct bus_link *link = bus_peer_link(self->peer);
     if (self->copies.size != 0) {
-        send_batch(logd, bus_accepted_link(logd->bus, self->node, "logd-0"), &self->copies);
+        struct times times = self->times;
+        send_batch(logd, bus_accepted_link(logd->bus, self->node, "logd-0"), &self->copies, &times);
     }
     /* without a session, the messages are kept until there is one */
-    if (self->out.size != 0 && (link != NULL || self->out.size >= KEPT_BYTES)) {
-        send_batch(logd, link, &self->out);
+    bool is_full = self->out.size >= KEPT_BYTES || self->times.count == TIMES_MAX;
+    if (self->out.size != 0 && (link != NULL || is_full)) {
+        send_batch(logd, link, &self->out, &self->times);
     }
     backlog_watch(&self->backlog, logd->loop, link, self->small_bytes);
     self->small_bytes = 0;
@@ -163,6 +174,14 @@ static void put_message(struct buf *out, struct span message)
     bytes_put_u32(buf_reserve(out, SIZE_BYTES), (uint32_t) message.size);
     buf_advance(out, SIZE_BYTES);
     buf_append(out, message);
+}
+
+static void on_sending(void *set_ud, const struct raft_message *message)
+{
+    const struct logd *logd = set_ud;
+    if (logd->bus != NULL && times_go_with(message)) {
+        times_add(&neighbour_get(logd->neighbours, message->to.node)->times, message);
+    }
 }
 
 static void on_send(void *set_ud, uint32_t node, struct span message)
@@ -188,7 +207,7 @@ static void on_send(void *set_ud, uint32_t node, struct span message)
             put_message(&to->copies, span_make(copy, size));
         }
     }
-    if (to->out.size >= SEND_BYTES) {
+    if (to->out.size >= SEND_BYTES || to->times.count == TIMES_MAX) {
         neighbour_flush(to, logd);
     }
 }
@@ -236,8 +255,9 @@ bool neighbours_receive(struct neighbours *self, struct bus_link *link,
     struct witness *witness = old_copy_witness(self->old_copy);
     if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_RAFT && !message->is_request) {
         if (witness_admits(witness, link, message->subject) &&
-            follow_level(self->logd, message->meta) && !receive(self, message->body.bytes)) {
-            (*self->logd->count.unknown_events)++;
+            follow_level(self->logd, message->meta)) {
+            times_receive(self->logd, bus_link_node(link), message->meta);
+            *self->logd->count.unknown_events += !receive(self, message->body.bytes);
         }
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_STARTS && !message->is_request) {
         witness_receive(witness, link, message);
@@ -334,6 +354,7 @@ static void on_behind(void *group_ud, uint64_t index)
 void neighbours_handlers(struct replica_handlers *handlers)
 {
     handlers->send = on_send;
+    handlers->sending = on_sending;
     handlers->lead = on_lead;
     handlers->follow = on_follow;
     handlers->cut = on_cut;

@@ -11,7 +11,6 @@ enum {
     /* while the wall clock is behind the last stored time, stored times advance this many times
      * slower than normal */
     SLOW = 1000,
-    TOLERATED_US = 100000, /* the wall clock may be off by this much before a mark is added */
 };
 
 static const struct timeline_mark BEGINNING = {0};
@@ -49,13 +48,14 @@ bool timeline_stamp(const struct timeline *self, uint64_t last_us, uint64_t real
 {
     const struct timeline_mark *mark = last_mark(self);
     uint64_t on_us = timeline_stamp_on(self, 0, steady_us);
-    bool is_right = mark->is_slow
-                        ? real_us <= on_us
-                        : real_us <= on_us + TOLERATED_US && on_us <= real_us + TOLERATED_US;
+    bool is_right = mark->is_slow ? real_us <= on_us
+                                  : real_us <= on_us + TIMELINE_TOLERATED_US &&
+                                        on_us <= real_us + TIMELINE_TOLERATED_US;
     /* A new mark is also needed if an older version stored times in the future, or if the steady
      * clock was lost and restarted at an earlier time. */
-    if (is_right && last_us <= on_us + TOLERATED_US && steady_us >= mark->steady_us) {
-        *ret_us = max_u64(last_us, mark->is_slow ? on_us : real_us);
+    bool is_last_past = last_us <= timeline_stamp_on(self, 0, steady_us + TIMELINE_TOLERATED_US);
+    if (is_right && is_last_past && steady_us >= mark->steady_us) {
+        *ret_us = max_u64(last_us, max_u64(on_us, real_us));
         return false;
     }
     timeline_mark_now(self, last_us, real_us, steady_us, ret_mark);

@@ -31,6 +31,10 @@ struct timeline {
 };
 void timeline_release(struct timeline *self);
 
+/* The wall clock may be off by this much before a mark is added. So an entry may count as this much
+ * younger than it is, but never as older. */
+enum { TIMELINE_TOLERATED_US = 100000 };
+
 /* Get the time for a new entry, which is never before `last_us`. Returns true if a mark must be
  * logged before the entry: *ret_mark, with the same time. */
 bool timeline_stamp(const struct timeline *self, uint64_t last_us, uint64_t real_us,

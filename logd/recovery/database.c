@@ -340,7 +340,7 @@ void database_encode_stream(const struct stream *stream, struct buf *out)
                WITH(applied_index, stream->applied_index), WITH(next_offset, stream->next_offset),
                WITH(last_ts_us, stream->last_ts_us), WITH(first_offset, stream->first_offset),
                .last_id = buf_span(&stream->last_id), .state_index = stream->state_index,
-               .off_us = (uint64_t) stream->clock.off_us, .copy = buf_span(&stream->copy.applied));
+               .off_us = stream->clock.off_us, .copy = buf_span(&stream->copy.applied));
     if (stream->ids != NULL) {
         pb_append_varint(out, STREAM_STATE__IDS_FORGOTTEN, ids_forgotten_below(stream->ids));
     }
@@ -371,10 +371,7 @@ static int database_save_stream(struct database *self, struct bdb_txn *txn, stru
     outbox_write(&stream->outbox, true, value);
     peaks_write(stream, value);
     size_save(stream, value);
-    if (stream->clock.is_known) {
-        VIEW_WRITE(value, stream_state, WITH(ahead_us, (uint64_t) stream->clock.ahead_us),
-                   WITH(wait_ahead_us, (uint64_t) stream->clock.wait_ahead_us));
-    }
+    stream_save_clock(stream, value);
     VIEW_WRITE(value, stream_state, .incarnation = stream->incarnation);
     /* IDs are not part of a snapshot: they are only valid together with the runs in this
      * database */

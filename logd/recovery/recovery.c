@@ -527,6 +527,7 @@ void recovery_load_copy(struct stream *stream, uint64_t snapshot_at)
         replica_close(&stream->replica);
         founds_give_up(stream);
     } else {
+        stream_recover_clock(stream, false);
         trim_extents(stream);
         trim_chunks(stream);
         stream_doubt_corrupt(stream);

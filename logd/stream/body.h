@@ -16,6 +16,7 @@
 #include "logd/ids/received.h"
 #include "logd/records/cold.h"
 #include "logd/records/extents.h"
+#include "logd/records/log_clock.h"
 #include "logd/records/outbox.h"
 #include "logd/stream/compaction.h"
 #include "logd/stream/copy.h"
@@ -41,12 +42,8 @@ struct stream_flush {
 };
 
 struct stream_clock { /* see clock.c */
-    /* How far the log's clocks are ahead of this node's: first the steady clock, then the clock for
-     * delays. Both values are 0 if there were never other replicas. */
-    int64_t ahead_us;
-    int64_t wait_ahead_us;
-    bool is_known;
-    int64_t off_us;      /* replicated: the log's clock for delays minus its steady clock */
+    struct log_clock log;
+    uint64_t off_us;     /* replicated: the log's clock for delays minus its steady clock */
     bool has_news;       /* off_us has changed, and the leader has to log it */
     uint64_t applied_us; /* time of the newest applied entry; 0: none yet */
     bool has_open_mark;  /* the timeline has marks whose entry is not applied */
@@ -269,8 +266,8 @@ uint64_t stream_now_us(const struct stream *self);
 uint64_t stream_present_us(const struct stream *self);
 /* The median of the wall clocks of the stream's nodes. */
 uint64_t stream_wall_us(const struct stream *self);
-/* Do the wall clocks of the stream's nodes differ so much that nothing may be removed by age? */
-bool stream_clocks_differ(const struct stream *self);
+/* Do its entries get the times of a mirror's source, or of a backup? */
+bool stream_has_foreign_times(const struct stream *self);
 /* The log's steady clock now. */
 uint64_t stream_steady_us(const struct stream *self);
 /* The stored time that was `age_us` before `ts_us`. */
@@ -279,8 +276,18 @@ uint64_t stream_before_us(const struct stream *self, uint64_t ts_us, uint64_t ag
 int stream_apply_clock(struct stream *self, const struct journal_entry *entry);
 /* Read the clocks from a StreamState. A snapshot has no `ahead_us` values, so those stay. */
 void stream_load_clock(struct stream *self, const struct stream_state_view *state);
-/* An entry of another node has this time: adjust the clocks to it. */
-void stream_heed_clock(struct stream *self, uint64_t ts_us);
+void stream_save_clock(const struct stream *self, struct buf *state);
+/* Call it when recovery has applied entries. `is_steady_lost`: the machine's steady clock does not
+ * continue the one with which the stream was saved. */
+void stream_recover_clock(struct stream *self, bool is_steady_lost);
+/* Set the clock by the wall clocks, because the log has foreign times. */
+void stream_assume_clock(struct stream *self);
+/* An entry was applied. `is_foreign`: the stream had foreign times before that. */
+void stream_heed_clock(struct stream *self, uint64_t term, uint64_t ts_us, bool is_foreign);
+/* Replicas tell each other the time. Returns false if this one does not know it. */
+bool stream_tell_clock(const struct stream *self, struct log_time *ret_time);
+void stream_hear_clock(struct stream *self, const struct log_time *told, uint32_t node,
+                       bool is_leader);
 /* Call these when this replica begins to lead, and when another one does. */
 void stream_lead_clock(struct stream *self);
 void stream_follow_clock(struct stream *self);

@@ -1,74 +1,63 @@
-/* clock: the times of a stream's log. Each log has two clocks of its own: a steady clock for ages,
- * and a clock for delays. They are the clocks of the first leader, and every later leader continues
- * them. So ages and delays stay right when another node leads. Each replica estimates how far the
- * log's clocks are ahead of its own. Entries from other nodes correct this estimate: when an entry
- * arrives, the log's clocks have reached at least the time in the entry.
+/* clock: connects a stream to the rule of its time (logd/records/log_clock.h), and gives entries
+ * their stored times. Owns stream.clock.
  *
  * The times that are stored with records follow the median of the wall clocks of the stream's
  * nodes. They never go back, so one clock that is far ahead would otherwise spoil them for good.
  *
- * The entries of a copy have its source's times, which say nothing about the present. So its clocks
- * follow the wall clock. That is safe, because a copy removes nothing by age. */
+ * The entries of a copy or of a restore have foreign times, which say nothing about the present. So
+ * the stream's clock follows the wall clocks until it is writable. Nothing expires until then. */
 #include "common/store/steady.h"
 #include "logd/base/clocks.h"
 #include "logd/stream/body.h"
 
-enum { OFF_TOLERATED_US = 1000000 };
-
-static struct clocks_view wall_clocks(const struct stream *self)
+uint64_t stream_wall_us(const struct stream *self)
 {
     struct logd *logd = self->logd;
     struct raft_members members;
     if (!clocks_any_differs(logd) || self->replica == NULL) {
-        return (struct clocks_view){.median_us = logd_now(logd).real_us};
+        return logd_now(logd).real_us;
     }
     (void) replica_members(self->replica, &members); /* they need not be committed */
     if (members.count <= 1) {
-        return (struct clocks_view){.median_us = clocks_real_us(logd)};
+        return clocks_real_us(logd);
     }
     /* of two clocks, believe the one that continues the log; in a new log, the lower one */
     bool is_new = self->last_ts_us == 0 && self->timeline.count == 0;
-    return clocks_of(logd, &members, is_new ? self->ts_us : stream_present_us(self));
+    return clocks_median_us(logd, &members,
+                            is_new || stream_has_foreign_times(self) ? 0 : stream_present_us(self));
 }
 
-uint64_t stream_wall_us(const struct stream *self)
+bool stream_has_foreign_times(const struct stream *self)
 {
-    return wall_clocks(self).median_us;
+    return self->is_copy || self->is_restoring;
 }
 
-/* How far this node's wall clock is ahead of the stream's. */
-static int64_t wall_error_us(const struct stream *self)
+/* News may be younger than the turn. With the turn's time, it would set the clock ahead. */
+static struct own_time own_now(const struct stream *self)
 {
-    return (int64_t) (logd_now(self->logd).real_us - wall_clocks(self).median_us);
+    return (struct own_time){steady_us(self->logd->steady), steady_off_us(self->logd->steady)};
+}
+
+static struct own_time own_turn(const struct stream *self)
+{
+    return (struct own_time){logd_now(self->logd).steady_us, steady_off_us(self->logd->steady)};
 }
 
 uint64_t stream_steady_us(const struct stream *self)
 {
-    return logd_now(self->logd).steady_us + (uint64_t) self->clock.ahead_us;
+    return log_clock_read(&self->clock.log, own_turn(self)).steady_us;
 }
 
+/* An elected leader has no guess. A replica that is alone is its own majority. */
 uint64_t stream_wait_ms(const struct stream *self)
 {
-    return logd_wait_ms(self->logd) + (uint64_t) (self->clock.wait_ahead_us / 1000);
+    return log_clock_read(&self->clock.log, own_now(self)).guess_us / 1000;
 }
 
 uint64_t stream_date_of_us(const struct stream *self, uint64_t wait_ms)
 {
-    return logd_date_of_us(self->logd, wait_ms - (uint64_t) (self->clock.wait_ahead_us / 1000)) -
-           (uint64_t) wall_error_us(self);
-}
-
-/* How far this node's clock for delays is ahead of its steady clock. */
-static int64_t own_off_us(const struct stream *self)
-{
-    const struct steady *steady = self->logd->steady;
-    return (int64_t) (steady_wait_us(steady) - steady_us(steady));
-}
-
-/* How far the log's clock for delays is ahead of the log's steady clock, as this node sees it. */
-static int64_t off_us(const struct stream *self)
-{
-    return own_off_us(self) + self->clock.wait_ahead_us - self->clock.ahead_us;
+    uint64_t now_ms = log_clock_read(&self->clock.log, own_turn(self)).guess_us / 1000;
+    return stream_wall_us(self) + (wait_ms - now_ms) * 1000;
 }
 
 /* --- entries that say that a clock was set --- */
@@ -79,7 +68,7 @@ static int stream_propose_clock(struct stream *self, const struct timeline_mark 
     LOCAL_BUF(packed);
     VIEW_WRITE(&packed, entry_clock, WITH(steady_us, mark->steady_us), WITH(slow, mark->is_slow));
     if (self->term != 0) {
-        pb_append_fixed64(&packed, ENTRY_CLOCK__OFF_US, (uint64_t) off_us(self));
+        pb_append_fixed64(&packed, ENTRY_CLOCK__OFF_US, clock->log.off_us);
     }
     struct payload *copy = payload_copy(buf_span(&packed));
     if (copy == NULL) {
@@ -107,73 +96,86 @@ int stream_apply_clock(struct stream *self, const struct journal_entry *entry)
     int error = entry_clock_view_read(entry->payload.bytes, &view);
     struct timeline_mark mark = {
         .at_us = entry->ts_us, .steady_us = view.steady_us, .is_slow = view.slow};
-    self->clock.off_us = view.has_off_us ? (int64_t) view.off_us : self->clock.off_us;
+    self->clock.off_us = view.has_off_us ? view.off_us : self->clock.off_us;
     self->clock.marked_us = entry->ts_us;
     /* the process that proposed the entry has added the mark already */
     timeline_add(&self->timeline, &mark);
     return error;
 }
 
-void stream_load_clock(struct stream *self, const struct stream_state_view *state)
+/* --- other replicas --- */
+
+static void save_if(struct stream *self, bool has_changed)
 {
-    struct stream_clock *clock = &self->clock;
-    clock->off_us = (int64_t) state->off_us;
-    if (state->has_ahead_us) {
-        clock->ahead_us = (int64_t) state->ahead_us;
-        clock->is_known = true;
-    }
-    if (state->has_wait_ahead_us) {
-        clock->wait_ahead_us = (int64_t) state->wait_ahead_us;
+    if (has_changed) {
+        stream_mark_unsaved(self, STREAM_UNSAVED_CONTROL);
     }
 }
 
-/* --- other replicas --- */
-
-void stream_heed_clock(struct stream *self, uint64_t ts_us)
+/* A new term makes the saved time useless. If all replicas crash before they have saved the new one,
+ * they lose the time until they start again. */
+static void hurry_if_new(struct stream *self, uint64_t term)
 {
-    if (self->is_restoring) {
-        return; /* the time is that of an old record */
+    if (term > self->clock.log.term && self->incarnation != 0) {
+        logd_save_soon(self->logd);
     }
+}
+
+void stream_assume_clock(struct stream *self)
+{
+    log_clock_assume(&self->clock.log, own_turn(self),
+                     timeline_steady(&self->timeline, stream_wall_us(self)), self->clock.off_us);
+}
+
+void stream_heed_clock(struct stream *self, uint64_t term, uint64_t ts_us, bool is_foreign)
+{
     struct stream_clock *clock = &self->clock;
-    if (self->is_copy) {
-        ts_us = stream_wall_us(self);
-        clock->is_known = false;
+    if (ts_us == 0) {
+        return; /* an entry of Raft itself */
     }
-    uint64_t then_us = timeline_steady(&self->timeline, ts_us);
-    int64_t ahead_us = (int64_t) (then_us - logd_now(self->logd).steady_us);
-    int64_t wait_ahead_us = ahead_us + clock->off_us - own_off_us(self);
-    if (!clock->is_known || ahead_us > clock->ahead_us) {
-        clock->ahead_us = ahead_us;
+    hurry_if_new(self, term);
+    if (is_foreign || stream_has_foreign_times(self)) {
+        stream_assume_clock(self);
+        clock->log.term = max_u64(clock->log.term, term);
+        clock->log.is_known = stream_leads(self);
+    } else if (stream_leads(self)) {
+        save_if(self, log_clock_apply_own(&clock->log, term));
+    } else {
+        save_if(self, log_clock_apply(&clock->log, own_now(self), term,
+                                      timeline_steady(&self->timeline, ts_us), clock->off_us));
     }
-    if (!clock->is_known || wait_ahead_us > clock->wait_ahead_us) {
-        clock->wait_ahead_us = wait_ahead_us;
+}
+
+bool stream_tell_clock(const struct stream *self, struct log_time *ret_time)
+{
+    *ret_time = log_clock_read(&self->clock.log, own_now(self));
+    return self->clock.log.is_known && !stream_has_foreign_times(self);
+}
+
+void stream_hear_clock(struct stream *self, const struct log_time *told, uint32_t node,
+                       bool is_leader)
+{
+    if (!stream_leads(self) && self->config.size != 0 && !self->deleted) {
+        hurry_if_new(self, told->term);
+        save_if(self, log_clock_hear(&self->clock.log, own_now(self), told, node, is_leader));
     }
-    clock->is_known = true;
 }
 
 void stream_lead_clock(struct stream *self)
 {
     struct stream_clock *clock = &self->clock;
-    clock->is_known = true;
+    struct own_time now = own_now(self);
+    struct raft_members members;
+    (void) replica_members(self->replica, &members); /* they need not be committed */
     clock->applied_us = self->ts_us;
-    if (self->is_copy) {
-        stream_heed_clock(self, 0);
+    if (stream_has_foreign_times(self)) {
+        stream_assume_clock(self);
+    } else if (self->config.size == 0) { /* a new log */
+        log_clock_assume(&clock->log, now, now.steady_us, 0);
     }
-    if (self->config.size == 0) { /* a new log: both of its clocks are the same */
-        clock->wait_ahead_us = clock->ahead_us - own_off_us(self);
-    }
-    /* The distance between the log's two clocks has changed by this much since it was last logged.
-     * It changes when all nodes that have a replica are switched off. */
-    int64_t more_us = off_us(self) - clock->off_us;
-    /* Only the wall clock says how long this machine was off. If it is ahead, delays would end too
-     * early. */
-    int64_t error_us = wall_error_us(self);
-    if (more_us > 0 && error_us > 0) {
-        error_us = error_us < more_us ? error_us : more_us;
-        clock->wait_ahead_us -= error_us;
-        more_us -= error_us;
-    }
-    clock->has_news = more_us > OFF_TOLERATED_US || more_us < -OFF_TOLERATED_US;
+    save_if(self,
+            log_clock_lead(&clock->log, now, raft_members_voters(&members), self->spec.table));
+    clock->has_news = clock->log.off_us != clock->off_us;
 }
 
 void stream_follow_clock(struct stream *self)
@@ -187,6 +189,66 @@ void stream_follow_clock(struct stream *self)
     }
 }
 
+/* --- restarts --- */
+
+void stream_save_clock(const struct stream *self, struct buf *state)
+{
+    const struct log_clock *log = &self->clock.log;
+    if (log->is_known) {
+        VIEW_WRITE(state, stream_state, WITH(ahead_us, log->ahead_us),
+                   WITH(wait_ahead_us, log->guess_ahead_us), WITH(known_off_us, log->off_us),
+                   .clock_term = log->term, .learnt_us = log->learnt_us);
+    }
+}
+
+void stream_load_clock(struct stream *self, const struct stream_state_view *state)
+{
+    self->clock.off_us = state->off_us;
+    if (state->has_ahead_us) {
+        self->clock.log = (struct log_clock){.is_known = true,
+                                             .term = state->clock_term,
+                                             .ahead_us = state->ahead_us,
+                                             .off_us = state->has_known_off_us ? state->known_off_us
+                                                                               : state->off_us,
+                                             .guess_ahead_us = state->wait_ahead_us,
+                                             .learnt_us = state->learnt_us};
+    }
+}
+
+/* The newest extent that has a time; zeroed: none. */
+static struct extent last_with_time(const struct extents *extents)
+{
+    size_t i = extents->count;
+    while (i > 0 && extents->items[i - 1].last_ts_us == 0) {
+        i--;
+    }
+    return i > 0 ? extents->items[i - 1] : (struct extent){0};
+}
+
+void stream_recover_clock(struct stream *self, bool is_steady_lost)
+{
+    struct log_clock *log = &self->clock.log;
+    struct extent last = last_with_time(&self->extents);
+    if (self->replica == NULL || self->config.size == 0 || self->deleted) {
+        return;
+    }
+    bool is_alone = !replica_is_member(self->replica);
+    bool is_old = log->is_known && log->term == 0; /* version 0.3.0 saves no term */
+    if (is_alone || (is_old && last.first_index <= self->applied_saved)) {
+        (void) log_clock_apply_own(log, max_u64(last.term, 1)); /* each start finds the same */
+    }
+    log->is_known = is_alone || (log->is_known && !is_steady_lost);
+    if (is_alone || (log->is_known && last.last_index <= self->applied_saved)) {
+        return;
+    }
+    uint64_t ts_us = max_u64(self->ts_us, last.last_ts_us);
+    if (self->copy.applied.size != 0) { /* it may be the time of a former source */
+        ts_us = min_u64(ts_us, stream_wall_us(self));
+    }
+    uint64_t term = log->is_known ? last.term : max_u64(log->term, last.term);
+    stream_heed_clock(self, term, ts_us, false);
+}
+
 /* --- times --- */
 
 uint64_t stream_stamp_us(struct stream *self)
@@ -194,7 +256,10 @@ uint64_t stream_stamp_us(struct stream *self)
     if (stream_why_read_only(self) != NULL) {
         return stream_now_us(self);
     }
-    uint64_t real_us = wall_clocks(self).median_us;
+    if (self->spec.table) { /* a lease must not begin before it was asked for */
+        logd_renew_now(self->logd);
+    }
+    uint64_t real_us = stream_wall_us(self);
     uint64_t steady_us = stream_steady_us(self);
     if (!stream_is_open(
             self)) { /* a mark cannot be the log's first entry, but can be added later */
@@ -228,11 +293,6 @@ uint64_t stream_too_old(const struct stream *self, uint64_t age_us)
 {
     uint64_t steady_us = stream_steady_us(self);
     return steady_us > age_us ? timeline_stored(&self->timeline, steady_us - age_us) + 1 : 0;
-}
-
-bool stream_clocks_differ(const struct stream *self)
-{
-    return wall_clocks(self).differ;
 }
 
 uint64_t stream_before_us(const struct stream *self, uint64_t ts_us, uint64_t age_us)

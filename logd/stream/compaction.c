@@ -267,8 +267,7 @@ static uint64_t pass_plan(struct stream *stream)
 {
     const struct swept_view swept = swept_of(stream);
     uint64_t end;
-    if (removal_is_in_flight(stream) || stream_clocks_differ(stream) ||
-        find_end(stream, &end) != 0) {
+    if (removal_is_in_flight(stream) || find_end(stream, &end) != 0) {
         return stream->logd->options.retention_ms;
     }
     uint64_t fresh = removal_kept(stream, swept.end, end);

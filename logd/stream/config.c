@@ -130,7 +130,7 @@ static void stream_take_role(struct stream *self, bool is_copy)
         timeline_end_slow(&self->timeline);
     }
     if (self->is_copy && self->replica != NULL) { /* also a last time at the promotion */
-        stream_heed_clock(self, 0);
+        stream_assume_clock(self);
     }
     self->is_copy = is_copy;
 }

@@ -13,6 +13,8 @@ enum {
     ROUND_MS = 50, /* between two rounds, because each holds up publishes */
     WAIT_MS = 500,
     SLEEP_MS_MAX = 3600000,
+    SAVE_MS_MIN = 1000,
+    SAVES_PER_WAIT = 16,
     ROUND_RECORDS = 4096,
     ROUND_READ_BYTES = 4 << 20,
     ROUND_BATCH_BYTES = 128 << 10,
@@ -114,6 +116,19 @@ static bool stop_at_once(void *ud, const struct key_record *record)
     return false;
 }
 
+/* Returns how long to sleep. After a power loss, nobody can tell a single replica the time. So it
+ * saves its clock the more often, the nearer an expiry is. */
+static uint64_t plan_sleep(struct stream *stream, uint64_t left_ms)
+{
+    uint64_t sleep_ms = min_u64(left_ms, SLEEP_MS_MAX);
+    if (stream->member_nodes[1] != 0) {
+        return sleep_ms;
+    }
+    uint64_t save_ms = max_u64(left_ms / SAVES_PER_WAIT, SAVE_MS_MIN);
+    logd_save_clock_within(stream->logd, save_ms);
+    return min_u64(sleep_ms, save_ms);
+}
+
 void expiry_turn(struct stream *stream, struct key_index *index, uint64_t *round_ms)
 {
     struct logd *logd = stream->logd;
@@ -126,11 +141,11 @@ void expiry_turn(struct stream *stream, struct key_index *index, uint64_t *round
         return;
     }
     if (index->expires_ms > steady_ms) {
-        logd_flush_at(logd, stream, now_ms + min_u64(index->expires_ms - steady_ms, SLEEP_MS_MAX));
+        logd_flush_at(logd, stream, now_ms + plan_sleep(stream, index->expires_ms - steady_ms));
         return;
     }
     if (now_ms >= *round_ms) {
-        if (!logd_catalog_is_leased(logd) || stream_clocks_differ(stream)) {
+        if (!logd_catalog_is_leased(logd)) {
             *round_ms = now_ms + WAIT_MS;
         } else if (stream->wanted.size != 0 || removal_is_in_flight(stream) ||
                    table_prepare_removal(stream, false) != 0) {

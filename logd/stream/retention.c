@@ -137,10 +137,6 @@ static uint64_t age_cut(struct retained *retained, uint64_t now_ms, uint64_t *re
         *ret_again_ms = (due_us - now_us) / US_PER_MS + 1;
         return first;
     }
-    if (stream_clocks_differ(stream)) {
-        *ret_again_ms = stream->logd->options.retention_ms;
-        return first;
-    }
     uint64_t cutoff_us = stream_too_old(stream, max_age_us);
     uint64_t cut;
     if (stream_find_expired(stream, cutoff_us, &cut) != 0 || cut == first) {

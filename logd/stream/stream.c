@@ -390,7 +390,6 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
 static void stream_take_batch(struct stream *self, const struct journal_entry *entry)
 {
     self->next_proposed = max_u64(self->next_proposed, self->next_offset);
-    stream_heed_clock(self, entry->ts_us);
     if (self->ids != NULL) {
         ids_replay(self->ids, entry, entry->base);
     }
@@ -498,6 +497,7 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
         self->ts_us = self->ts_us > entry->ts_us ? self->ts_us : entry->ts_us;
     }
     if (entry_has_records(entry)) {
+        stream_heed_clock(self, entry->term, entry->ts_us, false);
         stream_apply_batch(self, entry);
         /* Saving soon keeps restarts short, because a restart reads the origin of each unsaved
          * publish. */
@@ -510,7 +510,7 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
         buf_release(&self->wanted);
         self->wanted_index = 0;
     }
-    bool has_foreign_time = self->is_restoring || self->is_copy;
+    bool has_foreign_time = stream_has_foreign_times(self);
     int error = stream_apply_control(self, entry);
     if (error != 0) { /* another replica, of a newer version, wrote the entry */
         logd_fail(logd, "an entry cannot be understood",
@@ -518,9 +518,7 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
         return;
     }
     restore_applied(self, entry->index);
-    if (self->follows && entry->ts_us != 0 && !has_foreign_time) {
-        stream_heed_clock(self, entry->ts_us);
-    }
+    stream_heed_clock(self, entry->term, entry->ts_us, has_foreign_time);
     stream_mark_logged(self, STREAM_UNSAVED_CONTROL, frame_bytes);
     /* Saving would copy the outputs, which are gone in a moment. */
     logd->unsaved_bytes += entry->kind != LOG_KIND_TXN ? frame_bytes : 0;

@@ -106,8 +106,8 @@ uint64_t stream_too_old(const struct stream *self, uint64_t age_us);
  * set. */
 uint64_t stream_age_us(const struct stream *self, uint64_t ts_us);
 
-/* The stream's clock for delays, in ms: logd_wait_ms of the node that led first, continued by every
- * later leader. stream_date_of_us converts such a time to the wall clock, for people. */
+/* The stream's clock for delays, in ms (logd/records/log_clock.h). stream_date_of_us converts such
+ * a time to the wall clock, for people. */
 uint64_t stream_wait_ms(const struct stream *self);
 uint64_t stream_date_of_us(const struct stream *self, uint64_t wait_ms);
 

@@ -87,9 +87,7 @@ static const struct {
     [REASON_MIRROR_SPLIT] = {"mirror_split", false,
                              "stop the programs at the site that you have left, and save its last "
                              "records; then delete those streams there, or delete the mirror"},
-    [REASON_CLOCK_WRONG] = {"clock_wrong", false,
-                            "set the clock of node #, best with NTP; meanwhile no records are "
-                            "removed because of their age"},
+    [REASON_CLOCK_WRONG] = {"clock_wrong", false, "set the clock of node #, best with NTP"},
     [REASON_CERTIFICATE_UNUSABLE] = {"certificate_unusable", false,
                                      "replace the files on node #, or set its clock if that is "
                                      "wrong; frontd reads them again by itself"},

@@ -11,6 +11,7 @@ import os
 import signal
 import subprocess
 import sys
+import uuid
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -76,6 +77,15 @@ class Cluster:
         self.nodes[victim].signal_all(signal.SIGKILL)
         yield
         self.nodes[victim].up()
+
+    def boot(self, victim: int) -> None:
+        """Start a node as if its machine had been off: it sees a new boot ID from now on."""
+        node = self.nodes[victim]
+        boot_id = node.dir / "boot-id"
+        boot_id.write_text(f"{uuid.uuid4()}\n")
+        script = 'mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"'
+        node.prefix = [*self.networks[victim], "unshare", "-m", "sh", "-c", script, str(boot_id)]
+        node.up()
 
     @contextmanager
     def restart(self, victim: int) -> Iterator[None]:

@@ -43,7 +43,8 @@ SETTINGS = {
     "RAILGUN_RAFTD_STORE_LOOK_EVERY": "500ms",
 }
 PORT = ("--port", "7470")
-SHORT_PLAN = [("cut off", "one"), ("lose the database", "three")]
+SHORT_PLAN = [("cut off", "one"), ("lose the database", "three"), ("reboot in quiet", "one")]
+LEASE = 4  # seconds; also the length of a quiet period
 
 
 def tell(text: str) -> None:
@@ -96,6 +97,17 @@ class Clients:
         self.steps: Counter[str] = Counter()
         self.errors: Counter[str] = Counter()
         self.running: list[Future[None]] = []
+        self.awake = threading.Event()
+        self.awake.set()
+
+    @contextmanager
+    def quiet(self) -> Iterator[None]:
+        """Let the programs that write rest after their present step."""
+        self.awake.clear()
+        try:
+            yield
+        finally:
+            self.awake.set()
 
     def repeat(self, name: str, program: Program, seed: float, stop: threading.Event) -> None:
         """Run a program. After an error that faults can cause, it starts again on some node."""
@@ -105,6 +117,8 @@ class Clients:
                 with connect(dice.choice(self.hosts), dice.choice([1, 3, 10])) as client:
                     for is_progress in program(client.stream(name), dice):
                         self.steps[name] += is_progress
+                        if is_progress:
+                            self.awake.wait()
                         if stop.wait(self.pause - now() % self.pause):  # all at once, so they race
                             break
             except railgun.Error as error:
@@ -165,6 +179,7 @@ class Storm(Clients):
             self.batches = [Batches(client, "compacted", table=False)]
             self.batches += [Batches(client, "bulk", table=True)] if is_long else []
             self.loads = [*self.tables, *self.batches, Queue(client, "jobs")]
+            client.ensure_stream("leases", table=True)
         insist(first, "store", "ship", "--wait")
         self.hosts = [f"10.9.0.{i + 1}" for i in range(len(self.nodes))]
 
@@ -226,6 +241,71 @@ class Storm(Clients):
         yield
 
     @contextmanager
+    def reboot(self, victim: int) -> Iterator[None]:
+        self.nodes[victim].signal_all(signal.SIGKILL)
+        yield
+        self.cluster.boot(victim)
+
+    def power_cut(self, victims: list[int]) -> None:
+        for victim in victims:
+            self.nodes[victim].signal_all(signal.SIGKILL)
+        time.sleep(LEASE)
+        with ThreadPoolExecutor() as threads:
+            list(threads.map(self.cluster.boot, victims))
+        insist(self.nodes[0], "cluster", "status", "--wait")
+
+    def place_leases(self, nodes: list[int]) -> None:
+        """Let the first of these nodes lead. Without a drain, that would take half a minute."""
+
+        def is_led() -> bool:
+            leader = self.leader_of("leases")
+            for verb in ("drain", "undrain") if leader not in (0, nodes[0] + 1) else ():
+                insist(self.nodes[0], "node", verb, str(leader))
+            return leader == nodes[0] + 1
+
+        to = ",".join(str(i + 1) for i in nodes)
+        insist(self.nodes[0], "stream", "move", "leases", "--to", to)
+        wait_for(is_led)
+
+    @contextmanager
+    def lease(self, seconds: int) -> Iterator[None]:
+        """Take a lease in a table that nobody else uses. It must end, but not early."""
+        began, node = now(), self.nodes[0]
+        insist(node, "put", "leases", "lock", "held", "--ttl", f"{seconds}s")
+        yield
+        wait_for(lambda: "held" not in insist(node, "read", "leases"))
+        assert now() - began >= seconds, f"a lease of {seconds} s has ended after {now() - began}"
+
+    @contextmanager
+    def reboot_in_quiet(self, victim: int) -> Iterator[None]:
+        """No entry tells the returning node the time. It gives a lease, which another one ends."""
+        nodes = [victim, *self.others(victim)[:2]]
+        if len(self.nodes) > len(nodes):
+            self.place_leases(nodes)
+        with self.quiet():
+            self.power_cut([victim])
+            self.place_leases(nodes)
+            with self.lease(LEASE):
+                self.place_leases(nodes[::-1])
+        yield
+
+    @contextmanager
+    def reboot_all(self, _: int) -> Iterator[None]:
+        with self.lease(3 * LEASE):
+            self.power_cut([*range(len(self.nodes))])
+        yield
+
+    @contextmanager
+    def move_in_quiet(self, victim: int) -> Iterator[None]:
+        with self.quiet():
+            time.sleep(LEASE)
+            with self.move(victim):
+                self.place_leases(self.others(victim))
+            with self.lease(LEASE):
+                self.place_leases(self.others(victim)[::-1])
+        yield
+
+    @contextmanager
     def stutter(self, _: int) -> Iterator[None]:
         """Many elections in a row, and old leaders that wake up with requests."""
         for _ in range(6):
@@ -263,6 +343,10 @@ class Storm(Clients):
             "lose the disk": partial(self.lose, part="data/logd"),
             "kill all logds": self.kill_all_logds,
             "lose all databases": self.lose_all_databases,
+            "reboot": self.reboot,
+            "reboot in quiet": self.reboot_in_quiet,
+            "reboot all": self.reboot_all,
+            "move in quiet": self.move_in_quiet,
             "stutter": self.stutter,
             "move": self.move,
             "interrupt a move": self.interrupt_move,
@@ -277,9 +361,12 @@ class Storm(Clients):
         chosen = self.dice.sample(names * -(-count // len(names)), count)
         return [(name, self.dice.choice(self.loads).name) for name in chosen]
 
-    def strike(self, fault: str, stream: str) -> None:
+    def leader_of(self, stream: str) -> int:
         info = json.loads(insist(self.nodes[0], "stream", "info", stream, "-o", "json"))
-        leader = next((each["node"] for each in info["replicas"] if each["role"] == "leader"), 1)
+        return next((each["node"] for each in info["replicas"] if each["role"] == "leader"), 0)
+
+    def strike(self, fault: str, stream: str) -> None:
+        leader = self.leader_of(stream) or 1
         tell(f"{fault}: node {leader}, which leads {stream}")
         with self.faults()[fault](leader - 1):
             self.wait_for_progress()

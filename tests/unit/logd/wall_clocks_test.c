@@ -1,4 +1,4 @@
-/* The wall clock of one of a stream's three nodes is wrong. */
+/* The wall clock of one of a stream's three nodes is wrong, or its machine is restarted. */
 #include "tests/unit/logd/cluster_lib.h"
 
 #include "logd/base/clocks.h"
@@ -12,7 +12,10 @@ enum { SOME_PROBLEM = 2 * FITNESS_FULL_DISK }; /* logd neither sets nor clears i
 struct skewed {
     struct trio trio;
     struct timesource times[TRIO];
-    int64_t ahead_s[TRIO];
+    struct machine {
+        int64_t ahead_s;
+        int64_t counted_s; /* added to its counter */
+    } machines[TRIO];
     unsigned asked; /* the node that a wait is about */
     uint64_t next;
 };
@@ -24,13 +27,15 @@ static uint64_t right_us(void)
 
 static uint64_t on_monotonic(void *ud)
 {
-    (void) ud;
-    return timesource_monotonic_us(timesource_system());
+    const struct machine *machine = ud;
+    return timesource_monotonic_us(timesource_system()) +
+           (uint64_t) (machine->counted_s * SECOND_US);
 }
 
 static uint64_t on_real(void *ud)
 {
-    return right_us() + (uint64_t) (*(const int64_t *) ud * SECOND_US);
+    const struct machine *machine = ud;
+    return right_us() + (uint64_t) (machine->ahead_s * SECOND_US);
 }
 
 /* The node that leads first starts with this clock. */
@@ -39,8 +44,8 @@ static void skewed_open(struct skewed *self, int64_t ahead_s)
     trio_init(&self->trio);
     self->next = 1;
     for (unsigned i = 0; i < TRIO; i++) {
-        self->ahead_s[i] = i == FIRST ? ahead_s : 0;
-        self->times[i] = (struct timesource){on_monotonic, on_real, &self->ahead_s[i], NULL};
+        self->machines[i] = (struct machine){i == FIRST ? ahead_s : 0, HOURS_S};
+        self->times[i] = (struct timesource){on_monotonic, on_real, &self->machines[i], NULL};
         self->trio.nodes[i].node.options.time = &self->times[i];
     }
     trio_open(&self->trio);
@@ -61,7 +66,7 @@ static bool knows_error(void *ud)
 {
     struct skewed *self = ud;
     struct logd *logd = self->trio.nodes[self->asked].node.logd;
-    int64_t missed_s = clocks_error_s(logd) - self->ahead_s[self->asked];
+    int64_t missed_s = clocks_error_s(logd) - self->machines[self->asked].ahead_s;
     int64_t left_s = (int64_t) (clocks_real_us(logd) - right_us()) / SECOND_US;
     return llabs(missed_s) <= 1 && llabs(left_s) <= 1 &&
            fitness_well_since_ms(logd->fitness, (self->asked + 1) % TRIO + 1) != 0 &&
@@ -127,7 +132,8 @@ TEST(a_new_stream_believes_the_earlier_of_two_clocks)
 
 static bool clocks_differ(void *ud)
 {
-    return stream_clocks_differ(leading(ud));
+    struct skewed *self = ud;
+    return llabs(clocks_error_s(self->trio.nodes[self->asked].node.logd)) > CLOCKS_TOLERATED_S;
 }
 
 static bool clocks_agree(void *ud)
@@ -145,21 +151,15 @@ TEST(a_clock_that_is_set_wrong_changes_no_times_and_is_noticed_until_it_is_right
     check_times(&skewed, began_us);
     ck_assert(clocks_agree(&skewed));
     for (int64_t sign = 1; sign >= -1; sign -= 2) {
-        skewed.ahead_s[wrong] = sign * HOURS_S;
+        skewed.machines[wrong].ahead_s = sign * HOURS_S;
         check_times(&skewed, began_us);
         ck_assert(clocks_differ(&skewed));
     }
     change_leader(&skewed);
     trio_run_until(&skewed.trio, clocks_differ, &skewed);
     check_times(&skewed, began_us);
-    skewed.ahead_s[wrong] = 0;
+    skewed.machines[wrong].ahead_s = 0;
     trio_run_until(&skewed.trio, clocks_agree, &skewed);
-}
-
-static bool is_old(void *ud)
-{
-    struct stream *stream = leading(ud);
-    return stream_age_us(stream, stream->last_ts_us) > 10000;
 }
 
 static bool is_empty(void *ud)
@@ -168,19 +168,65 @@ static bool is_empty(void *ud)
     return stream->first_offset == stream->next_offset;
 }
 
-TEST(no_record_is_removed_by_age_while_the_clocks_differ)
+TEST(records_are_removed_by_age_while_a_clock_is_wrong)
 {
     struct skewed skewed CLOSED_BY(skewed_end);
     skewed_open(&skewed, HOURS_S);
     (void) trio_publish(&skewed.trio, 1, 1);
-    trio_run_until(&skewed.trio, clocks_differ, &skewed);
-    trio_run_until(&skewed.trio, is_old, &skewed);
+    skewed.asked = FIRST;
+    trio_run_until(&skewed.trio, knows_error, &skewed);
     struct stream *stream = leading(&skewed);
     retention_configure(stream->logd->retention, stream,
                         &(struct retention_limits){.max_age_ms = 1});
-    retention_look(stream);
-    (void) trio_publish(&skewed.trio, 2, 1); /* a removal would come before it in the log */
-    ck_assert_uint_eq(stream->first_offset, 1);
-    skewed.ahead_s[FIRST] = 0;
     trio_run_until(&skewed.trio, is_empty, &skewed);
+}
+
+/* --- quiet streams --- */
+
+static bool takes_over(void *ud)
+{
+    struct skewed *self = ud;
+    for (unsigned i = 0; i < TRIO; i++) {
+        fitness_set(self->trio.nodes[i].node.logd->fitness, SOME_PROBLEM, i != self->asked);
+    }
+    return !follows(self);
+}
+
+/* Let this node lead. Returns the age of the newest record, rounded to hours. */
+static uint64_t age_at(struct skewed *self, unsigned node)
+{
+    self->asked = node;
+    trio_run_until(&self->trio, takes_over, self);
+    struct stream *stream = node_stream(&self->trio.nodes[node].node, TRIO_STREAM);
+    return (stream_age_us(stream, stream->last_ts_us) / SECOND_US + 1800) / 3600;
+}
+
+static void check_return(bool loses_database)
+{
+    struct skewed skewed CLOSED_BY(skewed_end);
+    skewed_open(&skewed, 0);
+    (void) trio_publish(&skewed.trio, 1, 1);
+    trio_agree(&skewed.trio);
+    trio_save(&skewed.trio, FIRST);
+    trio_kill(&skewed.trio, FIRST, 0);
+    for (unsigned i = 0; i < TRIO; i++) {
+        skewed.machines[i] = (struct machine){HOURS_S, i == FIRST ? 0 : 2 * HOURS_S};
+    }
+    if (loses_database) {
+        node_remove_db(&skewed.trio.nodes[FIRST].node);
+    }
+    trio_start(&skewed.trio, FIRST);
+    ck_assert_uint_eq(age_at(&skewed, FIRST), HOURS_S / 3600);
+    (void) trio_publish(&skewed.trio, 2, 1);
+    ck_assert_uint_eq(age_at(&skewed, (FIRST + 1) % TRIO), 0);
+}
+
+TEST(a_machine_that_was_off_continues_the_time_of_a_quiet_stream)
+{
+    check_return(false);
+}
+
+TEST(a_replica_without_its_database_continues_the_time_of_a_quiet_stream)
+{
+    check_return(true);
 }

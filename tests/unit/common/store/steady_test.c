@@ -58,7 +58,7 @@ TEST(it_begins_as_the_wall_clock_and_does_not_follow_it)
     pass(&bench, HOUR); /* the daemon is stopped */
     steady = open_as(&bench, true);
     ck_assert_uint_eq(steady_us(steady), 55 * YEAR + 2 * HOUR);
-    ck_assert_uint_eq(steady_wait_us(steady), 55 * YEAR + 2 * HOUR);
+    ck_assert_uint_eq(steady_us(steady) + steady_off_us(steady), 55 * YEAR + 2 * HOUR);
 }
 
 TEST(time_without_the_machine_counts_for_waits_alone)
@@ -72,12 +72,13 @@ TEST(time_without_the_machine_counts_for_waits_alone)
     bench.hands.monotonic_us = 1; /* the machine was restarted */
     steady = open_as(&bench, true);
     ck_assert_uint_eq(steady_us(steady), 55 * YEAR + HOUR);
-    ck_assert_uint_eq(steady_wait_us(steady), 55 * YEAR + 4 * HOUR);
+    ck_assert_uint_eq(steady_us(steady) + steady_off_us(steady), 55 * YEAR + 4 * HOUR);
     steady_close(&steady);
     bench.hands.real_us -= YEAR;
     bench.hands.monotonic_us = 0;
     steady = open_as(&bench, true);
-    ck_assert_uint_eq(steady_wait_us(steady), 55 * YEAR + 4 * HOUR); /* the clock never goes back */
+    ck_assert_uint_eq(steady_us(steady) + steady_off_us(steady),
+                      55 * YEAR + 4 * HOUR); /* the clock never goes back */
 }
 
 TEST(one_damaged_record_takes_little_away)
@@ -110,7 +111,7 @@ TEST(without_a_record_it_begins_where_the_data_end)
             steady_begin_at(steady, 54 * YEAR);
         }
         ck_assert_uint_eq(steady_us(steady), 54 * YEAR);
-        ck_assert_uint_eq(steady_wait_us(steady),
+        ck_assert_uint_eq(steady_us(steady) + steady_off_us(steady),
                           55 * YEAR); /* delays follow the wall clock, as in older versions */
         steady_close(&steady);
     }

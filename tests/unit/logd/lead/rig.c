@@ -140,6 +140,17 @@ bool replica_is_member(const struct replica *self)
     return true;
 }
 
+bool replica_members(const struct replica *self, struct raft_members *ret_members)
+{
+    (void) self;
+    *ret_members = (struct raft_members){0};
+    for (uint32_t node = 1; node <= RIG_NODES; node++) {
+        ck_assert_int_eq(raft_members_put(ret_members, (struct raft_id){node, 1}, RAFT_VOTER, 1),
+                         0);
+    }
+    return true;
+}
+
 void replica_voters_read(const struct replica *self, struct replica_voters *ret_voters)
 {
     (void) self;
@@ -540,6 +551,12 @@ void rig_elect(uint64_t log_group, unsigned node)
     ck_assert_uint_eq(log->leader, RIG_NOBODY);
     rig_apply(node, log_group, UINT64_MAX);
     cut_if_due(node, log_group, UINT64_MAX);
+    for (unsigned i = 0; i < RIG_NODES; i++) { /* the time comes with each vote */
+        struct log_time time;
+        if (i != node && stream_tell_clock(rig_stream(i, log_group), &time)) {
+            stream_hear_clock(rig_stream(node, log_group), &time, i + 1, false);
+        }
+    }
     log->leader = node;
     stream_lead(rig_stream(node, log_group), ++log->term);
 }

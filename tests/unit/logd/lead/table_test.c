@@ -330,6 +330,26 @@ TEST(table_expiry_of_a_tombstone_takes_the_older_records)
     FINDS(ALL, "4");
 }
 
+TEST(table_expiry_counts_the_time_that_most_machines_were_off)
+{
+    TABLE(.per_key = 1);
+    ends(put("a~"), 0);
+    rig_step_down(RIG_STREAM, 0, true);
+    rig_step_down(RIG_DEAD, 0, true);
+    for (unsigned i = 0; i < RIG_NODES; i++) { /* the next leader's clock jumps ahead meanwhile */
+        rig_restart(i, false, i == 1 ? 100 * HOUR_MS : HOUR_MS / 2);
+    }
+    rig_elect(RIG_STREAM, 1);
+    rig_elect(RIG_DEAD, 1);
+    pass_ms(HOUR_MS / 2 - 1000);
+    FINDS(GET("a"), "1");
+    rig_settle();
+    FINDS(GET("a"), "1");
+    pass_ms(3000);
+    ck_assert_uint_gt(stream_age_us(led(), led()->last_ts_us) / 1000, HOUR_MS);
+    await_removal(1);
+}
+
 TEST(table_expiry_writes_tombstones_but_spares_a_renewed_key)
 {
     TABLE(.per_key = 1, .max_age_ms = HOUR_MS, .tombstone_ms = 1000);
