@@ -1,25 +1,12 @@
 """check: see check.sh, which builds the programs of the release and then runs this."""
-import os
 from argparse import Namespace
 
 import questions
 import upgrade
-from checks import check_configuration, count, judge, main
+from checks import check_configuration, check_program, count, judge, main
 from gateways import Cluster, Nats
-from load import ADDRESSES
 from nodes import KIT, wait_for
 from receiver import Receiver
-
-
-def check_programs(cluster: Cluster, old: str, prefix: str) -> None:
-    """`old` and `prefix` are folders with include/ and lib/."""
-    for name, header, library in ('old', old, old), ('linked', old, prefix), ('new', prefix, prefix):
-        program = cluster.folder + '/program'
-        done = cluster.call([os.environ.get('CC', 'cc'), '-std=c17', f'-I{header}/include', KIT + '/program.c',
-                             '-o', program, f'-L{header}/lib', '-lrailgun'])
-        if done.returncode == 0:
-            done = cluster.call([program, ADDRESSES, name], LD_LIBRARY_PATH=library + '/lib')
-        judge(done.returncode == 0 and done.stdout == 'order 2\norder 5\n', f'program.c ({name}): {cluster.said}')
 
 
 def check_gateways(cluster: Cluster) -> None:
@@ -42,10 +29,7 @@ def check_all_at_once(folder: str, arguments: Namespace) -> None:
         wait_for(lambda: 'news 8' in receiver.of('news'), lambda: 'the push does not go on')
         judge(receiver.of('news') == ['news 6', 'news 7', 'news 8'], f'the push goes on with {receiver.of("news")}')
         check_gateways(cluster)
-        if arguments.prefix:
-            check_programs(cluster, arguments.old, arguments.prefix)
-        else:
-            print('not tried: the library, as no LIB_PREFIX was given')
+        check_program(cluster, arguments, 'order 2\norder 5\n')
     if not write:
         upgrade.run_alone(folder + '/alone', old, new)
         count(1, 0)

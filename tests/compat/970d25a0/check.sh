@@ -9,9 +9,5 @@ set -uo pipefail
 [ $# -ge 1 ] || { sed -n '2,7s/^# *//p' "$0" >&2; exit 2; }
 # shellcheck source=tests/compat/lib/release.sh
 . "$(dirname "$0")/../lib/release.sh"
-build_packages() {
-    CFLAGS=-O0 "$python" sdk/python/backend/railgun_build.py --archives out/lib --package python &&
-        mkdir -p js/railgun && tar --no-same-owner -xzf "$kit/railgun-0.2.0.tgz" --strip-components=1 -C js/railgun
-}
 build_release build_packages
 run_alone "$kit/check.py" "$old" "$@"

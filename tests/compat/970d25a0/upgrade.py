@@ -4,16 +4,11 @@ import itertools
 import tempfile
 from collections.abc import Callable
 
-from gateways import Cluster, Nats
-from nodes import KIT, NUMBERS, Failed
+from gateways import Cluster, Nats, fail_jobs, finish_jobs
+from nodes import KIT, NEWEST_LEVEL, NUMBERS, Failed, expect
 from pipeline import Pipeline
 from receiver import URL, Receiver
 from steps import change_catalogue, compare_catalogues, compare_replicas, old_daemons_refuse, replace
-
-
-def expect(got: object, wanted: object) -> None:
-    if got != wanted:
-        raise Failed(f'{got!r} instead of {wanted!r}')
 
 
 class Gateways:
@@ -30,26 +25,6 @@ class Gateways:
         with Nats(number) as writer, Nats(other) as reader:
             expect(writer.json('sales.eu', f'sales {done + 11}')['seq'], done + 11)
             expect(reader.take('sales', 'worker'), f'sales {done + 4}')
-
-
-def fail_jobs(cluster: Cluster, number: int, name: str) -> None:
-    """Whatever this node writes about failures, the release must be able to read."""
-    cluster.ctl(f'stream ensure {name}')
-    cluster.ctl(f'group ensure {name} workers --dlq {name}.dead --dlq-max-failed 5')
-    cluster.ctl(f'pub {name}', 'a\nb\nc\n')
-    cluster.run(number, 'consume', name, '-g', 'workers', '--prefetch', '3', '--exec', 'kill -9 $PPID')
-    with Nats(number) as nats:
-        nats.json(f'$JS.API.STREAM.CREATE.{name}-js', f'{{"name":"{name}-js","subjects":["{name}"],"retention":"interest"}}')
-        nats.add_consumer(name + '-js', 'worker', max_deliver=5)
-        for payload, verdict in ('a', '+TERM'), ('b', '-NAK'):
-            nats.json(name, payload)
-            expect(nats.take(name + '-js', 'worker', verdict), payload)
-
-
-def finish_jobs(cluster: Cluster, name: str) -> None:
-    expect(sorted(cluster.ctl(f'consume {name} -g workers -n 3 --idle 60s').split()), ['a', 'b', 'c'])
-    with Nats(1) as nats:
-        expect(nats.take(name + '-js', 'worker'), 'b')
 
 
 def new_settings_are_refused(cluster: Cluster, number: int) -> None:
@@ -91,7 +66,7 @@ def run(folder: str, built: str, new: str, check_data: Callable[[Cluster], None]
             compare_replicas(cluster)
             roll('again', (1, 3, 2), new)
             cluster.must(2, 'cluster', 'upgrade')
-            expect(cluster.level(), 4)
+            expect(cluster.level(), NEWEST_LEVEL)
             gateways.use(1)
             pipeline.wait_for_progress()
             pipeline.finish()

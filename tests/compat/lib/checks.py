@@ -5,7 +5,8 @@ import signal
 import sys
 import tempfile
 
-from nodes import KIT, Failed
+from load import ADDRESSES
+from nodes import KIT, Cluster, Failed
 
 passed = failed = 0
 
@@ -25,6 +26,21 @@ def check_configuration(cluster, new):
     for name in sorted(os.listdir(KIT + '/etc')):
         done = cluster.call([f'{new}/{name.removesuffix(".conf")}', '--check-config', '--config', f'{cluster.dir(1)}/etc/{name}'])
         judge(done.returncode == 0, cluster.said)
+
+
+def check_program(cluster: Cluster, arguments: argparse.Namespace, output: str) -> None:
+    """Build program.c with each release, and run the old one with the new library, too."""
+    old, new = arguments.old, arguments.prefix
+    if not new:
+        print('not tried: the library, as no LIB_PREFIX was given')
+        return
+    for name, header, library in ('old', old, old), ('linked', old, new), ('new', new, new):
+        program = cluster.folder + '/program'
+        done = cluster.call([os.environ.get('CC', 'cc'), '-std=c17', f'-I{header}/include', KIT + '/program.c',
+                             '-o', program, f'-L{header}/lib', '-lrailgun'])
+        if done.returncode == 0:
+            done = cluster.call([program, ADDRESSES, name], LD_LIBRARY_PATH=library + '/lib')
+        judge(done.returncode == 0 and done.stdout == output, f'program.c ({name}): {cluster.said}')
 
 
 def main(check_all_at_once, check_node_by_node):

@@ -12,6 +12,8 @@ import sys
 import time
 
 KIT = os.path.dirname(os.path.abspath(sys.argv[0]))  # the folder of the release
+LIB = os.path.dirname(os.path.abspath(__file__))
+NEWEST_LEVEL = 5
 NUMBERS = (1, 2, 3)
 STORE = 'dir:/proc/self/cwd/store'
 PATIENCE = 120  # seconds, for whatever must happen
@@ -36,6 +38,11 @@ def wait_for(fact, what):
         if time.monotonic() > deadline:
             raise Failed(what())
         time.sleep(0.1)
+
+
+def expect(got: object, wanted: object) -> None:
+    if got != wanted:
+        raise Failed(f'{got!r} instead of {wanted!r}')
 
 
 def need_free_ports():

@@ -20,6 +20,12 @@ build_release() {
         { tail -n 20 "$old/log"; echo "FAILED the programs of $release cannot be built"; echo "0 passed, 1 failed"; exit 1; }
 }
 
+# build_packages: a command for build_release. It adds the libraries for Python and JavaScript.
+build_packages() {
+    CFLAGS=-O0 "$python" sdk/python/backend/railgun_build.py --archives out/lib --package python &&
+        mkdir -p js/railgun && tar --no-same-owner -xzf "$kit"/railgun-*.tgz --strip-components=1 -C js/railgun
+}
+
 # run_alone SCRIPT ARGUMENT...: the ports of a stored cluster are fixed, so it gets a network of its own where that is
 # allowed.
 run_alone() {

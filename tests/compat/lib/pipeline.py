@@ -10,7 +10,7 @@ import threading
 
 from gateways import Cluster
 from load import ADDRESSES, read
-from nodes import KIT, Failed, wait_for
+from nodes import LIB, Failed, wait_for
 from receiver import URL, Receiver
 
 KEYS = 5
@@ -29,12 +29,12 @@ class Pipeline:
         for i in 1, 2, 3, 4:
             cluster.ctl(f'stream ensure flow.{i}')
         cluster.ctl(f'push ensure flow.4 shop --url {URL} --backoff 100ms')
-        python = [sys.executable, KIT + '/stage.py']
+        python = [sys.executable, LIB + '/stage.py']
         variables = dict(os.environ, RAILGUN_SERVER=ADDRESSES, PYTHONPATH=old + '/python')
         with open(self.errors, 'w') as errors:
             self.programs = [subprocess.Popen(command, stdin=subprocess.PIPE, stderr=errors, env=variables) for command in [
                 [*python, 'publish', 'flow.1'],
-                ['node', KIT + '/stage.mjs', old + '/js/railgun', 'flow.1', 'flow.2'],
+                ['node', LIB + '/stage.mjs', old + '/js/railgun', 'flow.1', 'flow.2'],
                 [*python, 'copy', 'flow.2', 'flow.3'],
                 [old + '/bin/adminctl', '--timeout', '60s', 'pipe', 'flow.3', '-g', 'c', '--mode', 'keyed', '--to', 'flow.4']]]
         self.feeder = threading.Thread(target=self.feed, daemon=True)

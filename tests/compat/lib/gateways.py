@@ -5,7 +5,7 @@ import subprocess
 from typing import Any
 
 import nodes
-from nodes import PATIENCE, Failed, client_port
+from nodes import PATIENCE, Failed, client_port, expect
 
 
 def nats_port(number: int) -> int:
@@ -82,3 +82,23 @@ class Nats:
         payload, reply = self.ask(f'$JS.API.CONSUMER.MSG.NEXT.{stream}.{consumer}', '{"batch":1}')
         self.ask(reply, verdict)
         return payload
+
+
+def fail_jobs(cluster: Cluster, number: int, name: str) -> None:
+    """Whatever this node writes about failures, the release must be able to read."""
+    cluster.ctl(f'stream ensure {name}')
+    cluster.ctl(f'group ensure {name} workers --dlq {name}.dead --dlq-max-failed 5')
+    cluster.ctl(f'pub {name}', 'a\nb\nc\n')
+    cluster.run(number, 'consume', name, '-g', 'workers', '--prefetch', '3', '--exec', 'kill -9 $PPID')
+    with Nats(number) as nats:
+        nats.json(f'$JS.API.STREAM.CREATE.{name}-js', f'{{"name":"{name}-js","subjects":["{name}"],"retention":"interest"}}')
+        nats.add_consumer(name + '-js', 'worker', max_deliver=5)
+        for payload, verdict in ('a', '+TERM'), ('b', '-NAK'):
+            nats.json(name, payload)
+            expect(nats.take(name + '-js', 'worker', verdict), payload)
+
+
+def finish_jobs(cluster: Cluster, name: str) -> None:
+    expect(sorted(cluster.ctl(f'consume {name} -g workers -n 3 --idle 60s').split()), ['a', 'b', 'c'])
+    with Nats(1) as nats:
+        expect(nats.take(name + '-js', 'worker'), 'b')

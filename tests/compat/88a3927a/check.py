@@ -1,0 +1,58 @@
+"""check: see check.sh, which builds the programs of the release and then runs this."""
+from argparse import Namespace
+
+import clients
+import questions
+import sites
+import upgrade
+from checks import check_configuration, check_program, count, judge, main
+from gateways import Cluster
+from nodes import KIT, PATIENCE, expect, wait_for
+
+
+def check_data(cluster: Cluster, programs: str, number: int, write: bool = False) -> None:
+    for name in 'records', 'data':
+        count(*questions.ask(cluster, name, programs, number, write))
+    clients.expect_settings(number)
+    expect(clients.committed(cluster, number, 'paid', 2), ['first', 'second'])
+
+
+def check_unfinished(cluster: Cluster) -> None:
+    clients.begin(2, 'undecided', 'next').commit_transaction(PATIENCE)
+    expect(clients.committed(cluster, 3, 'undecided', 1), ['next'])
+    wait_for(lambda: cluster.run(1, 'put', 'locks', 'report', 'bob', '--if-offset', '0').returncode == 0,
+             lambda: f'the stored lease does not end: {cluster.said}')
+
+
+def check_limits(cluster: Cluster) -> None:
+    judge('QUOTA' in cluster.run(1, 'pub', 'full', '.' * 2000).stderr, f'a full stream refuses: {cluster.said}')
+    end = cluster.json(1, 'stream', 'info', 'recent')['next_offset']
+    cluster.ctl('pub recent', f'{"." * 1000}\n' * 30)
+    wait_for(lambda: cluster.json(1, 'stream', 'info', 'recent')['first_offset'] >= end,
+             lambda: f'max_bytes does not remove the stored records: {cluster.said}')
+
+
+def check_all_at_once(folder: str, arguments: Namespace) -> None:
+    old, new, write = arguments.old + '/bin', arguments.bin, arguments.write
+    with Cluster(folder, KIT + '/data.tar.xz') as cluster:
+        check_configuration(cluster, new)
+        if not write:
+            sites.restore(cluster, new)
+            sites.restore_backups(cluster, new)
+        cluster.start_all(new)
+        check_data(cluster, new, 2, write)
+        check_data(cluster, old, 3)
+        sites.expect_positions(cluster, 1)
+        count(*questions.ask(cluster, 'after', new, 1, write))
+        check_unfinished(cluster)
+        check_limits(cluster)
+        check_program(cluster, arguments, 'taken 1, refused 1, deleted 2, removed 1\n')
+    count(1, 0)
+
+
+def check_node_by_node(folder: str, arguments: Namespace) -> None:
+    upgrade.run(folder, arguments.old, arguments.bin, lambda cluster, programs: check_data(cluster, programs, 1))
+    count(1, 0)
+
+
+main(check_all_at_once, check_node_by_node)

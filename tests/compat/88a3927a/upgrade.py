@@ -1,0 +1,74 @@
+"""upgrade: the stored cluster goes to this build node by node while programs use it, and back. Then it goes up for
+good. Before and after that, a site with the other release mirrors it."""
+from collections.abc import Callable
+
+import clients
+import questions
+import sites
+from checks import count
+from gateways import Cluster, fail_jobs, finish_jobs
+from nodes import KIT, NEWEST_LEVEL, NUMBERS, PATIENCE, Failed, expect, wait_for
+from pipeline import Pipeline
+from receiver import Receiver
+from steps import change_catalogue, compare_catalogues, compare_replicas, old_daemons_refuse, replace
+
+LEVEL = 4
+
+
+def replace_in_use(cluster: Cluster, number: int, programs: str, name: str) -> None:
+    """A transaction of Kafka and a long lease must outlast the change, and a short lease must end."""
+    other = number % len(NUMBERS) + 1
+    cluster.ctl(f'stream ensure {name}')
+    producer = clients.begin(other, name, 'paid')
+    cluster.ctl(f'put locks {name}.long ann --if-offset 0 --ttl 1h')
+    cluster.ctl(f'put locks {name}.short ann --if-offset 0 --ttl 1s')
+    replace(cluster, number, programs)
+    producer.commit_transaction(PATIENCE)
+    expect(clients.committed(cluster, number, name, 1), ['paid'])
+    wait_for(lambda: cluster.run(number, 'put', 'locks', name + '.short', 'bob', '--if-offset', '0').returncode == 0,
+             lambda: f'a lease does not end: {cluster.said}')
+    expect(cluster.run(number, 'put', 'locks', name + '.long', 'bob', '--if-offset', '0').returncode, 4)
+    clients.expect_settings(number)
+
+
+def run(folder: str, built: str, new: str, check_data: Callable[[Cluster, str], None]) -> None:
+    """`built` is the folder of the release. `check_data` gets the folder of the adminctl that is to ask."""
+    old = built + '/bin'
+
+    def roll(name: str, order: tuple[int, ...], programs: str) -> None:
+        for number in order:
+            print(f'{name}: node {number}', flush=True)
+            replace_in_use(cluster, number, programs, f'{name}-{number}')
+            pipeline.wait_for_progress()
+            if name == 'up' and number != order[-1]:
+                change_catalogue(cluster, f'mixed-{number}')
+                if cluster.run(number, 'cluster', 'upgrade').returncode == 0:
+                    raise Failed(f'an upgrade succeeds while a node runs the old release: {cluster.said}')
+        expect(cluster.level(), LEVEL)
+        compare_catalogues(cluster)
+        check_data(cluster, programs)
+
+    with Cluster(folder, KIT + '/data.tar.xz') as cluster, Receiver() as receiver:
+        cluster.start_all(old)
+        with Pipeline(cluster, built, receiver) as pipeline:
+            roll('up', (2, 1, 3), new)
+            fail_jobs(cluster, 1, 'failed')
+            roll('back', (3, 2, 1), old)
+            finish_jobs(cluster, 'failed')
+            pipeline.finish()
+        compare_replicas(cluster)
+        sites.mirror(cluster, new, 'old-to-new')
+        cluster.stop_all()
+        cluster.start_all(new)
+        cluster.must(2, 'cluster', 'upgrade')
+        expect(cluster.level(), NEWEST_LEVEL)
+        for stream in 'clicks', 'sales':  # so that the new level writes their settings
+            cluster.ctl(f'stream set {stream} labels=owner=ann')
+        sites.mirror(cluster, old, 'new-to-old')
+        count(*questions.ask(cluster, 'records', old))
+        clients.expect_settings(1)
+        compare_replicas(cluster)
+        cluster.ctl('store ship --wait')
+        cluster.stop_all()
+        old_daemons_refuse(cluster, old)
+        sites.restore(cluster, new)
