@@ -438,8 +438,8 @@ struct rg_consume_options {
 
 /* Join a group of a stream; returns when attached. A group that does not exist is created. NULL or
  * "": an in-memory group that the server names. Callbacks may come before this returns. After a
- * lost connection the consumer attaches again by itself. Messages that it held are delivered again,
- * to it or another member, and its acknowledgements for them are dropped. If the stream is deleted,
+ * lost connection the consumer attaches again by itself. It keeps what you have taken, unless
+ * RG_EVENT_DOWN comes: then they come again, and your acks are dropped. If the stream is deleted,
  * the consumer is closed: RG_EVENT_CLOSED with RG_ERR_STREAM_DELETED, or with RG_ERR_STREAM_CHANGED
  * if another stream has got the name. */
 int rg_consume(struct rg_client *client, const char *stream, const char *group,

@@ -9,6 +9,7 @@
 #include "logd/cluster/fitness.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/cluster/replicas.h"
+#include "logd/consumers/away.h"
 #include "logd/consumers/groups.h"
 #include "logd/handlers.h"
 #include "logd/ship/store.h"
@@ -98,6 +99,9 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
     }
     if ((flags & CONFIRMED) != 0 && read_index_request(stream, link, message)) {
         return;
+    }
+    if (stream->groups != NULL) {
+        aways_restore(stream->groups);
     }
     if (table_has_displaced(stream, 0)) {
         readers_wake(stream);

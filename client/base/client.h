@@ -397,6 +397,7 @@ struct rg_client {
     struct asks asks;
     struct channels channels;
     struct subscriptions subs;
+    bool has_away;    /* a consumer may be away (consume/away.h) */
     struct list busy; /* consumers with events, or with deliveries to push */
     struct list acks; /* consumers with acknowledgements to send */
     struct state_report reports[CLIENT_STATE_REPORTS_MAX];

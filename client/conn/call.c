@@ -45,7 +45,10 @@ void call_start(struct rg_client *client, struct call *call, uint64_t deadline_u
 {
     call_await(client, call, client->next_corr++, deadline_us);
     call->is_sent = false;
-    if (client->state == CLIENT_UP) {
+    /* A server that ends still waits for the reports of consumers. */
+    bool is_report =
+        call->field == RAILGUN__FRAME__BODY_ACK || call->field == RAILGUN__FRAME__BODY_EXTEND;
+    if (client->state == CLIENT_UP || (client->state == CLIENT_DRAINING && is_report)) {
         call_send(client, call);
         client_push_out(client);
     }

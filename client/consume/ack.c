@@ -1,6 +1,6 @@
 /* ack: merges acknowledgements into ranges and sends them in the background. Sends only
- * offsets that were taken on this connection: messages of an earlier connection may belong to
- * another consumer by now. */
+ * offsets that were taken on this connection, or kept (away.h): other messages of an earlier
+ * connection may belong to another consumer by now. */
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
@@ -26,6 +26,7 @@ void acks_init(struct ack_book *self)
     self->acked = ranges_new();
     self->delivered = ranges_new();
     self->settled = ranges_new();
+    self->done = ranges_new();
 }
 
 static void nacks_forget(struct ack_book *self)
@@ -41,6 +42,7 @@ void acks_release(struct ack_book *self)
     ranges_destroy(&self->acked);
     ranges_destroy(&self->delivered);
     ranges_destroy(&self->settled);
+    ranges_destroy(&self->done);
     nacks_forget(self);
     mem_free(self->nacks);
     (void) pthread_mutex_destroy(&self->lock); /* no thread holds the lock */
@@ -64,6 +66,7 @@ void acks_void_from(struct ack_book *self, uint64_t first)
         self->has_tail = self->tail.first < first;
     }
     (void) ranges_clear_range(self->acked, first, UINT64_MAX);
+    (void) ranges_clear_range(self->done, first, UINT64_MAX);
     (void) ranges_clear_range(self->delivered, first, UINT64_MAX);
     lock_give(&self->lock);
 }
@@ -83,6 +86,14 @@ uint64_t acks_resume(struct ack_book *self)
     return resume;
 }
 
+bool acks_are_waiting(struct ack_book *self)
+{
+    lock_take(&self->lock);
+    bool are_waiting = self->is_scheduled;
+    lock_give(&self->lock);
+    return are_waiting;
+}
+
 void acks_reset(struct ack_book *self)
 {
     lock_take(&self->lock);
@@ -92,6 +103,7 @@ void acks_reset(struct ack_book *self)
     ranges_clear(self->acked);
     ranges_clear(self->delivered);
     ranges_clear(self->settled);
+    ranges_clear(self->done);
     lock_give(&self->lock);
 }
 
@@ -119,6 +131,10 @@ static void settle(struct ack_book *self, uint64_t first, uint64_t last)
 {
     struct range lowest;
     ranges_set(self->settled, first, last, 0);
+    if (ranges_count(self->done) >= SETTLED_RANGES_MAX && ranges_lowest(self->done, &lowest)) {
+        ranges_clear_range(self->done, lowest.first, lowest.last);
+    }
+    ranges_set(self->done, first, last, 0);
     if (self->resume != 0 && ranges_find(self->settled, self->resume, &lowest)) {
         self->resume = lowest.last + 1;
     }
@@ -283,6 +299,7 @@ void acks_taken(struct rg_consumer *consumer, struct hot_runs runs, uint64_t lim
         }
         ranges_set(self->delivered, run.first, run.last, 0);
         (void) ranges_clear_range(self->settled, run.first, run.last); /* it was delivered again */
+        ranges_clear_range(self->done, run.first, run.last);
     }
     lock_give(&self->lock);
     acks_queue_frame(consumer, &body);
@@ -292,6 +309,9 @@ void acks_send(struct rg_consumer *consumer)
 {
     LOCAL_BUF(body);
     list_remove(&consumer->of_acks);
+    if (consumer_is_away(consumer)) {
+        return;
+    }
     lock_take(&consumer->acks.lock);
     acks_encode(consumer, &body);
     lock_give(&consumer->acks.lock);
@@ -334,7 +354,7 @@ static void acks_schedule(struct rg_consumer *self)
         } else {
             client_wake_by(client, self->acks_due_us);
         }
-    } else if (self->channel.state != CHANNEL_UP) {
+    } else if (self->channel.state != CHANNEL_UP && !consumer_is_away(self)) {
         acks_reset(&self->acks); /* the caller no longer owns any messages */
     }
     client_unlock(client);
@@ -523,7 +543,9 @@ static int results_read(struct ack_book *book, struct span body, uint64_t first,
 /* Returns an error if the connection that delivered the messages is lost. Client's lock held. */
 static int connection_check(const struct rg_consumer *consumer)
 {
-    bool is_up = consumer->channel.state == CHANNEL_UP && consumer->client->state == CLIENT_UP;
+    bool is_up =
+        consumer->channel.state == CHANNEL_UP &&
+        (consumer->client->state == CLIENT_UP || consumer->client->state == CLIENT_DRAINING);
     return is_up ? 0
                  : error_note(ERR_NOT_DELIVERED, "the connection that delivered it is lost: it "
                                                  "will be delivered again");
@@ -600,6 +622,7 @@ static int settle_sync(struct rg_consumer *consumer, uint64_t first, uint64_t la
     }
     struct rg_client *client = consumer->client;
     client_lock(client);
+    consumer_await_return(consumer);
     struct sync sync = {consumer, consumer->seeks};
     struct call call = {.field = RAILGUN__FRAME__BODY_ACK, .on_done = sync_answered, .ud = &sync};
     result = ack_sync_encode(consumer, first, last, nack, &call.body);
@@ -637,6 +660,7 @@ int rg_extend(struct rg_consumer *consumer, uint64_t first, uint64_t last)
     struct call call = {.field = RAILGUN__FRAME__BODY_EXTEND};
     acks_append_range(&call.body, EXTEND__RANGES, first, last);
     client_lock(client);
+    consumer_await_return(consumer);
     result = connection_check(consumer);
     if (result == 0) {
         result = settle_ask(consumer, &call, RAILGUN__FRAME__BODY_EXTEND_OK, first, last);

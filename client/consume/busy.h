@@ -37,7 +37,7 @@ struct busy {
 void busy_open(struct rg_consumer *self, const struct hot_delivery *delivery);
 /* The program asks for a message. */
 void busy_end(struct rg_consumer *self);
-/* The consumer has lost all its messages. */
+/* The consumer has lost its attachment. */
 void busy_reset(struct rg_consumer *self);
 /* May the program get the next message of the current delivery (turn.h)? If not, `awaits_turn` is
  * set, until the consumer is woken to try again. */

@@ -217,7 +217,9 @@ static int frame_add(struct commit_frame *frame, const struct rg_txn *txn, struc
         frame->counted_bytes = counted;
         return 0;
     }
-    if (call.ranges_end != ranges) {
+    if (call.ranges_end != ranges && consumer_is_away(frame->consumer)) {
+        away_give_up(frame->consumer); /* it cannot give them back now */
+    } else if (call.ranges_end != ranges) {
         commits_refuse(frame->consumer, COMMIT_ITEMS(frame->ranges, struct hot_range) + ranges,
                        call.ranges_end - ranges, error);
     }

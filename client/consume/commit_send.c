@@ -418,6 +418,10 @@ uint64_t commits_send(struct rg_consumer *consumer, uint64_t now_us)
     while (!list_is_empty(&self->queue)) {
         struct commit_frame *frame = LIST_ENTRY(self->queue.next, struct commit_frame, of_queue);
         uint64_t deadline_us = client_request_deadline(client, frame->begun_us);
+        if (consumer_is_away(consumer) && frame->generation == atomic_load(&consumer->generation)) {
+            consumer->away.until_us = min_u64(consumer->away.until_us, deadline_us);
+            return consumer->away.until_us;
+        }
         bool is_lost =
             !is_attached(consumer) || frame->generation != atomic_load(&consumer->generation);
         bool may_grow = !frame->is_sealed && frame->of_queue.next == &self->queue;

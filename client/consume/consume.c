@@ -113,6 +113,7 @@ void consumer_event(struct rg_consumer *self, const Railgun__GroupEvent *event)
     };
     unsigned type = event->type;
     uint64_t first = event->range != NULL ? event->range->first : 0;
+    self->away.token = event->has_token ? event->token : self->away.token;
     if (type == EVENT(ACTIVE)) {
         self->is_active = true;
         self->epoch = event->epoch;
@@ -166,17 +167,19 @@ static void consumer_ended(struct channel *channel, bool was_attached)
     self->granted_messages = 0;
     consumer_drop_deliveries(self);
     list_remove(&self->of_acks);
-    atomic_fetch_add(&self->generation, 1);
-    atomic_store(&self->is_rewinding, false);
+    if (was_attached && !is_closed) {
+        atomic_fetch_add(&self->generation, 1);
+        away_begin(self);
+    }
     if (was_attached && self->epoch != 0) {
         self->claim_epoch = self->is_active ? self->epoch : 0;
         self->has_moved = self->is_moving && !self->client->scout.is_moving;
     }
-    self->is_active = false;
-    acks_reset(&self->acks);
-    consumer_note_stale(self, 0, UINT64_MAX);
+    if (is_closed || !consumer_is_away(self)) {
+        away_lose_all(self);
+    }
     busy_reset(self);
-    if (was_attached || is_closed) {
+    if ((was_attached || is_closed) && !consumer_is_away(self)) {
         struct rg_event event = {
             .type = is_closed ? RG_EVENT_CLOSED
                     : is_lost ? RG_EVENT_LOST
@@ -216,14 +219,18 @@ static void consumer_attached(struct channel *channel, struct span answer)
 {
     struct rg_consumer *self = consumer_of(channel);
     struct consume_ok_view ok = consume_ok_view(answer);
+    bool is_unnoticed = consumer_is_away(self) && ok.kept;
+    away_end(self, ok.kept);
     consumer_note_ok(self, &ok);
     if ((self->flags & RG_CONSUME_TRANSACTIONAL) != 0 && !ok.transactional) {
         channel_cancel(channel);
         channel_close(channel, ERR_UNSUPPORTED, "the server is too old for transactions");
         return;
     }
-    consumer_tell(self, (struct rg_event){.type = RG_EVENT_UP}, (struct span){0});
-    consumer_tell_differences(self, ok.differs);
+    if (!is_unnoticed) {
+        consumer_tell(self, (struct rg_event){.type = RG_EVENT_UP}, (struct span){0});
+        consumer_tell_differences(self, ok.differs);
+    }
 }
 
 static void consumer_encode(struct channel *channel, struct buf *out)
@@ -235,21 +242,19 @@ static void consumer_encode(struct channel *channel, struct buf *out)
     Railgun__GroupSpec spec = {MESSAGE(group_spec), .filter = self->filter};
     Railgun__Credit credit = {MESSAGE(credit), WITH(messages, self->granted_messages),
                               WITH(bytes, self->options.prefetch_bytes)};
-    Railgun__Comeback comeback = {MESSAGE(comeback), WITH(epoch, self->claim_epoch),
-                                  WITH(planned, self->has_moved)};
     Railgun__Consume consume = {
         MESSAGE(consume),
         .stream = self->stream,
         .group = self->group,
         .consumer = self->name,
         .credit = credit.messages != 0 ? &credit : NULL,
-        .comeback = channel->was_up ? &comeback : NULL,
         UNLESS_0(ephemeral, self->options.ephemeral),
         UNLESS_0(transactional, (self->flags & RG_CONSUME_TRANSACTIONAL) != 0),
         UNLESS_0(priority, self->options.priority),
         WITH(identity, self->identity),
         WITH(takes_skips, true),
         WITH(tells_busy, true),
+        WITH(returns, true),
     };
     consume.has_stream_id = stream_pin_get(&self->pin, &consume.stream_id);
     uint64_t resume = acks_resume(&self->acks);
@@ -270,6 +275,14 @@ static void consumer_encode(struct channel *channel, struct buf *out)
         consume.has_strict = consume.strict = self->options.strict;
     }
     scan_pack(out, &consume.base);
+    if (channel->was_up) {
+        size_t comeback = pb_begin(out, CONSUME__COMEBACK);
+        VIEW_WRITE(out, comeback, WITH(epoch, self->claim_epoch), WITH(planned, self->has_moved),
+                   .token = self->away.token);
+        buf_append(out, buf_span(&self->away.held));
+        buf_append(out, buf_span(&self->away.done));
+        pb_end(out, comeback);
+    }
 }
 
 static const struct channel_kind consumer_kind = {
@@ -314,6 +327,7 @@ static void consumer_free(struct rg_consumer *self)
     call_release(&self->drain);
     buf_release(&self->busy.skips);
     acks_release(&self->acks);
+    away_release(&self->away);
     channel_release(&self->channel);
     mem_free(self->stream);
     mem_free(self->group);
@@ -413,6 +427,9 @@ void rg_consumer_close(struct rg_consumer **consumer)
     struct rg_client *client = self->client;
     *consumer = NULL;
     client_lock(client);
+    if (acks_are_waiting(&self->acks) || self->commits.live != 0) {
+        consumer_await_return(self);
+    }
     channel_leave(&self->channel);
     commits_close(self);
     acks_send(self);

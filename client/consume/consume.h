@@ -9,6 +9,7 @@
 #include "client/base/batch_reader.h"
 #include "client/base/stream_pin.h"
 #include "client/conn/channel.h"
+#include "client/consume/away.h"
 #include "client/consume/busy.h"
 #include "client/consume/commit.h"
 #include "client/consume/turn.h"
@@ -58,6 +59,7 @@ struct ack_book {
     struct ranges *delivered;
     /* acknowledgements that were sent on this connection; old ones are dropped */
     struct ranges *settled;
+    struct ranges *done; /* the latest of them, unless they were taken back: for Comeback */
     uint64_t
         /* in-memory groups: all offsets before this one are acknowledged, as far as we know; 0:
          * unknown */
@@ -100,6 +102,7 @@ struct rg_consumer {
     struct ack_book acks;
     uint64_t acks_due_us;
     struct busy busy;
+    struct away away;
 
     uint64_t identity; /* Consume.identity */
     struct turn turn;
@@ -141,6 +144,12 @@ struct rg_consumer {
     uint64_t group_drain_ms;
 };
 
+/* Lock held. */
+static inline bool consumer_is_away(const struct rg_consumer *self)
+{
+    return self->away.until_us != 0;
+}
+
 /* --- for the I/O thread; lock held --- */
 
 int consumer_deliver(struct rg_client *client, uint32_t channel, struct span body);
@@ -166,6 +175,10 @@ void consumer_set_ack_wait(struct rg_consumer *consumer, uint64_t ack_wait_ms);
 /* Append first..last to the body of a frame: as a field with a range, or as a nack. */
 void acks_append_range(struct buf *out, uint32_t number, uint64_t first, uint64_t last);
 void acks_append_nack(struct buf *out, const struct nack_item *nack, uint64_t first, uint64_t last);
+/* Wait until the consumer is no longer away: it gives up after the request timeout. */
+void consumer_await_return(struct rg_consumer *self);
+/* Add first..last to away.doubtful. */
+void consumer_doubt(struct rg_consumer *self, uint64_t first, uint64_t last);
 /* It has messages or events for its callbacks. */
 void consumer_schedule(struct rg_consumer *self);
 /* Queue an event for on_event. */
@@ -232,6 +245,8 @@ void acks_taken(struct rg_consumer *consumer, struct hot_runs runs, uint64_t lim
 void acks_untaken(struct ack_book *self, struct hot_runs runs);
 /* The program has taken all messages: in a keyed group, send at once. Client's lock held. */
 void acks_hurry(struct rg_consumer *consumer);
+/* Are there acknowledgements or nacks that were not sent? */
+bool acks_are_waiting(struct ack_book *self);
 /* The connection is lost: forget everything. */
 void acks_reset(struct ack_book *self);
 /* Deliveries from this offset on were taken back: drop them, and acknowledgements for them. */

@@ -1,6 +1,7 @@
 /* member: what all files of a consumer need: waking the threads that serve it, queueing its events,
  * and encoding its offsets. Calls no other file of this room. */
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -9,6 +10,8 @@
 #include "client/base/to_wire.h"
 #include "client/consume/consume.h"
 #include "client/consume/wakeup.h"
+
+enum { DOUBTFUL_RANGES_MAX = 4096, LOOK_US = 500 * 1000 };
 
 struct rg_consumer *consumer_of(struct channel *channel)
 {
@@ -84,6 +87,35 @@ void consumer_set_ack_wait(struct rg_consumer *consumer, uint64_t ack_wait_ms)
     consumer->busy.check_us = 0;
     consumer->client->second_sender.is_wanted = true;
     (void) pthread_cond_signal(&consumer->client->second_sender.changed);
+}
+
+void consumer_await_return(struct rg_consumer *self)
+{
+    if (consumer_is_away(self)) {
+        self->away.until_us =
+            min_u64(self->away.until_us, client_request_deadline(self->client, client_now_us()));
+    }
+    /* After the drain of a consumer that moves, its connection is about to end. */
+    while (consumer_is_away(self) ||
+           (self->is_moving && !self->drain.is_open && self->channel.state == CHANNEL_UP)) {
+        /* the loop checks the condition */
+        (void) cond_wait_until(&self->channel.changed, &self->client->lock,
+                               client_now_us() + LOOK_US);
+    }
+}
+
+void consumer_doubt(struct rg_consumer *self, uint64_t first, uint64_t last)
+{
+    struct away *away = &self->away;
+    struct range lowest;
+    struct range next;
+    away->doubtful = away->doubtful != NULL ? away->doubtful : ranges_new();
+    ranges_set(away->doubtful, first, last, 0);
+    if (ranges_count(away->doubtful) > DOUBTFUL_RANGES_MAX &&
+        ranges_lowest(away->doubtful, &lowest) &&
+        ranges_find_from(away->doubtful, lowest.last + 1, &next)) {
+        ranges_set(away->doubtful, lowest.first, next.first, 0);
+    }
 }
 
 /* --- encoding --- */

@@ -19,8 +19,9 @@ void consumer_note_ok(struct rg_consumer *self, const struct consume_ok_view *ok
     self->has_gaps = self->is_keyed || spec.filter.size != 0;
     self->group_drain_ms = spec.drain_timeout_ms != 0 ? spec.drain_timeout_ms : DRAIN_MS_DEFAULT;
     consumer_set_ack_wait(self, spec.ack_wait_ms);
-    self->is_active = false;
-    self->epoch = 0;
+    self->is_active = self->is_active && ok->kept;
+    self->epoch = self->is_active ? self->epoch : 0;
+    self->away.token = ok->token;
     stream_pin_set(&self->pin, ok->stream_id);
     if (!self->options.ephemeral) {
         return;

@@ -3,6 +3,7 @@
  * back. What the program says about its copy settles the other one, which must not be shown.
  * Callers that keep their copies apart ask here whether one is stale. */
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
@@ -38,6 +39,9 @@ void consumer_skip(struct rg_consumer *self, uint64_t first, uint64_t last)
                            head->last_offset); /* consumer_walk finds them */
     }
     uint64_t added = skipped_add(&self->walk_skipped, range, self->walk_first, self->walk_last);
+    if (added != 0 && last < UINT64_MAX - 1) { /* an open end: the book has dropped them */
+        consumer_doubt(self, max_u64(first, self->walk_first), added);
+    }
     if (added > atomic_load(&self->walk_skipped_last)) {
         atomic_store(&self->walk_skipped_last, added);
     }
@@ -45,6 +49,14 @@ void consumer_skip(struct rg_consumer *self, uint64_t first, uint64_t last)
 
 void consumer_skip_open(struct rg_consumer *self, struct delivery *delivery)
 {
+    struct hot_runs runs = hot_runs_of(&delivery->head);
+    for (struct hot_range run; self->away.doubtful != NULL && hot_runs_next(&runs, &run) &&
+                               run.first < delivery->limit;) {
+        ranges_clear_range(self->away.doubtful, run.first, min_u64(run.last, delivery->limit - 1));
+    }
+    RANGE_EACH (run, delivery->skipped) {
+        consumer_doubt(self, run.first, run.last);
+    }
     ranges_destroy(&self->walk_skipped);
     self->walk_skipped = delivery->skipped;
     delivery->skipped = NULL;
@@ -87,6 +99,7 @@ void consumer_note_copies(struct rg_consumer *self, const struct hot_delivery *h
     while (may_hold && hot_runs_next(&runs, &run)) {
         if (ranges_find_from(self->acks.delivered, run.first, &held) && held.first <= run.last) {
             consumer_note_stale(self, run.first, run.last);
+            consumer_doubt(self, run.first, run.last);
         }
     }
     lock_give(&self->acks.lock);

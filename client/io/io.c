@@ -38,7 +38,8 @@ static int io_epoll_wait(int epoll_fd, struct epoll_event *events, uint64_t time
 /* The latest time for the next turn. `publish_us`: from publish_turn. */
 static uint64_t io_next_us(const struct rg_client *self, uint64_t now_us, uint64_t publish_us)
 {
-    uint64_t at_us = min_u64(now_us + IO_SLEEP_US_MAX, publish_us);
+    uint64_t at_us =
+        min_u64(now_us + (self->has_away ? IO_DRAIN_LOOK_US : IO_SLEEP_US_MAX), publish_us);
     at_us = min_u64(at_us, channels_next_us(self));
     at_us = min_u64(at_us, consumers_next_us(self));
     at_us = min_u64(at_us, outbox_next_us(self));
@@ -200,6 +201,7 @@ static void io_due(struct rg_client *self, uint64_t now_us)
         reconnect_lost(self, result, NULL);
     }
     deadlines_check(self, now_us);
+    consumers_check_away(self, now_us);
     channels_check(self, now_us);
 }
 

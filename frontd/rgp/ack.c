@@ -1,6 +1,6 @@
 /* ack: Ack, Extend, Credit and Pull of consumers. Acks go on to logd unchanged; only the channel is
- * looked up here. If the session to logd has ended, one-way frames are dropped, and requests end
- * with TIMEOUT. Also handles Settle. */
+ * looked up here. They wait while the consumer returns to its member. If it cannot, one-way frames
+ * are dropped, and requests end with TIMEOUT. Also handles Settle. */
 #include "frontd/rgp/handle.h"
 
 #include <assert.h>
@@ -18,14 +18,53 @@
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/to_raftd.h"
 
+/* Answer an Ack or Extend, or repeat it at the next leader. Returns false if it has failed. */
+static bool report_end(struct request *request, enum bus_outcome outcome,
+                       const struct bus_message *reply)
+{
+    struct channel *channel = channel_of_request(request);
+    bool is_ok = outcome == BUS_OK && reply->status == 0;
+    bool is_ack = request->answer == RAILGUN__FRAME__BODY_ACK_OK;
+    if (!is_ok && channel != NULL && channel->comeback.is_keeping &&
+        deferred_repeat(channel, request,
+                        is_ack ? RAILGUN__FRAME__BODY_ACK : RAILGUN__FRAME__BODY_EXTEND,
+                        is_ack ? handle_ack : handle_extend) == 0) {
+        return true;
+    }
+    if (channel != NULL && channel->comeback.token != 0 && outcome == BUS_OK &&
+        (reply->status == ERR_NOT_DELIVERED || reply->status == ERR_NOT_LEADER)) {
+        /* the next leader goes by the ledger, so the messages may not come again */
+        session_fail_request(request, ERR_TIMEOUT, "the stream's leader was lost");
+    } else {
+        session_pass_change(request, outcome, reply);
+    }
+    return is_ok;
+}
+
+static void report_done(struct request *request, enum bus_outcome outcome,
+                        const struct bus_message *reply)
+{
+    (void) report_end(request, outcome, reply); /* only sync acknowledgements are counted */
+}
+
 static void sync_done(struct request *request, enum bus_outcome outcome,
                       const struct bus_message *reply)
 {
+    bool is_over = report_end(request, outcome, reply);
     struct channel *channel = channels_find(request->frontd->channels, request->consumer);
-    if (channel != NULL && outcome == BUS_OK && reply->status == 0) {
+    if (channel != NULL && is_over) {
         channel->comeback.open_syncs--;
     }
-    session_pass_change(request, outcome, reply);
+}
+
+static void note_passed(struct comeback *comeback, const struct frame_view *view)
+{
+    if (view->field == RAILGUN__FRAME__BODY_ACK && comeback->token != 0) {
+        struct ack_view ack = ack_view(view->body);
+        if (ack.epoch == 0 || comeback->epoch == 0 || ack.epoch == comeback->epoch) {
+            ledger_ack(&comeback->ledger, &ack);
+        }
+    }
 }
 
 /* Pass the frame to the logd of its consumer: as a request, or one-way if it has no corr. */
@@ -37,6 +76,10 @@ static int consumer_pass(struct session *self, const struct frame_view *view, ui
     bool is_sync = done == sync_done;
     if (channel == NULL) {
         return session_refuse(self, view, ERR_CHANNEL, "no open consumer on this channel");
+    }
+    if (deferred_is_needed(channel)) {
+        return deferred_add(channel, view,
+                            view->field == RAILGUN__FRAME__BODY_ACK ? handle_ack : handle_extend);
     }
     if (channel->logd == NULL) {
         (void) session_refuse(self, view, ERR_TIMEOUT,
@@ -50,6 +93,7 @@ static int consumer_pass(struct session *self, const struct frame_view *view, ui
         return ERR_AGAIN;
     }
     if (view->corr == 0) {
+        note_passed(&channel->comeback, view);
         channel_send(channel, type, view->body);
         return 0;
     }
@@ -58,6 +102,8 @@ static int consumer_pass(struct session *self, const struct frame_view *view, ui
         return result;
     }
     request->answer = answer;
+    buf_append(&request->keep, view->body);
+    note_passed(&channel->comeback, view);
     channel->comeback.open_syncs += is_sync;
     if (is_sync) {
         loop_expect_pause(self->frontd->loop);
@@ -75,8 +121,7 @@ int handle_ack(struct session *self, const struct frame_view *view, struct paylo
     }
     if (view->corr != 0) {
         return consumer_pass(self, view, RAILGUN__BUS_TYPE__BUS_LOG_ACK,
-                             RAILGUN__FRAME__BODY_ACK_OK,
-                             ack.sync ? sync_done : session_pass_change);
+                             RAILGUN__FRAME__BODY_ACK_OK, ack.sync ? sync_done : report_done);
     }
     if ((uint64_t) ack.ranges.count + ack.nacks.count > HOT_ACK_RANGES_MAX) {
         /* logd would refuse it, and without an answer the consumer would keep its messages for
@@ -95,7 +140,7 @@ int handle_extend(struct session *self, const struct frame_view *view, struct pa
         return result;
     }
     return consumer_pass(self, view, RAILGUN__BUS_TYPE__BUS_LOG_EXTEND,
-                         RAILGUN__FRAME__BODY_EXTEND_OK, session_pass_change);
+                         RAILGUN__FRAME__BODY_EXTEND_OK, report_done);
 }
 
 int handle_credit(struct session *self, const struct frame_view *view, struct payload *owner)

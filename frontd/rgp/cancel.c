@@ -19,13 +19,25 @@
 
 enum { DRAIN_MAX_MS = 600000 };
 
+static deferred_fn cancel_consumer;
+
 static void cancel_done(struct request *request, enum bus_outcome outcome,
                         const struct bus_message *reply)
 {
     struct frontd *frontd = request->frontd;
-    struct channel *channel = channels_find(frontd->channels, request->consumer);
+    struct channel *channel = channel_of_request(request);
     if (request->session == NULL) {
         return;
+    }
+    bool has_lease =
+        outcome == BUS_OK && reply->status == 0 && cancel_ok_view(reply->meta).has_lease;
+    if (channel != NULL && channel->sm.state != CHANNEL_DRAINING &&
+        channel->sm.state != CHANNEL_CLOSING) { /* the leader has changed meanwhile */
+        if (!has_lease &&
+            deferred_repeat(channel, request, RAILGUN__FRAME__BODY_CANCEL, cancel_consumer) == 0) {
+            return;
+        }
+        channel_detach(frontd, channel->logd, channel->consumer, false);
     }
     if (channel != NULL) { /* NULL: another Cancel has removed the channel */
         const struct bus_link *link = upstream_link(request->upstream);
@@ -73,7 +85,7 @@ static int cancel_now(struct session *self, const struct frame_view *view, struc
 }
 
 static int cancel_ask(struct session *self, const struct frame_view *view, struct channel *channel,
-                      const Railgun__Cancel *cancel)
+                      const struct cancel_view *cancel)
 {
     const struct bus_link *link = channel->logd != NULL ? upstream_link(channel->logd) : NULL;
     struct request *request = NULL;
@@ -98,6 +110,7 @@ static int cancel_ask(struct session *self, const struct frame_view *view, struc
     sm_move(&channel->sm, is_drain || is_lease ? CHANNEL_DRAINING : CHANNEL_CLOSING);
     request->done = is_lease ? lease_done : cancel_done;
     request->number = bus_link_id(link);
+    buf_append(&request->keep, view->body);
     LOCAL_BUF(meta);
     struct log_detach_view detach = {
         WITH(count_failed, cancel->count_failed),
@@ -105,6 +118,8 @@ static int cancel_ask(struct session *self, const struct frame_view *view, struc
         /* After GoAway, the library leaves only to attach at another node. */
         .comes_back =
             is_drain && conn_state(self->conn) == CONN_DRAINING && self->frontd->peers->count != 0,
+        .goes_away =
+            is_drain && conn_state(self->conn) == CONN_DRAINING && channel->consume.returns,
         .drain = is_drain,
         .has_drain_ms = is_drain && cancel->has_drain_ms,
         .drain_ms = is_drain ? min_u64(cancel->drain_ms, DRAIN_MAX_MS) : 0,
@@ -117,10 +132,26 @@ static int cancel_ask(struct session *self, const struct frame_view *view, struc
     return 0;
 }
 
+static int cancel_consumer(struct session *self, const struct frame_view *view,
+                           struct payload *owner)
+{
+    struct cancel_view cancel = cancel_view(view->body);
+    struct channel *channel = session_find_channel(self, view->channel);
+    (void) owner;
+    if (channel == NULL || channel->sm.state == CHANNEL_CLOSING ||
+        (channel->sm.state == CHANNEL_DRAINING && cancel.drain)) {
+        return session_refuse(self, view, ERR_CHANNEL, "nothing is open on this channel");
+    }
+    if (deferred_is_needed(channel) &&
+        (!channel->comeback.is_keeping || comeback_has_work(channel))) {
+        return deferred_add(channel, view, cancel_consumer);
+    }
+    return cancel_ask(self, view, channel, &cancel);
+}
+
 int handle_cancel(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
-    const Railgun__Cancel *cancel = frame->cancel;
-    struct channel *channel = session_find_channel(self, view->channel);
+    (void) frame;
     struct subscription *subscription = session_find_subscription(self, view->channel);
     if (subscription != NULL || watchers_cancel(self->frontd->watchers, self, view->channel)) {
         if (subscription != NULL) {
@@ -128,9 +159,5 @@ int handle_cancel(struct session *self, const struct frame_view *view, const Rai
         }
         return session_reply(self, view, RAILGUN__FRAME__BODY_CANCEL_OK, (struct span){0});
     }
-    if (channel == NULL || channel->sm.state == CHANNEL_CLOSING ||
-        (channel->sm.state == CHANNEL_DRAINING && cancel->drain)) {
-        return session_refuse(self, view, ERR_CHANNEL, "nothing is open on this channel");
-    }
-    return cancel_ask(self, view, channel, cancel);
+    return cancel_consumer(self, view, NULL);
 }

@@ -160,6 +160,7 @@ static int txn_pass(struct session *self, const struct frame_view *view, struct 
         to_logd_send(frontd->logd, request, source, &out, 0);
         return 0;
     }
+    ledger_commit(&channel->comeback.ledger, txn->ranges);
     out.type = RAILGUN__BUS_TYPE__BUS_LOG_TXN;
     out.subject = request->consumer = channel->consumer;
     request->is_session_bound = true;
@@ -173,11 +174,15 @@ int handle_txn(struct session *self, const struct frame_view *view, struct paylo
     const char *problem = NULL;
     LOCAL_BUF(meta);
     struct txn txn;
+    struct channel *channel = session_find_consumer(self, view->channel);
     int result = txn_read(view->body, &txn, &problem);
     if (result == ERR_PROTOCOL) {
         return result;
     }
     if (self->publish_bytes > settings->publish_window_bytes) {
+        if (channel != NULL && channel->deferred.is_handling) {
+            return ERR_AGAIN; /* later frames have overtaken it */
+        }
         conn_fail(self->conn, ERR_CREDIT_VIOLATION, "publish window");
         return 0;
     }
@@ -186,6 +191,9 @@ int handle_txn(struct session *self, const struct frame_view *view, struct paylo
     }
     if (txn.batch_bytes > settings->batch_bytes_max) {
         return session_refuse(self, view, ERR_TOO_LARGE, "the outputs are larger than one batch");
+    }
+    if (deferred_is_needed(channel)) {
+        return deferred_add(channel, view, handle_txn);
     }
     return txn_pass(self, view, owner, &txn, &meta);
 }

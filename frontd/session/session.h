@@ -75,11 +75,12 @@ struct session {
     uint64_t unlimited_bytes; /* it may publish so much before the quota limits it */
     struct list requests;     /* open requests, linked by of_session */
     uint64_t request_count;
-    struct hash64 *by_corr; /* open requests that want an answer; NULL until needed */
-    uint64_t publish_bytes; /* bytes of Publish frames without an outcome */
-    uint64_t reply_bytes;   /* reserved in the output queue for replies */
-    uint64_t page_bytes;    /* of the last records for it (crowd.h); 0: there were none */
-    struct list channels;   /* struct channel */
+    struct hash64 *by_corr;  /* open requests that want an answer; NULL until needed */
+    uint64_t deferred_bytes; /* see stream/deferred.h */
+    uint64_t publish_bytes;  /* bytes of Publish frames without an outcome */
+    uint64_t reply_bytes;    /* reserved in the output queue for replies */
+    uint64_t page_bytes;     /* of the last records for it (crowd.h); 0: there were none */
+    struct list channels;    /* struct channel */
     uint64_t channel_count;
     struct hash64 *by_number;  /* channels by number; NULL until needed */
     struct session_plan *plan; /* usually NULL */

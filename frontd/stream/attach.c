@@ -140,17 +140,17 @@ static void attach_opened(struct channel *channel, struct span meta)
     if (channel->is_ephemeral && !memory_ok_send(channel, stream, meta)) {
         return;
     }
-    if (channel->corr != 0) {
+    bool is_first = channel->corr != 0;
+    if (is_first) {
         if (group != NULL) {
             consume_ok_send(channel, stream, group, meta);
         }
         session_corr_close(channel->session, channel->corr);
         channel->corr = 0;
     }
-    channel->comeback.is_keyed =
-        group_spec_view(consume_ok_view(meta).spec).mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
     sm_move(&channel->sm, CHANNEL_OPEN);
     channel_touch(channel);
+    comeback_end(channel, meta, is_first);
 }
 
 /* There was no answer: logd may or may not have made the consumer a member. */
@@ -233,7 +233,7 @@ static void attach_encode(struct buf *out, struct channel *channel,
                          settings->outbound_total_bytes_max, channels_count(frontd->channels)),
             &messages, &bytes); /* if there is no credit, logd delivers nothing yet */
     }
-    comeback_append(&channel->comeback, out);
+    comeback_append(channel, group != NULL ? group->spec : (struct span){0}, out);
     const struct consume_view *consume = &channel->consume;
     struct log_attach_view attach = {
         .consumer = channel->consumer,

@@ -24,7 +24,8 @@ static const struct sm_state channel_states[CHANNEL_STATE_COUNT] = {
     [CHANNEL_LOST] = {"lost", SM_TO(CHANNEL_REATTACHING) | SM_TO(CHANNEL_GONE)},
     [CHANNEL_REATTACHING] = {"reattaching", SM_TO(CHANNEL_OPEN) | SM_TO(CHANNEL_LOST) |
                                                 SM_TO(CHANNEL_CLOSING) | SM_TO(CHANNEL_GONE)},
-    [CHANNEL_DRAINING] = {"draining", SM_TO(CHANNEL_CLOSING) | SM_TO(CHANNEL_GONE)},
+    [CHANNEL_DRAINING] = {"draining",
+                          SM_TO(CHANNEL_LOST) | SM_TO(CHANNEL_CLOSING) | SM_TO(CHANNEL_GONE)},
     [CHANNEL_CLOSING] = {"closing", SM_TO(CHANNEL_GONE)},
     [CHANNEL_GONE] = {"gone", 0},
 };
@@ -105,6 +106,7 @@ struct channel *channel_open(struct session *session, uint32_t number, uint64_t 
     buf_append(&self->consume_bytes, consume);
     self->consume = consume_view(buf_span(&self->consume_bytes));
     comeback_init(&self->comeback, consume);
+    deferred_init(self);
     list_init(&self->of_dirty);
     list_push_back(&session->channels, &self->of_session);
     session->channel_count++;
@@ -124,6 +126,8 @@ void channel_remove(struct channel *self)
     struct session *session = self->session;
     sm_move(&self->sm, CHANNEL_GONE);
     pull_finish(self);
+    deferred_release(self);
+    ledger_release(&self->comeback.ledger);
     session_corr_close(session, self->corr);
     (void) hash64_remove(session->by_number, self->number);
     (void) hash64_remove(session->frontd->channels->by_consumer, self->consumer);
@@ -270,7 +274,8 @@ static void channel_lose(struct channel *self)
     self->logd = NULL;
     if (self->is_ephemeral && self->sm.state == CHANNEL_OPEN) {
         memory_group_lost(self);
-    } else if (self->sm.state == CHANNEL_OPEN) {
+    } else if (self->sm.state == CHANNEL_OPEN ||
+               (self->sm.state == CHANNEL_DRAINING && self->comeback.token != 0)) {
         sm_move(&self->sm, CHANNEL_LOST);
         self->since_ms = loop_now_ms(self->session->frontd->loop);
         comeback_begin(self);
@@ -284,6 +289,15 @@ void channel_follow_leader(struct channel *self)
     struct channels *channels = self->session->frontd->channels;
     loop_timer_start(channels->frontd->loop, &channels->retry_timer, 0);
     channel_lose(self);
+}
+
+struct channel *channel_of_request(const struct request *request)
+{
+    struct channel *self = channels_find(request->frontd->channels, request->consumer);
+    if (self != NULL && self->logd != NULL && upstream_link(self->logd) == NULL) {
+        channel_lose(self);
+    }
+    return channels_find(request->frontd->channels, request->consumer);
 }
 
 void channels_logd_down(struct channels *self, const struct upstream *logd)
@@ -338,15 +352,15 @@ static void detach_done(struct request *request, enum bus_outcome outcome,
     }
 }
 
-void channel_detach(struct frontd *frontd, struct upstream *logd, uint64_t consumer,
-                    bool count_failed)
+static void detach_send(struct frontd *frontd, struct upstream *logd, uint64_t consumer,
+                        const struct log_detach_view *detach)
 {
     const struct bus_link *link = logd != NULL ? upstream_link(logd) : NULL;
     if (link == NULL) {
         return; /* the member ended with the session */
     }
     LOCAL_BUF(meta);
-    VIEW_WRITE(&meta, log_detach, WITH(count_failed, count_failed));
+    log_detach_view_write(&meta, detach);
     struct request *request = frontd_request_new(frontd, detach_done);
     request->consumer = consumer;
     request->number = bus_link_id(link);
@@ -357,13 +371,24 @@ void channel_detach(struct frontd *frontd, struct upstream *logd, uint64_t consu
     upstream_ask(logd, request, &out, frontd->settings->request_timeout_ms);
 }
 
+void channel_detach(struct frontd *frontd, struct upstream *logd, uint64_t consumer,
+                    bool count_failed)
+{
+    detach_send(frontd, logd, consumer,
+                &(struct log_detach_view){WITH(count_failed, count_failed)});
+}
+
 void channels_close_session(struct session *session, bool count_failed)
 {
     while (!list_is_empty(&session->channels)) {
         struct channel *channel = LIST_ENTRY(session->channels.next, struct channel, of_session);
         if (channel->sm.state != CHANNEL_ENSURING && channel->sm.state != CHANNEL_LOST) {
-            channel_detach(session->frontd, channel->logd, channel->consumer,
-                           count_failed && channel->sm.state != CHANNEL_DRAINING);
+            bool is_lost = count_failed && channel->sm.state != CHANNEL_DRAINING;
+            bool is_sent_away = session->frontd->is_draining || session->leaves_by_ms != 0;
+            detach_send(
+                session->frontd, channel->logd, channel->consumer,
+                &(struct log_detach_view){WITH(count_failed, is_lost),
+                                          .goes_away = is_sent_away && channel->consume.returns});
         }
         channel_remove(channel);
     }

@@ -1,7 +1,7 @@
 /* channel: a consumer: one channel of a client's connection, and a member of a group at logd.
  *
- * The channel lasts from Consume to Cancel. The member ends whenever logd restarts or the stream
- * gets another leader. Then frontd makes a new member, and the client only notices a pause.
+ * The channel lasts from Consume to Cancel. It loses its member whenever logd restarts or the stream
+ * gets another leader. Then frontd attaches it again, and the client only notices a pause.
  *
  *   Consume
  *      │    the group is known           logd agrees      Cancel with drain or lease
@@ -22,8 +22,8 @@
  * ATTACHING    logd is making the consumer a member (attach.c). The client waits for ConsumeOk.
  *              A request that gets lost is repeated until the request timeout.
  * OPEN         Deliveries arrive (deliver.c), and new credit goes to logd (credit.h, pull.h).
- * LOST         logd is gone or leads no more. The member's messages come again, so acknowledgements
- *              are refused, and the client is told to drop its copies (comeback.h).
+ * LOST         logd is gone or leads no more. The consumer tries to keep its messages (comeback.h).
+ *              A DRAINING channel gets here, too, and repeats its Cancel later.
  * REATTACHING  Like ATTACHING, from the kept Consume, but the client gets no answer. Each attempt
  *              has a serial number, and only the answer to the last one counts.
  * DRAINING     The client is leaving (rgp/cancel.c). It gets the deliveries that are on their way,
@@ -60,6 +60,7 @@
 
 #include "frontd/stream/comeback.h"
 #include "frontd/stream/credit.h"
+#include "frontd/stream/deferred.h"
 #include "frontd/stream/pull.h"
 #include "frontd/session/session.h"
 
@@ -91,6 +92,7 @@ struct channel {
     struct consume_view consume; /* points into these bytes */
     struct credit credit;
     struct comeback comeback;
+    struct deferred deferred;
     struct pull *pull;      /* the open Pull; NULL: none */
     uint64_t since_ms;      /* time of Consume, or when the member was lost */
     uint64_t log_group;     /* log group of the stream; 0: not attached yet */
@@ -139,6 +141,9 @@ void channels_logd_down(struct channels *self, const struct upstream *logd);
 /* The channel's logd leads no more, and has removed the member: attach it at the next leader. This
  * may remove the channel. */
 void channel_follow_leader(struct channel *self);
+/* The channel of a request that has ended; NULL: it is gone. If the session to logd has ended, the
+ * channel knows that afterwards. */
+struct channel *channel_of_request(const struct request *request);
 /* Some streams have new leaders: attach their consumers to the logds that lead now. */
 void channels_follow_leaders(struct channels *self);
 

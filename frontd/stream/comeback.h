@@ -1,10 +1,13 @@
 /* comeback: what a consumer keeps and loses when frontd attaches it again, at another logd or at a
  * restarted one.
  *
- * It loses its messages. The client still has copies, and an acknowledgement of such a copy would
- * settle the new delivery, which the program then gets after all. So the client gets EVENT_REWOUND
- * and a Ping, and nothing is delivered until its Pong shows that no such acknowledgement is on its
- * way.
+ * It returns to its member (logd/consumers/away.h), and keeps its messages. frontd names them for
+ * the client (ledger.h), and holds the client's frames back meanwhile (deferred.h).
+ *
+ * If that fails, it loses them. The client still has copies, and an acknowledgement of such a copy
+ * would settle the new delivery, which the program then gets after all. So the client gets
+ * EVENT_REWOUND and a Ping, and nothing is delivered until its Pong shows that no such
+ * acknowledgement is on its way.
  *
  * It keeps its claim to be the active consumer of an exclusive group (Comeback in client.proto). */
 #ifndef FRONTD_STREAM_COMEBACK_H
@@ -15,13 +18,17 @@
 
 #include "common/base/buf.h"
 #include "common/base/span.h"
+#include "frontd/stream/ledger.h"
 
 struct channel;
 struct session;
 
 /* Part of struct channel. */
 struct comeback {
-    bool is_keyed;           /* its group is: the channel ends, and the client opens another one */
+    uint64_t token;  /* of its member; 0: it cannot return */
+    bool is_keeping; /* it has no member now, and the client has not been told */
+    struct ledger ledger;
+    bool is_keyed;           /* its group is: if messages are lost, the channel ends */
     bool is_back;            /* the consumer was attached before, here or on another connection */
     uint64_t epoch;          /* in which it is active; 0: it is not */
     bool is_planned;         /* a handover was announced */
@@ -35,14 +42,20 @@ void comeback_init(struct comeback *self, struct span consume);
 /* Follow a GroupEvent for the consumer. */
 void comeback_on_event(struct comeback *self, struct span event);
 /* Append the claim to a LogAttach. */
-void comeback_append(const struct comeback *self, struct buf *attach);
+void comeback_append(const struct channel *channel, struct span group_spec, struct buf *attach);
 
-/* The channel's member is lost: take its messages back. May cancel and remove the channel. */
+/* The channel has lost its member. Each of these three may cancel and remove the channel. */
 void comeback_begin(struct channel *channel);
+/* Take its messages back. */
+void comeback_give_up(struct channel *channel);
+/* The channel is open with this ConsumeOk. `is_first`: the client gets it. */
+void comeback_end(struct channel *channel, struct span consume_ok, bool is_first);
+/* Is the consumer returning for messages or frames? */
+bool comeback_has_work(const struct channel *channel);
 /* A sync acknowledgement was refused because the member is lost. May cancel and remove the
  * channel. */
 void comeback_sync_refused(struct channel *channel);
-/* Must deliveries still wait for the client's Pong? */
+/* Must deliveries still wait, for the client's frames or its Pong? */
 bool comeback_waits(struct channel *channel);
 /* The client has sent this Pong. */
 void comeback_on_pong(struct session *session, struct span pong);

@@ -13,10 +13,11 @@
 
 enum {
     LOOK_MS = 250,
-    TELL_MS = 1000,   /* how long a client waits before it is told */
-    AGAIN_MS = 1000,  /* between two reports to one client */
-    CANCEL_MS = 3000, /* how long a consumer waits before it is cancelled */
-    TOLD_MAX = 8,     /* streams in one report */
+    TELL_MS = 1000,    /* how long a client waits before it is told */
+    AGAIN_MS = 1000,   /* between two reports to one client */
+    CANCEL_MS = 3000,  /* how long a consumer waits before it is cancelled */
+    AT_WORK_MS = 8000, /* the same if that may cost it messages */
+    TOLD_MAX = 8,      /* streams in one report */
     ASKED_MAX = 64,
 };
 
@@ -70,7 +71,8 @@ static void look_at_consumers(struct missed *missed, struct session *session, ui
         }
         bool is_lost =
             channel->sm.state == CHANNEL_LOST || channel->sm.state == CHANNEL_REATTACHING;
-        if (is_lost && now_ms >= channel->since_ms + CANCEL_MS) {
+        if (is_lost &&
+            now_ms >= channel->since_ms + (comeback_has_work(channel) ? AT_WORK_MS : CANCEL_MS)) {
             attach_refuse(channel, ERR_NO_QUORUM,
                           "this node does not reach a leader of the stream: it is cut off, or too "
                           "many nodes are down");

@@ -72,6 +72,9 @@ static void deliver_batch(struct frontd *frontd, struct channel *channel,
     credit_delivered(&channel->credit, delivery.count, message->body.bytes.size);
     channel->comeback.delivered_last =
         max_u64(channel->comeback.delivered_last, delivery.last_offset);
+    if (channel->comeback.token != 0) {
+        ledger_delivered(&channel->comeback.ledger, &delivery);
+    }
     ++*frontd->counters.deliveries;
     *frontd->counters.delivered_records += delivery.count;
     if (credit_is_held_back(&channel->credit)) {

@@ -2,6 +2,7 @@
 
 #include "common/wire/hot.h"
 #include "logd/consumers/body.h"
+#include "logd/stream/removal.h"
 
 static void answer(struct groups *self, const struct bus_message *message, int error,
                    const char *detail)
@@ -198,7 +199,10 @@ void member_handle_ack(struct member *member, struct bus_message *message)
     member->hosted->acked_total += member->share.acked - acked;
     groups_touched(self, member->hosted);
     if (!message->is_request) {
-        *self->count.bad_acks += self->results.count;
+        bool has_removed = removal_hidden(self->stream)->total != 0; /* that settles them, too */
+        for (size_t i = 0; i < self->results.count; i++) {
+            *self->count.bad_acks += !has_removed || self->results.items[i].error != ERR_ALREADY;
+        }
         return;
     }
     LOCAL_BUF(reply);

@@ -158,6 +158,10 @@ void agenda_collect(struct groups *groups)
     uint64_t end = stream_stable_offset(groups->stream);
     uint64_t now_ms = groups_now_ms(groups);
     bool has_new = self->seen != end;
+    if (self->removed != removal_hidden(groups->stream)->total) { /* some may be in flight */
+        self->removed = removal_hidden(groups->stream)->total;
+        self->all_at_ms = min_u64(self->all_at_ms, now_ms + max_u64(ALL_MS, self->sleeper_count));
+    }
     if (!wake_sleepers(groups, end) || has_few(groups) || now_ms >= self->all_at_ms) {
         self->all_at_ms = UINT64_MAX;
         LIST_EACH (struct hosted, hosted, &groups->active, active) {

@@ -29,6 +29,7 @@ struct agenda {
     struct list *sleepers; /* by a hash of the words before the first wildcard; NULL: none yet */
     size_t sleeper_count;
     struct heap timers;
+    uint64_t removed;   /* how many records were removed at the last look */
     uint64_t seen;      /* the records below this offset have made their groups due */
     uint64_t all_at_ms; /* when all groups become due; UINT64_MAX: no record has come */
 };

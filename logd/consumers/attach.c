@@ -18,12 +18,13 @@ static struct attach *attach_new(struct groups *self, const struct bus_message *
         .type = message->type,
         .index = index,
         .ask = wish->ask,
-        .comeback = comeback_view(wish->ask.comeback),
         .name = mem_text(wish->ask.name.data, wish->ask.name.size),
         .address = mem_text(wish->ask.address.data, wish->ask.address.size),
         .start_given = wish->start.at != START_DEFAULT,
     };
     buf_append(&attach->spec, wish->ask.spec);
+    buf_append(&attach->comeback_bytes, wish->ask.comeback);
+    attach->comeback = comeback_view(buf_span(&attach->comeback_bytes));
     list_push_back(&self->attaches, &attach->node);
     self->attach_count++;
     return attach;
@@ -34,6 +35,7 @@ void attach_destroy(struct groups *self, struct attach **attach)
     list_remove(&(*attach)->node);
     self->attach_count--;
     buf_release(&(*attach)->spec);
+    buf_release(&(*attach)->comeback_bytes);
     buf_release(&(*attach)->control);
     MEM_FREE((*attach)->name);
     MEM_FREE((*attach)->address);
@@ -41,6 +43,22 @@ void attach_destroy(struct groups *self, struct attach **attach)
 }
 
 /* --- joining --- */
+
+/* The member to which the consumer returns, or a new one. */
+static struct member *attach_member(struct groups *self, struct attach *attach,
+                                    struct hosted *hosted, bool *ret_is_kept)
+{
+    struct member *member = away_return(self, hosted, &attach->comeback);
+    *ret_is_kept = member != NULL;
+    if (member == NULL) {
+        member = member_new(self, hosted, span_of(attach->name));
+    }
+    member_link(member, attach->link, attach->ask.consumer, &attach->address);
+    if (!*ret_is_kept || attach->ask.is_new_channel) {
+        away_set_token(member, attach->ask.return_ms);
+    }
+    return member;
+}
 
 static void attach_join(struct groups *self, struct attach *attach, struct hosted *hosted)
 {
@@ -69,8 +87,8 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
         groups_refuse(self, attach->ticket, ERR_BAD_REQUEST, "this consumer id is in use");
         return;
     }
-    struct member *member = member_new(self, hosted, attach->link, attach->ask.consumer,
-                                       &attach->name, &attach->address);
+    bool is_kept;
+    struct member *member = attach_member(self, attach, hosted, &is_kept);
     group_identify(hosted->group, &member->share, attach->ask.identity);
     member->takes_skips = attach->ask.takes_skips;
     member->share.tells_busy = attach->ask.tells_busy;
@@ -84,7 +102,9 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
                               span_of(member->name[0] != 0 ? member->name : member->address));
     member->share.is_transactional = attach->ask.transactional && !hosted->is_in_memory;
     self->txns.listeners->joined(self, hosted);
-    groups_exclusive_joined(self, member, &attach->comeback);
+    if (!is_kept) {
+        groups_exclusive_joined(self, member, &attach->comeback);
+    }
     group_grant(hosted->group, &member->share, attach->ask.credit_messages,
                 attach->ask.credit_bytes);
     hosted->spec_revision = max_u64(hosted->spec_revision, attach->ask.revision);
@@ -101,12 +121,14 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
         WITH(paused, group_is_paused(hosted->group)),
         .group = span_of(hosted->is_in_memory ? state->name : ""),
         .transactional = member->share.is_transactional,
+        .token = member->token,
+        .kept = is_kept,
     };
     struct buf *meta = &self->meta;
     buf_reset(meta);
     consume_ok_view_write(meta, &ok);
     if (state->limits.is_exclusive) { /* an event follows when the consumer is active */
-        VIEW_WRITE(meta, consume_ok, WITH(epoch, state->epoch.epoch), WITH(active, false));
+        VIEW_WRITE(meta, consume_ok, WITH(epoch, state->epoch.epoch), WITH(active, is_kept));
     }
     if (attach->ask.counts_remaining) {
         pb_append_varint(meta, CONSUME_OK__ACKED_TOTAL, hosted->acked_total);
@@ -114,6 +136,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     groups_answer(self, attach->ticket, attach->type,
                   meta); /* if the link is lost, groups_link_down removes the member */
     groups_tell_paused(self, member);
+    away_note_first(member);
     groups_touched(self, hosted);
 }
 
@@ -127,9 +150,9 @@ void groups_attach_applied(struct groups *self, uint64_t group_id, struct hosted
         if (hosted != NULL && attach->control.size > 0) {
             groups_control_opened(self, hosted, attach->ticket, attach->type,
                                   buf_span(&attach->control));
-        } else if (hosted != NULL) {
+        } else if (hosted != NULL && attach->link != NULL) {
             attach_join(self, attach, hosted);
-        } else {
+        } else if (attach->ticket != 0) {
             groups_refuse(self, attach->ticket, ERR_NOT_FOUND, "the group was deleted");
         }
         attach_destroy(self, &attach);
@@ -204,6 +227,11 @@ static int attach_prepare(struct groups *self, const struct wish *wish, struct h
                           uint64_t *ret_index, bool *ret_created)
 {
     bool is_opening;
+    int error = hosted != NULL ? groups_before_config(self, hosted, wish->ask.spec)
+                               : groups_start_late(self, wish->ask.group_id);
+    if (error != 0) {
+        return error;
+    }
     const struct attach *alike = attach_alike(self, wish, &is_opening);
     if (alike != NULL) {
         *ret_index = alike->index;
@@ -216,7 +244,7 @@ static int attach_prepare(struct groups *self, const struct wish *wish, struct h
         if (groups_count(self) + self->attach_count >= GROUPS_MAX) {
             return ERR_QUOTA;
         }
-        int error = start.at == START_DEFAULT ? start_of_spec(wish->ask.spec, &start) : 0;
+        error = start.at == START_DEFAULT ? start_of_spec(wish->ask.spec, &start) : 0;
         if (error == 0) {
             error = groups_start_floor(self, &start, wish->ask.on_gap, &floor);
         }
@@ -225,7 +253,7 @@ static int attach_prepare(struct groups *self, const struct wish *wish, struct h
         }
     }
     *ret_created = hosted == NULL && !is_opening;
-    int error = group_propose(self, wish, floor, ret_index);
+    error = group_propose(self, wish, floor, ret_index);
     if (error == 0 && hosted != NULL) {
         hosted->configs++;
     }
@@ -262,6 +290,18 @@ int groups_propose_new(struct groups *self, const struct wish *wish, uint64_t *r
     return group_propose(self, wish, floor, ret_index);
 }
 
+int groups_open_unasked(struct groups *self, const struct wish *wish)
+{
+    uint64_t index = 0;
+    int error = groups_count(self) + self->attach_count >= GROUPS_MAX
+                    ? ERR_QUOTA
+                    : groups_propose_new(self, wish, &index);
+    if (error == 0) {
+        (void) attach_new(self, &(struct bus_message){0}, wish, index); /* it ends with the entry */
+    }
+    return error;
+}
+
 int groups_open(struct groups *self, const struct bus_message *message, const struct wish *wish,
                 const char **ret_detail)
 {
@@ -278,10 +318,16 @@ int groups_open(struct groups *self, const struct bus_message *message, const st
 }
 
 /* frontd asks again if an answer comes late. It has dropped what the earlier member was sent. */
-static void attach_remove_earlier(struct groups *self, struct bus_link *link, uint64_t consumer)
+static void attach_remove_earlier(struct groups *self, struct bus_link *link, uint64_t consumer,
+                                  uint64_t token)
 {
     struct member *earlier = members_find(logd_members(stream_logd(self->stream)), link, consumer);
-    if (earlier != NULL && earlier->groups == self) {
+    if (earlier == NULL || earlier->groups != self) {
+        return;
+    }
+    if (earlier->token == token) {
+        away_begin(earlier);
+    } else {
         member_destroy(&earlier, false);
     }
 }
@@ -300,7 +346,7 @@ void groups_handle_attach(const struct request *request)
         groups_refuse(self, request->message->ticket, error, detail);
         return;
     }
-    attach_remove_earlier(self, request->link, ask->consumer);
+    attach_remove_earlier(self, request->link, ask->consumer, comeback_view(ask->comeback).token);
     struct hosted *hosted = groups_find(self, ask->group_id);
     bool is_newer = hosted == NULL;
     if (hosted != NULL && ask->has_spec && ask->revision >= hosted->spec_revision) {

@@ -64,6 +64,8 @@ struct hosted {
     struct list unsaved;    /* member of groups.unsaved */
     uint64_t spec_revision; /* revision of the newest configuration seen */
     unsigned configs;       /* configurations proposed and not applied */
+    unsigned away_count;    /* members that are away */
+    unsigned awaited_count; /* those for which all deliveries wait */
     uint64_t check_errors;
     uint64_t acked_total;    /* see ConsumeOk */
     bool is_in_memory;       /* exists only in memory: never proposed or saved */
@@ -88,7 +90,8 @@ struct hosted {
 };
 
 /* A request that waits for the GROUP entry that creates or changes its group: a consumer that
- * joins, or an operator's request for a group without a position. */
+ * joins, or an operator's request for a group without a position. Nobody waits for one that has
+ * neither `link` nor `control`. */
 struct attach {
     struct list node;
     struct bus_link *link;
@@ -101,8 +104,9 @@ struct attach {
     char *address;
     bool created;
     bool start_given;
-    struct comeback_view comeback;
-    struct buf control; /* the LogGroupControl, if an operator sent the request */
+    struct buf comeback_bytes;
+    struct comeback_view comeback; /* points into these bytes */
+    struct buf control;            /* the LogGroupControl, if an operator sent the request */
 };
 
 /* A sync acknowledgement that waits for its ACKS entry. */
@@ -161,6 +165,7 @@ struct groups {
     struct list configures; /* see configure.c */
     struct memory_groups memory_groups;
     struct agenda agenda;
+    struct aways aways;
     struct finished finished;
     struct txns txns;
     struct hash64 *unused; /* see unused.c; NULL: none */
@@ -174,11 +179,13 @@ struct groups {
     struct ranges *drops_wanted;  /* ids of groups whose deletion has to be proposed; NULL: none */
     struct ranges *drops_unsaved; /* ids of groups deleted since groups_save; NULL: none */
     uint64_t member_last;         /* the last number given to a member */
+    uint64_t settles_since_ms;    /* when is_settling was set */
     uint64_t leads_since_ms;      /* when this replica took over; 0: it did not */
     uint64_t acks_proposed; /* index of the last ACKS entry proposed since the process started */
     uint64_t acks_applied;  /* index of the last ACKS entry that was applied */
     uint64_t flush_at_ms;   /* 0: nothing waits */
     uint64_t expiry_at_ms;  /* no group expires before this; UINT64_MAX: none will */
+    uint64_t starts_at_ms;  /* when to look for groups that need their position (unused.c) */
     uint64_t leases_at_ms;  /* when to look at the leases */
     /* the first offset that readers have needed in this period and the one before; 0: none */
     uint64_t readers_first[2];
@@ -331,6 +338,8 @@ void groups_hear_gateway(struct groups *self, struct hosted *hosted, uint64_t sa
 /* In lease.c: answer a LogDetach that asks for a lease. Returns true if the member got one; else
  * the caller removes the member. */
 bool lease_begin(struct member *member, const struct bus_message *message);
+/* The lease of this Holder goes on. The member holds its messages already. */
+void lease_restore(struct member *member, const struct holder_view *holder);
 /* The member that holds this leased message of the group; NULL: none. `hosted` may be NULL. */
 struct member *lease_holder(const struct groups *self, const struct hosted *hosted,
                             struct span lease, uint64_t offset);
@@ -372,6 +381,8 @@ int groups_start_floor(struct groups *self, const struct start *start, enum star
 int wish_check(const struct groups *self, const struct wish *wish, const char **ret_detail);
 /* Propose a group that begins at wish->start.offset. Errors as in stream_propose_control. */
 int groups_propose_new(struct groups *self, const struct wish *wish, uint64_t *ret_index);
+/* The same for a group that no request waits for. */
+int groups_open_unasked(struct groups *self, const struct wish *wish);
 /* The entry `index` of this group was applied. `hosted` is NULL if the entry deleted the group. */
 void groups_attach_applied(struct groups *self, uint64_t group_id, struct hosted *hosted,
                            uint64_t index);
@@ -397,6 +408,8 @@ bool groups_changes_queue_filter(const struct groups *self, struct hosted *hoste
                                  struct span spec);
 /* Is the group's filter perhaps about to change? Then it must not leave out more records. */
 bool groups_awaits_filter(const struct groups *self, struct hosted *hosted);
+/* Call it before this configuration is proposed. Errors as in stream_propose_control. */
+int groups_before_config(struct groups *self, struct hosted *hosted, struct span spec);
 /* Has the group a new configuration that is not applied yet? */
 bool groups_is_changing(const struct groups *self, const struct hosted *hosted);
 /* Forget the waiting configuration of a group; 0: of all groups. */
@@ -404,6 +417,11 @@ void groups_configure_forget(struct groups *self, uint64_t group_id);
 
 /* In unused.c: remember a group without a position. Returns false if it was known like this. */
 bool groups_note_unused(struct groups *self, uint64_t group_id, struct span name, struct span spec);
+/* Give the groups a position that could not get it when they were created. Returns the loop time of
+ * the next call. */
+uint64_t groups_start_unused(struct groups *self);
+/* The same for one group, now. Returns 0 unless it still lacks a position that it should have. */
+int groups_start_late(struct groups *self, uint64_t group_id);
 void groups_forget_unused(struct groups *self, uint64_t group_id);
 /* Get the filter of the next such group. Begin with *cursor 0. Returns false at the end. */
 bool groups_next_unused(const struct groups *self, size_t *cursor,

@@ -70,7 +70,7 @@ bool groups_awaits_filter(const struct groups *self, struct hosted *hosted)
 {
     const struct group_state *state = group_replicated(hosted->group);
     if (state->filter == NULL || !retention_is_queue(self->stream)) {
-        return false;
+        return hosted->configs != 0;
     }
     LIST_EACH (const struct wanted, wanted, &self->configures, node) {
         if (wanted->group_id == state->id &&
@@ -97,14 +97,28 @@ static int left_out_reopen(struct groups *self, struct hosted *hosted, struct wa
     groups_tick(self, hosted);
     enum group_reopened how = group_reopen(hosted->group, wanted->left_out);
     if (how == GROUP_REOPENED_BY_SEEK) {
-        groups_tell_all(self, hosted,
-                        &(struct told){.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_SEEK});
+        aways_tell_seek(self, hosted);
     }
     while (error == 0 && group_has_changes(hosted->group)) {
         groups_touched(self, hosted);
         error = groups_propose_changes(self);
     }
     return how == GROUP_REOPEN_LATER ? ERR_AGAIN : error;
+}
+
+int groups_before_config(struct groups *self, struct hosted *hosted, struct span spec)
+{
+    struct span old = group_spec_view(buf_span(&group_replicated(hosted->group)->spec)).filter;
+    if (!stream_leads(self->stream) || span_equal(group_spec_view(spec).filter, old) ||
+        groups_why_closed(self, hosted, spec) != NULL) {
+        return 0;
+    }
+    groups_tick(self, hosted);
+    group_note_owed(hosted->group);
+    groups_propose_soon(self, hosted);
+    int error = groups_propose_changes(self);
+    group_rest(hosted->group);
+    return error;
 }
 
 /* Returns 0 if the configuration was proposed or is no longer needed. */
@@ -122,6 +136,9 @@ static int wanted_propose(struct groups *self, struct wanted *wanted)
     int error = groups_changes_queue_filter(self, hosted, buf_span(&wanted->spec))
                     ? left_out_reopen(self, hosted, wanted)
                     : 0;
+    if (error == 0) {
+        error = groups_before_config(self, hosted, buf_span(&wanted->spec));
+    }
     if (error == 0) {
         error = groups_propose_config(self, wanted->group_id, buf_span(&wanted->name),
                                       buf_span(&wanted->spec));

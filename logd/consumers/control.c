@@ -61,7 +61,7 @@ static int control_seek(struct groups *self, struct hosted *hosted, const struct
         return error;
     }
     group_seek(hosted->group, floor);
-    groups_tell_all(self, hosted, &(struct told){.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_SEEK});
+    aways_tell_seek(self, hosted);
     return 0;
 }
 

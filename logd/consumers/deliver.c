@@ -87,6 +87,7 @@ void groups_deliver_end(struct groups *self, struct hosted *hosted, const struct
 {
     struct member *member = member_of(page->member);
     groups_propose_soon(self, hosted);
+    away_note_first(member);
     if (member->is_revived) {
         groups_watch_helped(self, hosted, member);
     }
@@ -333,7 +334,7 @@ static uint64_t progress(const struct groups *self)
 
 static bool may_read(const struct groups *self, struct hosted *hosted)
 {
-    return !self->is_settling && !logd_lacks_change(self->stream) &&
+    return !self->is_settling && !logd_lacks_change(self->stream) && hosted->awaited_count == 0 &&
            !groups_awaits_filter(self, hosted) &&
            groups_why_closed(self, hosted, span_of("")) == NULL;
 }
@@ -359,6 +360,13 @@ void groups_catch_up(struct groups *self, struct hosted *hosted)
     if (unwanted_pass(self, hosted)) {
         groups_touched(self, hosted);
     }
+    if (removal_hidden(self->stream)->total != 0 && may_read(self, hosted)) {
+        groups_tick(self, hosted);
+        (void) group_drop_removed(hosted->group,
+                                  removal_hidden(self->stream)); /* or a later visit */
+        groups_touched(self, hosted);
+        group_rest(hosted->group);
+    }
 }
 
 void groups_before_trim(struct groups *self)
@@ -381,8 +389,11 @@ static bool visit(struct groups *self, struct hosted *hosted, unsigned *pages)
     group_heed_removed(hosted->group, removal_hidden(self->stream),
                        retention_is_queue(self->stream) || retention_is_interest(self->stream),
                        finishes ? &self->finished.handled : NULL);
+    uint64_t sweep_ms =
+        is_readable ? group_drop_removed(hosted->group, removal_hidden(self->stream)) : UINT64_MAX;
     expired_tell(self, hosted);
     hosted->item.at_ms = groups_exclusive_turn(self, hosted);
+    hosted->item.at_ms = min_u64(hosted->item.at_ms, sweep_ms);
     groups_dead_check(self, hosted);
     uint64_t before = progress(self);
     (void) unwanted_pass(self, hosted); /* otherwise they are scanned */

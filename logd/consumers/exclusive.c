@@ -22,7 +22,7 @@ void groups_exclusive_joined(struct groups *self, struct member *member,
     group_member_claim(&member->share, comeback->epoch,
                        comeback->planned ? GROUP_CLAIM_ALWAYS : GROUP_CLAIM_TIES);
     bool was_used = group_replicated(hosted->group)->epoch.epoch != 0;
-    if (group_member_count(hosted->group) == 1 &&
+    if (group_member_count(hosted->group) == hosted->away_count + 1 &&
         (comeback->encoded.size != 0 || (is_new_leader && was_used)) &&
         hosted->choose_at_ms <= now_ms) {
         hosted->choose_at_ms = now_ms + (comeback->planned ? HANDOVER_MS : GATHER_MS);
@@ -60,7 +60,7 @@ static bool must_wait(struct groups *self, struct hosted *hosted)
         hosted->choose_at_ms = now_ms + OTHERS_MS;
     }
     if (claim == GROUP_CLAIM_ALWAYS || now_ms >= hosted->choose_at_ms ||
-        !group_is_vacant(hosted->group)) {
+        (!group_is_vacant(hosted->group) && hosted->away_count == 0)) {
         hosted->choose_at_ms = 0;
     }
     return hosted->choose_at_ms != 0;

@@ -108,7 +108,7 @@ static bool is_finished(struct judge *self, const struct page_walk *record, bool
         } else if (each->is_changing || is_dying(each->hosted, record->offset)) {
             self->groups->finished.has_held = true;
             return false;
-        } else if (retention_is_interest(self->groups->stream) && is_owed(each, record->offset)) {
+        } else if (is_owed(each, record->offset)) {
             self->groups->finished.has_owed = true;
             return false;
         }

@@ -242,11 +242,14 @@ uint64_t groups_flush(struct groups *self, uint64_t now_ms)
     if (self->deliver_more) {
         groups_wake(self);
     }
+    uint64_t aways_again = aways_turn(self, now_ms);
     /* call this first, because it may add changes */
     uint64_t dead_again = groups_dead_turn(self, now_ms);
     uint64_t again = min_u64(dead_again, acks_flush(self, now_ms));
     again = min_u64(again, txns_again);
-    again = min_u64(again, groups_drain_turn(self, now_ms));
+    again = min_u64(again, aways_again);
+    again = min_u64(again, groups_start_unused(self));
+    again = min_u64(again, groups_drain_turn(self, groups_now_ms(self)));
     again = min_u64(again, groups_lease_turn(self));
     again = min_u64(again, memory_groups_turn(self, now_ms));
     again = min_u64(again, groups_configure_turn(self, now_ms));

@@ -60,21 +60,12 @@ static void pass_removed(struct gathering *self, uint64_t end)
     self->at = end;
 }
 
-/* By JetStream's rules, a message that has failed comes again, whatever the filter is by now. */
-static bool is_owed(const struct gathering *self, uint64_t offset)
-{
-    struct group_again again;
-    uint64_t last;
-    return self->page->is_again && self->page->member->is_jetstream &&
-           group_tries_of(self->group, offset, offset, &again, 1, &last) == 1 &&
-           again.tries.failed != 0;
-}
-
 /* Add the record to the page, or settle it. Returns false if it must wait for the next page. */
 static bool gather_record(struct gathering *self, const struct page_walk *record)
 {
     struct pick *pick = &self->pick;
-    if (!key_filter_matches(self->filter, record->key) && !is_owed(self, record->offset)) {
+    if (!key_filter_matches(self->filter, record->key) &&
+        !(self->page->is_again && group_is_owed(self->group, record->offset))) {
         if (self->page->is_again) {
             filter_out(self, record->offset, record->offset);
         }

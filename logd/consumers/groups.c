@@ -23,6 +23,7 @@ struct groups *groups_new(struct stream *stream, const struct txn_listeners *lis
     list_init(&self->cancels);
     list_init(&self->draining);
     list_init(&self->leased);
+    list_init(&self->aways.members);
     list_init(&self->dying);
     list_init(&self->configures);
     memory_groups_init(&self->memory_groups);
@@ -122,7 +123,9 @@ void groups_detach_all(struct groups *self, int error)
     }
     (void) members_tell_cancelled(self); /* members whose link is full are told later */
     LIST_EACH (struct attach, attach, &self->attaches, node) {
-        groups_refuse(self, attach->ticket, error, NULL);
+        if (attach->ticket != 0) {
+            groups_refuse(self, attach->ticket, error, NULL);
+        }
         attach_destroy(self, &attach);
     }
 }
@@ -159,6 +162,7 @@ void groups_destroy(struct groups **self)
     groups_release_unused(groups);
     hash64_destroy(&groups->hosted);
     hash64_destroy(&groups->leases);
+    hash64_destroy(&groups->aways.by_token);
     agenda_release(&groups->agenda);
     memory_groups_release(&groups->memory_groups);
     ranges_destroy(&groups->dropped);
@@ -570,7 +574,7 @@ void groups_link_down(struct groups *self, struct bus_link *link)
             next = group_member_next(hosted->group, share);
             struct member *member = member_of(share);
             if (member->link == link) {
-                member_destroy(&member, false); /* not counted as failed: their server was lost */
+                away_begin(member);
             }
         }
     }

@@ -103,6 +103,9 @@ void groups_mark_unsaved(struct groups *self);
  * group has no position, and its name or configuration is new. */
 bool groups_configure(struct groups *self, uint64_t group_id, struct span name, struct span spec,
                       uint64_t revision);
+/* Call it after groups_configure. A group that begins at the stream's end gets its position, at once
+ * if `is_news`, else by the time of its creation. */
+void groups_created(struct groups *self, uint64_t group_id, uint64_t created_us, bool is_news);
 /* The group was deleted in the catalogue: propose its deletion. When that is applied, its members
  * get BUS_LOG_CANCEL (NOT_FOUND). An unknown id is harmless; attaching to it later is refused. */
 void groups_drop(struct groups *self, uint64_t group_id);
@@ -113,8 +116,7 @@ void groups_drop(struct groups *self, uint64_t group_id);
 void groups_wake(struct groups *self);
 /* The link has bus credit or room again: continue to deliver. */
 void groups_link_ready(struct groups *self, struct bus_link *link);
-/* The frontd is gone, and with it its members. What they held is redelivered at once, not counted
- * as failed. */
+/* The frontd is gone, and its members are away (away.h). */
 void groups_link_down(struct groups *self, struct bus_link *link);
 /* Propose the acknowledgements since the last call. They are batched for up to 10 ms; sync ones are
  * proposed at once. Called at the end of a turn and by a timer. Returns when to call again
@@ -125,7 +127,7 @@ uint64_t groups_flush(struct groups *self, uint64_t now_ms);
 /* This replica will soon not lead: make it durable that JetStream's clients work on messages. */
 void groups_keep_deadlines(struct groups *self);
 /* Another replica is to lead: deliver nothing more. Returns true when the consumers hold no
- * messages and all acknowledgements are proposed, so that the new leader redelivers nothing. */
+ * messages or will keep them, and all is proposed, so that the new leader redelivers nothing. */
 bool groups_settle(struct groups *self);
 /* This replica continues to lead: deliver again. */
 void groups_unsettle(struct groups *self);

@@ -105,6 +105,7 @@ void groups_usable_again(struct groups *self)
         groups_idle(self, hosted);
     }
     groups_keep_for_return(self);
+    aways_prolong(self);
 }
 
 /* Uses the loop's time, not the `now_ms` of groups_flush. That is UINT64_MAX before a shutdown, and

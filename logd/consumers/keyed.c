@@ -28,9 +28,12 @@ static void scan_page(struct groups *self, struct group *group, struct group_sca
         size_t count = 0;
         while (count < SCAN_STEP_KEYS && page_walk_next(&walk)) {
             offsets[count] = walk.offset;
-            keys[count++] = !key_filter_matches(filter, walk.key) ? GROUP_KEY_FILTERED
-                            : walk.key.size == 0                  ? GROUP_KEY_NONE
-                                                                  : group_key_hash(walk.key, seed);
+            bool is_wanted =
+                key_filter_matches(filter, walk.key) ||
+                (scan->kind == GROUP_SCAN_PENDING && group_is_owed(group, walk.offset));
+            keys[count++] = !is_wanted           ? GROUP_KEY_FILTERED
+                            : walk.key.size == 0 ? GROUP_KEY_NONE
+                                                 : group_key_hash(walk.key, seed);
         }
         group_scan_expect(group, keys, count);
         for (size_t i = 0; wants_more && i < count; i++) {
@@ -73,6 +76,9 @@ bool groups_scan(struct groups *self, struct hosted *hosted, bool *ret_is_readab
     bool is_wanted = group_scan_begin(hosted->group, stream_stable_offset(self->stream), &scan);
     if (is_wanted) {
         *ret_is_readable = scan_read(self, hosted, &scan);
+    }
+    if (is_wanted && scan.kind == GROUP_SCAN_PENDING) {
+        groups_end_members(self, hosted);
     }
     *self->count.filtered += scan.filtered;
     *self->count.passed_over += scan.passed;

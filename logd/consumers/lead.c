@@ -1,11 +1,12 @@
 /* consumers_lead: the groups of a replica that begins to lead, or does not lead any more. Their
- * replicated state stays; everything else belongs to the leader: members, what they hold, and what
- * was not proposed yet. */
+ * replicated state stays; everything else belongs to the leader: members, and what was not
+ * proposed yet. The next leader makes the members again (away.h). */
 
 #include "logd/consumers/body.h"
 
 /* After this time, frontd has passed a message on to its client, or has given it back. */
 enum { PASSED_ON_MS = 250 };
+enum { FINISH_MS = 500 };
 
 /* Drop the groups that were deleted in the catalogue while another replica led. */
 static void drop_deleted(struct groups *self)
@@ -23,6 +24,7 @@ void groups_lead(struct groups *self)
     self->acks_proposed = self->acks_applied;
     self->leads_since_ms = groups_now_ms(self);
     self->finished = (struct finished){0};
+    self->starts_at_ms = 0;
     drop_deleted(self);
     groups_usable_again(self);
     logd_mark_dirty(stream_logd(self->stream), self->stream);
@@ -37,9 +39,24 @@ void groups_keep_deadlines(struct groups *self)
     }
 }
 
+/* Members with a Holder keep their messages. A short wait lets most of them finish instead, so that
+ * few reports are on their way when the leader changes. */
+static bool must_wait_for(const struct groups *self, const struct hosted *hosted)
+{
+    bool has_waited = groups_now_ms(self) >= self->settles_since_ms + FINISH_MS;
+    MEMBER_EACH (hosted->group, share) {
+        if (ranges_total(share->held) != 0 && (!has_waited || member_of(share)->away.noted == 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool groups_settle(struct groups *self)
 {
     groups_keep_deadlines(self);
+    (void) aways_turn(self, UINT64_MAX); /* the next flush sets the timer */
+    self->settles_since_ms = self->is_settling ? self->settles_since_ms : groups_now_ms(self);
     /* Do not wait until all dead letters are moved. The next leader moves the rest, and none
      * twice. */
     bool is_settled = list_is_empty(&self->changed);
@@ -49,8 +66,7 @@ bool groups_settle(struct groups *self)
     }
     LIST_EACH (struct hosted, hosted, &self->active, active) {
         groups_exclusive_announce(hosted);
-        struct group_numbers numbers = group_numbers(hosted->group);
-        is_settled = is_settled && numbers.held == 0;
+        is_settled = is_settled && !must_wait_for(self, hosted);
     }
     return is_settled && self->txns.listeners->are_settled(self);
 }
@@ -84,6 +100,7 @@ void groups_follow(struct groups *self)
     }
     ranges_destroy(&self->drops_wanted);
     offset_set_release(&self->finished.handled); /* a transaction may not be committed */
+    self->aways.is_restored = false;
     self->flush_at_ms = 0;
     self->flush_now = false;
     self->freeze = (struct groups_freeze){0};

@@ -1,6 +1,6 @@
 /* lease: members that hold messages without a consumer. Such a member gets no further deliveries,
  * so its random number and an offset name exactly one delivery. It ends when it holds nothing.
- * Leases are in the leader's memory only, like all members. */
+ * The next leader finds it in the log (away.h). */
 
 #include "common/base/bytes.h"
 #include "common/base/rand.h"
@@ -13,6 +13,7 @@ enum {
     LEASE_MS_MAX = 12 * 3600 * 1000,
     LEASE_MEMBERS_MAX = 20000, /* of a group */
     RECEIPTS_MAX = 1000,
+    RESTORED_MS_MIN = 2000, /* nobody could extend a lease while there was no leader */
     /* Time between two looks at all leases. A look also removes those that an operator or
      * retention has emptied. */
     LOOK_MS_MIN = 20,
@@ -44,6 +45,33 @@ static void lease_set(struct member *member, uint64_t first, uint64_t last, uint
     self->leases_at_ms = min_u64(self->leases_at_ms, until_ms);
 }
 
+static void lease_open(struct member *member, uint64_t number, uint64_t ms)
+{
+    struct groups *self = member->groups;
+    if (self->leases == NULL) {
+        self->leases = hash64_new();
+    }
+    hash64_put(self->leases, number, member);
+    member->lease = number;
+    member->lease_ms = ms;
+    member->lease_until_ms = UINT64_MAX;
+    member->lease_ends = ranges_new();
+    list_push_back(&self->leased, &member->lease_node);
+    group_drain(member->hosted->group, &member->share);
+}
+
+void lease_restore(struct member *member, const struct holder_view *holder)
+{
+    uint64_t clock_ms = stream_wait_ms(member->groups->stream);
+    lease_open(member, holder->token, holder->lease_ms);
+    VIEW_EACH (delayed, run, holder->held) {
+        uint64_t left_ms = max_u64(run.due_ms, clock_ms + RESTORED_MS_MIN) - clock_ms;
+        if (run.first <= run.last && run.last <= GROUP_OFFSET_MAX) {
+            lease_set(member, run.first, run.last, min_u64(left_ms, LEASE_MS_MAX));
+        }
+    }
+}
+
 bool lease_begin(struct member *member, const struct bus_message *message)
 {
     struct groups *self = member->groups;
@@ -59,22 +87,17 @@ bool lease_begin(struct member *member, const struct bus_message *message)
         groups_refuse(self, message->ticket, ERR_QUOTA, NULL);
         return false;
     }
-    if (self->leases == NULL) {
-        self->leases = hash64_new();
-    }
+    uint64_t number;
     do {
-        member->lease = entropy_u64();
-    } while (hash64_get(self->leases, member->lease) != NULL);
-    hash64_put(self->leases, member->lease, member);
+        number = entropy_u64();
+    } while (number == 0 || (self->leases != NULL && hash64_get(self->leases, number) != NULL));
     member_unlink(member);
-    member->lease_ms = lease_length_ms(hosted, log_detach_view(message->meta).lease_ms);
-    member->lease_until_ms = UINT64_MAX;
-    member->lease_ends = ranges_new();
+    away_forget(member);
+    lease_open(member, number, lease_length_ms(hosted, log_detach_view(message->meta).lease_ms));
     RANGE_EACH (held, member->share.held) {
         lease_set(member, held.first, held.last, member->lease_ms);
     }
-    list_push_back(&self->leased, &member->lease_node);
-    group_drain(hosted->group, &member->share);
+    away_note(member);
     groups_touched(self, hosted);
 
     bytes_put_u64(lease, member->lease);
@@ -207,6 +230,22 @@ static int receipt_settle(struct member *member, const Railgun__Settle *settle, 
     return error == ERR_BAD_CONFIG ? error : 0;
 }
 
+/* End the leases that the request has emptied, and log what it has changed in the others. */
+static void leases_note(struct groups *self, const Railgun__Settle *settle)
+{
+    uint64_t noted = 0;
+    for (size_t i = 0; i < settle->n_receipts; i++) {
+        struct member *member = lease_find(self, settle->receipts[i]);
+        if (member != NULL && ranges_total(member->share.held) == 0) {
+            member_destroy(&member, false);
+        } else if (member != NULL && member->lease != noted &&
+                   settle->op != RAILGUN__SETTLE__OP__ACK) {
+            noted = member->lease;
+            away_note(member);
+        }
+    }
+}
+
 static void settle_answer(struct groups *self, struct hosted *hosted, const Railgun__Settle *settle,
                           const struct bus_message *message)
 {
@@ -236,12 +275,7 @@ static void settle_answer(struct groups *self, struct hosted *hosted, const Rail
         groups_dead_check(self, hosted);
         groups_touched(self, hosted);
     }
-    for (size_t i = 0; i < settle->n_receipts; i++) {
-        struct member *member = lease_find(self, settle->receipts[i]);
-        if (member != NULL && ranges_total(member->share.held) == 0) {
-            member_destroy(&member, false);
-        }
-    }
+    leases_note(self, settle);
     groups_sync_wait(self, message->ticket, message->type, &reply);
 }
 

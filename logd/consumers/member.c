@@ -46,35 +46,41 @@ struct member *members_find(const struct members *self, const struct bus_link *l
 
 /* --- joining and leaving --- */
 
-struct member *member_new(struct groups *groups, struct hosted *hosted, struct bus_link *link,
-                          uint64_t consumer, char **name, char **address)
+struct member *member_new(struct groups *groups, struct hosted *hosted, struct span name)
 {
     struct member *self = MEM_NEW(struct member);
     self->groups = groups;
     self->hosted = hosted;
-    self->link = link;
-    self->key = (struct member_key){bus_link_id(link), consumer};
-    self->name = *name;
-    self->address = *address;
-    *name = NULL;
-    *address = NULL;
+    self->name = mem_text(name.data, name.size);
+    self->address = mem_strdup("");
+    list_init(&self->away.node);
     list_init(&self->cancel_node);
     list_init(&self->drain_node);
     list_init(&self->lease_node);
     groups_tick(groups, hosted);
     group_join(hosted->group, &self->share, ++groups->member_last);
-    groups->member_count++;
     memory_group_busy(groups, hosted);
     list_push_once(&groups->active, &hosted->active);
-    struct members *all = logd_members(stream_logd(groups->stream));
-    INVARIANT(hash_put(all->by_key, key_span(&self->key), self) == NULL);
     return self;
+}
+
+void member_link(struct member *self, struct bus_link *link, uint64_t consumer, char **address)
+{
+    self->link = link;
+    self->key = (struct member_key){bus_link_id(link), consumer};
+    mem_free(self->address);
+    self->address = *address;
+    *address = NULL;
+    self->groups->member_count++;
+    struct members *all = logd_members(stream_logd(self->groups->stream));
+    INVARIANT(hash_put(all->by_key, key_span(&self->key), self) == NULL);
 }
 
 static void member_leave(struct member *self, bool is_lost)
 {
     struct hosted *hosted = self->hosted;
     groups_exclusive_leaves(self->groups, self);
+    away_forget(self);
     self->hosted = NULL;
     groups_tick(self->groups, hosted);
     group_leave(hosted->group, &self->share, is_lost);
@@ -106,6 +112,7 @@ static void groups_drain_end(struct groups *self, struct member *member)
 
 void member_unlink(struct member *self)
 {
+    member_end_credit(self);
     groups_drain_end(self->groups, self);
     struct members *all = logd_members(stream_logd(self->groups->stream));
     INVARIANT(hash_remove(all->by_key, key_span(&self->key)) == self);
@@ -125,7 +132,7 @@ void member_destroy(struct member **self, bool is_lost)
     list_remove(&member->cancel_node);
     if (member->link != NULL) {
         member_unlink(member);
-    } else {
+    } else if (member->lease_ends != NULL) {
         hash64_remove(member->groups->leases, member->lease);
         list_remove(&member->lease_node);
         ranges_destroy(&member->lease_ends);
@@ -185,8 +192,10 @@ uint64_t groups_drain_turn(struct groups *self, uint64_t now_ms)
 {
     uint64_t next_ms = UINT64_MAX;
     LIST_EACH (struct member, member, &self->draining, drain_node) {
-        if (member->hosted == NULL || ranges_total(member->share.held) == 0 ||
-            now_ms >= member->drain_until_ms) {
+        if (member->away.follows_drain && now_ms >= member->drain_until_ms) {
+            away_begin(member);
+        } else if (member->hosted == NULL || ranges_total(member->share.held) == 0 ||
+                   now_ms >= member->drain_until_ms) {
             member_destroy(&member, false);
         } else if (member->drain_until_ms < next_ms) {
             next_ms = member->drain_until_ms;
@@ -203,6 +212,7 @@ void member_handle_detach(struct member *member, struct bus_message *message)
     struct groups *self = member->groups;
     if (message->is_request && member->hosted != NULL && detach.drain) {
         member->comes_back = detach.comes_back;
+        member->away.follows_drain = detach.goes_away;
         groups_drain(self, member, message, detach.drain_ms);
         return;
     }
@@ -213,7 +223,11 @@ void member_handle_detach(struct member *member, struct bus_message *message)
         return;
     }
     member->share.suspicion.is_reported = detach.is_reported;
-    member_destroy(&member, detach.count_failed);
+    if (detach.goes_away) {
+        away_begin(member);
+    } else {
+        member_destroy(&member, detach.count_failed);
+    }
     if (message->is_request) {
         groups_answer(self, message->ticket, message->type, NULL);
     }

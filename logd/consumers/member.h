@@ -6,6 +6,7 @@
 #include "common/base/list.h"
 #include "common/bus/bus.h"
 #include "common/wire/client.pb-c.h"
+#include "logd/consumers/away.h"
 #include "logd/group/group.h"
 
 struct groups;
@@ -19,6 +20,7 @@ struct told {
     uint64_t last;
     uint64_t count;
     uint64_t epoch;
+    uint64_t token;
 };
 enum { MEMBER_OWED_MAX = 64 };
 
@@ -32,7 +34,9 @@ struct member {
     struct group_member share;
     struct groups *groups;
     struct hosted *hosted; /* NULL: the member was cancelled, but the consumer was not told yet */
-    struct bus_link *link; /* NULL: the consumer has left, and the member has a lease (lease.c) */
+    struct bus_link *link; /* NULL: it is away, or has a lease (lease.c) */
+    uint64_t token;        /* see away.h; 0: it cannot return */
+    struct away away;
     struct member_key key;
     char *name;    /* the consumer's name, for people; may be empty */
     char *address; /* address of the consumer, for people; may be empty */
@@ -66,9 +70,10 @@ static inline struct member *member_of(const struct group_member *share)
     return (struct member *) (uintptr_t) share; /* the first field of the struct */
 }
 
-/* Create a member, join the group and enter the table. Takes over the two texts. */
-struct member *member_new(struct groups *groups, struct hosted *hosted, struct bus_link *link,
-                          uint64_t consumer, char **name, char **address);
+/* Create a member without a link, and join the group. */
+struct member *member_new(struct groups *groups, struct hosted *hosted, struct span name);
+/* Connect the member with its consumer, and enter the table. Takes over the address. */
+void member_link(struct member *self, struct bus_link *link, uint64_t consumer, char **address);
 /* Remove the member from the table, and from its group if it has one. Sets *self to NULL. */
 void member_destroy(struct member **self, bool is_lost);
 /* Part the member from its consumer. It gets and is told nothing more, and keeps what it holds. */

@@ -12,7 +12,8 @@ static int told_send(struct groups *self, const struct member *member, const str
     if (told->first != 0) {
         range_append(&self->meta, GROUP_EVENT__RANGE, told->first, told->last);
     }
-    VIEW_WRITE(&self->meta, group_event, .count = told->count, .epoch = told->epoch);
+    VIEW_WRITE(&self->meta, group_event, .count = told->count, .epoch = told->epoch,
+               .token = told->token);
     return member_tell(member, RAILGUN__BUS_TYPE__BUS_LOG_EVENT, buf_span(&self->meta));
 }
 

@@ -1,13 +1,19 @@
 /* groups_unused: remembers the groups from which nobody has consumed yet. They have no position, so
- * only the catalogue has them, not the stream's log. */
+ * only the catalogue has them, not the stream's log. A group whose start depends on the stream's end
+ * gets its position as soon as possible. */
 
 #include "common/base/search.h"
 #include "logd/consumers/body.h"
+#include "logd/stream/body.h"
+#include "logd/stream/lead.h"
+
+enum { START_AGAIN_MS = 1000 };
 
 struct unused {
     uint64_t group_id;
     struct buf state; /* an encoded GroupState without a position */
     struct key_filter *filter;
+    uint64_t created_us; /* 0: unknown */
 };
 
 bool groups_note_unused(struct groups *self, uint64_t group_id, struct span name, struct span spec)
@@ -24,7 +30,7 @@ bool groups_note_unused(struct groups *self, uint64_t group_id, struct span name
     }
     groups_forget_unused(self, group_id);
     unused = MEM_NEW(struct unused);
-    *unused = (struct unused){group_id, state, key_filter_new(group_spec_view(spec).filter)};
+    *unused = (struct unused){group_id, state, key_filter_new(group_spec_view(spec).filter), 0};
     (void) hash64_put(self->unused, group_id, unused); /* cannot fail: the id is not in the table */
     return true;
 }
@@ -37,6 +43,69 @@ void groups_forget_unused(struct groups *self, uint64_t group_id)
         buf_release(&unused->state);
         mem_free(unused);
     }
+}
+
+/* Returns 0 if the group's position is proposed, or if it needs none yet. */
+static int unused_start(struct groups *self, const struct unused *unused, bool is_news)
+{
+    struct stream *stream = self->stream;
+    struct group_state_view state = group_state_view(buf_span(&unused->state));
+    struct wish wish = {
+        .ask = {.group_id = unused->group_id, .group = state.name, .spec = state.spec}};
+    const char *detail;
+    if (start_of_spec(state.spec, &wish.start) != 0 ||
+        (wish.start.at != START_LATEST && wish.start.at != START_LAST_N) ||
+        groups_find(self, unused->group_id) != NULL || groups_is_opening(self, unused->group_id)) {
+        return 0;
+    }
+    if (!stream_leads(stream) || !stream_is_open(stream) || stream_settings(stream)->restoring) {
+        return ERR_AGAIN;
+    }
+    uint64_t end = UINT64_MAX;
+    uint64_t floor = 0;
+    int error = wish_check(self, &wish, &detail);
+    if (error == 0 && !is_news && unused->created_us != 0) {
+        error = stream_find_time(stream, unused->created_us, &end);
+    }
+    if (error == 0) {
+        error = end >= stream_stable_offset(stream)
+                    ? groups_start_floor(self, &wish.start, START_GAP_FIRST, &floor)
+                    : start_resolve(&wish.start, START_GAP_FIRST, stream_first_offset(stream), end,
+                                    &floor);
+    }
+    wish.start.offset = floor + 1;
+    return error != 0 ? error : groups_open_unasked(self, &wish);
+}
+
+void groups_created(struct groups *self, uint64_t group_id, uint64_t created_us, bool is_news)
+{
+    struct unused *unused = hash64_get(self->unused, group_id);
+    unused->created_us = created_us;
+    if (unused_start(self, unused, is_news) != 0) {
+        self->starts_at_ms = 0;
+        logd_mark_dirty(stream_logd(self->stream), self->stream);
+    }
+}
+
+uint64_t groups_start_unused(struct groups *self)
+{
+    if (groups_now_ms(self) >= self->starts_at_ms) {
+        self->starts_at_ms = UINT64_MAX;
+        HASH64_EACH (const struct unused, unused, self->unused) {
+            if (unused_start(self, unused, false) != 0) {
+                self->starts_at_ms = groups_now_ms(self) + START_AGAIN_MS;
+            }
+        }
+    }
+    return self->starts_at_ms;
+}
+
+int groups_start_late(struct groups *self, uint64_t group_id)
+{
+    const struct unused *unused = self->unused != NULL ? hash64_get(self->unused, group_id) : NULL;
+    return unused == NULL || stream_settings(self->stream)->restoring
+               ? 0
+               : unused_start(self, unused, false);
 }
 
 int groups_visit_unused(struct groups *self, groups_save_fn *visit, void *ud)

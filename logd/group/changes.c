@@ -3,19 +3,21 @@
 #include "common/wire/fields.h"
 #include "logd/group/private.h"
 
+enum { HOLDERS_BYTES = 8192 }; /* of one group in one entry */
+
 bool group_has_changes(const struct group *self)
 {
     return self->is_started &&
            (group_changes_count(self) > 0 || self->cursor - 1 > self->delivered_proposed ||
             self->seek_new != 0 || self->paused_new || self->deaths.news.size > 0 ||
-            self->is_note_new);
+            self->is_note_new || self->holders_new.size > 0);
 }
 
 bool group_changes_can_wait(const struct group *self)
 {
     return ranges_count(self->acked_new) == 0 && ranges_count(self->delayed_new) == 0 &&
            self->seek_new == 0 && !self->paused_new && !self->exclusive.is_to_propose &&
-           self->deaths.news.size == 0 && !self->is_note_new;
+           self->deaths.news.size == 0 && !self->is_note_new && self->holders_new.size == 0;
 }
 
 static size_t keys_count(const struct group_keys *keys)
@@ -96,6 +98,19 @@ static uint64_t changes_append(const struct group *self, struct buf *out, size_t
     return last;
 }
 
+/* Append whole holders, about `bytes_max` of them. Returns their size. */
+static size_t holders_append(const struct group *self, struct buf *out, size_t bytes_max)
+{
+    struct span rest = buf_span(&self->holders_new);
+    struct pb_field field;
+    size_t size = 0;
+    while (size < bytes_max && pb_next(&rest, &field) == 1) {
+        size = self->holders_new.size - rest.size;
+    }
+    buf_append(out, span_make(self->holders_new.data, size));
+    return size;
+}
+
 /* Append counters before delays: applying a counter ends the delay of its message. */
 void group_changes_encode(const struct group *self, struct buf *out, size_t bytes_max,
                           struct group_changes *ret_changes)
@@ -139,7 +154,9 @@ void group_changes_encode(const struct group *self, struct buf *out, size_t byte
         group_behind_append(out, ENTRY_ACKS__OF_GROUP__BEHIND, self->keys->behind_new);
         changes.is_empty = false;
     }
-    changes.is_empty = changes.is_empty && changes.deaths == 0;
+    changes.holders = holders_append(self, out, HOLDERS_BYTES);
+    changes.is_all = changes.is_all && changes.holders == self->holders_new.size;
+    changes.is_empty = changes.is_empty && changes.deaths + changes.holders == 0;
     changes.is_all = changes.is_all && changes.deaths == self->deaths.news.size;
     *ret_changes = changes;
 }
@@ -156,6 +173,7 @@ void group_changes_proposed(struct group *self, const struct group_changes *chan
     self->delivered_proposed = max_u64(self->delivered_proposed, changes->delivered);
     deaths_proposed(self, changes->deaths, self->seek_new != 0);
     ranges_clear(self->resumed_new);
+    buf_consume(&self->holders_new, changes->holders);
     if (keys_count(self->keys) > 0) {
         ranges_clear(self->keys->behind_new);
     }

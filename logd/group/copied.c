@@ -64,6 +64,7 @@ int group_copied_join(const struct group_state *self, const struct copied_group_
         group_state_release(ret_state);
         return ERR_BAD_FORMAT;
     }
+    group_holders_release(&ret_state->holders);
     struct ranges *delayed = ranges_new();
     for (struct range run = {0}; ranges_find_from(ret_state->delayed, run.last + 1, &run);) {
         ranges_set(delayed, run.first, run.last, shifted(run.value, last->wait_ms));

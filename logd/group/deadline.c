@@ -54,7 +54,7 @@ bool group_expire(struct group *self, struct group_expired *ret_expired)
     INVARIANT(wait_ms > 0);
     MEMBER_EACH (self, member) {
         struct range held;
-        if (!group_dues_next(&member->deadlines, member->held, &held)) {
+        if (member->is_away || !group_dues_next(&member->deadlines, member->held, &held)) {
             continue;
         }
         if (held.value + wait_ms > self->now_ms) {

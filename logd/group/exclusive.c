@@ -149,7 +149,7 @@ bool group_choose_active(struct group *self)
         return false;
     }
     MEMBER_EACH (self, member) {
-        if (!member->is_draining && !member->is_busy &&
+        if (!member->is_draining && !member->is_busy && !member->is_away &&
             (best == NULL || is_before(self, &member->standing, &best->standing))) {
             best = member;
         }

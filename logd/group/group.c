@@ -32,6 +32,7 @@ static void group_stop(struct group *self)
     ranges_destroy(&self->delayed_new);
     ranges_destroy(&self->resumed_new);
     buf_release(&self->note);
+    buf_release(&self->holders_new);
     self->is_note_new = false;
     group_dues_release(&self->ready_dues);
     group_dues_release(&self->delayed_dues);

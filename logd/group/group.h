@@ -66,6 +66,7 @@ struct group_member {
     uint64_t need_bytes;
     bool is_blocked;  /* the link to the consumer is full */
     bool is_draining; /* the member leaves when it holds nothing */
+    bool is_away;     /* see keep.h */
     /* Keyed groups: messages were taken from it. It must leave before its next report is handled,
      * which could free a key too early. */
     bool is_stale;
@@ -249,10 +250,14 @@ uint32_t group_pause_reason(const struct group *self); /* a GroupPause */
  * never delivered. Members no longer hold any messages. */
 void group_seek(struct group *self, uint64_t floor);
 /* Deliver these offsets even if they count as acknowledged, and remove them from `offsets`. LATER:
- * propose the changes, and call it again. A push seeks back to the first one instead, and so does a
- * keyed group whose window is too small for them. */
+ * propose the changes, and call it again. A push repeats all from the first one on. A keyed group
+ * whose window is too small for them seeks back, unless it would forget a job or a dead letter. */
 enum group_reopened { GROUP_REOPENED, GROUP_REOPENED_BY_SEEK, GROUP_REOPEN_LATER };
 enum group_reopened group_reopen(struct group *self, struct ranges *offsets);
+/* A message that was delivered or replayed is *owed*: it comes until it is settled, whatever the
+ * filter is by then. Call group_note_owed, and propose the changes, before the filter changes. */
+void group_note_owed(struct group *self);
+bool group_is_owed(const struct group *self, uint64_t offset);
 /* Replace the note by this encoded GroupNote. */
 void group_set_note(struct group *self, struct span note);
 /* The note that belongs to the floor of group_numbers. Both may not be replicated yet. */
@@ -271,6 +276,7 @@ struct group_changes {
     uint64_t tries_last;
     uint64_t delayed_last;
     uint64_t delivered; /* highest newly delivered offset; 0: nothing new */
+    size_t holders;     /* bytes of news about holders */
     size_t deaths;      /* bytes of news about dead letters */
 };
 bool group_has_changes(const struct group *self);

@@ -133,6 +133,7 @@ void keys_new(struct group *self)
     struct group_keys *keys = MEM_NEW(struct group_keys);
     table_resize(keys, 4);
     keys->unread = ranges_new();
+    keys->said_done = ranges_new();
     keys->behind_new = ranges_new();
     keys->behind_lowest = UINT64_MAX;
     list_init(&keys->behind);
@@ -171,6 +172,7 @@ void keys_destroy(struct group *self)
     mem_free(keys->by_hash);
     mem_free(keys->by_first);
     ranges_destroy(&keys->unread);
+    ranges_destroy(&keys->said_done);
     ranges_destroy(&keys->behind_new);
     MEM_FREE(self->keys);
 }

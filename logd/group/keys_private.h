@@ -31,9 +31,10 @@ struct group_keys {
     struct key **spares; /* unused keys; an array, so that the next ones can be prefetched */
     size_t spare_count;
     size_t spare_capacity;
-    struct ranges *unread; /* ready or delayed messages whose keys are not known yet */
-    uint64_t waiting;      /* in all queues */
-    uint64_t trimmed;      /* no queue has an offset up to this one, except replayed messages */
+    struct ranges *unread;    /* pending messages whose keys are not known yet */
+    struct ranges *said_done; /* these are settled if they are the first of their key (keep.c) */
+    uint64_t waiting;         /* in all queues */
+    uint64_t trimmed;         /* no queue has an offset up to this one, except replayed messages */
 
     struct list behind;
     uint64_t behind_count;

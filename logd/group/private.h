@@ -32,6 +32,7 @@ struct group {
     struct ranges *tries_new;   /* messages whose counters changed, not proposed yet */
     struct ranges *delayed_new; /* messages delayed or released, not proposed yet */
     struct ranges *resumed_new; /* messages that are pending again, not proposed yet */
+    struct buf holders_new;     /* fields of an OfGroup, not proposed yet */
     struct group_dues ready_dues;
     struct group_dues delayed_dues;
     struct group_keys *keys;  /* NULL: it is not a keyed group */
@@ -59,6 +60,7 @@ struct group {
     bool has_removed;  /* offsets above the floor are removed */
     const struct offset_set *uncounted; /* for max_distance; NULL: all offsets count */
     struct offset_set *handled;         /* see group_heed_removed */
+    uint64_t sweep_at_ms;               /* group_drop_removed does nothing before this */
     bool is_full;
     bool tell_full;
     bool has_told_delays; /* tell_full was set because of delayed_max */

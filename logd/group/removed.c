@@ -1,7 +1,9 @@
-/* removed: see the header. Must never take a message from the member that holds it. */
+/* removed: see the header. Must never settle a replayed message: its copy still exists. */
 #include "logd/group/removed.h"
 
 #include "logd/group/private.h"
+
+enum { SWEPT_RANGES_PER_MS = 32 };
 
 void group_heed_removed(struct group *self, const struct offset_set *removed, bool is_queue,
                         struct offset_set *handled)
@@ -18,6 +20,50 @@ void group_heed_removed(struct group *self, const struct offset_set *removed, bo
             group_filter_out(self, run.first, at - 1);
         }
     }
+}
+
+/* Settle the removed offsets in `map`, up to `last`. */
+static void drop_in(struct group *self, const struct offset_set *removed, const struct ranges *map,
+                    uint64_t last)
+{
+    struct range pending;
+    struct range run;
+    for (uint64_t at = 1; ranges_find_from(map, at, &pending) &&
+                          offset_set_find_from(removed, max_u64(at, pending.first), &run) &&
+                          run.first <= last;) {
+        uint64_t until = min_u64(run.last, pending.last);
+        if (run.first <= until && !group_is_reopened(self, run.first, until, &until)) {
+            group_filter_out(self, run.first, until);
+        }
+        at = max_u64(until + 1, run.first);
+    }
+}
+
+uint64_t group_drop_removed(struct group *self, const struct offset_set *removed)
+{
+    struct range run;
+    if (!offset_set_find_from(removed, group_floor(self) + 1, &run) ||
+        run.first >= group_cursor(self)) {
+        return UINT64_MAX;
+    }
+    if (self->now_ms < self->sweep_at_ms) {
+        return self->sweep_at_ms;
+    }
+    group_start(self);
+    size_t work = ranges_count(self->delayed) + ranges_count(self->ready);
+    drop_in(self, removed, self->delayed, UINT64_MAX);
+    if (self->keys == NULL) { /* there, the next delivery does it in smaller steps */
+        drop_in(self, removed, self->ready, UINT64_MAX);
+    }
+    MEMBER_EACH (self, member) {
+        work += 1 + ranges_count(member->held);
+        if (self->keys == NULL && !member->is_transactional && ranges_lowest(member->held, &run)) {
+            drop_in(self, removed, member->held,
+                    exclusive_is_strict(self) ? run.first : UINT64_MAX);
+        }
+    }
+    self->sweep_at_ms = self->now_ms + work / SWEPT_RANGES_PER_MS;
+    return UINT64_MAX;
 }
 
 /* The removed offsets in `map` that are below `end`. */

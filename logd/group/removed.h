@@ -1,5 +1,5 @@
-/* removed: a group in a stream with removed records. A removal changes no group. The caller passes
- * over a removed record when it would be delivered, with group_filter_out. */
+/* removed: a group in a stream with removed records. The caller passes over a new record that is
+ * removed when it would be delivered, with group_filter_out. */
 #ifndef LOGD_GROUP_REMOVED_H
 #define LOGD_GROUP_REMOVED_H
 
@@ -11,6 +11,10 @@
  * The offsets that members acknowledge are added to `handled`, unless it is NULL. */
 void group_heed_removed(struct group *self, const struct offset_set *removed, bool is_queue,
                         struct offset_set *handled);
+/* Settle the removed messages that are in flight, except replayed ones. A member keeps those that
+ * its key's order, its transaction or its cumulative acknowledgement needs. A large group does that
+ * only now and then: returns when to call again, or UINT64_MAX. */
+uint64_t group_drop_removed(struct group *self, const struct offset_set *removed);
 /* How many of the unsettled offsets are removed, and are neither held, delayed nor replayed? */
 uint64_t group_count_removed(const struct group *self, const struct offset_set *removed);
 /* As group_trim, but removed records are no gap. `removed` must be the same on all replicas. */

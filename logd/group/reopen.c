@@ -1,5 +1,6 @@
-/* group_reopen: makes records pending again that counted as acknowledged only because an earlier
- * filter left them out. Must never settle a message that was pending, nor reopen a dead letter. */
+/* group_reopen: a group whose filter changes. Makes records pending again that counted as
+ * acknowledged only because an earlier filter left them out, and knows which messages are owed.
+ * Must never settle a message that was pending, nor reopen a dead letter. */
 
 #include "logd/group/private.h"
 
@@ -35,11 +36,21 @@ static uint64_t reopen_some(struct group *self, struct range run)
     return last;
 }
 
+/* For keyed groups, in which each delivered or replayed message has a counter. */
+static bool seek_would_forget(const struct group *self, uint64_t floor)
+{
+    return ranges_count(self->tries) != 0 || self->state.dead.dying.count != 0 ||
+           dead_list_from(&self->state.dead.dead, floor + 1) != NULL;
+}
+
 enum group_reopened group_reopen(struct group *self, struct ranges *offsets)
 {
     const struct dead_list *dying = &self->state.dead.dying;
     struct range run;
     group_start(self);
+    if (self->state.limits.is_push && ranges_lowest(offsets, &run) && run.first < self->cursor) {
+        ranges_set(offsets, run.first, self->cursor - 1, 0); /* its receiver must see no gaps */
+    }
     remove_letters(offsets, dying);
     remove_letters(offsets, &self->state.dead.dead);
     if (!ranges_lowest(offsets, &run)) {
@@ -48,10 +59,10 @@ enum group_reopened group_reopen(struct group *self, struct ranges *offsets)
     if (self->proposed != 0 || self->deaths.news.size != 0) {
         return GROUP_REOPEN_LATER; /* there may be dead letters that are in no list yet */
     }
-    if (self->state.limits.is_push ||
-        (self->keys != NULL && ranges_total(offsets) > group_window(self))) {
-        uint64_t first = min_u64(run.first, dying->count != 0 ? dying->items[0].first : run.first);
-        group_seek(self, min_u64(first - 1, group_state_floor(&self->state)));
+    uint64_t floor = min_u64(run.first - 1, group_state_floor(&self->state));
+    if (self->keys != NULL && ranges_total(offsets) > group_window(self) &&
+        !seek_would_forget(self, floor)) {
+        group_seek(self, floor);
         ranges_clear(offsets);
         return GROUP_REOPENED_BY_SEEK;
     }
@@ -60,4 +71,40 @@ enum group_reopened group_reopen(struct group *self, struct ranges *offsets)
     }
     group_members_changed(self);
     return ranges_count(offsets) == 0 ? GROUP_REOPENED : GROUP_REOPEN_LATER;
+}
+
+/* --- owed messages have counters: a pending record without one may only have been left out --- */
+
+static void give_counters(struct group *self, const struct ranges *map)
+{
+    RANGE_EACH (run, map) {
+        group_count_try(self, run.first, run.last, 0, 0);
+    }
+}
+
+void group_note_owed(struct group *self)
+{
+    if (self->state.limits.is_keyed) {
+        return;
+    }
+    group_start(self);
+    give_counters(self, self->ready);
+    MEMBER_EACH (self, member) {
+        give_counters(self, member->held);
+    }
+    RANGE_EACH (run, self->delayed) {
+        struct range tried;
+        if (!ranges_find(self->tries, run.first, &tried) || tried.last < run.last) {
+            group_count_try(self, run.first, run.last, 0, 0);
+            ranges_set(self->delayed_new, run.first, run.last, 0); /* a counter ends the delay */
+        }
+    }
+}
+
+bool group_is_owed(const struct group *self, uint64_t offset)
+{
+    struct range tried;
+    uint64_t until;
+    return (ranges_find(self->tries, offset, &tried) && tried.value != 0) ||
+           group_is_reopened(self, offset, offset, &until);
 }

@@ -139,12 +139,23 @@ static void add_behind(struct group *self, uint64_t offset, uint64_t hash)
 
 /* --- pending messages --- */
 
+static bool settle_if_done(struct group *self, uint64_t offset, uint64_t hash)
+{
+    if (ranges_clear_range(self->keys->said_done, offset, offset) == 0 ||
+        was_delivered(self, offset) || keys_find(self->keys, hash) != NULL) {
+        return false;
+    }
+    group_filter_out(self, offset, offset);
+    return true;
+}
+
 static void add_pending(struct group *self, struct group_scan *scan, uint64_t hash)
 {
     uint64_t offset = scan->at;
     struct range range;
     uint64_t until;
-    if (ranges_clear_range(self->keys->unread, offset, offset) == 0 || hash == GROUP_KEY_NONE) {
+    if (ranges_clear_range(self->keys->unread, offset, offset) == 0 ||
+        settle_if_done(self, offset, hash) || hash == GROUP_KEY_NONE) {
         return;
     }
     if (hash == GROUP_KEY_FILTERED) {
@@ -153,14 +164,22 @@ static void add_pending(struct group *self, struct group_scan *scan, uint64_t ha
         return;
     }
     struct key *key = keys_get(self, hash);
-    if (key->first != 0 && ranges_find(self->delayed, offset, &range) &&
-        ranges_find(self->ready, key->first, &range) &&
-        group_is_reopened(self, key->first, key->first, &until)) {
-        offset = keys_swap_first(self, key, offset); /* a replayed message waits for the delay */
+    bool is_delayed = ranges_find(self->delayed, offset, &range);
+    bool is_held = !is_delayed && !ranges_find(self->ready, offset, &range);
+    if (key->first != 0 && ranges_find(self->ready, key->first, &range) &&
+        (is_held || is_delayed) && group_is_reopened(self, key->first, key->first, &until)) {
+        is_held = false;
+        offset = keys_swap_first(self, key, offset); /* the one that was begun goes on */
     }
-    if (!keys_put(self, key, offset)) {
-        group_take_out(self, offset, offset);
+    if (keys_put(self, key, offset)) {
+        return;
     }
+    if (is_held) { /* the acknowledgement of the key's first message was lost */
+        MEMBER_EACH (self, member) {
+            member->is_stale |= ranges_find(member->held, offset, &range);
+        }
+    }
+    group_take_out(self, offset, offset);
 }
 
 /* --- new messages --- */

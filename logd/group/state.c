@@ -33,6 +33,7 @@ void group_state_release(struct group_state *self)
     group_dead_release(&self->dead);
     group_behind_release(&self->behind);
     key_filter_destroy(&self->filter);
+    group_holders_release(&self->holders);
     MEM_FREE(self->name);
 }
 
@@ -144,6 +145,7 @@ void group_state_seek(struct group_state *self, uint64_t floor)
     ranges_clear(self->acked);
     ranges_clear(self->attempts);
     ranges_clear(self->delayed);
+    group_holders_release(&self->holders);
     group_dead_seek(&self->dead, floor);
     group_behind_release(&self->behind);
     self->floor = floor;

@@ -1,7 +1,7 @@
 /* group_state: the replicated state of a consumer group: what is acknowledged, how often the other
  * messages were delivered, and until when they are delayed. It changes only when committed log
- * entries are applied, is the same on every replica and after every start, and knows neither
- * members nor the time. Stored in Berkeley DB as GroupState of common/wire/log.proto.
+ * entries are applied, is the same on every replica and after every start, and does not know
+ * the time. Stored in Berkeley DB as GroupState of common/wire/log.proto.
  *
  * An offset is acknowledged (up to the floor, or in `acked`) or pending. Pending offsets up to
  * `delivered` were delivered at least once, and wait if they are in `delayed`. A new counter means
@@ -15,6 +15,7 @@
 #include "logd/group/behind.h"
 #include "logd/group/dead.h"
 #include "logd/group/epoch.h"
+#include "logd/group/holders.h"
 #include "logd/group/limits.h"
 
 /* Valid offsets are 1 to this; anything else is a damaged entry. */
@@ -48,6 +49,7 @@ struct group_state {
     uint64_t key_seed;          /* these three as in GroupState */
     uint64_t copied_sum;
     struct buf incoming;
+    struct group_holders holders;
 };
 
 void group_state_init(struct group_state *self, uint64_t id);

@@ -55,6 +55,7 @@ void group_state_encode(const struct group_state *self, struct buf *out)
     group_behind_append(out, GROUP_STATE__BEHIND, self->behind.offsets);
     VIEW_WRITE(out, group_state, .note = buf_span(&self->note), .key_seed = self->key_seed,
                .copied_sum = self->copied_sum, .incoming = buf_span(&self->incoming));
+    group_holders_append(&self->holders, out, GROUP_STATE__HOLDERS);
 }
 
 /* --- reading --- */
@@ -136,7 +137,8 @@ static bool apply_changes(struct group_state *self, const struct entry_acks__of_
            apply_attempts(self, acks->attempts) && apply_delivered(self, acks->delivered) &&
            apply_delayed(self, acks->delayed) && group_dead_apply(self, acks) == 0 &&
            (!acks->has_epoch || group_epoch_apply(epoch, acks->epoch) == 0) &&
-           apply_behind(self, acks->behind);
+           apply_behind(self, acks->behind) &&
+           group_holders_apply(self != NULL ? &self->holders : NULL, acks->holders);
 }
 
 int group_state_check_acks(struct span of_group, uint64_t *ret_group_id)
@@ -185,14 +187,14 @@ int group_state_decode(struct group_state *self, struct span bytes)
     self->key_seed = state.key_seed;
     self->copied_sum = state.copied_sum;
     buf_append(&self->incoming, state.incoming);
-    bool is_valid = error == 0 && state.group_id != 0 && state.floor <= GROUP_OFFSET_MAX &&
-                    group_state_configure(self, state.name, state.spec) == 0 &&
-                    apply_ranges(self, state.acked, group_state_ack) &&
-                    apply_attempts(self, state.attempts) &&
-                    apply_delivered(self, state.delivered) && apply_delayed(self, state.delayed) &&
-                    group_dead_decode(&self->dead, &state) == 0 &&
-                    (!state.has_epoch || group_epoch_apply(&self->epoch, state.epoch) == 0) &&
-                    apply_behind(self, state.behind);
+    bool is_valid =
+        error == 0 && state.group_id != 0 && state.floor <= GROUP_OFFSET_MAX &&
+        group_state_configure(self, state.name, state.spec) == 0 &&
+        apply_ranges(self, state.acked, group_state_ack) && apply_attempts(self, state.attempts) &&
+        apply_delivered(self, state.delivered) && apply_delayed(self, state.delayed) &&
+        group_dead_decode(&self->dead, &state) == 0 &&
+        (!state.has_epoch || group_epoch_apply(&self->epoch, state.epoch) == 0) &&
+        apply_behind(self, state.behind) && group_holders_apply(&self->holders, state.holders);
     if (!is_valid) {
         group_state_release(self);
         return ERR_BAD_FORMAT;

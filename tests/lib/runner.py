@@ -160,6 +160,7 @@ def library_jobs(build: Path) -> list[Job]:
         "js/chromium": "scenarios chromium",
         "manual": "manual",
         "faults": "faults",
+        "jobs": "jobs c python node",
     }
     for language in "python", "js":
         parts |= {f"{language}/{part}": f"{part} {language}" for part in ("package", "install")}

@@ -3,6 +3,7 @@
 
     sdk_run.py BUILD_DIR scenarios LIBRARY [WORD]   the scenarios whose names contain the word
     sdk_run.py BUILD_DIR faults [LIBRARY...]        bad days of three nodes
+    sdk_run.py BUILD_DIR jobs LIBRARY...            long jobs while leaders and nodes change
     sdk_run.py BUILD_DIR package python|js          the package's own tests
     sdk_run.py BUILD_DIR install python|js          installs it in each way, and runs its example
     sdk_run.py BUILD_DIR manual [LANGUAGE...]       the examples of the manual
@@ -23,6 +24,7 @@ from pathlib import Path
 import sdk_packages
 from bad_days import BadDay, Programs
 from chromium_host import Page, Site
+from long_jobs import LongJobs, Team
 from scenarios import SCENARIOS, Scene
 from sdk_drivers import LIBRARIES, Driver, InPage, Process
 from sdk_nodes import running
@@ -105,6 +107,11 @@ class Run:
             start = time.monotonic()
             self.passed += 1
 
+    def jobs(self, libraries: list[str]) -> None:
+        """Run the tests of long jobs. They share the cluster, so the first failure ends them."""
+        teams = [Team(library, self.new_driver) for library in libraries]
+        all(self.check(name, test) for name, test in LongJobs(self.nodes, teams).tests())
+
     def manual(self, languages: list[str]) -> None:
         """Run the examples of the manual."""
         for page, language in itertools.product(library_examples.pages(), languages):
@@ -130,9 +137,11 @@ def main(build: Path, part: str, words: list[str]) -> int:
             return 0
         words = [word for word in words if word not in javascript]
     with ExitStack() as stack:
-        run = Run(build, stack, words, 3 if part == "faults" else 1)
+        run = Run(build, stack, words, 3 if part in ("faults", "jobs") else 1)
         if part == "faults":
             run.faults(words)
+        elif part == "jobs":
+            run.jobs(words)
         elif part == "manual":
             run.manual(words)
         elif part == "scenarios":

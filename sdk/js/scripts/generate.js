@@ -8,7 +8,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 const UNUSED = /^(cluster|access|verify|restore|settle|watch|events|lock|pending|dedup|dead_l)/;
 // These 64-bit fields are `bigint`. The others are counts, sizes and times, which fit a `number`.
 const BIG = new RegExp("offset$|epoch|identity|_kept$|"
-  + "^(first|last|floor|up_to|before|shipped|behind|member|producer|skips)$");
+  + "^(first|last|floor|up_to|before|shipped|behind|member|producer|skips|token)$");
 
 /** @param {string} path */
 const read = (path) => readFileSync(new URL(path, import.meta.url), "utf8");

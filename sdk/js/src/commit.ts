@@ -17,6 +17,8 @@ interface Owner {
   /** Sends earlier acknowledgements. Returns nothing unless the consumer is attached. */
   route(): { link: Link; channel: number; epoch?: bigint } | undefined;
   isStrict(): boolean;
+  /** It has no route now, but may keep its messages. */
+  isAway(): boolean;
   changed(): void;
   giveBack(messages: Message[], nack: wire.Nack): void;
   done(messages: Message[]): void;
@@ -113,6 +115,7 @@ export class Committer {
 
   readonly pump = (): void => {
     for (const commit of this.#queue) {
+      if (this.owner.isAway() && this.session.clock.now < commit.deadline) break;
       const route = this.owner.route();
       const { frameMax = 0, hello = {} } = route?.link ?? {};
       let error: RailgunError | undefined;

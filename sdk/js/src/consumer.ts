@@ -33,8 +33,9 @@ export function wireMode(mode: GroupMode | undefined): wire.GroupSpec {
 
 export interface ConsumerEvent {
   /**
-   * "up" and "down": it is attached, or no longer. "differs": the group has another mode or filter
-   * than you have asked for. The others: docs/reference/protocol.md.
+   * "up": it is attached. "down": it is not, and its messages come again.
+   * "differs": the group has another mode or filter than you have asked for.
+   * The others: docs/reference/protocol.md.
    */
   type: "up" | "down" | "differs" | Exclude<wire.GroupEvent["type"], undefined>;
   range?: wire.OffsetRange;
@@ -81,6 +82,8 @@ const RANGES_IN_FRAME = 1024;
 const TURN_MS = 250;
 /** In a group without `ackWaitMs`, messages wait so long for a program that takes none. */
 const STALL_MS = 30000;
+/** How long a consumer tries to return to its messages. */
+const AWAY_MS = 15000;
 const ALL = 1n << 64n;
 const byOffset = (a: Message, b: Message) => Number(a.offset - b.offset);
 
@@ -102,6 +105,12 @@ export class Consumer extends Channel<Message> {
   #epoch: bigint | undefined;
   #isActive = false;
   #comeback: wire.Comeback = {};
+  /** Names its member at the server, to which it can return. */
+  #token: bigint | undefined;
+  /** It is not attached, but may keep what the program has taken. "down" is not told yet. */
+  #away: { until: number; detail: string } | undefined;
+  /** The latest acknowledgements that were sent. They may be lost with the server. */
+  #done: Required<wire.OffsetRange>[] = [];
   /** Taken by the program, in this order, and not acknowledged yet; with the time of taking. */
   readonly #held = new Map<Message, number>();
   readonly #workMs: number;
@@ -172,6 +181,7 @@ export class Consumer extends Channel<Message> {
         return this.link && { link: this.link, channel: this.number, epoch: this.#epoch };
       },
       isStrict: () => this.#isStrict,
+      isAway: () => this.#away !== undefined,
       changed: () => this.changed(),
       giveBack: (messages, nack) => this.#nack(messages, nack),
       done: (messages) => {
@@ -286,9 +296,15 @@ export class Consumer extends Channel<Message> {
    */
   async drain(timeoutMs?: number): Promise<void> {
     const drainMs = positive("timeoutMs", timeoutMs, this.#spec.drainTimeoutMs || 30000);
+    if (this.#away) await this.#awaitReturn();
     this.finish({});
     await this.#beginDrain(drainMs);
     await this.close();
+  }
+
+  override async close(): Promise<void> {
+    if (this.#away && this.#acks.length + this.#nacks.length > 0) await this.#awaitReturn();
+    return super.close();
   }
 
   /** @internal Handlers that are running may still acknowledge. */
@@ -336,6 +352,7 @@ export class Consumer extends Channel<Message> {
     const ending = this.session.platform.ending?.();
     const isInOrder = ending === "stop" || this.#draining !== undefined
       || (this.#isInLoop && ending !== "error");
+    this.#checkAway();
     await this.#committer.flush();
     this.#isRewinding = false;
     this.#flush();
@@ -436,10 +453,10 @@ export class Consumer extends Channel<Message> {
       start: wireStart(this.#resume || options.start),
       onGap: this.#resume ? "first" : options.onGap,
       spec: hasSpec ? { ...wireMode(mode), filter } : undefined, strict: hasSpec && strict,
-      comeback: this.wasAttached ? this.#comeback : undefined,
+      comeback: this.wasAttached ? { ...this.#comeback, ...this.#claim() } : undefined,
       identity: this.#identity ??= this.session.platform.random() | 1n,
       credit: this.grantsCredit ? this.prefetch : undefined,
-      takesSkips: true, tellsBusy: true, priority, ephemeral, transactional,
+      takesSkips: true, tellsBusy: true, returns: true, priority, ephemeral, transactional,
     } };
   }
 
@@ -454,7 +471,17 @@ export class Consumer extends Channel<Message> {
     this.#streamId ??= ok.streamId?.slice();
     this.#group ??= ok.group;
     this.#resumeAfter(ok.floor ?? 0n);
-    notify(this.#options.onEvent, { type: "up" });
+    this.#token = ok.token;
+    if (!ok.kept) this.#done = [];
+    if (this.#away && ok.kept) {
+      this.#away = undefined;
+      this.session.clock.later(this.#flush);
+      this.session.clock.later(this.#committer.pump);
+      this.changed();
+    } else {
+      if (this.#away) this.#loseAll(this.#away.detail);
+      notify(this.#options.onEvent, { type: "up" });
+    }
     const detail = ok.differs?.length ? errorOf({ diff: ok.differs }).cause : "";
     if (detail && detail !== this.#differences) {
       const warning = `railgun: the group ${this.group} of ${this.#stream} differs: ${detail}`;
@@ -469,10 +496,49 @@ export class Consumer extends Channel<Message> {
     if (this.#epoch) {
       this.#comeback = { epoch: this.#isActive ? this.#epoch : 0n, planned: this.#isMoving };
     }
+    this.#draining = undefined;
+    this.#isMoving = this.#hasToldBusy = false;
+    const count = this.#claim().held.length;
+    if (this.#token && !this.end && !this.#isRewinding && error.code !== Code.STALE_DELIVERY
+      && count > 0 && count <= 2 * RANGES_IN_FRAME) {
+      this.#dropQueued(() => true);
+      this.#away = { until: this.session.clock.deadline(AWAY_MS), detail: error.cause };
+    } else {
+      this.#loseAll(error.cause);
+    }
+  }
+
+  /** What it says when it returns to its member: see logd/consumers/away.h. */
+  #claim() {
+    const unsent = [...this.#acks, ...this.#nacks.map(({ range }) => range)];
+    const held = [...rangesOf([...this.#held.keys()]), ...unsent];
+    return { token: this.#token, held, done: this.#done };
+  }
+
+  #loseAll(detail: string): void {
+    const done = this.#done;
     this.#takenBack(0n, ALL);
-    this.#epoch = this.#draining = undefined;
-    this.#isActive = this.#isMoving = this.#isRewinding = this.#hasToldBusy = false;
-    if (!this.end) notify(this.#options.onEvent, { type: "down", detail: error.cause });
+    this.#done = done;
+    this.#epoch = this.#away = undefined;
+    this.#isActive = this.#isRewinding = false;
+    this.changed();
+    if (!this.end) notify(this.#options.onEvent, { type: "down", detail });
+  }
+
+  /** An open attempt to attach names the messages, so its answer must decide. */
+  #checkAway(): void {
+    if (this.#away && this.number === 0
+      && (this.end || this.session.clock.now >= this.#away.until)) this.#loseAll(this.#away.detail);
+  }
+
+  /** Resolves when it has returned, or has given that up after the request timeout. */
+  async #awaitReturn(): Promise<void> {
+    const deadline = this.session.clock.deadline(this.session.timeoutMs);
+    while (this.#away) {
+      this.#away.until = Math.min(this.#away.until, deadline);
+      await this.change(TICK_MS);
+      this.#checkAway();
+    }
   }
 
   /** @internal */
@@ -506,7 +572,8 @@ export class Consumer extends Channel<Message> {
     this.changed();
   }
 
-  #event({ type, range, epoch, count, detail }: wire.GroupEvent): void {
+  #event({ type, range, epoch, count, detail, token }: wire.GroupEvent): void {
+    this.#token = token ?? this.#token;
     if (type === "active") this.#epoch = epoch;
     if (type === "active" || type === "standby") this.#isActive = type === "active";
     if (type === "seek") this.#seeks++;
@@ -541,6 +608,7 @@ export class Consumer extends Channel<Message> {
   /** What is not sent yet would now settle the next delivery. */
   #takenBack(first: bigint, last: bigint): void {
     this.#forget(({ offset }) => offset >= first && offset <= last);
+    this.#done = this.#done.flatMap((range) => outside(range, first, last));
     this.#acks = this.#acks.flatMap((range) => outside(range, first, last));
     this.#nacks = this.#nacks.flatMap((nack) =>
       outside(nack.range, first, last).map((range) => ({ ...nack, range })));
@@ -580,6 +648,7 @@ export class Consumer extends Channel<Message> {
     const now = performance.now();
     if (now > this.#hungAt) this.#identity = undefined;
     this.#hungAt = now + waitMs + 2 * (this.link?.hello.heartbeatMs ?? Infinity);
+    this.#checkAway();
     super.pump();
     this.#turn.tick();
     this.#committer.pump();
@@ -669,6 +738,8 @@ export class Consumer extends Channel<Message> {
       link.unconfirmed = true;
     };
     if (this.#resume) for (const { first, last } of this.#acks) this.#noteAcked(first, last);
+    for (const range of this.#acks) this.#done.push(range);
+    if (this.#done.length > RANGES_IN_FRAME) this.#done = this.#done.slice(-RANGES_IN_FRAME / 2);
     while (this.#acks.length > 0) send({ ranges: this.#acks.splice(0, RANGES_IN_FRAME) });
     this.#isRewinding ||= this.#isStrict && this.#nacks.length > 0;
     while (this.#nacks.length > 0) send({ nacks: this.#nacks.splice(0, RANGES_IN_FRAME) });
@@ -689,6 +760,7 @@ export class Consumer extends Channel<Message> {
 
   /** @internal Acknowledges, or nacks if there are options, and waits until that is durable. */
   async confirm(message: Message, options?: NackOptions): Promise<void> {
+    if (this.#away) await this.#awaitReturn();
     const { link, number: channel, session } = this;
     const { offset, state } = message;
     const seeks = this.#seeks, losses = this.#losses;

@@ -221,6 +221,7 @@ TEST_WITHIN(attempts_are_known_after_kill_9, 90)
                      RG_OK); /* the log entry of this ack includes the earlier acks */
     for (unsigned life = 0; life < 2; life++) {
         node_restart_logd(node, life == 1);
+        ck_assert_int_eq(rg_nack(consumer, 2, 3, 0, false), RG_OK);
         struct rg_record record = expect_offset(consumer, 2);
         ck_assert_uint_eq(record.attempt, 3 + life);
         ck_assert_uint_eq(record.failed, 1);

@@ -195,22 +195,23 @@ TEST_WITHIN(the_epoch_survives_a_killed_logd_and_a_removed_database, 90)
     (void) expect_event(two, EVENT(STANDBY));
     expect_run(one, 1, 1, 5);
     ck_assert_int_eq(raw_ack(one, CHANNEL, 2, 2, true), 0);
-    for (uint64_t epoch = 2; epoch <= 3; epoch++) {
+    for (uint64_t offset = 4; offset <= 5; offset++) {
         char path[4096];
         char command[4200];
         node_kill(node, NODE_LOGD);
-        if (epoch == 3) {
+        if (offset == 5) {
             (void) snprintf(command, sizeof command, "rm -r '%s'",
                             node_path(node, "data/logd/db", path));
             ck_assert_int_eq(system(command), 0);
         }
         node_run(node, NODE_LOGD);
-        (void) expect_event(one, EVENT(REWOUND));
-        /* The priorities are equal, so the same one becomes active. */
-        ck_assert_uint_eq(expect_event(one, EVENT(ACTIVE)), epoch);
         (void) expect_event(two, EVENT(STANDBY));
-        expect_run(one, epoch, 3, 5);
+        ck_assert_int_eq(raw_ack(one, CHANNEL, offset, offset, true), 0);
     }
+    /* It holds nothing now. The priorities are equal, so it becomes active again. */
+    node_restart(node, NODE_LOGD);
+    (void) expect_event(one, EVENT(REWOUND));
+    ck_assert_uint_eq(expect_event(one, EVENT(ACTIVE)), 2);
     expect_sound(node);
 }
 
@@ -239,8 +240,8 @@ TEST_WITHIN(a_killed_frontd_hands_over_and_nothing_counts_as_failed, 90)
     node_restart(node, NODE_FRONTD);
     struct raw *two CLOSED_BY(raw_close) = member_join(node, 100);
     struct raw_delivery delivery;
-    ck_assert_uint_eq(expect_event(two, EVENT(ACTIVE)), 2);
-    ck_assert(raw_deliver(two, CHANNEL, LONG, &delivery));
+    ck_assert(raw_deliver(two, CHANNEL, 3 * LONG, &delivery)); /* the first one stays away */
+    ck_assert_uint_eq(delivery.epoch, 2);
     ck_assert_uint_eq(delivery.base, 1);
     ck_assert_uint_eq(delivery.attempt, 2);
     ck_assert_uint_eq(delivery.failed, 0);

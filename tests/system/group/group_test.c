@@ -225,12 +225,8 @@ TEST_WITHIN(a_consumer_goes_on_over_a_restart_of_logd_on_the_same_connection, 60
     expect_run(one, 1, 10, 1);
     ck_assert_int_eq(raw_ack(one, CHANNEL, 1, 8, true), 0);
     node_restart(node, NODE_LOGD);
-    struct raw_delivery delivery;
-    ck_assert(raw_deliver(one, CHANNEL, LONG, &delivery));
-    ck_assert_uint_eq(delivery.base, 9);
+    ck_assert_int_eq(raw_ack(one, CHANNEL, 9, 9, true), 0);
     struct raw *publisher CLOSED_BY(raw_close) = raw_open(node);
     ck_assert_uint_eq(raw_publish(publisher, stream, "one more", &code), 11);
-    do {
-        ck_assert(raw_deliver(one, CHANNEL, LONG, &delivery));
-    } while (delivery.base + delivery.count <= 11);
+    expect_run(one, 11, 11, 1);
 }

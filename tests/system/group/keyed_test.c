@@ -309,8 +309,13 @@ TEST_WITH(shop, a_keyed_member_is_ended_when_its_messages_are_taken_back)
     node_expect(shop->node, "$A group seek orders workers --to first --yes workers", OK);
     expect_cancel(&raw, ERR_STALE_DELIVERY);
     raw = hold_first(shop);
+    /* this makes the delivery durable */
+    node_expect(shop->node, "$A group resume orders workers", OK);
     node_restart(shop->node, NODE_LOGD);
-    expect_cancel(&raw, ERR_NO_QUORUM);
+    ck_assert(WAIT_FOR(group_number(shop->node, "in_flight") == 1, LONG));
+    ck_assert_int_eq(raw_ack(raw, 1, 2, 2, true), ERR_STALE_DELIVERY); /* the channel is open */
+    release(shop);
+    expect_cancel(&raw, ERR_STALE_DELIVERY);
     raw = hold_first(shop);
     node_expect(shop->node, "$A group set orders workers ack_wait=50ms", OK);
     expect_cancel(&raw, ERR_STALE_DELIVERY);
@@ -450,7 +455,7 @@ TEST_WITHIN(all_messages_of_a_keyed_group_can_come_back_in_one_entry, 120)
 
 /* --- filters --- */
 
-TEST_WITH(shop, a_filter_leaves_records_out_and_a_new_one_also_applies_to_pending_messages)
+TEST_WITH(shop, a_filter_leaves_records_out_and_a_new_one_spares_delivered_messages)
 {
     open_with(shop, "--filter a,b --max-holes 1", "axbx-axb");
     (void) expect_offset(shop->consumer, 1);
@@ -474,6 +479,7 @@ TEST_WITH(shop, a_filter_leaves_records_out_and_a_new_one_also_applies_to_pendin
     node_restart(shop->node, NODE_LOGD);
     join(shop);
     ck_assert_uint_eq(expect_offset(shop->consumer, 1).attempt, 2);
+    (void) expect_offset(shop->consumer, 3);
     (void) expect_offset(shop->consumer, 6);
     ack(shop, 1, 6);
     ck_assert_uint_eq(group_number(shop->node, "floor"), 12);

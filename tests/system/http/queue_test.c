@@ -66,6 +66,9 @@ TEST_WITH(queue, an_acknowledgement_over_http_outlives_frontd_and_logd)
     EXPECT(&queue->worker, JOBS "ack", body, 200, "\"done\":2,\"already\":0");
     node_restart(queue->node, NODE_LOGD);
     EXPECT(&queue->worker, JOBS "ack", body, 200, "\"done\":0,\"already\":2");
+    EXPECT(&queue->worker, JOBS "fetch", "", 200, NONE);
+    EXPECT(&queue->worker, JOBS "nack", queue->receipts[1], 200, "\"done\":1");
+    node_restart(queue->node, NODE_LOGD);
     EXPECT(&queue->worker, JOBS "ack", queue->receipts[1], 409, "STALE_DELIVERY");
     take(queue, JOBS "fetch?limit=10&wait=20s", 1, "\"payload\": \"2\"");
     EXPECT(&queue->worker, JOBS "ack", queue->receipts[0], 200, "\"done\":1");
@@ -213,7 +216,7 @@ TEST_WITH(queue, wrong_requests_of_the_work_queue_are_refused)
     ck_assert_uint_eq(group_number(queue->node, "floor"), 0);
 }
 
-TEST_WITHIN(a_receipt_works_on_every_node_until_the_leader_is_lost, 90)
+TEST_WITHIN(a_receipt_works_on_every_node_also_after_the_leader_is_lost, 90)
 {
     struct cluster cluster;
     struct caller callers[3] = {0};
@@ -239,13 +242,10 @@ TEST_WITHIN(a_receipt_works_on_every_node_until_the_leader_is_lost, 90)
     EXPECT(&callers[leader], JOBS "ack", receipts[2], 200, "\"done\":1");
     cluster_crash(&cluster, leader);
 
-    ck_assert(WAIT_FOR(caller_ask(&callers[far], JOBS "fetch?limit=3&wait=20s", "") == 200, LONG));
-    caller_await(&callers[far], "\"payload\": \"2\"}], ");
-    ck_assert(!process_said(&callers[far].said, "\"payload\": \"1\""));
-    caller_text(&callers[far], "receipt", 0, receipts[2]);
-    EXPECT(&callers[near], JOBS "ack", receipts[1], 409, "STALE_DELIVERY");
+    ck_assert(WAIT_FOR(caller_ask(&callers[far], JOBS "fetch?limit=3", "") == 200, LONG));
+    caller_await(&callers[far], NONE);
+    EXPECT(&callers[near], JOBS "ack", receipts[1], 200, "\"done\":1");
     EXPECT(&callers[near], JOBS "ack", receipts[0], 200, "\"already\":1");
-    EXPECT(&callers[near], JOBS "ack", receipts[2], 200, "\"done\":1");
     for (int i = 0; i < 3; i++) {
         caller_release(&callers[i]);
     }

@@ -120,6 +120,20 @@ uint64_t stream_age_us(const struct stream *self, uint64_t ts_us)
     return 0;
 }
 
+bool stream_is_open(const struct stream *self); /* its header has the real struct stream */
+bool stream_is_open(const struct stream *self)
+{
+    (void) self;
+    return true;
+}
+
+bool logd_has_level(const struct logd *self, uint32_t level)
+{
+    (void) self;
+    (void) level;
+    return true;
+}
+
 bool stream_leads(const struct stream *self)
 {
     (void) self;

@@ -1,0 +1,170 @@
+/* ledger: see the header. Ranges come from clients and may contain any numbers. Must never count a
+ * message as acknowledged that was given back, taken back or delivered again. */
+#include "frontd/stream/ledger.h"
+
+#include "common/base/minmax.h"
+#include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/offset_set.h"
+
+enum { HELD_RANGES_MAX = 16384, DONE_RANGES_MAX = 1024 };
+
+#define EVENT(name) RAILGUN__GROUP_EVENT__TYPE__EVENT_##name
+
+static struct ranges *ranges_of(struct view_list list)
+{
+    struct ranges *ranges = ranges_new();
+    VIEW_EACH (offset_range, run, list) {
+        if (run.first <= run.last && run.last != UINT64_MAX) {
+            ranges_set(ranges, run.first, run.last, 0);
+        }
+    }
+    return ranges;
+}
+
+void ledger_init(struct ledger *self, const struct comeback_view *comeback)
+{
+    *self = (struct ledger){.held = ranges_of(comeback->held),
+                            .done = {ranges_new(), ranges_of(comeback->done)}};
+}
+
+void ledger_release(struct ledger *self)
+{
+    ranges_destroy(&self->held);
+    ranges_destroy(&self->done[0]);
+    ranges_destroy(&self->done[1]);
+}
+
+static void undo(struct ledger *self, uint64_t first, uint64_t last)
+{
+    ranges_clear_range(self->done[0], first, last);
+    ranges_clear_range(self->done[1], first, last);
+}
+
+/* Call it when `held` may have more ranges than before. */
+static void bound(struct ledger *self)
+{
+    struct range lowest;
+    while (ranges_count(self->held) > HELD_RANGES_MAX && ranges_lowest(self->held, &lowest)) {
+        self->forgotten += ranges_clear_range(self->held, lowest.first, lowest.last);
+    }
+}
+
+static void let_go(struct ledger *self, uint64_t first, uint64_t last)
+{
+    if (first <= last) {
+        uint64_t known = ranges_clear_range(self->held, first, last);
+        self->forgotten -= min_u64(self->forgotten, last - first + 1 - known);
+        bound(self);
+    }
+}
+
+void ledger_delivered(struct ledger *self, const struct hot_delivery *delivery)
+{
+    struct hot_runs runs = hot_runs_of(delivery);
+    for (struct hot_range run; hot_runs_next(&runs, &run);) {
+        undo(self, run.first, run.last);
+        ranges_set(self->held, run.first, run.last, 0);
+    }
+    bound(self);
+}
+
+static void acknowledge(struct ledger *self, uint64_t first, uint64_t last)
+{
+    struct range held;
+    for (uint64_t at = first;
+         at <= last && ranges_find_from(self->held, at, &held) && held.first <= last;
+         at = held.last + 1) {
+        ranges_set(self->done[0], max_u64(at, held.first), min_u64(last, held.last), 0);
+    }
+    let_go(self, first, last);
+    if (ranges_count(self->done[0]) >= DONE_RANGES_MAX) {
+        ranges_destroy(&self->done[1]);
+        self->done[1] = self->done[0];
+        self->done[0] = ranges_new();
+    }
+}
+
+static bool holds_some(const struct ledger *self, uint64_t first, uint64_t last)
+{
+    struct range held;
+    return first != 0 && first <= last && ranges_find_from(self->held, first, &held) &&
+           held.first <= last;
+}
+
+void ledger_ack(struct ledger *self, const struct ack_view *ack)
+{
+    struct hot_range run;
+    VIEW_EACH (nack, nack, ack->nacks) {
+        struct offset_range_view range = offset_range_view(nack.range);
+        let_go(self, range.first, range.last);
+        self->is_rewinding = self->is_strict;
+    }
+    for (struct view_list rest = ack->ranges; hot_range_next(&rest, &run);) {
+        bool covers_earlier =
+            self->is_strict && !self->is_transactional && holds_some(self, run.first, run.last);
+        if (self->is_rewinding) { /* logd may refuse it */
+            let_go(self, covers_earlier ? 1 : run.first, run.last);
+        } else if (run.first != 0) {
+            acknowledge(self, covers_earlier ? 1 : run.first, run.last);
+        }
+    }
+    if (!self->is_transactional && !self->is_rewinding) {
+        acknowledge(self, 1, ack->up_to);
+    }
+}
+
+void ledger_commit(struct ledger *self, struct view_list ranges)
+{
+    for (struct hot_range run; hot_range_next(&ranges, &run);) {
+        let_go(self, run.first, run.last);
+    }
+}
+
+void ledger_event(struct ledger *self, const struct group_event_view *event)
+{
+    struct offset_range_view range = offset_range_view(event->range);
+    if (event->type == EVENT(SEEK) || event->type == EVENT(STANDBY) ||
+        event->type == EVENT(ACTIVE)) {
+        ledger_clear(self);
+    } else if (event->type == EVENT(REWOUND)) {
+        ranges_clear_range(self->held, range.first, UINT64_MAX);
+        undo(self, range.first, UINT64_MAX);
+        self->is_rewinding = false;
+    } else if (event->type == EVENT(DEADLINE) && range.first <= range.last) {
+        let_go(self, range.first, range.last);
+        undo(self, range.first, range.last);
+    }
+}
+
+void ledger_drop_held(struct ledger *self)
+{
+    ranges_clear(self->held);
+    self->is_rewinding = false;
+    self->forgotten = 0;
+}
+
+void ledger_clear(struct ledger *self)
+{
+    ledger_drop_held(self);
+    undo(self, 0, UINT64_MAX);
+}
+
+bool ledger_is_sure(const struct ledger *self)
+{
+    return !self->is_rewinding && self->forgotten == 0;
+}
+
+static void append_all(struct buf *out, uint32_t number, const struct ranges *ranges)
+{
+    RANGE_EACH (run, ranges) {
+        range_append(out, number, run.first, run.last);
+    }
+}
+
+void ledger_append(const struct ledger *self, struct buf *out)
+{
+    append_all(out, COMEBACK__HELD, self->held);
+    append_all(out, COMEBACK__DONE, self->done[0]);
+    append_all(out, COMEBACK__DONE, self->done[1]);
+}

@@ -1,0 +1,133 @@
+/* Members that return to their messages, also when the log has lost its last entries. */
+#include "logd/consumers/away.h"
+
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
+#include "common/wire/log.view.h"
+#include "logd/consumers/body.h"
+#include "tests/lib/test.h"
+#include "tests/unit/logd/consumers/talk.h"
+
+enum { RETURN_MS = 10000, SHARED = 0, EXCLUSIVE = 1, KEYED = 2 };
+
+#define RANGE(field, from, to) WITH_MESSAGE(field, offset_range, .first = (from), .last = (to))
+
+static uint32_t mode;
+
+static void ask(struct bus_link *link, uint64_t credit, struct comeback_view comeback)
+{
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, log_attach, .consumer = 1, .group_id = FAKE_GROUP,
+               .group = span_of("workers"), WITH_MESSAGE(spec, group_spec, WITH(mode, mode)),
+               .takes_skips = true, .tells_busy = true, .credit_messages = credit,
+               .credit_bytes = 100 * credit * FAKE_RECORD, .return_ms = RETURN_MS,
+               .comeback_view = &comeback);
+    struct bus_message in =
+        fake_message(RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, 1024, buf_span(&meta), true);
+    fake.sent_seen = fake.sent_count;
+    aways_restore(fake.stream.groups);
+    fake_request(link, &in);
+    fake_turn();
+}
+
+/* Returns the token of a member with credit for three messages. */
+static uint64_t begin(uint32_t group_mode)
+{
+    mode = group_mode;
+    fake.stream.has_keys = true;
+    ask(&talk_front, 3, (struct comeback_view){0});
+    fake_settle();
+    return consume_ok_view(talk_expect_reply(0)).token;
+}
+
+static bool is_kept(struct comeback_view comeback)
+{
+    comeback.epoch = mode == EXCLUSIVE;
+    ask(&talk_front, 0, comeback);
+    return consume_ok_view(talk_expect_reply(0)).kept;
+}
+
+static uint64_t held_by(struct bus_link *link)
+{
+    fake_settle();
+    fake.sent_seen = fake.sent_count;
+    return ranges_total(talk_member(link, 1)->share.held);
+}
+
+static void return_after_crash(uint32_t group_mode, bool is_logged)
+{
+    uint64_t token = begin(group_mode);
+    size_t entries = fake.log_count;
+    talk_publish(3);
+    ck_assert_uint_eq(held_by(&talk_front), 3);
+    fake_restart(is_logged ? fake.log_count : entries);
+    ask(&talk_other, 10, (struct comeback_view){0});
+    ck_assert(
+        is_kept((struct comeback_view){.token = token, RANGE(done, 1, 1), RANGE(held, 2, 2)}));
+    ck_assert_uint_eq(held_by(&talk_front), 1);
+    ck_assert_uint_eq(held_by(&talk_other), mode != EXCLUSIVE);
+    ck_assert_uint_eq(talk_info(GROUP_INFO__FLOOR), 1);
+    ck_assert_uint_eq(fake_counter("railgun_group_check_errors_total"), 0);
+}
+
+TEST(a_member_returns_to_its_messages_also_if_the_log_lacks_their_delivery)
+{
+    for (uint32_t i = 0; i < 6; i++) {
+        return_after_crash(i / 2, i % 2 == 0);
+        fake_stop();
+        fake = (struct fake){0};
+        fake_start();
+    }
+}
+
+TEST(a_member_that_stays_away_loses_its_messages_and_its_token)
+{
+    uint64_t token = begin(KEYED);
+    talk_publish(3);
+    fake_settle();
+    groups_link_down(fake.stream.groups, &talk_front);
+    ask(&talk_other, 10, (struct comeback_view){0});
+    ck_assert_uint_eq(ranges_total(talk_member(&talk_other, 1)->share.held), 0);
+    fake.now_ms += RETURN_MS;
+    ck_assert_uint_eq(held_by(&talk_other), 3);
+    ck_assert(!is_kept((struct comeback_view){.token = token, RANGE(held, 1, 3)}));
+}
+
+TEST(acknowledgements_from_before_a_seek_do_not_count_after_it)
+{
+    uint64_t token = begin(SHARED);
+    struct hosted *hosted = groups_find(fake.stream.groups, FAKE_GROUP);
+    talk_publish(3);
+    fake_settle();
+    group_seek(hosted->group, 0);
+    aways_tell_seek(fake.stream.groups, hosted);
+    talk_credit(&talk_front, 1, 3, 0);
+    fake_settle();
+    fake_restart(fake.log_count);
+    ck_assert(!is_kept((struct comeback_view){.token = token, RANGE(done, 1, 3)}));
+    ck_assert_uint_eq(held_by(&talk_front), 0);
+    ck_assert_uint_eq(talk_info(GROUP_INFO__FLOOR), 0);
+}
+
+TEST(in_strict_order_nobody_keeps_a_message_after_one_that_comes_again)
+{
+    uint64_t token = begin(EXCLUSIVE);
+    talk_publish(3);
+    fake_settle();
+    fake_restart(fake.log_count);
+    ck_assert(!is_kept((struct comeback_view){.token = token, RANGE(held, 2, 3)}));
+}
+
+TEST(a_returning_member_settles_nothing_that_came_after_the_last_leader)
+{
+    uint64_t token = begin(SHARED);
+    talk_publish(3);
+    fake_settle();
+    fake_restart(fake.log_count);
+    aways_restore(fake.stream.groups);
+    talk_publish(3);
+    ck_assert(is_kept((struct comeback_view){
+        .token = token, RANGE(done, 1, GROUP_OFFSET_MAX), RANGE(held, 9, UINT64_MAX)}));
+    ck_assert_uint_eq(held_by(&talk_front), 0);
+    ck_assert_uint_eq(talk_info(GROUP_INFO__FLOOR), 3);
+}
