@@ -438,7 +438,7 @@ static void catalog_take_group(struct catalog_client *self, struct span bytes, u
         /* Otherwise the creation may have been answered, and records published, meanwhile. */
         bool is_news = !self->progress->in_snapshot &&
                        revision > self->progress->revision_watched &&
-                       logd_date_of_us(self->logd, logd_wait_ms(self->logd)) <
+                       stream_date_of_us(stream, stream_wait_ms(stream)) <
                            group.created_us + FRESHNESS_GRACE_MS * UINT64_C(1000);
         groups_created(stream->groups, group.group_id, group.created_us, is_news);
     }
