@@ -72,7 +72,7 @@ static int propose_state(struct stream *stream, struct span bytes, const char **
 {
     struct source_state_view state = source_state_view(bytes);
     uint64_t index;
-    int error = state.first_offset > INT64_MAX
+    int error = state.first_offset > RESTORE_OFFSET_MAX
                     ? ERR_BAD_REQUEST
                     : groups_copy(stream->groups, state.groups, &index, ret_detail);
     error = error == 0 ? restore_propose_removed(stream, state.removed) : error;

@@ -63,7 +63,8 @@ static int part_check(const struct groups *self, const struct group_state *state
     if (group_copied_join(state, &part, &whole) != 0) {
         return ERR_BAD_REQUEST;
     }
-    bool is_ahead = whole.delivered >= self->stream->next_proposed;
+    /* Epochs must never wrap round: readers of the log refuse the epoch 0. */
+    bool is_ahead = whole.delivered >= self->stream->next_proposed || whole.epoch.epoch > INT64_MAX;
     group_state_release(&whole);
     return is_ahead ? ERR_BAD_REQUEST : 0;
 }

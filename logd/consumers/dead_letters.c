@@ -51,7 +51,7 @@ static void letters_list(struct groups *self, struct hosted *hosted, uint64_t af
     const struct group_dead *dead = &group_replicated(hosted->group)->dead;
     uint64_t at = after + 1;
     uint64_t count = 0;
-    while (after < GROUP_OFFSET_MAX) {
+    while (after < INT64_MAX) {
         const struct dead_letters *dying = dead_list_from(&dead->dying, at);
         const struct dead_letters *moved = dead_list_from(&dead->dead, at);
         bool is_dead = moved != NULL && (dying == NULL || moved->first < dying->first);
@@ -92,7 +92,7 @@ static void list_answer(struct groups *self, struct hosted *hosted,
 static uint64_t change_range(struct hosted *hosted, uint64_t op, uint64_t first, uint64_t last)
 {
     const struct dead_list *dead = &group_replicated(hosted->group)->dead.dead;
-    last = last < GROUP_OFFSET_MAX ? last : GROUP_OFFSET_MAX;
+    last = last < INT64_MAX ? last : INT64_MAX;
     uint64_t count = first <= last ? dead_list_count_in(dead, first, last) : 0;
     if (count > 0 && op == RAILGUN__DEAD_LETTERS__OP__REPLAY) {
         group_note_replayed(hosted->group, first, last);
@@ -105,7 +105,7 @@ static uint64_t change_range(struct hosted *hosted, uint64_t op, uint64_t first,
 static uint64_t change_all(struct hosted *hosted, const struct dead_letters_view *ask, uint64_t op)
 {
     if (ask->all) {
-        return change_range(hosted, op, 1, GROUP_OFFSET_MAX);
+        return change_range(hosted, op, 1, INT64_MAX);
     }
     uint64_t changed = 0;
     VIEW_EACH (offset_range, range, ask->ranges) {

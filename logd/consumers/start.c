@@ -3,7 +3,6 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.view.h"
-#include "logd/group/state.h"
 
 int start_read(struct span bytes, struct start *ret_start)
 {
@@ -26,7 +25,7 @@ int start_of_spec(struct span spec, struct start *ret_start)
 static int offset_resolve(const struct start *self, enum start_gap on_gap, uint64_t first,
                           uint64_t next, uint64_t *ret_floor)
 {
-    if (self->offset == 0 || self->offset > GROUP_OFFSET_MAX) {
+    if (self->offset == 0 || self->offset > INT64_MAX) {
         return ERR_BAD_REQUEST;
     }
     if (self->offset > next && !self->allow_future) {

@@ -6,7 +6,7 @@
 #include "common/wire/client.view.h"
 
 /* The log group of a dead-letter stream that this cluster lacks. No stream has it. */
-#define DLQ_MISSING GROUP_OFFSET_MAX
+#define DLQ_MISSING (UINT64_MAX / 2)
 
 bool group_copied_follows(const struct group_state *self, const struct copied_group_view *part)
 {

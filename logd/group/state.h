@@ -18,8 +18,9 @@
 #include "logd/group/holders.h"
 #include "logd/group/limits.h"
 
-/* Valid offsets are 1 to this; anything else is a damaged entry. */
-#define GROUP_OFFSET_MAX (UINT64_MAX / 2)
+/* Valid offsets are 1 to this; anything else is a damaged entry. Requests may name offsets only up
+ * to INT64_MAX, but earlier releases let a stream begin there, and grow. */
+#define GROUP_OFFSET_MAX (UINT64_C(3) << 62)
 
 /* How often a message was delivered, and how often it failed. Messages up to `delivered` without
  * counters were delivered once; in a keyed group, never. */

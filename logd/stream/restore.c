@@ -63,8 +63,8 @@ static int restore_read(struct span request, struct restoring *ret_restoring,
         ret_refusal->stream_id = stream_id(self->stream);
         error = ERR_STREAM_CHANGED;
     }
-    if (error == 0 && (self->ask.base_offset == 0 || self->ask.base_offset > INT64_MAX)) {
-        ret_refusal->detail = "base_offset: offsets begin with 1";
+    if (error == 0 && (self->ask.base_offset == 0 || self->ask.base_offset > RESTORE_OFFSET_MAX)) {
+        ret_refusal->detail = "base_offset: from 1 to 2^62";
         error = ERR_BAD_REQUEST;
     }
     if (error == 0 && (self->ask.skips.count != 0 || self->ask.has_removed) &&
@@ -120,7 +120,7 @@ static int propose_blank(struct restoring *self)
 {
     struct stream *stream = self->stream;
     uint32_t count = (uint32_t) min_u64(self->skip, CHUNK_BLANK_MAX);
-    if (count == 0 || stream->next_proposed + count > INT64_MAX) {
+    if (count == 0 || stream->next_proposed + count > RESTORE_OFFSET_MAX) {
         return count == 0 ? 0 : ERR_BAD_REQUEST;
     }
     int error = replica_propose(stream->replica, LOG_KIND_BLANK, stream->next_proposed, count,
@@ -197,7 +197,7 @@ static int propose_stored(struct restoring *self)
     uint64_t ts_us = chunk.last_ts_us;
     bool is_good = chunk.head.size == stored.head.size && chunk.data == stored.head.size &&
                    uuid_equal(&chunk.stream, &stream->id) && end > self->ask.base_offset &&
-                   end <= INT64_MAX;
+                   end <= RESTORE_OFFSET_MAX;
     chunk_close(&chunk);
     if (!is_good) {
         return ERR_BAD_REQUEST;

@@ -11,6 +11,10 @@ struct answer_error;
 struct journal_entry;
 struct stream;
 
+/* A restore or a mirror may move a stream to an offset up to this one. Some readers of the log
+ * refuse offsets above INT64_MAX, so later publishes must never get there. */
+#define RESTORE_OFFSET_MAX (UINT64_C(1) << 62)
+
 /* Handle BUS_LOG_RESTORE. Answers when the records are durable. */
 void restore_handle(const struct request *request);
 /* Its steps, which a Copy shares. They return 0 or the error for the sender. Propose an encoded

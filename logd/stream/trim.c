@@ -6,6 +6,7 @@
 #include "logd/chunk/chunks.h"
 #include "logd/base/events.h"
 #include "logd/ids/ids.h"
+#include "logd/group/state.h"
 #include "logd/stream/body.h"
 #include "logd/stream/ends.h"
 #include "logd/stream/table.h"
@@ -41,7 +42,8 @@ int trim_propose(struct stream *stream, const struct entry_trim_view *trim, uint
 static int trim_read(struct span payload, struct entry_trim_view *ret_trim)
 {
     int error = entry_trim_view_read(payload, ret_trim);
-    bool is_good = error == 0 && ret_trim->first_offset != 0 && ret_trim->first_offset <= INT64_MAX;
+    bool is_good =
+        error == 0 && ret_trim->first_offset != 0 && ret_trim->first_offset <= GROUP_OFFSET_MAX;
     return is_good ? 0 : ERR_BAD_FORMAT;
 }
 

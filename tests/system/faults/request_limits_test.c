@@ -145,6 +145,23 @@ static bool needs_consumer(const struct trial *self)
     return is_in(" ack extend credit pull cancel txn ", self->request->name);
 }
 
+/* What a restore or a copier has stored must also do for the entries that follow. */
+static void open_and_use(struct trial *self)
+{
+    struct raw *client CLOSED_BY(raw_close) = raw_open(self->node);
+    Railgun__StreamSpec spec = {MESSAGE(stream_spec),
+                                .has_restoring = self->request->id == FRAME__RESTORE,
+                                .copy_of = self->request->id == FRAME__COPY ? borrowed("") : NULL};
+    Railgun__Purge purge = {MESSAGE(purge), .stream = self->stream};
+    struct raw_frame answer;
+    int code = 0;
+    raw_ensure_specs(client, self->stream, &spec, NULL, NULL);
+    ck_assert(WAIT_FOR(raw_publish(client, self->stream, "x", &code) != 0, LONG));
+    ck_assert(raw_send(client, 0, CORR, FRAME__PURGE, &purge.base));
+    raw_expect(client, FRAME__PURGE_OK, &answer);
+    raw_close(&self->client);
+}
+
 /* Connect, and make a new stream on which the request has an effect. */
 static void prepare(struct trial *self)
 {
@@ -167,6 +184,8 @@ static void prepare(struct trial *self)
     raw_ensure_specs(self->client, self->stream, &spec, "g", &group);
     if (!spec.restoring && spec.copy_of == NULL) {
         ck_assert_uint_eq(raw_publish(self->client, self->stream, "x", &code), 1);
+    } else { /* a write to another stream returns after this one's first entry is applied */
+        ck_assert_uint_ne(raw_publish(self->client, "dead", "x", &code), 0);
     }
     if (needs_consumer(self)) {
         raw_consume(self->client, CHANNEL, self->stream, "g", 1);
@@ -201,6 +220,9 @@ static void send_at(struct trial *self, enum limit limit, uint64_t value)
     ck_assert(test_in_time(got != RAW_NOTHING));
     if (got == RAW_CLOSED) {
         raw_close(&self->client);
+    }
+    if (is_in(" restore copy ", self->request->name)) {
+        open_and_use(self);
     }
     for (int daemon = 0, status; daemon < NODE_DAEMONS; daemon++) {
         ck_assert_msg(!node_wait_end(self->node, (enum node_daemon) daemon, 0, &status),

@@ -359,7 +359,7 @@ TEST(copied_group_finds_dead_letter_streams_by_name)
                                     (struct copied_group_view){.dlqs_view = &dlq}),
                          1);
         ck_assert_uint_eq(group()->dead.dead.items[0].dlq_log_group,
-                          i == 0 ? GROUP_OFFSET_MAX : RIG_DEAD);
+                          i == 0 ? UINT64_MAX / 2 : RIG_DEAD);
     }
 }
 
