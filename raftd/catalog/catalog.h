@@ -156,6 +156,9 @@ struct catalog_steps {
  * empty one counts as refused. Afterwards the catalogue is as before. Returns 0 (release the steps)
  * or ERR_BAD_FORMAT. */
 int catalog_try_steps(struct catalog *self, struct span message, struct catalog_steps *ret_steps);
+/* Append a CatalogSteps as the field `steps` of a command has it: compressed, because the commands
+ * repeat names and nodes. Returns 0 or ERR_TOO_LARGE. */
+int catalog_steps_compress(struct span message, struct buf *out);
 bool catalog_steps_are_refused(const struct catalog_steps *self);
 void catalog_steps_release(struct catalog_steps *self);
 

@@ -135,7 +135,7 @@ struct catalog_time {
 /* Commands. Each returns 0 with its outcome, or ERR_BAD_FORMAT. */
 int catalog_apply_ensure(struct catalog *self, const Railgun__CatalogCommand *command,
                          struct ensure_decision *ret_decision);
-int catalog_apply_steps(struct catalog *self, struct span message, uint64_t now_us,
+int catalog_apply_steps(struct catalog *self, struct span compressed, uint64_t now_us,
                         struct catalog_steps *ret_steps);
 int catalog_apply_delete(struct catalog *self, const Railgun__CatalogDelete *message,
                          const struct catalog_time *time, struct catalog_outcome *outcome);

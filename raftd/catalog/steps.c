@@ -3,11 +3,15 @@
  * of a trial's changes, and it must leave nothing behind: only the leader makes some trials. */
 #include "raftd/catalog/private.h"
 
+#include <zstd.h>
+
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/scan.h"
+
+enum { STEPS_BYTES_MAX = 64 << 20 };
 
 /* --- undoing --- */
 
@@ -155,9 +159,28 @@ int catalog_try_steps(struct catalog *self, struct span message, struct catalog_
     return try_at(self, message, 0, ret_steps);
 }
 
-int catalog_apply_steps(struct catalog *self, struct span message, uint64_t now_us,
+int catalog_steps_compress(struct span message, struct buf *out)
+{
+    size_t room = ZSTD_compressBound(message.size);
+    size_t size = ZSTD_compress(buf_reserve(out, room), room, message.data, message.size, 1);
+    if (message.size > STEPS_BYTES_MAX || ZSTD_isError(size)) {
+        return ERR_TOO_LARGE;
+    }
+    buf_advance(out, size);
+    return 0;
+}
+
+int catalog_apply_steps(struct catalog *self, struct span compressed, uint64_t now_us,
                         struct catalog_steps *ret_steps)
 {
+    LOCAL_SECRET(plain);
+    size_t size = ZSTD_getFrameContentSize(compressed.data, compressed.size); /* errors are huge */
+    if (size > STEPS_BYTES_MAX || ZSTD_decompress(buf_reserve(&plain, size), size, compressed.data,
+                                                  compressed.size) != size) {
+        return ERR_BAD_FORMAT;
+    }
+    buf_advance(&plain, size);
+    struct span message = buf_span(&plain);
     int error = try_at(self, message, now_us, ret_steps);
     if (error == 0 && !catalog_steps_are_refused(ret_steps)) {
         catalog_steps_release(ret_steps);

@@ -127,13 +127,16 @@ int handle_ensure_all(struct raftd *self, struct call *call)
     struct parts parts = parts_read(self, request.namespace_, all.ensures);
     struct catalog_steps steps = {0};
     LOCAL_SECRET(message);
+    LOCAL_SECRET(field);
     int error = raftd_try_steps(self, parts_write(&parts, &message), &steps);
     bool changes =
         error == 0 && parts_prepare(self, &parts, &steps) && !catalog_steps_are_refused(&steps);
     bool has_level = catalog_level(raftd_catalog(self)) >= CLUSTER_LEVEL_SIZES;
     if (error != 0) {
         error = ERR_BAD_REQUEST;
-    } else if (changes && has_level && !raftd_log_takes(self, parts_write(&parts, &message).size)) {
+    } else if (changes && has_level &&
+               (catalog_steps_compress(parts_write(&parts, &message), &field) != 0 ||
+                !raftd_log_takes(self, field.size))) {
         error = call_refuse(
             call, ERR_TOO_LARGE,
             "together, the changes take more than half of raftd's journal.file_bytes: split them");
@@ -143,7 +146,7 @@ int handle_ensure_all(struct raftd *self, struct call *call)
         error = call_refuse(call, ERR_UNSUPPORTED,
                             "several changes at once need level 5: run `adminctl cluster upgrade`");
     } else {
-        raftd_propose(self, RAFTD_COMMAND(WITH(steps, binary_of(message.data, message.size))),
+        raftd_propose(self, RAFTD_COMMAND(WITH(steps, binary_of(field.data, field.size))),
                       call->ticket, span_of("/steps"));
     }
     catalog_steps_release(&steps);

@@ -93,15 +93,42 @@ TEST_WITHIN(of_files_that_exclude_each_other_one_is_applied_on_all_nodes, 240)
     cluster_close(&cluster);
 }
 
-TEST_WITHIN(a_file_with_the_most_objects_is_applied, 240)
+TEST_WITHIN(a_file_with_the_most_objects_and_bytes_is_applied, 240)
 {
-    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct node *node CLOSED_BY(node_down) = NODE_UP("frontd timeouts.request=2m");
     node_expect(node,
                 "echo \"streams = ({name = \\\"s\\\"; groups = ("
-                "$(seq -s, -f '{name = \"g%g\";}' 9999));});\" > $D/plan;"
-                "[ $($A stream ensure -f $D/plan | grep -c ^created) = 10000 ]",
+                "$(seq -s, -f '{name = \"g%g\"; description = \"'$(printf %0380d)'\";}' "
+                "9999));});\" > $D/plan;"
+                "[ $($A --timeout 2m stream ensure -f $D/plan | grep -c ^created) = 10000 ]",
                 OK);
     node_kill_all(node);
     node_start_all(node);
-    node_expect(node, "[ $($A stream ensure -f $D/plan | grep -c ^unchanged) = 10000 ]", OK);
+    node_expect(node,
+                "[ $($A --timeout 2m stream ensure -f $D/plan | grep -c ^unchanged) = 10000 ]", OK);
+}
+
+/* They take 74 MB: more than a message between other daemons may have. */
+TEST_WITHIN(a_node_joins_a_cluster_whose_stream_has_many_large_groups, 400)
+{
+    struct cluster cluster;
+    char token[CLUSTER_TOKEN_SIZE];
+    cluster_open(&cluster, 2);
+    ck_assert_int_eq(cluster_up(&cluster, 0, NULL), 0);
+    for (int first = 0; first < 9000; first += 500) {
+        ck_assert_int_eq(
+            cluster_shell(
+                &cluster, 0,
+                "echo \"streams = ({name = \\\"s\\\"; groups = ($(seq -s, -f "
+                "'{name = \"g%%g\"; labels = \"a='$(printf %%08100d)'\";}' %d %d));});\" |"
+                "$A stream ensure -f - > /dev/null",
+                first, first + 499),
+            0);
+    }
+    ck_assert_int_eq(cluster_shell(&cluster, 0, "$A stream set s description=changed"), 0);
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A stream info s | grep changed") == 0, 60));
+    cluster_token(&cluster, 0, token);
+    ck_assert_int_eq(cluster_up(&cluster, 1, token), 0);
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 1, "$A group info s g8999") == 0, 120));
+    cluster_close(&cluster);
 }

@@ -79,7 +79,9 @@ static bool try_and_apply(struct prng *prng, struct catalog *catalog, struct cat
     catalog_steps_release(&steps);
     ck_assert(digest(catalog) == digest(model) && *changes == 0);
 
-    VIEW_WRITE(&command, catalog_command, .steps = buf_span(&message));
+    size_t field = pb_begin(&command, CATALOG_COMMAND__STEPS);
+    ck_assert_int_eq(catalog_steps_compress(buf_span(&message), &command), 0);
+    pb_end(&command, field);
     ck_assert_int_eq(apply(catalog, &command), 0);
     struct view_list rest = catalog_steps_view(buf_span(&message)).commands;
     for (struct span one; !is_refused && view_next_bytes(&rest, &one);) {
