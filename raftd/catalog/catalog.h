@@ -113,6 +113,10 @@ bool catalog_is_on_hold(const struct catalog *self);
 /* Never returns NULL. */
 const struct users *catalog_users(const struct catalog *self);
 
+/* The version and the settings of the object that an Ensure names; 0 and NULL: there is none. */
+uint64_t catalog_stored(const struct catalog *self, struct span namespace_,
+                        const Railgun__Ensure *ensure, const struct spec **ret_spec);
+
 /* What this request would do now. The caller releases the decision. */
 void catalog_decide(const struct catalog *self, const struct ensure_request *request,
                     struct ensure_decision *ret_decision);

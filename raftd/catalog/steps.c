@@ -63,20 +63,23 @@ static void undo_trial(struct catalog *trial, const struct catalog *self)
 
 /* --- running --- */
 
-static uint64_t stored_version(const struct catalog *self, struct span namespace_,
-                               const Railgun__Ensure *ensure)
+uint64_t catalog_stored(const struct catalog *self, struct span namespace_,
+                        const Railgun__Ensure *ensure, const struct spec **ret_spec)
 {
     struct span name = span_or_empty(ensure->name);
     if (ensure->kind == RAILGUN__KIND__KIND_EXCHANGE) {
         const struct catalog_exchange *exchange = catalog_exchange_of(self, namespace_, name);
+        *ret_spec = exchange != NULL ? &exchange->spec : NULL;
         return exchange != NULL ? exchange->version : 0;
     }
     const struct catalog_stream *stream = catalog_stream_of(self, namespace_, name);
     if (stream == NULL || ensure->kind == RAILGUN__KIND__KIND_STREAM) {
+        *ret_spec = stream != NULL ? &stream->spec : NULL;
         return stream != NULL ? stream->version : 0;
     }
     const struct catalog_group *group =
         catalog_group_of(self, stream, span_or_empty(ensure->group));
+    *ret_spec = group != NULL ? &group->spec : NULL;
     return group != NULL ? group->version : 0;
 }
 
@@ -105,7 +108,8 @@ static int run_step(struct catalog *self, struct span namespace_, struct span by
         return ERR_BAD_FORMAT;
     }
     command->now_us = now_us;
-    step->version_before = stored_version(self, namespace_, command->ensure->ensure);
+    const struct spec *stored;
+    step->version_before = catalog_stored(self, namespace_, command->ensure->ensure, &stored);
     int error = catalog_apply_ensure(self, command, &step->decision);
     if (step->decision.result == ENSURE_STALE_VERSION && !command->ensure->ensure->has_version) {
         compare_with_stored(&step->decision);
