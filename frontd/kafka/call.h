@@ -84,6 +84,9 @@ void kafka_then(struct kafka_call *call, kafka_step_fn *next);
 /* Like kafka_then, but first wait for all changes that the catalogue's leader has now. If that
  * fails, call->is_catalog_confirmed is false: what this node does not know may exist. */
 void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next);
+/* The same for requests that only show the catalogue. It also asks on a single node, where another
+ * daemon may have told the client of a change first. It does not wait for a raftd that is stuck. */
+void kafka_refresh_catalog(struct kafka_call *call, kafka_step_fn *next);
 /* call->out is complete. The call is freed later in this turn: do not keep it. */
 void kafka_reply(struct kafka_call *call);
 

@@ -2,6 +2,7 @@
  * to_raftd_is_fresh, it never takes silence for a yes. */
 #include "frontd/kafka/private.h"
 
+#include "common/daemon/freshness.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 
@@ -33,12 +34,10 @@ static void confirm_answered(struct request *request, enum bus_outcome outcome,
     to_raftd_when(request->frontd->raftd, request, catalog_watch_ok_view(reply->meta).revision);
 }
 
-void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next)
+static void confirm_ask(struct kafka_call *call)
 {
     struct frontd *frontd = call->frontd;
-    call->is_catalog_confirmed = !kafka_is_in_cluster(frontd);
-    kafka_then(call, next);
-    if (!call->is_catalog_confirmed && open_call_of(call)->client->login == LOGIN_ASKED &&
+    if (open_call_of(call)->client->login == LOGIN_ASKED &&
         upstream_link(to_raftd_upstream(frontd->raftd)) != NULL &&
         to_raftd_has_room(frontd->raftd)) {
         struct request *request = open_call_of(call)->confirming =
@@ -46,5 +45,22 @@ void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next)
         request->ud = open_call_of(call);
         to_raftd_ask(frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION,
                      (struct span){0});
+    }
+}
+
+void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next)
+{
+    call->is_catalog_confirmed = !kafka_is_in_cluster(call->frontd);
+    kafka_then(call, next);
+    if (!call->is_catalog_confirmed) {
+        confirm_ask(call);
+    }
+}
+
+void kafka_refresh_catalog(struct kafka_call *call, kafka_step_fn *next)
+{
+    kafka_then(call, next);
+    if (!freshness_is_stuck(call->frontd->freshness)) {
+        confirm_ask(call);
     }
 }

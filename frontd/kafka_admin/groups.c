@@ -290,7 +290,7 @@ static bool filter_has(struct kafka_in *in, int16_t since, const char *word)
     return has;
 }
 
-void admin_list_groups(struct kafka_call *call)
+static void list_groups(struct kafka_call *call)
 {
     const struct kafka_in filters = call->in;
     (void) filter_has(&call->in, 4, ""); /* are the states and the types well-formed? */
@@ -320,6 +320,11 @@ void admin_list_groups(struct kafka_call *call)
     kafka_end_array(&call->out, begin, count);
     hash_destroy(&known);
     kafka_reply(call);
+}
+
+void admin_list_groups(struct kafka_call *call)
+{
+    kafka_refresh_catalog(call, list_groups);
 }
 
 static void members_write(struct kafka_out *out, const struct kafka_group *group)
@@ -383,14 +388,24 @@ static void describe(struct kafka_call *call, bool is_classic)
     kafka_reply(call);
 }
 
-void admin_describe_groups(struct kafka_call *call)
+static void describe_classic(struct kafka_call *call)
 {
     describe(call, true);
 }
 
-void admin_describe_consumers(struct kafka_call *call)
+void admin_describe_groups(struct kafka_call *call)
+{
+    kafka_refresh_catalog(call, describe_classic);
+}
+
+static void describe_incremental(struct kafka_call *call)
 {
     describe(call, false);
+}
+
+void admin_describe_consumers(struct kafka_call *call)
+{
+    kafka_refresh_catalog(call, describe_incremental);
 }
 
 /* --- DeleteGroups --- */

@@ -94,6 +94,11 @@ void kafka_then(struct kafka_call *call, kafka_step_fn *next)
     FAKE(call)->next = next;
 }
 
+void kafka_refresh_catalog(struct kafka_call *call, kafka_step_fn *next)
+{
+    next(call);
+}
+
 void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next)
 {
     call->is_catalog_confirmed = call->in.rest.size % 4 != 0;

@@ -169,6 +169,18 @@ def test_only_kafka_groups_that_are_long_empty_make_room(_: Node) -> None:
         assert groups() == kept
 
 
+def test_a_group_that_was_just_deleted_is_not_listed(node: Node) -> None:
+    client = Client(node)
+    node.adminctl("stream", "ensure", "listed")
+    for _ in range(20):
+        node.adminctl("group", "ensure", "listed", "brief")
+        assert "brief" in dict(client.send(admin.ListGroupsRequest[0]()).receive().groups)
+        with node.hang_gateway():  # the request and the catalogue's change then arrive together
+            node.adminctl("group", "delete", "listed", "brief", "--yes", "brief")
+            client.send(admin.ListGroupsRequest[0]())
+        assert "brief" not in dict(client.receive().groups)
+
+
 def test_on_a_full_disk_only_deleted_streams_give_up_their_space(_: Node) -> None:
     env = {"RAILGUN_LOGD_JOURNAL_FILE_SIZE": "4M", "RAILGUN_LOGD_LIMITS_BATCH_SIZE": "1M"}
     with Node("--kafka-port", "0", env=env) as node:

@@ -151,6 +151,11 @@ void kafka_then(struct kafka_call *call, kafka_step_fn *next)
     CLIENT(call)->next = next;
 }
 
+void kafka_refresh_catalog(struct kafka_call *call, kafka_step_fn *next)
+{
+    next(call);
+}
+
 void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next)
 {
     (void) event_add((struct event){CONFIRM, .client = CLIENT(call)});
