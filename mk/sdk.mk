@@ -48,18 +48,16 @@ $(B)/tests/sdk/driver $(B)/tests/sdk/worker: %: %.o $(call archive,common/base) 
 	$(call say,link,$@)
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter-out %.so,$^) -L$(B)/lib -Wl,-rpath,'$$ORIGIN/../../lib' -lrailgun -ljansson -lpthread
 
-worker-storms: ## let workers in C, Python, JavaScript and nats.js crash, hang and restart: SEEDS (5) times ROUNDS (8) rounds, from seed FIRST (1) on
-	@sh tests/lib/deps.sh check
+worker-storms: ## let workers in C, Python, JavaScript and nats.js crash, hang and restart: SEEDS (5) times ROUNDS (8) rounds
+	@sh tests/lib/deps.sh check-all
 	@$(BUILD_NOW) all sdk-bins
-	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
-	    echo "seed $$seed"; SEED=$$seed unshare --map-root-user --net sh -c 'ip link set lo up && exec "$$@"' sh \
-	        $(PYTHON) -B tests/sdk/worker_storm.py $(B) $(or $(ROUNDS),8) || exit 1; done
-table-storms: ## let four nodes fail under tables, compaction and a work queue, then restore them: SEEDS (5) times FAULTS (25) faults, from seed FIRST (1) on
+	@$(call for_seeds,5) unshare --map-root-user --net sh -c 'ip link set lo up && exec "$$@"' sh \
+	        $(PYTHON) -B tests/sdk/worker_storm.py $(B) $(or $(ROUNDS),8) $(done)
+table-storms: ## let four nodes fail under tables, compaction and a work queue, then restore them: SEEDS (5) times FAULTS (25) faults
 	@$(BUILD_NOW) all $(B)/sdk/python
-	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
-	    echo "seed $$seed"; SEED=$$seed PYTHONPATH=$(B)/sdk/python \
-	        $(PYTHON) -B tests/gateways/table_storm.py $(B) $(or $(FAULTS),25) || exit 1; done
-mirror-storms: ## switch between two sites of NODES (3) under load: SWITCHES (100) times, FAULTS (24) of them with a fault, by SEED (1)
+	@$(call for_seeds,5) PYTHONPATH=$(B)/sdk/python \
+	        $(PYTHON) -B tests/gateways/table_storm.py $(B) $(or $(FAULTS),25) $(done)
+mirror-storms: ## switch between two sites of NODES (3) under load: SWITCHES (100) times, FAULTS (24) of them with a fault
 	@$(BUILD_NOW) all $(B)/sdk/python
-	@PYTHONPATH=$(B)/sdk/python $(PYTHON) -B tests/gateways/mirror_storm.py $(B) \
-	    $(or $(SWITCHES),100) $(or $(FAULTS),24) $(or $(NODES),3)
+	@$(call for_seeds,1) PYTHONPATH=$(B)/sdk/python $(PYTHON) -B tests/gateways/mirror_storm.py $(B) \
+	    $(or $(SWITCHES),100) $(or $(FAULTS),24) $(or $(NODES),3) $(done)

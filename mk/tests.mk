@@ -1,5 +1,5 @@
 # How the tests are built and run. HACKING.md says when to use which target.
-.PHONY: test-bins replay-bins sim-bins check test quick unit system replay unsanitized unsanitized-bins storms sim search life mesh plan mutants \
+.PHONY: test-bins replay-bins sim-bins runner-bins check check-all check-long test quick unit system replay unsanitized storms sim search life mesh plan mutants \
         kills damage partitions kafka-storms kafka-txn-storms jetstream-storms jetstream-compare planted store caches fuzz fuzz-bins docs compat lint
 
 UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
@@ -9,7 +9,8 @@ FUZZ_SRC  := $(wildcard tests/fuzz/*_fuzz.c)
 FUZZ_BINS := $(FUZZ_SRC:tests/fuzz/%.c=$(B)/fuzz/%)
 REPLAY_BINS := $(FUZZ_SRC:tests/fuzz/%.c=$(B)/tests/fuzz/%)
 SIM_BINS := $(B)/tests/sim/sim $(B)/tests/sim/search $(B)/tests/sim/life/life $(B)/tests/sim/mesh/mesh $(B)/tests/sim/plan/plan
-test-bins: $(UNIT_BINS) $(SYSTEM_BIN) replay-bins sim-bins
+test-bins: $(UNIT_BINS) $(SYSTEM_BIN) replay-bins sim-bins runner-bins
+runner-bins: $(B)/tests/lib/samples/samples
 replay-bins: $(REPLAY_BINS)
 sim-bins: $(SIM_BINS)
 
@@ -33,6 +34,10 @@ $(B)/tests/unit/$(1)/test: $(call objects,tests/unit/$(1)) $(TEST_LIB) $(call un
 endef
 $(foreach d,$(UNIT_DIRS:tests/unit/%=%),$(eval $(call unit_rule,$(d))))
 $(foreach d,responses routers switch,$(B)/tests/unit/frontd/$(d)/test): $(call objects,tests/unit/frontd/fakes)
+
+$(B)/tests/lib/samples/samples: %: %.o $(TEST_LIB) $(call archive,common/base)
+	$(call say,link,$@)
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ -lcheck -lsubunit -lrt -lpthread -lm
 
 $(B)/tests/system/system: $(call objects,tests/system/*) $(TEST_LIB) $(COMMON_LIBS) | $(B)/tests/machine.so
 	@mkdir -p $(@D)
@@ -103,14 +108,27 @@ $(B)/fuzz/%: $(B)/tests/fuzz/%.o $(COMMON_LIBS)
 # --- targets for people ---
 RUN    := python3 -B tests/lib/runner.py $(B)
 CHOOSE := python3 -B tests/lib/choose.py
-# `make check SDK=` leaves out the tests of the libraries.
-SDK    := sdk
-check: ## install what is missing, build, run every test; BUILD=asan: with ASan and UBSan
+# The first seed of the long checks is new for each call of make, unless SEED or FIRST gives it.
+FIRST  := $(or $(filter-out new,$(SEED)),$(shell shuf -i 2-999999999 -n 1))
+# $(call for_seeds,COUNT) COMMAND $(done) runs a command with SEEDS seeds, or else with COUNT.
+for_seeds = for SEED in $$(seq $(FIRST) $$(($(FIRST) + $(or $(SEEDS),$(1)) - 1))); do export SEED; echo "SEED=$$SEED";
+done      = || exit 1; done
+# Without root, a user namespace lets the storms cut links and mount disks.
+AS_ROOT = $(shell [ "$$(id -u)" = 0 ] || ! unshare -r true 2> /dev/null || echo unshare -r)
+check: ## install what is missing, build, run the unit tests and real daemons for each subject
 	@sh tests/lib/deps.sh check
-	@$(BUILD_NOW) all test-bins $(SDK:%=%-bins)
-	@$(RUN) unit sim replay docs system tls gateways $(SDK)
-test: ## run the tests of a room, file or page, or by a part of their names: T=logd/group; TLS=1: with encrypted clients
+	@targets=$$($(CHOOSE) targets $(B) check) && $(BUILD_NOW) $$targets
+	@$(RUN) check
+check-all: ## the same with every test, also with browsers, proxies and all clients; BUILD=asan: with ASan and UBSan
+	@sh tests/lib/deps.sh check-all
+	@$(BUILD_NOW) all test-bins sdk-bins
+	@$(RUN) all
+check-long: ## for many hours, with new seeds: every test, both sanitizers, all storms, all planted bugs and the fuzzers
+	@sh tests/lib/deps.sh lint
+	@FIRST=$(FIRST) bash tests/lib/long.sh
+test: ## run the tests of a room, file or page, or by a part of their names: T=logd/group; SEED=n or new; TLS=1: with encrypted clients
 	@sh tests/lib/deps.sh check
+	@needs=$$($(CHOOSE) needs $(T)) && { [ $$needs = check ] || sh tests/lib/deps.sh $$needs; }
 	@targets=$$($(CHOOSE) targets $(B) $(or $(T),$(error say which tests, such as T=logd/group))) && $(BUILD_NOW) $$targets
 	@$(RUN) $(T)
 quick: ## lint the files that `git diff HEAD` shows, and run the short tests nearest to them
@@ -125,28 +143,26 @@ system: ## the system tests alone (real daemons, killed and restarted); TLS=1: w
 replay: ## the corpora of the fuzz targets
 	@$(BUILD_NOW) $(REPLAY_BINS) && $(RUN) replay
 unsanitized: ## in full what BUILD=asan shortens: simulations, limits of memory
-	@$(BUILD_NOW) unsanitized-bins && $(RUN) sim unsanitized
+	@$(BUILD_NOW) $$($(CHOOSE) targets $(B) sim unsanitized) && $(RUN) sim unsanitized
 storms: ## the storms of three nodes, one after the other: together they would starve all other work
-	@$(BUILD_NOW) all $(SYSTEM_BIN) && export TEST_JOBS=1 && $(RUN) system/faults/partition
-unsanitized-bins: all sim-bins $(SYSTEM_BIN)
-	@$(MAKE) --no-print-directory $$($(CHOOSE) targets $(B) unsanitized)
+	@$(BUILD_NOW) all $(SYSTEM_BIN) sdk-bins && export TEST_JOBS=1 && $(RUN) system/faults/partition sdk/mirrors
 sim: ## simulate SEEDS (1000) clusters of the consensus core, and play its scripts; SEED=n replays one, SIM_ARGS=--trace tells
 	@$(BUILD_NOW) $(SIM_BINS)
 	@$(if $(SEED),$(B)/tests/sim/sim --seed $(SEED) $(SIM_ARGS),$(B)/tests/sim/sim --scripts tests/sim/scripts && \
-	    $(B)/tests/sim/sim --file tests/sim/seeds.txt --first $(or $(FIRST),1) --seeds $(or $(SEEDS),1000) $(SIM_ARGS))
+	    $(B)/tests/sim/sim --file tests/sim/seeds.txt --first $(FIRST) --seeds $(or $(SEEDS),1000) $(SIM_ARGS))
 search: ## search all small states of the consensus core (STATES, 1000000)
 	@$(BUILD_NOW) BUILD=release build/release/tests/sim/search
 	@build/release/tests/sim/search --states $(or $(STATES),1000000)
 PLANT = CC="$(CC)" CFLAGS="$(CFLAGS_ALL)" LINK="$(LDFLAGS_ALL)"
 life: ## simulate the life of a stream: SEEDS (200) runs; SEED=n tells one; BROKEN=all breaks each rule, which a seed must find
 	@$(BUILD_NOW) BUILD=release build/release/tests/sim/life/life
-	@build/release/tests/sim/life/life $(if $(BROKEN),--plant $(BROKEN)) $(if $(SEED),--seed $(SEED) --trace,--seeds $(or $(SEEDS),$(if $(BROKEN),5000,200)))
+	@build/release/tests/sim/life/life $(if $(BROKEN),--plant $(BROKEN)) $(if $(SEED),--seed $(SEED) --trace,--first $(if $(BROKEN),1,$(FIRST)) --seeds $(or $(SEEDS),$(if $(BROKEN),5000,200)))
 mesh: ## simulate the mesh: NODES (1000) nodes for SECONDS (10), of which two begin to hang each second; SEED=n
 	@$(BUILD_NOW) BUILD=release build/release/tests/sim/mesh/mesh
-	@build/release/tests/sim/mesh/mesh $(or $(NODES),1000) $(or $(SECONDS),10) $(or $(SEED),1)
+	@echo SEED=$(FIRST); build/release/tests/sim/mesh/mesh $(or $(NODES),1000) $(or $(SECONDS),10) $(FIRST)
 plan: ## simulate healing and balancing: NODES (200) with STREAMS (100000) fail, flap, fill and join for HOURS (168); SEED=n
 	@$(BUILD_NOW) BUILD=release build/release/tests/sim/plan/plan
-	@build/release/tests/sim/plan/plan $(or $(NODES),200) $(or $(STREAMS),100000) $(or $(HOURS),168) $(or $(SEED),1)
+	@echo SEED=$(FIRST); build/release/tests/sim/plan/plan $(or $(NODES),200) $(or $(STREAMS),100000) $(or $(HOURS),168) $(FIRST)
 mutants: ## plant each known bug into the consensus core and let the simulator find it (MUTANTS=n: so many, by the commit; MUTANT=n: that one)
 	@$(BUILD_NOW) $(B)/tests/sim/sim
 	@BUG=$(MUTANT) $(PLANT) LIBRARIES="$(B)/examples/raft/check.o $(call archive,common/raft) $(call archive,common/base) -lpthread -lm" python3 tests/planted/planted.py raft $(B) $(or $(MUTANTS),0)
@@ -157,41 +173,34 @@ kills: ## kill the leader of a stream with three replicas KILLS (1000) times whi
 	    KILLS=$$((i < 200 ? i : 200)) CK_TIMEOUT_MULTIPLIER=10 $(SYSTEM_BIN) survives_killed_leaders 2>> $(B)/kills.log || exit 1; done
 	@awk '/^pause:/ { print $$2 }' $(B)/kills.log | sort -n | awk '{ ms[NR] = $$1 } END { \
 	    print NR " kills; pause in ms: p50 " ms[int((NR + 1) / 2)] ", p99 " ms[int(NR * .99 + .99)] ", longest " ms[NR] }'
-damage: ## flip a bit in each file of a node, cut it short, zero its end and delete it, alone and on one node of three: SEEDS (2) times, from seed FIRST (1) on
+damage: ## flip a bit in each file of a node, cut it short, zero its end and delete it, alone and on one node of three: SEEDS (2) times
 	@$(BUILD_NOW) all $(SYSTEM_BIN)
-	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),2) - 1))); do \
-	    SEED=$$seed DAMAGE_COUNT=0 CK_TIMEOUT_MULTIPLIER=20 $(SYSTEM_BIN) any_damaged_file || exit 1; done
-partitions: ## let links, daemons, disks and clocks of three nodes fail while programs and an operator use them: SEEDS (20) times four storms, from seed FIRST (1) on
+	@$(call for_seeds,2) DAMAGE_COUNT=0 CK_TIMEOUT_MULTIPLIER=20 $(SYSTEM_BIN) any_damaged_file $(done)
+partitions: ## let links, daemons, disks and clocks of three nodes fail while programs and an operator use them: SEEDS (20) times four storms
 	@$(BUILD_NOW) all $(SYSTEM_BIN)
-	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),20) - 1))); do \
-	    echo "seed $$seed"; SEED=$$seed PARTITION_FAULTS=16 PARTITION_LONG_FAULTS=5 CK_TIMEOUT_MULTIPLIER=10 \
-	        $(SYSTEM_BIN) streams_survive_failing || exit 1; done
-kafka-storms: ## let three nodes fail, restart and grow under Kafka's producers and groups: SEEDS (5) times FAULTS (30) faults, from seed FIRST (1) on
+	@$(call for_seeds,20) PARTITION_FAULTS=16 PARTITION_LONG_FAULTS=5 CK_TIMEOUT_MULTIPLIER=10 \
+	        PATH=$$PATH:/usr/sbin $(AS_ROOT) $(SYSTEM_BIN) streams_survive_failing $(done)
+kafka-storms: ## let three nodes fail, restart and grow under Kafka's producers and groups: SEEDS (5) times FAULTS (30) faults
 	@$(BUILD_NOW) all
-	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
-	    echo "seed $$seed"; SEED=$$seed KAFKA_FAULTS=$(or $(FAULTS),30) \
-	        /usr/bin/python3 -B tests/gateways/kafka_storm_test.py $(B) || exit 1; done
+	@$(call for_seeds,5) KAFKA_FAULTS=$(or $(FAULTS),30) \
+	        /usr/bin/python3 -B tests/gateways/kafka_storm_test.py $(B) $(done)
 jetstream-storms: ## the same under JetStream's publishers and consumers
 	@$(BUILD_NOW) all
-	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),5) - 1))); do \
-	    echo "seed $$seed"; SEED=$$seed JETSTREAM_FAULTS=$(or $(FAULTS),30) \
-	        /usr/bin/python3 -B tests/gateways/jetstream_storm_test.py $(B) || exit 1; done
-kafka-txn-storms: ## let nodes and workers fail, and requests come late, under Kafka's transactions: SEEDS (3) times FAULTS (18) faults, from seed FIRST (1) on
+	@$(call for_seeds,5) JETSTREAM_FAULTS=$(or $(FAULTS),30) \
+	        /usr/bin/python3 -B tests/gateways/jetstream_storm_test.py $(B) $(done)
+kafka-txn-storms: ## let nodes and workers fail, and requests come late, under Kafka's transactions: SEEDS (3) times FAULTS (18) faults
 	@$(BUILD_NOW) all
-	@for seed in $$(seq $(or $(FIRST),1) $$(($(or $(FIRST),1) + $(or $(SEEDS),3) - 1))); do \
-	    echo "seed $$seed"; SEED=$$seed /usr/bin/python3 -B tests/gateways/kafka_txn_storm_test.py $(B) \
-	        $(or $(FAULTS),18) || exit 1; done
-jetstream-compare: ## do the same random operations on nats-server and on a node: SEEDS (300), from seed FIRST (1) on
+	@$(call for_seeds,3) /usr/bin/python3 -B tests/gateways/kafka_txn_storm_test.py $(B) \
+	        $(or $(FAULTS),18) $(done)
+jetstream-compare: ## do the same random operations on nats-server and on a node: SEEDS (300)
 	@$(BUILD_NOW) all
-	@SEED=$(or $(FIRST),1) JETSTREAM_RUNS=$(or $(SEEDS),300) \
+	@echo SEED=$(FIRST); SEED=$(FIRST) JETSTREAM_RUNS=$(or $(SEEDS),300) \
 	    /usr/bin/python3 -B tests/gateways/jetstream_compare_test.py $(B)
-LISTS ?= logd history cluster keyed table_storm $(basename $(notdir $(wildcard tests/planted/state_*.txt)))
-planted: ## plant each known bug and let the fault tests or the unit tests find it (PLANTED=n: that one; COUNT=n: so many of each list, by the commit; LISTS=history: only that list)
-	@$(BUILD_NOW) all $(SYSTEM_BIN) $(if $(filter-out logd,$(LISTS)),$(UNIT_BINS)) $(if $(filter table_storm,$(LISTS)),$(B)/sdk/python)
-	@for list in $(LISTS); do \
-	    libraries="-Wl,--allow-multiple-definition $(COMMON_LIBS) -lcheck -lsubunit -lrt"; \
-	    [ $$list != logd ] || libraries="$(call archive,logd) $(call stand_on,logd)"; \
-	    BUG=$(PLANTED) $(PLANT) LIBRARIES="$$libraries $(LIBS)" python3 tests/planted/planted.py $$list $(B) $(or $(COUNT),0) || exit 1; done
+LISTS ?= $(filter-out raft $(NOT_LISTS),$(basename $(notdir $(sort $(wildcard tests/planted/*.txt)))))
+planted: ## plant each known bug and let the tests find it (LISTS=history: only of that list; PLANTED=n: that one; COUNT=n: so many, by the commit)
+	@$(BUILD_NOW) all $(SYSTEM_BIN) $(if $(filter-out logd table_storm,$(LISTS)),$(UNIT_BINS)) $(if $(filter table_storm,$(LISTS)),$(B)/sdk/python)
+	@BUG=$(PLANTED) $(PLANT) LIBRARIES="-Wl,--allow-multiple-definition $(COMMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)" \
+	    python3 tests/planted/planted.py '$(LISTS)' $(B) $(or $(COUNT),0)
 store: ## test tierd, drills and restores with a real object store: SeaweedFS (weed), or S3=s3://BUCKET/PREFIX?endpoint=URL
 	@$(BUILD_NOW) all $(SYSTEM_BIN) $(B)/tests/unit/tierd/store/test
 	@sh tests/store/run.sh $(B)
@@ -202,14 +211,14 @@ fuzz: ## run each fuzz target for FUZZ_SECONDS (60) with libFuzzer
 	@sh tests/lib/deps.sh lint
 	@$(BUILD_NOW) BUILD=fuzz fuzz-bins
 	@for t in $(FUZZ_SRC:tests/fuzz/%.c=%); do mkdir -p build/fuzz/found/$$t && echo "== $$t" && \
-	    build/fuzz/fuzz/$$t -max_total_time=$(FUZZ_SECONDS) -rss_limit_mb=512 -timeout=5 -print_final_stats=1 \
+	    build/fuzz/fuzz/$$t -seed=$(FIRST) -max_total_time=$(FUZZ_SECONDS) -rss_limit_mb=512 -timeout=5 -print_final_stats=1 \
 	        build/fuzz/found/$$t tests/fuzz/corpus/$${t%_fuzz} || exit 1; done
 fuzz-bins: $(FUZZ_BINS)
 FUZZ_SECONDS ?= 60
 docs: ## run the commands of the README, docs/use and docs/operate
 	@$(BUILD_NOW) all && $(RUN) docs
 compat: ## what users of earlier releases have: data, programs, scripts (tests/compat); also installs and uninstalls
-	@sh tests/lib/deps.sh check
+	@sh tests/lib/deps.sh check-all
 	@bash tests/compat/run.sh
 lint: ## layers, headers, symbols, house rules, clang-format, clang-tidy, cppcheck, unused functions
 	@sh tests/lib/deps.sh lint

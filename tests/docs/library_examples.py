@@ -88,7 +88,9 @@ class Example:
     def wait(self, condition: Callable[[], bool]) -> None:
         """Wait for a condition, unless the example ends or fails."""
         deadline = time.monotonic() + LIMIT_SECONDS
-        while self.process.poll() is None and not condition() and time.monotonic() < deadline:
+        while self.process.poll() is None and not condition():
+            if time.monotonic() > deadline:
+                raise TimeoutError(f"{self.block}: {self.log.read_text()}")
             time.sleep(0.05)
         assert condition() and not self.process.poll(), f"{self.block}: {self.log.read_text()}"
 

@@ -32,6 +32,10 @@ from pathlib import Path
 from known_words import DAEMONS, Programs
 from page_text import Piece, Script, commands_of, read_page, read_script
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
+
+import crashes  # noqa: E402
+
 HERE = Path(__file__).resolve().parent
 ADMINCTL = r"\badminctl( -\S+ \S+)* "
 SUBSCRIBES = re.compile(ADMINCTL + r"(es sub|reply)\b(?!.*(--to|2>))")
@@ -107,7 +111,8 @@ class Shell:
         while not done.exists() or (subscribes and "subscribed" not in self.output()):
             waited = time.monotonic() - start
             time.sleep(0.02 if waited < 0.5 else 0.1)
-            if waited > LIMIT_SECONDS or self.bash.poll() is not None:
+            assert self.bash.poll() is None, f"the shell ended in: {command}\n{self.output()}"
+            if waited > LIMIT_SECONDS:
                 return None
             if follows and not stopped and waited > FOLLOW_SECONDS:
                 if all(words in self.output() for words in quoted_words(command)):
@@ -142,7 +147,7 @@ def mistake(command: str, status: int | None, output: str) -> str | None:
     wanted = re.search(r"exit code (\d+)", split_comment(command)[1])
     expected = int(wanted[1]) if wanted else 0
     if status is None:
-        return "did not end"
+        return "did not end (timeout)"
     if status != expected:
         return f"exit code {status}, expected {expected}"
     return next((f'did not print "{w}"' for w in quoted_words(command) if w not in output), None)
@@ -232,6 +237,8 @@ class Trial:
         finally:
             shell.close()
             stop_nodes(self.folder, self.programs.folder)
+        if reports := crashes.reports_in(self.folder):
+            self.count(Piece(self.page, 1, reports), "a daemon has crashed")
 
 
 def stop_nodes(folder: Path, programs: Path) -> None:

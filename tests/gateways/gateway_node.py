@@ -7,7 +7,8 @@ Each NAME_test.py in this folder is one job of the runner (`make test T=gateways
     if __name__ == "__main__":
         main(globals())
 
-By hand: NAME_test.py BUILD_DIR [WORD], for the tests whose names contain the word.
+By hand: NAME_test.py BUILD_DIR [WORD...], for the tests whose names contain one of the words.
+-WORD leaves tests out.
 """
 
 import os
@@ -22,6 +23,10 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
+
+import crashes  # noqa: E402
 
 HERE = Path(__file__).resolve().parent
 PATIENCE = 90  # seconds for one step
@@ -71,7 +76,8 @@ def wait_for(condition: Callable[[], object]) -> None:
     """Return as soon as the condition holds."""
     until = time.monotonic() + PATIENCE
     while not condition():
-        assert time.monotonic() < until, "the condition never held"
+        if time.monotonic() > until:
+            raise TimeoutError("the condition never held")
         time.sleep(0.02)
 
 
@@ -98,9 +104,9 @@ class Node:
 
     def __exit__(self, *_: object) -> None:
         subprocess.run([self.program, "down", "--dir", self.dir], capture_output=True, check=False)
-        logs = "".join(file.read_text(errors="replace") for file in self.dir.glob("log/*.log"))
+        reports = crashes.reports_in(self.dir)
         self.folder.cleanup()
-        assert "Sanitizer" not in logs and "runtime error" not in logs, logs[-8000:]
+        assert not reports, reports
 
     def up(self) -> None:
         """Start the node, also again."""
@@ -164,8 +170,10 @@ class Node:
 
 def main(names: Mapping[str, Any], *options: str) -> None:
     """Run the functions test_*, all with the same node, and exit."""
-    word = sys.argv[2] if len(sys.argv) > 2 else ""
-    tests = [name for name in names if name.startswith("test_") and word in name]
+    unwanted = [word[1:] for word in sys.argv[2:] if word.startswith("-")]
+    wanted = [word for word in sys.argv[2:] if not word.startswith("-")] or [""]
+    tests = [name for name in names if name.startswith("test_") and any(w in name for w in wanted)]
+    tests = [name for name in tests if not any(word in name for word in unwanted)]
     failed = skipped = 0
     with Node(*options) as node:
         for name in tests:
@@ -176,13 +184,16 @@ def main(names: Mapping[str, Any], *options: str) -> None:
             except Skipped as reason:
                 skipped += 1
                 print(f"skipped {name}: {reason}", flush=True)
-            except Exception:
+            except Exception as error:
                 failed += 1
                 traceback.print_exc()
-                print(f"FAILED {name} {time.monotonic() - start:.2f} s", flush=True)
+                late = " (timeout)" * isinstance(error, (TimeoutError, subprocess.TimeoutExpired))
+                print(f"FAILED {name} {time.monotonic() - start:.2f} s{late}", flush=True)
         log = node.log()
-    if failed or 'event="starting"' in log.partition('event="starting"')[2]:
-        print(log[-3000:], "ERROR: a test failed, or the gateway was restarted", sep="\n")
+    if log.count('event="starting"') > 1:
+        print("FAILED the gateway was restarted")
         failed = failed or 1
+    if failed:
+        print(log[-3000:])
     print(f"{len(tests) - failed - skipped} passed, {failed} failed")
     sys.exit(failed != 0)

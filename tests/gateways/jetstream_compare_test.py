@@ -107,7 +107,7 @@ class Run:
     def soon_same(self, look: Callable[[Peer], object]) -> None:
         try:
             wait_for(lambda: look(self.ours) == look(self.theirs))
-        except AssertionError:
+        except TimeoutError:
             self.same(look)
 
     def api(self, subject: str, body: object = None, *names: str) -> bool:

@@ -45,7 +45,8 @@ def work_until(*shares: int, and_: Callable[[], bool] = lambda: True) -> None:
     """Consume until the consumers have these numbers of partitions."""
     until = time.monotonic() + 60
     while tuple(list(owners.values()).count(each) for each in running) != shares or not and_():
-        assert time.monotonic() < until, (shares, owners, seen)
+        if time.monotonic() > until:
+            raise TimeoutError((shares, owners, seen))
         for consumer in running:
             record = consumer.poll(0.02)
             if record and not record.error():

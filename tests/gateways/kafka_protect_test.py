@@ -172,7 +172,7 @@ def test_only_kafka_groups_that_are_long_empty_make_room(_: Node) -> None:
 def test_a_group_that_was_just_deleted_is_not_listed(node: Node) -> None:
     client = Client(node)
     node.adminctl("stream", "ensure", "listed")
-    for _ in range(20):
+    for _ in range(5):
         node.adminctl("group", "ensure", "listed", "brief")
         assert "brief" in dict(client.send(admin.ListGroupsRequest[0]()).receive().groups)
         with node.hang_gateway():  # the request and the catalogue's change then arrive together

@@ -111,7 +111,8 @@ class Storm:
     def wait_for_progress(self) -> None:
         goal, until = self.inputs + 5, time.monotonic() + PATIENCE
         while not self.has_copied(goal):
-            assert time.monotonic() < until, f"input {goal} is not copied: {self.describe()}"
+            if time.monotonic() > until:
+                raise TimeoutError(f"input {goal} is not copied: {self.describe()}")
             self.feed()
             self.watch()
 

@@ -79,7 +79,7 @@ class Pipeline(Load):
 
     def settle(self, stream: railgun.Stream) -> None:
         ends = {self.client.stream(name): len(each) for name, each in self.wanted(stream).items()}
-        with suppress(AssertionError):  # the check says what is missing
+        with suppress(TimeoutError):  # the check says what is missing
             wait_for(lambda: all(each.info().records >= end for each, end in ends.items()))
 
     def check(self, stream: railgun.Stream) -> None:

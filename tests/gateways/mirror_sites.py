@@ -101,7 +101,8 @@ class Site:
             for copy in info["copies"]:
                 if copy["stream"] == stream and wanted.items() <= copy.items():
                     return copy
-            assert time.monotonic() < until, info
+            if time.monotonic() > until:
+                raise TimeoutError(info)
             time.sleep(0.1)
 
     def records(self, stream: str) -> str:

@@ -2,10 +2,15 @@
 """choose: find the tests that a word or a change refers to. Reads sources only.
 
     choose.py targets BUILD_DIR WORD...  what make must build for the tests of these words
+    choose.py needs WORD...              what deps.sh must install for them
     choose.py changed                    words for what `git diff HEAD` shows
 
 A word is a folder or file of tests, a room or file of the product, a page of the manual, or a part
-of a test's name. "unsanitized" means the files in which tests check less under a sanitizer.
+of a test's name. "unsanitized" means the tests that check less under a sanitizer.
+
+A room's tests are those in its folder of tests/unit, and its program's unit tests that are named
+after the room or one of its files, or that include one of its headers. Any other file of tests can
+name its rooms in a comment: /* @rooms logd/stream logd/ship */
 """
 
 import re
@@ -18,33 +23,19 @@ TEST = re.compile(r"^(?:\w*TEST|TEST_WITHIN|STORY)\(\s*(\w+)|^TEST_WITH\(\s*\w+,
 CHECKS_LESS = re.compile(r"__SANITIZE_ADDRESS__|test_slowness\(\) > 1")
 UNIT = Path("tests/unit")
 SYSTEM = Path("tests/system")
-# Tests for the rooms that have no folder in tests/unit, or whose tests are mostly elsewhere.
-ELSEWHERE = {
-    "adminctl/bench": "adminctl/manual",
-    "adminctl/cluster": "adminctl/manual system/access/users system/cluster/drain",
-    "adminctl/messages": "adminctl/manual system/topics/shell system/cli/events",
-    "adminctl/store": "adminctl/manual adminctl/key_file system/store/lost system/store/check",
-    "adminctl/stream": "adminctl/manual adminctl/compare system/group/group",
-    "client/base": "client/client client/url client/read",
-    "client/queue": "client/publish client/outbox client/repeat",
-    "client/conn": "client/client client/outbox client/slow",
-    "client/io": "client/client client/nodes client/repeat",
-    "client/topics": "client/ephemeral client/subscription client/request",
-    "frontd/base": "frontd/conn frontd/session",
-    "frontd/dashboard": "frontd/dashboard system/monitor/dashboard",
-    "frontd/rgp": "frontd/session frontd/consume frontd/hostile",
-    "frontd/stream": "frontd/consume frontd/leaders frontd/parts",
-    "logd/base": "logd/append logd/read",
-    "logd/ids": "logd/dedup",
-    "logd/records": "logd/read",
-    "logd/repair": "logd/fill logd/damaged_replica",
-    "logd/stream": "logd/append logd/read logd/clock",
-    "raftd/base": "raftd/proposals system/cluster/catalog",
-    "raftd/leader": "raftd/placement system/cluster/leaders",
-    "raftd/recover": "raftd/recovery raftd/recover_answers",
-    "raftd/requests": "raftd/ensure raftd/users system/cluster/catalog",
-    "routerd": "routerd/router",
-}
+ALL = ["unit", "runner", "sim", "replay", "docs", "system", "tls", "gateways", "sdk"]
+
+
+@cache
+def check_lines() -> dict[str, list[str]]:
+    """Return the words of check.txt, each with the rest of its line."""
+    text = re.sub(r"#.*", "", Path(__file__).with_name("check.txt").read_text())
+    return {words[0]: words[1:] for words in map(str.split, text.splitlines()) if words}
+
+
+def parts_of(word: str) -> list[str]:
+    """Return the words for which "check" or "all" stands. For another word, nothing."""
+    return {"check": list(check_lines()), "all": ALL}.get(word, [])
 
 
 def program_of(file: Path) -> Path:
@@ -65,6 +56,12 @@ def names_in(file: Path) -> list[str]:
     return ["".join(name) for name in TEST.findall(file.read_text())]
 
 
+def checking_less(file: Path) -> list[str]:
+    """Return the tests of a file that check less under a sanitizer."""
+    tests = filter(None, map(TEST.search, file.read_text().split("\n}\n")))
+    return [test[1] or test[2] for test in tests if CHECKS_LESS.search(test.string, test.end())]
+
+
 def below(word: str) -> list[Path]:
     """Return the test files at or below a path. It may lack tests/ or tests/unit/, and .c."""
     for root in Path(), Path("tests"), UNIT:
@@ -80,13 +77,29 @@ def named(name: str, folder: Path) -> list[Path]:
     return [file for file in below(str(folder)) if file.name.startswith(f"{name}_")]
 
 
+@cache
+def rooms_of(file: Path) -> set[Path]:
+    """Return the rooms of the product that a file tests."""
+    text = file.read_text()
+    rooms = {Path(room) for line in re.findall(r"@rooms ([^*]+)", text) for room in line.split()}
+    if not file.is_relative_to(UNIT):
+        return rooms
+    folder = file.parent.relative_to(UNIT)
+    if len(folder.parts) > 1 and folder.is_dir():
+        return rooms | {folder}
+    program = folder.parts[0]
+    rooms |= set(map(Path, re.findall(rf'#include "({program}/\w+)/', text)))
+    for source in Path(program).glob("*/*.c"):
+        if file.name.startswith((f"{source.stem}_", f"{source.parent.name}_")):
+            rooms.add(source.parent)
+    return rooms
+
+
 def of_room(room: Path) -> list[Path]:
     """Return the tests of a room of the product; for want of any, those of its program."""
     program = UNIT / room.parts[0]
-    found = [file for word in ELSEWHERE.get(str(room), "").split() for file in below(word)]
-    if len(room.parts) > 1:
-        found += below(str(UNIT / room)) if (UNIT / room).is_dir() else named(room.name, program)
-    return found or [file for file in sources() if file.parent == program] or below(str(program))
+    found = [file for file in sources() if room in rooms_of(file)]
+    return found or below(str(program))
 
 
 def nearest(path: Path) -> list[Path]:
@@ -118,9 +131,9 @@ def pages(word: str) -> list[str]:
 
 
 def choose(word: str) -> dict[Path, str]:
-    """Return the files that a word refers to, each with what its tests' names must contain."""
+    """Return the files that a word refers to, each with a pattern for its tests' names."""
     if word == "unsanitized":
-        return {file: "" for file in sources() if CHECKS_LESS.search(file.read_text())}
+        return {file: "|".join(names) for file in sources() if (names := checking_less(file))}
     path = Path(word)
     is_source = "/" in word and not word.startswith("tests/") and path.exists()
     files = [] if is_source else below(word)
@@ -134,15 +147,17 @@ def choose(word: str) -> dict[Path, str]:
 
 
 def suite(word: str) -> str:
-    """Return "sdk" or "gateways" for their words, such as sdk or sdk/python. Else nothing."""
+    """Return "sim", "sdk" or "gateways" for their words, such as sdk/python. Else nothing."""
     first = word.split("/")[0]
-    return first if first in ("sdk", "gateways") else ""
+    return first if first in ("sim", "sdk", "gateways") else ""
 
 
 def targets(build: str, word: str) -> set[str]:
     """Return the targets of make that the tests of a word need."""
-    if word in ("sim", "replay"):
-        return {f"{word}-bins"}
+    if parts := parts_of(word):
+        return {target for part in parts for target in targets(build, part)}
+    if word in ("replay", "runner") or suite(word) == "sim":
+        return {f"{word.split('/')[0]}-bins"}
     if suite(word) == "sdk":
         return {"all", "sdk-bins"}
     if pages(word) or suite(word):
@@ -152,6 +167,18 @@ def targets(build: str, word: str) -> set[str]:
     return {f"{build}/{program}" for program in programs} | ({"all"} if needs_daemons else set())
 
 
+def files_of(word: str) -> set[Path]:
+    """Return the files in C that a word refers to; none for the other kinds of tests."""
+    is_other = word in ("replay", "runner", "tls") or parts_of(word) or suite(word) or pages(word)
+    return set() if is_other else set(choose(word))
+
+
+def is_in_check(word: str) -> bool:
+    """Does `make check` run all tests of a word? Then they need no other packages."""
+    checked = {file for line in check_lines() for file in files_of(line)}
+    return word in ("check", *check_lines()) or set() < files_of(word) <= checked
+
+
 def changed() -> list[str]:
     """Return the changed files that have tests. Name the other ones."""
     command = "git diff --name-only --diff-filter=d HEAD; git ls-files -o --exclude-standard"
@@ -159,6 +186,8 @@ def changed() -> list[str]:
     for file in subprocess.getoutput(command).splitlines():
         if file.startswith("tests/fuzz/"):
             words.append("replay")
+        elif file.startswith("tests/lib/"):
+            words.append("runner")
         elif file.startswith("sdk/"):
             words.append("/".join(Path(file).parts[:2]))
         elif file.startswith(("tests/sdk/", "tests/gateways/")):
@@ -173,6 +202,8 @@ def changed() -> list[str]:
 if __name__ == "__main__":
     if sys.argv[1:] == ["changed"]:
         print(*changed())
+    elif sys.argv[1:2] == ["needs"]:
+        print("check" if all(map(is_in_check, sys.argv[2:])) else "check-all")
     elif sys.argv[1:2] == ["targets"] and len(sys.argv) > 3:
         print(*sorted({target for word in sys.argv[3:] for target in targets(sys.argv[2], word)}))
     else:

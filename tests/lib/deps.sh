@@ -1,27 +1,30 @@
 #!/bin/sh
-# deps: install from Debian what is missing. Usage: deps.sh build|demo|sdk|check|lint|deb|packages|pods|bench   (each includes the ones before)
+# deps: install from Debian what is missing. Usage: deps.sh build|demo|sdk|check|check-all|lint|deb|packages|pods|bench   (each includes the ones before)
 # Root or sudo is needed only where a package is missing.
 set -eu
 packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libhttp-parser-dev libwslay-dev libc-ares-dev libxxhash-dev libssl-dev libcurl4-openssl-dev libhiredis-dev libzstd-dev liblz4-dev libsnappy-dev libpcre2-dev zlib1g-dev"
-tests="mold check libsubunit-dev btrfs-progs strace procps python3 python3-cryptography python3-websockets python3-zstandard jq xz-utils prometheus unbound iproute2 curl openssl chromium git libjansson-dev python3-dev python3-pip python3-pytest python3-gevent python3-venv"
-tests="$tests nginx haproxy nats-server kcat python3-kafka python3-lz4 python3-snappy python3-confluent-kafka librdkafka-dev libnats-dev golang-go golang-github-nats-io-go-nats-dev golang-github-shopify-sarama-dev"
+check="mold check libsubunit-dev strace procps iproute2 curl openssl jq xz-utils libjansson-dev librdkafka-dev libnats-dev kcat"
+check="$check python3 python3-dev python3-cryptography python3-websockets python3-zstandard python3-kafka python3-lz4 python3-snappy"
+tests="$check btrfs-progs prometheus unbound chromium git python3-pip python3-pytest python3-gevent python3-venv nginx haproxy nats-server"
+tests="$tests python3-confluent-kafka golang-go golang-github-nats-io-go-nats-dev golang-github-shopify-sarama-dev"
 case ${1:-build} in
 build) ;;
 demo) packages="$packages python3 kcat libnats-dev" ;;
 sdk) packages="$packages python3 python3-dev" ;;
-check) packages="$packages $tests" ;;
+check) packages="$packages $check" ;;
+check-all) packages="$packages $tests" ;;
 lint) packages="$packages $tests clang clang-format clang-tidy cppcheck shellcheck mypy node-typescript" ;;
 deb) packages="$packages build-essential debhelper dpkg-dev fakeroot po-debconf librdkafka-dev libnats-dev" ;;
 packages) packages="mmdebstrap systemd-container lintian iproute2 gcc libc6-dev kcat libnats-dev" ;;
 pods) packages="podman iptables openssl python3 python3-yaml unbound buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns gcc libc6-dev kcat libnats-dev" ;;
 bench) packages="$packages procps nats-server redis-server mosquitto libmosquitto-dev golang-go golang-github-nats-io-go-nats-dev libraft-dev librdkafka-dev libnats-dev librabbitmq-dev libnetfilter-queue-dev iptables iproute2 openssl python3 python3-kafka python3-confluent-kafka" ;;
-*) echo "usage: deps.sh build|demo|sdk|check|lint|deb|packages|pods|bench" >&2; exit 2 ;;
+*) echo "usage: deps.sh build|demo|sdk|check|check-all|lint|deb|packages|pods|bench" >&2; exit 2 ;;
 esac
 # The folders that need packages from npm.
 purpose=${1:-build}
 case $purpose in
 sdk) folders=sdk/js ;;
-check) folders="sdk/js examples/receiver tests/gateways" ;;
+check-all) folders="sdk/js examples/receiver tests/gateways" ;;
 lint) folders="sdk/js examples/receiver tests/gateways tests/lint" ;;
 *) folders= ;;
 esac
@@ -36,11 +39,11 @@ from_npm() {
             cp "$folder/package-lock.json" "$folder/node_modules/installed.json" && continue
         rm -rf "$folder/node_modules"
         echo "npm could not install the packages of $folder: its tests are skipped, and lint fails" >&2
-        [ "$purpose" = check ] || return 1
+        [ "$purpose" = check-all ] || return 1
     done
 }
 # Debian's librdkafka lacks Kafka's new consumer protocol. One attempt is made for each build folder.
-if [ "$purpose" = check ] || [ "$purpose" = lint ]; then
+if [ "$purpose" = check-all ] || [ "$purpose" = lint ]; then
     if [ -z "${KAFKA_CONDA:-}" ] && [ ! -e build/conda.log ] && command -v micromamba > /dev/null; then
         mkdir -p build
         timeout 300 micromamba create -y -p "$PWD/build/conda" --override-channels -c conda-forge \

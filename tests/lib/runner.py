@@ -3,211 +3,57 @@
 
     runner.py BUILD_DIR WORD...
 
-A word is sim, replay, tls, sdk or gateways, or else a folder, a file, a page or part of a test's
-name (choose.py).
-With TLS=1 in the environment, all system tests have encrypted clients with a token.
-With WITHOUT=system/faults, the tests whose names begin like this are left out.
-With PERCENT=0-25, that part of the system tests and pages runs. The commit decides their order.
-With QUICK=1, long tests are left out, and so are those that have not begun after half a minute.
+A word is check, all, sim, replay, tls, sdk, gateways or runner, or else a folder, a file, a page or
+part of a test's name (choose.py). The environment may have:
+
+    SEED=n      the seed of all tests; 1 by default. SEED=new draws one
+    TLS=1       all system tests have encrypted clients with a token
+    QUICK=1     leave out long tests, and those that have not begun after half a minute
+    ONCE=FILE   leave out the tests that the file names, and add the others to it
 
 Most tests wait most of the time. So three jobs run for each processor, and more while one has time
-to spare, up to TEST_JOBS. Each job has a network namespace of its own, so that ports never collide;
-where that is not allowed, one job runs at a time. Logs and times stay in BUILD_DIR/tests/log/.
+to spare, up to TEST_JOBS. Each job has a network namespace of its own, so that ports never collide.
+Where that is not allowed, the jobs with fixed ports take turns. Logs and times stay in
+BUILD_DIR/tests/log/.
 
-A test that fails is run once more, alone; so is a page, and a job of the libraries or gateways. If
-it then passes, it is listed as flaky. The summary ends with the causes of the failures.
+A test that has only timed out runs once more, alone and with the same seed. If it then passes, it
+is listed as late. Any other failure is final. The summary ends with the causes of the failures.
 """
 
 import ctypes
+import fcntl
 import json
 import math
 import os
-import re
+import random
 import shutil
 import subprocess
 import sys
 import time
-import zlib
-from dataclasses import dataclass, field
+from contextlib import suppress
 from pathlib import Path
 
-import choose
+from crashes import reports_in
+from job import CHATTER, SKIPPED, Job
+from suites import jobs_of
 
-RESULT = re.compile(r"^(ok|FAILED) (\w+) ([0-9.]+) s$", re.M)
-SKIPPED = re.compile(r"^skipped (\w+): .*", re.M)
-CHECKS = re.compile(r"^[0-9]+%: Checks: ([0-9]+)|^([0-9]+) passed, [0-9]+ failed$", re.M)
-CAUSE = re.compile(r".*(?::[0-9]+:[FE]:|ERROR: |runtime error:|SUMMARY: |FAILED ).*")
-CHATTER = re.compile(r"time=.* level=(debug|info) |ok \w+ [0-9.]+ s$|railgun: .* Event\(")
-# Of a traceback of Python: the innermost place, and the exception.
-EXCEPTION = re.compile(r'^  (File ".*)\n(?:    .*\n)*(\w.*)', re.M)
-OWN_NETWORK = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
 REAPER = ["sh", "-c", '"$@"; exit', "sh"]  # waits for adopted processes, too
 PR_SET_CHILD_SUBREAPER = 36
-# Long stacks of allocations cost much time, so only the second run of a failed test has them.
-FULL_ASAN = {"ASAN_OPTIONS": "handle_sigill=1"}
-FAST_ASAN = {"ASAN_OPTIONS": "handle_sigill=1:malloc_context_size=8:quarantine_size_mb=64"}
-USUAL_TIMEOUT = 30
-QUICK_TIMEOUT = 60
+# Long stacks of allocations cost much time. Your own ASAN_OPTIONS overrule these.
+ASAN_OPTIONS = "handle_sigill=1:malloc_context_size=8:quarantine_size_mb=64"
+LEAKS = Path(__file__).resolve().with_name("leaks.txt")
 QUICK_SECONDS = 30
-DEBIAN_PYTHON = shutil.which("/usr/bin/python3") or sys.executable  # has the modules of deps.sh
 PROCESSORS = len(os.sched_getaffinity(0))
 
 
-@dataclass
-class Job:
-    """One command: some tests of a test program, or another check."""
-
-    name: str
-    command: list[str]
-    guess: float  # of its seconds, until it was timed
-    tests: list[str] = field(default_factory=list)
-    environment: dict[str, str] = field(default_factory=dict)
-    is_long: bool = False
-    seconds: float = 0
-    processor_seconds: float = 0
-    status: int = 0
-    output: str = ""
-
-    def results(self) -> dict[str, float]:
-        """Return the tests that passed, with their seconds."""
-        return {name: float(s) for how, name, s in RESULT.findall(self.output) if how == "ok"}
-
-    def failures(self) -> list[str]:
-        """Return the tests that did not pass, or the job's name if it failed in another way."""
-        missing = [test for test in self.tests if test not in self.results()]
-        return missing or ([self.name] if self.status != 0 else [])
-
-    def causes(self) -> list[str]:
-        """Return the lines that say why it failed, or else its last lines."""
-        lines = [line for line in self.output.splitlines() if line and not CHATTER.match(line)]
-        causes = list(filter(CAUSE.match, lines))
-        before = [f"after {name}" for name in self.results()][-1:] if not causes else []
-        causes += [f"{what} ({where})" for where, what in EXCEPTION.findall(self.output)]
-        if not self.tests:
-            causes = (causes or lines[-9:]) + before
-        return [line[:600] for line in causes[:10] or lines[-10:]]
-
-    def again(self, name: str) -> "Job | None":
-        """Return the job that repeats one of its failures, if load can have caused that."""
-        if name in self.tests:
-            return Job(f"{self.name}/{name}.again", self.command, 0, [name], self.environment)
-        if name.startswith(("sdk/", "gateways/")) or name.endswith(".md"):
-            return Job(f"{name}.again", self.command, 0, [], self.environment)
-        return None
-
-
-def test_jobs(build: Path, files: dict[Path, str], environment: dict[str, str]) -> list[Job]:
-    """Return a job for each system test and each long test, and one for the rest of each file."""
-    jobs: dict[str, Job] = {}
-    for program in sorted(set(map(choose.program_of, files))):
-        listed = subprocess.check_output([build / program, "--list"], text=True)
-        is_system = program.is_relative_to(choose.SYSTEM)
-        own = dict(environment) if is_system else {}
-        # The tests of logd would mostly wait for the disk, and need little space.
-        if program == choose.UNIT / "logd/test" and shutil.disk_usage("/dev/shm").free > 4e9:
-            own["TEST_DIR"] = "/dev/shm"
-        for test, file, timeout in map(str.split, listed.splitlines()):
-            if files.get(Path(file), "/") not in test:
-                continue
-            name = file.removeprefix("tests/").removesuffix("_test.c")
-            is_alone = is_system or int(timeout) > USUAL_TIMEOUT
-            if is_alone:
-                name += f"/{test}" + "+tls" * ("SYSTEM_TLS" in own)
-            job = jobs.setdefault(name, Job(name, [str(build / program)], 0, [], own))
-            job.tests.append(test)
-            job.is_long = int(timeout) > QUICK_TIMEOUT
-            job.guess += int(timeout) / (6 if is_system else 3 if is_alone else 100)
-    return list(jobs.values())
-
-
-def simulations(build: Path) -> list[Job]:
-    """Return the checks of the consensus core: transcripts, all small states, random clusters."""
-    sim, search = f"{build}/tests/sim/sim", f"{build}/tests/sim/search"
-    is_slow = build.name in ("asan", "tsan")
-    seeds = os.environ.get("SIM_SEEDS", "500" if is_slow else "6000")
-    states = ["--states", os.environ.get("SEARCH_STATES", "30000" if is_slow else "150000")]
-    members = ["--crashes", "0", "--messages", "3", "--terms", "3"]
-    life = [f"{build}/tests/sim/life/life", "--seeds", os.environ.get("LIFE_SEEDS", "30")]
-    # A model in Python is the same in each build.
-    keys = [] if is_slow else [Job("sim/keys", [sys.executable, "tests/sim/keys.py"], 5)]
-    return [
-        Job("sim/scripts", [sim, "--scripts", "tests/sim/scripts"], 1),
-        Job("sim/search", [search, *states], 20),
-        Job("sim/search_members", [search, *states, *members], 20),
-        *keys,
-        Job("sim/seeds", [sim, "--file", "tests/sim/seeds.txt", "--seeds", seeds], 40),
-        Job("sim/life", life, 20),
-        Job("sim/plan", [f"{build}/tests/sim/plan/plan", "30", "3000", "48"], 3),
-        Job("sim/mesh", [f"{build}/tests/sim/mesh/mesh", "150", "6", "1"], 2),
-    ]
-
-
-def gateway_jobs(build: Path) -> list[Job]:
-    """Return the tests with clients of other systems."""
-    return [
-        Job(f"gateways/{file.stem[:-5]}", [DEBIAN_PYTHON, "-B", str(file), str(build)], 30)
-        for file in sorted(Path("tests/gateways").glob("*_test.py"))
-    ]
-
-
-def library_jobs(build: Path) -> list[Job]:
-    """Return the tests of the libraries."""
-    parts = {
-        "c": "scenarios c",
-        "python/blocking": "scenarios python",
-        "python/asyncio": "scenarios asyncio",
-        "js/node": "scenarios node",
-        "js/chromium": "scenarios chromium",
-        "manual": "manual",
-        "faults": "faults",
-        "jobs": "jobs c python node",
-    }
-    for language in "python", "js":
-        parts |= {f"{language}/{part}": f"{part} {language}" for part in ("package", "install")}
-    command = [DEBIAN_PYTHON, "-B", "tests/sdk/sdk_run.py", str(build)]
-    storm = [DEBIAN_PYTHON, "-B", "tests/sdk/worker_storm.py", str(build)]
-    tables = [DEBIAN_PYTHON, "-B", "tests/gateways/table_storm.py", str(build)]
-    return [
-        Job("sdk/workers", storm, 60, is_long=True),
-        Job("sdk/tables", tables, 30, environment={"PYTHONPATH": f"{build}/sdk/python"}),
-    ] + [
-        Job(f"sdk/{name}", [*command, *words.split()], 60, is_long="scenarios" not in words)
-        for name, words in parts.items()
-    ]
-
-
-def jobs_of(build: Path, word: str) -> list[Job]:
-    """Return the jobs that a word of the command line stands for."""
-    tls = {"SYSTEM_TLS": "1"}
-    if word == "sim":
-        return simulations(build)
-    if choose.suite(word):
-        jobs = library_jobs(build) + gateway_jobs(build)
-        return [job for job in jobs if Path(job.name).is_relative_to(word)]
-    if word == "replay":
-        targets = sorted(file.stem for file in Path("tests/fuzz").glob("*_fuzz.c"))
-        return [
-            Job(f"replay/{t}", [f"{build}/tests/fuzz/{t}", f"tests/fuzz/corpus/{t[:-5]}"], 1)
-            for t in targets
-        ]
-    if choose.pages(word):
-        runner = [sys.executable, "-B", "tests/docs/run.py", f"{build}/bin"]
-        return [Job(page, [*runner, page], 30) for page in choose.pages(word)]
-    if word == "tls":
-        return test_jobs(build, {file: "_member_" for file in choose.below("system")}, tls)
-    return test_jobs(build, choose.choose(word), tls if os.environ.get("TLS") else {})
-
-
-def part_of(jobs: list[Job], percent: str) -> list[Job]:
-    """Return the system tests and pages in a range such as 0-25, and all other jobs."""
-    commit = subprocess.run(["git", "rev-parse", "HEAD"], capture_output=True, check=False).stdout
-    part = range(*map(int, percent.split("-")))
-    return [
-        job
-        for job in jobs
-        if not (job.name.startswith(("system/", "gateways/")) or job.name.endswith(".md"))
-        or zlib.crc32(commit + job.name.encode()) % 100 in part
-    ]
+def own_network() -> list[str]:
+    """Return the words that run a command in a new network; none if that is not allowed."""
+    for options in "--net", "--net --map-root-user":
+        words = ["env", "unshare", *options.split()]
+        words += ["sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+        if subprocess.run([*words, "true"], capture_output=True, check=False).returncode == 0:
+            return words
+    return []
 
 
 def processor_ticks() -> tuple[int, int]:
@@ -226,26 +72,46 @@ class Queue:
 
     def __init__(self, logs: Path) -> None:
         self.logs = logs
-        self.defaults = FAST_ASAN
-        trial = subprocess.run([*OWN_NETWORK, "true"], capture_output=True, check=False)
-        self.prefix = OWN_NETWORK if trial.returncode == 0 else []
-        self.most = int(os.environ.get("TEST_JOBS", 6 * PROCESSORS)) if self.prefix else 1
+        self.prefix = own_network()
+        self.most = int(os.environ.get("TEST_JOBS", 6 * PROCESSORS))
         self.running: dict[int, tuple[Job, float, subprocess.Popen[bytes]]] = {}
 
     def log_of(self, job: Job) -> Path:
         """Return the file for the output of a job."""
         return self.logs / f"{job.name.replace('/', '.')}.log"
 
+    def reports_of(self, job: Job) -> Path:
+        """Return the folder for the sanitizers' reports of all processes of a job."""
+        return self.log_of(job).with_suffix(".reports").resolve()
+
+    def environment_of(self, job: Job) -> dict[str, str]:
+        """Return the environment of a job."""
+        found = dict(os.environ) | job.environment
+        found["PATH"] += ":/usr/sbin:/sbin"  # users lack them, but are root in their namespaces
+        for name, usual in ("ASAN_OPTIONS", ASAN_OPTIONS), ("TSAN_OPTIONS", ""):
+            found[name] = f"{usual}:{found.get(name, '')}:log_path='{self.reports_of(job)}/report'"
+        if not job.name.startswith("unit/"):
+            found.setdefault("LSAN_OPTIONS", f"suppressions='{LEAKS}':print_suppressions=0")
+        return found
+
+    def next_of(self, waiting: list[Job]) -> Job | None:
+        """Return the first of these jobs whose ports are free."""
+        if not self.prefix and any(job.has_fixed_ports() for job, _, _ in self.running.values()):
+            return next((job for job in waiting if not job.has_fixed_ports()), None)
+        return next(iter(waiting), None)
+
     def start(self, job: Job) -> None:
         """Start a job."""
         command = [*self.prefix, *REAPER, *job.command, *(f"={test}" for test in job.tests)]
+        shutil.rmtree(self.reports_of(job), ignore_errors=True)
+        self.reports_of(job).mkdir()
         with self.log_of(job).open("w") as log:
             process = subprocess.Popen(
                 command,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                env=self.defaults | dict(os.environ) | job.environment,
+                env=self.environment_of(job),
                 preexec_fn=adopt_orphans,
             )
         self.running[process.pid] = job, time.monotonic(), process
@@ -260,13 +126,18 @@ class Queue:
             process.returncode = job.status = os.waitstatus_to_exitcode(status)
             job.seconds = time.monotonic() - start
             job.processor_seconds = usage.ru_utime + usage.ru_stime
+            with self.log_of(job).open("a") as log:
+                log.write(reports_in(self.reports_of(job), "report.*"))
+            with suppress(OSError):  # it stays if it has reports
+                self.reports_of(job).rmdir()
             job.output = self.log_of(job).read_text(errors="replace")
-            if job.failures():
-                print(f"FAILED {job.name} ({self.log_of(job)})", flush=True)
+            if failures := job.failures():
+                how = "timeout in" if all(map(job.again, failures)) else "FAILED"
+                print(f"{how} {job.name} ({self.log_of(job)})", flush=True)
 
     def run(self, jobs: list[Job], most: int, until: float = math.inf) -> list[Job]:
         """Run the jobs in their order. Return those that have not begun by the time `until`."""
-        waiting = jobs[::-1]
+        waiting = list(jobs)
         least = min(most, 3 * PROCESSORS)
         ticks, measured, told = processor_ticks(), time.monotonic(), time.monotonic()
         while self.running or (waiting and time.monotonic() < until):
@@ -277,8 +148,9 @@ class Queue:
             if time.monotonic() > told + 60:
                 told = time.monotonic()
                 print(f"{len(waiting)} of {len(jobs)} jobs wait, {len(self.running)} run", flush=True)
-            if waiting and has_room and time.monotonic() < until:
-                self.start(waiting.pop())
+            if has_room and time.monotonic() < until and (job := self.next_of(waiting)):
+                waiting.remove(job)
+                self.start(job)
             else:
                 time.sleep(0.02)
             self.collect()
@@ -286,10 +158,9 @@ class Queue:
 
 
 def try_again(queue: Queue, jobs: list[Job]) -> tuple[list[str], int, int]:
-    """Run failed tests alone. Return what to report, and how many failed and were flaky."""
+    """Repeat the timeouts alone. Return what to report, and how many failed and were late."""
     report: list[str] = []
-    failed = flaky = 0
-    queue.defaults = FULL_ASAN
+    failed = late = 0
     for job in jobs:
         for name in job.failures():
             last = job
@@ -302,17 +173,9 @@ def try_again(queue: Queue, jobs: list[Job]) -> tuple[list[str], int, int]:
                 print(*lines[-40:], sep="\n")
                 report += [f"FAILED {name} ({queue.log_of(last)})", *last.causes()]
             else:
-                flaky += 1
-                report[:0] = [f"flaky: {name} failed, then passed alone", *job.causes()]
-    return report, failed, flaky
-
-
-def count_passed(job: Job) -> int:
-    """Return how many checks of a job passed at the first attempt, without skipped tests."""
-    if job.tests:
-        return len(job.results().keys() - set(SKIPPED.findall(job.output)))
-    counts = [int(one or other) for one, other in CHECKS.findall(job.output)]
-    return 0 if job.status != 0 else sum(counts) or int(not SKIPPED.search(job.output))
+                late += 1
+                report[:0] = [f"late: {name} timed out, then passed alone", *job.causes()]
+    return report, failed, late
 
 
 def print_slowest(jobs: list[Job]) -> None:
@@ -339,17 +202,41 @@ def run_quickly(queue: Queue, jobs: list[Job], words: list[str]) -> list[Job]:
     return done
 
 
+def set_seed() -> None:
+    """Put the seed of this run into the environment, where all tests find it."""
+    seed = os.environ.get("SEED") or "1"
+    seed = str(random.randrange(2, 10**9)) if seed == "new" else seed
+    if not seed.isdecimal():
+        sys.exit("SEED must be a number, or 'new'")
+    os.environ["SEED"] = seed
+    print(f"SEED={seed}", flush=True)
+
+
+def take_once(jobs: list[Job], file: Path) -> list[Job]:
+    """Return the jobs without the tests that the file names. Add the other tests to the file."""
+    left = []
+    with file.open("a+") as names:
+        fcntl.flock(names, fcntl.LOCK_EX)
+        names.seek(0)
+        taken = set(names.read().split())
+        for job in jobs:
+            if tests := [test for test in job.tests or [""] if f"{job.name}:{test}" not in taken]:
+                names.writelines(f"{job.name}:{test}\n" for test in tests)
+                job.tests = job.tests and tests
+                left.append(job)
+    return left
+
+
 def main(build: Path, words: list[str]) -> int:
     """Run the tests. Return 1 if one failed, or none ran."""
+    set_seed()
     logs = build / "tests/log"
     logs.mkdir(parents=True, exist_ok=True)
     times_file = logs / "seconds.json"
     times: dict[str, float] = json.loads(times_file.read_text()) if times_file.exists() else {}
     jobs = list({job.name: job for word in words for job in jobs_of(build, word)}.values())
-    if without := os.environ.get("WITHOUT"):
-        jobs = [job for job in jobs if not job.name.startswith(without)]
-    if percent := os.environ.get("PERCENT"):
-        jobs = part_of(jobs, percent)
+    if once := os.environ.pop("ONCE", ""):
+        jobs = take_once(jobs, Path(once))
     jobs.sort(key=lambda job: -times.get(job.name, job.guess))
     queue = Queue(logs)
     if os.environ.get("QUICK"):
@@ -360,11 +247,12 @@ def main(build: Path, words: list[str]) -> int:
     times_file.write_text(json.dumps(times))
     costs = sorted(((job.processor_seconds, job.name) for job in jobs), reverse=True)
     (logs / "processor.txt").write_text("".join(f"{s:.2f} {name}\n" for s, name in costs))
-    report, failed, flaky = try_again(queue, jobs)
+    report, failed, late = try_again(queue, jobs)
     print_slowest(jobs)
     skipped = {match[1]: match[0] for job in jobs for match in SKIPPED.finditer(job.output)}
-    passed = sum(map(count_passed, jobs)) + flaky
-    print(*skipped.values(), *report, f"{len(skipped)} skipped, {flaky} flaky", sep="\n")
+    passed = sum(map(Job.count_passed, jobs)) + late
+    print(*skipped.values(), *report, sep="\n")
+    print(f"{len(skipped)} skipped, {late} late, SEED={os.environ['SEED']}")
     print(f"{passed} passed, {failed} failed")
     return int(failed > 0 or passed + len(skipped) == 0)
 

@@ -2,9 +2,9 @@
 """planted: build a program with one known bug at a time, and let the tests find it.
 
     planted.py                       check that every bug can still be planted
-    planted.py LIST BUILD_DIR COUNT  plant COUNT bugs, chosen by the commit; 0: all
+    planted.py LISTS BUILD_DIR COUNT plant COUNT bugs, chosen by the commit; 0: all
 
-LIST is a key of FIND: LIST.txt has the bugs. Below the name of a bug are its changes: a
+LISTS are names of the files *.txt here. Below the name of a bug are its changes: a
 file, the text to find ("- "), which the file must have exactly once, and the text that replaces it
 ("+ "). The text to find may have other line breaks than the file. Lines with "#" are comments. The
 changes are made in copies of the files.
@@ -13,17 +13,18 @@ The Makefile sets CC, CFLAGS, LINK and LIBRARIES. BUG=n plants only that bug.
 """
 
 import os
+import random
 import re
 import shlex
 import shutil
 import subprocess
 import sys
 import time
-import zlib
 from pathlib import Path
 from typing import NamedTuple
 
 HERE = Path(__file__).parent
+STORM_SEEDS = 1, 1, 2, 3, 4  # a storm meets a bug only by chance
 
 
 class Change(NamedTuple):
@@ -114,13 +115,13 @@ def find_in_raft(bug: Bug, build_dir: Path, folder: Path) -> str:
 
 def find_in_logd(bug: Bug, build_dir: Path, folder: Path) -> str:
     """Run the fault tests. Returns the rule of the bug if their checker names it."""
-    build(bug, [build_dir / "logd/logd.o"], folder / "bin/logd")
+    build(bug, [build_dir / "logd/logd.o", build_dir / "lib/logd.a"], folder / "bin/logd")
     for program in "frontd", "routerd", "raftd", "adminctl":
         (folder / "bin" / program).symlink_to((build_dir / "bin" / program).resolve())
     (folder / "tests/system").mkdir(parents=True)
     tests = shutil.copy(build_dir / "tests/system/system", folder / "tests/system")
-    for _ in range(3):
-        text = run(folder, tests, "in_a_storm")[1]
+    for seed in STORM_SEEDS:
+        text = run(folder, "env", f"SEED={seed}", tests, "in_a_storm")[1]
         if f"{bug.rule}: " in text:
             return bug.rule
     print(*re.findall(r"^.*:[FE]:.*", text, re.M), sep="\n")
@@ -164,9 +165,10 @@ def find_in_tables(bug: Bug, build_dir: Path, folder: Path) -> str:
     for other in (build_dir / "bin").iterdir():
         if other.name != "logd":
             shutil.copy(other, folder / "bin")
-    python = ("env", f"PYTHONPATH={build_dir}/sdk/python", "/usr/bin/python3", "-B")
-    for _ in range(3):
-        text = run(folder, *python, "tests/gateways/table_storm.py", folder)[1]
+    storm = "tests/gateways/table_storm.py"
+    python = (f"PYTHONPATH={build_dir}/sdk/python", "/usr/bin/python3", "-B")
+    for seed in STORM_SEEDS:
+        text = run(folder, "env", f"SEED={seed}", *python, storm, folder)[1]
         if found := re.search(r"Error: (not linearizable: .*)", text):
             return found[1]
     return ""
@@ -185,41 +187,33 @@ def find_in_history(bug: Bug, build_dir: Path, folder: Path) -> str:
     return failed[1] if failed else ""
 
 
-FIND = {
-    "raft": find_in_raft,
-    "logd": find_in_logd,
-    "history": find_in_history,
-    "cluster": find_in_history,
-    "keyed": find_in_history,
-    "table_storm": find_in_tables,
-    **{path.stem: find_in_history for path in HERE.glob("state_*.txt")},
-}
+FIND = {path.stem: find_in_history for path in HERE.glob("*.txt")}
+FIND |= {"raft": find_in_raft, "logd": find_in_logd, "table_storm": find_in_tables}
 
 
-def main(which: str, build_dir: Path, count: int) -> int:
+def main(lists: list[str], build_dir: Path, count: int) -> int:
     """Plant the chosen bugs and print what finds them. Return 1 if one is not found."""
-    chosen = bugs(which)
+    chosen = [(which, bug) for which in lists for bug in bugs(which)]
     if os.environ.get("BUG"):
-        chosen = [bug for bug in chosen if bug.number == int(os.environ["BUG"])]
+        chosen = [(which, bug) for which, bug in chosen if bug.number == int(os.environ["BUG"])]
     elif count > 0:
         commit = subprocess.run(["git", "rev-parse", "HEAD"], stdout=subprocess.PIPE, check=False)
-        first = zlib.crc32(commit.stdout) % len(chosen)
-        chosen = (chosen + chosen)[first : first + count]
+        chosen = random.Random(commit.stdout).sample(chosen, min(count, len(chosen)))
     missed = 0
-    for bug in chosen:
+    for which, bug in chosen:
         start = time.monotonic()
         folder = build_dir / "planted" / which / str(bug.number)
         shutil.rmtree(folder, ignore_errors=True)
         by = FIND[which](bug, build_dir, folder)
         missed += not by
         seconds = time.monotonic() - start
-        print(f"{bug.number:2} {bug.name:24} {seconds:4.0f} s  {by or 'NOT FOUND'}", flush=True)
+        print(f"{which} {bug.number} {bug.name:24} {seconds:4.0f} s  {by or 'NOT FOUND'}", flush=True)
     print(f"{len(chosen) - missed} passed, {missed} failed")
     return int(missed > 0)
 
 
 if __name__ == "__main__":
     if len(sys.argv) > 1:
-        sys.exit(main(sys.argv[1], Path(sys.argv[2]), int(sys.argv[3])))
+        sys.exit(main(sys.argv[1].split(), Path(sys.argv[2]), int(sys.argv[3])))
     for known in [bug for which in FIND for bug in bugs(which)]:
         plant(known)

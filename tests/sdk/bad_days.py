@@ -124,7 +124,7 @@ class BadDay:
 
         try:
             wait_for("progress", holds)
-        except AssertionError:
+        except (AssertionError, TimeoutError):
             print({one.library: one.progress() for one in self.programs})
             raise
 

@@ -99,8 +99,8 @@ class Process(Driver):
     def exchange(self, line: str) -> str:
         assert self.process.stdin and self.process.stdout
         print(line, file=self.process.stdin, flush=True)
-        is_ready = select.select([self.process.stdout], [], [], WAIT_SECONDS)[0]
-        assert is_ready, f"no answer to {line[:200]}"
+        if not select.select([self.process.stdout], [], [], WAIT_SECONDS)[0]:
+            raise TimeoutError(f"no answer to {line[:200]}")
         answer = self.process.stdout.readline()
         assert answer, f"the driver has ended with {self.process.wait()} at {line[:200]}"
         return str(answer)

@@ -4,11 +4,16 @@ import json
 import os
 import signal
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
+
+import crashes  # noqa: E402
 
 WAIT_SECONDS = 90
 EXIT_UNAVAILABLE = 5
@@ -25,7 +30,8 @@ def wait_for(what: str, condition: Callable[[], object]) -> None:
     """Wait until a condition holds."""
     deadline = time.monotonic() + WAIT_SECONDS
     while not condition():
-        assert time.monotonic() < deadline, f"waited in vain for {what}"
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"waited in vain for {what}")
         time.sleep(0.02)
 
 
@@ -66,7 +72,8 @@ class Node:
             except subprocess.CalledProcessError as error:
                 if error.returncode != EXIT_UNAVAILABLE:
                     raise
-                assert time.monotonic() < deadline, f"a daemon stays down: {error.output}"
+                if time.monotonic() > deadline:
+                    raise TimeoutError(f"a daemon stays down: {error.output}") from None
             time.sleep(0.1)
 
     def start(self, *options: str) -> None:
@@ -114,3 +121,5 @@ def running(folder: Path, count: int, has_nats: bool = False) -> Iterator[list[N
     finally:
         for node in nodes:
             node.kill()
+        reports = "".join(crashes.reports_in(node.folder) for node in nodes)
+        assert not reports, reports

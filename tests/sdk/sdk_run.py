@@ -12,6 +12,7 @@
 import itertools
 import os
 import signal
+import subprocess
 import sys
 import tempfile
 import time
@@ -63,7 +64,8 @@ class Run:
             test()
         except Exception as error:
             traceback.print_exc(file=sys.stdout)
-            print(f"FAILED {name}: {error.__cause__ or ''} {error}", flush=True)
+            late = " (timeout)" * isinstance(error, (TimeoutError, subprocess.TimeoutExpired))
+            print(f"FAILED {name} {time.monotonic() - start:.1f} s{late}", flush=True)
             self.failed += 1
             return False
         print(f"ok {name} {time.monotonic() - start:.1f} s", flush=True)

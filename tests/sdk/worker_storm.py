@@ -189,7 +189,8 @@ class Storm:
         while (info := stream.group_info(group)).floor < len(self.jobs):
             if info.floor > floor:
                 floor, deadline = info.floor, time.monotonic() + WAIT_SECONDS
-            assert time.monotonic() < deadline, f"{group} stays at {self.jobs[floor]}: {info}"
+            if time.monotonic() > deadline:
+                raise TimeoutError(f"{group} stays at {self.jobs[floor]}: {info}")
             self.pause(0.2)
         self.pause(0)
         bad = {offset for offset, job in enumerate(self.jobs, 1) if job in BAD}
@@ -233,7 +234,7 @@ def main(rounds: int = 1) -> None:
                 storm.play_round(restarts_node=number % 4 == 0)
                 for group in storm.queues:
                     storm.check(group)
-        except AssertionError:
+        except (AssertionError, TimeoutError):
             for log in folder.glob("*.log"):
                 print(f"--- {log.name}\n{log.read_text()[-1500:]}")
             raise

@@ -13,6 +13,7 @@ that is set back.
 
 Usage: keys.py [broken]    broken: leave out one rule after the other
 """
+import os
 import random
 import sys
 from typing import Callable, NamedTuple, Optional
@@ -301,7 +302,8 @@ class World:
 
 
 def search(rules: set[str], seeds: int) -> str:
-    for seed in range(seeds):
+    first = int(os.environ.get("SEED") or 1) - 1
+    for seed in range(first, first + seeds):
         problem = World(seed, rules).run()
         if problem:
             return f"{problem} (seed {seed})"

@@ -127,7 +127,8 @@ class Chain:
         """Wait for something that adminctl cannot wait for."""
         until = time.monotonic() + WAIT_SECONDS
         while not is_done():
-            assert time.monotonic() < until, f"waited in vain until {what}"
+            if time.monotonic() > until:
+                raise TimeoutError(f"waited in vain until {what}")
             time.sleep(0.1)
 
     def take_over(self, node: Path) -> None:

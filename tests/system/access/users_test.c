@@ -1,4 +1,5 @@
 /* Users, tokens and roles as an operator and programs use them. */
+/* @rooms adminctl/cluster */
 #include "tests/system/lib/ctl.h"
 #include "tests/system/lib/cluster.h"
 

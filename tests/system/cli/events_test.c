@@ -1,4 +1,5 @@
 /* Tests of adminctl events. */
+/* @rooms adminctl/messages */
 #include "tests/lib/test.h"
 #include "tests/system/lib/node.h"
 #include "tests/system/lib/raw.h"

@@ -1,5 +1,6 @@
 /* The catalogue outlives the raftd of any node: streams are made on every node while one after the
  * other is killed, and all nodes agree in the end. */
+/* @rooms raftd/base raftd/requests */
 #include "tests/lib/test.h"
 #include "tests/system/lib/cluster.h"
 

@@ -1,5 +1,6 @@
 /* The nodes of a cluster are drained, and one is restarted, while a program publishes and another
  * one consumes. Both notice nothing: each message comes once, and in order. */
+/* @rooms adminctl/cluster */
 #include <inttypes.h>
 #include <pthread.h>
 #include <signal.h>

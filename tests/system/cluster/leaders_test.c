@@ -1,4 +1,5 @@
 /* The node that leads a stream gets a slow disk, or stops leading while somebody watches events. */
+/* @rooms raftd/leader */
 #include <signal.h>
 #include <string.h>
 

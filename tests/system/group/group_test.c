@@ -1,5 +1,6 @@
 /* Consumer groups with real daemons, tested with raw frames: which member gets messages again, and
  * how acknowledgements are answered. */
+/* @rooms adminctl/stream */
 #include "tests/lib/test.h"
 #include "tests/system/lib/node.h"
 #include "tests/system/lib/raw.h"

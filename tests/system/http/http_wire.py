@@ -44,7 +44,8 @@ def pid_of(daemon: str, folder: str = "") -> int:
 def wait_for(fact: Callable[[], object]) -> None:
     end = time.monotonic() + SECONDS
     while not fact():
-        assert time.monotonic() < end
+        if time.monotonic() > end:
+            raise TimeoutError("the fact never held")
         time.sleep(0.02)
 
 

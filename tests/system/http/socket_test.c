@@ -1,4 +1,5 @@
 /* The client protocol over WebSocket, and tickets. */
+/* @rooms frontd/web */
 #include "tests/lib/test.h"
 #include "tests/system/http/caller.h"
 #include "tests/system/lib/ctl.h"

@@ -1,4 +1,5 @@
 /* Topics and requests over HTTP. */
+/* @rooms frontd/api */
 #include "tests/lib/test.h"
 #include "tests/system/http/caller.h"
 #include "tests/system/lib/ctl.h"

@@ -1,50 +1,21 @@
 #include "tests/system/lib/cluster.h"
 
-#include <netinet/in.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "common/base/rand.h"
+#include "tests/lib/ports.h"
 #include "tests/lib/test.h"
 #include "tests/system/lib/links.h"
 
-/* These ports are below those that the kernel gives to connections. */
 enum {
-    PORT_MIN = 10000,
-    PORT_MAX = 32000,
-    PORTS = 100,
     LONG = 60,
     COMMAND = 90, /* `up` itself waits for 60 s until the node is ready */
 };
-
-static bool is_free(unsigned port)
-{
-    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons((uint16_t) port)};
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    bool is_bound = bind(fd, (const struct sockaddr *) &address, sizeof(address)) == 0;
-    (void) close(fd);
-    return is_bound;
-}
-
-/* Returns a port for raftd such that the ports of the other daemons are free, too. They have fixed
- * distances from it: logd, joining, two routerds, two frontds. */
-static unsigned free_ports(void)
-{
-    for (int i = 0; i < 1000; i++) {
-        unsigned port = PORT_MIN + (unsigned) (entropy_u64() % (PORT_MAX - PORT_MIN));
-        if (is_free(port) && is_free(port + 1) && is_free(port + 2) && is_free(port + 20) &&
-            is_free(port + 21) && is_free(port + 40) && is_free(port + 41)) {
-            return port;
-        }
-    }
-    ck_abort_msg("no free ports");
-}
 
 void cluster_open(struct cluster *self, int count)
 {
@@ -52,18 +23,7 @@ void cluster_open(struct cluster *self, int count)
     ck_assert_int_le(count, CLUSTER_SIZE_MAX);
     for (int i = 0; i < count; i++) {
         home_open(&self->homes[i]);
-        unsigned port = 0;
-        bool is_apart = false;
-        while (!is_apart) {
-            port = free_ports();
-            is_apart = true;
-            for (int k = 0; k < i; k++) {
-                unsigned other = 0;
-                (void) sscanf(self->ports[k], "%u", &other);
-                is_apart = is_apart && (port >= other + PORTS || other >= port + PORTS);
-            }
-        }
-        (void) snprintf(self->ports[i], sizeof(self->ports[i]), "%u", port);
+        (void) snprintf(self->ports[i], sizeof(self->ports[i]), "%u", ports_take());
     }
 }
 

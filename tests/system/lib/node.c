@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <netinet/in.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -20,7 +19,7 @@
 
 #include "client/railgun.h"
 #include "common/base/mem.h"
-#include "common/base/rand.h"
+#include "tests/lib/ports.h"
 #include "tests/lib/test.h"
 
 enum {
@@ -31,10 +30,6 @@ enum {
     STOP_SECONDS = 30,
     NODE_SHELL_S = 30,
     LOG_TAIL_BYTES = 6000,
-    /* Lower than the ports that the system gives to clients. Otherwise a client could get frontd's
-     * port while frontd is down. */
-    PORT_MIN = 20000,
-    PORT_MAX = 32000,
 };
 
 static const char *const daemon_names[NODE_PROCESSES] = {
@@ -165,22 +160,11 @@ static void witness_start(struct node *self)
 
 static uint16_t free_port(void)
 {
-    /* One after the other: a port that was given out stays free until its daemon starts. */
-    static uint64_t next;
-    next = next != 0 ? next : entropy_u64();
-    for (int i = 0; i < 1000; i++) {
-        uint16_t port = (uint16_t) (PORT_MIN + next++ % (PORT_MAX - PORT_MIN));
-        struct sockaddr_in address = {.sin_family = AF_INET,
-                                      .sin_port = htons(port),
-                                      .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-        int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-        int result = bind(fd, (const struct sockaddr *) &address, sizeof(address));
-        (void) close(fd);
-        if (result == 0) {
-            return port;
-        }
+    static unsigned first, count;
+    if (count % PORTS_IN_BLOCK == 0) {
+        first = ports_take();
     }
-    ck_abort_msg("no free port");
+    return (uint16_t) (first + count++ % PORTS_IN_BLOCK);
 }
 
 static socklen_t notify_address(const struct node *self, int daemon, struct sockaddr_un *address)

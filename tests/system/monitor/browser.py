@@ -118,7 +118,7 @@ class Browser:
             except BrowserError as error:  # the page or the element is not there yet
                 last = error
             time.sleep(0.1)
-        raise AssertionError(f"{script}: {last}\nThe page says: {self.run('text(`body`)')}")
+        raise TimeoutError(f"{script}: {last}\nThe page says: {self.run('text(`body`)')}")
 
     def shows(self, *texts: str, within: str = "main") -> None:
         """Wait until the page shows all these texts."""

@@ -1,5 +1,6 @@
 /* The object store of a node, with a folder as the store: `adminctl store`, and what the status
  * says. */
+/* @rooms adminctl/store */
 #include "tests/lib/test.h"
 #include "tests/system/lib/cluster.h"
 #include "tests/system/lib/node.h"

@@ -1,4 +1,5 @@
 /* The object store loses objects: the commands upload them again, or say which records are gone. */
+/* @rooms adminctl/store */
 #include "tests/lib/test.h"
 #include "tests/system/lib/cluster.h"
 

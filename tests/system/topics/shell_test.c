@@ -1,5 +1,6 @@
 /* Ephemeral messages and requests from the shell: adminctl's es, req and reply with pipes, signals,
  * and commands that fail. */
+/* @rooms adminctl/messages */
 #include "tests/lib/test.h"
 #include "tests/system/lib/node.h"
 

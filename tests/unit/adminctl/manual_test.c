@@ -1,4 +1,5 @@
 /* Compares all help texts with the tables: they may only mention existing options and commands. */
+/* @rooms adminctl/bench adminctl/cluster adminctl/messages adminctl/store adminctl/stream */
 #include "adminctl/manual.h"
 
 #include <ctype.h>

@@ -1,4 +1,5 @@
 /* Connecting, reconnecting, heartbeats, closing. */
+/* @rooms client/conn client/io */
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,5 +1,6 @@
 /* Publishing ephemeral messages: what is sent and what is refused. Messages keep their order, and
  * none is sent twice. */
+/* @rooms client/topics */
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdatomic.h>

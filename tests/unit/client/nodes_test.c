@@ -1,5 +1,6 @@
 /* The client and the other nodes that it knows: it leaves a silent node only for one that lives,
  * and is not misled by a stranger at a learned address. */
+/* @rooms client/io */
 #include <stdatomic.h>
 #include <string.h>
 #include <sys/socket.h>

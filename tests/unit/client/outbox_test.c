@@ -1,5 +1,6 @@
 /* Tests of the outbox without a connection: what happens to parcels if the connection is lost while
  * they are written. */
+/* @rooms client/queue */
 #include "client/conn/outbox.h"
 
 #include "client/conn/conn.h"

@@ -1,5 +1,6 @@
 /* Processes and threads of programs: forks, cancelled threads, missing standard descriptors, no
  * free descriptors. */
+/* @rooms client/io */
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>

@@ -1,4 +1,5 @@
 /* Publishing: order, batches, windows, results. */
+/* @rooms client/queue */
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>

@@ -1,4 +1,5 @@
 /* Reading: pages, the end of the stream, damaged data, lost connections. */
+/* @rooms client/base */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

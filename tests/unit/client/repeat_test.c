@@ -1,5 +1,6 @@
 /* Publishes with message IDs are repeated when their outcome is unknown. They go only to the stream
  * that got them first, and only if it remembers IDs. */
+/* @rooms client/queue client/io */
 #include <string.h>
 
 #include "common/base/err.h"

@@ -1,4 +1,5 @@
 /* Slow callbacks, slow name servers, silent servers, and system calls that fail. */
+/* @rooms client/conn */
 #include <arpa/inet.h>
 #include <dlfcn.h>
 #include <errno.h>

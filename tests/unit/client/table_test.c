@@ -1,4 +1,5 @@
 /* Keys and removed records: lost connections, older servers, new leaders, and pages with gaps. */
+/* @rooms client/publish */
 #include "common/base/err.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.view.h"

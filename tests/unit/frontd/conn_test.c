@@ -1,4 +1,5 @@
 /* conn: assembling frames, limits, deadlines and closing, over a socket pair. */
+/* @rooms frontd/base */
 #include "frontd/conn/conn.h"
 
 #include <errno.h>

@@ -1,4 +1,5 @@
 /* Consumers from Consume to Cancel: logd restarts, and clients that do not read or die. */
+/* @rooms frontd/stream */
 #include <signal.h>
 
 #include "common/base/err.h"

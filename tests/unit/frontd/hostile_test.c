@@ -1,5 +1,6 @@
 /* Malformed and excessive input gets an error, or a limit closes the connection. Other clients are
  * not affected. */
+/* @rooms frontd/rgp */
 #include <sys/socket.h>
 #include <unistd.h>
 

@@ -1,4 +1,5 @@
 /* Consumers of in-memory groups, consumers that drain, and the order after a restart of logd. */
+/* @rooms frontd/stream */
 #include "common/base/err.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"

@@ -1,5 +1,6 @@
 /* Sessions of a real frontd between clients and fake daemons: which frames are forwarded, delayed
  * or refused. */
+/* @rooms frontd/base frontd/rgp */
 #include <signal.h>
 #include <sys/wait.h>
 

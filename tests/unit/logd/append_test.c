@@ -1,4 +1,5 @@
 /* Publishing over the bus: offsets, times, expectations, limits, order. */
+/* @rooms logd/base logd/stream */
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/pb.h"

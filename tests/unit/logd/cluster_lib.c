@@ -8,7 +8,6 @@
 #include <zmq.h>
 
 #include "common/base/err.h"
-#include "common/base/rand.h"
 #include "common/bus/private.h"
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
@@ -18,6 +17,7 @@
 #include "logd/recovery/database.h"
 #include "logd/stream/lead.h"
 #include "tests/lib/pb_find.h"
+#include "tests/lib/ports.h"
 #include "tests/lib/test.h"
 
 enum { READ_RATE_MS = 1 };
@@ -110,7 +110,7 @@ static void listen_somewhere(struct trio_node *self)
     int error = ERR_LOCKED;
     for (unsigned i = 0; i < 100 && error == ERR_LOCKED; i++) {
         if (self->cluster_port == 0) {
-            self->cluster_port = (uint16_t) (20000 + entropy_u64() % 10000);
+            self->cluster_port = ports_take();
         }
         error = bus_listen(self->node.bus, self->cluster_port, false);
         self->cluster_port = error == 0 ? self->cluster_port : 0;

@@ -1,4 +1,5 @@
 /* Publishing with conditions: expected offsets and IDs, and fences. */
+/* @rooms logd/append */
 #include <stdio.h>
 
 #include "common/base/err.h"

@@ -1,4 +1,5 @@
 /* Damage in the journal of one of three replicas: the others have the records. */
+/* @rooms logd/repair */
 #include "tests/unit/logd/cluster_lib.h"
 
 #include "common/replica/private.h"

@@ -1,4 +1,5 @@
 /* A failing or full disk: only durable records are acknowledged, and everything else continues. */
+/* @rooms logd/append logd/recovery */
 #include <errno.h>
 
 #include "common/base/err.h"

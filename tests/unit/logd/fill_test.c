@@ -1,4 +1,5 @@
 /* Replicas get records that the other nodes have only in chunks. */
+/* @rooms logd/repair */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

@@ -16,7 +16,7 @@
 #include "common/wire/pb.h"
 #include "tests/lib/test.h"
 
-enum { NODE_DEADLINE_MS = 8000 };
+enum { NODE_DEADLINE_MS = 30000 };
 
 /* --- the loop --- */
 

@@ -1,5 +1,6 @@
 /* An open Kafka transaction in a whole logd: its journal is released, its records are uploaded, and
  * its database is lost. */
+/* @rooms logd/txn */
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/mode.h"

@@ -1,5 +1,6 @@
 /* Reading: pages from memory and from the journal, joined and cut pages, waiting, invalid
  * offsets. */
+/* @rooms logd/base */
 #include "common/base/err.h"
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"

@@ -1,4 +1,5 @@
 /* The replicas of new streams. */
+/* @rooms raftd/leader */
 #include "tests/lib/test.h"
 
 #include <string.h>

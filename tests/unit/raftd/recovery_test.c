@@ -1,5 +1,6 @@
 /* recovery: the catalogue is restored completely if derived files are missing or damaged; a
  * directory with contradicting files is refused. */
+/* @rooms raftd/recover */
 #include "tests/lib/test.h"
 
 #include <dirent.h>

@@ -1,4 +1,5 @@
 /* Users in the catalogue: they survive restarts, and reach other nodes. */
+/* @rooms raftd/requests */
 #include "tests/lib/test.h"
 
 #include "common/access/users.h"

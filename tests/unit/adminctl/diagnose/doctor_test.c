@@ -2,11 +2,13 @@
 #include "adminctl/diagnose/doctor.h"
 
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -91,6 +93,10 @@ TEST(a_folder_of_this_user_may_be_used_and_a_foreign_file_in_it_is_found)
         ck_assert(has_found(&doctor, "permission", path));
         return;
     }
+    /* the root of a user namespace could write anyway */
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct none[_LINUX_CAPABILITY_U32S_3] = {0};
+    ck_assert_int_eq(syscall(SYS_capset, &header, none), 0);
     ck_assert_int_eq(chmod(folder, 0500), 0);
     doctor_check_permission(&doctor, folder);
     ck_assert_int_eq(chmod(folder, 0700), 0);

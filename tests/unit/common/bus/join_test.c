@@ -3,9 +3,9 @@
 #include <stdatomic.h>
 #include <string.h>
 
-#include "common/base/rand.h"
 #include "common/bus/join.h"
 #include "common/bus/keys.h"
+#include "tests/lib/ports.h"
 #include "tests/lib/test.h"
 #include "tests/unit/common/bus/bus_lib.h"
 
@@ -56,7 +56,7 @@ TEST(the_joining_port_answers_many_questions_in_a_row)
     pthread_t thread;
     keys_make(self.public_key, secret);
     do {
-        self.number = (uint16_t) (20000 + entropy_u64() % 10000);
+        self.number = ports_take();
     } while (join_port_open(self.loop, self.number, false, secret, echo, &self, &self.port) != 0);
     ck_assert_int_eq(pthread_create(&thread, NULL, ask_often, &self), 0);
     run_until(self.loop, is_done, &self);

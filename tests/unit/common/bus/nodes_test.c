@@ -21,6 +21,7 @@
 #include "common/base/rand.h"
 #include "common/bus/private.h"
 
+#include "tests/lib/ports.h"
 #include "tests/lib/test.h"
 #include "tests/unit/common/bus/bus_lib.h"
 
@@ -56,7 +57,7 @@ static void node_listen(struct node *self)
     int rc = ERR_LOCKED;
     for (unsigned i = 0; i < 100 && rc == ERR_LOCKED; i++) {
         if (self->cluster_port == 0 || i > 0) {
-            self->cluster_port = (uint16_t) (20000 + entropy_u64() % 10000);
+            self->cluster_port = ports_take();
         }
         rc = bus_listen(self->side.bus, self->cluster_port, false);
     }

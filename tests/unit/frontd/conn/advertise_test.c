@@ -1,4 +1,5 @@
 /* advertise: what listen.advertise may be. */
+/* @rooms frontd/base */
 #include "frontd/conn/advertise.h"
 
 #include "tests/lib/test.h"

@@ -1,4 +1,5 @@
 /* encrypted: TLS on the same connections as plaintext. */
+/* @rooms frontd/base */
 #include "frontd/conn/conn.h"
 
 #include <fcntl.h>

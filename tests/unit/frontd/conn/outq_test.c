@@ -1,4 +1,5 @@
 /* outq: order, large slices without copies, limits and released memory. */
+/* @rooms frontd/base */
 #include "frontd/conn/outq.h"
 
 #include <stdio.h>

@@ -1,0 +1,126 @@
+"""suites: turns the words of the runner's command line into jobs."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import choose
+from job import Job
+
+USUAL_TIMEOUT = 30
+QUICK_TIMEOUT = 60
+DEBIAN_PYTHON = shutil.which("/usr/bin/python3") or sys.executable  # has the modules of deps.sh
+
+
+def test_jobs(build: Path, files: dict[Path, str], environment: dict[str, str]) -> list[Job]:
+    """Return a job for each system test and each long test, and one for the rest of each file."""
+    jobs: dict[str, Job] = {}
+    for program in sorted(set(map(choose.program_of, files))):
+        listed = subprocess.check_output([build / program, "--list"], text=True)
+        is_system = program.is_relative_to(choose.SYSTEM)
+        own = dict(environment) if is_system else {}
+        # The tests of logd would mostly wait for the disk, and need little space.
+        if program == choose.UNIT / "logd/test" and shutil.disk_usage("/dev/shm").free > 4e9:
+            own["TEST_DIR"] = "/dev/shm"
+        for test, file, timeout in map(str.split, listed.splitlines()):
+            if not re.search(files.get(Path(file), "/"), test):
+                continue
+            name = file.removeprefix("tests/").removesuffix("_test.c")
+            is_alone = is_system or int(timeout) > USUAL_TIMEOUT
+            if is_alone:
+                name += f"/{test}" + "+tls" * ("SYSTEM_TLS" in own)
+            job = jobs.setdefault(name, Job(name, [str(build / program)], 0, [], own))
+            job.tests.append(test)
+            job.is_long = int(timeout) > QUICK_TIMEOUT
+            job.guess += int(timeout) / (6 if is_system else 3 if is_alone else 100)
+    return list(jobs.values())
+
+
+def simulations(build: Path) -> list[Job]:
+    """Return the checks of the consensus core: transcripts, all small states, random clusters."""
+    sim, search = f"{build}/tests/sim/sim", f"{build}/tests/sim/search"
+    seed = os.environ["SEED"]
+    is_slow = build.name in ("asan", "tsan")
+    runs = os.environ.get("SIM_RUNS", "500" if is_slow else "6000")
+    states = ["--states", os.environ.get("SEARCH_STATES", "30000" if is_slow else "150000")]
+    members = ["--crashes", "0", "--messages", "3", "--terms", "3"]
+    life = [f"{build}/tests/sim/life/life", "--seeds", os.environ.get("LIFE_RUNS", "30")]
+    # A model in Python is the same in each build.
+    keys = [] if is_slow else [Job("sim/keys", [sys.executable, "tests/sim/keys.py"], 5)]
+    return [
+        Job("sim/scripts", [sim, "--scripts", "tests/sim/scripts"], 1),
+        Job("sim/search", [search, *states], 20),
+        Job("sim/search_members", [search, *states, *members], 20),
+        *keys,
+        Job("sim/seeds", [sim, "--file", "tests/sim/seeds.txt", "--first", seed, "--seeds", runs], 40),
+        Job("sim/life", [*life, "--first", seed], 20),
+        Job("sim/plan", [f"{build}/tests/sim/plan/plan", "30", "3000", "48", seed], 3),
+        Job("sim/mesh", [f"{build}/tests/sim/mesh/mesh", "150", "6", seed], 2),
+    ]
+
+
+def gateway_jobs(build: Path) -> list[Job]:
+    """Return the tests with clients of other systems. The part that check.txt names is a job."""
+    jobs = []
+    for file in sorted(Path("tests/gateways").glob("*_test.py")):
+        name, command = f"gateways/{file.stem[:-5]}", [DEBIAN_PYTHON, "-B", str(file), str(build)]
+        if words := choose.check_lines().get(f"{name}/short", []):
+            jobs.append(Job(f"{name}/short", command + words, 20))
+        jobs.append(Job(name, command + [f"-{word}" for word in words], 30))
+    return jobs
+
+
+def library_jobs(build: Path) -> list[Job]:
+    """Return the tests of the libraries."""
+    parts = {
+        "c": "scenarios c",
+        "python/blocking": "scenarios python",
+        "python/asyncio": "scenarios asyncio",
+        "js/node": "scenarios node",
+        "js/chromium": "scenarios chromium",
+        "manual": "manual",
+        "faults": "faults",
+        "jobs": "jobs c python node",
+    }
+    for language in "python", "js":
+        parts |= {f"{language}/{part}": f"{part} {language}" for part in ("package", "install")}
+    command = [DEBIAN_PYTHON, "-B", "tests/sdk/sdk_run.py", str(build)]
+    storm = [DEBIAN_PYTHON, "-B", "tests/sdk/worker_storm.py", str(build)]
+    tables = [DEBIAN_PYTHON, "-B", "tests/gateways/table_storm.py", str(build)]
+    mirrors = [DEBIAN_PYTHON, "-B", "tests/gateways/mirror_storm.py", str(build), "4", "2", "3"]
+    library = {"PYTHONPATH": f"{build}/sdk/python"}
+    return [
+        Job("sdk/workers", storm, 60, is_long=True),
+        Job("sdk/tables", tables, 30, environment=library),
+        Job("sdk/mirrors", mirrors, 90, environment=library, is_long=True),
+    ] + [
+        Job(f"sdk/{name}", [*command, *words.split()], 60, is_long="scenarios" not in words)
+        for name, words in parts.items()
+    ]
+
+
+def jobs_of(build: Path, word: str) -> list[Job]:
+    """Return the jobs that a word of the command line stands for."""
+    tls = {"SYSTEM_TLS": "1"}
+    if parts := choose.parts_of(word):
+        return [job for part in parts for job in jobs_of(build, part)]
+    if word == "runner":
+        return [Job(word, [sys.executable, "-B", "tests/lib/runner_test.py", str(build)], 10)]
+    if choose.suite(word):
+        jobs = simulations(build) + library_jobs(build) + gateway_jobs(build)
+        return [job for job in jobs if Path(job.name).is_relative_to(word)]
+    if word == "replay":
+        targets = sorted(file.stem for file in Path("tests/fuzz").glob("*_fuzz.c"))
+        return [
+            Job(f"replay/{t}", [f"{build}/tests/fuzz/{t}", f"tests/fuzz/corpus/{t[:-5]}"], 1)
+            for t in targets
+        ]
+    if choose.pages(word):
+        runner = [sys.executable, "-B", "tests/docs/run.py", f"{build}/bin"]
+        return [Job(page, [*runner, page], 30) for page in choose.pages(word)]
+    if word == "tls":
+        return test_jobs(build, {file: "_member_" for file in choose.below("system")}, tls)
+    return test_jobs(build, choose.choose(word), tls if os.environ.get("TLS") else {})
