@@ -542,6 +542,11 @@ static bool has_sealed_first_records(void *ud)
     return ((const struct stream *) ud)->extents.first_offset > 300;
 }
 
+static bool is_file_gone(void *path)
+{
+    return access(path, F_OK) != 0;
+}
+
 TEST_WITHIN(a_replica_that_leaves_does_not_rely_on_one_that_has_lost_a_file, 60)
 {
     struct scene scene = {0};
@@ -558,6 +563,9 @@ TEST_WITHIN(a_replica_that_leaves_does_not_rely_on_one_that_has_lost_a_file, 60)
         char path[600];
         trio_run_until(&scene.trio, has_sealed_first_records, stream);
         trio_save(&scene.trio, i);
+        /* or else the node would find the records in its journal again */
+        (void) snprintf(path, sizeof(path), "%s/journal/0000000001.jnl", node->data_dir);
+        trio_run_until(&scene.trio, is_file_gone, path);
         (void) snprintf(
             path, sizeof(path), "%s/chunks/%s", node->data_dir,
             chunks_file_name(chunks_find(node->logd->chunks, &stream->id, scene.first)));
