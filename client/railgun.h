@@ -505,8 +505,7 @@ const char *rg_consumer_group(const struct rg_consumer *consumer);
  * drain_timeout_ms, by default 30 s). When all are acknowledged or the time is over,
  * RG_EVENT_CLOSED comes and rg_consumer_next returns RG_ERR_CLOSED: call it until then. */
 int rg_consumer_drain(struct rg_consumer *consumer, uint32_t timeout_ms);
-/* Leave at once; other members get what is not acknowledged, and nothing has failed. After an
- * error, call rg_nack or rg_close first. Does nothing inside a callback. */
+/* Leave at once, which is no failure; others get what you hold. Does nothing inside a callback. */
 void rg_consumer_close(struct rg_consumer **consumer);
 
 /* --- transactions --- */

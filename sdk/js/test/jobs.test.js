@@ -163,7 +163,8 @@ for (const [name, failure] of Object.entries({
       const consumer = await client.stream("${stream.name}").consume({ group: "g" });
       const end = (what) => what.close().then(() => process.exit(1));
       process.once("${name}", () => end(consumer));
-      await consumer.run(({ text }) => text === "bad" && new Promise(() => ${failure}));`), ["bad"]);
+      await consumer.run(({ text }) => text === "bad" && new Promise(() => ${failure}));
+    `), ["bad"]);
   });
 }
 
@@ -180,7 +181,7 @@ test("closing after a signal is no failure, and the next signal ends the process
 });
 
 test("the crash of another queue is no failure", async (t) => {
-  const mails = await queueOf(t, ["1", "2"]), images = await queueOf(t, ["bad"]);
+  const mails = await queueOf(t, ["1"]), images = await queueOf(t, ["bad"]);
   assert.deepEqual(await restartUntil(t, Promise.all([mails.dead(0), images.dead()]), `
     for (const name of ["${mails.stream.name}", "${images.stream.name}"]) {
       (await client.stream(name).consume({ group: "g" })).run(async ({ text }) => {

@@ -191,7 +191,9 @@ def test_a_request_to_stop_is_no_failure(stream: Stream, start: Start, shape: st
 def restart_until_done(start: Start, code: str, *streams: Stream) -> None:
     for _ in range(20):
         worker = start(WORKER.format(failure="os._exit(1)") + code).process
+        end = time.monotonic() + WAIT
         while worker.poll() is None:
+            assert time.monotonic() < end
             if all(each.group_info("g").lag == 0 for each in streams):
                 return
             time.sleep(0.01)
@@ -203,8 +205,12 @@ def test_a_batch_of_a_fixed_size_fails_as_a_whole(node: Node, client: Client, st
     stream.ensure_group("g", dlq_stream=stream.name + "-dead", dlq_max_failed=2)
     node.adminctl("group", "set", stream.name, "g", "--isolate", "200ms")
     stream.publish_batch(["a", "b", "c", "d", "bad", "e", "f", "g", "h"])
-    restart_until_done(start, "consumer = consume()\n"
-                       "while True: finish(*[consumer.receive() for _ in range(3)])", stream)
+    restart_until_done(start, """
+consumer = consume()
+while batch := [consumer.receive() for _ in range(3)]:
+    for message in batch: handle(message)
+    for message in batch: consumer.ack_sync(message)  # a lost one would shift the batches
+""", stream)
     dead = client.stream(stream.name + "-dead").read(follow=True)
     assert [take(dead).text for _ in range(3)] == ["d", "bad", "e"]
 
