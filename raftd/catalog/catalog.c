@@ -159,6 +159,14 @@ struct catalog_stream *catalog_stream_of(const struct catalog *self, struct span
 struct catalog_group *catalog_group_of(const struct catalog *self,
                                        const struct catalog_stream *stream, struct span name)
 {
+    if (stream->deleted_us != 0) { /* its groups are not in the table of names */
+        LIST_EACH (struct catalog_group, group, &stream->groups, link) {
+            if (span_is(name, group->name)) {
+                return group;
+            }
+        }
+        return NULL;
+    }
     LOCAL_BUF(key);
     name_join(&key, span_of(stream->key), name);
     return hash_get(self->groups, buf_span(&key));

@@ -101,10 +101,9 @@ static int follow_group(struct catalog *self, struct span bytes)
     if (stream == NULL) {
         return ERR_BAD_FORMAT; /* a stream always comes before its groups */
     }
-    LIST_EACH (struct catalog_group, group, &stream->groups, link) {
-        if (group->id != id && span_equal(span_of(group->name), given.name)) {
-            catalog_drop_group(self, group); /* the name belongs to a new group now */
-        }
+    struct catalog_group *namesake = catalog_group_of(self, stream, given.name);
+    if (namesake != NULL && namesake->id != id) {
+        catalog_drop_group(self, namesake); /* the name belongs to a new group now */
     }
     struct catalog_group *group = hash64_get(self->groups_by_id, id);
     if (group != NULL) {

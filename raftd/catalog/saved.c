@@ -63,17 +63,6 @@ int catalog_restore_stream(struct catalog *self, struct span bytes)
     return 0;
 }
 
-/* Search the stream's list, because groups of a deleted stream are in no table. */
-static bool catalog_restore_has_group(const struct catalog_stream *stream, const char *name)
-{
-    LIST_FOREACH (&stream->groups, node) {
-        if (strcmp(LIST_ENTRY(node, struct catalog_group, link)->name, name) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 int catalog_restore_group(struct catalog *self, struct span bytes)
 {
     INVARIANT(self->applied == 0 || self->follows);
@@ -88,8 +77,7 @@ int catalog_restore_group(struct catalog *self, struct span bytes)
     if (stream == NULL || ensure_name_problem(message->name) != NULL || !message->has_group_id ||
         hash64_get(self->groups_by_id, message->group_id) != NULL ||
         lock_read(SPEC_GROUP, message->locked, message->n_locked, &locked, &unknown) != 0 ||
-        (stream->deleted_us == 0 ? catalog_group_of(self, stream, span_of(message->name)) != NULL
-                                 : catalog_restore_has_group(stream, message->name))) {
+        catalog_group_of(self, stream, span_of(message->name)) != NULL) {
         return ERR_BAD_FORMAT;
     }
     struct catalog_group *group = catalog_group_new(stream, span_of(message->name));
