@@ -29,6 +29,10 @@ static bool report_end(struct request *request, enum bus_outcome outcome,
         deferred_repeat(channel, request,
                         is_ack ? RAILGUN__FRAME__BODY_ACK : RAILGUN__FRAME__BODY_EXTEND,
                         is_ack ? handle_ack : handle_extend) == 0) {
+        if (is_ack) {
+            struct ack_view ack = ack_view(buf_span(&request->keep));
+            ledger_unack(&channel->comeback.ledger, &ack);
+        }
         return true;
     }
     if (channel != NULL && channel->comeback.token != 0 && outcome == BUS_OK &&

@@ -114,6 +114,27 @@ void ledger_ack(struct ledger *self, const struct ack_view *ack)
     }
 }
 
+static void hold_again(struct ledger *self, struct ranges *done, struct hot_range run)
+{
+    struct range part;
+    while (run.first <= run.last && ranges_find_from(done, run.first, &part) &&
+           part.first <= run.last) {
+        part.first = max_u64(part.first, run.first);
+        part.last = min_u64(part.last, run.last);
+        ranges_clear_range(done, part.first, part.last);
+        ranges_set(self->held, part.first, part.last, 0);
+    }
+}
+
+void ledger_unack(struct ledger *self, const struct ack_view *ack)
+{
+    struct view_list rest = ack->ranges;
+    for (struct hot_range run; hot_range_next(&rest, &run);) {
+        hold_again(self, self->done[0], run);
+        hold_again(self, self->done[1], run);
+    }
+}
+
 void ledger_commit(struct ledger *self, struct view_list ranges)
 {
     for (struct hot_range run; hot_range_next(&ranges, &run);) {

@@ -229,5 +229,5 @@ TEST_WITHIN(a_consumer_goes_on_over_a_restart_of_logd_on_the_same_connection, 60
     ck_assert_int_eq(raw_ack(one, CHANNEL, 9, 9, true), 0);
     struct raw *publisher CLOSED_BY(raw_close) = raw_open(node);
     ck_assert_uint_eq(raw_publish(publisher, stream, "one more", &code), 11);
-    expect_run(one, 11, 11, 1);
+    expect_run(one, 11, 1, 1);
 }

@@ -313,7 +313,7 @@ TEST_WITH(shop, a_keyed_member_is_ended_when_its_messages_are_taken_back)
     node_expect(shop->node, "$A group resume orders workers", OK);
     node_restart(shop->node, NODE_LOGD);
     ck_assert(WAIT_FOR(group_number(shop->node, "in_flight") == 1, LONG));
-    ck_assert_int_eq(raw_ack(raw, 1, 2, 2, true), ERR_STALE_DELIVERY); /* the channel is open */
+    ck_assert_int_eq(raw_ack(raw, 1, 2, 2, true), -ERR_STALE_DELIVERY); /* the channel is open */
     release(shop);
     expect_cancel(&raw, ERR_STALE_DELIVERY);
     raw = hold_first(shop);
