@@ -22,15 +22,13 @@ void group_heed_removed(struct group *self, const struct offset_set *removed, bo
     }
 }
 
-/* Settle the removed offsets in `map`, up to `last`. */
-static void drop_in(struct group *self, const struct offset_set *removed, const struct ranges *map,
-                    uint64_t last)
+/* Settle the removed offsets in `map`. */
+static void drop_in(struct group *self, const struct offset_set *removed, const struct ranges *map)
 {
     struct range pending;
     struct range run;
     for (uint64_t at = 1; ranges_find_from(map, at, &pending) &&
-                          offset_set_find_from(removed, max_u64(at, pending.first), &run) &&
-                          run.first <= last;) {
+                          offset_set_find_from(removed, max_u64(at, pending.first), &run);) {
         uint64_t until = min_u64(run.last, pending.last);
         if (run.first <= until && !group_is_reopened(self, run.first, until, &until)) {
             group_filter_out(self, run.first, until);
@@ -51,15 +49,14 @@ uint64_t group_drop_removed(struct group *self, const struct offset_set *removed
     }
     group_start(self);
     size_t work = ranges_count(self->delayed) + ranges_count(self->ready);
-    drop_in(self, removed, self->delayed, UINT64_MAX);
+    drop_in(self, removed, self->delayed);
     if (self->keys == NULL) { /* there, the next delivery does it in smaller steps */
-        drop_in(self, removed, self->ready, UINT64_MAX);
+        drop_in(self, removed, self->ready);
     }
     MEMBER_EACH (self, member) {
         work += 1 + ranges_count(member->held);
-        if (self->keys == NULL && !member->is_transactional && ranges_lowest(member->held, &run)) {
-            drop_in(self, removed, member->held,
-                    exclusive_is_strict(self) ? run.first : UINT64_MAX);
+        if (self->keys == NULL && !member->is_transactional && !exclusive_is_strict(self)) {
+            drop_in(self, removed, member->held);
         }
     }
     self->sweep_at_ms = self->now_ms + work / SWEPT_RANGES_PER_MS;

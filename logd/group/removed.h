@@ -11,8 +11,8 @@
  * The offsets that members acknowledge are added to `handled`, unless it is NULL. */
 void group_heed_removed(struct group *self, const struct offset_set *removed, bool is_queue,
                         struct offset_set *handled);
-/* Settle the removed messages that are in flight, except replayed ones. A member keeps those that
- * its key's order, its transaction or its cumulative acknowledgement needs. A large group does that
+/* Settle the removed messages that are in flight, except replayed ones. A member keeps its own
+ * if the group has an order, or if it may need them for a transaction. A large group does that
  * only now and then: returns when to call again, or UINT64_MAX. */
 uint64_t group_drop_removed(struct group *self, const struct offset_set *removed);
 /* How many of the unsettled offsets are removed, and are neither held, delayed nor replayed? */

@@ -80,8 +80,8 @@ def test_a_replayed_job_outlasts_another_filter(node: Node, client: Client, kind
     assert sorted(texts) == ["abroad"] * 20 + ["refund"]
 
 
-@pytest.mark.parametrize(("mode", "is_delayed"), [("shared", False), ("exclusive", False),
-                                                  ("exclusive", True), ("keyed", True)])
+@pytest.mark.parametrize(("mode", "is_delayed"), [("shared", False), ("exclusive", True),
+                                                  ("keyed", True)])
 def test_a_removed_job_is_not_in_flight(node: Node, stream: Stream, mode: str,
                                         is_delayed: bool) -> None:
     node.adminctl("group", "ensure", stream.name, "g", "--group-mode", mode, "--max-in-flight", "1")
