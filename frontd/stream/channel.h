@@ -1,6 +1,6 @@
 /* channel: a consumer: one channel of a client's connection, and a member of a group at logd.
  *
- * The channel lasts from Consume to Cancel. It loses its member whenever logd restarts or the stream
+ * The channel lasts from Consume to Cancel. It loses its member when logd restarts or the stream
  * gets another leader. Then frontd attaches it again, and the client only notices a pause.
  *
  *   Consume

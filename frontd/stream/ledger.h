@@ -1,4 +1,4 @@
-/* ledger: which messages a consumer holds, and which it has acknowledged lately. frontd sees that in
+/* ledger: which messages a consumer holds, and which it has acknowledged lately. frontd sees it in
  * the frames that it passes on, and tells it to the stream's next leader (comeback.h). */
 #ifndef FRONTD_STREAM_LEDGER_H
 #define FRONTD_STREAM_LEDGER_H

@@ -103,7 +103,7 @@ void groups_mark_unsaved(struct groups *self);
  * group has no position, and its name or configuration is new. */
 bool groups_configure(struct groups *self, uint64_t group_id, struct span name, struct span spec,
                       uint64_t revision);
-/* Call it after groups_configure. A group that begins at the stream's end gets its position, at once
+/* After groups_configure: a group that begins at the stream's end gets its position, at once
  * if `is_news`, else by the time of its creation. */
 void groups_created(struct groups *self, uint64_t group_id, uint64_t created_us, bool is_news);
 /* The group was deleted in the catalogue: propose its deletion. When that is applied, its members

@@ -1,5 +1,5 @@
 /* groups_unused: remembers the groups from which nobody has consumed yet. They have no position, so
- * only the catalogue has them, not the stream's log. A group whose start depends on the stream's end
+ * only the catalogue has them, not the stream's log. A group whose start is relative to the end
  * gets its position as soon as possible. */
 
 #include "common/base/search.h"
