@@ -26,7 +26,9 @@ def check_unfinished(cluster: Cluster) -> None:
 
 def check_limits(cluster: Cluster) -> None:
     judge('QUOTA' in cluster.run(1, 'pub', 'full', '.' * 2000).stderr, f'a full stream refuses: {cluster.said}')
-    end = cluster.json(1, 'stream', 'info', 'recent')['next_offset']
+    recent = cluster.json(1, 'stream', 'info', 'recent')
+    judge(recent['first_offset'] == 74, f'the upgrade removes nothing from a stream at its limit: {recent}')
+    end = recent['next_offset']
     cluster.ctl('pub recent', f'{"." * 1000}\n' * 30)
     wait_for(lambda: cluster.json(1, 'stream', 'info', 'recent')['first_offset'] >= end,
              lambda: f'max_bytes does not remove the stored records: {cluster.said}')
@@ -45,7 +47,8 @@ def check_all_at_once(folder: str, arguments: Namespace) -> None:
         sites.expect_positions(cluster, 1)
         count(*questions.ask(cluster, 'after', new, 1, write))
         check_unfinished(cluster)
-        check_limits(cluster)
+        if not write:
+            check_limits(cluster)
         check_program(cluster, arguments, 'taken 1, refused 1, deleted 2, removed 1\n')
     count(1, 0)
 

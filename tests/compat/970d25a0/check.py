@@ -37,7 +37,7 @@ def check_all_at_once(folder: str, arguments: Namespace) -> None:
 
 def check_node_by_node(folder: str, arguments: Namespace) -> None:
     upgrade.run(folder, arguments.old, arguments.bin,
-                lambda cluster: count(*questions.ask(cluster, 'data', cluster.programs[1])))
+                lambda cluster, programs: count(*questions.ask(cluster, 'data', programs)))
     count(1, 0)
 
 

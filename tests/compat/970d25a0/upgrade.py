@@ -36,8 +36,9 @@ def new_settings_are_refused(cluster: Cluster, number: int) -> None:
                 raise Failed(f'`{command}` is not refused at level 3: {cluster.said}')
 
 
-def run(folder: str, built: str, new: str, check_data: Callable[[Cluster], None]) -> None:
-    """`built` is the folder of the release. `check_data` is called whenever all nodes run the same release."""
+def run(folder: str, built: str, new: str, check_data: Callable[[Cluster, str], None]) -> None:
+    """`built` is the folder of the release. `check_data` is called whenever all nodes run the same release,
+    with the folder of the adminctl that is to ask."""
     old = built + '/bin'
 
     def roll(name: str, order: tuple[int, ...], programs: str) -> None:
@@ -53,7 +54,7 @@ def run(folder: str, built: str, new: str, check_data: Callable[[Cluster], None]
                     raise Failed(f'an upgrade succeeds while a node runs the old release: {cluster.said}')
         expect(cluster.level(), 3)
         compare_catalogues(cluster)
-        check_data(cluster)
+        check_data(cluster, programs)
 
     with Cluster(folder, KIT + '/data.tar.xz') as cluster, Receiver() as receiver:
         cluster.start_all(old)
@@ -73,7 +74,7 @@ def run(folder: str, built: str, new: str, check_data: Callable[[Cluster], None]
         cluster.stop_all()
         old_daemons_refuse(cluster, old)
         cluster.start_all(new)
-        check_data(cluster)
+        check_data(cluster, old)  # from level 5 on, a new adminctl shows the gateways' labels as fields
         compare_replicas(cluster)
 
 
