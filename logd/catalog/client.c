@@ -43,6 +43,9 @@ struct catalog_client {
     bool is_hidden;
     /* streams were skipped because of is_hidden: ask for them again when the disk is known */
     bool has_skipped;
+    /* a catalogue that went back has caught up, and its snapshot was asked for again */
+    bool looks_again;
+    bool lacks_some; /* that snapshot lacked streams or groups of this logd */
     /* If raftd has lost its newest changes, it may not know some streams any more. Keep all streams
      * whose log group is at most this number. 0: nothing was lost */
     uint64_t lost_log_group;
@@ -497,6 +500,34 @@ static bool catalog_has_lost(const struct catalog_client *self, const struct str
            hash64_get(self->named_streams, stream->log_group) == NULL;
 }
 
+/* Does the snapshot have every stream and group of this logd? */
+static bool catalog_names_all(const struct catalog_client *self)
+{
+    bool names_all = true;
+    STREAM_EACH (self->logd, stream) {
+        names_all &= stream->deleted || hash64_get(self->named_streams, stream->log_group) != NULL;
+    }
+    LOCAL_BUF(ids);
+    group_index_list(self->logd->groups, &ids);
+    for (size_t at = 0; at + 8 <= ids.size; at += 8) {
+        names_all &= hash64_get(self->named_groups, bytes_get_u64(ids.data + at)) != NULL;
+    }
+    return names_all;
+}
+
+/* After a crash, raftd may begin a few revisions behind. When it has caught up, it is trusted again
+ * if it lacks nothing. A catalogue that was really set back must still delete nothing. */
+static void catalog_look_again(struct catalog_client *self, uint64_t revision)
+{
+    if (self->progress->went_back && !self->looks_again && !self->lacks_some &&
+        revision >=
+            max_u64(database_revision(self->logd->database), self->progress->revision_heard)) {
+        self->looks_again = true;
+        self->has_skipped = true;
+        loop_timer_start(self->logd->loop, &self->retry, 0);
+    }
+}
+
 /* A replica also learns of groups from its stream's log, which may be ahead of the snapshot. Those
  * have numbers from `next_group_id` on. It is 0 if raftd is too old to send it. */
 static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
@@ -504,6 +535,9 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
 {
     struct logd *logd = self->logd;
     self->progress->went_back = !catalog_may_forget(self, revision);
+    self->lacks_some = self->looks_again && !self->progress->went_back && !catalog_names_all(self);
+    self->looks_again = false;
+    self->progress->went_back |= self->lacks_some;
     if (!self->progress->went_back) {
         remote_keep(logd->remote_streams, self->named_streams);
         STREAM_EACH (logd, stream) {
@@ -631,6 +665,8 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
     if (!head.more) {
         if (self->progress->in_snapshot) {
             catalog_end_snapshot(self, head.revision, head.next_group_id);
+        } else {
+            catalog_look_again(self, head.revision);
         }
         self->progress->revision = max_u64(self->progress->revision, head.revision);
         if (head.revision > database_revision(logd->database)) {

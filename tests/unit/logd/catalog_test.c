@@ -310,6 +310,39 @@ TEST(an_older_catalogue_deletes_nothing)
     ck_assert(survives(&node));
 }
 
+static bool has_second_snapshot(void *ud)
+{
+    const struct node *node = ud;
+    return node->logd->catalog_progress.revision == 8;
+}
+
+TEST(an_older_catalogue_is_trusted_again_when_it_has_caught_up_and_lacks_nothing)
+{
+    for (int lacks = 0; lacks < 2; lacks++) {
+        struct node node CLOSED_BY(node_end);
+        struct buf change CLOSED_BY(buf_release) = {0};
+        node_init(&node);
+        node_start(&node);
+        (void) node_publish(&node, NODE_STREAM, 1, 1, 10);
+        node_stop(&node);
+        node.revision = 6;
+        snapshot_begin(&node.changes, 6, false);
+        node_start(&node);
+        node_run_until(&node, revision_is, &node);
+        ck_assert(node.logd->catalog_progress.went_back);
+        node.revision = 8;
+        snapshot_begin(&node.changes, 8, false);
+        if (!lacks) {
+            catalog_stream_append(&node.changes, NODE_STREAM, 1, (struct span){0});
+        }
+        pb_append_varint(&change, CATALOG_CHANGES__REVISION, 7);
+        node_send_changes(&node, &change);
+        node_run_until(&node, has_second_snapshot, &node);
+        ck_assert_int_eq(node.logd->catalog_progress.went_back, lacks);
+        ck_assert_uint_eq(node_publish(&node, NODE_STREAM, 2, 1, 10), 2);
+    }
+}
+
 static bool has_watched(void *ud)
 {
     const struct node *node = ud;
