@@ -52,7 +52,8 @@ void away_begin(struct rg_consumer *self)
     }
     lock_take(&book->lock);
     drop_unshown(self);
-    encode(&away->done, COMEBACK__DONE, book->done);
+    /* In strict order, what was acknowledged after a nack must come again. */
+    encode(&away->done, COMEBACK__DONE, atomic_load(&self->is_rewinding) ? NULL : book->done);
     size_t count = ranges_count(book->delivered);
     if (count != 0 && count <= HELD_RANGES_MAX && !atomic_load(&self->is_rewinding)) {
         encode(&away->held, COMEBACK__HELD, book->delivered);
