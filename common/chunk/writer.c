@@ -352,7 +352,8 @@ int chunk_writer_join(struct chunk_writer *self, const struct chunk *chunk, stru
         return ERR_BAD_REQUEST;
     }
     self->sum.size += chunk->sum.size;
-    self->sum.records += chunk->sum.records;
+    /* With one record too many, the sum counts only as an upper bound. */
+    self->sum.records += chunk->sum.records + (chunk->sum.is_encoded ? 1 : 0);
     int error = end_block(self);
     struct chunk_block block = {0};
     while (error == 0 && chunk_block_next(chunk, &block)) {

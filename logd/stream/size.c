@@ -199,12 +199,14 @@ void size_turn(struct stream *stream)
 struct cutting {
     uint64_t excess;
     bool is_encoded; /* the run may have been counted like that: see find_summed */
+    const struct visit *visit;
 };
 
 static bool cut_record(void *ud, const struct page_walk *record)
 {
     struct cutting *self = ud;
-    bool must_go = self->excess != 0;
+    /* The run may still count damaged records. Others must not go in their place. */
+    bool must_go = self->excess != 0 && !self->visit->met_damage;
     uint64_t size = self->is_encoded ? record->bytes.size : batch_measure(record->bytes).size;
     self->excess -= min_u64(self->excess, size);
     return must_go;
@@ -215,8 +217,9 @@ static uint64_t cut_run(struct stream *stream, const struct sum *run, uint64_t e
 {
     uint64_t at = run->first;
     const struct chunk_place *place = find_summed(stream, at);
-    struct cutting cutting = {excess, place != NULL && place->sum.is_encoded};
+    struct cutting cutting = {excess, place != NULL && place->sum.is_encoded, NULL};
     struct visit visit = {.stream = stream, .on_record = cut_record, .ud = &cutting};
+    cutting.visit = &visit;
     if (!is_evicted(stream, at) || excess > stream->spec.max_bytes / FETCH_PARTS) {
         stream->size.is_wanted |= !visit_records(&visit, &at, run->end);
     }
