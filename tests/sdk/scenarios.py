@@ -606,7 +606,8 @@ def after_a_restart_of_the_node_everything_goes_on(scene: Scene) -> None:
     scene.node.kill()
     scene.node.start()
     same(client("publish", stream="s", message={"payload": ""})["offset"], 3)
-    same([client.offsets("r", 1), client.offsets("c", 2)], [[3], [2, 3]])
+    same([client.offsets("r", 1), client.offsets("c", 1)], [[3], [3]])
+    client("ack", of="c", offsets=[2, 3], sync=True)  # the member has kept its message
     wait_for("the subscription", lambda: client("send", topic="t", payload="") or client.poll("t"))
 
 
