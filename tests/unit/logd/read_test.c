@@ -253,7 +253,7 @@ TEST_WITH(node, stream_info_reports_the_numbers_of_a_stream)
     ck_assert_uint_eq(meta_number(info, 5), 1);
     ck_assert_uint_eq(meta_number(info, 6), 201);
     ck_assert_uint_eq(meta_number(info, 7), 200);
-    ck_assert_uint_gt(meta_number(info, 8), 20000);
+    ck_assert_uint_eq(meta_number(info, 8), 20000);
     ck_assert_uint_gt(meta_number(info, 10), 0);
     ck_assert_uint_eq(meta_number(info, 11), 0);
     ck_assert_uint_eq(meta_number(info, 12), NODE_STREAM);

@@ -126,7 +126,7 @@ TEST_WITH(node, numbers_of_a_stream_are_right_at_once)
     struct answer info CLOSED_BY(answer_clear) = ask_info(node);
     uint64_t bytes = meta_number(buf_span(&info.meta), 8);
     uint64_t ts_us = meta_number(buf_span(&info.meta), 20);
-    ck_assert_uint_gt(bytes, 200000);
+    ck_assert_uint_eq(bytes, 200000);
     ck_assert_uint_gt(ts_us, 0);
     answer_clear(&info);
     check_purge(node, 0, 50, 150, 151, 201);

@@ -220,7 +220,8 @@ class Handler(BaseHTTPRequestHandler):
         objects = State.objects | (OTHERS if State.kind == "full" else {})
         after = query.get("continuation-token", "+/" + query.get("start-after", ""))[2:]
         after = "" if State.kind == "restarts" else after
-        objects = {"blind": {}, "sizeless": dict.fromkeys(objects, b"")}.get(State.kind, objects)
+        if State.kind in ("blind", "sizeless"):
+            objects = {} if State.kind == "blind" else dict.fromkeys(objects, b"")
         keys = [
             key
             for key in (objects if State.kind == "unsorted" else sorted(objects))
