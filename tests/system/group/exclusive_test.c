@@ -126,7 +126,14 @@ TEST_WITHIN(one_is_active_and_the_next_takes_over_when_its_connection_ends, 60)
     SCAN_FREE(&ok);
     raw_close(&two);
     ck_assert_uint_eq(expect_event(three, EVENT(ACTIVE)), 3);
-    ck_assert_uint_eq(expect_run(three, 3, 5, 10), 3);
+    for (uint64_t next = 5; next <= 10;) { /* after two crashes, they come as suspects */
+        struct raw_delivery delivery;
+        ck_assert(raw_deliver(three, CHANNEL, LONG, &delivery));
+        ck_assert(delivery.base == next && delivery.epoch == 3 && delivery.attempt == 3);
+        ck_assert(next != 5 || delivery.count == 1);
+        next += delivery.count;
+        ck_assert_int_eq(raw_ack(three, CHANNEL, next - 1, next - 1, true), 0);
+    }
     expect_sound(node);
 }
 

@@ -73,7 +73,7 @@ TEST_WITHIN(settings_that_remove_records_are_checked, 60)
         {"echo 'streams = ({name = \"p\"; per_key = 1; dedup = {mode = \"optional\"}},"
          "{name = \"q\"; groups = ({name = \"g\"; dlq = {stream = \"p\"}})})' > $D/plan;"
          "$A stream ensure -f $D/plan >&2",
-         "the file gives that stream table or per_key"},
+         "that stream has table or per_key"},
     };
     struct node *node CLOSED_BY(node_down) = NODE_UP();
     struct process said CLOSED_BY(process_release) = {0};
