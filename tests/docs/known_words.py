@@ -12,6 +12,7 @@ LISTED = re.compile(r"^  ([a-z][a-z-]*) ", re.M)
 WORD = re.compile(r"""(?:'[^']*'|"[^"]*"|[^\s'"])+""")
 CALL = re.compile(r"""(?<![\w/.{,-])adminctl ((?:'[^']*'|"[^"]*"|[^'"|;&<>()#\n])*)""")
 KEY = re.compile(r"([a-z_]+)\.[a-z_]+")
+LABELS = ("nats.config", "nats.until", "nats.dead_letters")
 GROUP_FIELDS = ("push.url", "push.format", "push.headers")  # they look like keys of pushd
 FILE_NAME = re.compile(r".*\.(json|txt|md|conf|h|c|crt|yml|yaml)")
 
@@ -94,7 +95,7 @@ class Programs:
         """Check inline code such as `journal.reserve` or `history.seal = false`."""
         name, _, value = text.partition(" = ")
         key = KEY.fullmatch(name)
-        if key is None or FILE_NAME.fullmatch(name) or name in GROUP_FIELDS:
+        if key is None or FILE_NAME.fullmatch(name) or name in (*GROUP_FIELDS, *LABELS):
             return None
         for daemon in DAEMONS:
             if name in self.keys(daemon):

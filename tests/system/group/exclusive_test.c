@@ -132,7 +132,7 @@ TEST_WITHIN(one_is_active_and_the_next_takes_over_when_its_connection_ends, 60)
         ck_assert(delivery.base == next && delivery.epoch == 3 && delivery.attempt == 3);
         ck_assert(next != 5 || delivery.count == 1);
         next += delivery.count;
-        ck_assert_int_eq(raw_ack(three, CHANNEL, next - 1, next - 1, true), 0);
+        raw_post_ack(three, CHANNEL, next - 1, next - 1);
     }
     expect_sound(node);
 }

@@ -81,11 +81,11 @@ TEST_WITH(site, a_late_answer_to_a_push_neither_pauses_nor_moves_the_group)
 {
     RUN("seq 3 | $A pub orders; push");
     TAKE(1, 4, 3);
-    node_restart(site->node, NODE_LOGD);
+    node_restart(site->node, NODE_FRONTD); /* the push loses its batch */
     WAIT_INFO("\"epoch\": 2");
     site_answer(site, "410", "");
     TAKE(1, 4, 3);
-    node_restart(site->node, NODE_LOGD);
+    node_restart(site->node, NODE_FRONTD);
     WAIT_INFO("\"epoch\": 3");
     site_answer(site, "409", "{\"expected\": 9}");
     TAKE(1, 4, 3);
