@@ -76,16 +76,28 @@ TEST_WITH(site, a_push_backs_off_from_a_receiver_that_forgets_its_position)
     ck_assert(!site_has_request(site));
 }
 
-/* By then, the name may belong to another group. */
-TEST_WITH(site, a_late_answer_to_a_push_neither_pauses_nor_moves_the_group)
+/* pushd stays away until its group has taken the batch back. */
+static void lose_batch(struct site *site)
 {
+    node_signal(site->node, NODE_PUSHD, SIGSTOP);
+    node_restart(site->node, NODE_FRONTD);
+    RUN("until $A group info orders shop -o json | grep '\"in_flight\": 0'; do sleep 0.2; done");
+    node_signal(site->node, NODE_PUSHD, SIGCONT);
+}
+
+/* By then, the name may belong to another group. */
+TEST_WITHIN(a_late_answer_to_a_push_neither_pauses_nor_moves_the_group, 90)
+{
+    struct site own CLOSED_BY(site_end);
+    struct site *site = &own;
+    site_begin(site);
     RUN("seq 3 | $A pub orders; push");
     TAKE(1, 4, 3);
-    node_restart(site->node, NODE_FRONTD); /* the push loses its batch */
+    lose_batch(site);
     WAIT_INFO("\"epoch\": 2");
     site_answer(site, "410", "");
     TAKE(1, 4, 3);
-    node_restart(site->node, NODE_FRONTD);
+    lose_batch(site);
     WAIT_INFO("\"epoch\": 3");
     site_answer(site, "409", "{\"expected\": 9}");
     TAKE(1, 4, 3);
