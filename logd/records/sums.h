@@ -48,7 +48,7 @@ void sums_check(struct sums *self, const struct offset_set *gone);
 
 /* The first run that is not exact and ends after `offset`, or NULL. Valid until the next change. */
 const struct sum *sums_find_inexact(struct sums *self, uint64_t offset);
-/* The beginning of such a run, or all of it, was counted anew. */
+/* The beginning of such a run, or all of it, was counted again. */
 void sums_put(struct sums *self, struct sum part);
 /* The work at which a run should end. */
 uint64_t sums_work_max(const struct sums *self);

@@ -4,7 +4,7 @@
 # BIN_DIR has the programs (build/release/bin). LIB_PREFIX is where `make install PREFIX=...` put include/railgun.h and
 # lib/librailgun.so. Prints what failed, and last `N passed, N failed`; exit status 0 if nothing failed.
 #     check.sh --write BIN_DIR
-# writes expected/ anew instead of comparing (make.py tells when).
+# writes expected/ again instead of comparing (make.py tells when).
 set -uo pipefail
 [ $# -ge 1 ] || { sed -n '2,7s/^# *//p' "$0" >&2; exit 2; }
 # shellcheck source=tests/compat/lib/release.sh

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """make: how data.tar.xz was made. Usage: make.py BIN_DIR     (the programs of the release)
 
-Afterwards `check.sh --write BIN_DIR` writes expected/ anew. Look at what it wrote before you keep it.
+Afterwards `check.sh --write BIN_DIR` writes expected/ again. Look at what it wrote before you keep it.
 """
 import json
 import os
