@@ -1,177 +1,14 @@
-/* chunks: see the header. Finds, stores and reads the files, and counts the bytes of streams. */
+/* chunks: see the header. Stores and reads the files, and counts the bytes of streams. */
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/private.h"
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "common/base/rand.h"
 #include "common/base/search.h"
 
-enum {
-    HEADS_BYTES = 16 << 10, /* read at once: enough for most files */
-    FREE_BYTES = 256 << 20, /* left free for publishers, but at most a tenth of the disk */
-    FREE_PARTS = 10,
-};
-
 /* --- files --- */
-
-/* Read the heads of all chunks of a file. */
-static int read_heads(const struct chunks *self, const char *name, struct buf *heads)
-{
-    size_t size = 0;
-    int error = objects_get(&self->objects, name, 0, HEADS_BYTES, heads);
-    if (error == 0) {
-        error = chunk_heads_bytes(buf_span(heads), &size);
-    }
-    if (error == 0 && size > heads->size) {
-        error = objects_get(&self->objects, name, heads->size, size - heads->size, heads);
-    }
-    if (error == 0 && size > heads->size) {
-        error = ERR_CORRUPT;
-    }
-    heads->size = error == 0 ? size : 0;
-    return error;
-}
-
-/* Take a chunk into the list of its stream: one place for each run of consecutive records. */
-static void load_chunk(struct chunks *self, const struct chunk *chunk, struct chunk_place place)
-{
-    struct place_list *list = places_of(self, &chunk->stream);
-    struct chunk_block block = {0};
-    place.head_bytes = (uint32_t) chunk->head.size;
-    place.has_blanks = chunk->has_blanks;
-    place.sum = chunk->sum;
-    while (chunk_block_next(chunk, &block)) {
-        if (block.number != 1 && block.first != place.last + 1) {
-            place.last_ts_us = block.ts_us; /* not later than this */
-            places_add(self, list, &place);
-            place.raw_bytes = 0;
-        }
-        if (place.raw_bytes == 0) {
-            place.first = block.first;
-        }
-        place.last = block.first + block.records - 1;
-        place.raw_bytes += block.raw_bytes;
-        place.file->raw_bytes += block.raw_bytes;
-    }
-    place.last_ts_us = chunk->last_ts_us;
-    places_add(self, list, &place);
-}
-
-int chunks_take(struct chunks *self, const char *name)
-{
-    LOCAL_BUF(heads);
-    struct chunk_file *file = MEM_NEW(struct chunk_file);
-    (void) snprintf(file->name, sizeof(file->name), "%s", name);
-    file->places = 1; /* so that load_chunk cannot delete the file */
-    self->files++;
-    int error = read_heads(self, name, &heads);
-    for (size_t at = 0; error == 0 && at < heads.size;) {
-        struct chunk chunk = {0};
-        error = chunk_open(&chunk, span_make(heads.data + at, heads.size - at), NULL);
-        if (error == 0) {
-            file->bytes += chunk.head.size + chunk.bytes;
-            load_chunk(self, &chunk, (struct chunk_place){.position = (uint32_t) at, .file = file});
-            at += chunk.head.size;
-            chunk_close(&chunk);
-        }
-    }
-    file->heads_bytes = heads.size;
-    if (error == 0 && objects_get(&self->objects, name, file->heads_bytes, 1, &heads) == 0 &&
-        heads.size == file->heads_bytes) {
-        file->is_evicted = true;
-        file->bytes = file->heads_bytes;
-    }
-    if (error != 0) {
-        log_error(
-            "a chunk file cannot be read",
-            "file=chunks/%s error=%s remedy=\"adminctl cluster status says if records are lost\"",
-            file->name, err_name(error));
-        file->is_damaged = true;
-    }
-    self->bytes += file->bytes;
-    places_leave_file(self, file);
-    return error;
-}
-
-struct names {
-    char (*items)[CHUNKS_NAME_BYTES];
-    size_t count;
-    size_t capacity;
-};
-
-static void add_name(void *ud, const char *name)
-{
-    struct names *self = ud;
-    if (strlen(name) >= CHUNKS_NAME_BYTES) {
-        return; /* not ours */
-    }
-    MEM_GROW(self->items, self->count, self->capacity, 64);
-    (void) snprintf(self->items[self->count++], CHUNKS_NAME_BYTES, "%s", name);
-}
-
-int chunks_open(const char *folder, const struct fs_ops *ops, struct chunks **ret_chunks)
-{
-    struct names names = {0};
-    LOCAL_BUF(address);
-    struct chunks *self = MEM_NEW(struct chunks);
-    buf_printf(&address, "dir:%s", folder);
-    int error = objects_open(&self->objects, buf_text(&address), ops);
-    if (error != 0) {
-        mem_free(self);
-        return error;
-    }
-    self->place_lists = hash_new();
-    self->reserve = fs_total_bytes(folder) / FREE_PARTS;
-    self->reserve = self->reserve < FREE_BYTES ? self->reserve : FREE_BYTES;
-    error = objects_clean(&self->objects);
-    if (error == 0) {
-        error = objects_list(&self->objects, add_name, &names);
-    }
-    if (error != 0) {
-        mem_free(names.items);
-        chunks_close(&self);
-        return error;
-    }
-    if (names.count != 0) {
-        qsort(names.items, names.count, sizeof(*names.items), compare_texts);
-        self->last_number = strtoull(names.items[names.count - 1], NULL, 16);
-    }
-    for (size_t i = 0; i < names.count && error == 0; i++) {
-        error = chunks_take(self, names.items[i]); /* has logged what is wrong */
-        /* Leave out a damaged file. After any other error, do not start: the file may be intact. */
-        bool is_damage = error == ERR_CORRUPT || error == ERR_BAD_FORMAT || error == ERR_IO;
-        error = is_damage ? 0 : error;
-    }
-    mem_free(names.items);
-    if (error != 0) {
-        chunks_close(&self);
-        return error;
-    }
-    *ret_chunks = self;
-    return 0;
-}
-
-void chunks_close(struct chunks **self)
-{
-    if (*self == NULL) {
-        return;
-    }
-    HASH_EACH (struct place_list, list, (*self)->place_lists) {
-        for (size_t i = 0; i < list->count; i++) {
-            if (--list->places[i].file->places == 0) {
-                places_forget_file(*self, list->places[i].file);
-            }
-        }
-        mem_free(list->places);
-        mem_free(list);
-    }
-    hash_destroy(&(*self)->place_lists);
-    objects_close(&(*self)->objects);
-    MEM_FREE(*self);
-}
 
 void chunks_next_name(struct chunks *self, char ret_name[CHUNKS_NAME_BYTES])
 {
@@ -219,6 +56,10 @@ uint64_t chunks_covered(const struct chunks *self, const struct uuid *stream, ui
     const struct place_list *list = places_get(self, stream);
     size_t at = list != NULL ? places_find(list, from) : 0;
     for (; list != NULL && at < list->count && list->places[at].first <= from; at++) {
+        uint64_t end = list->places[list->count - 1].last + 1;
+        if (list->offsets == end - list->places[0].first) {
+            return end; /* there is no gap */
+        }
         from = list->places[at].last + 1;
     }
     return from;
@@ -250,7 +91,7 @@ int chunks_read_block(const struct chunks *self, const struct chunk_place *place
 {
     struct chunk chunk = {0};
     LOCAL_BUF(stored);
-    int error = place->file->is_evicted ? ERR_AGAIN : open_chunk(self, place, &chunk);
+    int error = places_is_evicted(place->file) ? ERR_AGAIN : open_chunk(self, place, &chunk);
     if (error == 0 &&
         (!chunk_find_offset(&chunk, offset, ret_block) || ret_block->first > offset)) {
         error = ERR_CORRUPT; /* another file has taken this one's name */
@@ -328,16 +169,22 @@ uint64_t chunks_bytes(const struct chunks *self, const struct uuid *stream)
 
 uint64_t chunks_local_bytes(const struct chunks *self, const struct uuid *stream)
 {
-    const struct place_list *list = places_get(self, stream);
+    enum { ERROR_PARTS = 256 };
+    struct place_list *list = places_get(self, stream);
+    if (list == NULL || list->changes <= list->count / ERROR_PARTS) {
+        return list != NULL ? list->local_bytes : 0;
+    }
     double bytes = 0;
-    for (size_t i = 0; list != NULL && i < list->count; i++) {
+    for (size_t i = 0; i < list->count; i++) {
         const struct chunk_place *place = &list->places[i];
         const struct chunk_file *file = place->file;
         if (!file->is_evicted && file->raw_bytes != 0) {
             bytes += (double) file->bytes * (double) place->raw_bytes / (double) file->raw_bytes;
         }
     }
-    return (uint64_t) bytes;
+    list->changes = 0;
+    list->local_bytes = (uint64_t) bytes;
+    return list->local_bytes;
 }
 
 void chunks_trim(struct chunks *self, const struct uuid *stream, uint64_t first_offset)
@@ -349,8 +196,7 @@ void chunks_trim(struct chunks *self, const struct uuid *stream, uint64_t first_
     places_remove(self, list, 0, places_find(list, first_offset));
     if (list->count == 0) {
         (void) hash_remove(self->place_lists, uuid_span(stream));
-        mem_free(list->places);
-        mem_free(list);
+        places_free(list);
     } else {
         list->removed = list->places[0].first < first_offset
                             ? bytes_before(self, &list->places[0], first_offset)

@@ -1,9 +1,9 @@
 /* chunks: the chunk files of this node, and which records of which stream they have. A file has the
  * chunks of one or many streams, one after the other.
  *
- * There is no other list of the files: at the start, the heads of all chunks are read. So a
- * complete file is always found, whatever else was lost. If two chunks have the same records, those
- * of the newer file are used: it was written because the older one is damaged or has removed
+ * The folder is the only list of the files; index.h merely saves reading their heads at the start.
+ * So a complete file is always found, whatever else was lost. If two chunks have the same records,
+ * those of the newer file are used: it was written because the older one is damaged or has removed
  * records, or because storing the older one seemed to have failed. */
 #ifndef LOGD_CHUNK_CHUNKS_H
 #define LOGD_CHUNK_CHUNKS_H

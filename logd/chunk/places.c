@@ -1,5 +1,6 @@
 /* places: owns the list of chunks of each stream; their first and last offsets both rise. Must
  * never delete a file with a chunk that is in a list. */
+#include <sys/stat.h>
 
 #include "common/base/search.h"
 #include "logd/chunk/private.h"
@@ -26,7 +27,35 @@ void places_leave_file(struct chunks *self, struct chunk_file *file)
         log_warn("a chunk file cannot be deleted", "file=%s error=%s", file->name,
                  err_reason(error));
     }
+    chunk_index_remove(self->index, file->name);
     places_forget_file(self, file);
+}
+
+void places_note_evicted(struct chunk_file *file)
+{
+    file->chunks->bytes -= file->bytes - file->heads_bytes;
+    file->bytes = file->heads_bytes;
+    file->is_evicted = true;
+}
+
+bool places_is_evicted(struct chunk_file *file)
+{
+    struct stat status;
+    if (!file->is_evicted && !file->is_checked && !file->is_damaged &&
+        fstatat(file->chunks->objects.dir_fd, file->name, &status, 0) == 0) {
+        file->is_checked = true;
+        if ((uint64_t) status.st_size == file->heads_bytes) {
+            places_note_evicted(file);
+            chunk_index_evict(file->chunks->index, file->name);
+        }
+    }
+    return file->is_evicted;
+}
+
+void places_free(struct place_list *self)
+{
+    mem_free(self->places - self->unused);
+    mem_free(self);
 }
 
 size_t places_find(const struct place_list *self, uint64_t offset)
@@ -36,25 +65,53 @@ size_t places_find(const struct place_list *self, uint64_t offset)
     return at;
 }
 
+/* Leave room for an eighth more places, and for no others. */
+static void places_fit(struct place_list *self)
+{
+    if (self->unused != 0) {
+        self->places =
+            memmove(self->places - self->unused, self->places, self->count * sizeof(*self->places));
+        self->unused = 0;
+    }
+    self->capacity = self->count + self->count / 8 + 1;
+    self->places = mem_resize(self->places, self->capacity, sizeof(*self->places));
+}
+
 void places_remove(struct chunks *chunks, struct place_list *self, size_t from, size_t to)
 {
     for (size_t i = from; i < to; i++) {
         self->bytes -= self->places[i].raw_bytes;
+        self->offsets -= self->places[i].last - self->places[i].first + 1;
         chunks->removed += self->places[i].raw_bytes;
         places_leave_file(chunks, self->places[i].file);
     }
-    if (to != from) {
+    if (to == from) {
+        return;
+    }
+    if (from == 0) { /* retention must not move a million places each time */
+        self->places += to;
+        self->unused += to;
+        self->capacity -= to;
+    } else {
         memmove(&self->places[from], &self->places[to], (self->count - to) * sizeof(*self->places));
-        self->count -= to - from;
+    }
+    self->count -= to - from;
+    self->changes += to - from;
+    if (self->count < (self->unused + self->capacity) / 2) {
+        places_fit(self);
     }
 }
 
 static void places_insert(struct place_list *self, size_t at, struct chunk_place place)
 {
-    MEM_GROW(self->places, self->count, self->capacity, 1);
+    if (self->count == self->capacity) {
+        places_fit(self);
+    }
     memmove(&self->places[at + 1], &self->places[at], (self->count - at) * sizeof(*self->places));
     self->places[at] = place;
     self->count++;
+    self->changes++;
+    self->offsets += place.last - place.first + 1;
     self->bytes += place.raw_bytes;
     place.file->places++;
 }
@@ -66,6 +123,7 @@ static void places_narrow(struct place_list *self, size_t at, uint64_t first, ui
     uint64_t raw_bytes = max_u64(
         1, places_share(place->raw_bytes, last - first + 1, place->last - place->first + 1));
     self->bytes -= place->raw_bytes - raw_bytes;
+    self->offsets -= (place->last - place->first) - (last - first);
     place->raw_bytes = raw_bytes;
     place->first = first;
     place->last = last;
@@ -100,10 +158,12 @@ void places_add(struct chunks *chunks, struct place_list *self, const struct chu
     }
     places_insert(self, from, *place);
     self->measured = 0;
-    for (size_t at = from != 0 ? from : 1; at < self->count;
-         at++) { /* times must rise for the search */
-        self->places[at].last_ts_us =
-            max_u64(self->places[at].last_ts_us, self->places[at - 1].last_ts_us);
+    for (size_t at = from != 0 ? from : 1; at < self->count; at++) {
+        uint64_t before = self->places[at - 1].last_ts_us; /* times must rise for the search */
+        if (at > from && self->places[at].last_ts_us >= before) {
+            break;
+        }
+        self->places[at].last_ts_us = max_u64(self->places[at].last_ts_us, before);
     }
 }
 

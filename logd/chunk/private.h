@@ -1,4 +1,4 @@
-/* private: the files and lists that chunks.c, places.c and reclaim.c share. */
+/* private: the files and lists that the parts of chunks.h share. */
 #ifndef LOGD_CHUNK_PRIVATE_H
 #define LOGD_CHUNK_PRIVATE_H
 
@@ -9,9 +9,11 @@
 #include "common/run/log.h"
 #include "common/store/objects.h"
 #include "logd/chunk/chunks.h"
+#include "logd/chunk/index.h"
 
 struct chunk_file {
     char name[CHUNKS_NAME_BYTES]; /* a number and a random part; later files have higher numbers */
+    struct chunks *chunks;
     uint64_t bytes;
     uint64_t heads_bytes;
     /* before compression: of all records; after chunks_find_rests has visited some, `rest` */
@@ -22,7 +24,8 @@ struct chunk_file {
     uint32_t stored; /* used by chunks_find_stored: how many of the places were uploaded */
     bool is_chosen;  /* used by chunks_find_stored */
     bool is_damaged; /* a head cannot be read: never delete the file */
-    bool is_evicted; /* it has only heads */
+    bool is_evicted; /* it has only heads; before you read it, ask places_is_evicted */
+    bool is_checked; /* is_evicted agrees with the size of the file */
     bool is_kept;    /* see chunks_keep */
 };
 
@@ -31,13 +34,18 @@ struct place_list { /* the places with records of one stream, in the order of th
     struct chunk_place *places;
     size_t count;
     size_t capacity;
-    uint64_t bytes;    /* of all places, before compression */
-    uint64_t removed;  /* how many of them belong to removed records of the first place */
-    uint64_t measured; /* used by waste_measure to skip a stream; 0: it has changed */
+    size_t unused;        /* so many removed places lie before `places`, in the same allocation */
+    uint64_t offsets;     /* of all places */
+    uint64_t local_bytes; /* see chunks_local_bytes */
+    size_t changes;       /* of places, since local_bytes was counted */
+    uint64_t bytes;       /* of all places, before compression */
+    uint64_t removed;     /* how many of them belong to removed records of the first place */
+    uint64_t measured;    /* used by waste_measure to skip a stream; 0: it has changed */
 };
 
 struct chunks {
     struct objects objects;
+    struct chunk_index *index;
     struct hash *place_lists; /* by stream */
     uint64_t last_number;
     uint64_t reserve; /* bytes that stay free on the disk */
@@ -55,6 +63,10 @@ uint64_t places_share(uint64_t bytes, uint64_t part, uint64_t whole);
 void places_forget_file(struct chunks *self, struct chunk_file *file);
 /* One place of this file is no longer needed. If none is left, delete the file. */
 void places_leave_file(struct chunks *self, struct chunk_file *file);
+/* The first call looks at the file, because the index may have missed its eviction. */
+bool places_is_evicted(struct chunk_file *file);
+void places_note_evicted(struct chunk_file *file);
+void places_free(struct place_list *self);
 /* The number of the first chunk that ends at or after `offset`. */
 size_t places_find(const struct place_list *self, uint64_t offset);
 void places_remove(struct chunks *chunks, struct place_list *self, size_t from, size_t to);

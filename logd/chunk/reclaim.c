@@ -9,6 +9,7 @@
 enum {
     REMOVED_PARTS = 100,   /* look for files to join when 1/100 of all records was removed */
     REST_BYTES = 16 << 20, /* joined at once, before compression */
+    OLDEST_FILES = 4096,   /* evicted at once, at least */
 };
 
 /* --- records that are in the object store, too --- */
@@ -16,7 +17,7 @@ enum {
 bool chunks_is_evicted(const struct chunks *self, const struct uuid *stream, uint64_t offset)
 {
     const struct chunk_place *place = chunks_find(self, stream, offset);
-    return place != NULL && place->first <= offset && place->file->is_evicted;
+    return place != NULL && place->first <= offset && places_is_evicted(place->file);
 }
 
 void chunks_keep(struct chunks *self, const struct uuid *stream, uint64_t first, uint64_t last)
@@ -33,12 +34,31 @@ static int older_first(const void *a, const void *b)
     return strcmp((*(struct chunk_file *const *) a)->name, (*(struct chunk_file *const *) b)->name);
 }
 
-/* Find the files whose records are all in the object store. */
-static struct chunk_file **find_stored(const struct chunks *self, chunks_stored_fn *stored_below,
-                                       void *ud, size_t *ret_count)
+/* The oldest of the files that were offered. */
+struct oldest {
+    const char *after;  /* only files with later names count */
+    const char *before; /* and with earlier ones; NULL: all */
+    struct chunk_file *files[2 * OLDEST_FILES];
+    size_t count;
+};
+
+static void offer_file(struct oldest *self, struct chunk_file *file)
 {
-    struct chunk_file **files = mem_resize(NULL, self->files + 1, sizeof(struct chunk_file *));
-    *ret_count = 0;
+    if (self->count == (size_t) 2 * OLDEST_FILES) {
+        sort_items(self->files, self->count, sizeof(struct chunk_file *), older_first);
+        self->count = OLDEST_FILES;
+        self->before = self->files[self->count]->name;
+    }
+    if (strcmp(file->name, self->after) > 0 &&
+        (self->before == NULL || strcmp(file->name, self->before) < 0)) {
+        self->files[self->count++] = file;
+    }
+}
+
+/* Find the files whose records are all in the object store. */
+static void find_stored(const struct chunks *self, chunks_stored_fn *stored_below, void *ud,
+                        struct oldest *oldest)
+{
     for (unsigned round = 0; round < 2; round++) {
         HASH_EACH (const struct place_list, list, self->place_lists) {
             uint64_t below = round != 0 ? stored_below(ud, &list->stream) : 0;
@@ -48,12 +68,12 @@ static struct chunk_file **find_stored(const struct chunks *self, chunks_stored_
                 file->is_chosen = false;
                 bool is_stored = round != 0 && file->stored == file->places;
                 if (is_stored && !file->is_evicted && !file->is_damaged && !file->is_kept) {
-                    files[(*ret_count)++] = file;
+                    offer_file(oldest, file);
                 }
             }
         }
     }
-    return files;
+    sort_items(oldest->files, oldest->count, sizeof(struct chunk_file *), older_first);
 }
 
 static int by_file(const void *a, const void *b)
@@ -64,24 +84,26 @@ static int by_file(const void *a, const void *b)
 size_t chunks_find_stored(const struct chunks *self, chunks_stored_fn *stored_below, void *ud,
                           const char *after, uint64_t bytes, struct chunk_part **ret_parts)
 {
-    size_t count = 0;
-    size_t places = 0;
-    struct chunk_file **files = bytes != 0 ? find_stored(self, stored_below, ud, &count) : NULL;
-    sort_items(files, count, sizeof(*files), older_first);
-    for (size_t i = 0; i < count && bytes != 0; i++) {
-        if (strcmp(files[i]->name, after) > 0) {
-            files[i]->is_chosen = true;
-            places += files[i]->places;
-            bytes -= min_u64(bytes, files[i]->bytes - files[i]->heads_bytes);
-        }
-    }
-    mem_free(files);
     *ret_parts = NULL;
+    if (bytes == 0) {
+        return 0;
+    }
+    size_t places = 0;
+    struct oldest *oldest = MEM_NEW(struct oldest);
+    oldest->after = after;
+    find_stored(self, stored_below, ud, oldest);
+    for (size_t i = 0; i < oldest->count && bytes != 0; i++) {
+        struct chunk_file *file = oldest->files[i];
+        file->is_chosen = true;
+        places += file->places;
+        bytes -= min_u64(bytes, file->bytes - file->heads_bytes);
+    }
+    mem_free(oldest);
     if (places == 0) {
         return 0;
     }
     struct chunk_part *parts = MEM_NEW_ARRAY(places, struct chunk_part);
-    count = 0;
+    size_t count = 0;
     HASH_EACH (const struct place_list, list, self->place_lists) {
         for (size_t i = 0; i < list->count; i++) {
             const struct chunk_place *place = &list->places[i];
@@ -121,9 +143,14 @@ void chunks_evict(struct chunks *self, const struct chunk_part *parts, size_t co
                  err_reason(error));
         return;
     }
-    self->bytes -= file->bytes - file->heads_bytes;
-    file->bytes = file->heads_bytes;
-    file->is_evicted = true;
+    places_note_evicted(file);
+    chunk_index_evict(self->index, file->name);
+    for (size_t i = 0; i < count; i++) {
+        struct place_list *list = places_get(self, &parts[i].stream);
+        if (list != NULL) {
+            list->changes++;
+        }
+    }
 }
 
 void chunks_set_crowded(struct chunks *self, bool is_crowded)
@@ -142,8 +169,9 @@ static uint64_t bytes_from(const struct chunk_place *place, uint64_t from)
 
 static void choose_file(struct chunk_file *file, uint64_t *bytes)
 {
-    if (!file->is_joined && !file->is_evicted && !file->is_damaged && file->rest != 0 &&
-        file->rest < file->raw_bytes / 2 && *bytes + file->rest <= REST_BYTES) {
+    if (!file->is_joined && !file->is_damaged && file->rest != 0 &&
+        file->rest < file->raw_bytes / 2 && *bytes + file->rest <= REST_BYTES &&
+        !places_is_evicted(file)) {
         file->is_joined = true;
         file->raw_bytes = file->rest;
         *bytes += file->rest;

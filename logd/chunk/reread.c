@@ -9,6 +9,9 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/chunk/check.h"
 #include "common/store/fs_list.h"
@@ -17,6 +20,8 @@
 enum {
     STATE_BYTES_MAX = 256,
     STEP_BYTES = 1 << 20,
+    ROUND_LISTS = 256, /* the folders are listed about so often in a round */
+    QUEUE_FILES = 8192,
 };
 
 static const char STATE_FILE[] = "reread";
@@ -47,16 +52,18 @@ static void save(const struct reread *self)
 
 /* --- the next file --- */
 
-struct search {
-    const char *after;
-    char next[REREAD_NAME_BYTES]; /* "": none */
-    uint64_t files;
-};
+/* Keep the first `most` names of the queue. */
+static void sort_queue(struct reread *self, size_t most)
+{
+    sort_items(self->queue, self->queued, sizeof(*self->queue), compare_texts);
+    self->queued = self->queued < most ? self->queued : most;
+}
 
 /* Full files of the journal have an index. The others are checked at each start. */
-static void look(struct search *self, int dir_fd, const char *folder, const char *ending)
+static void look(struct reread *self, const char *folder, const char *ending)
 {
-    struct fs_list list = fs_list_open(dir_fd, folder);
+    char last[REREAD_NAME_BYTES] = "~"; /* later names do not fit into the queue */
+    struct fs_list list = fs_list_open(self->dir_fd, folder);
     while (fs_list_next(&list)) {
         char name[REREAD_NAME_BYTES];
         if (strlen(list.name) <= strlen(ending) || !str_ends_with(list.name, ending) ||
@@ -64,12 +71,35 @@ static void look(struct search *self, int dir_fd, const char *folder, const char
             continue;
         }
         self->files++;
-        if (strcmp(name, self->after) > 0 &&
-            (self->next[0] == '\0' || strcmp(name, self->next) < 0)) {
-            memcpy(self->next, name, sizeof(name));
+        if (strcmp(name, self->file) > 0 && strcmp(name, last) < 0) {
+            memcpy(self->queue[self->queued++], name, sizeof(name));
+        }
+        if (self->queued == (size_t) 2 * QUEUE_FILES) {
+            sort_queue(self, QUEUE_FILES);
+            memcpy(last, self->queue[QUEUE_FILES - 1], sizeof(last));
         }
     }
     (void) fs_list_close(&list); /* files that were missed are read in the next round */
+}
+
+static void choose_file(struct reread *self)
+{
+    if (self->taken == self->queued) {
+        self->queue = mem_resize(self->queue, (size_t) 2 * QUEUE_FILES, sizeof(*self->queue));
+        self->files = self->taken = self->queued = 0;
+        look(self, "chunks", ".rgc");
+        look(self, "journal", ".idx");
+        sort_queue(self, min_u64(self->files / ROUND_LISTS + 1, QUEUE_FILES));
+    }
+    self->file[0] = '\0';
+    if (self->taken < self->queued) {
+        memcpy(self->file, self->queue[self->taken++], sizeof(self->file));
+    }
+}
+
+void reread_release(struct reread *self)
+{
+    MEM_FREE(self->queue);
 }
 
 /* --- reading it --- */
@@ -156,13 +186,9 @@ int reread_next(void *ud)
 {
     struct reread *self = ud;
     struct reading reading = {.reread = self};
-    struct search search = {.after = self->file};
-    look(&search, self->dir_fd, "chunks", ".rgc");
-    look(&search, self->dir_fd, "journal", ".idx");
+    choose_file(self);
     self->is_damaged = false;
     self->from = self->upto = 0;
-    self->files = search.files;
-    memcpy(self->file, search.next, sizeof(self->file));
     if (strncmp(self->file, "chunks/", 7) == 0) {
         read_chunks(&reading);
     } else if (self->file[0] != '\0') {

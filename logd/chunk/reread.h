@@ -8,6 +8,7 @@
 
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 enum { REREAD_NAME_BYTES = 64 };
@@ -18,9 +19,12 @@ struct reread {
     atomic_bool is_stopped; /* set it to end a call soon */
     /* the file that was read last, such as "chunks/NAME"; "": a round begins */
     char file[REREAD_NAME_BYTES];
-    uint64_t read_us;  /* when; by the wall clock, as all times here */
-    uint64_t ended_us; /* the end of the last complete round; 0: never */
-    uint64_t files;    /* in this round */
+    uint64_t read_us;                 /* when; by the wall clock, as all times here */
+    uint64_t ended_us;                /* the end of the last complete round; 0: never */
+    uint64_t files;                   /* in this round */
+    char (*queue)[REREAD_NAME_BYTES]; /* the next files, from the last listing */
+    size_t queued;
+    size_t taken;
     bool is_damaged;
     /* in the journal: positions before and after all damage */
     uint64_t from;
@@ -29,6 +33,7 @@ struct reread {
 
 /* Continue where the last process has stopped. Set only dir_fd and pause_ms before. */
 void reread_load(struct reread *self);
+void reread_release(struct reread *self);
 /* Read the next file. `reread` is a struct reread. Returns 0. Fits struct task.
  * @thread any, one call at a time */
 int reread_next(void *reread);

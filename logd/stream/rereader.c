@@ -198,6 +198,7 @@ static void rereader_on_end(void *ud)
     struct rereader *self = ud;
     atomic_store(&self->reread.is_stopped, true);
     (void) task_end(&self->task);
+    reread_release(&self->reread);
 }
 
 struct rereader *rereader_new(struct logd *logd)

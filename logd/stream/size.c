@@ -96,8 +96,8 @@ static const struct chunk_place *find_summed(const struct stream *stream, uint64
     const struct chunks *chunks = stream->logd->chunks;
     const struct chunk_place *place = chunks_find(chunks, &stream->id, offset);
     bool is_good = place != NULL && place->first <= offset &&
-                   (!place->sum.is_encoded || is_evicted(stream, offset) ||
-                    chunks_bytes(chunks, &stream->id) > OLD_BYTES_MAX);
+                   (!place->sum.is_encoded || chunks_bytes(chunks, &stream->id) > OLD_BYTES_MAX ||
+                    is_evicted(stream, offset));
     return is_good ? place : NULL;
 }
 

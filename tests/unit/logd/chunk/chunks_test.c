@@ -5,11 +5,14 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/base/rand.h"
+#include "common/base/str.h"
 #include "common/chunk/chunk.h"
 #include "common/chunk/writer.h"
 #include "common/wire/batch.h"
@@ -235,4 +238,85 @@ TEST(a_damaged_file_is_kept_and_the_others_are_used)
     restart(&node);
     ck_assert(has(&node, &A, 10));
     ck_assert_uint_eq(count_files(&node), 3);
+}
+
+/* --- a node with many files --- */
+
+enum { MANY = 1500 };
+
+static ssize_t count_read(void *ud, int fd, void *data, size_t size, uint64_t position)
+{
+    *(unsigned *) ud += position == 0;
+    return pread(fd, data, size, (off_t) position);
+}
+
+/* Returns how many files the start has read. */
+static unsigned restart_counting(struct node *self)
+{
+    static unsigned reads;
+    static const struct fs_ops ops = {.ud = &reads, .pread = count_read};
+    chunks_close(&self->chunks);
+    reads = 0;
+    ck_assert_int_eq(chunks_open(self->folder, &ops, &self->chunks), 0);
+    return reads;
+}
+
+/* File n has record n. */
+static void begin_with_many(struct node *self)
+{
+    *self = (struct node){.folder = test_folder()};
+    for (unsigned i = 1; i <= MANY; i++) {
+        LOCAL_BUF(bytes);
+        make(&bytes, &A, i, i + 1);
+        LOCAL_FD(fd, creat(STR_FORMAT(4096, "%s/%016x-0.rgc", self->folder, i), 0600));
+        ck_assert_int_eq(write(fd, bytes.data, bytes.size), (ssize_t) bytes.size);
+    }
+    ck_assert_uint_eq(restart_counting(self), MANY);
+}
+
+static void in_folder(const struct node *self, const char *command)
+{
+    ck_assert_msg(system(STR_FORMAT(4096, "cd '%s' && %s", self->folder, command)) == 0, "%s",
+                  command);
+}
+
+static uint64_t all_is_stored(void *ud, const struct uuid *stream)
+{
+    (void) ud, (void) stream;
+    return UINT64_MAX;
+}
+
+TEST(a_start_with_many_files_opens_none)
+{
+    struct node node CLOSED_BY(node_end);
+    struct chunk_part *parts;
+    begin_with_many(&node);
+    add_two(&node, MANY + 1, MANY + 5, 1, 10);
+    chunks_trim(node.chunks, &A, 250); /* shrinks the first page */
+    ck_assert_uint_eq(chunks_find_stored(node.chunks, all_is_stored, NULL, "", 1, &parts), 1);
+    chunks_evict(node.chunks, parts, 1);
+    mem_free(parts);
+    uint64_t bytes = chunks_disk_bytes(node.chunks);
+    ck_assert_uint_eq(restart_counting(&node), 0);
+    ck_assert_uint_eq(chunks_disk_bytes(node.chunks), bytes);
+    ck_assert_uint_eq(chunks_covered(node.chunks, &A, 250), MANY + 5);
+    ck_assert(chunks_is_evicted(node.chunks, &A, 250) && !has(&node, &A, 249));
+    ck_assert(has(&node, &A, 251) && has(&node, &A, MANY + 4) && has(&node, &B, 9));
+    chunks_trim(node.chunks, &A, UINT64_MAX);
+    chunks_trim(node.chunks, &B, UINT64_MAX);
+    in_folder(&node, "test -z \"$(find . -type f)\"");
+}
+
+TEST(the_files_count_where_the_index_is_damaged_or_outdated)
+{
+    struct node node CLOSED_BY(node_end);
+    begin_with_many(&node);
+    in_folder(&node, "rm .index/1 && truncate -s -1 .index/2 && rm *0010-0.rgc && "
+                     "printf x | dd of=.index/3 bs=1 seek=50 conv=notrunc status=none && "
+                     "truncate -s 160 *0020-0.rgc");
+    ck_assert_uint_eq(restart_counting(&node), 256 + 1 + 256);
+    ck_assert_uint_eq(restart_counting(&node), 0);
+    ck_assert_uint_eq(chunks_covered(node.chunks, &A, 1), 0x10);
+    ck_assert_uint_eq(chunks_covered(node.chunks, &A, 0x11), MANY + 1);
+    ck_assert(chunks_is_evicted(node.chunks, &A, 0x20) && has(&node, &A, 0x300));
 }
