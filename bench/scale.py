@@ -8,6 +8,7 @@ import resource
 import sys
 import time
 
+import ageing
 import machine
 import pages
 import report
@@ -78,22 +79,27 @@ def measure(settings: Settings, names: list[str]) -> list[list[str]]:
 
 
 def main() -> None:
+    known = [*THINGS, *ageing.ROWS]
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin", default="build/release/bin", help="the programs to measure")
     part = parser.add_mutually_exclusive_group()
-    part.add_argument("--only", metavar="NAME,...", help="some of: " + ", ".join(THINGS))
+    part.add_argument("--only", metavar="NAME,...", help="some of: " + ", ".join(known))
     part.add_argument("--write", action="store_true", help=f"put the table into {pages.MANUAL}")
     arguments = parser.parse_args()
-    names = arguments.only.split(",") if arguments.only else list(THINGS)
-    if not set(names) <= set(THINGS):
-        parser.error(f"--only: choose from {', '.join(THINGS)}")
+    names = arguments.only.split(",") if arguments.only else known
+    if not set(names) <= set(known):
+        parser.error(f"--only: choose from {', '.join(known)}")
     exit_on_signals()
     files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
     settings = Settings(os.path.abspath(arguments.bin), "", 1, False)
-    rows = [row for first in range(0, len(names), NODES_AT_ONCE)
-            for row in measure(settings, names[first:first + NODES_AT_ONCE])]
-    text = f"- Machine: {machine.hardware()}\n\n" + report.table(["", *COLUMNS], rows)
+    things = [name for name in names if name in THINGS]
+    aged = [name for name in names if name in ageing.ROWS]
+    rows = [row for first in range(0, len(things), NODES_AT_ONCE)
+            for row in measure(settings, things[first:first + NODES_AT_ONCE])]
+    tables = [report.table(["", *COLUMNS], rows)] if rows else []
+    tables += [ageing.table(settings, aged)] if aged else []
+    text = f"- Machine: {machine.hardware()}\n\n" + "\n".join(tables)
     print(text, end="")
     if arguments.write:
         pages.replace(pages.MANUAL, "bench-scale", text)

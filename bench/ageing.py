@@ -1,0 +1,66 @@
+"""What a node costs after it has run for long, for scale.py. Each function measures one size on a
+node of its own, and returns its figures by name."""
+import json
+import os
+import time
+from collections.abc import Callable
+
+import made_up_chunks
+import report
+from our_server import Railgun
+from processes import output_of
+from settings import Settings
+
+Figures = dict[str, float]
+
+
+def idle_percent(node: Railgun, seconds: float) -> float:
+    before = node.cpu_seconds()
+    time.sleep(seconds)
+    return (node.cpu_seconds() - before) / seconds * 100
+
+
+def start_cold(node: Railgun) -> float:
+    """Returns the seconds until the node was ready. Only root can empty the page cache."""
+    os.sync()
+    if os.access("/proc/sys/vm/drop_caches", os.W_OK):
+        with open("/proc/sys/vm/drop_caches", "w", encoding="ascii") as file:
+            file.write("3")
+    began = time.monotonic()
+    output_of([*node.ctl(), "up", "--detach"])
+    return time.monotonic() - began
+
+
+def many_chunk_files(settings: Settings, count: int) -> Figures:
+    with Railgun(settings, settings.programs) as node:
+        node.make_streams("large", 10)
+        ids = [json.loads(output_of([*node.ctl(), "stream", "info", f"large-{number}", "-o",
+                                     "json"]))["id"] for number in range(10)]
+        node.stop(0)
+        made_up_chunks.write(node.path("data", "logd", "chunks"), count, ids)
+        output_of([*node.ctl(), "up", "--detach"])  # reads each file, and writes the index
+        node.stop(0)
+        ready = start_cold(node)
+        node.find_daemons()
+        while not os.path.exists(node.path("data", "logd", "reread")):
+            time.sleep(1)  # the scan for damage begins after ten minutes
+        return {"ready, s": ready, "idle with the scan, % of a core": idle_percent(node, 60),
+                "memory, MiB": node.memory("RssAnon") / 2**20}
+
+
+# name: what the size counts, two sizes, and the function
+ROWS: dict[str, tuple[str, tuple[int, int], Callable[[Settings, int], Figures]]] = {
+    "chunk-files": ("chunk files of 8 MiB, made up", (120_000, 1_200_000), many_chunk_files),
+}
+
+
+def table(settings: Settings, names: list[str]) -> str:
+    rows = []
+    for name in names:
+        title, sizes, measure = ROWS[name]
+        small, large = (measure(settings, size) for size in sizes)
+        begin = [title, f"{sizes[0]:,} / {sizes[1]:,}"]
+        for figure in small:
+            rows.append([*begin, figure, f"{small[figure]:,.1f} / {large[figure]:,.1f}"])
+            begin = ["", ""]
+    return report.table(["", "number", "figure", "result"], rows)
