@@ -5,6 +5,9 @@
 #include "logd/catalog/client.h"
 #include "logd/consumers/finished.h"
 #include "logd/consumers/groups.h"
+#include "logd/keys/key_events.h"
+#include "logd/readers/reader_events.h"
+#include "logd/readers/readers.h"
 #include "logd/txn/outputs.h"
 #include "logd/stream/body.h"
 #include "logd/txn/txn.h"
@@ -22,7 +25,12 @@ static struct groups *groups_with_txns(struct stream *stream)
     return groups_new(stream, &TXN_LISTENERS);
 }
 
+static const struct stream_events *const ROOMS[] = {&KEY_EVENTS, &READER_EVENTS, NULL};
+
 static const struct stream_listeners LISTENERS = {
+    .rooms = ROOMS,
+    .readers_wake_key = readers_wake_key,
+    .readers_wake_watchers = readers_wake_watchers,
     .append_applied = append_applied,
     .append_now = append_now,
     .append_follow = append_follow,

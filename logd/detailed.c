@@ -6,7 +6,7 @@
 #include "common/http/prometheus.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/body.h"
-#include "logd/stream/info.h"
+#include "logd/readers/info.h"
 
 enum { PIECE_ITEMS = 100 }; /* streams and groups to look at for one piece */
 

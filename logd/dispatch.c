@@ -18,7 +18,7 @@
 #include "logd/ship/ship.h"
 #include "logd/stream/ends.h"
 #include "logd/stream/body.h"
-#include "logd/stream/readers.h"
+#include "logd/readers/readers.h"
 #include "logd/stream/table.h"
 
 static void links_free_one(void *ud)

@@ -4,7 +4,7 @@
 #include "logd/append/private.h"
 
 #include "logd/stream/body.h"
-#include "logd/stream/last_keys.h"
+#include "logd/keys/last_keys.h"
 #include "logd/stream/single_read.h"
 #include "logd/stream/table.h"
 

@@ -18,7 +18,6 @@
 #include "logd/records/extents.h"
 #include "logd/records/log_clock.h"
 #include "logd/records/outbox.h"
-#include "logd/stream/compaction.h"
 #include "logd/stream/copy.h"
 #include "logd/stream/lead.h"
 #include "logd/stream/listeners.h"
@@ -54,6 +53,13 @@ struct stream_rate { /* bytes of batches, by the time of their entries: see stre
     uint64_t period;
     uint64_t bytes;
     uint64_t bytes_before; /* in the period before */
+};
+
+struct compaction {   /* see keys/compaction.h */
+    struct buf swept; /* replicated: an encoded Swept */
+    /* On the leader: */
+    struct pass *pass; /* it runs or waits in logd.passes; NULL: none */
+    uint64_t not_before_ms;
 };
 
 enum { STREAM_MEMBERS_MAX = 8 }; /* that the catalogue lists */

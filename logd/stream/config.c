@@ -6,12 +6,8 @@
 #include "common/wire/mirror.h"
 #include "logd/ids/cold.h"
 #include "logd/stream/body.h"
-#include "logd/stream/readers.h"
-#include "logd/stream/peaks.h"
-#include "logd/stream/remove_request.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/trim.h"
-#include "logd/stream/last_keys.h"
 #include "logd/stream/table.h"
 
 struct config_fields {
@@ -41,8 +37,7 @@ static void stream_delete(struct stream *self)
 {
     struct logd *logd = self->logd;
     self->deleted = true;
-    readers_refuse(self, ERR_STREAM_DELETED);
-    remove_requests_refuse(self, 0, ERR_STREAM_DELETED);
+    STREAM_TELL(self->logd, release, self, ERR_STREAM_DELETED);
     waits_refuse(&self->purges, self->logd, 0, ERR_STREAM_DELETED);
     waits_refuse(&self->restores, self->logd, 0, ERR_STREAM_DELETED);
     retention_forget(logd->retention, self);
@@ -139,9 +134,7 @@ static void stream_take_fields(struct stream *self, const struct config_fields *
 {
     stream_take_id(self, &fields->id);
     stream_take_sender(self, &fields->sender_id);
-    if (self->repairs != fields->config.repairs) {
-        peaks_destroy(&self->peaks); /* offsets may get other records */
-    }
+    STREAM_TELL(self->logd, configured, self, self->repairs != fields->config.repairs);
     self->repairs = fields->config.repairs;
     self->version = fields->config.version;
     self->record_bytes_max = fields->spec.record_max_bytes;
@@ -156,7 +149,6 @@ static void stream_take_fields(struct stream *self, const struct config_fields *
         .force = fields->spec.retention_force,
     };
     retention_configure(self->logd->retention, self, &limits);
-    compaction_stop(self);
     if (fields->spec.per_key != 0) { /* also after a start, and although the stream may be idle */
         logd_flush_at(self->logd, self, loop_now_ms(self->logd->loop));
     }
@@ -180,7 +172,6 @@ static void stream_take_table(struct stream *self, const struct config_fields *f
         table_drop(self);
     }
     if (spec->table) {
-        last_keys_drop(self);
         logd_mark_dirty(self->logd, self);
     }
 }

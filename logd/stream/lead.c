@@ -5,8 +5,6 @@
 #include "logd/ids/ids.h"
 #include "logd/ids/origins.h"
 #include "logd/stream/body.h"
-#include "logd/stream/readers.h"
-#include "logd/stream/remove_request.h"
 #include "logd/stream/retention.h"
 
 bool stream_leads(const struct stream *self)
@@ -65,9 +63,8 @@ void stream_follow(struct stream *self)
         return;
     }
     self->follows = true;
-    readers_refuse(self, ERR_NOT_LEADER);
+    STREAM_TELL(self->logd, follow, self);
     self->logd->listeners->append_follow(self);
-    remove_requests_refuse(self, REMOVE_NOT_PROPOSED, ERR_NOT_LEADER);
     producer_txns_refuse(self, ERR_NOT_LEADER);
     removal_follow(self);
     stream_follow_clock(self);
@@ -80,7 +77,7 @@ void stream_follow(struct stream *self)
 void stream_cut(struct stream *self, uint64_t from)
 {
     self->logd->listeners->append_cut(self, from);
-    remove_requests_refuse(self, from, ERR_NOT_LEADER);
+    STREAM_TELL(self->logd, cut, self, from);
     waits_refuse(&self->purges, self->logd, from, ERR_NOT_LEADER);
     waits_refuse(&self->restores, self->logd, from, ERR_NOT_LEADER);
     if (self->ids != NULL) {

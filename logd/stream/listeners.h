@@ -1,15 +1,41 @@
 /* listeners: what a stream calls when its log changes, and to ask about its groups. The modules
  * that answer stand above the stream, so the daemon passes their functions in (logd/callbacks.c).
- * append/append.h and consumers/groups.h describe them under the same names. */
+ * The headers of those modules describe them under the same names. */
 #ifndef LOGD_STREAM_LISTENERS_H
 #define LOGD_STREAM_LISTENERS_H
 
 #include "common/store/journal.h"
+#include "common/wire/batch.h"
 
 struct groups;
+struct stored;
 struct stream;
 
+/* What a room above the stream is told, on every replica. A room leaves out what it does not need. */
+struct stream_events {
+    void (*applied)(struct stream *stream, const struct stored *batch,
+                    struct batch_measure measure);
+    /* The entry with this index has removed or trimmed so many records. */
+    void (*removed)(struct stream *stream, uint64_t index, uint64_t count);
+    /* After a repair, offsets may get other records. */
+    void (*configured)(struct stream *stream, bool is_repaired);
+    void (*closed)(struct stream *stream); /* it may still be undeleted */
+    void (*follow)(struct stream *stream);
+    void (*cut)(struct stream *stream, uint64_t from);
+    /* Free everything. Requests end with this error, or without an answer if it is 0. */
+    void (*release)(struct stream *stream, int error);
+};
+
+/* STREAM_TELL(logd, cut, stream, from) tells all rooms, in their order. */
+#define STREAM_TELL(logd, event, ...)                                                              \
+    for (const struct stream_events *const *room = (logd)->listeners->rooms; *room != NULL;        \
+         room++)                                                                                   \
+    (*room)->event != NULL ? (*room)->event(__VA_ARGS__) : (void) 0
+
 struct stream_listeners {
+    const struct stream_events *const *rooms; /* ends with NULL */
+    void (*readers_wake_key)(struct stream *stream, struct span key, uint64_t offset);
+    void (*readers_wake_watchers)(struct stream *stream, uint64_t offset);
     bool (*append_applied)(struct stream *stream, const struct journal_entry *entry);
     int (*append_now)(struct stream *stream, struct span batch);
     void (*append_follow)(struct stream *stream);

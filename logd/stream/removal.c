@@ -4,8 +4,6 @@
 
 #include "logd/base/events.h"
 #include "logd/stream/body.h"
-#include "logd/stream/remove_request.h"
-#include "logd/stream/last_keys.h"
 #include "logd/stream/table.h"
 
 enum { DUE_MS = 100 };
@@ -166,9 +164,8 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
     if (stream->replica != NULL && events_are_own(stream->logd->events, stream)) {
         *stream->logd->count.removed += count;
     }
-    remove_requests_applied(stream, entry->index, count);
+    STREAM_TELL(stream->logd, removed, stream, entry->index, count);
     if (entry->index <= self->proposed_index) { /* otherwise they were due */
-        last_keys_drop(stream);
         for (struct range run = {0}; offset_set_find_from(&offsets, run.last + 1, &run);) {
             table_remove(stream, run.first, run.last);
         }
@@ -220,7 +217,6 @@ void removal_trim(struct stream *stream)
 void removal_follow(struct stream *stream)
 {
     table_drop(stream);
-    compaction_stop(stream);
     size_follow(stream);
     offset_set_release(&stream->removal.hidden);
     offset_set_release(&stream->removal.due);

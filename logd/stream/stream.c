@@ -8,9 +8,6 @@
 #include "logd/ids/ids.h"
 #include "logd/ids/origins.h"
 #include "logd/stream/read_rate.h"
-#include "logd/stream/peaks.h"
-#include "logd/stream/readers.h"
-#include "logd/stream/remove_request.h"
 #include "logd/stream/restore.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/snapshot_part.h"
@@ -59,9 +56,8 @@ struct stream *stream_new(struct logd *logd, uint64_t log_group)
 static void stream_release(struct stream *stream)
 {
     stream->logd->listeners->append_forget(stream);
-    readers_forget(stream);
+    STREAM_TELL(stream->logd, release, stream, 0);
     list_remove(&stream->read_rate_link);
-    remove_requests_refuse(stream, 0, 0);
     waits_refuse(&stream->purges, stream->logd, 0, 0);
     waits_refuse(&stream->restores, stream->logd, 0, 0);
     retention_forget(stream->logd->retention, stream);
@@ -77,7 +73,6 @@ static void stream_release(struct stream *stream)
     ranges_destroy(&stream->to_blank);
     removal_release(stream);
     sums_release(&stream->size.sums);
-    peaks_destroy(&stream->peaks);
     shipped_release(&stream->shipped);
     ranges_destroy(&stream->ship.missing);
     buf_release(&stream->config);
@@ -239,7 +234,7 @@ bool stream_is_gone(const struct stream *self)
 void stream_set_closed(struct stream *self, bool closed)
 {
     if (closed && !stream_is_gone(self)) {
-        readers_refuse(self, ERR_STREAM_DELETED);
+        STREAM_TELL(self->logd, closed, self);
         self->logd->listeners->groups_cancel(self->groups, ERR_STREAM_DELETED);
     }
     if (self->spec.table && self->closed != closed) {
@@ -442,7 +437,7 @@ static void stream_apply_batch(struct stream *self, const struct journal_entry *
         }
         struct batch_measure measure = batch_measure(stored.batch.bytes);
         size_add(self, &stored, measure.size);
-        peaks_add(self, &stored, measure);
+        STREAM_TELL(self->logd, applied, self, &stored, measure);
         table_add(self, &stored);
     } else {
         self->first_offset = self->next_offset;

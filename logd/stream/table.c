@@ -8,7 +8,6 @@
 #include "logd/stream/body.h"
 #include "logd/stream/expiry.h"
 #include "logd/stream/pick.h"
-#include "logd/stream/readers.h"
 #include "logd/stream/retention.h"
 
 enum {
@@ -92,7 +91,7 @@ static void count_records(struct table *self)
 
 static void forget_index(struct table *self)
 {
-    readers_wake_watchers(self->stream, self->next);
+    self->stream->logd->listeners->readers_wake_watchers(self->stream, self->next);
     key_index_release(&self->index);
     offset_set_release(&self->damaged);
     list_remove(&self->of_queue);
@@ -278,7 +277,7 @@ static void put_batch(struct table *self, struct span batch, uint64_t offset, ui
         record->offset = offset++;
         record->expires_ms = expiry_of(stream, &fields, ts_us);
         if (!list_is_empty(&stream->watchers)) {
-            readers_wake_key(stream, fields.key, record->offset);
+            stream->logd->listeners->readers_wake_key(stream, fields.key, record->offset);
         }
         if (all->pending_count == PENDING_MAX) {
             put_pending(self);
@@ -291,7 +290,7 @@ void table_add(struct stream *stream, const struct stored *stored)
     struct table *self = stream->table;
     if (self != NULL && self->next != stored->base) {
         self->new_bytes += stored->batch.bytes.size;
-        readers_wake_watchers(stream, self->next);
+        stream->logd->listeners->readers_wake_watchers(stream, self->next);
     } else if (self != NULL) {
         put_batch(self, stored->batch.bytes, stored->base, stored->ts_us);
         put_pending(self);

@@ -233,6 +233,7 @@ int trim_apply(struct stream *stream, const struct journal_entry *entry)
         trim_keep_last_id(stream, &trim);
         stream->first_offset = trim.first_offset;
         trim_forget(stream);
+        STREAM_TELL(stream->logd, removed, stream, entry->index, count);
         ends_note(stream);
     }
     if (trim.forget_ids && stream->ids != NULL) {

@@ -15,7 +15,7 @@
 #include "logd/cluster/piece.h"
 #include "logd/records/cold.h"
 #include "logd/stream/rereader.h"
-#include "logd/stream/verify.h"
+#include "logd/readers/verify.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/cluster_lib.h"
 #include "tests/unit/logd/depot.h"

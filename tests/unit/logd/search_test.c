@@ -8,7 +8,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
-#include "logd/stream/key_table.h"
+#include "logd/keys/key_table.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/shipping.h"
 

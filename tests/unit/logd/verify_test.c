@@ -1,5 +1,5 @@
 /* Reading records from the disk, to compare replicas and to find damage. */
-#include "logd/stream/verify.h"
+#include "logd/readers/verify.h"
 
 #include <fcntl.h>
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 /* verify: see the header. Owns nothing between calls. Reads only files of the journal and chunks:
  * the caches would hide damage. */
-#include "logd/stream/verify.h"
+#include "logd/readers/verify.h"
 
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"

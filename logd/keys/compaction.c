@@ -1,10 +1,10 @@
 /* compaction: see the header. Owns the passes and their tables of keys. Must never remove a
  * tombstone while an older record of its key may stay. */
-#include "logd/stream/compaction.h"
+#include "logd/keys/compaction.h"
 
 #include "common/base/rand.h"
 #include "logd/stream/body.h"
-#include "logd/stream/key_table.h"
+#include "logd/keys/key_table.h"
 #include "logd/stream/trim.h"
 #include "logd/stream/visit.h"
 

@@ -5,8 +5,8 @@
  * only the ranges whose peak is high enough, and those without a peak. Records get their peak when
  * they are applied. The others get it from the first search that reads them: those of an earlier
  * release, of a restore from the object store, and the last ones before a crash. */
-#ifndef LOGD_STREAM_PEAKS_H
-#define LOGD_STREAM_PEAKS_H
+#ifndef LOGD_READERS_PEAKS_H
+#define LOGD_READERS_PEAKS_H
 
 #include "common/wire/batch.h"
 #include "logd/stream/pick.h"

@@ -1,8 +1,8 @@
 /* unsent: the budget for pages that are read, but not sent yet. The bus has no credit for replies.
  * Each link has an account, and one account gets at most half of what the others leave. So a frontd
  * that hangs does not stop the reads of the others. */
-#ifndef LOGD_STREAM_UNSENT_H
-#define LOGD_STREAM_UNSENT_H
+#ifndef LOGD_READERS_UNSENT_H
+#define LOGD_READERS_UNSENT_H
 
 #include "common/base/payload.h"
 

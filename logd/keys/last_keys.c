@@ -1,6 +1,6 @@
 /* last_keys: scans a stream into its key table, a little in each turn, and drops the least recently
  * used tables when memory is short. Must never hand out a table that lacks a readable record. */
-#include "logd/stream/last_keys.h"
+#include "logd/keys/last_keys.h"
 
 #include "logd/stream/body.h"
 #include "logd/stream/read_rate.h"

@@ -1,6 +1,6 @@
 /* readers: answers BUS_LOG_READ. Reads at the end of a stream wait for more records. */
-#ifndef LOGD_STREAM_READERS_H
-#define LOGD_STREAM_READERS_H
+#ifndef LOGD_READERS_READERS_H
+#define LOGD_READERS_READERS_H
 
 #include "common/bus/bus.h"
 #include "logd/base/request.h"

@@ -1,16 +1,16 @@
 /* readers: answers each read request with one page. Owns the requests that wait at the end of a
  * stream, each with a timer. Never waits when there is something to read. */
-#include "logd/stream/readers.h"
+#include "logd/readers/readers.h"
 
 #include "common/wire/client.pb-c.h"
 #include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
 #include "logd/stream/ends.h"
 #include "logd/stream/read_index.h"
-#include "logd/stream/last_keys.h"
+#include "logd/keys/last_keys.h"
 #include "logd/stream/read_rate.h"
-#include "logd/stream/search.h"
-#include "logd/stream/unsent.h"
+#include "logd/readers/search.h"
+#include "logd/readers/unsent.h"
 #include "logd/stream/table.h"
 
 enum {

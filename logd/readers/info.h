@@ -1,6 +1,6 @@
 /* info: reports the numbers of streams. */
-#ifndef LOGD_STREAM_INFO_H
-#define LOGD_STREAM_INFO_H
+#ifndef LOGD_READERS_INFO_H
+#define LOGD_READERS_INFO_H
 
 #include "logd/base/request.h"
 

@@ -1,10 +1,10 @@
 /* last_keys: knows the newest record of each key, for the streams that were asked for one. Only the
  * leader has such a table, in memory. The tables of a logd share `memory.keys`. */
-#ifndef LOGD_STREAM_LAST_KEYS_H
-#define LOGD_STREAM_LAST_KEYS_H
+#ifndef LOGD_KEYS_LAST_KEYS_H
+#define LOGD_KEYS_LAST_KEYS_H
 
 #include "common/base/ranges.h"
-#include "logd/stream/key_table.h"
+#include "logd/keys/key_table.h"
 
 struct last_keys_pool;
 struct logd;

@@ -7,20 +7,10 @@
  *
  * A finished pass logs a Swept. A tombstone expires tombstone_ms after the first pass that covered
  * it. So a reader that got an older value of its key has that long to reach the tombstone. */
-#ifndef LOGD_STREAM_COMPACTION_H
-#define LOGD_STREAM_COMPACTION_H
-
-#include "common/base/buf.h"
-#include "common/base/list.h"
+#ifndef LOGD_KEYS_COMPACTION_H
+#define LOGD_KEYS_COMPACTION_H
 
 struct stream;
-
-struct compaction {
-    struct buf swept; /* replicated: an encoded Swept */
-    /* On the leader: */
-    struct pass *pass; /* it runs or waits in logd.passes; NULL: none */
-    uint64_t not_before_ms;
-};
 
 /* Call it in the leader's turn. It arranges the turns that it needs. */
 void compaction_turn(struct stream *stream);

@@ -1,12 +1,12 @@
 /* remove_request: see the header. Owns the requests until their entry is applied. Must remove the
  * oldest matches first, so that no older value of a key appears. */
-#include "logd/stream/remove_request.h"
+#include "logd/readers/remove_request.h"
 
 #include "common/base/bytes.h"
 #include "logd/base/events.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
-#include "logd/stream/search.h"
+#include "logd/readers/search.h"
 #include "logd/stream/table.h"
 #include "logd/stream/trim.h"
 

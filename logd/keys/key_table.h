@@ -1,7 +1,7 @@
 /* key_table: maps keys to the offsets of their newest records. It stores only a hash of 128 bits
  * of each key, and needs 28 to 43 bytes for it. */
-#ifndef LOGD_STREAM_KEY_TABLE_H
-#define LOGD_STREAM_KEY_TABLE_H
+#ifndef LOGD_KEYS_KEY_TABLE_H
+#define LOGD_KEYS_KEY_TABLE_H
 
 #include "common/base/span.h"
 

@@ -1,5 +1,5 @@
 /* info: reports a stream's numbers. */
-#include "logd/stream/info.h"
+#include "logd/readers/info.h"
 
 #include "common/base/name.h"
 #include "common/bus/mesh.h"

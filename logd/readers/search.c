@@ -1,11 +1,11 @@
 /* search: see the header. Scans a limited number of bytes, so that other requests do not wait long.
  * Must never move past damaged records without reporting them, unless they cannot matter. */
-#include "logd/stream/search.h"
+#include "logd/readers/search.h"
 
 #include "logd/stream/body.h"
-#include "logd/stream/last_keys.h"
+#include "logd/keys/last_keys.h"
 #include "logd/stream/read_rate.h"
-#include "logd/stream/peaks.h"
+#include "logd/readers/peaks.h"
 #include "logd/stream/single_read.h"
 #include "logd/stream/table.h"
 

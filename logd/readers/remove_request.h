@@ -1,7 +1,7 @@
 /* remove_request: answers Remove. The requests of a stream are served one after the other. Each
  * request finds its offsets, and proposes one entry (removal.h). */
-#ifndef LOGD_STREAM_REMOVE_REQUEST_H
-#define LOGD_STREAM_REMOVE_REQUEST_H
+#ifndef LOGD_READERS_REMOVE_REQUEST_H
+#define LOGD_READERS_REMOVE_REQUEST_H
 
 #include "logd/base/request.h"
 

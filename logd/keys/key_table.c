@@ -1,6 +1,6 @@
 /* key_table: has 64 parts with open addressing. Each grows alone, so that growing takes little time
  * and memory at once. Its seeds are random: nobody can choose keys that collide. */
-#include "logd/stream/key_table.h"
+#include "logd/keys/key_table.h"
 
 #include "common/base/hash.h"
 #include "common/base/mem.h"

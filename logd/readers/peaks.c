@@ -1,6 +1,6 @@
 /* peaks: see the header. A peak may be too high, which costs a search some time. It must never be
  * too low. */
-#include "logd/stream/peaks.h"
+#include "logd/readers/peaks.h"
 
 #include "logd/stream/body.h"
 #include "logd/stream/read_rate.h"

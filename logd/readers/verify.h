@@ -1,8 +1,8 @@
 /* verify: reads records from the disk of this node, in small steps, so that an operator can compare
  * the replicas of a stream and find damaged records. Every replica does it, not only the leader.
  * Changes nothing. */
-#ifndef LOGD_STREAM_VERIFY_H
-#define LOGD_STREAM_VERIFY_H
+#ifndef LOGD_READERS_VERIFY_H
+#define LOGD_READERS_VERIFY_H
 
 #include "logd/base/request.h"
 

@@ -1,7 +1,7 @@
 /* search: finds the records for a read with `filter`, `key`, `last_per_key`, `reaches_ms` or
  * `highest`. */
-#ifndef LOGD_STREAM_SEARCH_H
-#define LOGD_STREAM_SEARCH_H
+#ifndef LOGD_READERS_SEARCH_H
+#define LOGD_READERS_SEARCH_H
 
 #include "common/base/key_filter.h"
 #include "common/wire/client.view.h"

@@ -1,6 +1,6 @@
 /* unsent: see the header. The counts belong to the process, because ZeroMQ's thread may release a
  * page after its link, or logd itself, is gone. */
-#include "logd/stream/unsent.h"
+#include "logd/readers/unsent.h"
 
 #include <stdatomic.h>
 
