@@ -339,6 +339,20 @@ int authorities_sign(struct authorities *self, struct span request, const char *
     return result;
 }
 
+uint64_t authorities_age_days(const struct authorities *self)
+{
+    enum { YEAR_2010_DAYS = 14610 };
+    const uint64_t day_us = UINT64_C(86400000000);
+    uint64_t today = timesource_real_us(timesource_system()) / day_us;
+    for (size_t i = 0; i < self->count; i++) { /* the oldest comes first */
+        uint64_t day = self->entries[i].created_us / day_us;
+        if (self->entries[i].authority != NULL && day > YEAR_2010_DAYS && day < today) {
+            return today - day;
+        }
+    }
+    return 0;
+}
+
 void authorities_list(const struct authorities *self, struct buf *out)
 {
     for (size_t i = 0; i < self->count; i++) {

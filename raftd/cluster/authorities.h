@@ -20,6 +20,8 @@ int authorities_open(struct owner *owner, struct bus *bus, const char *data_dir,
 
 /* Is there an authority that can sign? */
 bool authorities_exist(const struct authorities *self);
+/* The age of the oldest one; 0: there is none, or it was made before the clock was set. */
+uint64_t authorities_age_days(const struct authorities *self);
 /* CatalogSign -> CatalogSignOk. Makes the first authority if there is none. The certificates also
  * name `host`, unless it is empty. */
 int authorities_sign(struct authorities *self, struct span request, const char *host,

@@ -596,6 +596,20 @@ static void check_stream(struct decision *self, const struct catalog_stream *str
 
 /* --- the verdict --- */
 
+/* Clients may have saved its certificate on its first day, and that is valid for ten years. */
+static void check_authority(struct decision *self)
+{
+    enum { VALID_DAYS = 3650, WARN_DAYS = 365 };
+    uint64_t age = self->input->authority_days;
+    if (age >= VALID_DAYS - WARN_DAYS) {
+        reasons_add(
+            self->reasons, about(REASON_AUTHORITY_OLD, 0),
+            "certificates of the authority that clients have saved begin to expire in %" PRIu64
+            " days",
+            age < VALID_DAYS ? VALID_DAYS - age : 0);
+    }
+}
+
 static void check_all(struct decision *self)
 {
     if (health_is_removed(self->input)) {
@@ -625,6 +639,7 @@ static void check_all(struct decision *self)
         }
     }
     check_pushes(self);
+    check_authority(self);
     if (catalog_level(self->input->catalog) == CLUSTER_LEVEL_OLDEST) {
         check_level(self);
     }

@@ -13,7 +13,8 @@ struct health_input {
     const struct catalog *catalog;
     const struct reports *reports;
     uint64_t now_ms;
-    uint32_t refused_by; /* a node that does not know the key of this one; 0: none */
+    uint32_t refused_by;     /* a node that does not know the key of this one; 0: none */
+    uint64_t authority_days; /* the age of the oldest certificate authority */
 };
 
 /* Since when leaders are missing. Zeroed: none was. */

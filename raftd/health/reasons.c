@@ -91,6 +91,9 @@ static const struct {
     [REASON_CERTIFICATE_UNUSABLE] = {"certificate_unusable", false,
                                      "replace the files on node #, or set its clock if that is "
                                      "wrong; frontd reads them again by itself"},
+    [REASON_AUTHORITY_OLD] = {"authority_old", false,
+                              "run adminctl cert rotate, give the clients the new pin or "
+                              "certificate, and then retire the old authority"},
     [REASON_ON_HOLD] = {"on_hold", false,
                         "run adminctl stream repair --all; check users, tokens, fences and deleted "
                         "streams; then: adminctl cluster resume"},

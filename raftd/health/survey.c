@@ -12,6 +12,7 @@
 #include "common/wire/fields.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/health/health.h"
+#include "raftd/cluster/authorities.h"
 #include "raftd/cluster/membership.h"
 #include "raftd/cluster/quorum.h"
 #include "raftd/base/raftd.h"
@@ -158,7 +159,9 @@ static void decide(struct survey *self)
     const struct health_input input = {.catalog = raftd_catalog(self->raftd),
                                        .reports = reports,
                                        .now_ms = loop_now_ms(self->loop),
-                                       .refused_by = refused_by(self)};
+                                       .refused_by = refused_by(self),
+                                       .authority_days =
+                                           authorities_age_days(raftd_authorities(self->raftd))};
     bool leads = raftd_leads(self->raftd);
     LOCAL_BUF(verdict);
     reports->leader = leads ? reports->own : raftd_leader_node(self->raftd);

@@ -28,6 +28,7 @@ struct world {
     struct reports *reports;
     struct health_memory memory;
     uint64_t now_ms;
+    uint64_t authority_days;
     uint32_t catalog_leader;
     struct fake {
         bool is_down;
@@ -185,8 +186,10 @@ static const char *health(struct world *self)
     struct buf verdict CLOSED_BY(buf_release) = {0};
     Railgun__Health *message = NULL;
     collect(self);
-    const struct health_input input = {
-        .catalog = self->catalog, .reports = self->reports, .now_ms = self->now_ms};
+    const struct health_input input = {.catalog = self->catalog,
+                                       .reports = self->reports,
+                                       .now_ms = self->now_ms,
+                                       .authority_days = self->authority_days};
     health_decide(&input, &self->memory, &verdict);
     struct span packed = pb_find_bytes(buf_span(&verdict), VERDICT__HEALTH);
     ck_assert_int_eq(SCAN_UNPACK(packed, railgun__health, &message), 0);
@@ -577,4 +580,13 @@ TEST_WITH(world, a_damaged_report_still_gives_a_verdict_that_clients_can_read)
         more->data[prng_below(&prng, more->size)] = (uint8_t) prng_below(&prng, 256);
         ck_assert_str_ne(health(world), "");
     }
+}
+
+TEST_WITH(world, the_end_of_an_authority_is_announced_a_year_before)
+{
+    world->authority_days = 3284;
+    ck_assert_str_eq(health(world), "ok");
+    world->authority_days++;
+    ck_assert_str_eq(health(world), "degraded authority_old:0");
+    ck_assert_msg(says(world, "expire in 365 days"), "%s", buf_text(&world->words));
 }
