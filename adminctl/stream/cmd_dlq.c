@@ -8,6 +8,7 @@
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/request.h"
 #include "adminctl/records/format.h"
 
 static int dlq_fail(struct ctl *ctl, int result)
@@ -139,37 +140,49 @@ static int replay_or_drop(struct ctl *ctl)
     const char *stream = ctl->arguments[0];
     const char *group = ctl->arguments[1];
     int ranges = ctl->argument_count - 2;
-    uint64_t first[OPTIONS_ARGUMENTS_MAX] = {0}; /* the range from 0 to 0 means all */
-    uint64_t last[OPTIONS_ARGUMENTS_MAX] = {0};
-    uint64_t total = 0;
+    Railgun__OffsetRange items[OPTIONS_ARGUMENTS_MAX];
+    Railgun__OffsetRange *list[OPTIONS_ARGUMENTS_MAX];
     if (given_all == (ranges > 0)) {
         return ctl_usage("dlq %s: give offsets (7, 10-20), or --all", ctl->verb);
     }
-    for (int i = 0; i < ranges; i++) { /* check all ranges before anything is changed */
-        if (ctl_range_parse(ctl->arguments[2 + i], &first[i], &last[i]) < 0) {
+    for (int i = 0; i < ranges; i++) {
+        items[i] =
+            (Railgun__OffsetRange){MESSAGE(offset_range), .has_first = true, .has_last = true};
+        list[i] = &items[i];
+        if (ctl_range_parse(ctl->arguments[2 + i], &items[i].first, &items[i].last) < 0) {
             return ctl_usage("dlq %s: a range is N or FIRST-LAST, not '%s'", ctl->verb,
                              ctl->arguments[2 + i]);
         }
     }
-    int result = ctl_connect(ctl);
+    LOCAL_MESSAGE(Railgun__DeadLettersOk, ok);
+    Railgun__DeadLetters request = {MESSAGE(dead_letters),
+                                    .stream = STR_FORMAT(512, "%s", stream),
+                                    .group = STR_FORMAT(512, "%s", group),
+                                    .ranges = list,
+                                    .n_ranges = (size_t) ranges,
+                                    UNLESS_0(all, given_all),
+                                    WITH(op, strcmp(ctl->verb, "replay") == 0
+                                                 ? RAILGUN__DEAD_LETTERS__OP__REPLAY
+                                                 : RAILGUN__DEAD_LETTERS__OP__DROP)};
+    int result = ASK(ctl, &request,
+                     STR_FORMAT(1024, "%s the dead letters of group '%s' of stream '%s'", ctl->verb,
+                                group, stream),
+                     &ok);
     if (result != 0) {
         return result;
     }
-    for (int i = 0; i < (given_all ? 1 : ranges); i++) {
-        uint64_t changed = 0;
-        int error =
-            strcmp(ctl->verb, "replay") == 0
-                ? rg_dead_letters_replay(ctl->client, stream, group, first[i], last[i], &changed)
-                : rg_dead_letters_drop(ctl->client, stream, group, first[i], last[i], &changed);
-        if (error < 0) {
-            return dlq_fail(ctl, error);
-        }
-        total += changed;
-    }
     struct output *out = report_object(ctl);
     output_text(out, "group", span_of(group));
-    output_number(out, "messages", total);
-    return report_end(&out);
+    output_number(out, "messages", ok->changed);
+    if (ok->expired == 0) {
+        return report_end(&out);
+    }
+    output_number(out, "expired", ok->expired);
+    (void) report_end(&out);
+    return ctl_fail_with(ERR_NOT_FOUND,
+                         "neither the stream nor the dead-letter stream has them any more",
+                         "remove them from the list with 'adminctl dlq drop'",
+                         "cannot replay %" PRIu64 " expired dead letters", ok->expired);
 }
 
 const struct command dlq_commands[] = {

@@ -3,6 +3,7 @@
 
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/body.h"
+#include "logd/consumers/remote.h"
 #include "logd/group/keys.h"
 #include "logd/stream/body.h"
 
@@ -73,7 +74,7 @@ static void letters_list(struct groups *self, struct hosted *hosted, uint64_t af
 /* Answer with the list. `hosted` is NULL if nobody has consumed yet: then there are no dead
  * letters. */
 static void list_answer(struct groups *self, struct hosted *hosted,
-                        const struct dead_letters_view *ask, const struct bus_message *message)
+                        const struct dead_letters_view *ask, uint64_t ticket)
 {
     uint64_t limit = ask->limit == 0 ? LIST_DEFAULT : ask->limit;
     buf_reset(&self->meta);
@@ -83,67 +84,177 @@ static void list_answer(struct groups *self, struct hosted *hosted,
                         group_limits_dlq_stream(buf_span(&state->spec)));
         letters_list(self, hosted, ask->after, limit < LIST_MAX ? limit : LIST_MAX);
     }
-    groups_answer(self, message->ticket, message->type, &self->meta);
+    groups_answer(self, ticket, RAILGUN__BUS_TYPE__BUS_LOG_DEAD_LETTERS, &self->meta);
 }
 
 /* --- changing --- */
 
-/* Returns how many dead letters are in the range. `op` may be LIST, to change nothing. */
-static uint64_t change_range(struct hosted *hosted, uint64_t op, uint64_t first, uint64_t last)
+struct change {
+    struct groups *groups;
+    struct hosted *hosted;
+    bool is_trial;  /* only count */
+    uint64_t asked; /* dead-letter streams up to this log group have said where they begin */
+    const struct remote_stream *unasked; /* the next one that matters */
+    uint64_t changed;
+    uint64_t expired;
+};
+
+static bool is_gone(const struct stream *stream, uint64_t offset)
 {
-    const struct dead_list *dead = &group_replicated(hosted->group)->dead.dead;
-    last = last < INT64_MAX ? last : INT64_MAX;
-    uint64_t count = first <= last ? dead_list_count_in(dead, first, last) : 0;
-    if (count > 0 && op == RAILGUN__DEAD_LETTERS__OP__REPLAY) {
-        group_note_replayed(hosted->group, first, last);
-    } else if (count > 0 && op == RAILGUN__DEAD_LETTERS__OP__DROP) {
-        group_note_dropped(hosted->group, first, last);
-    }
-    return count;
+    return offset < stream->first_offset || offset_set_has(removal_hidden(stream), offset);
 }
 
-static uint64_t change_all(struct hosted *hosted, const struct dead_letters_view *ask, uint64_t op)
+/* Are both the record and its copy gone? */
+static bool has_expired(struct change *self, const struct dead_letters *letters, uint64_t offset)
 {
+    if (!is_gone(self->groups->stream, offset)) {
+        return false;
+    }
+    struct forward_target dlq = deadletter_copies(self->groups, self->hosted, letters);
+    uint64_t copy = letters->dlq_first + (offset - letters->first);
+    if (dlq.away == NULL) {
+        return dlq.here != NULL ? is_gone(dlq.here, copy)
+                                : logd_has_read_catalog(self->groups->stream->logd);
+    }
+    if (dlq.away->log_group > self->asked &&
+        (self->unasked == NULL || dlq.away->log_group < self->unasked->log_group)) {
+        self->unasked = dlq.away;
+    }
+    return copy < dlq.away->first_offset;
+}
+
+static void change_range(struct change *self, uint64_t op, uint64_t first, uint64_t last)
+{
+    struct group *group = self->hosted->group;
+    uint64_t count =
+        first <= last ? dead_list_count_in(&group_replicated(group)->dead.dead, first, last) : 0;
+    if (count > 0 && !self->is_trial && op == RAILGUN__DEAD_LETTERS__OP__REPLAY) {
+        group_note_replayed(group, first, last);
+    } else if (count > 0 && !self->is_trial) {
+        group_note_dropped(group, first, last);
+    }
+    self->changed += count;
+}
+
+/* A replay leaves out the dead letters that have expired. */
+static void change_unexpired(struct change *self, uint64_t op, uint64_t first, uint64_t last)
+{
+    const struct dead_list *dead = &group_replicated(self->hosted->group)->dead.dead;
+    const struct dead_letters *letters;
+    for (uint64_t at = first;
+         op == RAILGUN__DEAD_LETTERS__OP__REPLAY && (letters = dead_list_from(dead, at)) != NULL;
+         at++) {
+        at = max_u64(at, letters->first);
+        if (at > last) {
+            break;
+        }
+        if (has_expired(self, letters, at)) {
+            change_range(self, op, first, at - 1);
+            first = at + 1;
+            self->expired++;
+        }
+    }
+    change_range(self, op, first, last);
+}
+
+static void change_all(struct change *self, const struct dead_letters_view *ask)
+{
+    struct ranges *named = ranges_new(); /* the request's ranges may overlap */
     if (ask->all) {
-        return change_range(hosted, op, 1, INT64_MAX);
+        ranges_set(named, 1, INT64_MAX, 0);
     }
-    uint64_t changed = 0;
     VIEW_EACH (offset_range, range, ask->ranges) {
-        changed += change_range(hosted, op, range.first, range.last);
+        if (range.first <= INT64_MAX) {
+            ranges_set(named, range.first, min_u64(range.last, INT64_MAX), 0);
+        }
     }
-    return changed;
+    RANGE_EACH (range, named) {
+        change_unexpired(self, ask->op, range.first, range.last);
+    }
+    ranges_destroy(&named);
+}
+
+/* A request. It may have to wait until another node says where a dead-letter stream begins. */
+struct dead_request {
+    struct logd *logd;
+    uint64_t log_group;
+    uint64_t group_id;
+    uint64_t ticket;
+    uint64_t asked; /* as in struct change */
+    struct span ask;
+};
+
+static void handle(struct groups *self, const struct dead_request *request);
+
+/* Without an answer, the copies are taken to exist. */
+static void on_first_offset(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct dead_request *request = ud;
+    struct logd *logd = request->logd;
+    bool is_ending = logd->bus == NULL || logd->draining;
+    const struct stream *stream = is_ending ? NULL : streams_find(logd, request->log_group);
+    if (stream != NULL && stream->groups != NULL && stream_is_open(stream) &&
+        stream_leads(stream)) {
+        struct remote_stream *dlq = remote_find(logd->remote_streams, request->asked);
+        if (dlq != NULL && outcome == BUS_OK && reply->status == ERR_OUT_OF_RANGE) {
+            dlq->first_offset = error_view(reply->meta).first_offset;
+        }
+        handle(stream->groups, request);
+    } else if (logd->bus != NULL) {
+        answer_status(logd, request->ticket, ERR_NOT_LEADER);
+    }
+    mem_free(request);
+}
+
+static void ask_first_offset(const struct dead_request *request, const struct remote_stream *dlq)
+{
+    LOCAL_BUF(meta);
+    struct dead_request *copy = mem_new(sizeof(*copy) + request->ask.size);
+    *copy = *request;
+    copy->asked = dlq->log_group;
+    copy->ask.data = memcpy(copy + 1, request->ask.data, request->ask.size);
+    VIEW_WRITE(&meta, read,
+               WITH_MESSAGE(start, start, WITH(at, RAILGUN__START__AT__AT_OFFSET), WITH(offset, 1)),
+               WITH(max_records, 1));
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_READ, .meta = buf_span(&meta)};
+    remote_ask(request->logd->remote_streams, dlq, &out, on_first_offset, copy);
 }
 
 static void change_answer(struct groups *self, struct hosted *hosted,
-                          const struct dead_letters_view *ask, const struct bus_message *message)
+                          const struct dead_letters_view *ask, const struct dead_request *request)
 {
     const struct group_state *state = group_replicated(hosted->group);
+    struct change trial = {
+        .groups = self, .hosted = hosted, .is_trial = true, .asked = request->asked};
+    struct change change = {.groups = self, .hosted = hosted};
     LOCAL_BUF(reply);
+    change_all(&trial, ask);
+    if (trial.unasked != NULL) {
+        ask_first_offset(request, trial.unasked);
+        return;
+    }
     group_limit_entries(hosted->group, self->stream->logd->options.journal.file_bytes / 2);
     if (state->limits.is_keyed && ask->op == RAILGUN__DEAD_LETTERS__OP__REPLAY &&
-        state->dead.reopened.total + change_all(hosted, ask, RAILGUN__DEAD_LETTERS__OP__LIST) >
-            group_window(hosted->group)) {
-        groups_refuse(self, message->ticket, ERR_TOO_LARGE,
+        state->dead.reopened.total + trial.changed > group_window(hosted->group)) {
+        groups_refuse(self, request->ticket, ERR_TOO_LARGE,
                       "a keyed group replays at most max_waiting messages at a time");
         return;
     }
     groups_tick(self, hosted);
-    uint64_t changed = change_all(hosted, ask, ask->op);
+    change_all(&change, ask);
     groups_touched(self, hosted);
     VIEW_WRITE(&reply, dead_letters_ok,
                WITH(dlq_stream, group_limits_dlq_stream(buf_span(&state->spec))),
-               WITH(changed, changed));
-    groups_sync_wait(self, message->ticket, message->type, &reply);
+               WITH(changed, change.changed), .expired = change.expired);
+    groups_sync_wait(self, request->ticket, RAILGUN__BUS_TYPE__BUS_LOG_DEAD_LETTERS, &reply);
 }
 
-void groups_handle_dead(const struct request *request)
+static void handle(struct groups *self, const struct dead_request *request)
 {
-    struct groups *self = request->groups;
-    const struct log_dead_letters_view *outer = request->fields;
-    struct dead_letters_view ask = dead_letters_view(outer->ask);
+    struct dead_letters_view ask = dead_letters_view(request->ask);
     const char *detail = "LogDeadLetters";
     int error = ranges_check_all(ask.ranges);
-    struct hosted *hosted = groups_find(self, outer->group_id);
+    struct hosted *hosted = groups_find(self, request->group_id);
     bool is_list = ask.op == RAILGUN__DEAD_LETTERS__OP__LIST;
     bool is_change =
         ask.op == RAILGUN__DEAD_LETTERS__OP__REPLAY || ask.op == RAILGUN__DEAD_LETTERS__OP__DROP;
@@ -162,10 +273,21 @@ void groups_handle_dead(const struct request *request)
         detail = "too many requests wait";
     }
     if (error != 0) {
-        groups_refuse(self, request->message->ticket, error, detail);
+        groups_refuse(self, request->ticket, error, detail);
     } else if (is_list || hosted == NULL) {
-        list_answer(self, hosted, &ask, request->message);
+        list_answer(self, hosted, &ask, request->ticket);
     } else {
-        change_answer(self, hosted, &ask, request->message);
+        change_answer(self, hosted, &ask, request);
     }
+}
+
+void groups_handle_dead(const struct request *request)
+{
+    const struct log_dead_letters_view *outer = request->fields;
+    handle(request->groups,
+           &(struct dead_request){.logd = request->logd,
+                                  .log_group = stream_log_group(request->groups->stream),
+                                  .group_id = outer->group_id,
+                                  .ticket = request->message->ticket,
+                                  .ask = outer->ask});
 }

@@ -74,10 +74,8 @@ uint64_t deadletter_find_stream(struct groups *groups, struct span name)
     return log_group;
 }
 
-/* Find the stream with the copies of these dead letters. The group may have a newer dead-letter
- * stream now. */
-static struct forward_target copy_dlq(struct groups *groups, struct hosted *hosted,
-                                      const struct dead_letters *letters)
+struct forward_target deadletter_copies(struct groups *groups, struct hosted *hosted,
+                                        const struct dead_letters *letters)
 {
     return letters->dlq_log_group == 0 /* an older version wrote this entry */
                ? dlq_find(groups, hosted)
@@ -87,7 +85,7 @@ static struct forward_target copy_dlq(struct groups *groups, struct hosted *host
 struct span deadletter_copy_in(struct groups *groups, struct hosted *hosted,
                                const struct dead_letters *letters)
 {
-    struct forward_target dlq = copy_dlq(groups, hosted, letters);
+    struct forward_target dlq = deadletter_copies(groups, hosted, letters);
     return name_path_name(forward_path(dlq));
 }
 
@@ -165,7 +163,7 @@ int deadletter_read_copy(struct groups *groups, struct hosted *hosted, uint64_t 
     if (letters == NULL) {
         return ERR_NOT_FOUND;
     }
-    struct forward_target dlq = copy_dlq(groups, hosted, letters);
+    struct forward_target dlq = deadletter_copies(groups, hosted, letters);
     return copy_read(groups, hosted, &dlq, letters->dlq_first + (offset - letters->first), offset,
                      ret_page);
 }
@@ -281,7 +279,7 @@ static uint64_t load_some(struct loading *self, const struct dead_letters *lette
     if (at < kept) {
         uint64_t gone = last < kept ? last : kept - 1;
         corrupt_last = letters->dlq_first != 0 ? at : gone;
-        struct forward_target dlq = copy_dlq(self->groups, self->hosted, letters);
+        struct forward_target dlq = deadletter_copies(self->groups, self->hosted, letters);
         error = letters->dlq_first == 0
                     ? ERR_CORRUPT
                     : copy_read(self->groups, self->hosted, &dlq,

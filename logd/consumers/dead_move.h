@@ -12,6 +12,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/uuid.h"
+#include "logd/consumers/forward.h"
 
 struct dead_letters;
 struct groups;
@@ -54,5 +55,10 @@ void deadletter_append(const struct deadletter_origin *origin, const struct dead
 /* Is this record the copy of the message at `offset`? *ret_ts_us: the original's time. */
 bool deadletter_is_copy(const struct deadletter_origin *origin, uint64_t offset, struct span record,
                         uint64_t *ret_ts_us);
+
+/* Find the stream with the copies of these dead letters. The group may have a newer dead-letter
+ * stream now. */
+struct forward_target deadletter_copies(struct groups *groups, struct hosted *hosted,
+                                        const struct dead_letters *letters);
 
 #endif

@@ -21,7 +21,8 @@ struct remote_stream {
     bool is_deleted;                  /* but it can be undeleted */
     uint32_t nodes[REMOTE_NODES_MAX]; /* others with replicas; the first one is asked first */
     unsigned node_count;
-    uint32_t via; /* the node that has passed the last request on with success; 0: none */
+    uint32_t via;          /* the node that has passed the last request on with success; 0: none */
+    uint64_t first_offset; /* the records below it are known to be gone */
 };
 
 struct remote_streams;

@@ -35,9 +35,10 @@ function actions(names, letters, suffix = "") {
   /** @param {string} verb @param {string} done @param {string} style @param {string[]} effects */
   const action = (verb, done, style, ...effects) => button(`${verb}${suffix}…`, () =>
     ask(`${verb} ${what}?`, verb, [plan(...effects)], async () => {
-      const { changed = 0 } = await post([...names, "dead-letters", verb.toLowerCase()],
-        { offsets });
-      return `${format.plural(changed, "dead letter")} ${done}.`;
+      const { changed = 0, expired = 0 } = await post(
+        [...names, "dead-letters", verb.toLowerCase()], { offsets });
+      return `${format.plural(changed, "dead letter")} ${done}.`
+        + (expired ? ` ${format.plural(expired, "dead letter")} had expired.` : "");
     }, style), "small");
   return [
     action("Replay", "replayed", "primary", `This delivers ${what} to ${names[3]} again.`),

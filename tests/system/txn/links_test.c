@@ -58,3 +58,24 @@ TEST_WITHIN(outputs_and_dead_letters_go_around_cut_links_and_arrive_once, 240)
     }
     ck_assert_uint_eq(stage_records(client, "dead"), 1);
 }
+
+TEST_WITHIN(a_replay_says_which_dead_letters_have_expired_on_another_node, 120)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    cluster_open_healthy(&cluster, 3);
+    RUN(&cluster, 0,
+        "for s in in dead; do $A stream ensure $s --replicas 1 --dedup optional; done && "
+        "$A group ensure in picky --dlq dead");
+    place(&cluster, "in", 1);
+    place(&cluster, "dead", 2);
+    RUN(&cluster, 0,
+        "seq 3 | $A pub in && $A consume in -g picky -n 3 --reject && "
+        "until [ $($A dlq ls in picky | grep -c 'dead.*dead') = 3 ]; do sleep 0.1; done && "
+        "$A stream purge in --yes in && $A stream purge dead --before 3 --yes dead");
+    RUN(&cluster, 0,
+        "$A dlq replay in picky --all 2>&1 | grep 'cannot replay 2 expired dead letters'");
+    RUN(&cluster, 0, "[ $($A consume in -g picky -n 1 -f %%p) = 3 ]");
+    place(&cluster, "dead", 1);
+    RUN(&cluster, 0,
+        "! $A dlq replay in picky 1 1-2 && $A dlq drop in picky --all | grep 'messages *2'");
+}
