@@ -1,6 +1,8 @@
 """jetstream_test: JetStream with nats.js (jetstream.mjs) and nats.go (jetstream.go)."""
 
 import json
+import os
+import subprocess
 
 from gateway_node import HERE, Node, build_dir, main, run
 from jetstream_peer import SECOND, Peer
@@ -155,7 +157,8 @@ def test_nats_go_continues_after_a_lost_connection(node: Node) -> None:
         "GOCACHE": str(build_dir().parent / "go-cache"),
         "CGO_ENABLED": "0",
     }
-    run("go", "build", "-o", node.dir / "jetstream", HERE / "jetstream.go", env=env)
+    build = "go", "build", "-o", str(node.dir / "jetstream"), str(HERE / "jetstream.go")
+    subprocess.run(build, env={**os.environ, **env}, check=True)  # it may take longer than one step
     run(node.dir / "jetstream", node.address("nats"))
     assert node.adminctl("read", "GO", "--key", "go.job", "-f", "%p,") == "0,1,2,,"
     assert json.loads(node.adminctl("group", "info", "GO", "pull", "-o", "json"))["floor"] == 3

@@ -20,7 +20,7 @@ from functools import cache
 from pathlib import Path
 
 TEST = re.compile(r"^(?:\w*TEST|TEST_WITHIN|STORY)\(\s*(\w+)|^TEST_WITH\(\s*\w+,\s*(\w+)", re.M)
-CHECKS_LESS = re.compile(r"__SANITIZE_ADDRESS__|test_slowness\(\) > 1")
+CHECKS_LESS = re.compile(r"__SANITIZE_ADDRESS__|test_slowness\(\) > 1|mallinfo2|memory_taken|heap_bytes")
 UNIT = Path("tests/unit")
 SYSTEM = Path("tests/system")
 ALL = ["unit", "runner", "sim", "replay", "docs", "system", "tls", "gateways", "sdk"]

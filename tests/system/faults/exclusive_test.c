@@ -100,6 +100,22 @@ static uint64_t group_floor(struct field *field)
     return floor;
 }
 
+/* The seat that has printed this offset. The owner changes only if a fault hits it. */
+static unsigned seat_with(struct field *field, uint64_t offset)
+{
+    for (unsigned i = 0; i < CONSUMERS; i++) {
+        struct process *process = &field->seats[i].process;
+        process_look(process);
+        const char *line = buf_text(&process->out);
+        for (const char *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
+            if (json_number(line, NULL, "offset") == offset) {
+                return i;
+            }
+        }
+    }
+    ck_abort_msg("offset %lu was acknowledged, but not printed", offset);
+}
+
 static void seat_kill(struct field *field, unsigned i)
 {
     struct process *process = &field->seats[i].process;
@@ -155,11 +171,11 @@ TEST_WITHIN(an_exclusive_group_keeps_its_order_whoever_is_killed_or_stopped, 180
         seat_start(self, i);
     }
     for (unsigned round = 0; round < ROUNDS; round++) {
-        unsigned i = round % CONSUMERS;
         uint64_t end = (round + 1) * (uint64_t) BATCH;
-        uint64_t floor = group_floor(self);
+        uint64_t floor = end - BATCH;
         publish_batch(self);
         ck_assert(WAIT_FOR(group_floor(self) > floor, 30));
+        unsigned i = seat_with(self, floor + 1);
         switch (round % 4) {
         case 0:
             seat_kill(self, i);

@@ -366,11 +366,9 @@ TEST_WITHIN(a_long_copy_goes_on_after_each_step, 120)
     FILE *log = log_to_file();
     trio_start(&trio, dead);
     check_all(&trio, count);
-    unsigned ended = 0;
     for (char line[4096]; fgets(line, sizeof(line), log) != NULL;) {
-        ended += strstr(line, "did not catch up") != NULL;
+        ck_assert_msg(strstr(line, "did not catch up") == NULL, "%s", line);
     }
-    ck_assert_uint_eq(ended, 0);
     (void) fclose(log);
 }
 
