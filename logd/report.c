@@ -26,12 +26,6 @@ enum { MISSING_STREAMS_MAX = 8, STUCK_STREAMS_MAX = 100 }; /* that a report name
                WITH_MESSAGE(problems, daemon_problem,                                              \
                             WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__##name), __VA_ARGS__))
 
-static bool has_replica(const struct stream *stream)
-{
-    return stream->replica != NULL && !stream->is_lost && !stream->is_stopped &&
-           !stream->is_removed && !stream->deleted;
-}
-
 /* A number that changes whenever a replica that is behind has got more. */
 static uint64_t read_progress(const struct stream *stream)
 {
@@ -205,7 +199,7 @@ static void put_pushes(const struct logd *logd, struct buf *out)
     unsigned named = 0;
     STREAM_EACH_WHILE (logd, stream, named < MISSING_STREAMS_MAX) {
         const char *name = NULL;
-        bool is_own = has_replica(stream) && stream->groups != NULL && stream_leads(stream);
+        bool is_own = stream_takes_part(stream) && stream->groups != NULL && stream_leads(stream);
         uint64_t lost = is_own ? groups_lost_by_pushes(stream->groups, &name) : 0;
         if (lost != 0) {
             PUT_PROBLEM(out, PUSH_LOST, WITH(number, lost), WITH(cause, span_of(name)),
@@ -253,9 +247,10 @@ void report_write(void *ud, struct span ask, struct buf *out)
     put_disk(logd, out);
     size_t streams = pb_begin(out, DAEMON_REPORT__STREAMS);
     STREAM_EACH (logd, stream) {
-        stopped += stream->is_stopped && !stream->is_removed && !stream_is_gone(stream);
+        stopped +=
+            stream_is_stopped(stream) && !stream_is_removed(stream) && !stream_is_gone(stream);
         leaving += leave_holds_node(stream);
-        if (has_replica(stream)) {
+        if (stream_takes_part(stream)) {
             put_stream(stream, ask, out);
         }
     }
@@ -276,8 +271,8 @@ static void put_metrics(void *ud, const struct metrics_out *out)
         missing += count_missing(stream);
         stuck += outputs_are_stuck(stream);
         too_large += has_outputs_too_large(stream);
-        replicas += has_replica(stream);
-        leaders += has_replica(stream) && stream_leads(stream);
+        replicas += stream_takes_part(stream);
+        leaders += stream_takes_part(stream) && stream_leads(stream);
     }
     metrics_put(out, "railgun_ship_missing_records", missing,
                 "Records that the object store has lost, and that were not uploaded again.");

@@ -362,7 +362,7 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
         return;
     }
     struct stream *stream = streams_get_or_make(logd, told.log_group);
-    if (stream->deleted || stream->deleting) {
+    if (stream_is_ending(stream)) {
         log_error("the catalogue has a stream that was deleted here",
                   "log_group=%" PRIu64 " action=\"it stays deleted: numbers are never re-used\"",
                   told.log_group);
@@ -376,16 +376,17 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
     place_begin(stream, bytes, self->node);
     pending_repairs_take(logd->pending_repairs, stream, bytes, self->node);
     config_take(stream, &told, path);
-    if (stream->closed != (told.deleted_us != 0)) {
+    if (stream_is_closed(stream) != (told.deleted_us != 0)) {
         log_info(told.deleted_us != 0 ? "stream deleted, its grace period begins"
                                       : "stream undeleted",
                  "log_group=%" PRIu64 " next_offset=%" PRIu64, told.log_group, stream->next_offset);
         stream_set_closed(stream, told.deleted_us != 0);
     }
     stream->closed_us = told.deleted_us;
-    if (stream->closed) {
+    if (stream_is_closed(stream)) {
         grace_look(self->grace);
     }
+    INVARIANT_SLOW(stream_invariant(stream));
 }
 
 static void catalog_on_later(struct wheel_timer *timer, void *ud)
@@ -505,7 +506,8 @@ static bool catalog_names_all(const struct catalog_client *self)
 {
     bool names_all = true;
     STREAM_EACH (self->logd, stream) {
-        names_all &= stream->deleted || hash64_get(self->named_streams, stream->log_group) != NULL;
+        names_all &=
+            stream_is_deleted(stream) || hash64_get(self->named_streams, stream->log_group) != NULL;
     }
     LOCAL_BUF(ids);
     group_index_list(self->logd->groups, &ids);

@@ -32,8 +32,7 @@ static bool ends_by_itself(const struct stream *stream)
 
 static bool is_over(const struct stream *stream)
 {
-    return stream->replica == NULL && !stream->is_damaged &&
-           removed_upto(stream->logd, stream->log_group) == REMOVED_ALL;
+    return !stream_has_data(stream) && removed_upto(stream->logd, stream->log_group) == REMOVED_ALL;
 }
 
 /* Append the stream's newest configuration, marked as deleted. */
@@ -46,7 +45,7 @@ static void put_deletion(const struct stream *stream, struct buf *out)
 /* Take the next step. Returns false if none is left. */
 static bool step(struct stream *stream)
 {
-    if (!stream->deleted) {
+    if (!stream_is_deleted(stream)) {
         LOCAL_BUF(packed);
         put_deletion(stream, &packed);
         int error = stream_take_config(stream, buf_span(&packed));
@@ -82,7 +81,7 @@ void deleted_add(struct deleted *self, struct stream *stream)
     if (is_over(stream) || hash64_get(self->streams, stream->log_group) != NULL) {
         return;
     }
-    if (!stream->deleted && !stream->deleting) {
+    if (!stream_is_ending(stream)) {
         LOCAL_BUF(packed);
         put_deletion(stream, &packed);
         log_info("stream deleted for good", "log_group=%" PRIu64 " next_offset=%" PRIu64,

@@ -92,7 +92,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
                   logd->mode.level >= CLUSTER_LEVEL_JOBS;
     self->was_full = false;
     STREAM_EACH (logd, stream) {
-        if (!stream->closed || stream->deleted || stream->deleting) {
+        if (!stream_is_closed(stream)) {
             continue;
         }
         self->was_full = is_full && !is_due;

@@ -518,7 +518,7 @@ void fetch_ask_snapshot(const struct stream *stream)
  * them? Then write one. */
 static bool needs_snapshot(struct stream *stream, uint64_t lacks)
 {
-    if (lacks <= stream->state_index || stream->deleted || stream->deleting) {
+    if (lacks <= stream->state_index || stream_is_ending(stream)) {
         return false;
     }
     stream->state_wanted = lacks;
@@ -591,7 +591,7 @@ void fetch_answer(const struct request *request)
     struct stream *stream = streams_find(logd, request->message->subject);
     LOCAL_BUF(piece);
     LOCAL_BUF(meta);
-    int error = stream == NULL || stream->replica == NULL || stream->is_stopped
+    int error = stream == NULL || stream->replica == NULL || stream_is_stopped(stream)
                     ? ERR_NOT_FOUND
                     : read_piece(stream, request->fields, &meta, &piece);
     struct payload *copy = error == 0 ? payload_copy(buf_span(&piece)) : NULL;

@@ -203,7 +203,7 @@ static void end_file(struct filler *self, int error)
         memcpy(&log_group, self->held.data + at, sizeof(log_group));
         struct stream *stream = streams_find(self->logd, log_group);
         stream->holds--;
-        if (stream->deleted || (stream->is_removed && stream->replica == NULL)) {
+        if (stream_is_deleted(stream) || (stream_is_removed(stream) && stream->replica == NULL)) {
             trim_chunks(stream);
         }
     }

@@ -66,7 +66,7 @@ static unsigned against_own(const struct handover *self, const struct stream *st
 {
     return against(self, replica_id(stream->replica).node, fitness_problems(self->logd->fitness),
                    false) |
-           (stream->must_leave ? AGAINST_DRAINED : 0) |
+           (stream_must_leave(stream) ? AGAINST_DRAINED : 0) |
            (self->leaves_since_ms != 0 ? AGAINST_ENDING : 0);
 }
 

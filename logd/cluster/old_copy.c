@@ -67,7 +67,7 @@ static bool decides_alone(const struct stream *stream)
 {
     struct raft_members members;
     if (stream->replica == NULL || !replica_is_member(stream->replica)) {
-        return stream_leads(stream) && !stream->deleted;
+        return stream_leads(stream) && !stream_is_deleted(stream);
     }
     (void) replica_members(stream->replica, &members); /* they need not be committed */
     return raft_members_voters(&members) == 1;

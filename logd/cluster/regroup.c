@@ -89,8 +89,8 @@ static void tell(struct change *self, uint32_t field, const struct raft_members 
  * removed it from the group (place_leave). Only then can the disk take a new one. */
 static bool must_be_replaced(const struct stream *stream, const struct placed *placed)
 {
-    return stream != NULL && stream->is_damaged && stream->incarnation != 0 &&
-           stream->leaving < STREAM_GIVEN_UP && placed->wanted.count > 2 &&
+    return stream != NULL && stream_is_damaged(stream) && stream->incarnation != 0 &&
+           stream_leaving(stream) < STREAM_GIVEN_UP && placed->wanted.count > 2 &&
            raft_members_find(&placed->wanted, placed->own) != NULL;
 }
 
@@ -261,13 +261,13 @@ static void set_members(struct change *self, struct stream *stream, const struct
     /* A recovered catalogue may put the leader's successor on the leader's own disk. */
     bool blocks = is_last_to_leave && is_blocked(replica, now, replica_id(replica).node) &&
                   raft_members_voters(now) + 1 == now->count;
-    stream->must_leave = false;
+    stream_mark_must_leave(stream, false);
     if (next.count != now->count) {
         (void) replica_set_members(replica, &next);
     } else if (!all_vote && !blocks) {
         promote(replica, now);
     } else if (is_last_to_leave) {
-        stream->must_leave = true;
+        stream_mark_must_leave(stream, true);
         handover_look(stream->logd->handover);
     }
 }
@@ -316,7 +316,7 @@ static bool step(struct change *self)
     struct logd *logd = self->regroup->logd;
     struct stream *stream = streams_find(logd, self->log_group);
     const struct placed *placed = &self->placed;
-    if (stream != NULL && (stream->deleted || stream->deleting || stream->is_removed)) {
+    if (stream != NULL && (stream_is_ending(stream) || stream_is_removed(stream))) {
         return false;
     }
     if (must_be_replaced(stream, placed)) {
@@ -330,7 +330,7 @@ static bool step(struct change *self)
         log_info("all replicas of a stream are complete", "log_group=%" PRIu64 " replicas=%u",
                  self->log_group, placed->wanted.count);
         if (stream != NULL) {
-            stream->must_leave = false;
+            stream_mark_must_leave(stream, false);
         }
         handover_look(logd->handover); /* perhaps a new replica should lead */
         return false;

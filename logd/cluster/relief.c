@@ -12,7 +12,7 @@ enum { ASKS_MAX = 256, TIMEOUT_MS = 1000 };
 
 static bool follows_with_records(const struct stream *stream)
 {
-    return stream->replica != NULL && !stream_leads(stream) && !stream->deleted &&
+    return stream->replica != NULL && !stream_leads(stream) && !stream_is_deleted(stream) &&
            stream->first_offset < stream->next_offset && replica_leader(stream->replica).node != 0;
 }
 

@@ -220,7 +220,7 @@ static void step(struct repairer *self)
 static bool begin_stream(struct repairer *self, const struct stream *stream, uint64_t from)
 {
     struct range range = {0};
-    for (; stream->corrupt != NULL && stream->replica != NULL && !stream->deleted &&
+    for (; stream->corrupt != NULL && stream->replica != NULL && !stream_is_deleted(stream) &&
            ranges_find_from(stream->corrupt, from, &range);
          from = range.last + 1) {
         if (range.value == CORRUPT_OPEN) {

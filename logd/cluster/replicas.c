@@ -83,7 +83,7 @@ uint32_t place_incarnation(const struct stream *stream)
         return replica_is_member(stream->replica) ? replica_id(stream->replica).incarnation
                                                   : FIRST_INCARNATION;
     }
-    if (!stream->is_damaged) {
+    if (!stream_is_damaged(stream)) {
         return 0;
     }
     uint32_t begun = removed_begun(stream->logd, stream->log_group);
@@ -247,7 +247,7 @@ static uint32_t given_up(const struct stream *stream, const struct placed *place
         return is_replaced(placed) ? placed->repair.incarnation - 1 : 0;
     }
     /* After a restore, its successors may be on copies that are too old to have the records. */
-    if (stream->is_stopped && stream->logd->mode.is_on_hold) {
+    if (stream_is_stopped(stream) && stream->logd->mode.is_on_hold) {
         return 0;
     }
     if (stream->replica != NULL && replica_is_member(stream->replica)) {
@@ -256,13 +256,14 @@ static uint32_t given_up(const struct stream *stream, const struct placed *place
     }
     if (stream->replica != NULL) { /* an old copy from before the stream got other replicas */
         struct raft_id first = {node, FIRST_INCARNATION};
-        return stream->is_stopped && placed_gives_up(placed, first) ? FIRST_INCARNATION : 0;
+        return stream_is_stopped(stream) && placed_gives_up(placed, first) ? FIRST_INCARNATION : 0;
     }
-    if (stream->is_damaged && stream->leaving >= STREAM_GIVEN_UP && !raft_id_is_none(placed->own)) {
+    if (stream_is_damaged(stream) && stream_leaving(stream) >= STREAM_GIVEN_UP &&
+        !raft_id_is_none(placed->own)) {
         return placed->own.incarnation - 1;
     }
     struct raft_id known = {node, stream->incarnation};
-    return stream->is_damaged && known.incarnation != 0 && raft_id_is_none(placed->own) &&
+    return stream_is_damaged(stream) && known.incarnation != 0 && raft_id_is_none(placed->own) &&
                    placed_gives_up(placed, known)
                ? placed->incarnation
                : 0;
@@ -282,8 +283,7 @@ static void remove_replica(struct stream *stream)
     stream_follow(stream);
     stream_cut(stream, 0); /* nobody will tell this replica what became of its last entries */
     replica_close(&stream->replica);
-    stream->is_damaged = false;
-    stream->is_stopped = false;
+    stream_mark_emptied(stream);
     tail_drop(logd->tail, &stream->tail);
     cold_drop(logd->cold, stream->log_group);
     extents_release(&stream->extents);
@@ -307,19 +307,20 @@ static bool must_stay(struct stream *stream, const struct placed *placed, uint32
 {
     struct raft_id id = {node, place_incarnation(stream)};
     bool is_old = id.incarnation < placed->repair.incarnation;
-    if (id.incarnation == 0 || stream->deleted || stream->shipped.end <= stream->first_offset ||
+    if (id.incarnation == 0 || stream_is_deleted(stream) ||
+        stream->shipped.end <= stream->first_offset ||
         (is_old && (placed->repair.is_pending || !is_given_up))) {
-        stream->leaving = STREAM_STAYS;
+        stream_mark_leaving(stream, STREAM_STAYS);
     } else if (!is_given_up) {
         bool is_wanted = !placed->is_changed || raft_members_find(&placed->wanted, id) != NULL;
-        stream->leaving = is_wanted ? STREAM_STAYS : STREAM_UNWANTED;
-    } else if (stream->leaving != STREAM_MAY_GO) {
-        stream->leaving = STREAM_GIVEN_UP;
+        stream_mark_leaving(stream, is_wanted ? STREAM_STAYS : STREAM_UNWANTED);
+    } else if (stream_leaving(stream) != STREAM_MAY_GO) {
+        stream_mark_leaving(stream, STREAM_GIVEN_UP);
         stream->logd->has_given_up = true;
     } else {
         logd_start_saving(stream->logd); /* calls place_end */
     }
-    return stream->leaving == STREAM_GIVEN_UP;
+    return stream_leaving(stream) == STREAM_GIVEN_UP;
 }
 
 enum place_next place_leave(struct logd *logd, struct span told, uint64_t log_group, uint32_t node)
@@ -330,23 +331,25 @@ enum place_next place_leave(struct logd *logd, struct span told, uint64_t log_gr
     if (stream != NULL && placed.repair.incarnation != 0) {
         stopped_add(stream, placed.repair.incarnation - 1);
     }
-    uint32_t upto = stream != NULL && !stream->is_removed ? given_up(stream, &placed, node) : 0;
-    if (stream != NULL && !stream->is_removed && must_stay(stream, &placed, node, upto != 0)) {
+    uint32_t upto =
+        stream != NULL && !stream_is_removed(stream) ? given_up(stream, &placed, node) : 0;
+    if (stream != NULL && !stream_is_removed(stream) &&
+        must_stay(stream, &placed, node, upto != 0)) {
         return PLACE_OPENS_LATER;
     }
     if (upto != 0) {
         removed_add(logd, log_group, upto);
-        stream->is_removed = true;
+        stream_mark_leaving(stream, STREAM_REMOVED);
     }
     uint32_t removed = removed_upto(logd, log_group);
     if (removed != 0 && placed.own.incarnation <= removed) {
         return PLACE_STAYS_CLOSED;
     }
-    if (stream != NULL && stream->is_removed) {
-        if (stream->replica != NULL || stream->is_damaged || stream->holds != 0) {
+    if (stream != NULL && stream_is_removed(stream)) {
+        if (stream_has_data(stream) || stream->holds != 0) {
             return PLACE_OPENS_LATER;
         }
-        if (!stream->deleted && !stream->deleting) {
+        if (!stream_is_ending(stream)) {
             stream_reset(stream);
         }
     }
@@ -358,7 +361,7 @@ void place_clean(struct logd *logd, struct span id, uint64_t log_group)
     const struct stream *stream = streams_find(logd, log_group);
     struct uuid uuid;
     uint32_t removed = removed_upto(logd, log_group);
-    bool is_used = stream != NULL && (stream->replica != NULL || stream->is_damaged);
+    bool is_used = stream != NULL && stream_has_data(stream);
     const struct stream *owner = hash_get(logd->stream_ids, id);
     if (removed == 0 || removed_begun(logd, log_group) > removed || is_used ||
         (owner != NULL && owner != stream) || uuid_from_bytes(id, &uuid) != 0 ||
@@ -374,7 +377,7 @@ void place_give_up(struct stream *stream)
 {
     if (removed_upto(stream->logd, stream->log_group) != REMOVED_ALL) {
         removed_add(stream->logd, stream->log_group, REMOVED_ALL);
-        stream->is_removed = true;
+        stream_mark_leaving(stream, STREAM_REMOVED);
         logd_start_saving(stream->logd); /* calls place_end */
     }
 }
@@ -387,7 +390,7 @@ void place_end(struct logd *logd)
     bool must_wait = false;
     STREAM_EACH_WHILE (logd, stream, logd->has_removed) {
         const struct replica *replica = stream->replica;
-        if (!stream->is_removed || (replica == NULL && !stream->is_damaged)) {
+        if (!stream_is_removed(stream) || !stream_has_data(stream)) {
             continue;
         }
         if (replica != NULL && !replica_is_member(replica) && replica_in_flight(replica) != 0) {
@@ -455,18 +458,19 @@ void place_begin(struct stream *stream, struct span told, uint32_t node)
         stream->stays_until_ms = 0;
         handover_look(logd->handover);
     }
-    if (placed.is_changed || stream->is_damaged) {
+    if (placed.is_changed || stream_is_damaged(stream)) {
         regroup_take(logd->regroup, stream->log_group, &placed);
     }
     bool is_alone = stream->replica != NULL && !replica_is_member(stream->replica);
-    if ((stream->replica != NULL && !is_alone) || stream->is_damaged || stream->is_stopped ||
+    if ((stream->replica != NULL && !is_alone) || stream_is_damaged(stream) ||
+        stream_is_stopped(stream) ||
         (is_alone && placed.founders.count <= 1 && placed.own.incarnation <= FIRST_INCARNATION) ||
         founds_alone(stream, &placed)) { /* a single replica opens when its stream is configured */
         return;
     }
     int error = begin(stream, &placed);
     neighbours_opened(logd->neighbours);
-    if (error != 0 && !stream->is_lost) {
+    if (error != 0 && !stream_is_lost(stream)) {
         stream_follow(stream);
         log_error(error == ERR_NOT_FOUND ? "the disk with a replica of a stream is missing"
                                          : "a replica of a stream cannot be used",
@@ -476,17 +480,17 @@ void place_begin(struct stream *stream, struct span told, uint32_t node)
                       : "action=\"the stream is unavailable\" remedy=\"start logd with that disk; "
                         "if it is lost for good, use `adminctl stream repair`\"");
     }
-    stream->is_lost = error != 0; /* a new replica may take the place of a lost one */
+    stream_mark_lost(stream, error != 0); /* a new replica may take the place of a lost one */
 }
 
 bool place_refuse(const struct stream *stream, uint64_t ticket)
 {
     bool is_alone = stream->replica != NULL && !replica_is_member(stream->replica);
     const char *detail = NULL;
-    if (stream->is_only_copy && stream->is_lost && stream->replica == NULL) {
+    if (stream->is_only_copy && stream_is_lost(stream) && stream->replica == NULL) {
         detail = "the disk with the stream's only replica is missing. Start logd with that disk; "
                  "if it is lost for good, use `adminctl stream repair` or `adminctl stream delete`";
-    } else if (stream->is_only_copy && stream->is_stopped && is_alone) {
+    } else if (stream->is_only_copy && stream_is_stopped(stream) && is_alone) {
         detail = "the stream's only replica is an old copy, which may lack records. To continue "
                  "with it, use `adminctl stream repair`";
     }

@@ -9,7 +9,7 @@
 
 static void stop_if_listed(struct stream *stream)
 {
-    if (stream->replica == NULL || stream->is_stopped || stream->deleted ||
+    if (stream->replica == NULL || stream_is_stopped(stream) || stream_is_deleted(stream) ||
         place_incarnation(stream) > removed_stopped_upto(stream->logd, stream->log_group)) {
         return;
     }
@@ -17,7 +17,7 @@ static void stop_if_listed(struct stream *stream)
              "log_group=%" PRIu64 " incarnation=%" PRIu32
              " reason=\"it is an old copy, or from before a repair\"",
              stream->log_group, place_incarnation(stream));
-    stream->is_stopped = true;
+    stream_mark_stopped(stream, true);
     replica_stop(stream->replica);
     stream_follow(stream);
 }
@@ -31,7 +31,8 @@ void stopped_begin(struct logd *logd)
 
 void stopped_add(struct stream *stream, uint32_t incarnation)
 {
-    if (stream->replica != NULL && !stream->deleted && place_incarnation(stream) <= incarnation) {
+    if (stream->replica != NULL && !stream_is_deleted(stream) &&
+        place_incarnation(stream) <= incarnation) {
         removed_add_stopped(stream->logd, stream->log_group, place_incarnation(stream));
         stop_if_listed(stream);
     }

@@ -141,7 +141,7 @@ static void info_put_count(struct buf *item, struct logd *logd,
     struct stream *stream = streams_find(logd, question->log_group);
     uint64_t group_id = question->group_id;
     bool is_any = question->any_replica;
-    if (stream == NULL || (is_any ? stream->deleted : stream_is_gone(stream))) {
+    if (stream == NULL || (is_any ? stream_is_deleted(stream) : stream_is_gone(stream))) {
         return;
     }
     if (!stream_leads(stream)) {
@@ -177,7 +177,7 @@ static void info_put_used(struct buf *meta, const struct logd *logd, struct view
     }
     STREAM_EACH (logd, stream) {
         struct quota_view *used = hash_get(by_namespace, name_path_namespace(stream_path(stream)));
-        if (used != NULL && !stream->deleted && stream_leads(stream)) {
+        if (used != NULL && !stream_is_deleted(stream) && stream_leads(stream)) {
             used->streams++;
             used->groups +=
                 stream->groups != NULL ? stream->logd->listeners->groups_count(stream->groups) : 0;

@@ -172,7 +172,8 @@ static void read_damaged(struct stream *stream, uint64_t offset)
 {
     struct cold_run run;
     uint64_t last;
-    if (stream->replica != NULL && !stream->deleted && !stream_is_corrupt(stream, offset, &last)) {
+    if (stream->replica != NULL && !stream_is_deleted(stream) &&
+        !stream_is_corrupt(stream, offset, &last)) {
         cold_drop(stream->logd->cold, stream->log_group); /* it may have a good copy from before */
         (void) stream_read_run(stream, offset, &run); /* an error is returned to a client later */
     }
@@ -200,7 +201,7 @@ void verify_answer(const struct request *request)
     buf_reset(meta);
     VIEW_WRITE(meta, verify_ok, WITH(first, part.first), WITH(next, part.next),
                WITH(checksum, part.checksum), WITH(damaged, part.is_damaged),
-               WITH(unusable, is_here && stream->is_damaged), .removed = part.removed,
+               WITH(unusable, is_here && stream_is_damaged(stream)), .removed = part.removed,
                .applied_index = is_here ? stream->applied_index : 0);
     answer_ok(logd, request->message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_VERIFY, buf_span(meta),
               NULL);

@@ -379,7 +379,7 @@ static int database_save_stream(struct database *self, struct bdb_txn *txn, stru
         pb_append_varint(value, STREAM_STATE__IDS_FROM, ids_from(stream->ids));
     }
     int error = bdb_put(self->streams, txn, span_make(key, sizeof(key)), buf_span(value));
-    if (error == 0 && (stream->deleted || stream->groups_replaced)) {
+    if (error == 0 && (stream_is_deleted(stream) || stream->groups_replaced)) {
         stream->groups_replaced = false;
         error = database_drop_groups(self, txn, span_make(key, sizeof(key)));
     }

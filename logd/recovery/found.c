@@ -259,8 +259,7 @@ uint64_t founds_end_offset(const struct founds *self, const struct stream *strea
 
 void founds_give_up(struct stream *stream)
 {
-    stream->is_lost = true;
-    stream->is_damaged = true;
+    stream_mark_damaged(stream);
     stream_follow(stream); /* a leader without a replica would make a new, empty one */
     log_error("a replica of a stream is damaged",
               "log_group=%" PRIu64 " action=\"not used; the other nodes serve the stream\"",

@@ -238,7 +238,7 @@ static uint64_t recovery_settle(const struct recovery *self, struct stream *stre
                                 uint64_t last_index)
 {
     last_index = max_u64(last_index, stream->applied_index);
-    if (!stream->deleted) {
+    if (!stream_is_deleted(stream)) {
         uint64_t suspect =
             founds_has(self->founds, stream) ? 0 : recovery_suspect_bytes(self, stream);
         if (suspect != 0) {
@@ -326,7 +326,7 @@ static bool recovery_has_gap(const struct stream *stream)
  * release them without a snapshot (trim_ahead). If it then loses its database, it is useless. */
 static bool recovery_lacks_beginning(const struct stream *stream, uint64_t last_index)
 {
-    return !stream->deleted && last_index > stream->applied_saved &&
+    return !stream_is_deleted(stream) && last_index > stream->applied_saved &&
            (stream->extents.count == 0 ||
             stream->extents.items[0].first_index > stream->applied_saved + 1);
 }
@@ -461,7 +461,8 @@ static int recovery_finish_stream(struct recovery *self, struct stream *stream)
     }
     bool found = applied.has_snapshot;
     last_index = recovery_settle(self, stream, applied.known, last_index);
-    if (stream->deleted) { /* the stream was saved as deleted, but its extents were found again */
+    if (stream_is_deleted(
+            stream)) { /* the stream was saved as deleted, but its extents were found again */
         extents_release(&stream->extents);
         stream->first_offset = stream->next_offset;
     } else if (stream->config.size == 0 && !is_member) {
@@ -496,7 +497,7 @@ static int recovery_unload(struct stream *stream, const struct replica_found *co
     if (stream->ids != NULL) {
         ids_unload(stream->ids);
     }
-    for (size_t i = 0; i < copy->count && error == 0 && !stream->deleted; i++) {
+    for (size_t i = 0; i < copy->count && error == 0 && !stream_is_deleted(stream); i++) {
         const struct extent *extent = &copy->extents[i];
         error = extents_push(&stream->extents, extent);
         logd->applied_position = max_u64(logd->applied_position, extent->position + extent->bytes);
@@ -515,7 +516,7 @@ void recovery_load_copy(struct stream *stream, uint64_t snapshot_at)
     stream->replica = NULL; /* so entries are applied as during recovery */
     int error = recovery_unload(stream, copy);
     error = error == 0 ? recovery_apply(stream, true, snapshot_at, last_index, &applied) : error;
-    if (error == 0 && !stream->deleted) {
+    if (error == 0 && !stream_is_deleted(stream)) {
         recovery_note_holes(stream, stream->next_offset, true);
     }
     stream->replica = replica;

@@ -41,7 +41,7 @@ static uint64_t seq_of(uint64_t position)
 static uint64_t needs_records(const struct stream *stream)
 {
     const struct extents *extents = &stream->extents;
-    if (stream->is_damaged) {
+    if (stream_is_damaged(stream)) {
         return 0;
     }
     return extents->live < extents->count ? seq_of(extents->items[extents->live].position)
@@ -112,8 +112,8 @@ static void write_snapshots(struct release *self, uint64_t upto)
     uint64_t bytes = 0;
     STREAM_EACH (self->logd, stream) {
         bool is_wanted = stream->state_wanted > stream->state_index;
-        if ((!is_wanted && (upto == 0 || needs_any(stream) > upto)) || stream->deleted ||
-            stream->deleting || stream->state_proposed > stream->applied_index) {
+        if ((!is_wanted && (upto == 0 || needs_any(stream) > upto)) || stream_is_ending(stream) ||
+            stream->state_proposed > stream->applied_index) {
             continue;
         }
         if (!stream_leads(stream)) {

@@ -112,12 +112,6 @@ static uint64_t due_position(const struct logd *logd)
     return seq > stats.first_seq ? seq << 32 : 0;
 }
 
-static bool can_seal(const struct stream *stream)
-{
-    return !stream->is_lost && stream->replica != NULL && !stream->deleted && !stream->is_removed &&
-           !uuid_is_nil(&stream->id);
-}
-
 static int compare(const void *a, const void *b)
 {
     uint64_t left = ((const struct due *) a)->bytes;
@@ -137,7 +131,7 @@ static void on_rest(void *ud, const struct uuid *id, const struct chunk_rest *re
 {
     const struct logd *logd = ud;
     struct stream *stream = hash_get(logd->stream_ids, uuid_span(id));
-    if (stream != NULL && can_seal(stream)) {
+    if (stream != NULL && stream_may_seal(stream)) {
         add_due(logd->sealer, (struct due){stream, rest->bytes, rest->first, rest->end, false});
     }
 }
@@ -179,7 +173,7 @@ static void find_pins(struct sealer *self)
     STREAM_EACH (logd, stream) {
         const struct extent *item =
             extents_find_offset(&stream->extents, stream->extents.first_offset);
-        if (item != NULL && can_seal(stream)) {
+        if (item != NULL && stream_may_seal(stream)) {
             oldest = min_u64(oldest, item->position >> 32);
             live += trim_journal_bytes(stream, survey_blanks_below(stream));
         }
@@ -189,7 +183,7 @@ static void find_pins(struct sealer *self)
     }
     STREAM_EACH (logd, stream) {
         uint64_t bytes = plan_bytes_below(&stream->extents, (oldest + 1) << 32);
-        if (bytes != 0 && can_seal(stream)) {
+        if (bytes != 0 && stream_may_seal(stream)) {
             add_due(self, (struct due){.stream = stream, .bytes = bytes});
         }
     }
@@ -202,7 +196,8 @@ static void find_due(struct sealer *self)
     struct plan plan;
     STREAM_EACH (logd, stream) {
         uint64_t due = stream->ship.upto > stream->extents.first_offset ? UINT64_MAX : position;
-        if (due != 0 && can_seal(stream) && plan_chunk(&stream->extents, due, PLAN_BYTES, &plan)) {
+        if (due != 0 && stream_may_seal(stream) &&
+            plan_chunk(&stream->extents, due, PLAN_BYTES, &plan)) {
             add_due(self, (struct due){.stream = stream, .bytes = plan.bytes});
         }
     }
@@ -213,7 +208,7 @@ static void find_unreadable(struct sealer *self)
 {
     STREAM_EACH (self->logd, stream) {
         struct range range = {0};
-        while (stream->to_blank != NULL && can_seal(stream) &&
+        while (stream->to_blank != NULL && stream_may_seal(stream) &&
                ranges_find_from(stream->to_blank, range.last + 1, &range)) {
             add_due(self, (struct due){stream, 0, range.first, range.last + 1, true});
         }
@@ -307,7 +302,7 @@ static bool begin_stream(struct sealer *self)
     const struct due *due = &self->due[self->next];
     struct stream *stream = due->stream;
     struct plan plan = {.first = due->first, .end = due->end};
-    if (due->end == 0 && can_seal(stream)) {
+    if (due->end == 0 && stream_may_seal(stream)) {
         /* else there is nothing to read */
         (void) plan_chunk(&stream->extents, UINT64_MAX,
                           self->unpins ? min_u64(due->bytes, self->most) : self->most, &plan);
@@ -402,9 +397,9 @@ static bool read_some(struct sealer *self)
             job_begin_stream(self->job, &stream->id, stream->spec.table);
             self->offset = stream->first_offset;
         }
-        bool is_unread = can_seal(stream) && self->offset < self->end;
+        bool is_unread = stream_may_seal(stream) && self->offset < self->end;
         int error = is_unread ? read_run(self, stream) : 0;
-        bool is_good = can_seal(stream); /* else it was deleted */
+        bool is_good = stream_may_seal(stream); /* else it was deleted */
         if (is_good && error != 0) {
             self->error = error;
         }
@@ -488,7 +483,7 @@ static void end_job(struct sealer *self, int error)
             cold_drop(logd->cold, stream->log_group);
         }
         trim_chunks(stream); /* the stream may have removed the records meanwhile */
-        if (!stream->deleted && !stream->is_removed) {
+        if (stream_is_kept(stream)) {
             trim_extents(stream);
         }
     }

@@ -197,10 +197,10 @@ int snapshot_recover(struct stream *stream, uint64_t from, bool *ret_found)
                               &search, &damaged);
         }
     }
-    if (error == 0 && search.found_index != 0 && !stream->deleted) {
+    if (error == 0 && search.found_index != 0 && !stream_is_deleted(stream)) {
         error = snapshot_load(stream, buf_span(&search.found), search.found_index);
     }
-    *ret_found = error == 0 && search.found_index != 0 && !stream->deleted;
+    *ret_found = error == 0 && search.found_index != 0 && !stream_is_deleted(stream);
     buf_release(&search.found);
     buf_release(&search.growing);
     return error;

@@ -49,8 +49,8 @@ struct reports {
 static struct stream *find(const struct logd *logd, uint64_t log_group)
 {
     struct stream *stream = streams_find(logd, log_group);
-    return stream != NULL && place_incarnation(stream) != 0 && !stream->deleted &&
-                   !stream->deleting && !stream->is_removed
+    return stream != NULL && place_incarnation(stream) != 0 && !stream_is_ending(stream) &&
+                   !stream_is_removed(stream)
                ? stream
                : NULL;
 }
@@ -70,7 +70,8 @@ static Railgun__ReplicaReport__State state_of(const struct stream *stream)
     if (stream->replica == NULL) {
         return RAILGUN__REPLICA_REPORT__STATE__DAMAGED;
     }
-    if (stream->is_stopped || (!replica_is_member(stream->replica) && !stream_leads(stream))) {
+    if (stream_is_stopped(stream) ||
+        (!replica_is_member(stream->replica) && !stream_leads(stream))) {
         return RAILGUN__REPLICA_REPORT__STATE__STOPPED;
     }
     if (stream_leads(stream)) {
@@ -207,7 +208,7 @@ static void put_report(struct buf *out, const struct logd *logd, uint64_t log_gr
     const struct stream *stream = find(logd, log_group);
     uint32_t incarnation = stream != NULL ? place_incarnation(stream) : 0;
     const struct stream *any = streams_find(logd, log_group);
-    bool is_deleted = any != NULL && (any->deleted || any->deleting);
+    bool is_deleted = any != NULL && stream_is_ending(any);
     uint32_t removed = is_deleted ? REMOVED_ALL : removed_upto(logd, log_group);
     uint32_t stopped = removed_stopped_upto(logd, log_group);
     uint32_t highest = removed > stopped ? removed : stopped;
@@ -403,7 +404,7 @@ static void put_one(struct reports *self, const Railgun__Repair *request, struct
     } else if (stream != NULL) {
         put_groups(out, stream, request->after);
         put_corrupt(out, stream->corrupt);
-        if (stream->leaving < STREAM_GIVEN_UP && !self->logd->is_removing) {
+        if (stream_leaving(stream) < STREAM_GIVEN_UP && !self->logd->is_removing) {
             pb_append_varint(out, REPLICA_REPORT__LOCAL_FROM, leave_local_from(stream));
         }
     }

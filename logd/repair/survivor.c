@@ -120,7 +120,7 @@ static int write_entries(struct survivor *self)
         self->written += error == 0;
     }
     error = error == 0 ? replica_rename(replica, self->placed.own) : error;
-    self->stream->is_stopped = error != 0;
+    stream_mark_stopped(self->stream, error != 0);
     return error;
 }
 
@@ -183,8 +183,9 @@ static bool reset(struct survivor *self)
 static bool is_void(const struct survivor *self)
 {
     const struct stream *stream = self->stream;
-    return !self->placed.repair.is_pending || stream->replica == NULL || stream->is_removed ||
-           stream->deleted || stream->deleting || !uuid_equal(&self->disk, &stream->logd->disk) ||
+    return !self->placed.repair.is_pending || stream->replica == NULL ||
+           stream_is_removed(stream) || stream_is_ending(stream) ||
+           !uuid_equal(&self->disk, &stream->logd->disk) ||
            removed_stopped_upto(stream->logd, stream->log_group) >= self->placed.own.incarnation;
 }
 
@@ -192,7 +193,7 @@ static bool is_void(const struct survivor *self)
 static bool step(struct pending_repairs *all, struct survivor *self, unsigned reading)
 {
     uint64_t now_ms = loop_now_ms(all->logd->loop);
-    if (self->stage == RENAMING ? self->stream->replica == NULL || self->stream->is_stopped
+    if (self->stage == RENAMING ? self->stream->replica == NULL || stream_is_stopped(self->stream)
                                 : is_void(self)) {
         return !reset(self);
     }
@@ -282,7 +283,7 @@ void pending_repairs_take(struct pending_repairs *self, struct stream *stream, s
     /* the caller has checked the ID */
     (void) uuid_from_bytes(view.stream_id, &survivor->id);
     list_push_back(&self->all, &survivor->link);
-    stream->is_stopped = true;
+    stream_mark_stopped(stream, true);
     replica_stop(stream->replica);
     loop_timer_ensure(self->logd->loop, &self->timer, 0);
 }

@@ -41,14 +41,6 @@ struct auditor {
     struct proof *reader;
 };
 
-/* A damaged replica may have the last copy of older records, too. */
-static bool can_check(const struct stream *stream)
-{
-    return !stream->deleted && !stream->is_removed &&
-           (!stream->is_lost || stream->leaving == STREAM_GIVEN_UP) &&
-           !uuid_is_nil(&stream->shipped.key_id);
-}
-
 static uint64_t count_missing(const struct stream *stream)
 {
     return stream->ship.missing != NULL ? ranges_total(stream->ship.missing) : 0;
@@ -80,7 +72,7 @@ static void enqueue(struct auditor *self, struct stream *stream, bool is_urgent)
 void auditor_check(struct auditor *self, struct stream *stream, enum ship_check depth)
 {
     struct ship_state *ship = &stream->ship;
-    if (!can_check(stream)) {
+    if (!stream_may_check(stream)) {
         return;
     }
     ship->is_checking = true;
@@ -325,7 +317,7 @@ static bool step(struct auditor *self)
     }
     if (self->stage == IDLE) {
         begin(self, LIST_ENTRY(list_pop_front(&self->streams), struct stream, ship.check_link));
-    } else if (!can_check(self->stream)) {
+    } else if (!stream_may_check(self->stream)) {
         clear_missing(self->stream, 0, UINT64_MAX);
         end(self, false);
     } else if (result->has_failed) {
@@ -391,8 +383,8 @@ void auditor_look(struct auditor *self)
     bool is_first = true; /* of the streams that nobody waits for: their requests cost money */
     STREAM_EACH (self->logd, stream) {
         const struct ship_state *ship = &stream->ship;
-        clear_missing(stream, 0, can_check(stream) ? stream->first_offset - 1 : UINT64_MAX);
-        if (is_moved && (due_can_write(stream) || ship->missing != NULL)) {
+        clear_missing(stream, 0, stream_may_check(stream) ? stream->first_offset - 1 : UINT64_MAX);
+        if (is_moved && (stream_may_upload(stream) || ship->missing != NULL)) {
             auditor_check(self, stream, self->has_checked ? SHIP_CHECK_NEWEST : SHIP_CHECK_NAMES);
         } else if (ship->check_after_ms != 0 &&
                    ((ship->is_checking && is_back) ||

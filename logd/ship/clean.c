@@ -87,8 +87,8 @@ static bool shares(const struct shipped *self, const struct stream *stream)
 
 static bool is_successor(const struct stream *other, const struct stream *stream)
 {
-    return other != NULL && other != stream && !other->deleted &&
-           ((stream->deleted && relatives_are(&other->id, &stream->id)) ||
+    return other != NULL && other != stream && !stream_is_deleted(other) &&
+           ((stream_is_deleted(stream) && relatives_are(&other->id, &stream->id)) ||
             shares(&other->shipped, stream));
 }
 
@@ -108,7 +108,7 @@ static void collect_users(struct cleaner *self)
     self->users = hash64_new();
     self->streams = hash64_count(self->logd->streams);
     STREAM_EACH (self->logd, stream) {
-        if (stream->deleted) {
+        if (stream_is_deleted(stream)) {
             continue;
         }
         add_user(self, &stream->id, stream);
@@ -151,9 +151,9 @@ static bool has_successor(struct cleaner *self, const struct stream *stream)
 static struct stream *current(const struct cleaner *self)
 {
     struct stream *stream = streams_find(self->logd, self->log_group);
-    bool is_right = stream != NULL && stream->deleted == self->is_deleted &&
-                    (stream->deleted || (stream_leads(stream) && !stream_is_gone(stream) &&
-                                         !stream->is_lost && !stream->is_removed));
+    bool is_right = stream != NULL && stream_is_deleted(stream) == self->is_deleted &&
+                    (stream_is_deleted(stream) ||
+                     (stream_leads(stream) && !stream_is_gone(stream) && stream_is_usable(stream)));
     return is_right && store_is_usable(self->store) ? stream : NULL;
 }
 
@@ -211,7 +211,8 @@ static bool begin_source(struct cleaner *self, const struct stream *stream)
         const struct uuid *id = &stream->shipped.marks[self->source++].stream;
         const struct stream *other = hash_get(self->logd->stream_ids, uuid_span(id));
         if (!uuid_equal(id, &self->id) && !uuid_equal(id, &stream->id) &&
-            (other == NULL || other->deleted) && !remote_has_id(self->logd->remote_streams, id)) {
+            (other == NULL || stream_is_deleted(other)) &&
+            !remote_has_id(self->logd->remote_streams, id)) {
             begin_folder(self, id);
             return true;
         }
@@ -494,7 +495,7 @@ static bool is_due(const struct cleaner *self, struct stream *stream)
 {
     static const uint8_t erased[CHUNK_WRAPPED_BYTES];
     uint64_t now_ms = loop_now_ms(self->logd->loop);
-    bool is_fresh = stream->deleted && stream->ship.after_ms <= now_ms &&
+    bool is_fresh = stream_is_deleted(stream) && stream->ship.after_ms <= now_ms &&
                     memcmp(stream->shipped.key, erased, sizeof(erased)) != 0;
     if (is_fresh) {
         stream->ship.after_ms = now_ms + self->logd->options.ship_look_ms * FAILED_LOOKS;
@@ -509,14 +510,14 @@ static void begin(struct cleaner *self, const struct stream *stream)
     self->source = 0;
     offset_set_release(&self->removed);
     self->successor = 0;
-    self->is_deleted = stream->deleted;
+    self->is_deleted = stream_is_deleted(stream);
     self->has_found = false;
     self->has_failed = false;
     if (uuid_is_nil(&stream->shipped.key_id) || current(self) == NULL ||
         has_successor(self, stream)) {
         return;
     }
-    if (stream->deleted) {
+    if (stream_is_deleted(stream)) {
         struct uuid first = relatives_first(&stream->id);
         relatives_behind(&first, 'h', self->relatives);
         self->first = UINT64_MAX;

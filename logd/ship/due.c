@@ -12,16 +12,9 @@ void due_init(struct due_queue *self, struct logd *logd, struct store *store)
     list_init(&self->streams);
 }
 
-bool due_can_write(const struct stream *stream)
-{
-    return stream_leads(stream) && stream_is_open(stream) && !stream->deleted &&
-           !stream->deleting && !stream->is_lost && !stream->is_removed &&
-           !uuid_is_nil(&stream->id);
-}
-
 bool due_can_ship(const struct stream *stream)
 {
-    return due_can_write(stream) && !stream_is_gone(stream) &&
+    return stream_may_upload(stream) && !stream_is_gone(stream) &&
            stream->ship.after_ms <= loop_now_ms(stream->logd->loop);
 }
 
@@ -81,7 +74,7 @@ static uint64_t due_bytes(const struct due_queue *self, const struct stream *str
  * need it, too. */
 static bool needs_wrap(const struct due_queue *self, const struct stream *stream)
 {
-    return store_needs_wrap(self->store, stream) && due_can_write(stream) &&
+    return store_needs_wrap(self->store, stream) && stream_may_upload(stream) &&
            !stream->is_restoring && stream->ship.after_ms <= loop_now_ms(self->logd->loop);
 }
 

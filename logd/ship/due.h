@@ -23,9 +23,7 @@ void due_add(struct due_queue *self, struct stream *stream);
  * records to upload, but only its head or key. */
 struct stream *due_next(struct due_queue *self, uint64_t *ret_bytes);
 
-/* Can this node write into the stream's log? */
-bool due_can_write(const struct stream *stream);
-/* ... and upload its records now? */
+/* Can this node upload the stream's records now? */
 bool due_can_ship(const struct stream *stream);
 /* The first record that is kept, and not uploaded. */
 uint64_t due_begin(const struct stream *stream);

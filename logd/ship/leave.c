@@ -66,18 +66,16 @@ uint64_t leave_local_from(const struct stream *stream)
 bool leave_holds_node(const struct stream *stream)
 {
     /* below this level, logd does not learn of a removal */
-    bool is_unseen = stream->logd->mode.level >= CLUSTER_LEVEL_PLAN && stream->replica != NULL &&
-                     !stream->is_stopped && !stream->is_lost && !stream->is_seen_elsewhere &&
-                     stream->shipped.end > stream->first_offset;
-    return !stream->is_removed && !stream->deleted &&
-           (stream->leaving != STREAM_STAYS || is_unseen);
+    bool is_unseen = stream->logd->mode.level >= CLUSTER_LEVEL_PLAN && stream_takes_part(stream) &&
+                     !stream->is_seen_elsewhere && stream->shipped.end > stream->first_offset;
+    return stream_is_kept(stream) && (stream_leaving(stream) != STREAM_STAYS || is_unseen);
 }
 
 static bool needs_check(const struct stream *stream)
 {
-    return stream->leaving == STREAM_STAYS
+    return stream_leaving(stream) == STREAM_STAYS
                ? stream->logd->is_removing && leave_holds_node(stream)
-               : stream->leaving == STREAM_GIVEN_UP && !stream->is_removed;
+               : stream_leaving(stream) == STREAM_GIVEN_UP;
 }
 
 /* Records that this disk lacks are not its concern. */
@@ -116,7 +114,9 @@ static void prove_next(struct leaver *self)
     self->offset = skip(self, first, true);
     if (first >= self->end) {
         struct stream *stream = self->stream;
-        stream->leaving = stream->leaving == STREAM_GIVEN_UP ? STREAM_MAY_GO : stream->leaving;
+        if (stream_leaving(stream) == STREAM_GIVEN_UP) {
+            stream_mark_leaving(stream, STREAM_MAY_GO);
+        }
         stream->is_seen_elsewhere = self->logd->is_removing;
         self->stream = NULL;
     } else if (!store_is_readable(self->store) ||

@@ -61,7 +61,7 @@ static uint64_t facts_of(const struct pendings *self, const struct stream *strea
 {
     uint64_t facts[] = {stream->term, stream->repairs, stream->incarnation, self->stores,
                         *self->logd->count.clock_jumps};
-    bool is_ours = due_can_write(stream) && !stream_is_gone(stream) && !stream->is_restoring;
+    bool is_ours = stream_may_upload(stream) && !stream_is_gone(stream) && !stream->is_restoring;
     return is_ours ? hash_bytes(span_make(facts, sizeof(facts)), 0) | 1 : 0;
 }
 
@@ -169,7 +169,7 @@ static void begin_series(struct pendings *self, struct pending *pending, uint64_
 static void look_at_leader(struct pendings *self, struct pending *pending, bool is_new)
 {
     const struct stream *stream = pending->stream;
-    if (stream_is_gone(stream) || stream->is_restoring || (stream->is_removed && !is_new)) {
+    if (stream_is_gone(stream) || stream->is_restoring || (stream_is_removed(stream) && !is_new)) {
         return;
     }
     bool is_led = stream->replica != NULL && !stream_leads(stream) &&

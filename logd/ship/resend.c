@@ -41,7 +41,7 @@ static void on_stored(void *ud, enum bus_outcome outcome, const struct bus_messa
     struct resender *self = ud;
     int error = outcome == BUS_OK ? reply->status : ERR_CLOSED;
     self->is_putting = false;
-    if (self->stream->deleted) { /* its other objects may be gone already */
+    if (stream_is_deleted(self->stream)) { /* its other objects may be gone already */
         store_delete(self->store, self->name);
     } else if (error != 0) {
         fail(self, error);
@@ -140,7 +140,8 @@ static void step(struct resender *self)
     struct range missing = {0};
     self->offset = self->offset > stream->first_offset ? self->offset : stream->first_offset;
     self->offset = offset_set_skip(&stream->removal.removed, self->offset);
-    if (stream->ship.missing != NULL && !stream->deleted && store_is_usable(self->store) &&
+    if (stream->ship.missing != NULL && !stream_is_deleted(stream) &&
+        store_is_usable(self->store) &&
         ranges_find_from(stream->ship.missing, self->offset, &missing)) {
         self->offset = missing.first > self->offset ? missing.first : self->offset;
         place = chunks_find(chunks, &stream->id, self->offset);

@@ -103,14 +103,15 @@ struct span store_master_keys(const struct store *self)
 bool store_needs_wrap(const struct store *self, const struct stream *stream)
 {
     return self->masters.size > CHUNK_KEY_BYTES && !uuid_is_nil(&stream->shipped.key_id) &&
-           !stream->deleted && memcmp(stream->shipped.key, self->newest, sizeof(self->newest)) != 0;
+           !stream_is_deleted(stream) &&
+           memcmp(stream->shipped.key, self->newest, sizeof(self->newest)) != 0;
 }
 
 /* Does no replica on this node need an older master key? */
 static bool is_done(const struct store *self)
 {
     STREAM_EACH (self->logd, stream) {
-        if (!stream->is_lost && !stream->is_removed && store_needs_wrap(self, stream)) {
+        if (stream_is_usable(stream) && store_needs_wrap(self, stream)) {
             return false;
         }
     }
@@ -142,7 +143,7 @@ static void take_mark(struct store *self, const struct store_settings_view *sett
     self->mark = settings->has_mark ? settings->mark : before;
     while (before != 0 && self->mark != before && settings->old_mark == 0 &&
            (stream = hash64_next(self->logd->streams, &cursor)) != NULL) {
-        if (!stream->deleted && !uuid_is_nil(&stream->shipped.key_id)) {
+        if (!stream_is_deleted(stream) && !uuid_is_nil(&stream->shipped.key_id)) {
             stream->ship.has_new_groups = true; /* so the head gets a later time */
             shipper_want_head(self->logd->shipper, stream);
         }

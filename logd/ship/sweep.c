@@ -159,7 +159,7 @@ static bool is_needed(const struct sweeper *self)
     const struct head *head = head_of_part(self);
     const struct stream *stream = hash_get(self->logd->stream_ids, uuid_span(&self->part.stream));
     if (head == NULL) {
-        return stream != NULL && !stream->deleted;
+        return stream != NULL && !stream_is_deleted(stream);
     }
     return !head->is_read || !recent_is_replaced(&self->part.state, &head->state);
 }
@@ -316,7 +316,7 @@ static uint64_t deleted_until_us(const struct sweeper *self)
 {
     uint64_t until_us = 0;
     STREAM_EACH (self->logd, stream) {
-        if (stream->closed && !stream->deleted && due_begin(stream) < stream->next_offset) {
+        if (stream_is_closed(stream) && due_begin(stream) < stream->next_offset) {
             until_us = max_u64(until_us, stream->last_ts_us + store_max_lag_ms(self->store) * 1000);
         }
     }

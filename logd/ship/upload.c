@@ -221,7 +221,7 @@ static void on_read_back(void *ud, enum bus_outcome outcome, const struct bus_me
         return;
     }
     struct stream *stream = streams_find(self->logd, self->log_group);
-    if (stream->deleted) {
+    if (stream_is_deleted(stream)) {
         end(self, ERR_NOT_LEADER); /* also deletes the head */
         return;
     }
@@ -429,7 +429,7 @@ static bool go_on(struct uploader *self)
         self->stage != COMMITTING) {
         return false;
     }
-    if (!due_can_write(stream) || self->mark != mark_of(self, stream)) {
+    if (!stream_may_upload(stream) || self->mark != mark_of(self, stream)) {
         end(self, ERR_NOT_LEADER);
     } else if (self->stage == PROPOSING) {
         int error =

@@ -25,6 +25,7 @@
 #include "logd/stream/removal.h"
 #include "logd/stream/ship_state.h"
 #include "logd/stream/size.h"
+#include "logd/stream/status.h"
 #include "logd/stream/stream.h"
 #include "logd/records/tail.h"
 #include "logd/records/timeline.h"
@@ -64,14 +65,6 @@ struct compaction {   /* see keys/compaction.h */
 
 enum { STREAM_MEMBERS_MAX = 8 }; /* that the catalogue lists */
 
-/* The steps of a replica that moves away, if it has records that were uploaded (ship/leave.h). */
-enum stream_leaving {
-    STREAM_STAYS,
-    STREAM_UNWANTED, /* it is still a member */
-    STREAM_GIVEN_UP, /* but it may have the last copy of some records */
-    STREAM_MAY_GO,
-};
-
 struct stream {
     struct logd *logd;
     uint64_t log_group;
@@ -94,7 +87,6 @@ struct stream {
     struct buf fence;          /* empty: none */
     uint64_t fence_version;    /* changes with the fence */
     struct buf last_id;        /* ID of the newest record, in case all records are removed */
-    bool deleted;
     /* The stream gets records only from a backup (restore.h), and nobody else may use it. The times
      * in its log are those of the records: they stand still between them. */
     bool is_restoring; /* unlike spec.restoring, set before the first configuration is committed */
@@ -112,24 +104,15 @@ struct stream {
     /* the nodes of its members, as the catalogue lists them; 0: none */
     uint32_t member_nodes[STREAM_MEMBERS_MAX];
 
-    bool is_lost;         /* the replica on this node cannot be used, or is on another disk */
-    bool is_stopped;      /* the replica never votes or leads again: see cluster/stopped.h */
+    struct stream_status status;
     bool is_only_copy;    /* the catalogue says that no other node can serve the stream */
-    bool is_damaged;      /* the reason for is_lost is a damaged journal: its files must be kept */
-    bool must_leave;      /* this replica leads, but its group is to go on without it */
-    bool is_removed;      /* the replica is not needed, and place_end removes its data */
     uint32_t incarnation; /* 0: the first one */
     uint32_t holds;       /* copies and chunk jobs that work for the replica: see stream_reset */
     uint64_t sent_bytes;  /* that other replicas have copied from this one */
     struct stream_rate rate;
-    enum stream_leaving leaving;
     bool is_seen_elsewhere; /* its uploaded records, while this node is being removed */
 
-    /* deleted in the catalogue, but can be undeleted: no reads, publishes or consumers. This is not
-     * in the log */
-    bool closed;
     uint64_t closed_us; /* when the catalogue has deleted it */
-    bool deleting;      /* deleted for good, but the log entry about it is not applied yet */
     struct buf wanted;  /* EntryConfig to be proposed or in flight; empty: none */
     /* the index of the wanted configuration while it is in flight; otherwise 0 */
     uint64_t wanted_index;
@@ -298,8 +281,6 @@ void stream_hear_clock(struct stream *self, const struct log_time *told, uint32_
 void stream_lead_clock(struct stream *self);
 void stream_follow_clock(struct stream *self);
 
-/* Is the stream deleted, so that clients get STREAM_DELETED? */
-bool stream_is_gone(const struct stream *self);
 /* The stream was deleted or undeleted in the catalogue. Readers and consumers are told; records,
  * groups and their positions stay. */
 void stream_set_closed(struct stream *self, bool closed);

@@ -155,7 +155,7 @@ bool stream_tell_clock(const struct stream *self, struct log_time *ret_time)
 void stream_hear_clock(struct stream *self, const struct log_time *told, uint32_t node,
                        bool is_leader)
 {
-    if (!stream_leads(self) && self->config.size != 0 && !self->deleted) {
+    if (!stream_leads(self) && self->config.size != 0 && !stream_is_deleted(self)) {
         hurry_if_new(self, told->term);
         save_if(self, log_clock_hear(&self->clock.log, own_now(self), told, node, is_leader));
     }
@@ -229,7 +229,7 @@ void stream_recover_clock(struct stream *self, bool is_steady_lost)
 {
     struct log_clock *log = &self->clock.log;
     struct extent last = last_with_time(&self->extents);
-    if (self->replica == NULL || self->config.size == 0 || self->deleted) {
+    if (self->replica == NULL || self->config.size == 0 || stream_is_deleted(self)) {
         return;
     }
     bool is_alone = !replica_is_member(self->replica);

@@ -36,7 +36,7 @@ static int config_read(struct span packed, struct config_fields *fields)
 static void stream_delete(struct stream *self)
 {
     struct logd *logd = self->logd;
-    self->deleted = true;
+    stream_mark_deleted(self);
     STREAM_TELL(self->logd, release, self, ERR_STREAM_DELETED);
     waits_refuse(&self->purges, self->logd, 0, ERR_STREAM_DELETED);
     waits_refuse(&self->restores, self->logd, 0, ERR_STREAM_DELETED);
@@ -153,7 +153,7 @@ static void stream_take_fields(struct stream *self, const struct config_fields *
         logd_flush_at(self->logd, self, loop_now_ms(self->logd->loop));
     }
     stream_take_fence(self, fields->spec.fence);
-    if (fields->ids.mode != IDS_OFF && self->ids == NULL && !self->deleted) {
+    if (fields->ids.mode != IDS_OFF && self->ids == NULL && !stream_is_deleted(self)) {
         self->ids = stream_make_ids(self);
     }
     if (self->ids != NULL) {
@@ -190,7 +190,8 @@ int stream_take_config(struct stream *self, struct span packed)
 {
     struct config_fields fields;
     int error = config_read(packed, &fields);
-    if (error != 0 || self->deleted) { /* the deletion may be ahead of the log: catalog/deleted.h */
+    if (error != 0 ||
+        stream_is_deleted(self)) { /* the deletion may be ahead of the log: catalog/deleted.h */
         return error;
     }
     stream_take_table(self, &fields);
@@ -216,7 +217,7 @@ int stream_take_config(struct stream *self, struct span packed)
         .has_mirror = spec.has_mirror,
     };
     stream_take_fields(self, &fields);
-    if (fields.config.deleted && !self->deleted) {
+    if (fields.config.deleted && !stream_is_deleted(self)) {
         stream_delete(self);
     } else if (self->wanted.size != 0 && stream_leads(self) &&
                config_read(buf_span(&self->wanted), &fields) == 0 &&
@@ -234,7 +235,9 @@ void stream_want_config(struct stream *self, struct span packed)
 
     buf_set(&self->wanted, packed);
     self->wanted_index = 0;
-    self->deleting = fields.config.deleted;
+    if (fields.config.deleted) {
+        stream_mark_ending(self);
+    }
     if (!stream_leads(self)) {
         return; /* stream_lead_config proposes it when this replica leads */
     }
@@ -262,7 +265,8 @@ void stream_lead_config(struct stream *self)
     struct buf wanted = self->wanted;
     self->wanted = (struct buf){0};
     bool is_known = span_equal(buf_span(&wanted), buf_span(&self->config));
-    if (!is_known && !stream_has_newer_config(self, buf_span(&wanted)) && !self->deleted) {
+    if (!is_known && !stream_has_newer_config(self, buf_span(&wanted)) &&
+        !stream_is_deleted(self)) {
         stream_want_config(self, buf_span(&wanted));
     }
     buf_release(&wanted);

@@ -79,7 +79,8 @@ bool copy_prepare_config(struct stream *stream)
     struct span mirror =
         stream_spec_view(entry_config_view(buf_span(&stream->wanted)).spec).copy_of;
     struct copy_info_view info = copy_latest(stream);
-    if (stream->config.size == 0 || stream->deleting || span_equal(mirror, stream->spec.copy_of)) {
+    if (stream->config.size == 0 || stream_is_ending(stream) ||
+        span_equal(mirror, stream->spec.copy_of)) {
         return true;
     }
     if (mirror.size == 0 && !info.has_fork) {

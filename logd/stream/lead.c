@@ -38,7 +38,7 @@ void stream_lead(struct stream *self, uint64_t term)
     self->ends_since_ms = 0;
     self->stays_until_ms = 0;
     self->leads_since_ms = loop_now_ms(self->logd->loop);
-    self->must_leave = false;
+    stream_mark_must_leave(self, false);
     self->next_proposed = self->next_offset;
     self->state_proposed = 0;
     self->trim_index = 0;

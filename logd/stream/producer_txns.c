@@ -175,8 +175,8 @@ int producer_txns_apply(struct stream *stream, const struct journal_entry *entry
     int error = is_end ? entry_end_view_read(entry->payload.bytes, &end)
                        : entry_open_view_read(entry->payload.bytes, &open);
     struct transaction_view is = transaction_view(is_end ? end.transaction : open.transaction);
-    if (error != 0 || is.producer == 0 || stream->deleted) {
-        return stream->deleted ? 0 : ERR_BAD_FORMAT;
+    if (error != 0 || is.producer == 0 || stream_is_deleted(stream)) {
+        return stream_is_deleted(stream) ? 0 : ERR_BAD_FORMAT;
     }
     stream->origins = stream->origins != NULL ? stream->origins : origins_new();
     origins_touch(stream->origins, is.producer, entry->ts_us,

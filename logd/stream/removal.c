@@ -145,7 +145,7 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
         offset_set_read(&offsets, fields.offsets) != 0) {
         return ERR_BAD_FORMAT;
     }
-    if (stream->deleted) {
+    if (stream_is_deleted(stream)) {
         return 0;
     }
     if (fields.has_swept) {
@@ -181,7 +181,7 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
 void removal_apply_blank(struct stream *stream, const struct journal_entry *entry)
 {
     struct removal *self = &stream->removal;
-    if (entry->kind == LOG_KIND_BLANK && !stream->deleted) {
+    if (entry->kind == LOG_KIND_BLANK && !stream_is_deleted(stream)) {
         uint64_t first = max_u64(entry->base, stream->first_offset);
         offset_set_add(&self->removed, first, entry->base + entry->count - 1);
         if (self->hidden.total != 0) {

@@ -87,7 +87,7 @@ static bool find_in_chunks(const struct rereader *self, const struct stream *str
 static bool find_record(const struct rereader *self, const struct stream *stream,
                         uint64_t *ret_offset)
 {
-    bool is_usable = stream->replica != NULL && !stream->deleted;
+    bool is_usable = stream->replica != NULL && !stream_is_deleted(stream);
     bool has_found =
         is_usable && (self->reread.upto != 0 ? find_in_journal(self, stream, ret_offset)
                                              : find_in_chunks(self, stream, ret_offset));

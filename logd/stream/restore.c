@@ -356,7 +356,7 @@ int restore_apply(struct stream *stream, const struct journal_entry *entry)
     struct chunks *chunks = stream->logd->chunks;
     struct entry_shipped_view view;
     int error = entry_shipped_view_read(entry->payload.bytes, &view);
-    if (error != 0 || view.head.size == 0 || stream->deleted) {
+    if (error != 0 || view.head.size == 0 || stream_is_deleted(stream)) {
         return error;
     }
     /* After a restart, the entry may be applied again. */

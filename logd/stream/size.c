@@ -277,7 +277,7 @@ uint64_t size_shown(struct stream *stream)
     if (index != NULL) {
         return index->kept_bytes;
     }
-    if (stream_is_open(stream) && !stream->deleted) {
+    if (stream_is_open(stream) && !stream_is_deleted(stream)) {
         (void) count_all(stream, false); /* the rest is estimated */
     }
     return estimate(stream);

@@ -25,6 +25,7 @@ static void stream_init(struct stream *self, struct logd *logd, uint64_t log_gro
     self->first_offset = 1;
     self->next_offset = 1;
     self->next_proposed = 1;
+    stream_status_init(&self->status);
     list_init(&self->config_link);
     list_init(&self->publishes);
     list_init(&self->held);
@@ -101,7 +102,7 @@ void stream_destroy(struct stream **self)
 
 void stream_reset(struct stream *self)
 {
-    INVARIANT(self->replica == NULL && self->holds == 0 && !self->deleted);
+    INVARIANT(self->replica == NULL && self->holds == 0 && !stream_is_deleted(self));
     stream_release(self);
     const struct stream old = *self;
     /* Tables and queues refer to the stream, its IDs and its links, so their addresses stay. */
@@ -197,7 +198,7 @@ int stream_propose_shared(struct stream *self, uint8_t kind, const struct slice 
     if (!stream_leads(self)) {
         return ERR_NOT_LEADER;
     }
-    if (self->deleted || self->deleting) {
+    if (stream_is_ending(self)) {
         return ERR_STREAM_DELETED;
     }
     if (!stream_is_open(self)) {
@@ -226,21 +227,16 @@ int stream_propose_control(struct stream *self, uint8_t kind, struct span payloa
 
 /* --- deleted streams --- */
 
-bool stream_is_gone(const struct stream *self)
-{
-    return self->deleted || self->deleting || self->closed;
-}
-
 void stream_set_closed(struct stream *self, bool closed)
 {
     if (closed && !stream_is_gone(self)) {
         STREAM_TELL(self->logd, closed, self);
         self->logd->listeners->groups_cancel(self->groups, ERR_STREAM_DELETED);
     }
-    if (self->spec.table && self->closed != closed) {
+    if (self->spec.table && stream_is_closed(self) != closed) {
         logd_mark_dirty(self->logd, self);
     }
-    self->closed = closed;
+    stream_mark_closed(self, closed);
     if (!closed && self->groups != NULL) {
         self->logd->listeners->groups_usable_again(self->groups);
         logd_mark_dirty(self->logd, self);
@@ -277,7 +273,7 @@ static int stream_apply_snapshot(struct stream *stream, const struct journal_ent
         return ERR_BAD_FORMAT;
     }
     if (part.part + 1 == part.parts && part.applied_index > stream->state_index &&
-        !stream->deleted) {
+        !stream_is_deleted(stream)) {
         stream->state_index = part.applied_index;
         if (stream->replica != NULL) {
             trim_extents(stream);
@@ -394,10 +390,10 @@ void stream_apply_origin(struct stream *self, const struct journal_entry *entry)
 {
     struct origin origin = entry_origin(entry);
     struct forwarded forwarded = entry_forwarded(entry);
-    if (forwarded.index != 0 && !self->deleted) {
+    if (forwarded.index != 0 && !stream_is_deleted(self)) {
         received_raise(&self->received, &forwarded);
     }
-    if (origin.producer == 0 || self->deleted) {
+    if (origin.producer == 0 || stream_is_deleted(self)) {
         return;
     }
     if (self->origins == NULL) {
@@ -414,7 +410,7 @@ void stream_apply_origin(struct stream *self, const struct journal_entry *entry)
 
 static void stream_apply_batch(struct stream *self, const struct journal_entry *entry)
 {
-    if (self->deleted) {
+    if (stream_is_deleted(self)) {
         /* The deletion may be ahead of the log. Entries that skip offsets were then ignored. */
         self->next_offset = entry->base;
     }
@@ -423,7 +419,7 @@ static void stream_apply_batch(struct stream *self, const struct journal_entry *
 
     self->next_offset += entry->count;
     self->last_ts_us = entry->ts_us;
-    if (!self->deleted) {
+    if (!stream_is_deleted(self)) {
         struct stored stored = {
             .base = entry->base,
             .count = entry->count,
@@ -461,7 +457,7 @@ static void stream_apply_batch(struct stream *self, const struct journal_entry *
 /* The journal has this change, so a large state need not be saved for it yet. */
 static void stream_mark_logged(struct stream *self, enum stream_unsaved how, uint32_t frame_bytes)
 {
-    uint64_t debt = self->deleted ? 0 : self->save_debt;
+    uint64_t debt = stream_is_deleted(self) ? 0 : self->save_debt;
     stream_mark_unsaved(self, how);
     self->save_debt = debt - min_u64(debt, frame_bytes);
 }
@@ -474,7 +470,7 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
     if (entry->index <= self->applied_index) {
         /* The database contains this entry already; the replica has just learnt that it is
          * committed. If the journal's copy was damaged, `position` is the place of a new copy. */
-        if (entry->index > extents_last_index(&self->extents) && !self->deleted) {
+        if (entry->index > extents_last_index(&self->extents) && !stream_is_deleted(self)) {
             extents_add(&self->extents, entry, position, frame_bytes);
         }
         return;
@@ -484,7 +480,7 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
     self->applied_index = entry->index;
     logd->applied_position = max_u64(logd->applied_position, position + frame_bytes);
     logd->idle_seconds = 0;
-    if (!self->deleted) {
+    if (!stream_is_deleted(self)) {
         extents_add(&self->extents, entry, position, frame_bytes);
     }
     if (entry->ts_us != 0) {
@@ -499,6 +495,7 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
         stream_mark_logged(
             self, entry->kind != LOG_KIND_BATCH ? STREAM_UNSAVED_CONTROL : STREAM_UNSAVED_OFFSETS,
             frame_bytes);
+        INVARIANT_SLOW(stream_invariant(self));
         return;
     }
     if (entry->index == self->wanted_index) {
@@ -521,6 +518,7 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
         retention_touch(self);
     }
     logd_mark_dirty(logd, self);
+    INVARIANT_SLOW(stream_invariant(self));
 }
 
 void stream_mark_unsaved(struct stream *self, enum stream_unsaved how)

@@ -480,7 +480,7 @@ bool table_prepare_config(struct stream *stream)
 {
     struct stream_spec_view wanted =
         stream_spec_view(entry_config_view(buf_span(&stream->wanted)).spec);
-    if (!stream->spec.table || stream->deleting ||
+    if (!stream->spec.table || stream_is_ending(stream) ||
         (wanted.table && wanted.per_key == stream->spec.per_key)) {
         return true;
     }

@@ -82,7 +82,8 @@ void trim_extents(struct stream *stream)
 
 void trim_chunks(struct stream *stream)
 {
-    bool is_gone = stream->deleted || (stream->is_removed && stream->replica == NULL);
+    bool is_gone =
+        stream_is_deleted(stream) || (stream_is_removed(stream) && stream->replica == NULL);
     struct chunks *chunks = stream->logd->chunks;
     struct range lost = {.last = stream->first_offset - 1};
     chunks_trim(chunks, &stream->id, is_gone ? UINT64_MAX : stream->first_offset);
@@ -214,7 +215,7 @@ int trim_apply(struct stream *stream, const struct journal_entry *entry)
 {
     struct entry_trim_view trim;
     int error = trim_read(entry->payload.bytes, &trim);
-    if (error != 0 || stream->deleted) {
+    if (error != 0 || stream_is_deleted(stream)) {
         return error;
     }
     uint64_t first = stream->first_offset;

@@ -290,7 +290,8 @@ uint64_t outputs_turn(struct groups *groups, uint64_t now_ms)
             outputs_hold_group(groups, hosted);
         }
     }
-    if (list_is_empty(&stream->outbox.targets) || !stream_is_open(stream) || stream->deleting) {
+    if (list_is_empty(&stream->outbox.targets) || !stream_is_open(stream) ||
+        stream_is_ending(stream)) {
         return UINT64_MAX;
     }
     stream->logd->has_outboxes = true;

@@ -144,7 +144,7 @@ void transact_handle(const struct request *request)
     } else if (!is_end && (is_other || stream_is_gone(stream))) {
         answer_status(request->logd, message->ticket,
                       is_other ? ERR_STREAM_CHANGED : ERR_STREAM_DELETED);
-    } else if (stream->deleted || stream->deleting) {
+    } else if (stream_is_ending(stream)) {
         answer_ok(request->logd, message->ticket, message->type, (struct span){0}, NULL);
     } else if (is_other) { /* a repair has ended the transaction */
         read_index_answer(stream, message->ticket, message->type, (struct span){0}, NULL);

@@ -150,7 +150,7 @@ static bool is_reserved(const struct logd *logd, struct span id)
         return false;
     }
     const struct stream *origin = hash_get(logd->stream_ids, uuid_span(&stream_id));
-    return origin != NULL ? !origin->deleted && !origin->deleting
+    return origin != NULL ? !stream_is_ending(origin)
                           : remote_has_id(logd->remote_streams, &stream_id);
 }
 

@@ -221,10 +221,10 @@ TEST_WITH(node, the_same_snapshot_again_proposes_nothing)
     ck_assert_uint_eq(node_stream(node, NODE_STREAM)->applied_index, 3);
 }
 
-static bool stream_is_deleted(void *ud)
+static bool is_deleted(void *ud)
 {
     const struct stream *stream = ud;
-    return stream->deleted;
+    return stream_is_deleted(stream);
 }
 
 TEST(requests_for_a_deleted_stream_are_refused_after_a_restart_too)
@@ -240,7 +240,7 @@ TEST(requests_for_a_deleted_stream_are_refused_after_a_restart_too)
     send_and_wait(&node, &changes);
     ck_assert_int_eq(publish_status(&node, NODE_STREAM, 0), ERR_STREAM_DELETED);
     struct stream *stream = node_stream(&node, NODE_STREAM);
-    node_run_until(&node, stream_is_deleted, stream);
+    node_run_until(&node, is_deleted, stream);
     ck_assert_uint_eq(stream->extents.count, 0);
     ck_assert_uint_eq(stream->tail.count, 0);
     struct answer answer;
@@ -256,7 +256,7 @@ TEST(requests_for_a_deleted_stream_are_refused_after_a_restart_too)
         }
         node_start(&node);
         stream = node_stream(&node, NODE_STREAM);
-        ck_assert(stream->deleted);
+        ck_assert(stream_is_deleted(stream));
         ck_assert_uint_eq(stream->extents.count, 0);
         ck_assert_int_eq(publish_status(&node, NODE_STREAM, 0), ERR_STREAM_DELETED);
         node_stop(&node);

@@ -140,7 +140,7 @@ TEST_WITH(shipping, deleted_streams_are_deleted_in_the_store)
     (void) shipping_fill(shipping);
     snapshot_begin(&changes, ++node->revision, false); /* without the stream */
     node_send_changes(node, &changes);
-    while (!node_stream(node, NODE_STREAM)->deleted) {
+    while (!stream_is_deleted(node_stream(node, NODE_STREAM))) {
         loop_turn(node->loop);
     }
     buf_reset(&node->changes);
@@ -280,7 +280,7 @@ static void check_heir(struct shipping *shipping, uint64_t deleted_us)
     snapshot_begin(&changes, ++node->revision, false); /* without the stream */
     append_successor(&changes, stream, &successor, deleted_us);
     node_send_changes(node, &changes);
-    while (!stream->deleted) {
+    while (!stream_is_deleted(stream)) {
         loop_turn(node->loop);
     }
     shipping->depot.is_down = false;

@@ -127,7 +127,7 @@ static bool is_lost(void *ud)
 {
     const struct node *node = ud;
     const struct stream *stream = streams_find(node->logd, TRIO_STREAM);
-    return stream != NULL && stream->is_lost;
+    return stream != NULL && stream_is_lost(stream);
 }
 
 TEST_WITH(trio, an_emptied_disk_does_not_vote_again)

@@ -282,5 +282,5 @@ TEST_WITH(disks, a_follower_that_was_freed_without_a_snapshot_is_not_used_withou
     node_remove_db(&disks->trio.nodes[full].node);
     atomic_store(&is_full[full], false);
     trio_start(&disks->trio, full);
-    ck_assert(stream_at(disks, full)->is_damaged);
+    ck_assert(stream_is_damaged(stream_at(disks, full)));
 }

@@ -75,7 +75,7 @@ TEST_WITHIN(a_replica_on_an_old_copy_stays_until_its_group_has_removed_it, 60)
     ck_assert_int_eq(stopped_make_old(trio.nodes[2].node.logd), 0);
     trio_restart(&trio, 2);
     ck_assert_uint_eq(trio_publish(&trio, 11, 10), 11);
-    ck_assert(third(&trio)->is_stopped);
+    ck_assert(stream_is_stopped(third(&trio)));
     ck_assert_uint_le(third(&trio)->next_offset, 11);
 
     trio_kill(&trio, 1, 0);
@@ -107,8 +107,8 @@ TEST_WITHIN(a_replica_on_an_old_copy_stays_while_the_cluster_is_on_hold, 60)
 
     logd->mode.is_on_hold = true;
     ck_assert_int_eq(place_leave(logd, buf_span(&told), TRIO_STREAM, 3), PLACE_OPENS);
-    ck_assert(!third(&trio)->is_removed);
+    ck_assert(!stream_is_removed(third(&trio)));
     logd->mode.is_on_hold = false;
     ck_assert_int_eq(place_leave(logd, buf_span(&told), TRIO_STREAM, 3), PLACE_STAYS_CLOSED);
-    ck_assert(third(&trio)->is_removed);
+    ck_assert(stream_is_removed(third(&trio)));
 }

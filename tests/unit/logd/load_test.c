@@ -94,7 +94,7 @@ static void place_third(struct moving *self, bool is_wanted)
 
 static bool third_is_removed(void *ud)
 {
-    return third(ud)->is_removed && third(ud)->replica == NULL && third(ud)->holds == 0;
+    return stream_is_removed(third(ud)) && third(ud)->replica == NULL && third(ud)->holds == 0;
 }
 
 static void withdraw(struct moving *self)

@@ -197,7 +197,7 @@ static bool has_left(void *ud)
     for (unsigned i = 0; i < TRIO; i++) {
         const struct stream *stream =
             trio->nodes[i].runs ? streams_find(trio->nodes[i].node.logd, TRIO_STREAM) : NULL;
-        if (stream != NULL && stream->is_removed && stream->replica == NULL) {
+        if (stream != NULL && stream_is_removed(stream) && stream->replica == NULL) {
             return true;
         }
     }
@@ -289,7 +289,7 @@ TEST_WITHIN(a_disk_returns_after_its_replica_was_replaced, 60)
 
 static bool is_damaged(const struct trio *trio)
 {
-    return streams_find(trio->nodes[2].node.logd, TRIO_STREAM)->is_damaged;
+    return stream_is_damaged(streams_find(trio->nodes[2].node.logd, TRIO_STREAM));
 }
 
 /* Damage the third node's replica, and move the stream away from this node and back. */
@@ -385,7 +385,7 @@ TEST_WITHIN(replicas_are_removed_only_when_that_is_written_down, 60)
     trio_place(&trio, (const uint32_t[]){1, 1, 0});
     trio_settle(&trio);
     const struct stream *stream = node_stream(&third->node, TRIO_STREAM);
-    while (!stream->is_removed) {
+    while (!stream_is_removed(stream)) {
         trio_turn(&trio);
     }
     ck_assert_ptr_nonnull(stream->replica);
@@ -525,7 +525,7 @@ TEST_WITHIN(a_new_replica_gets_all_records_that_the_leader_has_lost, 60)
 static bool must_leave(void *ud)
 {
     const struct stream *stream = ud;
-    return stream->must_leave;
+    return stream_must_leave(stream);
 }
 
 static bool may_stay(void *ud)
@@ -667,7 +667,7 @@ TEST_WITHIN(learners_that_are_not_wanted_make_room, 60)
 static bool is_deleted(void *ud)
 {
     const struct trio *trio = ud;
-    return streams_find(trio->nodes[0].node.logd, TRIO_STREAM)->deleted;
+    return stream_is_deleted(streams_find(trio->nodes[0].node.logd, TRIO_STREAM));
 }
 
 /* The catalogue refuses reports about a stream that it has deleted. */

@@ -87,7 +87,7 @@ TEST_WITHIN(all_replicas_may_lose_their_databases_after_files_were_released, 60)
     }
     for (unsigned i = 0; i < TRIO; i++) {
         trio_start(&trio, i);
-        ck_assert(!stream_of(&trio, i)->is_damaged);
+        ck_assert(!stream_is_damaged(stream_of(&trio, i)));
     }
     ck_assert_uint_eq(trio_publish(&trio, count + 1, 1), count + 1);
 }

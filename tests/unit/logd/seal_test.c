@@ -262,7 +262,7 @@ TEST(a_deleted_stream_keeps_no_chunks)
     node_send_changes(&node, &changes);
     buf_release(&changes);
     wait_sealed(&node);
-    while (!node_stream(&node, NODE_STREAM)->deleted) {
+    while (!stream_is_deleted(node_stream(&node, NODE_STREAM))) {
         loop_turn(node.loop);
     }
     ck_assert_uint_eq(chunks_files(node.logd->chunks), 0);

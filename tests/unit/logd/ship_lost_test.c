@@ -493,7 +493,7 @@ static void scene_start(struct scene *self, unsigned number)
 
 static bool is_given_up(void *ud)
 {
-    return ((const struct stream *) ud)->leaving == STREAM_GIVEN_UP;
+    return stream_leaving(ud) == STREAM_GIVEN_UP;
 }
 
 /* The node is stopped. When it is back, it may delete its files, but the store has lost some. The
@@ -510,7 +510,7 @@ static void scene_leave(struct scene *self, unsigned node, bool is_damaged)
     scene_start(self, node);
     struct stream *stream = scene_stream(self, node);
     trio_run_until(&self->trio, is_given_up, stream);
-    ck_assert(stream->is_damaged == is_damaged);
+    ck_assert(stream_is_damaged(stream) == is_damaged);
     incarnations[node] = 2;
     trio_place(&self->trio, incarnations);
     depot_open(&self->depot, &self->trio.nodes[node].node);

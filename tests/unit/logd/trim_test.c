@@ -548,7 +548,7 @@ TEST(a_deleted_stream_keeps_no_files)
     node_send_changes(&node, &changes);
     buf_release(&changes);
     wait_released(&node, last);
-    ck_assert(node_stream(&node, NODE_STREAM)->deleted);
+    ck_assert(stream_is_deleted(node_stream(&node, NODE_STREAM)));
     snapshot_begin(&node.changes, node.revision, false);
     catalog_stream_append(&node.changes, NODE_STREAM + 1, 1, (struct span){0});
     node_stop(&node);
