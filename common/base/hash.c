@@ -2,7 +2,8 @@
  * or the bytes of the keys.
  *
  * Slots are probed one after the other. A removed entry leaves a tombstone, unless the next slot is
- * free. So no entry ever moves during a walk. Tombstones disappear when the table is rebuilt. */
+ * free. So no entry ever moves during a walk. Tombstones disappear when the table is rebuilt.
+ * A new table has only one slot, because many stay empty. */
 #include "common/base/hash.h"
 
 #include "common/base/bytes.h"
@@ -100,8 +101,7 @@ static bool hash_slot_is_free(const struct hash_slot *slot)
 struct hash *hash_new(void)
 {
     struct hash *self = MEM_NEW(struct hash);
-    self->slots = MEM_NEW_ARRAY(HASH_CAPACITY_MIN, struct hash_slot);
-    self->mask = HASH_CAPACITY_MIN - 1;
+    self->slots = MEM_NEW(struct hash_slot);
     self->seed = entropy_u64();
     return self;
 }
@@ -262,8 +262,7 @@ static inline size_t hash64_home(const struct hash64 *self, uint64_t key)
 struct hash64 *hash64_new(void)
 {
     struct hash64 *self = MEM_NEW(struct hash64);
-    self->slots = MEM_NEW_ARRAY(HASH_CAPACITY_MIN, struct hash64_slot);
-    self->mask = HASH_CAPACITY_MIN - 1;
+    self->slots = MEM_NEW(struct hash64_slot);
     self->seed = entropy_u64();
     self->factor = entropy_u64() | UINT64_C(0x8000000000000001);
     return self;

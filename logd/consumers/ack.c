@@ -8,7 +8,7 @@ static void answer(struct groups *self, const struct bus_message *message, int e
                    const char *detail)
 {
     if (!message->is_request) {
-        (*self->count.bad_acks)++;
+        (*self->count->bad_acks)++;
         return;
     }
     groups_refuse(self, message->ticket, error, detail);
@@ -37,7 +37,7 @@ static void nack_range(struct groups *self, struct member *member, const struct 
     uint64_t held = ranges_total(member->share.held);
     group_handle_nack(member->hosted->group, &member->share, nack, range.first, range.last,
                       &self->results);
-    *self->count.nacked += nack->is_unseen ? 0 : held - ranges_total(member->share.held);
+    *self->count->nacked += nack->is_unseen ? 0 : held - ranges_total(member->share.held);
 }
 
 /* Reject messages. This fails without a dead-letter stream. Then the member keeps the messages if
@@ -195,13 +195,13 @@ void member_handle_ack(struct member *member, struct bus_message *message)
     group_blame(member->hosted->group, (struct span){0}, (struct span){0});
     group_check_distance(member->hosted->group);
     groups_dead_check(self, member->hosted);
-    *self->count.acked += member->share.acked - acked;
+    *self->count->acked += member->share.acked - acked;
     member->hosted->acked_total += member->share.acked - acked;
     groups_touched(self, member->hosted);
     if (!message->is_request) {
         bool has_removed = removal_hidden(self->stream)->total != 0; /* that settles them, too */
         for (size_t i = 0; i < self->results.count; i++) {
-            *self->count.bad_acks += !has_removed || self->results.items[i].error != ERR_ALREADY;
+            *self->count->bad_acks += !has_removed || self->results.items[i].error != ERR_ALREADY;
         }
         return;
     }

@@ -380,7 +380,7 @@ struct member *away_return(struct groups *self, struct hosted *hosted,
         group_return(hosted->group, &member->share, &said) && may_go_on(member, comeback);
     ranges_destroy(&said.held);
     ranges_destroy(&said.done);
-    *self->count.acked += member->share.acked - acked;
+    *self->count->acked += member->share.acked - acked;
     member->comes_back = false;
     member->knows_handover = false;
     if (!is_kept) {

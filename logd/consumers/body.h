@@ -126,6 +126,8 @@ struct groups_counters { /* pointers into the metrics */
     uint64_t *txns, *txns_refused, *outputs, *outputs_dropped, *output_errors;
     struct histogram *ages; /* histogram of the age of delivered records */
 };
+/* All streams share them. Zeroed at first. */
+struct groups_counters *members_counters(struct members *self);
 
 /* What groups call in logd/txn, which stands above them. */
 struct txn_listeners {
@@ -200,7 +202,7 @@ struct groups {
     bool deliver_more;
     bool is_closing; /* the groups are being destroyed: nothing is recorded any more */
     struct log_limit read_errors;
-    struct groups_counters count;
+    const struct groups_counters *count;
     struct ack_results results; /* `results`, `meta` and `part` are only used within one call */
     struct buf meta;
     struct buf part;

@@ -255,7 +255,7 @@ static uint64_t load_gone(struct loading *self, const struct dead_letters *lette
         at = until + 1;
     }
     if (event.count > 0) {
-        *self->groups->count.gap_records += event.count;
+        *self->groups->count->gap_records += event.count;
         groups_note(self->groups, self->hosted, &event);
     }
     if (at != first) {
@@ -334,7 +334,7 @@ static void move_failed(struct groups *groups, struct hosted *hosted, int error)
     const struct group_state *state = group_replicated(hosted->group);
     group_block_dead(hosted->group, state->limits.dlq.is_on && !state->limits.dlq.park);
     agenda_add(groups, hosted);
-    (*groups->count.dead_errors)++;
+    (*groups->count->dead_errors)++;
     if (!retry_later(&progress->retry, now_ms)) {
         return;
     }
@@ -364,7 +364,7 @@ static void moved_tell(struct groups *groups, struct hosted *hosted, uint64_t fi
 {
     const struct dead_letters *letters =
         dead_list_find(&group_replicated(hosted->group)->dead.dying, first);
-    *groups->count.dead += last - first + 1;
+    *groups->count->dead += last - first + 1;
     groups_note(groups, hosted,
                 &(struct event){
                     .type = RAILGUN__EVENT__TYPE__DEAD_LETTER,

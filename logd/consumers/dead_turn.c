@@ -51,7 +51,7 @@ void groups_dead_check(struct groups *self, struct hosted *hosted)
     if (!group_breaker_opened(hosted->group)) {
         return;
     }
-    (*self->count.breakers)++;
+    (*self->count->breakers)++;
     log_warn("a group is paused: too many of its messages became dead letters",
              "log_group=%" PRIu64 " group=%" PRIu64 " action=\"waits for group resume\"",
              stream_log_group(self->stream), group_replicated(hosted->group)->id);

@@ -56,7 +56,7 @@ void groups_tell_skipped(struct groups *self, struct hosted *hosted, struct memb
         groups_tell_all(self, hosted, &told);
     }
     groups_propose_soon(self, hosted);
-    *self->count.skipped += last - first + 1;
+    *self->count->skipped += last - first + 1;
     log_warn("damaged records are skipped",
              "log_group=%" PRIu64 " group=%" PRIu64 " first=%" PRIu64 " last=%" PRIu64
              " action=\"reported to the consumer; they stay unacknowledged\"",
@@ -91,11 +91,11 @@ void groups_deliver_end(struct groups *self, struct hosted *hosted, const struct
     if (member->is_revived) {
         groups_watch_helped(self, hosted, member);
     }
-    *self->count.delivered += read->count;
-    *self->count.redelivered += redelivered;
+    *self->count->delivered += read->count;
+    *self->count->redelivered += redelivered;
     if (redelivered == 0) {
         uint64_t newest_us = read->times[read->time_count - 1].ts_us;
-        histogram_add(self->count.ages, stream_age_us(self->stream, newest_us));
+        histogram_add(self->count->ages, stream_age_us(self->stream, newest_us));
     }
 }
 
@@ -266,7 +266,7 @@ static bool page_deliver(struct groups *self, struct hosted *hosted, struct grou
     if (error == ERR_REMOVED) {
         last = group_skip_end(hosted->group, page, last);
         group_filter_out(hosted->group, page->first, last);
-        *self->count.filtered += last - page->first + 1;
+        *self->count->filtered += last - page->first + 1;
         return true;
     }
     if (error == ERR_CORRUPT) {
@@ -297,7 +297,7 @@ static void full_tell(struct groups *self, struct hosted *hosted)
         return;
     }
     struct group_numbers numbers = group_numbers(hosted->group);
-    *self->count.delay_full +=
+    *self->count->delay_full +=
         numbers.delayed >= group_replicated(hosted->group)->limits.delayed_max;
     groups_tell_all(self, hosted, &(struct told){.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_FULL});
     groups_note(self, hosted, &(struct event){.type = RAILGUN__EVENT__TYPE__GROUP_FULL});
@@ -309,7 +309,7 @@ static void expired_tell(struct groups *self, struct hosted *hosted)
     struct group_expired expired = {0};
     while (group_expire(hosted->group, &expired)) {
         struct member *member = member_of(expired.member);
-        *self->count.deadlines += expired.last - expired.first + 1;
+        *self->count->deadlines += expired.last - expired.first + 1;
         groups_tell_member(self, member,
                            &(struct told){.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_DEADLINE,
                                           .first = expired.first,
@@ -329,7 +329,7 @@ static void expired_tell(struct groups *self, struct hosted *hosted)
 /* It rises whenever a group gets on. */
 static uint64_t progress(const struct groups *self)
 {
-    return *self->count.delivered + *self->count.scanned + *self->count.filtered;
+    return *self->count->delivered + *self->count->scanned + *self->count->filtered;
 }
 
 static bool may_read(const struct groups *self, struct hosted *hosted)
@@ -350,7 +350,7 @@ static bool unwanted_pass(struct groups *self, struct hosted *hosted)
         return false;
     }
     group_filter_out(hosted->group, first, end - 1);
-    *self->count.filtered += end - first;
+    *self->count->filtered += end - first;
     return true;
 }
 

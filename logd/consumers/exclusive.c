@@ -151,7 +151,7 @@ void groups_exclusive_check(struct groups *self, struct hosted *hosted)
     if (faults == 0) {
         return;
     }
-    *self->count.check_errors += faults;
+    *self->count->check_errors += faults;
     if (hosted->check_errors == 0) {
         log_error("an exclusive group was delivered out of order",
                   "log_group=%" PRIu64 " group=%" PRIu64 " action=\"counted; please report it\"",

@@ -36,7 +36,7 @@ static bool wanted_next(const struct gathering *self, uint64_t at, struct range 
 static void filter_out(struct gathering *self, uint64_t first, uint64_t last)
 {
     group_filter_out(self->group, first, last);
-    *self->groups->count.filtered += last - first + 1;
+    *self->groups->count->filtered += last - first + 1;
 }
 
 /* The new records that are neither delivered nor settled yet, up to before `end`, did not match. */
@@ -213,7 +213,7 @@ int groups_deliver_with_gaps(struct groups *groups, struct hosted *hosted,
     error = error != 0 ? error : pick_finish(&self.pick);
     if (error == 0 && (self.pick.page.count == 0 || gathered_send(&self, hosted))) {
         filter_out_before(&self, self.at);
-        *groups->count.scanned += page->is_again ? 0 : self.at - page->first;
+        *groups->count->scanned += page->is_again ? 0 : self.at - page->first;
     }
     pick_release(&self.pick);
     groups_propose_soon(groups, hosted);

@@ -9,29 +9,14 @@
 #include "logd/group/copied.h"
 #include "logd/stream/lead.h"
 
-struct groups *groups_new(struct stream *stream, const struct txn_listeners *listeners)
+static const struct groups_counters *counters_of(struct logd *logd)
 {
-    struct groups *self = MEM_NEW(struct groups);
-    struct metrics *metrics = logd_metrics(stream_logd(stream));
-    self->stream = stream;
-    self->hosted = hash64_new();
-    list_init(&self->active);
-    list_init(&self->changed);
-    list_init(&self->unsaved);
-    list_init(&self->attaches);
-    list_init(&self->syncs);
-    list_init(&self->cancels);
-    list_init(&self->draining);
-    list_init(&self->leased);
-    list_init(&self->aways.members);
-    list_init(&self->dying);
-    list_init(&self->configures);
-    memory_groups_init(&self->memory_groups);
-    agenda_init(&self->agenda);
-    self->txns.listeners = listeners;
-    list_init(&self->txns.waiting);
-    list_init(&self->txns.open);
-    self->count = (struct groups_counters){
+    struct metrics *metrics = logd_metrics(logd);
+    struct groups_counters *count = members_counters(logd_members(logd));
+    if (count->delivered != NULL) {
+        return count;
+    }
+    *count = (struct groups_counters){
         .delivered = metrics_counter(metrics, "railgun_group_delivered_records_total",
                                      "Records delivered to members of consumer groups."),
         .redelivered = metrics_counter(metrics, "railgun_group_redelivered_records_total",
@@ -87,6 +72,31 @@ struct groups *groups_new(struct stream *stream, const struct txn_listeners *lis
             metrics, "railgun_delivery_age_seconds",
             "Age of the newest record of each delivery that is not a redelivery.", NULL, NULL),
     };
+    return count;
+}
+
+struct groups *groups_new(struct stream *stream, const struct txn_listeners *listeners)
+{
+    struct groups *self = MEM_NEW(struct groups);
+    self->stream = stream;
+    self->hosted = hash64_new();
+    list_init(&self->active);
+    list_init(&self->changed);
+    list_init(&self->unsaved);
+    list_init(&self->attaches);
+    list_init(&self->syncs);
+    list_init(&self->cancels);
+    list_init(&self->draining);
+    list_init(&self->leased);
+    list_init(&self->aways.members);
+    list_init(&self->dying);
+    list_init(&self->configures);
+    memory_groups_init(&self->memory_groups);
+    agenda_init(&self->agenda);
+    self->txns.listeners = listeners;
+    list_init(&self->txns.waiting);
+    list_init(&self->txns.open);
+    self->count = counters_of(stream_logd(stream));
     self->expiry_at_ms = UINT64_MAX;
     return self;
 }
@@ -243,7 +253,7 @@ void groups_check_one(struct groups *self, struct hosted *hosted)
     if (group_check(hosted->group)) {
         return;
     }
-    (*self->count.check_errors)++;
+    (*self->count->check_errors)++;
     if (hosted->check_errors++ == 0) {
         struct group_numbers numbers = group_numbers(hosted->group);
         log_error("the counters of a group contradict each other",

@@ -48,7 +48,7 @@ void groups_watch_helped(struct groups *self, struct hosted *hosted, struct memb
 {
     member->is_revived = false;
     hosted->reattached++;
-    (*self->count.reattached)++;
+    (*self->count->reattached)++;
     groups_note(self, hosted,
                 &(struct event){.type = RAILGUN__EVENT__TYPE__REATTACHED,
                                 .consumer = span_of(member->name)});

@@ -62,7 +62,7 @@ static bool scan_read(struct groups *self, struct hosted *hosted, struct group_s
         return error == ERR_NOT_FOUND;
     }
     group_scan_end(hosted->group, scan);
-    *self->count.scanned += scan->at - first;
+    *self->count->scanned += scan->at - first;
     if (error == ERR_CORRUPT) {
         groups_tell_skipped(self, hosted, NULL, first, scan->at - 1);
     }
@@ -80,8 +80,8 @@ bool groups_scan(struct groups *self, struct hosted *hosted, bool *ret_is_readab
     if (is_wanted && scan.kind == GROUP_SCAN_PENDING) {
         groups_end_members(self, hosted);
     }
-    *self->count.filtered += scan.filtered;
-    *self->count.passed_over += scan.passed;
+    *self->count->filtered += scan.filtered;
+    *self->count->passed_over += scan.passed;
     groups_propose_soon(self, hosted);
     return is_wanted;
 }

@@ -127,7 +127,7 @@ static void lease_expire(struct member *member, uint64_t now_ms)
                            &self->results);
         ranges_clear_range(member->lease_ends, end.first, end.last);
         held -= ranges_total(member->share.held);
-        *self->count.deadlines += held;
+        *self->count->deadlines += held;
         if (held != 0) {
             groups_note(self, hosted,
                         &(struct event){.type = RAILGUN__EVENT__TYPE__DEADLINE,
@@ -211,10 +211,10 @@ static int receipt_settle(struct member *member, const Railgun__Settle *settle, 
     group_blame(group, span_or_empty(settle->reason), span_of(member->name));
     if (settle->op == RAILGUN__SETTLE__OP__ACK) {
         group_handle_range(group, &member->share, GROUP_ACK, offset, offset, &self->results);
-        *self->count.acked += held - ranges_total(member->share.held);
+        *self->count->acked += held - ranges_total(member->share.held);
     } else if (settle->op == RAILGUN__SETTLE__OP__NACK) {
         group_handle_nack(group, &member->share, &nack, offset, offset, &self->results);
-        *self->count.nacked += held - ranges_total(member->share.held);
+        *self->count->nacked += held - ranges_total(member->share.held);
     } else if (settle->op == RAILGUN__SETTLE__OP__REJECT) {
         group_handle_range(group, &member->share, GROUP_REJECT, offset, offset, &self->results);
     } else {

@@ -11,6 +11,7 @@ static_assert(offsetof(struct member, share) == 0, "member_of needs it");
 
 struct members {
     struct hash *by_key;
+    struct groups_counters count;
 };
 
 static_assert(sizeof(struct member_key) == 16, "hashed as bytes");
@@ -25,6 +26,11 @@ struct members *members_new(void)
     struct members *self = MEM_NEW(struct members);
     self->by_key = hash_new();
     return self;
+}
+
+struct groups_counters *members_counters(struct members *self)
+{
+    return &self->count;
 }
 
 void members_destroy(struct members **self)
@@ -241,7 +247,7 @@ void member_handle_credit(struct member *member, struct bus_message *message)
         return; /* the member was cancelled: see members_tell_cancelled */
     }
     if (credit_view_check(message->meta, &credit) < 0) {
-        (*self->count.bad_acks)++;
+        (*self->count->bad_acks)++;
         return;
     }
     group_grant(member->hosted->group, &member->share, credit.messages, credit.bytes);

@@ -36,7 +36,7 @@ void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_
                                   .last = first_offset - 1,
                                   .count = gap};
         if (events_are_own(logd_events(stream_logd(self->stream)), self->stream)) {
-            *self->count.gap_records += gap;
+            *self->count->gap_records += gap;
         }
         groups_tell_all(self, hosted, &told);
         groups_note(self, hosted,
@@ -243,7 +243,7 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
         if (want->first < at) {
             groups_tick(self, want->hosted);
             group_filter_out(want->hosted->group, want->first, at - 1);
-            *self->count.filtered += at - want->first;
+            *self->count->filtered += at - want->first;
             groups_touched(self, want->hosted);
         }
     }

@@ -206,8 +206,9 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
         fail(self);
         return;
     }
-    if (!is_refused && strcmp(self->head, self->stream->ship.head) == 0 &&
-        due_can_ship(self->stream) && (error != 0 || !is_own_head(self, reply->body.bytes))) {
+    if (!is_refused && self->stream->ship.head != NULL &&
+        strcmp(self->head, self->stream->ship.head) == 0 && due_can_ship(self->stream) &&
+        (error != 0 || !is_own_head(self, reply->body.bytes))) {
         log_warn("the object store has lost the state of a stream",
                  "log_group=%" PRIu64 " object=%s action=\"a new one is uploaded\"",
                  self->stream->log_group, self->head);
@@ -222,7 +223,7 @@ static void check_head(struct auditor *self)
     const struct stream *stream = self->stream;
     bool is_needed = due_can_ship(stream) && !stream->is_restoring && store_is_usable(self->store);
     if (is_needed && stream->ship.head_index != 0) {
-        memcpy(self->head, stream->ship.head, sizeof(self->head));
+        (void) snprintf(self->head, sizeof(self->head), "%s", stream->ship.head);
         self->stage = READING_HEAD;
         if (store_get(self->store, self->head, 0, 0, on_head, self) != 0) {
             fail(self);

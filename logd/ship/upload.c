@@ -229,7 +229,8 @@ static void on_read_back(void *ud, enum bus_outcome outcome, const struct bus_me
     stream->ship.wants_head =
         stream->ship.wants_head &&
         (self->is_head_old || stream->ship.has_new_groups || !due_is_done(stream));
-    memcpy(stream->ship.head, self->name, sizeof(stream->ship.head));
+    mem_free(stream->ship.head);
+    stream->ship.head = mem_strdup(self->name);
     self->name[0] = '\0'; /* do not delete the head */
     self->stage = WRAPPING;
     if (!self->wraps) {

@@ -104,7 +104,7 @@ static void target_failed(struct stream *stream, struct outbox_target *target, i
         progress->retry.told_ms = 0; /* as with a new connection or leader: not worth a word yet */
         return;
     }
-    (*stream->groups->count.output_errors)++;
+    (*stream->groups->count->output_errors)++;
     if (progress->error != error) {
         log_warn("a stream does not take the outputs of transactions",
                  "log_group=%" PRIu64 " target=%" PRIu64 " error=%s action=\"tried again\"",
@@ -126,7 +126,7 @@ static void target_settled(struct stream *stream, struct outbox_target *target,
     struct groups *groups = stream->groups;
     for (const struct outbox_output *output = outbox_after(target, progress->stored.index);
          output != NULL && output->index <= stored.index; output = outbox_next(target, output)) {
-        *(stored.is_removed ? groups->count.outputs_dropped : groups->count.outputs) +=
+        *(stored.is_removed ? groups->count->outputs_dropped : groups->count->outputs) +=
             output->count;
         txns_part_settled(groups, output->index, !stored.is_removed);
     }

@@ -284,11 +284,11 @@ static void proposed(struct attempt *self, uint64_t index)
     for (size_t i = 0; i < self->claim_count; i++) {
         const struct claim *claim = &self->claims[i];
         group_txn_take(hosted->group, &claim->member->share, claim->first, claim->last);
-        *groups->count.acked += claim->last - claim->first + 1;
+        *groups->count->acked += claim->last - claim->first + 1;
     }
     group_txn_proposed(hosted->group);
     groups->acks_proposed = index;
-    (*groups->count.txns)++;
+    (*groups->count->txns)++;
     group_check_distance(hosted->group);
     groups_dead_check(groups, hosted);
     groups_touched(groups, hosted);
@@ -336,7 +336,7 @@ static bool try_request(struct groups *groups, const struct txn_request *request
                     : refuse(&attempt, ERR_UNSUPPORTED, "transactions need level 3");
     }
     if (error != 0) {
-        (*groups->count.txns_refused)++;
+        (*groups->count->txns_refused)++;
         attempt.error.error = error == ERR_PROTOCOL     ? ERR_BAD_REQUEST
                               : error == ERR_NOT_LEADER ? ERR_STALE_DELIVERY
                                                         : error;

@@ -199,7 +199,7 @@ TEST_WITH(trio, a_leader_that_has_hung_stops_leading_before_it_delivers)
     attach(node);
     while (info(node, GROUP_INFO__IN_FLIGHT) != 1) {
     }
-    const uint64_t *redelivered = node_stream(node, TRIO_STREAM)->groups->count.redelivered;
+    const uint64_t *redelivered = node_stream(node, TRIO_STREAM)->groups->count->redelivered;
     nack(node, 1);
     (void) poll(NULL, 0, 700); /* longer than an election takes */
     for (unsigned i = 0; i < TRIO; i++) {

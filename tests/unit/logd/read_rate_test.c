@@ -118,7 +118,7 @@ TEST(all_groups_get_older_records_while_new_ones_are_written)
     for (uint64_t group = 1; group <= 3; group++) {
         attach(&node, group);
     }
-    const uint64_t *delivered = stream->groups->count.delivered;
+    const uint64_t *delivered = stream->groups->count->delivered;
     for (uint64_t next = 1; *delivered < 3 * BATCHES * RECORDS; next++) {
         (void) node_publish(&node, OTHER_STREAM, BATCHES * RECORDS + next, 1, 10);
     }
