@@ -48,7 +48,7 @@ struct ships {
     int say_ms;         /* time until the next note */
     uint64_t said_left; /* records, at the last note */
     size_t said_done;
-    int lost;        /* the exit code if the store has lost records */
+    int lost;        /* the exit code if the store lacks records or outputs */
     struct buf wait; /* why uploads to the store wait; "": they do not */
 };
 
@@ -66,6 +66,20 @@ static void look(struct shipping *stream, const Railgun__StreamInfo *info)
     if (info->n_corrupt != 0) {
         (void) snprintf(stream->fact, sizeof(stream->fact), "it has damaged records");
     }
+}
+
+/* The upload has ended. Returns 0 if the store has everything. */
+static int say_lacking(const struct ctl *ctl, const char *name, const Railgun__StreamInfo *info)
+{
+    char what[NAMESPACES_WHAT_SIZE];
+    int result = store_missing_say(ctl, name, info);
+    if (!info->outputs_not_uploaded) {
+        return result;
+    }
+    return ctl_fail_with(ERR_TOO_LARGE, "over 48 MiB of them wait for their targets",
+                         "`adminctl stream info` says why they wait. Remove the cause, and run "
+                         "this command again",
+                         "cannot %s", namespaces_what(ctl, "upload the outputs of", name, what));
 }
 
 /* Ask for the upload, or whether it is done. *ret_is_done is also true if the stream was
@@ -90,7 +104,7 @@ static int ship_stream(struct ctl *ctl, struct ships *self, struct shipping *str
                        (info->shipped >= stream->end || info->first_offset >= stream->end);
         stream->is_going_on = is_asked && info->shipping;
         stream->term = info->term;
-        int lost = *ret_is_done ? store_missing_say(ctl, stream->name, info) : 0;
+        int lost = *ret_is_done ? say_lacking(ctl, stream->name, info) : 0;
         self->lost = lost != 0 ? lost : self->lost;
         look(stream, info);
     }

@@ -33,6 +33,7 @@ static void info_put_shipping(struct buf *meta, const struct stream *stream)
     /* Nobody waits for the state of a stream that is being restored. It may take days. */
     pb_append_varint(meta, STREAM_INFO__SHIPPING,
                      (ship->wants_head && !stream->is_restoring) || ship->is_checking);
+    VIEW_WRITE(meta, stream_info, .outputs_not_uploaded = ship->lacks_outputs);
     bool is_checking = ship->is_checking || ship->is_checking_recent;
     if (is_checking || ship->check_failed) {
         VIEW_WRITE(meta, stream_info, WITH(checking, is_checking),

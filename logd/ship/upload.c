@@ -77,7 +77,8 @@ struct uploader {
     char name[CHUNK_OBJECT_NAME_BYTES];
     struct slice content;
     bool is_head_old; /* a newer one was asked for while it was on its way */
-    bool wraps;       /* the head has the stream's key, encrypted with the new master key: */
+    bool lacks_outputs;
+    bool wraps; /* the head has the stream's key, encrypted with the new master key: */
     uint8_t wrapped[CHUNK_WRAPPED_BYTES];
 };
 
@@ -226,6 +227,7 @@ static void on_read_back(void *ud, enum bus_outcome outcome, const struct bus_me
         return;
     }
     stream->ship.head_index = self->index;
+    stream->ship.lacks_outputs = self->lacks_outputs;
     stream->ship.wants_head =
         stream->ship.wants_head &&
         (self->is_head_old || stream->ship.has_new_groups || !due_is_done(stream));
@@ -262,6 +264,7 @@ static void put_head(struct uploader *self, struct stream *stream, const uint8_t
     stream->shipped = shipped;
     self->index = snapshot.applied_index;
     self->is_head_old = false;
+    self->lacks_outputs = !snapshot_stores_outputs(stream);
     int error = stream_head_write(store_master_keys(self->store), &stream->shipped.key_id,
                                   span_make(wrapped, CHUNK_WRAPPED_BYTES),
                                   buf_span(&snapshot.content), &object);

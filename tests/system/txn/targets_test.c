@@ -175,7 +175,7 @@ static bool health_names_outputs(struct stuck *self)
     return process_said(&self->said, "over 48 MiB of outputs wait in stream");
 }
 
-TEST_WITHIN(health_says_when_outputs_are_too_many_for_the_object_store, 180)
+TEST_WITHIN(health_and_ship_say_when_outputs_are_too_many_for_the_object_store, 180)
 {
     enum { FIRST = 3, COUNT = 52 };
     static char large[1000000];
@@ -195,7 +195,10 @@ TEST_WITHIN(health_says_when_outputs_are_too_many_for_the_object_store, 180)
         EXPECT_OK(rg_commit_async(stuck.consumer, &txn, on_result, NULL));
     }
     ck_assert(WAIT_FOR(health_names_outputs(&stuck), STAGE_WAIT_S));
+    ck_assert_int_ne(NODE_CTL(stuck.node, &stuck.said, "store", "ship", "--wait"), 0);
+    ck_assert(process_complained(&stuck.said, "cannot upload the outputs of"));
     ck_assert_int_eq(
         NODE_CTL(stuck.node, &stuck.said, "stream", "delete", "out", "--now", "--yes", "out"), 0);
     ck_assert(WAIT_FOR(!health_names_outputs(&stuck), STAGE_WAIT_S));
+    ck_assert_int_eq(NODE_CTL(stuck.node, &stuck.said, "store", "ship", "--wait"), 0);
 }
