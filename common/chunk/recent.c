@@ -177,12 +177,17 @@ static struct span message_of(struct span stored)
     return span_make(stored.data, stored.size - CRC_BYTES);
 }
 
+static bool is_intact(struct span stored)
+{
+    return stored.size > CRC_BYTES && crc32c_extend(0, message_of(stored)) ==
+                                          bytes_get_u32(stored.data + stored.size - CRC_BYTES);
+}
+
 int recent_part_read(struct span stored, struct recent_part *ret_part)
 {
     struct recent_part self = {.stored = stored};
     struct recent_state *state = &self.state;
-    if (stored.size < CRC_BYTES || crc32c_extend(0, message_of(stored)) !=
-                                       bytes_get_u32(stored.data + stored.size - CRC_BYTES)) {
+    if (!is_intact(stored)) {
         return ERR_CORRUPT;
     }
     struct recent_part_view view;
@@ -228,6 +233,22 @@ bool recent_is_whole(struct span object)
     while (recent_next(&reader, &part)) { /* only the end matters */
     }
     return !reader.is_damaged;
+}
+
+bool recent_has_newer_format(struct span object)
+{
+    struct pb_field field;
+    struct recent_part part;
+    bool has_unknown = false;
+    int more;
+    while ((more = pb_next(&object, &field)) == 1) {
+        if (field.number != RECENT_OBJECT__PARTS) {
+            has_unknown = has_unknown || field.number != RECENT_OBJECT__COUNT;
+        } else if (field.type == PB_BYTES && recent_part_read(field.bytes, &part) != 0) {
+            has_unknown = has_unknown || is_intact(field.bytes);
+        }
+    }
+    return more == 0 && has_unknown;
 }
 
 int recent_open(const struct recent_part *part, const uint8_t *key, struct buf *content)

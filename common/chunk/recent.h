@@ -83,6 +83,9 @@ struct recent_reader {
 /* Read the next part that is intact. Returns false if there is none. */
 bool recent_next(struct recent_reader *self, struct recent_part *ret_part);
 bool recent_is_whole(struct span object);
+/* May a newer release have written it? It is well formed, but has a field that is not known, or a
+ * part with the right checksum that cannot be read. */
+bool recent_has_newer_format(struct span object);
 /* Read a part from its `stored` bytes. Returns 0 or ERR_CORRUPT. */
 int recent_part_read(struct span stored, struct recent_part *ret_part);
 

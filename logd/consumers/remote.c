@@ -67,6 +67,7 @@ void remote_put(struct remote_streams *table, uint64_t log_group, struct span pa
     (void) uuid_from_bytes(stream.stream_id, &self->id); /* checked */
     self->has_ids = dedup_spec_view(stream_spec_view(stream.spec).dedup).mode != 0;
     self->is_deleted = stream.deleted_us != 0;
+    self->deleted_us = stream.deleted_us;
     self->node_count = 0;
     for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
         VIEW_EACH (catalog_replica, replica, lists[i]) {
@@ -129,6 +130,11 @@ const struct remote_stream *remote_next(const struct remote_streams *self, struc
         }
     }
     return found;
+}
+
+const struct remote_stream *remote_walk(const struct remote_streams *self, size_t *cursor)
+{
+    return hash64_next(self->streams, cursor);
 }
 
 bool remote_has_id(const struct remote_streams *self, const struct uuid *id)

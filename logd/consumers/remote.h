@@ -16,9 +16,10 @@ enum { REMOTE_NODES_MAX = 18 }; /* its first, present and next replicas */
 struct remote_stream {
     uint64_t log_group;
     struct uuid id;
-    struct buf path;                  /* its path in the catalogue (common/base/name.h) */
-    bool has_ids;                     /* it has deduplication */
-    bool is_deleted;                  /* but it can be undeleted */
+    struct buf path; /* its path in the catalogue (common/base/name.h) */
+    bool has_ids;    /* it has deduplication */
+    bool is_deleted; /* but it can be undeleted */
+    uint64_t deleted_us;
     uint32_t nodes[REMOTE_NODES_MAX]; /* others with replicas; the first one is asked first */
     unsigned node_count;
     uint32_t via;          /* the node that has passed the last request on with success; 0: none */
@@ -46,6 +47,8 @@ const struct remote_stream *remote_find_any(const struct remote_streams *self, u
 /* The first stream with this path whose log group is above this one; NULL: none. */
 const struct remote_stream *remote_next(const struct remote_streams *self, struct span path,
                                         uint64_t log_group);
+/* For WALK_EACH. */
+const struct remote_stream *remote_walk(const struct remote_streams *self, size_t *cursor);
 bool remote_has_id(const struct remote_streams *self, const struct uuid *id);
 
 /* Send a request to the replica that leads the stream; through other nodes if a link is cut. `done`

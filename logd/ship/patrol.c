@@ -83,7 +83,8 @@ static void on_object(void *ud, enum bus_outcome outcome, const struct bus_messa
     int error = request_error(outcome, reply);
     struct span content = error == 0 ? reply->body.bytes : (struct span){0};
     bool is_whole = recent_is_whole(content) && (known->bytes == 0 || known->bytes == content.size);
-    if (is_whole || store_has_refused(self->listing.store, error)) {
+    bool is_newer = known->bytes == 0 && recent_has_newer_format(content);
+    if (is_whole || is_newer || store_has_refused(self->listing.store, error)) {
         known->is_damaged = known->is_damaged && !is_whole;
         self->intact++;
         self->intact_bytes += content.size;
@@ -180,6 +181,12 @@ const char *patrol_next_damaged(const struct patrol *self, size_t *cursor)
         known = hash_next(self->names, cursor);
     } while (known != NULL && !known->is_damaged);
     return known != NULL ? known->name : NULL;
+}
+
+bool patrol_is_own(const struct patrol *self, const char *name)
+{
+    const struct known *known = hash_get(self->names, span_of(name));
+    return known != NULL && known->bytes != 0;
 }
 
 void patrol_note_written(struct patrol *self, const char *name, uint64_t bytes)

@@ -28,6 +28,8 @@ struct patrol *patrol_new(struct logd *logd, struct store *store, patrol_done_fn
 void patrol_begin(struct patrol *self, enum patrol_reach reach);
 /* The name of the next damaged object, or NULL. *cursor begins at 0. */
 const char *patrol_next_damaged(const struct patrol *self, size_t *cursor);
+/* Has this process written the object? */
+bool patrol_is_own(const struct patrol *self, const char *name);
 
 /* This node has written an object and read it back, or is about to delete one. */
 void patrol_note_written(struct patrol *self, const char *name, uint64_t bytes);

@@ -6,6 +6,7 @@
 #include "common/chunk/recent.h"
 #include "common/chunk/stream_head.h"
 #include "logd/base/clocks.h"
+#include "logd/consumers/remote.h"
 #include "logd/ship/due.h"
 #include "logd/ship/parts.h"
 #include "logd/ship/requests.h"
@@ -49,7 +50,9 @@ struct sweeper {
     enum patrol_reach reach;  /* of the last one */
     int patrol_error;
     bool has_damaged;
+    uint64_t copied_us; /* when parts were last copied into a new object */
     /* the sweep: */
+    uint64_t deleted_until_us;
     struct hash *heads;
     struct buf objects; /* an array of struct object */
     size_t deleted;     /* the objects before this one are done */
@@ -66,6 +69,32 @@ static uint64_t days_ago_us(const struct sweeper *self, uint64_t days)
     uint64_t now_us = clocks_real_us(self->logd);
     uint64_t age_us = days * self->logd->options.ship_ms * 1000;
     return now_us > age_us ? now_us - age_us : 0;
+}
+
+/* A deleted stream is not uploaded again, but can be restored during its grace period. Objects up
+ * to this time may have had changes of one. Any node may have led it, and only its present leader
+ * knows that its own objects have all its records. */
+static uint64_t deleted_until_us(const struct sweeper *self)
+{
+    const struct logd *logd = self->logd;
+    uint64_t last_us = 0;
+    if (!logd_catalog_is_current(logd)) {
+        return UINT64_MAX;
+    }
+    STREAM_EACH (logd, stream) {
+        if (stream_is_closed(stream) &&
+            (!stream_leads(stream) || due_begin(stream) < stream->next_offset)) {
+            last_us = max_u64(last_us, stream->closed_us);
+        }
+    }
+    WALK_EACH (const struct remote_stream, away, remote_walk, logd->remote_streams) {
+        const struct stream *here = streams_find(logd, away->log_group);
+        if (here == NULL || !stream_is_closed(here)) {
+            last_us = max_u64(last_us, away->deleted_us);
+        }
+    }
+    uint64_t until_us = last_us + store_max_lag_ms(self->store) * 1000;
+    return last_us != 0 ? max_u64(until_us, self->copied_us) : 0;
 }
 
 static struct object *object_at(const struct sweeper *self, size_t i)
@@ -139,7 +168,8 @@ static void end_object(struct sweeper *self)
     } else if (is_last || self->kept.size >= PARTS_OBJECT_BYTES) {
         recent_put_end(&self->kept, self->kept_count);
         self->kept_count = 0;
-        recent_name(&self->logd->disk, clocks_real_us(self->logd), self->writing.name);
+        self->copied_us = clocks_real_us(self->logd);
+        recent_name(&self->logd->disk, self->copied_us, self->writing.name);
         writing_start(&self->writing, &self->kept);
     } else {
         read_next(self);
@@ -208,8 +238,10 @@ static void on_object(void *ud, enum bus_outcome outcome, const struct bus_messa
 {
     struct sweeper *self = ud;
     struct object *object = object_at(self, self->next);
-    object->stays = request_error(outcome, reply) != 0 ||
-                    (!recent_is_whole(reply->body.bytes) && object->stays_if_damaged);
+    object->stays =
+        request_error(outcome, reply) != 0 ||
+        (!recent_is_whole(reply->body.bytes) && object->stays_if_damaged) ||
+        (!patrol_is_own(self->patrol, object->name) && recent_has_newer_format(reply->body.bytes));
     if (object->stays) {
         end_object(self);
         return;
@@ -281,7 +313,8 @@ static void on_name(void *ud, struct span name, uint64_t bytes)
         return;
     }
     if (uuid_equal(&disk, &self->logd->disk) || time_us < days_ago_us(self, OTHERS_DAYS)) {
-        object.stays_if_damaged = time_us > days_ago_us(self, DAMAGED_DAYS);
+        object.stays_if_damaged =
+            time_us > days_ago_us(self, DAMAGED_DAYS) || time_us <= self->deleted_until_us;
         (void) str_copy(object.name, sizeof(object.name), name); /* it fits */
         buf_append(&self->objects, span_make(&object, sizeof(object)));
     }
@@ -308,19 +341,6 @@ static void on_names(void *ud, int error)
 bool sweeper_has_damaged(const struct sweeper *self)
 {
     return self->has_damaged && !self->is_busy;
-}
-
-/* A deleted stream is not uploaded again, but can be restored during its grace period. Objects up
- * to this time may have had records of one. */
-static uint64_t deleted_until_us(const struct sweeper *self)
-{
-    uint64_t until_us = 0;
-    STREAM_EACH (self->logd, stream) {
-        if (stream_is_closed(stream) && due_begin(stream) < stream->next_offset) {
-            until_us = max_u64(until_us, stream->last_ts_us + store_max_lag_ms(self->store) * 1000);
-        }
-    }
-    return until_us;
 }
 
 void sweeper_sweep_damaged(struct sweeper *self)
@@ -413,6 +433,7 @@ bool sweeper_look(struct sweeper *self)
     self->wanted = PATROL_SOME;
     if (self->reach == PATROL_SOME && self->round_ms != self->swept_ms &&
         !(is_round_young(self) && is_uploading(logd))) {
+        self->deleted_until_us = deleted_until_us(self);
         list(self, RECENT_FOLDER, on_name, on_names);
     } else {
         self->is_busy = true;

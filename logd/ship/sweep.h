@@ -11,7 +11,8 @@
  *
  * Between the sweeps, it looks for lost objects once per `store.max_lag` (patrol.h). Only a damaged
  * object tells a restore that something is missing. So it stays for a week, unless the caller knows
- * that its changes were uploaded again. */
+ * that its changes were uploaded again. It always stays while a stream that it may have had can be
+ * undeleted. An object of a newer format is never deleted. */
 #ifndef LOGD_SHIP_SWEEP_H
 #define LOGD_SHIP_SWEEP_H
 

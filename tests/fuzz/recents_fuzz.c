@@ -102,6 +102,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         } else if (field.number == ENCRYPTED) {
             put_encrypted(field.bytes, &object);
         }
+        (void) recent_has_newer_format(buf_span(&object)); /* either is right */
         INVARIANT(recents_add(recents, "any", buf_span(&object)) == 0);
     }
     read_stream(recents);

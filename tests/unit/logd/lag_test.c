@@ -4,8 +4,10 @@
 
 #include "common/chunk/recent.h"
 #include "common/chunk/stream_head.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/store_check.h"
 #include "logd/ship/lag.h"
 #include "logd/ship/ship.h"
 #include "logd/ship/store.h"
@@ -310,6 +312,57 @@ TEST_WITH(lagging, no_failed_request_lets_a_needed_part_be_deleted)
         RUN_UNTIL(lagging, count_objects(lagging, name) == 0);
         ck_assert(has_part(lagging, &id));
     }
+}
+
+/* An object of another node. */
+static void put_bytes(struct lagging *self, const char *bytes, uint64_t days,
+                      char ret_name[CHUNK_OBJECT_NAME_BYTES])
+{
+    recent_name(&(struct uuid){{7}}, timesource_real_us(timesource_system()) - days * DAY_US,
+                ret_name);
+    depot_put(self->depot, ret_name, span_of(bytes));
+}
+
+/* Sweep as `store check` does, and as a round does. Each deletes an object that comes later. */
+static void sweep_both_ways(struct lagging *self)
+{
+    char name[CHUNK_OBJECT_NAME_BYTES];
+    put_bytes(self, "", 8, name);
+    lag_check(self->node->logd->lag, node_stream(self->node, NODE_STREAM), STORE_CHECK_SWEEP);
+    RUN_UNTIL(self, count_objects(self, name) == 0);
+    put_object(self, &(struct uuid){{9}}, 8, name);
+    shipper_begin_round(self->node->logd->shipper);
+    RUN_UNTIL(self, count_objects(self, name) == 0);
+}
+
+TEST_WITH(lagging, an_object_of_a_newer_format_is_not_swept)
+{
+    char name[CHUNK_OBJECT_NAME_BYTES];
+    wait_for_all(lagging);
+    put_bytes(lagging, "\x1a\x03new", 10, name);
+    sweep_both_ways(lagging);
+    ck_assert_uint_eq(count_objects(lagging, name), 1);
+}
+
+TEST_WITH(lagging, a_damaged_object_stays_while_a_stream_of_another_node_can_be_undeleted)
+{
+    char name[CHUNK_OBJECT_NAME_BYTES];
+    struct buf changes CLOSED_BY(buf_release) = {0};
+    struct node *node = lagging->node;
+    struct uuid id = uuid_random();
+    wait_for_all(lagging);
+    pb_append_varint(&changes, CATALOG_CHANGES__REVISION, ++node->revision);
+    size_t told = pb_begin(&changes, CATALOG_CHANGES__STREAMS);
+    VIEW_WRITE(&changes, catalog_stream, WITH(log_group, NODE_STREAM + HEADS),
+               WITH(stream_id, uuid_span(&id)), WITH(name, span_of("away")),
+               WITH(deleted_us, timesource_real_us(timesource_system()) - 9 * DAY_US),
+               WITH_MESSAGE(founders, catalog_replica, WITH(node, 2), WITH(incarnation, 1)));
+    pb_end(&changes, told);
+    node_send_changes(node, &changes);
+    RUN_UNTIL(lagging, node->logd->catalog_progress.revision == node->revision);
+    put_bytes(lagging, "", 10, name);
+    sweep_both_ways(lagging);
+    ck_assert_uint_eq(count_objects(lagging, name), 1);
 }
 
 /* Else a node that restarts every hour would never have a round. */
