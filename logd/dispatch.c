@@ -8,6 +8,7 @@
 #include "logd/cluster/leads.h"
 #include "logd/cluster/fitness.h"
 #include "logd/cluster/neighbours.h"
+#include "logd/cluster/removed.h"
 #include "logd/cluster/replicas.h"
 #include "logd/consumers/away.h"
 #include "logd/consumers/groups.h"
@@ -65,6 +66,11 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
     unsigned flags = handler_of(message->type)->flags;
     struct stream *stream = streams_find(self, message->subject);
     bool is_publish = message->type == RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH;
+    if ((stream == NULL || stream->follows) && removed_is_deleted(self, message->subject)) {
+        *self->count.refused += is_publish;
+        answer_status(self, message->ticket, ERR_STREAM_DELETED);
+        return;
+    }
     if (stream != NULL && stream->follows && place_refuse(stream, message->ticket)) {
         return;
     }
@@ -77,7 +83,9 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
     }
     int error = 0;
     if (stream == NULL) {
-        error = parking_take(self->parking, link, message, request_revision(message));
+        error = removed_upto(self, message->subject) != 0
+                    ? ERR_NOT_LEADER /* it has moved away */
+                    : parking_take(self->parking, link, message, request_revision(message));
         if (error == 0) {
             return;
         }

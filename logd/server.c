@@ -82,6 +82,7 @@ void logd_options_default(struct logd_options *self)
         .catalog_wait_ms = LOGD_CATALOG_WAIT_MS,
         .return_ms = LOGD_RETURN_MS,
         .readers_max = 12000,
+        .forget_ms = 1000,
         .save_ms = 1000,
         .checkpoint_ms = 30000,
         .retention_ms = 1000,
@@ -478,7 +479,7 @@ static void put_metrics(void *ud, const struct metrics_out *out)
     const struct logd *self = ud;
     struct journal_stats journal = journal_stats_read(self->journal);
     metrics_put(out, "railgun_streams", hash64_count(self->streams),
-                "Streams stored here, including deleted ones.");
+                "Streams stored here, including deleted ones that are not erased yet.");
     metrics_put(out, "railgun_tail_bytes", tail_bytes(self->tail),
                 "Memory for the newest records.");
     metrics_put(out, "railgun_journal_queued_bytes", journal_queued_bytes(self->journal),
@@ -682,7 +683,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->fetcher = fetcher_new(self);
     self->repairer = repairer_new(self);
     self->regroup = regroup_new(self);
-    self->removed = owner_hash64(self->owner, mem_free);
+    self->removed = removed_new(self);
     self->ids = ids_pool_new(self, options->ids_bytes);
     self->readers = readers_new(self);
     self->read_index = read_index_new(self);

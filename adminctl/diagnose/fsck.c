@@ -413,7 +413,8 @@ static void read_chunks(struct fsck *self)
 
 /* --- everything --- */
 
-/* Each line has the number of a log group, and the last incarnation that this disk has removed. */
+/* Each line has a log group or a range of them, and the last incarnation that this disk has
+ * removed. */
 static void take_removed(struct fsck *self)
 {
     LOCAL_BUF(text);
@@ -421,17 +422,23 @@ static void take_removed(struct fsck *self)
         return;
     }
     const char *at = buf_text(&text);
+    struct ranges *removed = ranges_new();
     char *rest = NULL;
     for (; at[0] >= '0' && at[0] <= '9'; at = strchr(rest, '\n') + 1) {
-        struct fsck_stream *stream = hash64_get(self->streams, strtoull(at, &rest, 10));
-        uint64_t incarnation = strtoull(rest, &rest, 10);
-        if (stream != NULL && stream->incarnation <= incarnation) {
-            stream->is_gone = true;
-        }
+        uint64_t first = strtoull(at, &rest, 10);
+        uint64_t last = *rest == '-' ? strtoull(rest + 1, &rest, 10) : first;
+        ranges_set(removed, first, last > first ? last : first, strtoull(rest, &rest, 10));
         if (strchr(rest, '\n') == NULL) {
             break;
         }
     }
+    HASH64_EACH (struct fsck_stream, stream, self->streams) {
+        struct range line;
+        if (ranges_find(removed, stream->log_group, &line) && stream->incarnation <= line.value) {
+            stream->is_gone = true;
+        }
+    }
+    ranges_destroy(&removed);
 }
 
 static void report_place(struct fsck *self, const struct place *place)

@@ -67,6 +67,11 @@ static bool hash_is_full(size_t used, size_t capacity)
     return (used + 1) * 3 > capacity * 2;
 }
 
+static bool hash_is_sparse(size_t count, size_t capacity)
+{
+    return (count + HASH_CAPACITY_MIN) * 16 < capacity;
+}
+
 static size_t hash_capacity_for(size_t count)
 {
     size_t capacity = HASH_CAPACITY_MIN;
@@ -227,6 +232,15 @@ void *hash_next(const struct hash *self, size_t *cursor)
     return NULL;
 }
 
+bool hash_shrink(struct hash *self)
+{
+    if (!hash_is_sparse(self->count, self->mask + 1)) {
+        return false;
+    }
+    hash_rebuild(self);
+    return true;
+}
+
 size_t hash_memory(const struct hash *self)
 {
     return sizeof(*self) + (self->mask + 1) * sizeof(struct hash_slot);
@@ -383,6 +397,15 @@ void *hash64_next(const struct hash64 *self, size_t *cursor)
         }
     }
     return NULL;
+}
+
+bool hash64_shrink(struct hash64 *self)
+{
+    if (!hash_is_sparse(self->count, self->mask + 1)) {
+        return false;
+    }
+    hash64_rebuild(self);
+    return true;
 }
 
 size_t hash64_memory(const struct hash64 *self)

@@ -4,6 +4,7 @@
 #ifndef COMMON_BASE_HASH_H
 #define COMMON_BASE_HASH_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -26,8 +27,10 @@ void *hash_remove(struct hash *self, struct span key);
 /* Walk: start with *cursor = 0. Returns NULL at the end. Do not add entries during the walk. The
  * current entry may be removed. The order is random. NULL is an empty table. */
 void *hash_next(const struct hash *self, size_t *cursor);
-/* Memory of the table itself. It grows with the number of entries and never shrinks. */
+/* Memory of the table itself. It grows with the number of entries. */
 size_t hash_memory(const struct hash *self);
+/* Make a large table smaller if it is nearly empty, and return true. Not during a walk. */
+bool hash_shrink(struct hash *self);
 
 /* --- tables with 64-bit numbers as keys --- */
 struct hash64;
@@ -40,6 +43,7 @@ void *hash64_put(struct hash64 *self, uint64_t key, void *value);
 void *hash64_remove(struct hash64 *self, uint64_t key);
 void *hash64_next(const struct hash64 *self, size_t *cursor);
 size_t hash64_memory(const struct hash64 *self);
+bool hash64_shrink(struct hash64 *self);
 
 /* Visit all that a function like hash_next returns. `break` and `continue` work as usual.
  *

@@ -30,6 +30,12 @@ bool logd_catalog_lacks(const struct logd *self, uint64_t log_group, uint64_t re
            hash64_get(progress->log_groups, log_group) == NULL;
 }
 
+bool logd_catalog_may_have_lost(const struct logd *self, uint64_t log_group)
+{
+    return log_group <= self->catalog_progress.lost_log_group ||
+           cluster_skipped_has(&self->mode.log_groups, log_group);
+}
+
 bool logd_has_level(const struct logd *self, uint32_t level)
 {
     return self->catalog == NULL ||

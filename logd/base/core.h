@@ -63,6 +63,7 @@ struct logd_options {
     uint64_t catalog_wait_ms; /* at the start, wait this long for the catalogue */
     uint64_t readers_max;     /* reads that wait for records */
     uint64_t return_ms;       /* how long a node must be up before its streams return to it */
+    uint64_t forget_ms;       /* a stream that has ended stays in memory at least this long */
     uint64_t save_ms;
     uint64_t checkpoint_ms;
     uint64_t retention_ms;          /* between two checks of a stream's limits */
@@ -116,6 +117,9 @@ struct catalog_progress {
     bool went_back;            /* the last snapshot was older than what was seen before */
     bool has_held;             /* a stream was not served, because a change was missing */
     struct hash64 *log_groups; /* of all its streams, on any node; belongs to catalog/client.c */
+    /* If raftd has lost its newest changes, it may not know some streams any more. Keep all streams
+     * whose log group is at most this number. 0: nothing was lost */
+    uint64_t lost_log_group;
 };
 
 /* What modules call in the daemon above them. callbacks.c names the functions. */
@@ -163,13 +167,13 @@ struct logd {
     struct gatherer *gatherer;
     struct reports *reports;
     struct pending_repairs *pending_repairs;
-    struct hash64 *removed; /* see cluster/removed.h */
-    bool has_removed;       /* this list has changed since it was written */
-    bool has_given_up;      /* a stream may be in STREAM_GIVEN_UP */
-    bool is_removing;       /* this node is being removed from the cluster */
+    struct removed_lists *removed; /* see cluster/removed.h */
+    bool has_removed;              /* this list has changed since it was written */
+    bool has_given_up;             /* a stream may be in STREAM_GIVEN_UP */
+    bool is_removing;              /* this node is being removed from the cluster */
     struct database *database;
-    /* struct stream by log group; never removed while the daemon runs */
-    struct hash64 *streams;
+    struct hash64 *streams;  /* struct stream by log group; see catalog/forget.h */
+    uint64_t streams_made;   /* since the start */
     struct hash *stream_ids; /* all streams by stream ID */
     struct hash64 *groups;
     uint64_t log_group_max;

@@ -38,6 +38,8 @@ bool logd_lacks_change(const struct stream *stream);
 bool logd_catalog_is_stuck(const struct logd *self);
 /* Is the stream, which the catalogue had at `revision`, certainly deleted for good? */
 bool logd_catalog_lacks(const struct logd *self, uint64_t log_group, uint64_t revision);
+/* May the catalogue lack this stream only because its newest changes were lost? */
+bool logd_catalog_may_have_lost(const struct logd *self, uint64_t log_group);
 /* May entries of this level be written? Then older releases are shut out of the data directory. */
 bool logd_has_level(const struct logd *self, uint32_t level);
 

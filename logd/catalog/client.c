@@ -18,9 +18,11 @@
 #include "logd/catalog/deleted.h"
 #include "logd/catalog/grace.h"
 #include "logd/catalog/parking.h"
+#include "logd/chunk/chunks.h"
 #include "logd/cluster/fitness.h"
 #include "logd/cluster/handover.h"
 #include "logd/cluster/neighbours.h"
+#include "logd/cluster/removed.h"
 #include "logd/cluster/replicas.h"
 #include "logd/stream/retention.h"
 #include "logd/recovery/database.h"
@@ -46,12 +48,10 @@ struct catalog_client {
     /* a catalogue that went back has caught up, and its snapshot was asked for again */
     bool looks_again;
     bool lacks_some; /* that snapshot lacked streams or groups of this logd */
-    /* If raftd has lost its newest changes, it may not know some streams any more. Keep all streams
-     * whose log group is at most this number. 0: nothing was lost */
-    uint64_t lost_log_group;
     /* while a snapshot arrives */
     struct hash64 *named_streams; /* a set of log groups */
     struct hash64 *named_groups;
+    struct hash64 *named_ids; /* hashes of the IDs of streams */
     struct wheel_timer retry;
     /* struct buf by log group: the newest CatalogStream of replicas that cannot be opened yet */
     struct hash64 *later;
@@ -102,6 +102,7 @@ static void catalog_client_on_end(void *ud)
     hash64_destroy(&self->progress->log_groups);
     hash64_destroy(&self->named_streams);
     hash64_destroy(&self->named_groups);
+    hash64_destroy(&self->named_ids);
     self->logd->catalog = NULL;
 }
 
@@ -159,7 +160,7 @@ static int catalog_take_watch_ok(struct catalog_client *self, struct span meta)
         self->progress->revision_watched = ok.revision;
     }
     if (ok.has_lost) {
-        self->lost_log_group = catalog_numbers_view(ok.lost).log_group;
+        self->progress->lost_log_group = catalog_numbers_view(ok.lost).log_group;
     }
     if (uuid_from_bytes(ok.cluster, &cluster) != 0 || uuid_is_nil(&cluster)) {
         log_error("the catalogue does not know its cluster",
@@ -313,6 +314,12 @@ static void config_take(struct stream *stream, const struct catalog_stream_view 
     }
 }
 
+static bool is_deleted_here(const struct logd *logd, uint64_t log_group)
+{
+    const struct stream *stream = streams_find(logd, log_group);
+    return stream != NULL ? stream_is_ending(stream) : removed_is_deleted(logd, log_group);
+}
+
 /* Create or configure a stream of the catalogue. */
 static void catalog_take_stream(struct catalog_client *self, struct span bytes)
 {
@@ -328,12 +335,14 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
     }
     if (self->progress->in_snapshot) {
         (void) hash64_put(self->named_streams, told.log_group, self); /* the set needs no value */
+        (void) hash64_put(self->named_ids, hash_bytes(told.stream_id, 0), self);
     }
     (void) hash64_put(self->progress->log_groups, told.log_group, self); /* a set, too */
     struct span path =
         name_path(told.has_namespace_ ? told.namespace_ : span_of(NAME_NAMESPACE), told.name, room);
     enum place place = place_of(bytes, self->node);
     enum place_next next = place_leave(logd, bytes, told.log_group, self->node);
+    deleted_note_place(self->deleted, told.log_group, next == PLACE_STAYS_CLOSED);
     later_free(hash64_remove(self->later, told.log_group));
     if (next == PLACE_OPENS_LATER) {
         struct buf *copy = MEM_NEW(struct buf);
@@ -347,6 +356,12 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
         remote_put(logd->remote_streams, told.log_group, path, bytes, self->node);
     } else {
         remote_remove(logd->remote_streams, told.log_group);
+    }
+    if (place != PLACE_ELSEWHERE && is_deleted_here(logd, told.log_group)) {
+        log_error("the catalogue has a stream that was deleted here",
+                  "log_group=%" PRIu64 " action=\"it stays deleted: numbers are never re-used\"",
+                  told.log_group);
+        return;
     }
     if (next != PLACE_OPENS || place == PLACE_ELSEWHERE) {
         if (place == PLACE_ELSEWHERE) {
@@ -362,12 +377,6 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
         return;
     }
     struct stream *stream = streams_get_or_make(logd, told.log_group);
-    if (stream_is_ending(stream)) {
-        log_error("the catalogue has a stream that was deleted here",
-                  "log_group=%" PRIu64 " action=\"it stays deleted: numbers are never re-used\"",
-                  told.log_group);
-        return;
-    }
     if (!uuid_is_nil(&stream->id) && !span_equal(told.stream_id, uuid_span(&stream->id))) {
         log_error("the catalogue gives a stream another id",
                   "log_group=%" PRIu64 " action=\"ignored: ids never change\"", told.log_group);
@@ -471,8 +480,10 @@ static void catalog_begin_snapshot(struct catalog_client *self)
     self->progress->in_snapshot = true;
     hash64_destroy(&self->named_streams);
     hash64_destroy(&self->named_groups);
+    hash64_destroy(&self->named_ids);
     self->named_streams = hash64_new();
     self->named_groups = hash64_new();
+    self->named_ids = hash64_new();
 }
 
 /* May everything that this snapshot does not contain be deleted? Only if the snapshot is as new as
@@ -480,7 +491,7 @@ static void catalog_begin_snapshot(struct catalog_client *self)
 static bool catalog_may_forget(const struct catalog_client *self, uint64_t revision)
 {
     uint64_t seen = database_revision(self->logd->database);
-    if (hash64_count(self->logd->streams) == 0) {
+    if (hash64_count(self->logd->streams) == 0 && chunks_files(self->logd->chunks) == 0) {
         return true; /* there is nothing to delete */
     }
     if (revision == 0 || revision < seen || revision < self->progress->revision_heard) {
@@ -496,8 +507,7 @@ static bool catalog_may_forget(const struct catalog_client *self, uint64_t revis
 /* Does raftd lack this stream because its newest changes were lost? */
 static bool catalog_has_lost(const struct catalog_client *self, const struct stream *stream)
 {
-    return (stream->log_group <= self->lost_log_group ||
-            cluster_skipped_has(&self->logd->mode.log_groups, stream->log_group)) &&
+    return logd_catalog_may_have_lost(self->logd, stream->log_group) &&
            hash64_get(self->named_streams, stream->log_group) == NULL;
 }
 
@@ -530,6 +540,26 @@ static void catalog_look_again(struct catalog_client *self, uint64_t revision)
     }
 }
 
+static bool is_known_id(void *ud, const struct uuid *id)
+{
+    const struct catalog_client *self = ud;
+    return hash_get(self->logd->stream_ids, uuid_span(id)) != NULL ||
+           hash64_get(self->named_ids, hash_bytes(uuid_span(id), 0)) != NULL;
+}
+
+/* Each start finds chunks of forgotten streams, in files that they share with others. But a chunk
+ * may also belong to a stream that the catalogue has lost, and whose journal has lost its ID. */
+static void catalog_drop_chunks(struct catalog_client *self)
+{
+    bool is_sure = !self->logd->mode.is_on_hold;
+    STREAM_EACH_WHILE (self->logd, stream, is_sure) {
+        is_sure = !uuid_is_nil(&stream->id) || !catalog_has_lost(self, stream);
+    }
+    if (is_sure) {
+        chunks_drop_unknown(self->logd->chunks, is_known_id, self);
+    }
+}
+
 /* A replica also learns of groups from its stream's log, which may be ahead of the snapshot. Those
  * have numbers from `next_group_id` on. It is 0 if raftd is too old to send it. */
 static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
@@ -541,6 +571,7 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
     self->looks_again = false;
     self->progress->went_back |= self->lacks_some;
     if (!self->progress->went_back) {
+        catalog_drop_chunks(self);
         remote_keep(logd->remote_streams, self->named_streams);
         STREAM_EACH (logd, stream) {
             if (!catalog_has_lost(self, stream) &&
@@ -566,6 +597,7 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
     self->progress->in_snapshot = false;
     hash64_destroy(&self->named_streams);
     hash64_destroy(&self->named_groups);
+    hash64_destroy(&self->named_ids);
 }
 
 /* --- changes --- */
@@ -675,6 +707,7 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
             database_set_revision(logd->database, head.revision);
         }
         self->progress->has_read = true;
+        deleted_look(self->deleted);
         catalog_tell_ready(self);
         outputs_catalog_changed(logd);
         retention_resume(logd->retention);

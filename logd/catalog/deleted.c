@@ -1,21 +1,24 @@
 /* deleted: see the header. Owns the set of streams that wait. Must not remove a replica before the
- * database has the deletion: after a restart, nobody would erase the stream's objects. */
+ * database has the deletion: after a restart, nobody would erase the stream's objects. Must not
+ * forget a stream before the list of removed replicas is written: the journal would bring it
+ * back. */
 #include "logd/catalog/deleted.h"
 
+#include "logd/catalog/forget.h"
 #include "logd/cluster/replicas.h"
 #include "logd/cluster/removed.h"
-#include "logd/ids/origins.h"
 #include "logd/stream/body.h"
 
 enum {
     /* Time for the leader. Replicas of older releases learn of the deletion only from the log. */
     DELETED_WAIT_MS = 2000,
     DELETED_LOOK_MS = 500,
+    FORGET_MAX = 4096, /* streams in one look */
 };
 
 struct waiting {
     struct stream *stream;
-    uint64_t until_ms;
+    uint64_t since_ms;
 };
 
 struct deleted {
@@ -30,9 +33,16 @@ static bool ends_by_itself(const struct stream *stream)
     return stream_leads(stream) && (stream->replica == NULL || !replica_is_member(stream->replica));
 }
 
+static bool is_erased(const struct stream *stream)
+{
+    return uuid_is_nil(&stream->shipped.key_id);
+}
+
 static bool is_over(const struct stream *stream)
 {
-    return !stream_has_data(stream) && removed_upto(stream->logd, stream->log_group) == REMOVED_ALL;
+    bool is_done = stream_is_deleted(stream) && is_erased(stream) &&
+                   removed_is_deleted(stream->logd, stream->log_group);
+    return !stream_has_data(stream) && (is_done || !stream_is_ending(stream));
 }
 
 /* Append the stream's newest configuration, marked as deleted. */
@@ -42,45 +52,82 @@ static void put_deletion(const struct stream *stream, struct buf *out)
     pb_append_varint(out, ENTRY_CONFIG__DELETED, 1);
 }
 
-/* Take the next step. Returns false if none is left. */
-static bool step(struct stream *stream)
+/* Take the next step of a deletion. The only replica stays until its objects are erased: if the
+ * database is lost, only its log says which they are. */
+static void step(struct stream *stream, uint64_t waited_ms)
 {
-    if (!stream_is_deleted(stream)) {
+    bool is_due = ends_by_itself(stream) ? stream_is_deleted(stream) && is_erased(stream) &&
+                                               waited_ms >= stream->logd->options.forget_ms
+                                         : waited_ms >= DELETED_WAIT_MS;
+    if (is_due && !stream_is_deleted(stream)) {
         LOCAL_BUF(packed);
         put_deletion(stream, &packed);
         int error = stream_take_config(stream, buf_span(&packed));
         INVARIANT(error == 0); /* cannot fail: the configuration was read before */
         stream_mark_unsaved(stream, STREAM_UNSAVED_CONTROL);
-    } else if (is_over(stream)) {
-        origins_destroy(&stream->origins);
-        return false;
-    } else if (stream->unsaved == STREAM_SAVED) {
+    } else if (is_due && (stream->unsaved == STREAM_SAVED || is_erased(stream))) {
         place_give_up(stream);
     }
-    return true;
+}
+
+static void forget_some(struct deleted *self)
+{
+    struct logd *logd = self->logd;
+    struct hash64 *over = hash64_new();
+    HASH64_EACH (const struct waiting, waiting, self->streams) {
+        struct stream *stream = waiting->stream;
+        if (loop_now_ms(logd->loop) - waiting->since_ms >= logd->options.forget_ms &&
+            hash64_count(over) < FORGET_MAX && is_over(stream) && !forget_must_wait(stream)) {
+            (void) hash64_put(over, stream->log_group, stream); /* each comes once */
+            mem_free(hash64_remove(self->streams, stream->log_group));
+        }
+    }
+    if (hash64_count(over) != 0) {
+        (void) hash64_shrink(self->streams); /* if that is worth it */
+        forget_streams(logd, over);
+    }
+    hash64_destroy(&over);
 }
 
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
     struct deleted *self = ud;
     struct logd *logd = self->logd;
-    struct waiting *waiting;
-    for (size_t at = 0; !logd->failed && (waiting = hash64_next(self->streams, &at)) != NULL;) {
-        if (waiting->until_ms <= loop_now_ms(logd->loop) && !step(waiting->stream)) {
-            (void) hash64_remove(self->streams, waiting->stream->log_group); /* it is `waiting` */
-            mem_free(waiting);
+    if (logd->failed || logd->draining) {
+        return;
+    }
+    HASH64_EACH (const struct waiting, waiting, self->streams) {
+        if (stream_is_ending(waiting->stream)) {
+            step(waiting->stream, loop_now_ms(logd->loop) - waiting->since_ms);
         }
     }
+    removed_join(logd);
+    place_end(logd);
     if (hash64_count(self->streams) != 0) {
         loop_timer_start(logd->loop, timer, DELETED_LOOK_MS);
+    }
+    if (!logd->has_removed) {
+        forget_some(self);
+    }
+}
+
+void deleted_look(struct deleted *self)
+{
+    loop_timer_ensure(self->logd->loop, &self->timer, DELETED_LOOK_MS);
+}
+
+static void add_waiting(struct deleted *self, struct stream *stream)
+{
+    if (hash64_get(self->streams, stream->log_group) == NULL) {
+        struct waiting *waiting = MEM_NEW(struct waiting);
+        *waiting = (struct waiting){stream, loop_now_ms(self->logd->loop)};
+        (void) hash64_put(self->streams, stream->log_group, waiting); /* it was not in the table */
+        deleted_look(self);
     }
 }
 
 void deleted_add(struct deleted *self, struct stream *stream)
 {
-    if (is_over(stream) || hash64_get(self->streams, stream->log_group) != NULL) {
-        return;
-    }
     if (!stream_is_ending(stream)) {
         LOCAL_BUF(packed);
         put_deletion(stream, &packed);
@@ -88,13 +135,21 @@ void deleted_add(struct deleted *self, struct stream *stream)
                  stream->log_group, stream->next_offset);
         stream_want_config(stream, buf_span(&packed));
     }
-    if (ends_by_itself(stream)) {
+    add_waiting(self, stream);
+}
+
+void deleted_note_place(struct deleted *self, uint64_t log_group, bool has_left)
+{
+    struct stream *stream = streams_find(self->logd, log_group);
+    if (stream == NULL || stream_is_ending(stream)) {
         return;
     }
-    struct waiting *waiting = MEM_NEW(struct waiting);
-    *waiting = (struct waiting){stream, loop_now_ms(self->logd->loop) + DELETED_WAIT_MS};
-    (void) hash64_put(self->streams, stream->log_group, waiting); /* it was not in the table */
-    loop_timer_ensure(self->logd->loop, &self->timer, DELETED_LOOK_MS);
+    /* an outdated catalogue may not name the next replica yet */
+    if (has_left && removed_begun(self->logd, log_group) <= removed_upto(self->logd, log_group)) {
+        add_waiting(self, stream);
+    } else {
+        mem_free(hash64_remove(self->streams, log_group));
+    }
 }
 
 struct deleted *deleted_new(struct logd *logd)
@@ -103,5 +158,10 @@ struct deleted *deleted_new(struct logd *logd)
     self->logd = logd;
     self->streams = owner_hash64(logd->owner, mem_free);
     owner_timer(logd->owner, &self->timer, on_timer, self);
+    STREAM_EACH (logd, stream) {
+        if (stream_is_deleted(stream)) {
+            add_waiting(self, stream);
+        }
+    }
     return self;
 }

@@ -204,6 +204,17 @@ void chunks_trim(struct chunks *self, const struct uuid *stream, uint64_t first_
     }
 }
 
+void chunks_drop_unknown(struct chunks *self, bool (*is_known)(void *ud, const struct uuid *stream),
+                         void *ud)
+{
+    HASH_EACH (const struct place_list, list, self->place_lists) {
+        struct uuid stream = list->stream;
+        if (!is_known(ud, &stream)) {
+            chunks_trim(self, &stream, UINT64_MAX);
+        }
+    }
+}
+
 uint64_t chunks_files(const struct chunks *self)
 {
     return self->files;

@@ -91,6 +91,9 @@ uint64_t chunks_local_bytes(const struct chunks *self, const struct uuid *stream
 /* The stream's records below this offset are no longer needed; UINT64_MAX: the stream was deleted.
  * Deletes files in which nothing is needed. */
 void chunks_trim(struct chunks *self, const struct uuid *stream, uint64_t first_offset);
+/* The same as a deletion of each stream that is not known. */
+void chunks_drop_unknown(struct chunks *self, bool (*is_known)(void *ud, const struct uuid *stream),
+                         void *ud);
 
 /* The object store does not have these records: do not evict the files that may have them. */
 void chunks_keep(struct chunks *self, const struct uuid *stream, uint64_t first, uint64_t last);

@@ -157,6 +157,9 @@ int filler_add(struct filler *self, struct fill *fill, uint64_t log_group,
     struct journal_entry entry;
     struct stream *stream = streams_find(self->logd, log_group);
     int more;
+    if (stream == NULL) {
+        return ERR_NOT_FOUND; /* it has ended meanwhile */
+    }
     while ((more = piece_next(&rest, log_group, &entry)) == 1) {
         if (entry.count == 0 || entry.base == 0) {
             return ERR_BAD_FORMAT;

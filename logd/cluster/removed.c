@@ -1,9 +1,10 @@
 /* removed: see the header. Owns the two lists. Each line has the number of a log
  * group, the highest incarnation that was removed or stopped, and the highest that began after a
- * removal (0: none). */
+ * removal (0: none). From level 5 on, a line for deleted streams may have a range of numbers. */
 #include "logd/cluster/removed.h"
 
 #include "common/base/crc32c.h"
+#include "common/base/ranges.h"
 #include "common/base/str.h"
 #include "common/run/small_file.h"
 #include "logd/base/core.h"
@@ -26,16 +27,37 @@ struct removed {
     uint64_t log_group;
     uint64_t upto[LIST_KINDS]; /* the highest incarnation in each list */
     uint64_t begun;            /* see removed_begin */
+};
+
+struct removed_lists {
+    struct hash64 *lines;   /* struct removed by log group */
+    struct ranges *deleted; /* the log groups with REMOVED_ALL */
+    uint64_t deleted_lines; /* that the file has for them */
     bool is_unsaved[LIST_KINDS];
 };
 
+static void removed_on_end(void *ud)
+{
+    struct removed_lists *self = ud;
+    ranges_destroy(&self->deleted);
+}
+
+struct removed_lists *removed_new(struct logd *logd)
+{
+    struct removed_lists *self = OWNER_NEW(logd->owner, struct removed_lists);
+    self->lines = owner_hash64(logd->owner, mem_free);
+    self->deleted = ranges_new();
+    owner_on_end(logd->owner, removed_on_end, self);
+    return self;
+}
+
 static struct removed *get_or_make(struct logd *self, uint64_t log_group)
 {
-    struct removed *removed = hash64_get(self->removed, log_group);
+    struct removed *removed = hash64_get(self->removed->lines, log_group);
     if (removed == NULL) {
         removed = MEM_NEW(struct removed);
         removed->log_group = log_group;
-        (void) hash64_put(self->removed, log_group, removed); /* it was not in the table */
+        (void) hash64_put(self->removed->lines, log_group, removed); /* it was not in the table */
     }
     return removed;
 }
@@ -44,26 +66,16 @@ static struct removed *get_or_make(struct logd *self, uint64_t log_group)
 static struct removed *change(struct logd *self, uint64_t log_group, enum list_kind kind)
 {
     struct removed *removed = get_or_make(self, log_group);
-    removed->is_unsaved[kind] = true;
+    self->removed->is_unsaved[kind] = true;
     self->has_removed = true;
     return removed;
 }
 
-static void set_all_saved(struct logd *self, enum list_kind kind)
+static void add_deleted(struct logd *self, uint64_t log_group)
 {
-    HASH64_EACH (struct removed, removed, self->removed) {
-        removed->is_unsaved[kind] = false;
-    }
-}
-
-static bool has_unsaved(const struct logd *self, enum list_kind kind)
-{
-    HASH64_EACH (const struct removed, removed, self->removed) {
-        if (removed->is_unsaved[kind]) {
-            return true;
-        }
-    }
-    return false;
+    ranges_set(self->removed->deleted, log_group, log_group, 0);
+    self->removed->is_unsaved[REMOVED] = true;
+    self->has_removed = true;
 }
 
 /* The last line has the checksum of those before it. */
@@ -73,11 +85,19 @@ static void parse(struct logd *self, enum list_kind kind, struct buf *text)
     for (const char *end = at + text->size - CHECK_BYTES; at < end; at++) {
         char *rest;
         uint64_t log_group = strtoull(at, &rest, 10);
-        struct removed *removed = get_or_make(self, log_group);
-        removed->upto[kind] = strtoull(rest, &rest, 10);
+        uint64_t last =
+            *rest == '-' ? max_u64(strtoull(rest + 1, &rest, 10), log_group) : log_group;
+        uint64_t upto = strtoull(rest, &rest, 10);
         uint64_t begun = strtoull(rest, &rest, 10);
-        removed->begun = kind == REMOVED ? begun : removed->begun;
-        self->log_group_max = log_group > self->log_group_max ? log_group : self->log_group_max;
+        if (kind == REMOVED && upto == REMOVED_ALL) {
+            ranges_set(self->removed->deleted, log_group, last, 0);
+            self->removed->deleted_lines++;
+        } else {
+            struct removed *removed = get_or_make(self, log_group);
+            removed->upto[kind] = upto;
+            removed->begun = kind == REMOVED ? begun : removed->begun;
+        }
+        self->log_group_max = max_u64(self->log_group_max, last);
         at = rest;
     }
 }
@@ -110,20 +130,72 @@ int removed_read(struct logd *self)
     return error == 0 ? read_list(self, STOPPED) : error;
 }
 
+bool removed_is_deleted(const struct logd *self, uint64_t log_group)
+{
+    struct range range;
+    return ranges_find(self->removed->deleted, log_group, &range);
+}
+
 uint32_t removed_upto(const struct logd *self, uint64_t log_group)
 {
-    const struct removed *removed = hash64_get(self->removed, log_group);
+    if (removed_is_deleted(self, log_group)) {
+        return REMOVED_ALL;
+    }
+    const struct removed *removed = hash64_get(self->removed->lines, log_group);
     return removed != NULL ? (uint32_t) removed->upto[REMOVED] : 0;
 }
 
 void removed_add(struct logd *self, uint64_t log_group, uint32_t incarnation)
 {
-    change(self, log_group, REMOVED)->upto[REMOVED] = incarnation;
+    if (incarnation == REMOVED_ALL) {
+        add_deleted(self, log_group);
+    } else {
+        change(self, log_group, REMOVED)->upto[REMOVED] = incarnation;
+    }
+}
+
+/* Not logd_has_level: the list may be written before the catalogue is watched. */
+static bool may_have_ranges(const struct logd *self)
+{
+    return journal_version(self->journal) >= cluster_journal_version(CLUSTER_LEVEL_SIZES);
+}
+
+/* Is there no stream with this number, which was given out? Then there never will be. */
+static bool is_over(const struct logd *self, uint64_t log_group)
+{
+    return hash64_get(self->streams, log_group) == NULL && logd_catalog_lacks(self, log_group, 0) &&
+           !logd_catalog_may_have_lost(self, log_group);
+}
+
+void removed_join(struct logd *self)
+{
+    struct removed_lists *lists = self->removed;
+    struct range range;
+    struct range next;
+    if (!may_have_ranges(self) || !logd_catalog_is_current(self)) {
+        return;
+    }
+    HASH64_EACH (const struct removed, line, lists->lines) {
+        if (is_over(self, line->log_group)) {
+            add_deleted(self, line->log_group);
+            mem_free(hash64_remove(lists->lines, line->log_group));
+        }
+    }
+    for (bool has = ranges_lowest(lists->deleted, &range);
+         has && ranges_find_from(lists->deleted, range.last + 1, &next); range = next) {
+        for (uint64_t at = range.last + 1; at < next.first && is_over(self, at); at++) {
+            add_deleted(self, at);
+        }
+    }
+    if (lists->deleted_lines > ranges_count(lists->deleted)) { /* written at a lower level */
+        lists->is_unsaved[REMOVED] = true;
+        self->has_removed = true;
+    }
 }
 
 uint32_t removed_stopped_upto(const struct logd *self, uint64_t log_group)
 {
-    const struct removed *removed = hash64_get(self->removed, log_group);
+    const struct removed *removed = hash64_get(self->removed->lines, log_group);
     return removed != NULL ? (uint32_t) removed->upto[STOPPED] : 0;
 }
 
@@ -143,30 +215,51 @@ void removed_begin(struct logd *self, uint64_t log_group, uint32_t incarnation)
 
 uint32_t removed_begun(const struct logd *self, uint64_t log_group)
 {
-    const struct removed *removed = hash64_get(self->removed, log_group);
+    const struct removed *removed = hash64_get(self->removed->lines, log_group);
     return removed != NULL ? (uint32_t) removed->begun : 0;
+}
+
+static void put_deleted(struct logd *self, struct buf *text)
+{
+    struct removed_lists *lists = self->removed;
+    bool has_ranges = may_have_ranges(self);
+    RANGE_EACH (range, lists->deleted) {
+        uint64_t at = range.first;
+        if (has_ranges && at != range.last) {
+            buf_printf(text, "%" PRIu64 "-", at);
+            at = range.last;
+        }
+        for (; at <= range.last; at++) {
+            buf_printf(text, "%" PRIu64 " %" PRIu32 " 0\n", at, REMOVED_ALL);
+        }
+    }
+    lists->deleted_lines = has_ranges ? ranges_count(lists->deleted) : ranges_total(lists->deleted);
 }
 
 static int save_list(struct logd *self, enum list_kind kind)
 {
     const struct list_file *file = &FILES[kind];
     LOCAL_BUF(text);
-    if (!has_unsaved(self, kind)) {
+    if (!self->removed->is_unsaved[kind]) {
         return 0;
     }
-    HASH64_EACH (const struct removed, removed, self->removed) {
-        if (removed->upto[kind] != 0) {
+    if (kind == REMOVED) {
+        put_deleted(self, &text);
+    }
+    HASH64_EACH (const struct removed, removed, self->removed->lines) {
+        if (removed->upto[kind] != 0 &&
+            (kind == STOPPED || !removed_is_deleted(self, removed->log_group))) {
             buf_printf(&text, "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", removed->log_group,
                        removed->upto[kind], kind == REMOVED ? removed->begun : 0);
         }
     }
     if (text.size == 0) {
-        return 0; /* the lists only grow */
+        return 0; /* lines of deleted streams do no harm */
     }
     buf_printf(&text, CHECK_FORMAT, crc32c_extend(0, buf_span(&text)));
     int error = small_file_save(self->options.data_dir, file->name, buf_span(&text));
     if (error == 0) {
-        set_all_saved(self, kind);
+        self->removed->is_unsaved[kind] = false;
     } else {
         const char *event = STR_FORMAT(80, "the list of %s replicas cannot be written", file->word);
         log_error(event, "file=%s/%s error=%s action=\"their data stay, and are removed later\"",

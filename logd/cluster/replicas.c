@@ -270,14 +270,15 @@ static uint32_t given_up(const struct stream *stream, const struct placed *place
 }
 
 /* The journal may release the replica's entries now. The rest of the stream stays in memory,
- * unused, until a new replica takes its place. */
+ * unused, until it is forgotten or a new replica takes its place. */
 static void remove_replica(struct stream *stream)
 {
     struct logd *logd = stream->logd;
     log_info("a replica of a stream is removed",
-             "log_group=%" PRIu64 " incarnation=%" PRIu32 " reason=\"the stream has others\"",
-             stream->log_group, removed_upto(logd, stream->log_group));
-    if (stream_leads(stream)) {
+             "log_group=%" PRIu64 " incarnation=%" PRIu32 " reason=\"the stream %s\"",
+             stream->log_group, removed_upto(logd, stream->log_group),
+             stream_is_deleted(stream) ? "is deleted" : "has others");
+    if (stream_leads(stream) && stream->term != 0) {
         leads_put(logd->leads, stream, false);
     }
     stream_follow(stream);
@@ -375,7 +376,7 @@ void place_clean(struct logd *logd, struct span id, uint64_t log_group)
 
 void place_give_up(struct stream *stream)
 {
-    if (removed_upto(stream->logd, stream->log_group) != REMOVED_ALL) {
+    if (!removed_is_deleted(stream->logd, stream->log_group)) {
         removed_add(stream->logd, stream->log_group, REMOVED_ALL);
         stream_mark_leaving(stream, STREAM_REMOVED);
         logd_start_saving(stream->logd); /* calls place_end */

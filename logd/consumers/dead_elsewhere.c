@@ -4,7 +4,7 @@
 
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
-#include "logd/base/core.h"
+#include "logd/stream/body.h"
 
 enum {
     ANSWERS_MAX = 8,
@@ -25,7 +25,7 @@ struct answer {
     struct list node;
     struct dead_answers *owner;
     uint64_t log_group;
-    struct stream *source;
+    uint64_t source; /* the log group of the stream that waits */
     struct buf id;   /* the ID that was asked for; empty: records from `offset` on */
     uint64_t offset; /* of the first record; 0: not found */
     uint32_t count;  /* number of records */
@@ -55,7 +55,7 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
 {
     struct answer *answer = ud;
     struct logd *logd = answer->owner->logd;
-    struct stream *source = answer->source;
+    struct stream *source = streams_find(logd, answer->source);
     int error = outcome == BUS_OK ? reply->status : ERR_TIMEOUT;
     if (error == 0 && answer->id.size == 0) {
         take_records(answer, reply);
@@ -67,7 +67,9 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
                 answer->offset < error_view(reply->meta).first_offset)) {
         answer->is_here = true; /* without records */
     }
-    if (answer->is_here) {
+    if (source == NULL) {
+        answer_end(answer);
+    } else if (answer->is_here) {
         logd_mark_dirty(logd, source);
     } else { /* ask again */
         answer_end(answer);
@@ -100,7 +102,7 @@ static struct answer *answer_get(struct dead_answers *self, const struct remote_
     }
     struct answer *answer = MEM_NEW(struct answer);
     *answer = (struct answer){
-        .owner = self, .log_group = dlq->log_group, .source = source, .offset = offset};
+        .owner = self, .log_group = dlq->log_group, .source = source->log_group, .offset = offset};
     buf_append(&answer->id, id);
     list_push_back(&self->all, &answer->node);
     self->count++;

@@ -20,7 +20,8 @@ enum {
 /* A batch in flight. It may outlive its group and its stream, and the time in which this replica
  * leads. */
 struct move {
-    struct stream *stream;
+    struct logd *logd;
+    uint64_t log_group;
     uint64_t group_id;
     uint64_t dlq_log_group; /* the log group of the dead-letter stream */
     uint32_t count;
@@ -396,7 +397,8 @@ static void move_done(void *ud, int error, struct span meta, struct span body)
 {
     (void) meta;
     const struct move *move = ud;
-    struct groups *groups = move->stream->groups;
+    struct stream *stream = streams_find(move->logd, move->log_group);
+    struct groups *groups = stream != NULL ? stream->groups : NULL;
     struct hosted *hosted = groups != NULL ? groups_find(groups, move->group_id) : NULL;
     uint64_t offsets[MOVE_RECORDS_MAX];
     if (hosted == NULL || hosted->progress.move != move) {
@@ -405,7 +407,7 @@ static void move_done(void *ud, int error, struct span meta, struct span body)
     hosted->progress.move = NULL;
     if (error != 0 || body.size != move->count * sizeof(*offsets)) {
         move_failed(groups, hosted, error != 0 ? error : ERR_PROTOCOL);
-        logd_flush_at(move->stream->logd, move->stream, hosted->progress.retry.at_ms);
+        logd_flush_at(move->logd, stream, hosted->progress.retry.at_ms);
         return;
     }
     for (uint32_t i = 0; i < move->count; i++) {
@@ -445,7 +447,8 @@ static bool move_begin(struct groups *groups, struct hosted *hosted, struct forw
         .move = MEM_NEW(struct move),
     };
     struct move *move = loading.move;
-    move->stream = groups->stream;
+    move->logd = groups->stream->logd;
+    move->log_group = groups->stream->log_group;
     move->dlq_log_group = dlq_log_group(&dlq);
     move->group_id = group_replicated(hosted->group)->id;
     load_batch(&loading);

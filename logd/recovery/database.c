@@ -18,6 +18,7 @@
 enum {
     STATE_STREAMS_PER_TXN = 128,
     STATE_STREAMS_PER_SAVE = 1024,
+    STATE_DROPS_PER_SAVE = 4096,
     STATE_KEY_SIZE = 16,
     STATE_HEAVY_BYTES = 1 << 20,  /* see database_pause */
     STATE_LIGHT_BYTES = 1024,     /* a save of this size is always worth it */
@@ -45,6 +46,7 @@ struct database {
     uint64_t sweeps_done;
     int load_error; /* error of a visit; needed because bdb_walk does not return it */
     struct buf value;
+    struct buf forgotten;  /* keys of streams whose rows are to be deleted */
     uint64_t urgent_sweep; /* the last number that database_hurry has returned */
 };
 
@@ -125,6 +127,7 @@ void database_close(struct database **self)
     }
     bdb_close(&(*self)->bdb);
     buf_release(&(*self)->value);
+    buf_release(&(*self)->forgotten);
     MEM_FREE(*self);
 }
 
@@ -226,6 +229,8 @@ static int database_visit_stream(void *ud, struct span key, struct span value)
         struct stream *stream = streams_get_or_make(self->logd, bytes_get_big_u64(key.data));
         stream->incarnation = stream_state_view(value).incarnation;
         self->load_error = database_decode_stream(stream, value);
+    } else {
+        database_forget(self, bytes_get_big_u64(key.data));
     }
     return self->load_error;
 }
@@ -276,6 +281,12 @@ int database_load(struct database *self)
 
 /* --- what has to be saved --- */
 
+void database_forget(struct database *self, uint64_t log_group)
+{
+    bytes_put_big_u64(buf_reserve(&self->forgotten, sizeof(log_group)), log_group);
+    buf_advance(&self->forgotten, sizeof(log_group));
+}
+
 uint64_t database_hurry(struct database *self)
 {
     self->is_hurried = true;
@@ -294,7 +305,7 @@ bool database_is_dirty(const struct database *self)
 {
     return !list_is_empty(&self->logd->unsaved_control) ||
            !list_is_empty(&self->logd->unsaved_offsets) || self->is_sweeping || self->is_hurried ||
-           self->revision != self->revision_saved;
+           self->revision != self->revision_saved || self->forgotten.size != 0;
 }
 
 /* --- saving --- */
@@ -332,6 +343,29 @@ static int database_drop_groups(struct database *self, struct bdb_txn *txn, stru
         error = bdb_delete(self->groups, txn, span_make(keys.data + at, STATE_KEY_SIZE));
     }
     return error;
+}
+
+/* Delete the rows of at most `most` forgotten streams. */
+static int database_drop_forgotten(struct database *self, unsigned most)
+{
+    struct buf *keys = &self->forgotten;
+    for (; most > 0 && keys->size != 0; most--) {
+        struct bdb_txn *txn = NULL;
+        keys->size -= sizeof(uint64_t);
+        struct span key = span_make(keys->data + keys->size, sizeof(uint64_t));
+        int error = bdb_begin(self->bdb, &txn);
+        error = error == 0 ? database_drop_groups(self, txn, key) : error;
+        error = error == 0 ? bdb_delete(self->streams, txn, key) : error;
+        error = error == 0 ? bdb_commit(&txn) : error;
+        if (error != 0) {
+            bdb_abort(&txn);
+            return error;
+        }
+    }
+    if (keys->size == 0) {
+        buf_release(keys);
+    }
+    return 0;
 }
 
 void database_encode_stream(const struct stream *stream, struct buf *out)
@@ -518,10 +552,13 @@ int database_save(struct database *self, uint64_t now_ms)
         self->logd->unsaved_bytes = 0; /* do not try again at once; the journal has everything */
         return 0;
     }
+    int error = database_drop_forgotten(self, STATE_DROPS_PER_SAVE);
+    if (error != 0 || self->forgotten.size != 0) {
+        return error; /* a new replica may have the key of a forgotten one */
+    }
     list_init(&aside);
     database_set_aside(&self->logd->unsaved_control, now_ms, &aside);
-    int error =
-        database_save_list(self, &self->logd->unsaved_control, STATE_STREAMS_PER_SAVE, now_ms);
+    error = database_save_list(self, &self->logd->unsaved_control, STATE_STREAMS_PER_SAVE, now_ms);
     if (error == 0 && list_is_empty(&self->logd->unsaved_control)) {
         self->logd->unsaved_bytes = 0;
     }
@@ -545,7 +582,10 @@ int database_save(struct database *self, uint64_t now_ms)
 
 int database_save_all(struct database *self)
 {
-    int error = self->is_sweeping ? database_save_list(self, &self->sweep, UINT32_MAX, 0) : 0;
+    int error = database_drop_forgotten(self, UINT32_MAX);
+    if (error == 0 && self->is_sweeping) {
+        error = database_save_list(self, &self->sweep, UINT32_MAX, 0);
+    }
     if (error == 0) {
         self->is_hurried = true;
         database_begin_sweep(self);

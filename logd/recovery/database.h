@@ -37,6 +37,9 @@ void database_encode_stream(const struct stream *stream, struct buf *out);
 /* Set the stream's state from a StreamState. Returns 0 or ERR_BAD_FORMAT. */
 int database_decode_stream(struct stream *stream, struct span value);
 
+/* Delete the rows of this stream and its groups, before anything else is saved. */
+void database_forget(struct database *self, uint64_t log_group);
+
 /* Save everything soon, and write it to stable storage. Returns a number. When database_has_saved
  * returns true for this number, everything up to now is on stable storage. */
 uint64_t database_hurry(struct database *self);

@@ -101,6 +101,9 @@ bool founds_take_extent(struct founds *self, struct stream *stream, const struct
 
 int founds_take_hard(struct founds *self, const struct journal_entry *entry)
 {
+    if (removed_is_deleted(self->logd, entry->group)) {
+        return 0;
+    }
     struct found *found = founds_make(self, streams_get_or_make(self->logd, entry->group));
     int error = replica_found_hard(&found->found, entry);
     if (error == 0 && found->found.hard.restored && found->found.hard.commit == 0) {
@@ -118,7 +121,8 @@ void founds_note_damage(struct founds *self, const struct journal_entry *known)
     } else if (known->type != JOURNAL_ENTRY || known->count == 0) {
         (void) hash64_put(self->damaged, known->group, self); /* only the key matters */
     }
-    if (known != NULL && known->type == JOURNAL_HARD_STATE) {
+    if (known != NULL && known->type == JOURNAL_HARD_STATE &&
+        !removed_is_deleted(self->logd, known->group)) {
         (void) founds_make(self, streams_get_or_make(self->logd, known->group));
     }
 }

@@ -50,6 +50,9 @@ struct recovery {
 static void recovery_on_extent(void *ud, const struct extent *extent)
 {
     struct recovery *self = ud;
+    if (removed_is_deleted(self->logd, extent->group)) {
+        return;
+    }
     struct stream *stream = streams_get_or_make(self->logd, extent->group);
     if (founds_take_extent(self->founds, stream, extent)) {
         return;

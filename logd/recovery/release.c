@@ -339,3 +339,8 @@ uint64_t release_pinned_bytes(const struct release *self, const struct stream *s
     }
     return own < others ? journal_file_bytes(logd->journal, own, others - 1) : 0;
 }
+
+bool release_uses(const struct release *self, const struct stream *stream)
+{
+    return self->snapshot.stream == stream;
+}

@@ -11,6 +11,7 @@
 #ifndef LOGD_RECOVERY_RELEASE_H
 #define LOGD_RECOVERY_RELEASE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct logd;
@@ -26,5 +27,7 @@ void release_look(struct release *self);
 
 /* Disk space that purging this stream would free. */
 uint64_t release_pinned_bytes(const struct release *self, const struct stream *stream);
+/* Is a snapshot of this stream being written? */
+bool release_uses(const struct release *self, const struct stream *stream);
 
 #endif

@@ -288,6 +288,16 @@ void pending_repairs_take(struct pending_repairs *self, struct stream *stream, s
     loop_timer_ensure(self->logd->loop, &self->timer, 0);
 }
 
+bool pending_repairs_use(const struct pending_repairs *self, const struct stream *stream)
+{
+    LIST_EACH (struct survivor, each, &self->all, link) {
+        if (each->stream == stream) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void pending_repairs_on_end(void *ud)
 {
     struct pending_repairs *self = ud;

@@ -15,5 +15,7 @@ struct pending_repairs *pending_repairs_new(struct logd *logd);
 /* Take what the catalogue says about a stream with a replica here. Call it after place_begin. */
 void pending_repairs_take(struct pending_repairs *self, struct stream *stream, struct span told,
                           uint32_t node);
+/* Is a repair working with this stream? */
+bool pending_repairs_use(const struct pending_repairs *self, const struct stream *stream);
 
 #endif

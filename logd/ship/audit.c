@@ -422,6 +422,12 @@ void auditor_forget(struct auditor *self)
     }
 }
 
+bool auditor_uses(const struct auditor *self, const struct stream *stream)
+{
+    return (self->stage != IDLE && self->stream == stream) ||
+           hash64_get(self->to_read, stream->log_group) != NULL;
+}
+
 struct auditor *auditor_new(struct logd *logd, struct store *store, struct due_queue *due)
 {
     struct auditor *self = OWNER_NEW(logd->owner, struct auditor);

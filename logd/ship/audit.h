@@ -24,5 +24,7 @@ void auditor_look(struct auditor *self);
 void auditor_turn(struct auditor *self);
 /* The store or its state has changed: missing records may be there now. */
 void auditor_forget(struct auditor *self);
+/* Is it working with this stream? */
+bool auditor_uses(const struct auditor *self, const struct stream *stream);
 
 #endif

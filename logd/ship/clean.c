@@ -32,13 +32,13 @@ struct cleaner {
     struct store *store;
     uint64_t *deletes; /* counter */
     bool is_active;    /* some streams were not looked at yet */
-    bool is_quick;     /* only streams that were just deleted for good */
+    bool is_quick;     /* only streams that are deleted for good */
     size_t cursor;
     /* The streams that are not deleted, by the first bytes of their IDs and of their keys' IDs; the
      * cleaner itself where there are several. NULL: not collected yet. */
     struct hash64 *users;
     struct buf unsettled; /* log groups of those that may yet get the key of another stream */
-    size_t streams;       /* how many there were when these two were collected */
+    uint64_t streams;     /* how many had been made when these two were collected */
     enum step step;
     /* the stream that is being looked at: */
     uint64_t log_group;
@@ -106,7 +106,7 @@ static void collect_users(struct cleaner *self)
     hash64_destroy(&self->users);
     buf_reset(&self->unsettled);
     self->users = hash64_new();
-    self->streams = hash64_count(self->logd->streams);
+    self->streams = self->logd->streams_made;
     STREAM_EACH (self->logd, stream) {
         if (stream_is_deleted(stream)) {
             continue;
@@ -131,7 +131,7 @@ static bool has_other_user(const struct cleaner *self, const struct uuid *id,
 static bool has_successor(struct cleaner *self, const struct stream *stream)
 {
     bool has = false;
-    if (self->users == NULL || self->streams != hash64_count(self->logd->streams)) {
+    if (self->users == NULL || self->streams != self->logd->streams_made) {
         collect_users(self);
     }
     for (size_t at = 0; !has && at < self->unsettled.size; at += sizeof(uint64_t)) {
@@ -222,12 +222,14 @@ static bool begin_source(struct cleaner *self, const struct stream *stream)
 
 static void finish(struct cleaner *self, struct stream *stream)
 {
+    static const uint8_t erased[CHUNK_WRAPPED_BYTES];
     offset_set_release(&self->removed);
     self->step = IDLE;
     if (stream != NULL && self->is_deleted && !self->has_failed) {
+        bool is_first = memcmp(stream->shipped.key, erased, sizeof(erased)) != 0;
         memset(stream->shipped.key, 0, sizeof(stream->shipped.key));
-        if (!self->has_found && !self->is_quick) {
-            /* From now on nobody looks for objects of this stream. So not after a quick look: an
+        if (!self->has_found && !is_first) {
+            /* From now on nobody looks for objects of this stream. So not after the first look: an
              * upload may still be going on. */
             shipped_release(&stream->shipped);
         }
@@ -490,13 +492,12 @@ static void look_for_successor(struct cleaner *self, const struct stream *stream
 
 /* --- all streams --- */
 
-/* Was the stream just deleted for good? If its objects cannot be deleted now, wait a while. */
+/* Is the stream deleted for good, and may it have objects? There is a pause between two looks. */
 static bool is_due(const struct cleaner *self, struct stream *stream)
 {
-    static const uint8_t erased[CHUNK_WRAPPED_BYTES];
     uint64_t now_ms = loop_now_ms(self->logd->loop);
     bool is_fresh = stream_is_deleted(stream) && stream->ship.after_ms <= now_ms &&
-                    memcmp(stream->shipped.key, erased, sizeof(erased)) != 0;
+                    !uuid_is_nil(&stream->shipped.key_id);
     if (is_fresh) {
         stream->ship.after_ms = now_ms + self->logd->options.ship_look_ms * FAILED_LOOKS;
     }

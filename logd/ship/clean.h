@@ -5,7 +5,8 @@
  * older of the two was written. So copies of the data directory that are less than a day old still
  * find their objects. If a stream was deleted for good, all its objects are deleted at once:
  * first the heads, because they have the key. So are those of its relatives
- * (common/chunk/relatives.h), unless its own restore was never completed.
+ * (common/chunk/relatives.h), unless its own restore was never completed. If a look a minute
+ * later finds nothing, the stream's `shipped` is emptied, and the stream can be forgotten.
  *
  * If another stream was restored from the deleted one, it still needs the objects. Then its leader
  * deletes them, in the same way as its own. */
@@ -20,7 +21,7 @@ struct cleaner *cleaner_new(struct logd *logd, struct store *store);
 
 /* Look at all streams again. */
 void cleaner_begin(struct cleaner *self);
-/* Look only for streams that were just deleted for good. */
+/* Look only for streams that are deleted for good. */
 void cleaner_look(struct cleaner *self);
 /* Go on with it. Call it at the end of each turn. */
 void cleaner_turn(struct cleaner *self);

@@ -194,6 +194,11 @@ bool evictor_is_crowded(const struct evictor *self)
     return self->is_crowded;
 }
 
+bool evictor_uses(const struct evictor *self, const struct stream *stream)
+{
+    return proof_uses(self->proof, stream);
+}
+
 static void evictor_on_end(void *ud)
 {
     struct evictor *self = ud;

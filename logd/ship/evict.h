@@ -22,5 +22,7 @@ void evictor_forget(struct evictor *self);
 
 /* Does the disk have too many records, although nothing more can be evicted? */
 bool evictor_is_crowded(const struct evictor *self);
+/* Is it working with this stream? */
+bool evictor_uses(const struct evictor *self, const struct stream *stream);
 
 #endif

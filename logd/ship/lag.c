@@ -41,6 +41,7 @@ struct lag {
     struct listing listing;
     struct writing writing;
     struct parts *parts;
+    uint64_t upload;      /* its number */
     struct pending **due; /* the streams that had changed when the upload began */
     size_t count;
     size_t begin; /* the first one of this object */
@@ -260,12 +261,14 @@ static void begin(struct lag *self)
 {
     bool lacks_heads = false;
     self->due = mem_resize(self->due, hash64_count(self->logd->streams), sizeof(struct pending *));
+    self->upload++;
     self->count = 0;
     self->next = 0;
     STREAM_EACH (self->logd, stream) {
         struct pending *pending = pendings_get(self->pendings, stream);
         if (pendings_is_open(self->pendings, pending)) {
             self->due[self->count++] = pending;
+            pending->upload = self->upload;
             lacks_heads = lacks_heads ||
                           (pending->head == HEAD_UNKNOWN && !uuid_is_nil(&stream->shipped.key_id));
         }
@@ -330,6 +333,21 @@ static uint64_t age_ms(const struct lag *self)
 uint64_t lag_overdue_s(const struct lag *self)
 {
     return age_ms(self) > store_max_lag_ms(self->store) ? age_ms(self) / 1000 : 0;
+}
+
+bool lag_uses(const struct lag *self, const struct stream *stream)
+{
+    const struct pending *pending =
+        self->stage != IDLE ? pendings_find(self->pendings, stream) : NULL;
+    return pending != NULL && pending->upload == self->upload;
+}
+
+void lag_forget(struct lag *self, const struct stream *stream)
+{
+    (void) hash64_remove(self->askers, stream->log_group); /* it may be absent */
+    if (self->pendings != NULL) {
+        pendings_remove(self->pendings, stream);
+    }
 }
 
 /* --- life --- */

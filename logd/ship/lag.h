@@ -8,6 +8,7 @@
 #ifndef LOGD_SHIP_LAG_H
 #define LOGD_SHIP_LAG_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct lag;
@@ -26,5 +27,9 @@ void lag_check(struct lag *self, struct stream *stream, uint32_t check);
 /* The age of the oldest change that is not in the store, in seconds, if it is older than
  * `store.max_lag`; else 0. */
 uint64_t lag_overdue_s(const struct lag *self);
+/* Is the stream in the upload that is going on? */
+bool lag_uses(const struct lag *self, const struct stream *stream);
+/* The stream is about to be destroyed. */
+void lag_forget(struct lag *self, const struct stream *stream);
 
 #endif

@@ -212,6 +212,11 @@ void leaver_forget(struct leaver *self)
     proof_outdate(self->proof);
 }
 
+bool leaver_uses(const struct leaver *self, const struct stream *stream)
+{
+    return self->stream == stream;
+}
+
 struct leaver *leaver_new(struct logd *logd, struct store *store)
 {
     struct leaver *self = OWNER_NEW(logd->owner, struct leaver);

@@ -26,5 +26,7 @@ struct leaver *leaver_new(struct logd *logd, struct store *store);
 void leaver_turn(struct leaver *self);
 /* The store or its state has changed: what is being read there does not count. */
 void leaver_forget(struct leaver *self);
+/* Is it working with this stream? */
+bool leaver_uses(const struct leaver *self, const struct stream *stream);
 
 #endif

@@ -76,6 +76,11 @@ struct pending *pendings_get(struct pendings *self, struct stream *stream)
     return pending;
 }
 
+const struct pending *pendings_find(const struct pendings *self, const struct stream *stream)
+{
+    return hash64_get(self->streams, stream->log_group);
+}
+
 bool pendings_is_open(const struct pendings *self, const struct pending *pending)
 {
     return pending->since_us != 0 && pending->asked.series == 0 &&
@@ -234,6 +239,16 @@ void pendings_forget(struct pendings *self)
     HASH64_EACH (struct pending, pending, self->streams) {
         pending->head = HEAD_UNKNOWN;
     }
+}
+
+void pendings_remove(struct pendings *self, const struct stream *stream)
+{
+    struct pending *pending = hash64_remove(self->streams, stream->log_group);
+    if (pending != NULL) {
+        look_at_leader(self, pending, pending->facts != 0);
+    }
+    mem_free(pending);
+    (void) hash64_shrink(self->streams); /* if that is worth it */
 }
 
 static bool is_renewed(const struct pending *self)

@@ -38,6 +38,7 @@ struct pending {
     struct pending_moment asked;   /* an upload of the stream's own objects; series 0: none */
     bool is_asked_for_all;         /* else only for a head, which has the key */
     struct pending_moment sending; /* in the object that is being written */
+    uint64_t upload;               /* the number of the last upload in which it was due */
     uint64_t since_us;             /* steady time of the oldest change; 0: none */
     uint64_t due_ms;               /* when to upload it */
 };
@@ -68,5 +69,9 @@ uint64_t pending_first(const struct pending *self);
 /* The store has the stream as it was at this moment. */
 void pendings_store(struct pendings *self, struct pending *pending,
                     const struct pending_moment *moment);
+/* Returns NULL if nothing is known of the stream. */
+const struct pending *pendings_find(const struct pendings *self, const struct stream *stream);
+/* The stream is about to be destroyed. */
+void pendings_remove(struct pendings *self, const struct stream *stream);
 
 #endif

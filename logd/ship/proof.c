@@ -377,6 +377,11 @@ const struct proof_result *proof_result(const struct proof *self)
     return self->is_busy ? NULL : &self->result;
 }
 
+bool proof_uses(const struct proof *self, const struct stream *stream)
+{
+    return self->is_busy && self->stream == stream;
+}
+
 void proof_outdate(struct proof *self)
 {
     self->result.has_failed = true;

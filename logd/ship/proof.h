@@ -48,5 +48,7 @@ void proof_drop_removed(const struct stream *stream, struct ranges *set);
 /* The random number for the name of a new object. It also says whether a size is the right one, so
  * a list of the store shows objects that were cut short. */
 uint64_t proof_random(uint64_t object_bytes);
+/* Is it working with this stream? */
+bool proof_uses(const struct proof *self, const struct stream *stream);
 
 #endif

@@ -141,6 +141,12 @@ void shipper_receive(const struct request *request)
     }
 }
 
+bool shipper_uses(const struct shipper *self, const struct stream *stream)
+{
+    return uploader_uses(self->uploader, stream) || auditor_uses(self->auditor, stream) ||
+           evictor_uses(self->evictor, stream) || leaver_uses(self->leaver, stream);
+}
+
 struct store *shipper_store(const struct shipper *self)
 {
     return self->store;

@@ -32,5 +32,7 @@ void shipper_take_request(struct shipper *self, struct stream *stream, bool ship
 void shipper_receive(const struct request *request);
 /* A session has begun or ended. */
 struct store *shipper_store(const struct shipper *self);
+/* Is an upload or a check working with this stream? */
+bool shipper_uses(const struct shipper *self, const struct stream *stream);
 
 #endif

@@ -491,6 +491,11 @@ void uploader_hurry(struct uploader *self, const struct stream *stream)
     self->pause_until_ms = 0;
 }
 
+bool uploader_uses(const struct uploader *self, const struct stream *stream)
+{
+    return self->stage != IDLE && self->log_group == stream->log_group;
+}
+
 static void uploader_on_end(void *ud)
 {
     struct uploader *self = ud;

@@ -17,5 +17,7 @@ struct uploader *uploader_new(struct logd *logd, struct store *store, struct due
 bool uploader_turn(struct uploader *self);
 /* The stream's state of this moment is wanted. Do not wait any longer after a failure. */
 void uploader_hurry(struct uploader *self, const struct stream *stream);
+/* Is it working with this stream? */
+bool uploader_uses(const struct uploader *self, const struct stream *stream);
 
 #endif

@@ -306,6 +306,8 @@ void stream_read_last_id(struct stream *stream, struct buf *ret_id);
 /* --- the table --- */
 struct stream *streams_find(const struct logd *logd, uint64_t log_group);
 struct stream *streams_get_or_make(struct logd *logd, uint64_t log_group);
+/* Destroy the stream. Only for catalog/forget.h. */
+void streams_remove(struct logd *logd, struct stream *stream);
 /* Propose waiting configurations, as far as the journal has room. */
 void streams_propose_configs(struct logd *logd);
 void streams_destroy_all(struct logd *logd);

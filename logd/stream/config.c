@@ -31,8 +31,7 @@ static int config_read(struct span packed, struct config_fields *fields)
     return is_good ? 0 : ERR_BAD_FORMAT;
 }
 
-/* Release the memory of a deleted stream. Its log group stays known, so that requests get
- * STREAM_DELETED. */
+/* Release the records and groups of a deleted stream. The rest follows: catalog/deleted.h. */
 static void stream_delete(struct stream *self)
 {
     struct logd *logd = self->logd;

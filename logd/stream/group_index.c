@@ -1,5 +1,5 @@
-/* group_index: see the header. Owns the entries, not the streams, which live as long as the daemon.
- * Each stream has a count of its groups. */
+/* group_index: see the header. Owns the entries, not the streams. Each stream has a count of its
+ * groups. */
 #include "logd/stream/group_index.h"
 
 #include "common/base/bytes.h"
@@ -37,6 +37,15 @@ void group_index_remove(struct hash64 *self, uint64_t group_id)
     if (placed != NULL) {
         placed->stream->groups_known--;
         mem_free(placed);
+    }
+}
+
+void group_index_forget(struct hash64 *self, const struct hash64 *streams)
+{
+    HASH64_EACH (const struct placed, placed, self) {
+        if (hash64_get(streams, placed->stream->log_group) != NULL) {
+            group_index_remove(self, placed->group_id);
+        }
     }
 }
 

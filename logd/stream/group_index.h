@@ -18,5 +18,7 @@ uint64_t group_index_version(const struct hash64 *self, uint64_t group_id);
 /* Append a copy of all ids, 8 bytes each, little-endian. The index may change while the caller goes
  * through the copy. */
 void group_index_list(const struct hash64 *self, struct buf *out);
+/* Remove the groups of the streams in this table by log group. */
+void group_index_forget(struct hash64 *self, const struct hash64 *streams);
 
 #endif

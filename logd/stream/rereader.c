@@ -28,7 +28,7 @@ struct rereader {
     uint64_t ended_us; /* of the last round */
     bool is_looking;   /* for the records in a damaged file: */
     size_t cursor;
-    struct stream *stream; /* NULL: the next one */
+    uint64_t log_group; /* 0: the next stream */
     uint64_t offset;
 };
 
@@ -117,16 +117,18 @@ static uint64_t read_record(struct rereader *self, struct stream *stream, uint64
 static uint64_t look(struct rereader *self)
 {
     uint64_t offset = 0;
+    struct stream *stream = streams_find(self->logd, self->log_group);
     for (unsigned i = 0; i < STEP_STREAMS; i++) {
-        if (self->stream != NULL && find_record(self, self->stream, &offset)) {
-            return read_record(self, self->stream, offset);
+        if (stream != NULL && find_record(self, stream, &offset)) {
+            return read_record(self, stream, offset);
         }
-        self->stream = hash64_next(self->logd->streams, &self->cursor);
-        if (self->stream == NULL) {
+        stream = hash64_next(self->logd->streams, &self->cursor);
+        if (stream == NULL) {
             self->is_looking = false;
             return 0;
         }
-        self->offset = self->stream->first_offset;
+        self->log_group = stream->log_group;
+        self->offset = stream->first_offset;
     }
     return STEP_MS;
 }
@@ -148,7 +150,7 @@ static void take_file(struct rereader *self)
                  self->reread.file);
         self->is_looking = true;
         self->cursor = 0;
-        self->stream = NULL;
+        self->log_group = 0;
     }
 }
 

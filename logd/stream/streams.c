@@ -1,5 +1,4 @@
-/* streams: the table of all streams, and the configurations to be proposed for them. Streams stay
- * in the table until the daemon ends, so that requests for deleted ones get the right error. */
+/* streams: the table of all streams, and the configurations to be proposed for them. */
 
 #include "logd/stream/body.h"
 #include "logd/stream/table.h"
@@ -16,9 +15,27 @@ struct stream *streams_get_or_make(struct logd *logd, uint64_t log_group)
         stream = stream_new(logd, log_group);
         /* cannot fail: the stream was not in the table */
         (void) hash64_put(logd->streams, log_group, stream);
+        logd->streams_made++;
         logd->log_group_max = max_u64(logd->log_group_max, log_group);
     }
     return stream;
+}
+
+static void remove_id(struct logd *logd, const struct stream *stream, const struct uuid *id)
+{
+    if (hash_get(logd->stream_ids, uuid_span(id)) == stream) {
+        (void) hash_remove(logd->stream_ids, uuid_span(id)); /* returns the stream */
+    }
+}
+
+void streams_remove(struct logd *logd, struct stream *stream)
+{
+    (void) hash64_remove(logd->streams, stream->log_group); /* returns the stream */
+    remove_id(logd, stream, &stream->id);
+    remove_id(logd, stream, &stream->sender_id);
+    list_remove(&stream->ship.due_link);
+    list_remove(&stream->ship.check_link);
+    stream_destroy(&stream);
 }
 
 /* Propose the stream's waiting configuration. Returns 0; ERR_AGAIN if the journal has no room now;

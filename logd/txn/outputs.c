@@ -21,9 +21,10 @@ enum {
     STUCK_MS = 30000,
 };
 
-/* A batch in flight. It may outlive its target, and the time in which this replica leads. */
+/* A batch in flight. It may outlive both streams, and the time in which this replica leads. */
 struct sending {
-    struct stream *stream;
+    struct logd *logd;
+    uint64_t source; /* its log group */
     uint64_t log_group;
     uint64_t first;
     uint64_t last;
@@ -137,8 +138,9 @@ static void on_forwarded(void *ud, int error, struct span meta, struct span body
 {
     (void) body;
     const struct sending *sending = ud;
-    struct stream *stream = sending->stream;
-    struct outbox_target *target = outbox_find(&stream->outbox, sending->log_group);
+    struct stream *stream = streams_find(sending->logd, sending->source);
+    struct outbox_target *target =
+        stream != NULL ? outbox_find(&stream->outbox, sending->log_group) : NULL;
     if (target == NULL || target->progress.flight != sending) {
         return;
     }
@@ -193,7 +195,7 @@ static void target_send(struct stream *stream, struct outbox_target *target,
     }
     struct sending *sending = MEM_NEW(struct sending);
     LOCAL_BUF(meta);
-    *sending = (struct sending){stream, target->log_group, oldest->index, 0};
+    *sending = (struct sending){logd, stream->log_group, target->log_group, oldest->index, 0};
     struct slice batch = join(logd, target, oldest, &sending->last);
     if (batch.owner == NULL) {
         mem_free(sending);

@@ -144,9 +144,11 @@ TEST_WITHIN(without_the_catalogues_majority_streams_work_but_nothing_is_removed,
 
 static bool has_left(struct cluster *cluster, int index, int streams)
 {
-    return cluster_shell(cluster, index,
-                         "[ $(grep -c ' 4294967295 ' $D/data/logd/removed-replicas) = %d ]",
-                         streams) == 0;
+    return cluster_shell(
+               cluster, index,
+               "[ $(awk '$2 == 4294967295 { n = split($1, r, /-/); all += r[n] - r[1] + 1 } "
+               "END { print all }' $D/data/logd/removed-replicas) = %d ]",
+               streams) == 0;
 }
 
 TEST_WITHIN(a_stream_without_a_majority_is_deleted_on_every_replica, 180)

@@ -255,6 +255,7 @@ void node_init(struct node *node)
     node->options.journal.reserve_bytes = 1 << 20;
     node->options.catalog = "raftd-0";
     node->options.save_ms = 20;
+    node->options.forget_ms = 3600000; /* tests look at streams that have ended */
     node->options.on_ready = node_on_ready;
     node->options.on_not_ready = node_on_not_ready;
     node->options.on_drained = node_on_drained;
