@@ -603,6 +603,11 @@ const struct catalog_stream *catalog_find_stream(const struct catalog *self, str
     return stream_find(self->by_path, namespace_, name);
 }
 
+bool catalog_has_log_group(const struct catalog *self, uint64_t log_group)
+{
+    return hash64_get(self->by_log_group, log_group) != NULL;
+}
+
 const struct catalog_stream *catalog_find_stream_id(const struct catalog *self, struct span id)
 {
     const struct stream *stream = hash_get(self->by_id, id);

@@ -116,6 +116,8 @@ const struct catalog_exchange *catalog_walk_exchanges(const struct catalog *self
 const struct catalog_stream *catalog_find_stream(const struct catalog *self, struct span namespace_,
                                                  struct span name);
 const struct catalog_stream *catalog_find_stream_id(const struct catalog *self, struct span id);
+/* Also true for a stream that can be undeleted. */
+bool catalog_has_log_group(const struct catalog *self, uint64_t log_group);
 const struct catalog_group *catalog_find_group(const struct catalog *self,
                                                const struct catalog_stream *stream,
                                                struct span name);

@@ -14,11 +14,11 @@ static const uint64_t SECOND_NS = 1000000000;
 
 struct quota {
     struct quotas *of;
-    char *namespace_;
     uint64_t connections;
     uint64_t paid_until_ns;       /* the time at which all published bytes will be paid */
     const Railgun__Quota *limits; /* NULL: none; valid while the table of users has this `serial` */
     uint64_t serial;
+    char namespace_[];
 };
 
 struct quotas {
@@ -62,9 +62,9 @@ int quotas_enter(struct quotas *self, struct session *session)
     }
     struct quota *quota = hash_get(self->by_namespace, session->namespace_);
     if (quota == NULL) {
-        quota = MEM_NEW(struct quota);
+        quota = mem_new(sizeof(*quota) + session->namespace_.size + 1);
         quota->of = self;
-        quota->namespace_ = owner_memory(self->frontd->owner, mem_strdup(session->namespace_text));
+        memcpy(quota->namespace_, session->namespace_.data, session->namespace_.size);
         /* the key was not in the table */
         (void) hash_put(self->by_namespace, span_of(quota->namespace_), quota);
     }
@@ -168,6 +168,11 @@ void quotas_catalog_changed(struct quotas *self)
     if (self->serial != serial) {
         self->serial = serial;
         conn_set_each(self->frontd->conns, quotas_tell, NULL);
+        HASH_EACH (struct quota, quota, self->by_namespace) { /* its namespace may be gone */
+            if (quota->connections == 0 && quota->paid_until_ns <= now_ns(quota)) {
+                mem_free(hash_remove(self->by_namespace, span_of(quota->namespace_)));
+            }
+        }
     }
 }
 

@@ -17,19 +17,21 @@
 enum { LOOK_MS = 100 };
 
 struct leader {
+    uint64_t log_group;
     uint64_t term;         /* term of the newest known leader */
     struct upstream *logd; /* the logd that leads; NULL: it is not known */
     struct list requests;  /* open requests, in the order they were asked */
     struct list of_busy;   /* linked while there are open requests */
+    uint64_t producer;     /* for publishes without one; a new entry numbers them from 1 again */
     uint64_t last_publish; /* the last number given to a publish */
     struct buf lead;       /* the last LogLead of the newest leader */
 };
 
 struct leaders {
     struct frontd *frontd;
-    struct hash64 *by_log_group; /* table of struct leader; entries are never removed */
+    struct hash64 *by_log_group; /* table of struct leader */
     struct list busy;            /* struct leader with open requests */
-    uint64_t producer;           /* this frontd's producer number, for publishes without one */
+    size_t news;                 /* about leaders, since leaders_forget last looked */
     uint64_t count;
     struct wheel_timer timer; /* runs while requests are open */
 };
@@ -42,7 +44,6 @@ struct leaders *leaders_new(struct frontd *frontd)
     self->frontd = frontd;
     self->by_log_group = hash64_new();
     list_init(&self->busy);
-    self->producer = entropy_u64();
     wheel_timer_init(&self->timer, leaders_on_timer, self);
     return self;
 }
@@ -52,6 +53,8 @@ static struct leader *leader_of(struct leaders *self, uint64_t log_group)
     struct leader *leader = hash64_get(self->by_log_group, log_group);
     if (leader == NULL) {
         leader = MEM_NEW(struct leader);
+        leader->log_group = log_group;
+        leader->producer = entropy_u64();
         list_init(&leader->requests);
         list_init(&leader->of_busy);
         (void) hash64_put(self->by_log_group, log_group, leader); /* the key was not in the table */
@@ -252,7 +255,7 @@ void leaders_publish(struct leaders *self, struct request *request, const struct
     uint64_t oldest = publish->oldest;
     if (producer == 0 || number == 0) {
         struct leader *leader = leader_of(self, out->subject);
-        producer = self->producer;
+        producer = leader->producer;
         number = request->publish = ++leader->last_publish;
         oldest = leader_oldest(leader);
     }
@@ -302,6 +305,23 @@ static void leader_change(struct leader *leader, struct upstream *logd, uint64_t
     }
 }
 
+/* Forget deleted streams. One that has a leader may only be too new for this frontd's catalogue. */
+static void leaders_forget(struct leaders *self)
+{
+    if (self->news < hash64_count(self->by_log_group) / 4) {
+        return;
+    }
+    self->news = 0;
+    HASH64_EACH (struct leader, leader, self->by_log_group) {
+        if (leader->logd == NULL && list_is_empty(&leader->requests) &&
+            !catalog_has_log_group(self->frontd->catalog, leader->log_group)) {
+            buf_release(&leader->lead);
+            mem_free(hash64_remove(self->by_log_group, leader->log_group));
+        }
+    }
+    (void) hash64_shrink(self->by_log_group); /* if that is worth it */
+}
+
 void leaders_learn(struct leaders *self, struct upstream *logd, struct span leads)
 {
     struct view_list streams = log_leads_view(leads).streams;
@@ -312,6 +332,7 @@ void leaders_learn(struct leaders *self, struct upstream *logd, struct span lead
         }
         struct leader *leader = leader_of(self, lead.log_group);
         uint64_t term = lead.term;
+        self->news++;
         if (lead.ended) {
             if (leader->logd == logd && leader->term <= term) {
                 leader_change(leader, NULL, leader->term);
@@ -324,6 +345,7 @@ void leaders_learn(struct leaders *self, struct upstream *logd, struct span lead
             buf_set(&leader->lead, item);
         }
     }
+    leaders_forget(self);
     channels_follow_leaders(self->frontd->channels);
 }
 

@@ -6,6 +6,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "frontd/stream/leaders.h"
 #include "tests/lib/test.h"
 #include "tests/unit/frontd/front_lib.h"
 
@@ -13,16 +14,21 @@
 
 enum { ORDERS = 1024 };
 
-static void lead(struct front *front, uint64_t term, bool ended)
+static void lead_stream(struct front *front, uint64_t log_group, uint64_t term, bool ended)
 {
     struct buf leads CLOSED_BY(buf_release) = {0};
     size_t stream = pb_begin(&leads, LOG_LEADS__STREAMS);
-    pb_append_varint(&leads, LOG_LEAD__LOG_GROUP, ORDERS);
+    pb_append_varint(&leads, LOG_LEAD__LOG_GROUP, log_group);
     pb_append_varint(&leads, LOG_LEAD__TERM, term);
     pb_append_varint(&leads, LOG_LEAD__ENDED, ended);
     pb_end(&leads, stream);
     fake_event(&front->logd, RAILGUN__BUS_TYPE__BUS_LOG_LEADS, 0, buf_span(&leads),
                (struct span){0});
+}
+
+static void lead(struct front *front, uint64_t term, bool ended)
+{
+    lead_stream(front, ORDERS, term, ended);
 }
 
 static struct pb_field last_publish(const struct front *front, uint32_t number)
@@ -202,4 +208,19 @@ TEST(without_a_leader_requests_fail_in_time)
     client_expect_error(&client, 2, -ERR_TIMEOUT); /* the record may have been stored */
     client_close(&client);
     front_close(&front);
+}
+
+TEST_WITH(client, a_stream_that_the_catalogue_lacks_is_forgotten_when_its_leader_ends)
+{
+    enum { DELETED = 5000, NEW };
+    struct front *front = client->front;
+    const struct leaders *leaders = front->frontd->leaders;
+    replicate(client, 100);
+    lead(front, 1, false);
+    lead(front, 1, true);
+    lead_stream(front, DELETED, 1, false);
+    lead_stream(front, DELETED, 1, true);
+    lead_stream(front, NEW, 1, false);
+    FRONT_UNTIL(front, leaders_know(leaders, NEW));
+    ck_assert(leaders_know(leaders, ORDERS) && !leaders_know(leaders, DELETED));
 }
