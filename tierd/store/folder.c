@@ -7,14 +7,18 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/clock.h"
 #include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/store/fs_list.h"
 #include "common/store/objects.h"
 #include "tierd/store/private.h"
 
+enum { PUT_TRIES = 10, ID_DIGITS = 32, YOUNG_S = 5 };
+
 struct folder {
     struct store_base base;
+    uint64_t tidy_us; /* when to look for empty folders again; monotonic time */
     char path[PATH_MAX - STORE_NAME_SIZE];
 };
 
@@ -70,6 +74,12 @@ static int fail(struct folder *self, int error)
     return ERR_TIER_UNAVAILABLE;
 }
 
+/* On NFS, a folder that another machine has removed is stale. */
+static bool is_gone(int error)
+{
+    return error == ERR_NOT_FOUND || (error != 0 && errno == ESTALE);
+}
+
 /* Open the folder with this object. *ret_file is the last part of the name. Returns ERR_NOT_FOUND
  * if there is no such folder inside the store. */
 static int open_parent(struct folder *self, const char *name, bool create, struct objects *objects,
@@ -89,7 +99,7 @@ static int open_parent(struct folder *self, const char *name, bool create, struc
         error = fs_make_dirs(path);
         dir_fd = error == 0 ? fs_open_dir(path) : error;
     }
-    if (dir_fd == ERR_NOT_FOUND && !create) {
+    if (dir_fd == ERR_NOT_FOUND) {
         return ERR_NOT_FOUND;
     }
     if (dir_fd < 0) {
@@ -101,18 +111,28 @@ static int open_parent(struct folder *self, const char *name, bool create, struc
 
 /* --- objects --- */
 
-static int folder_put(struct store_base *base, const char *name, struct span content)
+static int put_once(struct folder *self, const char *name, struct span content)
 {
-    struct folder *self = folder_of(base);
     struct objects objects;
     const char *file;
     int error = open_parent(self, name, true, &objects, &file);
     if (error == 0) {
         error = objects_put(&objects, file, content);
-        error = error != 0 ? fail(self, error) : 0;
+        error = is_gone(error) ? ERR_NOT_FOUND : error != 0 ? fail(self, error) : 0;
         objects_close(&objects);
     }
     return error;
+}
+
+/* Another thread or node may remove the object's folder while that is still empty. */
+static int folder_put(struct store_base *base, const char *name, struct span content)
+{
+    struct folder *self = folder_of(base);
+    int error = ERR_NOT_FOUND;
+    for (unsigned i = 0; i < PUT_TRIES && error == ERR_NOT_FOUND; i++) {
+        error = put_once(self, name, content);
+    }
+    return error == ERR_NOT_FOUND ? fail(self, error) : error;
 }
 
 static int folder_get(struct store_base *base, const char *name, uint64_t position, uint64_t size,
@@ -153,6 +173,10 @@ static int folder_remove(struct store_base *base, const char *name)
         error = objects_delete(&objects, file);
         error = error != 0 ? fail(self, error) : 0;
         objects_close(&objects);
+    }
+    if (error == 0 && strchr(name, '/') != strrchr(name, '/')) { /* the top folders stay */
+        /* fails unless this was the last object there */
+        (void) rmdir(STR_FORMAT(PATH_MAX, "%s/%.*s", self->path, (int) (file - name), name));
     }
     return error == ERR_NOT_FOUND ? 0 : error;
 }
@@ -223,20 +247,48 @@ static void entries_add(struct entries *self, const char *folder, const struct f
     }
 }
 
-/* Delete the file if an interrupted upload has left it. The folder was changed a day after the last
- * write to the file, so nobody is writing it. Both times come from the file system: the clocks of
- * the nodes do not matter. */
-static void clean(int dir_fd, const char *name)
+/* Delete the file if an interrupted upload has left it. The folder `clock_fd` was changed a day
+ * after the last write to the file, so nobody is writing it. Both times come from the file system:
+ * the clocks of the nodes do not matter. Returns whether it was deleted. */
+static bool clean(int dir_fd, const char *name, int clock_fd)
 {
     struct stat folder;
     struct stat file;
     size_t size = strlen(name);
     size_t end = sizeof(UNFINISHED) - 1;
-    if (size > end && strcmp(name + size - end, UNFINISHED) == 0 && fstat(dir_fd, &folder) == 0 &&
-        fstatat(dir_fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(file.st_mode) &&
-        file.st_mtime + DAY_S < folder.st_mtime) {
-        (void) unlinkat(dir_fd, name, 0); /* if it stays, it only wastes space */
+    return size > end && strcmp(name + size - end, UNFINISHED) == 0 &&
+           fstat(clock_fd, &folder) == 0 &&
+           fstatat(dir_fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(file.st_mode) &&
+           file.st_mtime + DAY_S < folder.st_mtime && unlinkat(dir_fd, name, 0) == 0;
+}
+
+/* Somebody may just be copying objects into it. */
+static bool is_young(const struct fs_list *entry)
+{
+    struct stat info;
+    time_t now = (time_t) (timesource_real_us(timesource_system()) / 1000000);
+    return fstatat(entry->fd, entry->name, &info, 0) != 0 || info.st_mtime + YOUNG_S > now;
+}
+
+/* Remove the folders of streams and disks that have no objects. Earlier releases have left them,
+ * and so does an interrupted upload. After an error, they stay until the next day. */
+static void tidy(int root_fd, const char *top)
+{
+    struct fs_list list = fs_list_open(root_fd, top);
+    while (fs_list_next(&list)) {
+        if (strlen(list.name) != ID_DIGITS || !fs_list_is_dir(&list) || is_young(&list)) {
+            continue;
+        }
+        struct fs_list inner = fs_list_open(list.fd, list.name);
+        bool is_empty = true;
+        while (is_empty && fs_list_next(&inner)) {
+            is_empty = clean(inner.fd, inner.name, list.fd);
+        }
+        if (fs_list_close(&inner) == 0 && is_empty) {
+            (void) unlinkat(list.fd, list.name, AT_REMOVEDIR);
+        }
     }
+    (void) fs_list_close(&list);
 }
 
 static int entries_read(struct entries *self, struct folder *folder, const char *name,
@@ -248,7 +300,7 @@ static int entries_read(struct entries *self, struct folder *folder, const char 
     }
     while (fs_list_next(&list)) {
         if (cleans) {
-            clean(list.fd, list.name);
+            (void) clean(list.fd, list.name, list.fd); /* else it only wastes space */
         }
         entries_add(self, name, &list, after);
     }
@@ -304,6 +356,13 @@ static int folder_list(struct store_base *base, const struct store_query *query,
     int root_fd = fs_open_dir(self->path);
     if (root_fd < 0) {
         return fail(self, root_fd);
+    }
+    uint64_t now_us = timesource_monotonic_us(timesource_system());
+    if (query->cleans && now_us >= self->tidy_us) {
+        self->tidy_us = now_us + DAY_S * UINT64_C(1000000);
+        tidy(root_fd, "h");
+        tidy(root_fd, "r");
+        tidy(root_fd, "s");
     }
     (void) close(root_fd); /* a folder: nothing was written */
     int error = walk_folder(&walk, query->prefix);

@@ -58,7 +58,7 @@ struct store_query {
     size_t limit;       /* at most STORE_LIST_MAX */
     store_visit_fn *visit;
     void *ud;
-    bool cleans; /* delete files that interrupted uploads have left over a day ago */
+    bool cleans; /* delete empty folders, and what interrupted uploads have left over a day ago */
 };
 /* Visit names in order. *ret_more: there are more after the last one. After an error some names may
  * have been visited. An object that was just stored or deleted may be listed wrongly. */

@@ -217,6 +217,34 @@ TEST(only_old_files_of_interrupted_uploads_are_deleted)
     ck_assert_str_eq(get(store, ONE, 0, 0), "x/1");
 }
 
+TEST(folders_without_objects_are_removed)
+{
+#define OLD "s/0123456789abcdef0123456789abcde"
+    const char *folder = test_folder();
+    struct buf names CLOSED_BY(buf_release) = {0};
+    struct store *store CLOSED_BY(store_close) = open_folder(folder);
+    const struct store_query query = {"r/", "", 10, add_name, &names, true};
+    bool has_more = false;
+    put(store, ONE, "x");
+    put(store, TWO, "y");
+    ck_assert_int_eq(chdir(folder), 0);
+    ck_assert_int_eq(store_delete(store, ONE), 0);
+    ck_assert_str_eq(get(store, TWO, 0, 0), "y/1");
+    ck_assert_int_eq(store_delete(store, TWO), 0);
+    ck_assert_int_ne(access("s/01", F_OK), 0);
+
+    ck_assert(mkdir(OLD "0", 0700) == 0 && mkdir(OLD "1", 0700) == 0 && mkdir(OLD "2", 0700) == 0);
+    age(OLD "1/old.tmp", 2);
+    age(OLD "2/new.tmp", 0);
+    const struct timespec long_ago[2] = {0};
+    for (char name[] = OLD "0"; name[sizeof(OLD) - 1] <= '2'; name[sizeof(OLD) - 1]++) {
+        ck_assert_int_eq(utimensat(AT_FDCWD, name, long_ago, 0), 0);
+    }
+    ck_assert_int_eq(store_list(store, &query, &has_more), 0);
+    ck_assert(access(OLD "0", F_OK) != 0 && access(OLD "1", F_OK) != 0);
+    ck_assert_int_eq(access(OLD "2/new.tmp", F_OK), 0);
+}
+
 TEST(a_missing_folder_is_not_created)
 {
     char path[500];
