@@ -6,7 +6,6 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
-#include "frontd/stream/leaders.h"
 #include "tests/lib/test.h"
 #include "tests/unit/frontd/front_lib.h"
 
@@ -210,17 +209,15 @@ TEST(without_a_leader_requests_fail_in_time)
     front_close(&front);
 }
 
+/* If frontd still knew of that leader, the second publish would wait for the next one. */
 TEST_WITH(client, a_stream_that_the_catalogue_lacks_is_forgotten_when_its_leader_ends)
 {
-    enum { DELETED = 5000, NEW };
     struct front *front = client->front;
-    const struct leaders *leaders = front->frontd->leaders;
-    replicate(client, 100);
-    lead(front, 1, false);
-    lead(front, 1, true);
-    lead_stream(front, DELETED, 1, false);
-    lead_stream(front, DELETED, 1, true);
-    lead_stream(front, NEW, 1, false);
-    FRONT_UNTIL(front, leaders_know(leaders, NEW));
-    ck_assert(leaders_know(leaders, ORDERS) && !leaders_know(leaders, DELETED));
+    lead_stream(front, front->next_log_group, 1, false);
+    lead_stream(front, front->next_log_group, 1, true);
+    client_publish(client, "orders", 1, 1, 10);
+    expect_stored(client, 1);
+    replicate(client, 100); /* gives that number to the stream "other" */
+    client_publish(client, "other", 2, 1, 10);
+    expect_stored(client, 2);
 }
