@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable
 
 import made_up_chunks
+import plain_clients as plain
 import report
 from our_server import Railgun
 from processes import output_of
@@ -48,8 +49,33 @@ def many_chunk_files(settings: Settings, count: int) -> Figures:
                 "memory, MiB": node.memory("RssAnon") / 2**20}
 
 
+def quiet_streams(settings: Settings, turns: int) -> Figures:
+    """In each turn of a small journal, 1,000 streams get a record of 10 bytes."""
+    conf = ('journal = { file_size = "1M"; release_interval = "50ms"; };\n'
+            'limits = { batch_size = "256K"; record_size = "256K"; };\n'
+            'history = { journal = "2M"; };\ndb = { save_interval = "50ms"; };')
+    with Railgun(settings, settings.programs, logd_conf=conf) as node:
+        node.make_streams("quiet", 1000)
+        output_of([*node.ctl(), "stream", "ensure", "busy", "--max-records", "1"])
+        link = plain.Native(node.port())
+        for _ in range(turns):
+            link.call_all(plain.PUBLISH,
+                          [{1: f"quiet-{number}", 2: {1: {1: "x" * 10}}} for number in range(1000)])
+            for _ in range(13):
+                link.call(plain.PUBLISH, {1: "busy", 2: {1: {1: "x" * 240_000}}})
+            time.sleep(0.5)
+        link.close()
+        time.sleep(5)
+        node.restart()
+        sizes = [file.stat().st_size for file in os.scandir(node.path("data", "logd", "chunks"))
+                 if file.name.endswith(".rgc")]
+        return {"chunk files": len(sizes), "chunk files, MiB": sum(sizes) / 2**20,
+                "memory after a restart, MiB": node.memory("RssAnon") / 2**20}
+
+
 # name: what the size counts, two sizes, and the function
 ROWS: dict[str, tuple[str, tuple[int, int], Callable[[Settings, int], Figures]]] = {
+    "quiet-streams": ("turns of the journal with 1,000 quiet streams", (30, 300), quiet_streams),
     "chunk-files": ("chunk files of 8 MiB, made up", (120_000, 1_200_000), many_chunk_files),
 }
 

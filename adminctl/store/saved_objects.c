@@ -13,6 +13,8 @@
 #include "common/base/search.h"
 #include "common/chunk/key.h"
 
+enum { LISTS_AGAIN_MAX = 3 };
+
 struct listed {
     struct chunk_object object;
     uint64_t lowest; /* first offset of this one and the following ones with its mark */
@@ -27,6 +29,8 @@ struct lost_objects {
     struct listed *items;
     size_t count;
     struct chunk_object unmarked; /* the last one that is newer than the state; mark 0: none */
+    bool has_missed;              /* a listed object could not be opened */
+    unsigned lists_again;
 };
 
 /* --- the list --- */
@@ -96,8 +100,9 @@ static void add_newer(const struct lost_objects *self, struct lost_stream *strea
 }
 
 /* List the folders of all marks, and the stream's own. */
-static int list_all(struct lost_objects *self, struct lost_stream *stream)
+static int list_folders(struct lost_objects *self)
 {
+    const struct lost_stream *stream = self->stream;
     struct hash *folders = hash_new();
     int result = 0;
     buf_reset(&self->list);
@@ -117,6 +122,12 @@ static int list_all(struct lost_objects *self, struct lost_stream *stream)
     }
     hash_destroy(&folders);
     sort(self);
+    return result;
+}
+
+static int list_all(struct lost_objects *self, struct lost_stream *stream)
+{
+    int result = list_folders(self);
     if (stream->mark_count != 0) {
         add_newer(self, stream);
     }
@@ -205,11 +216,22 @@ static size_t index_of(const struct lost_objects *self, uint64_t mark, uint64_t 
     return at;
 }
 
+uint64_t lost_objects_bytes_within(const struct lost_objects *self, uint64_t mark, uint64_t first,
+                                   uint64_t end)
+{
+    uint64_t bytes = 0;
+    size_t after = index_of(self, mark, end);
+    for (size_t i = index_of(self, mark, first); i < after; i++) {
+        bytes += self->items[i].object.raw_bytes;
+    }
+    return bytes;
+}
+
 /* Look among the objects with this mark for one with this record. One that the store does not give
  * now is only found if no other one has it. If there is none, *ret_next is where the next one
  * begins. */
-static int find_marked(const struct lost_objects *self, const struct lost_mark *mark,
-                       uint64_t offset, struct lost_piece *ret_piece, uint64_t *ret_next)
+static int find_marked(struct lost_objects *self, const struct lost_mark *mark, uint64_t offset,
+                       struct lost_piece *ret_piece, uint64_t *ret_next)
 {
     int result = 0;
     *ret_next = UINT64_MAX;
@@ -232,6 +254,7 @@ static int find_marked(const struct lost_objects *self, const struct lost_mark *
             lost_close(ret_piece);
             *ret_piece = piece;
         } else {
+            self->has_missed = true;
             lost_close(&piece);
         }
     }
@@ -246,7 +269,7 @@ static size_t mark_of(const struct lost_stream *stream, uint64_t offset)
     return at != 0 ? at - 1 : 0;
 }
 
-int lost_find(const struct lost_objects *self, uint64_t *offset, struct lost_piece *ret_piece)
+static int find_listed(struct lost_objects *self, uint64_t *offset, struct lost_piece *ret_piece)
 {
     const struct lost_stream *stream = self->stream;
     *ret_piece = (struct lost_piece){0};
@@ -267,6 +290,22 @@ int lost_find(const struct lost_objects *self, uint64_t *offset, struct lost_pie
         }
     }
     return 0;
+}
+
+/* A cluster that still runs may have replaced an object since the list was made. */
+int lost_find(struct lost_objects *self, uint64_t *offset, struct lost_piece *ret_piece)
+{
+    uint64_t wanted = *offset;
+    self->has_missed = false;
+    int result = find_listed(self, offset, ret_piece);
+    bool has_gap = ret_piece->mark == NULL || *offset != wanted;
+    if (result != 0 || !has_gap || !self->has_missed || self->lists_again++ >= LISTS_AGAIN_MAX) {
+        return result;
+    }
+    lost_close(ret_piece);
+    *offset = wanted;
+    result = list_folders(self);
+    return result == 0 ? find_listed(self, offset, ret_piece) : result;
 }
 
 struct lost_piece lost_deleted(const struct lost_stream *stream, uint64_t first, uint64_t end)

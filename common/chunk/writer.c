@@ -31,11 +31,15 @@ enum {
     JOINED_BYTES_MAX = 60 << 20,
 };
 
+/* max_age removes evicted records in whole blocks, so a block ends after a day. */
+#define BLOCK_US (UINT64_C(86400) * 1000 * 1000)
+
 struct chunk_writer {
     ZSTD_CCtx *zstd;
     int level;
     bool is_encrypted;
     bool is_for_gets;
+    size_t full_bytes;
     uint8_t key[CHUNK_KEY_BYTES]; /* of this chunk */
     struct buf head;
     struct buf blocks;
@@ -49,6 +53,7 @@ struct chunk_writer {
     uint32_t blank_stored; /* `stored` at the last blank in `blanks` */
     uint32_t blank;        /* offsets of the blank at its end, which may still grow */
     uint64_t stored_ts_us; /* the last one in `times` */
+    uint64_t oldest_ts_us; /* the first one there */
     uint64_t first;
     uint64_t first_ts_us;
     struct buf times;
@@ -65,6 +70,7 @@ struct chunk_writer *chunk_writer_new(const struct chunk_options *options)
     self->level = options->level != 0 ? options->level : 1;
     self->is_encrypted = options->key != NULL;
     self->is_for_gets = options->is_for_gets;
+    self->full_bytes = options->is_large ? JOINED_BYTES_MAX : FULL_BYTES;
     uint8_t header[CHUNK_HEADER_BYTES] = CHUNK_MAGIC;
     bytes_put_u16(header + AT_VERSION, VERSION);
     header[AT_CODEC] = CODEC_ZSTD;
@@ -201,6 +207,7 @@ static void add_time(struct chunk_writer *self, uint64_t ts_us)
     VIEW_WRITE(&self->times, chunk_block,
                WITH_MESSAGE(times, time_mark, WITH(after, self->stored), WITH(ts_us, ts_us)));
     self->stored_ts_us = ts_us;
+    self->oldest_ts_us = self->stored != 0 ? self->oldest_ts_us : ts_us;
 }
 
 static int add_batch(struct chunk_writer *self, struct chunk_batch new)
@@ -212,8 +219,10 @@ static int add_batch(struct chunk_writer *self, struct chunk_batch new)
         new.base > UINT64_MAX - new.count || ts_us < self->last_ts_us) {
         return ERR_BAD_REQUEST;
     }
+    bool has_enough = self->batch.size + new.batch.size > block_bytes ||
+                      (!self->is_for_gets && ts_us - self->oldest_ts_us > BLOCK_US);
     if (new.base != self->next || self->records + new.count > CHUNK_BLANK_MAX ||
-        (!is_blank && self->stored != 0 && self->batch.size + new.batch.size > block_bytes)) {
+        (!is_blank && self->stored != 0 && has_enough)) {
         int error = end_block(self);
         if (error != 0) {
             return error;
@@ -380,7 +389,7 @@ int chunk_writer_join(struct chunk_writer *self, const struct chunk *chunk, stru
 bool chunk_writer_is_full(const struct chunk_writer *self)
 {
     /* One more batch may end two blocks. */
-    return self->blocks.size >= FULL_BYTES ||
+    return self->blocks.size >= self->full_bytes ||
            self->block_count + 2 > (self->is_for_gets ? GET_BLOCKS : CHUNK_BLOCKS_MAX);
 }
 
@@ -472,6 +481,18 @@ int chunk_copy_part(const struct chunk *chunk, const struct uuid *stream, uint64
     return 0;
 }
 
+/* Append the entry of a block that is not stored. */
+static void put_guess(struct buf *out, const struct chunk_block *block)
+{
+    uint8_t entry[ENTRY_SIZE] = {0};
+    bytes_put_u64(entry + ENTRY_FIRST, block->first);
+    bytes_put_u64(entry + ENTRY_TS, block->ts_us);
+    bytes_put_u32(entry + ENTRY_RECORDS, block->records);
+    bytes_put_u32(entry + ENTRY_RAW_BYTES, block->raw_bytes != 0 ? block->raw_bytes : 1);
+    bytes_put_u32(entry + ENTRY_BYTES, 1);
+    buf_append(out, span_make(entry, sizeof(entry)));
+}
+
 int chunk_guess_head(const struct chunk_object *object, const struct uuid *stream, uint64_t end,
                      struct buf *out)
 {
@@ -498,18 +519,77 @@ int chunk_guess_head(const struct chunk_object *object, const struct uuid *strea
     buf_append(out, span_make(header, sizeof(header)));
     uint64_t first = object->first;
     for (uint64_t i = 1; i <= blocks; i++) {
-        uint8_t entry[ENTRY_SIZE] = {0};
         uint64_t next = object->first + records * i / blocks;
-        uint64_t raw_bytes = object->raw_bytes / blocks;
-        bytes_put_u64(entry + ENTRY_FIRST, first);
-        bytes_put_u64(entry + ENTRY_TS, object->last_ts_us); /* none is removed too early */
-        bytes_put_u32(entry + ENTRY_RECORDS, (uint32_t) (next - first));
-        bytes_put_u32(entry + ENTRY_RAW_BYTES, raw_bytes != 0 ? (uint32_t) raw_bytes : 1);
-        bytes_put_u32(entry + ENTRY_BYTES, 1);
-        buf_append(out, span_make(entry, sizeof(entry)));
+        put_guess(out, &(struct chunk_block){.first = first,
+                                             .ts_us = object->last_ts_us, /* never too early */
+                                             .records = (uint32_t) (next - first),
+                                             .raw_bytes = (uint32_t) (object->raw_bytes / blocks)});
         first = next;
     }
     put_position(out->data + at, out->size - at, out->size - at);
+    return 0;
+}
+
+/* Let `open` grow by the next block, or append its entry and go on with that block. Removed records
+ * have no bytes here. */
+static void merge_block(struct buf *index, struct chunk_block *open, const struct chunk_block *next)
+{
+    bool fits = open->raw_bytes == 0
+                    ? next->raw_bytes == 0
+                    : next->raw_bytes != 0 && next->ts_us - open->ts_us <= BLOCK_US &&
+                          open->raw_bytes + next->raw_bytes <= BLOCK_BYTES;
+    if (fits && open->first + open->records == next->first &&
+        (uint64_t) open->records + next->records <= CHUNK_BLANK_MAX) {
+        open->records += next->records;
+        open->raw_bytes += next->raw_bytes;
+        return;
+    }
+    if (open->records != 0) {
+        put_guess(index, open);
+    }
+    *open = *next;
+}
+
+int chunk_join_heads(const struct chunk_stretch *parts, size_t count,
+                     const struct offset_set *removed, struct buf *out)
+{
+    LOCAL_BUF(head);
+    struct chunk_block open = {0};
+    struct chunk_sum sum = {0};
+    uint64_t ts_us = 0; /* the time of a blank may be lower than that of the records before it */
+    buf_append(&head, span_make(parts[0].chunk.head.data, CHUNK_HEADER_BYTES));
+    for (const struct chunk_stretch *part = parts; part < parts + count; part++) {
+        struct chunk_block block;
+        for (bool has = chunk_find_offset(&part->chunk, part->first, &block);
+             has && block.first < part->end; has = chunk_block_next(&part->chunk, &block)) {
+            uint64_t end = min_u64(block.first + block.records, part->end);
+            struct chunk_block next = {.first = max_u64(block.first, part->first)};
+            next.records = (uint32_t) (end - next.first);
+            next.raw_bytes = offset_set_skip(removed, next.first) < end ? block.raw_bytes : 0;
+            next.ts_us = ts_us = max_u64(ts_us, block.ts_us);
+            merge_block(&head, &open, &next);
+        }
+        ts_us = max_u64(ts_us, part->last_ts_us);
+        if (offset_set_skip(removed, part->first) < part->end) {
+            sum.size += part->chunk.sum.size;
+            sum.records += part->chunk.sum.records;
+        }
+        if (part->chunk.has_blanks) {
+            bytes_put_u16(head.data + AT_VERSION, VERSION_BLANKS);
+        }
+    }
+    put_guess(&head, &open);
+    size_t blocks = (head.size - CHUNK_HEADER_BYTES) / ENTRY_SIZE;
+    if (blocks > CHUNK_BLOCKS_MAX) {
+        return ERR_TOO_LARGE;
+    }
+    bytes_put_u32(head.data + AT_BLOCKS, (uint32_t) blocks);
+    bytes_put_u64(head.data + AT_LAST_TS, ts_us);
+    if (!parts[0].chunk.sum.is_encoded) {
+        put_sum(head.data, sum);
+    }
+    put_position(head.data, head.size, head.size);
+    buf_append(out, buf_span(&head));
     return 0;
 }
 

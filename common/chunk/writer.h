@@ -10,6 +10,7 @@
 #include "common/base/uuid.h"
 #include "common/chunk/chunk.h"
 #include "common/chunk/object.h"
+#include "common/wire/offset_set.h"
 
 struct chunk_options {
     struct uuid stream;
@@ -17,6 +18,7 @@ struct chunk_options {
     const uint8_t *key; /* the stream's, CHUNK_KEY_BYTES; NULL: do not encrypt */
     struct uuid key_id; /* not nil if there is a key */
     bool is_for_gets;   /* small blocks and a small head: single records will be read */
+    bool is_large;      /* it is full only when an object has no room for more */
 };
 
 struct chunk_writer;
@@ -59,6 +61,19 @@ int chunk_copy_part(const struct chunk *chunk, const struct uuid *stream, uint64
  * no records before `end`, or the name is impossible. */
 int chunk_guess_head(const struct chunk_object *object, const struct uuid *stream, uint64_t end,
                      struct buf *out);
+
+/* Consecutive records of a chunk without encryption. */
+struct chunk_stretch {
+    struct chunk chunk;
+    uint64_t first;
+    uint64_t end;
+    uint64_t last_ts_us; /* none of them is later */
+};
+/* Append one head for stretches that follow each other. It tells only offsets, times and sizes, so
+ * it is for evicted records. Small blocks become one, and so do those whose records are all removed.
+ * Returns 0 or ERR_TOO_LARGE. */
+int chunk_join_heads(const struct chunk_stretch *parts, size_t count,
+                     const struct offset_set *removed, struct buf *out);
 
 /* Make a file of several chunks, as chunk_writer_finish made them: their heads come first, so that
  * one read finds them all. Returns 0 or ERR_NO_MEMORY. */

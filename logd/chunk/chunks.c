@@ -193,6 +193,7 @@ void chunks_trim(struct chunks *self, const struct uuid *stream, uint64_t first_
     if (list == NULL) {
         return;
     }
+    uint64_t pinned = places_pinned(list);
     places_remove(self, list, 0, places_find(list, first_offset));
     if (list->count == 0) {
         (void) hash_remove(self->place_lists, uuid_span(stream));
@@ -201,6 +202,7 @@ void chunks_trim(struct chunks *self, const struct uuid *stream, uint64_t first_
         list->removed = list->places[0].first < first_offset
                             ? bytes_before(self, &list->places[0], first_offset)
                             : 0;
+        self->removed += places_pinned(list) - min_u64(places_pinned(list), pinned);
     }
 }
 

@@ -40,7 +40,6 @@ struct chunk_waste {
     uint64_t read;    /* bytes of records */
     uint64_t found;   /* bytes of removed records */
     uint64_t largest; /* of the other records */
-    bool is_small;    /* it may be joined with its neighbours */
 };
 
 /* Where consecutive records of a stream are. */

@@ -188,12 +188,23 @@ bool pack_is_done(const struct pack *self)
     return task_is_done(&self->task);
 }
 
+static bool is_outdated(const struct pack *self)
+{
+    bool is_same = true;
+    for (size_t i = 0; i < self->count && is_same; i++) {
+        const struct source *source = &self->sources[i];
+        const struct chunk_place *place = chunks_find(self->chunks, &self->stream, source->end - 1);
+        is_same = place != NULL && strcmp(chunks_file_name(place), source->name) == 0;
+    }
+    return !is_same;
+}
+
 int pack_take(struct pack *self, struct slice *ret_content, struct chunk_object *ret_object)
 {
     struct buf *content = &self->content;
     int error = task_end(&self->task);
     if (error != 0) {
-        return error;
+        return is_outdated(self) ? ERR_AGAIN : error;
     }
     struct payload *owner = payload_wrap(content->data, content->size, mem_free, content->data);
     if (owner == NULL) {

@@ -26,7 +26,8 @@ void pack_fill(struct pack *self, uint64_t end, uint64_t bytes);
 int pack_start(struct pack *self, void (*done)(void *ud), void *ud);
 bool pack_is_done(const struct pack *self);
 /* Get the object; the caller fills in its mark and random number. May return an error of
- * chunks_read_file, chunk_open or chunk_writer_join. */
+ * chunks_read_file, chunk_open or chunk_writer_join; or ERR_AGAIN: a chunk was replaced meanwhile,
+ * so make a new pack. */
 int pack_take(struct pack *self, struct slice *ret_content, struct chunk_object *ret_object);
 /* After ERR_CORRUPT or ERR_IO of pack_take: the first record that could not be read. */
 uint64_t pack_damaged(const struct pack *self);

@@ -58,6 +58,11 @@ void places_free(struct place_list *self)
     mem_free(self);
 }
 
+uint64_t places_pinned(const struct place_list *self)
+{
+    return self->removed > self->bytes - self->bytes / 4 ? self->removed : 0;
+}
+
 size_t places_find(const struct place_list *self, uint64_t offset)
 {
     size_t at;

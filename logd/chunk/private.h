@@ -67,6 +67,9 @@ void places_leave_file(struct chunks *self, struct chunk_file *file);
 bool places_is_evicted(struct chunk_file *file);
 void places_note_evicted(struct chunk_file *file);
 void places_free(struct place_list *self);
+/* The trimmed bytes of the first place, if they are most of what the stream has in chunks; else 0.
+ * A long stream does not need them freed: it soon loses the whole place. */
+uint64_t places_pinned(const struct place_list *self);
 /* The number of the first chunk that ends at or after `offset`. */
 size_t places_find(const struct place_list *self, uint64_t offset);
 void places_remove(struct chunks *chunks, struct place_list *self, size_t from, size_t to);

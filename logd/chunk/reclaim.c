@@ -160,11 +160,16 @@ void chunks_set_crowded(struct chunks *self, bool is_crowded)
 
 /* --- files that are needed only for a few records --- */
 
-static uint64_t bytes_from(const struct chunk_place *place, uint64_t from)
+static uint64_t bytes_from(const struct place_list *list, const struct chunk_place *place,
+                           uint64_t from)
 {
     uint64_t records = place->last - place->first + 1;
     uint64_t left = place->last + 1 > from ? place->last + 1 - from : 0;
-    return left < records ? places_share(place->raw_bytes, left, records) : place->raw_bytes;
+    uint64_t trimmed =
+        place == list->places ? min_u64(places_pinned(list), place->raw_bytes - 1) : 0;
+    return min_u64(left < records ? places_share(place->raw_bytes, left, records)
+                                  : place->raw_bytes,
+                   place->raw_bytes - trimmed);
 }
 
 static void choose_file(struct chunk_file *file, uint64_t *bytes)
@@ -193,14 +198,14 @@ void chunks_find_rests(struct chunks *self, chunks_stored_fn *stored_below, chun
                 struct chunk_file *file = place->file;
                 if (round < 2) {
                     file->is_joined = false;
-                    file->rest = round == 0 ? 0 : file->rest + bytes_from(place, from);
+                    file->rest = round == 0 ? 0 : file->rest + bytes_from(list, place, from);
                     continue;
                 }
                 choose_file(file, &bytes);
                 if (file->is_joined && from <= place->last) {
                     visit(ud, &list->stream,
                           &(struct chunk_rest){from > place->first ? from : place->first,
-                                               place->last + 1, bytes_from(place, from)});
+                                               place->last + 1, bytes_from(list, place, from)});
                 }
             }
         }

@@ -11,8 +11,6 @@ enum {
     ERROR_PARTS = 8,
     KEPT_SEVENTHS = 4,
     BLANKS_BYTES_MAX = 4 << 10, /* a larger place has more than blanks */
-    SMALL_BYTES = 256 << 10,    /* less than any full chunk */
-    SMALL_PLACES = 4,           /* so many in a row are joined */
     REST_BYTES = 8 << 20,
     READ_BYTES_MIN = 4 << 10, /* what reading a block costs at least */
 };
@@ -142,7 +140,6 @@ bool waste_measure(struct chunks *self, const struct waste_stream *stream, uint6
             walk->offset = place->first;
             return false;
         }
-        place->waste.is_small = place->last < stream->below && kept_bytes(place) < SMALL_BYTES;
     }
     return true;
 }
@@ -150,7 +147,7 @@ bool waste_measure(struct chunks *self, const struct waste_stream *stream, uint6
 /* --- choosing --- */
 
 /* Returns true if a file did not fit. */
-static bool choose_files(const struct chunks *self, uint64_t *room)
+static bool choose_files(const struct chunks *self, uint64_t room)
 {
     uint64_t left = WASTE_KEPT_BYTES;
     bool has_more = false;
@@ -165,43 +162,32 @@ static bool choose_files(const struct chunks *self, uint64_t *room)
                 } else if (!file->is_joined && !file->is_evicted && place->waste.bytes != 0 &&
                            file->rest * 7 < file->raw_bytes * KEPT_SEVENTHS) {
                     uint64_t stored = places_share(file->bytes, file->rest, file->raw_bytes);
-                    file->is_joined = file->rest <= left && stored <= *room;
+                    file->is_joined = file->rest <= left && stored <= room;
                     left -= file->is_joined ? file->rest : 0;
-                    *room -= file->is_joined ? stored : 0;
+                    room -= file->is_joined ? stored : 0;
                     has_more = has_more || !file->is_joined;
                 }
             }
         }
     }
-    *room = min_u64(*room, left);
     return has_more;
 }
 
-/* Pass a row of places that are small or in chosen files, or else one place. Returns whether the
- * row is worth storing again. */
-static bool take_row(const struct place_list *list, size_t *at, uint64_t *room,
-                     struct chunk_rest *ret_rest)
+/* Pass a row of places in chosen files, or else one place. Returns whether it was such a row. */
+static bool take_row(const struct place_list *list, size_t *at, struct chunk_rest *ret_rest)
 {
-    size_t begin = *at;
-    uint64_t left = *room;
-    bool is_worth = false;
-    struct chunk_rest rest = {list->places[begin].first, list->places[begin].first, 0};
+    struct chunk_rest rest = {list->places[*at].first, list->places[*at].first, 0};
     for (; *at < list->count && rest.bytes < REST_BYTES; (*at)++) {
         const struct chunk_place *place = &list->places[*at];
-        bool is_chosen = place->file->is_joined;
-        bool fits = place->waste.is_small && !place->file->is_evicted && kept_bytes(place) <= left;
-        if (place->first != rest.end || !(is_chosen || fits)) {
+        if (place->first != rest.end || !place->file->is_joined) {
             break;
         }
-        left -= is_chosen ? 0 : kept_bytes(place);
         rest.bytes += kept_bytes(place);
         rest.end = place->last + 1;
-        is_worth = is_worth || is_chosen || *at + 1 - begin >= SMALL_PLACES;
     }
-    *at += *at == begin;
-    *room = is_worth ? left : *room;
+    *at += rest.end == rest.first;
     *ret_rest = rest;
-    return is_worth;
+    return rest.end != rest.first;
 }
 
 bool waste_find(struct chunks *self, uint64_t room, chunks_rest_fn *visit, void *ud)
@@ -210,11 +196,11 @@ bool waste_find(struct chunks *self, uint64_t room, chunks_rest_fn *visit, void 
     if (!self->has_waste) {
         return false;
     }
-    bool has_more = choose_files(self, &room);
+    bool has_more = choose_files(self, room);
     self->has_waste = has_more;
     HASH_EACH (const struct place_list, list, self->place_lists) {
         for (size_t at = 0; at < list->count;) {
-            if (take_row(list, &at, &room, &rest)) {
+            if (take_row(list, &at, &rest)) {
                 self->has_waste = true; /* the caller may fail */
                 visit(ud, &list->stream, &rest);
             }

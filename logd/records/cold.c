@@ -191,8 +191,9 @@ static int read_extent(struct cold *self, const struct cold_stream *of, const st
     return error;
 }
 
-/* Take the records of a block, which point into `content`. Takes `content`, too. */
-static int take_records(struct run *run, struct chunk_records *records, struct buf *content)
+/* Take the records of a block before `end`, which point into `content`. Takes `content`, too. */
+static int take_records(struct run *run, uint64_t end, struct chunk_records *records,
+                        struct buf *content)
 {
     struct chunk_batch batch;
     int more;
@@ -201,7 +202,8 @@ static int take_records(struct run *run, struct chunk_records *records, struct b
         buf_release(content);
         return ERR_NO_MEMORY;
     }
-    while ((more = chunk_batch_next(records, &batch)) == 1) {
+    while ((more = chunk_batch_next(records, &batch)) == 1 &&
+           (more = chunk_batch_cut(&batch, 0, end)) == 0 && batch.count != 0) {
         struct slice slice = {payload, batch.batch};
         run_add(run, batch.base, batch.count, batch.ts_us, &slice);
         run->has_new_blanks = run->has_new_blanks || batch.batch.size == 0;
@@ -219,7 +221,7 @@ static int read_block(struct cold *self, const struct cold_stream *of,
     struct chunk_records records;
     int error = chunks_read_block(self->chunks, place, offset, &block, &content, &records);
     if (error == 0) {
-        error = take_records(run, &records, &content);
+        error = take_records(run, UINT64_MAX, &records, &content);
     } else {
         buf_release(&content);
     }
@@ -353,16 +355,16 @@ static int cold_load(struct cold *self, const struct cold_stream *of, uint64_t o
     return is_lost && offset < of->stored_below ? ERR_AGAIN : error;
 }
 
-int cold_put(struct cold *self, uint64_t log_group, const struct chunk_block *block,
+int cold_put(struct cold *self, uint64_t log_group, const struct chunk_block *block, uint64_t end,
              struct chunk_records *records, struct buf *content)
 {
     struct run *run = MEM_NEW(struct run);
     list_init(&run->link);
     run->group = log_group;
     run->first = block->first;
-    run->end = block->first + block->records;
+    run->end = min_u64(block->first + block->records, end);
     run->used = true;
-    int error = take_records(run, records, content);
+    int error = take_records(run, end, records, content);
     if (error != 0) {
         run_free(self, run);
         return error;

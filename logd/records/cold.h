@@ -54,9 +54,10 @@ void cold_expect(struct cold *self, uint64_t log_group, uint64_t offset);
 bool cold_is_crowded(const struct cold *self);
 /* The extent to read this offset from, or NULL: chunks have it, or nobody. */
 const struct extent *cold_extent(const struct extents *extents, uint64_t offset);
-/* Keep the records of a block that was fetched from the object store, for the next cold_get. Takes
- * `content`, into which they point. Returns 0, ERR_CORRUPT or ERR_NO_MEMORY. */
-int cold_put(struct cold *self, uint64_t log_group, const struct chunk_block *block,
+/* Keep the records of a block that was fetched from the object store, for the next cold_get: those
+ * before `end`. Takes `content`, into which they point.
+ * Returns 0, ERR_CORRUPT or ERR_NO_MEMORY. */
+int cold_put(struct cold *self, uint64_t log_group, const struct chunk_block *block, uint64_t end,
              struct chunk_records *records, struct buf *content);
 
 /* The first offset from `from` on that neither the journal nor a chunk has. `end`: look no further.

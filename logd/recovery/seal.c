@@ -8,6 +8,7 @@
 #include "logd/chunk/job.h"
 #include "logd/chunk/waste.h"
 #include "logd/recovery/database.h"
+#include "logd/recovery/join.h"
 #include "logd/recovery/plan.h"
 #include "logd/recovery/survey.h"
 #include "logd/stream/body.h"
@@ -50,7 +51,8 @@ struct sealer {
     bool has_told;           /* about the error */
     bool was_full;           /* the disk, at the end of the last round */
     bool unpins;             /* this round is that of find_pins */
-    bool thins;              /* this round is that of find_waste */
+    bool thins;              /* this round is that of find_waste or find_rows */
+    struct joiner *joiner;
     struct survey *survey;
     bool is_surveyed;       /* since the last find_waste */
     uint64_t thin_after_ms; /* after an error; 0: none */
@@ -60,6 +62,7 @@ struct sealer {
 };
 
 static void on_surveyed(void *ud);
+static void on_join_due(void *ud);
 
 static void sealer_on_end(void *ud)
 {
@@ -73,6 +76,7 @@ struct sealer *sealer_new(struct logd *logd)
     struct sealer *self = OWNER_NEW(logd->owner, struct sealer);
     self->logd = logd;
     self->survey = survey_new(logd, on_surveyed, self);
+    self->joiner = joiner_new(logd, on_join_due, self);
     owner_on_end(logd->workers, sealer_on_end, self);
     return self;
 }
@@ -246,18 +250,40 @@ static void find_waste(struct sealer *self)
     }
 }
 
+/* Small chunks. */
+static void find_rows(struct sealer *self)
+{
+    struct logd *logd = self->logd;
+    self->reserve = chunks_reserve(logd->chunks);
+    self->most = PLAN_BYTES;
+    if (loop_now_ms(logd->loop) < self->thin_after_ms) {
+        joiner_note(self->joiner);
+    } else {
+        joiner_step(self->joiner, on_rest, logd);
+    }
+    self->thins = self->count != 0;
+}
+
+/* Joining and the journal take turns if both have work. */
 static void begin_round(struct sealer *self)
 {
     struct logd *logd = self->logd;
     if (self->job != NULL || logd->failed || logd->draining) {
         return;
     }
+    bool has_thinned = self->thins;
     if (self->is_surveyed) {
         find_waste(self);
+    }
+    if (self->count == 0 && !has_thinned) {
+        find_rows(self);
     }
     self->thins = self->count != 0;
     if (!self->thins && loop_now_ms(logd->loop) >= self->pause_until_ms) {
         find_in_journal(self);
+    }
+    if (self->count == 0) {
+        find_rows(self);
     }
     if (self->count != 0) {
         qsort(self->due, self->count, sizeof(*self->due), compare);
@@ -275,10 +301,16 @@ static void on_surveyed(void *ud)
     begin_round(self);
 }
 
+static void on_join_due(void *ud)
+{
+    begin_round(ud);
+}
+
 void sealer_look(struct sealer *self)
 {
     if (self->logd->options.seals) {
         survey_note(self->survey);
+        joiner_note(self->joiner);
         begin_round(self);
     }
 }
@@ -409,6 +441,9 @@ static bool read_some(struct sealer *self)
         }
         /* It is far more than was measured if an object store was set meanwhile. */
         if (self->offset >= self->end || (self->thins && job_bytes(self->job) > WASTE_KEPT_BYTES)) {
+            if (self->thins && error == 0) { /* thousands of tiny runs would slow the cache down */
+                cold_trim(self->logd->cold, stream->log_group, self->offset);
+            }
             self->is_reading = false;
             self->next++;
         }
@@ -428,7 +463,7 @@ static void end_thinning(struct sealer *self)
 {
     const struct logd *logd = self->logd;
     if (self->error != 0 && self->thin_after_ms == 0) {
-        log_warn("the space of removed records cannot be given back",
+        log_warn("chunks cannot be joined or made smaller",
                  "dir=%s/chunks error=%s reason=\"%s\" action=\"tried again\"",
                  logd->options.data_dir, err_name(self->error), err_reason(self->error));
     }

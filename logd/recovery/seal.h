@@ -8,7 +8,8 @@
  *
  * The oldest files are also due while the extents of all streams take too much memory.
  *
- * Removed records become blanks. Files with many of them are written again (chunk/waste.h).
+ * Removed records become blanks. Files with many of them are written again (chunk/waste.h), and so
+ * are small chunks that follow each other (join.h).
  *
  * If the disk is full and most of the journal is removed, copies may use half of disk_free. */
 #ifndef LOGD_RECOVERY_SEAL_H

@@ -30,6 +30,7 @@ enum step {
 struct cleaner {
     struct logd *logd;
     struct store *store;
+    struct rewriter *rewriter;
     uint64_t *deletes; /* counter */
     bool is_active;    /* some streams were not looked at yet */
     bool is_quick;     /* only streams that are deleted for good */
@@ -48,6 +49,7 @@ struct cleaner {
     struct uuid id;
     uint64_t first;            /* records below this offset may be deleted */
     struct offset_set removed; /* and these ones */
+    uint64_t shipped_end;      /* objects below this offset may be written again */
     size_t source;             /* the next of its marks to look at, which may name another stream */
     bool is_deleted;           /* the whole stream */
     bool has_found;            /* there was something to delete */
@@ -277,6 +279,11 @@ static void find_relative(struct cleaner *self)
 static void go_on(struct cleaner *self)
 {
     struct stream *stream = current(self);
+    if (stream != NULL && !self->has_more && self->step == DELETING_RECORDS && !self->is_deleted &&
+        !self->has_failed && !stream->is_restoring) {
+        rewriter_add(self->rewriter, stream, &self->id,
+                     &(struct rewrite_scope){self->first, self->shipped_end, &self->removed});
+    }
     if (stream != NULL && self->has_more) {
         list(self, on_names);
     } else if (stream != NULL && self->step == DELETING_HEADS) {
@@ -413,6 +420,8 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
      * stream. */
     first = first < stream->first_offset ? first : stream->first_offset;
     self->first = first;
+    bool is_other_history = entry_config_view(saved.config).repairs != stream->repairs;
+    self->shipped_end = is_other_history ? 0 : shipped_view(saved.shipped).end;
     chunk_object_before(&self->id, first, self->records);
     begin_deleting(self, DELETING_HEADS);
 }
@@ -541,6 +550,11 @@ void cleaner_turn(struct cleaner *self)
     }
 }
 
+bool cleaner_is_idle(const struct cleaner *self)
+{
+    return !self->is_active && self->step == IDLE;
+}
+
 void cleaner_begin(struct cleaner *self)
 {
     self->is_active = true;
@@ -566,11 +580,12 @@ static void cleaner_on_end(void *ud)
     hash64_destroy(&self->users);
 }
 
-struct cleaner *cleaner_new(struct logd *logd, struct store *store)
+struct cleaner *cleaner_new(struct logd *logd, struct store *store, struct rewriter *rewriter)
 {
     struct cleaner *self = OWNER_NEW(logd->owner, struct cleaner);
     self->logd = logd;
     self->store = store;
+    self->rewriter = rewriter;
     self->deletes = metrics_counter(logd->options.metrics, "railgun_ship_deletes_total",
                                     "Objects deleted in the object store.");
     owner_on_end(logd->workers, cleaner_on_end, self);

@@ -13,11 +13,12 @@
 #ifndef LOGD_SHIP_CLEAN_H
 #define LOGD_SHIP_CLEAN_H
 
+#include "logd/ship/rewrite.h"
 #include "logd/ship/store.h"
 
 struct cleaner;
 
-struct cleaner *cleaner_new(struct logd *logd, struct store *store);
+struct cleaner *cleaner_new(struct logd *logd, struct store *store, struct rewriter *rewriter);
 
 /* Look at all streams again. */
 void cleaner_begin(struct cleaner *self);
@@ -25,5 +26,6 @@ void cleaner_begin(struct cleaner *self);
 void cleaner_look(struct cleaner *self);
 /* Go on with it. Call it at the end of each turn. */
 void cleaner_turn(struct cleaner *self);
+bool cleaner_is_idle(const struct cleaner *self);
 
 #endif

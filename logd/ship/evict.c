@@ -141,6 +141,7 @@ static void step(struct evictor *self, const struct proof_result *result)
     if (proof_has_kept(stream, read, first, part->last)) {
         if (!is_in_file(self, ++self->next)) {
             chunks_evict(logd->chunks, &self->parts[self->file], self->next - self->file);
+            logd_start_saving(logd); /* this also looks for heads to join */
             next_file(self);
         }
     } else if (was_asked || proof_has_any(stream->ship.missing, first, part->last)) {

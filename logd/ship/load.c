@@ -42,12 +42,13 @@ struct load {
     uint64_t log_group;
     uint64_t offset;
     uint64_t mark;                       /* of the object with the offset */
+    uint64_t mark_end;                   /* its records from here on may be of another history */
     struct uuid stream;                  /* in whose folder it is */
     char after[CHUNK_OBJECT_NAME_BYTES]; /* list the names after this one */
     struct chunk_object names[LIST_MAX]; /* the objects that may have the offset */
     size_t count;
     size_t next;
-    bool is_recalled; /* the names are from an earlier list */
+    bool is_recalled; /* the names or the source are from an earlier fetch */
     struct buf head;
     struct source *source;
     struct chunk_block block; /* the first one that is fetched */
@@ -204,7 +205,8 @@ static int take_records(const struct load *self, struct span bytes)
                     : chunk_read(chunk, &block, span_make(bytes.data + at, block.bytes), &content,
                                  &records);
         if (error == 0) {
-            error = cold_put(self->loader->logd->cold, self->log_group, &block, &records, &content);
+            error = cold_put(self->loader->logd->cold, self->log_group, &block, self->mark_end,
+                             &records, &content);
         }
         (void) chunk_block_next(chunk, &block);
     }
@@ -227,11 +229,12 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
         end(self, self->block.first, self->end);
         return;
     }
-    if (self->next + 1 < self->count) { /* the records were uploaded again */
+    /* the records were uploaded again, or the object was replaced */
+    if (self->next + 1 < self->count || (error == ERR_NOT_FOUND && self->is_recalled)) {
         source_close(self->source);
         self->source = NULL;
         self->blocks = 0;
-        self->next++;
+        self->next = min_u64(self->next + 1, self->count);
         buf_reset(&self->head);
         ask_head(self);
         return;
@@ -279,9 +282,9 @@ static void ask_records(struct load *self)
         raw_bytes += block.raw_bytes;
         bytes += block.bytes;
         self->blocks++;
-        self->end = block.first + block.records;
+        self->end = min_u64(block.first + block.records, self->mark_end);
     } while (raw_bytes < PIECE_BYTES && block.number % PIECE_BLOCKS != 0 &&
-             chunk_block_next(chunk, &block));
+             self->end < self->mark_end && chunk_block_next(chunk, &block));
     chunk_object_name(&self->source->object, name);
     if (store_get(self->loader->store, name, self->block.position, bytes, on_records, self) != 0) {
         (void) fail(self, PAUSE_MS, "");
@@ -493,14 +496,16 @@ static void begin(struct load *self, struct want *want)
     }
     bool is_last = mark == &stream->shipped.marks[stream->shipped.count - 1];
     self->end = is_last ? stream->shipped.end : mark[1].from;
+    self->mark_end = self->end;
     self->mark = mark->mark;
+    self->stream = mark->stream;
+    chunk_object_before(&mark->stream, want->offset, self->after);
+    self->is_recalled = true;
     self->source = find_source(loader, mark, want->offset);
     if (self->source != NULL) {
         ask_records(self);
         return;
     }
-    self->stream = mark->stream;
-    chunk_object_before(&mark->stream, want->offset, self->after);
     self->is_recalled = recall(self);
     if (self->is_recalled) {
         ask_head(self);

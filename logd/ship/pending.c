@@ -2,11 +2,9 @@
  * oldest change over a restart. Must never count a change as stored before the store has it. */
 #include "logd/ship/pending.h"
 
-#include <fcntl.h>
-
-#include "common/base/bytes.h"
 #include "common/base/rand.h"
 #include "logd/ship/due.h"
+#include "logd/ship/moment.h"
 #include "logd/stream/body.h"
 
 /* A new series waits only for this part of the interval. The leader before it may have had changes
@@ -30,27 +28,11 @@ struct pendings {
 
 /* --- the file --- */
 
-static uint64_t read_file(const struct logd *logd)
-{
-    LOCAL_BUF(content);
-    int error = fs_read_file(logd->dir_fd, FILE_NAME, sizeof(uint64_t), &content);
-    return error == 0 && content.size == sizeof(uint64_t) ? bytes_get_u64(content.data) : 0;
-}
-
-/* Not synced, because the loop would wait, and only the reported age depends on it. */
 static void write_file(struct pendings *self)
 {
-    uint8_t bytes[sizeof(uint64_t)];
-    struct iovec part = {bytes, sizeof(bytes)};
-    bytes_put_u64(bytes, self->oldest_us);
-    int fd = fs_open_file(NULL, self->logd->dir_fd, FILE_NAME, O_WRONLY | O_CREAT);
-    if (fd < 0) {
-        return;
-    }
-    if (fs_pwritev_all(NULL, fd, &part, 1, 0) == 0) {
+    if (moment_write(self->logd->dir_fd, FILE_NAME, self->oldest_us)) {
         self->written_us = self->oldest_us;
     }
-    (void) close(fd); /* see above */
 }
 
 /* --- one stream --- */
@@ -294,7 +276,7 @@ struct pendings *pendings_new(struct logd *logd)
     struct pendings *self = OWNER_NEW(logd->owner, struct pendings);
     self->logd = logd;
     self->streams = owner_hash64(logd->owner, mem_free);
-    self->written_us = read_file(logd);
+    self->written_us = moment_read(logd->dir_fd, FILE_NAME);
     self->inherited_us = self->written_us;
     return self;
 }

@@ -82,6 +82,9 @@ static void put(struct resender *self)
     int error = pack_take(self->pack, &content, &self->object);
     uint64_t damaged = pack_damaged(self->pack);
     pack_destroy(&self->pack);
+    if (error == ERR_AGAIN) {
+        return;
+    }
     if (error == ERR_CORRUPT || error == ERR_IO) {
         pass_damage(self, damaged);
         return;

@@ -3,15 +3,27 @@
 #include "logd/ship/ship.h"
 
 #include "common/wire/store_check.h"
+#include "logd/base/clocks.h"
 #include "logd/ship/audit.h"
 #include "logd/ship/clean.h"
 #include "logd/ship/due.h"
 #include "logd/ship/evict.h"
 #include "logd/ship/leave.h"
 #include "logd/ship/load.h"
+#include "logd/ship/moment.h"
 #include "logd/ship/store.h"
 #include "logd/ship/upload.h"
 #include "logd/stream/body.h"
+
+enum {
+    /* A round that is so many intervals late waits for a few more: after a suspension, connections
+     * break and leaders change. */
+    LATE_LOOKS = 60,
+    SETTLE_LOOKS = 2,
+    CLEANINGS_AGAIN = 2, /* in one round */
+};
+
+static const char ROUND_FILE[] = "store-round";
 
 struct shipper {
     struct logd *logd;
@@ -23,21 +35,71 @@ struct shipper {
     struct leaver *leaver;
     struct auditor *auditor;
     struct cleaner *cleaner;
+    struct rewriter *rewriter;
     struct wheel_timer timer;
-    uint64_t round_ms; /* when to upload all records, also those of streams with few */
-    uint64_t began_ms; /* the last such round */
+    uint64_t round_ms;       /* when to upload all records, also those of streams with few */
+    uint64_t began_ms;       /* the last such round */
+    bool has_recalled;       /* the last round before the start */
+    unsigned cleanings_left; /* of this round; 0: it is over */
+    bool is_interrupted;     /* the store's state has changed since the cleaning began */
 };
+
+static void save_round(struct logd *logd)
+{
+    (void) moment_write(logd->dir_fd, ROUND_FILE,
+                        clocks_real_us(logd)); /* or a round comes early */
+}
+
+/* Otherwise a node that is restarted each day would never clean the store. */
+static void recall_round(struct shipper *self)
+{
+    struct logd *logd = self->logd;
+    uint64_t now_us = clocks_real_us(logd);
+    uint64_t last_us = moment_read(logd->dir_fd, ROUND_FILE);
+    self->has_recalled = true;
+    if (last_us == 0 || last_us > now_us) {
+        save_round(logd);
+        return;
+    }
+    uint64_t left_ms =
+        logd->options.ship_ms - min_u64(logd->options.ship_ms, (now_us - last_us) / 1000);
+    self->round_ms =
+        min_u64(self->round_ms, loop_now_ms(logd->loop) + left_ms + logd->options.ship_look_ms);
+}
 
 void shipper_begin_round(struct shipper *self)
 {
     self->round_ms = loop_now_ms(self->logd->loop) + self->logd->options.ship_ms;
     self->began_ms = loop_now_ms(self->logd->loop);
+    save_round(self->logd);
     cleaner_begin(self->cleaner);
+    self->cleanings_left = CLEANINGS_AGAIN;
+    self->is_interrupted = false;
     STREAM_EACH (self->logd, stream) {
         if (due_can_ship(stream)) {
             shipper_ship(self, stream);
             auditor_check(self->auditor, stream, SHIP_CHECK_NAMES);
         }
+    }
+}
+
+static void look_at_round(struct shipper *self)
+{
+    uint64_t now_ms = loop_now_ms(self->logd->loop);
+    uint64_t look_ms = self->logd->options.ship_look_ms;
+    if (!self->has_recalled) {
+        recall_round(self);
+    }
+    if (now_ms >= self->round_ms + LATE_LOOKS * look_ms) {
+        self->round_ms = now_ms + SETTLE_LOOKS * look_ms;
+    } else if (now_ms >= self->round_ms) {
+        shipper_begin_round(self);
+    } else if (self->cleanings_left != 0 && self->is_interrupted) {
+        self->cleanings_left--;
+        self->is_interrupted = false;
+        cleaner_begin(self->cleaner);
+    } else if (!shipper_is_cleaning(self)) {
+        self->cleanings_left = 0;
     }
 }
 
@@ -47,9 +109,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     struct logd *logd = self->logd;
     logd->needs_room = false;                          /* without a store */
     if (logd->ready && store_is_usable(self->store)) { /* before that, it may be an old copy */
-        if (loop_now_ms(logd->loop) >= self->round_ms) {
-            shipper_begin_round(self);
-        }
+        look_at_round(self);
         cleaner_look(self->cleaner);
         evictor_look(self->evictor);
         self->due.is_crowded = evictor_is_crowded(self->evictor);
@@ -72,6 +132,7 @@ void shipper_turn(struct shipper *self)
     leaver_turn(self->leaver);
     loader_turn(self->loader);
     cleaner_turn(self->cleaner);
+    rewriter_turn(self->rewriter);
 }
 
 struct shipper *shipper_new(struct logd *logd)
@@ -82,7 +143,8 @@ struct shipper *shipper_new(struct logd *logd)
     self->loader = loader_new(logd, self->store);
     self->evictor = evictor_new(logd, self->store);
     self->leaver = leaver_new(logd, self->store);
-    self->cleaner = cleaner_new(logd, self->store);
+    self->rewriter = rewriter_new(logd, self->store);
+    self->cleaner = cleaner_new(logd, self->store, self->rewriter);
     due_init(&self->due, logd, self->store);
     self->auditor = auditor_new(logd, self->store, &self->due);
     self->uploader = uploader_new(logd, self->store, &self->due);
@@ -106,6 +168,11 @@ void shipper_want_head(struct shipper *self, struct stream *stream)
     stream->ship.is_urgent = true;
     due_add(&self->due, stream);
     uploader_hurry(self->uploader, stream);
+}
+
+bool shipper_is_cleaning(const struct shipper *self)
+{
+    return !cleaner_is_idle(self->cleaner) || !rewriter_is_idle(self->rewriter);
 }
 
 uint64_t shipper_round_ms(const struct shipper *self)
@@ -134,6 +201,8 @@ void shipper_receive(const struct request *request)
     store_take_state(self->store, request->message->meta);
     evictor_forget(self->evictor);
     leaver_forget(self->leaver);
+    rewriter_forget(self->rewriter);
+    self->is_interrupted = true;
     auditor_forget(self->auditor);
     if (!wheel_timer_is_running(&self->timer)) {
         self->round_ms = loop_now_ms(self->logd->loop) + self->logd->options.ship_ms;

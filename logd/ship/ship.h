@@ -1,6 +1,7 @@
 /* ship: connects the parts of this module. They upload records to the object store (upload.h),
  * delete them from this disk when there is little room (evict.h), fetch them again (load.h), mend
- * what the store has lost (audit.h), and delete objects that are no longer needed (clean.h). */
+ * what the store has lost (audit.h), delete objects that are no longer needed (clean.h), and make
+ * the others smaller (rewrite.h). */
 #ifndef LOGD_SHIP_SHIP_H
 #define LOGD_SHIP_SHIP_H
 
@@ -23,6 +24,8 @@ void shipper_ship(struct shipper *self, struct stream *stream);
 void shipper_want_head(struct shipper *self, struct stream *stream);
 /* Upload all records of all streams, and delete what is not needed. It happens once a day. */
 void shipper_begin_round(struct shipper *self);
+/* Is a round still deleting or rewriting objects? */
+bool shipper_is_cleaning(const struct shipper *self);
 /* The loop's time when the last round began; 0: there was none. */
 uint64_t shipper_round_ms(const struct shipper *self);
 

@@ -6,8 +6,8 @@
  * into a new object, and then deletes the old ones. Only what is in the store decides. So it does
  * the same with the objects of other nodes, if they have left them for two days.
  *
- * A node that was restarted does not know when its last round was. So the next one begins when its
- * oldest object is a day old.
+ * A node that was restarted may not know when its last round was. So the next one begins when its
+ * oldest object is a day old, at the latest.
  *
  * Between the sweeps, it looks for lost objects once per `store.max_lag` (patrol.h). Only a damaged
  * object tells a restore that something is missing. So it stays for a week, unless the caller knows

@@ -361,7 +361,7 @@ static void upload(struct uploader *self)
     }
     pack_destroy(&self->pack);
     if (error != 0) {
-        end(self, error);
+        end(self, error != ERR_AGAIN ? error : 0);
         return;
     }
     self->object.mark = self->mark;

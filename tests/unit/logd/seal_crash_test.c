@@ -16,6 +16,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/pb.h"
 #include "logd/chunk/chunks.h"
+#include "logd/recovery/seal.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/node_lib.h"
 
@@ -166,6 +167,31 @@ static bool has_joined(void *ud)
     return chunks_files(self->node.logd->chunks) <= STREAMS;
 }
 
+static bool is_sealed(void *ud)
+{
+    const struct stream *stream = ud;
+    return stream->extents.first_offset == stream->next_offset;
+}
+
+/* With the first record of the last stream, they are enough to be joined. */
+static void add_small_chunks(struct crash *self)
+{
+    struct stream *stream = node_stream(&self->node, NODE_STREAM + STREAMS - 1);
+    for (unsigned i = 0; i < 3; i++) {
+        (void) node_publish(&self->node, stream->log_group, stream->next_offset, 1, 10);
+        self->next[STREAMS - 1] = stream->ship.upto = stream->next_offset;
+        sealer_look(self->node.logd->sealer);
+        node_run_until(&self->node, is_sealed, stream);
+    }
+}
+
+static bool has_one_small_chunk(void *ud)
+{
+    struct crash *self = ud;
+    const struct stream *stream = node_stream(&self->node, NODE_STREAM + STREAMS - 1);
+    return chunks_find(stream->logd->chunks, &stream->id, 1)->last + 1 == stream->next_offset;
+}
+
 TEST_WITHIN(no_record_is_lost_wherever_sealing_is_interrupted, 120)
 {
     static struct crash crash;
@@ -199,6 +225,8 @@ TEST_WITHIN(no_record_is_lost_wherever_sealing_is_interrupted, 120)
     }
     purge(self, 0, self->next[0]);
     node_run_until(node, has_joined, self);
+    add_small_chunks(self);
+    node_run_until(node, has_one_small_chunk, self);
     self->is_running = false;
     ck_assert_uint_gt(self->copies, 10);
     node_stop(node);
