@@ -2,6 +2,7 @@
 node of its own, and returns its figures by name."""
 import json
 import os
+import subprocess
 import time
 from collections.abc import Callable
 
@@ -73,10 +74,39 @@ def quiet_streams(settings: Settings, turns: int) -> Figures:
                 "memory after a restart, MiB": node.memory("RssAnon") / 2**20}
 
 
+def read_bytes(node: Railgun) -> int:
+    with open(f"/proc/{node.logd_pids[0]}/io", encoding="ascii") as file:
+        return int(file.readline().split()[1])
+
+
+def many_keys(settings: Settings, count: int) -> Figures:
+    with Railgun(settings, settings.programs) as node:
+        output_of([*node.ctl(), "stream", "ensure", "orders"])
+        output_of([*node.ctl(), "put", "orders", "first", "x"])
+        output_of([*node.ctl(), "get", "orders", "first"])
+        for first in range(0, count, 100_000):
+            lines = "".join(f"order.{number // 5}.{number % 5}:{number:0100}\n"
+                            for number in range(first, first + 100_000))
+            subprocess.run([*node.ctl(), "pub", "orders", "--key-delimiter", ":"], input=lines,
+                           text=True, capture_output=True, check=True)
+        node.restart()
+        node.find_daemons()
+        figures = {}
+        for name, command in (("oldest key", ["get", "orders", "first"]),
+                              ("missing key", ["read", "orders", "--key", "no", "--last-per-key"]),
+                              ("five by prefix", ["read", "orders", "--filter", "order.7777.*"])):
+            before, began = read_bytes(node), time.monotonic()
+            output_of([*node.ctl(), *command])
+            figures[f"{name}, ms"] = (time.monotonic() - began) * 1000
+            figures[f"{name}, MiB read"] = (read_bytes(node) - before) / 2**20
+        return {**figures, "memory, MiB": node.memory("RssAnon") / 2**20}
+
+
 # name: what the size counts, two sizes, and the function
 ROWS: dict[str, tuple[str, tuple[int, int], Callable[[Settings, int], Figures]]] = {
     "quiet-streams": ("turns of the journal with 1,000 quiet streams", (30, 300), quiet_streams),
     "chunk-files": ("chunk files of 8 MiB, made up", (120_000, 1_200_000), many_chunk_files),
+    "keys": ("keys in a stream, after a restart", (600_000, 6_000_000), many_keys),
 }
 
 

@@ -52,8 +52,8 @@ static const struct conf_key logd_keys[] = {
     KEY("memory.compaction", CONF_SIZE, options.compaction_bytes, "64M", 1 << 20, UINT64_C(1) << 36,
         "Memory for the keys of the stream that is being compacted. More keys need more scans."),
     KEY("memory.keys", CONF_SIZE, options.keys_bytes, "128M", MIB(1), MIB(65536),
-        "Memory for keys: 64 bytes for each record of a table, and about 40 for each key of other "
-        "streams in which a last record is looked up."),
+        "Memory for keys: 64 bytes for each record of a table. Summaries of keys take up to 3/8 of "
+        "this amount in addition."),
     KEY("memory.ids", CONF_SIZE, options.ids_bytes, "192M", MIB(1), MIB(16384),
         "Memory for message IDs of streams with deduplication; older ones go into the database "
         "and need 1.5 bytes each."),

@@ -17,6 +17,7 @@
 #include "logd/ship/leave.h"
 #include "logd/ship/ship.h"
 #include "logd/stream/body.h"
+#include "logd/keys/summaries.h"
 #include "logd/stream/table.h"
 
 enum { MISSING_STREAMS_MAX = 8, STUCK_STREAMS_MAX = 100 }; /* that a report names */
@@ -213,6 +214,7 @@ static void put_tables(const struct logd *logd, struct buf *out)
 {
     uint64_t log_group = 0;
     uint64_t count = tables_count_full(logd->tables, &log_group);
+    count += summaries_lack_room(logd, &log_group);
     if (count != 0) {
         PUT_PROBLEM(out, KEYS_FULL, WITH(number, count), WITH(log_group, log_group));
     }

@@ -36,7 +36,8 @@
 #include "logd/catalog/parking.h"
 #include "logd/stream/read_index.h"
 #include "logd/keys/compaction.h"
-#include "logd/keys/last_keys.h"
+#include "logd/keys/selection.h"
+#include "logd/keys/summaries.h"
 #include "logd/stream/read_rate.h"
 #include "logd/stream/ends.h"
 #include "logd/readers/readers.h"
@@ -688,7 +689,7 @@ static struct logd *logd_new(const struct logd_options *options)
     self->readers = readers_new(self);
     self->read_index = read_index_new(self);
     self->read_rate = read_rate_new(self);
-    self->last_keys = last_keys_pool_new(self);
+    self->selections = selections_new(self);
     self->tables = tables_new(self);
     self->single_reads = single_reads_new(self);
     self->parking = parking_new(self);
@@ -725,6 +726,7 @@ int logd_open(const struct logd_options *options, struct logd **ret_logd)
         return error;
     }
     self->recovered = true;
+    summaries_open(self);
     self->rereader = rereader_new(self);
     release_note(self->release);
     metrics_source(options->metrics, put_metrics, self);

@@ -88,7 +88,7 @@ $(B)/tests/sim/plan/plan: $(call objects,tests/sim/plan) $(call archive,raftd) $
 $(B)/tests/fuzz/jetstream_fuzz $(B)/fuzz/jetstream_fuzz: $(call archive,frontd)
 $(B)/tests/fuzz/matcher_fuzz $(B)/fuzz/matcher_fuzz: $(call archive,routerd)
 $(B)/tests/fuzz/store_fuzz $(B)/fuzz/store_fuzz: $(call archive,tierd)
-$(foreach t,copied_group txn,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call archive,logd)
+$(foreach t,copied_group summary txn,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call archive,logd)
 $(foreach t,raft raft_packet,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call objects,examples/raft)
 $(B)/tests/fuzz/kafka_login_fuzz $(B)/fuzz/kafka_login_fuzz: $(B)/copier/kafka/login.o
 $(B)/tests/fuzz/kafka_login_fuzz $(B)/fuzz/kafka_login_fuzz: LIBS += -lrdkafka

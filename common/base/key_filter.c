@@ -4,6 +4,7 @@
  * never allocate while it matches. */
 #include "common/base/key_filter.h"
 
+#include "common/base/buf.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
@@ -39,6 +40,7 @@ struct lane {
 };
 
 struct key_filter {
+    struct buf text;
     size_t count;
     struct lane lanes[LANES_MAX];
     uint64_t factor; /* random and odd: it chooses the buckets */
@@ -166,6 +168,7 @@ struct key_filter *key_filter_new(struct span text)
         return NULL;
     }
     struct key_filter *self = MEM_NEW(struct key_filter);
+    buf_append(&self->text, text);
     self->factor = entropy_u64() | 1;
     for (size_t at = 0; at <= text.size;) {
         matcher_add(self, str_trim(part_take(text, ',', &at)));
@@ -182,7 +185,15 @@ void key_filter_destroy(struct key_filter **self)
             mem_free(literal);
         }
     }
+    if (*self != NULL) {
+        buf_release(&(*self)->text);
+    }
     MEM_FREE(*self);
+}
+
+struct span key_filter_text(const struct key_filter *self)
+{
+    return self != NULL ? buf_span(&self->text) : span_of("");
 }
 
 static inline __attribute__((always_inline)) bool lanes_match(const struct key_filter *self,

@@ -23,6 +23,8 @@ const char *key_filter_check(struct span text);
 /* The text must be valid; it is copied. If it is empty, the result is NULL: no filter. */
 struct key_filter *key_filter_new(struct span text);
 void key_filter_destroy(struct key_filter **self);
+/* Borrowed; empty for NULL. */
+struct span key_filter_text(const struct key_filter *self);
 
 /* NULL matches every key. Each byte of the key is looked at once, whatever the matchers are. */
 bool key_filter_matches(const struct key_filter *self, struct span key);

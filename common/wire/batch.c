@@ -390,6 +390,7 @@ static __attribute__((noinline)) void record_measure(struct span raw, struct bat
         } else if (field.type == PB_BYTES &&
                    (field.number == RECORD__PAYLOAD || field.number == RECORD__KEY)) {
             content += field.bytes.size;
+            sum->has_keys |= field.number == RECORD__KEY;
         }
     }
     sum->size += min_u64(max_u64(content, raw.size > frame ? raw.size - frame : 1), most);

@@ -72,6 +72,7 @@ struct batch_measure {
     uint64_t size;
     uint64_t event_ms; /* the highest one */
     bool has_untimed;  /* a record has no event_ms */
+    bool has_keys;
 };
 /* All that a stream must know of a checked batch to append it. */
 struct batch_measure batch_measure(struct span batch);

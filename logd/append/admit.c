@@ -4,7 +4,7 @@
 #include "logd/append/private.h"
 
 #include "logd/stream/body.h"
-#include "logd/keys/last_keys.h"
+#include "logd/keys/key_search.h"
 #include "logd/stream/single_read.h"
 #include "logd/stream/table.h"
 
@@ -105,25 +105,19 @@ static int find_in_table(struct stream *stream, struct key_record *newest,
 static int find_in_stream(struct stream *stream, struct span key, bool needs_kind,
                           struct key_record *newest, struct range *ret_damaged)
 {
-    const struct key_table *table;
     struct stream_page page;
     struct batch_record record;
-    int error = last_keys_get(stream, key, &table);
-    uint64_t offset = error == 0 ? key_table_get(table, key) : 0;
-    if (error == 0 && last_keys_find_damage(stream, offset, ret_damaged)) {
-        return ERR_CORRUPT;
-    }
-    newest->offset = offset >= stream->first_offset ? offset : 0;
+    int error = key_search_newest(stream, key, 0, &newest->offset, ret_damaged);
     if (newest->offset == 0 || !needs_kind) {
         return error;
     }
-    error = single_read(stream, offset, &page, &ret_damaged->last);
+    error = single_read(stream, newest->offset, &page, &ret_damaged->last);
     if (error == 0) {
         struct span rest = page.batch.bytes;
         newest->is_tombstone = batch_next(&rest, &record) == 1 && record.is_null;
         stream_page_release(&page);
     }
-    ret_damaged->first = offset;
+    ret_damaged->first = newest->offset;
     return error == ERR_AGAIN ? ERR_OVERLOADED : error;
 }
 
@@ -147,6 +141,8 @@ static int check_key(struct publish *publish, struct span key, uint64_t expected
         refusal->detail = "a damaged record may have this key";
         refusal->range_first = damaged.first;
         refusal->range_last = damaged.last;
+    } else if (error == ERR_QUOTA && !stream->spec.table) {
+        refusal->detail = KEYS_LACK_ROOM;
     }
     if (error != 0 || expected == newest.offset || (expected == 0 && newest.is_tombstone)) {
         return error;

@@ -55,7 +55,7 @@ struct logd_options {
     uint64_t cold_bytes;
     uint64_t db_cache_bytes;
     uint64_t ids_bytes;         /* message IDs in memory, of all streams */
-    uint64_t keys_bytes;        /* tables with the last record of each key, of all streams */
+    uint64_t keys_bytes;        /* indexes of tables, and summaries of keys */
     uint64_t waiting_bytes_max; /* bytes of publishes that wait for space in the journal */
     uint64_t waiting_max;
     uint64_t parked_max; /* requests that wait for the catalogue */
@@ -186,7 +186,8 @@ struct logd {
     struct readers *readers;
     struct list end_watchers; /* see stream/ends.h */
     struct read_index *read_index;
-    struct last_keys_pool *last_keys;
+    struct summaries_pool *summaries;
+    struct selections *selections;
     struct tables *tables;
     struct single_reads *single_reads;
     struct read_rate *read_rate;

@@ -8,6 +8,7 @@
 #include "logd/cluster/neighbours.h"
 #include "logd/cluster/piece.h"
 #include "logd/ids/copy.h"
+#include "logd/keys/summaries.h"
 #include "logd/stream/body.h"
 #include "logd/stream/snapshot_part.h"
 
@@ -61,6 +62,8 @@ struct fetch {
     struct ids_place_view ids; /* the next IDs to copy */
     uint64_t closed_us;        /* time of the last replica_copy_end */
     int error;                 /* the copy has failed, and must be ended */
+    uint64_t summary_from;     /* summaries of keys are copied before the IDs */
+    uint64_t summaries_end;
     uint64_t open_bytes;
     uint64_t bytes;
 };
@@ -141,6 +144,7 @@ static void on_piece(void *ud, enum bus_outcome outcome, const struct bus_messag
     struct log_fetch_ok_view ok = log_fetch_ok_view(reply->meta);
     if (self->other == 0) {
         self->may_wait = ok.may_wait;
+        self->summaries_end = ok.summaries_end;
     }
     count_bytes(self, reply);
     self->piece = slice_ref(&reply->body);
@@ -189,6 +193,18 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
         return;
     }
     self->error = filler_add(self->fetcher->filler, &self->fill, self->log_group, &reply->body);
+}
+
+static void on_summary(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct fetch *self = ud;
+    self->request = 0;
+    if (outcome != BUS_OK || reply->status != 0 || self->stream->replica == NULL) {
+        self->summary_from = UINT64_MAX; /* searches make them again */
+        return;
+    }
+    count_bytes(self, reply);
+    self->summary_from = summaries_unpack(self->stream, self->summary_from, reply->body.bytes);
 }
 
 static int take_ids(struct fetch *self, const struct bus_message *reply)
@@ -257,12 +273,17 @@ static int fetch_ask(struct fetch *self, const struct stream *stream)
     LOCAL_BUF(meta);
     VIEW_WRITE(&meta, log_fetch, WITH(after, self->last), WITH(lacks, self->lacks),
                WITH(skip_lost, self->skips_lost && self->other == 0));
-    if (wants_ids) {
+    bus_done_fn *take = on_piece;
+    if (wants_ids && self->summary_from < self->summaries_end) {
+        pb_append_varint(&meta, LOG_FETCH__SUMMARY_FROM, self->summary_from);
+        take = on_summary;
+    } else if (wants_ids) {
         ids_place_append(&self->ids, LOG_FETCH__IDS, &meta);
+        take = on_ids;
     } else if (self->records != 0) {
         pb_append_varint(&meta, LOG_FETCH__RECORDS, self->records);
+        take = on_records;
     }
-    bus_done_fn *take = wants_ids ? on_ids : self->records != 0 ? on_records : on_piece;
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_FETCH,
                                .subject = self->log_group,
                                .meta = buf_span(&meta)};
@@ -381,6 +402,7 @@ static int fetch_step(struct fetch *self)
     }
     if (!self->has_begun) {
         self->has_begun = true;
+        self->summary_from = stream->next_offset;
         self->last = replica_copy_begin(stream->replica, stream->applied_index);
         self->error = ids_copy_drop(stream->logd->ids, self->log_group);
         log_info("a replica of a stream copies entries", "log_group=%" PRIu64 " after=%" PRIu64,
@@ -446,6 +468,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
                      error == ERR_ALREADY ? "none" : err_name(error));
             /* IDs that were not loaded; after an error, the daemon ends */
             (void) ids_copy_drop(self->logd->ids, fetch->log_group);
+            summaries_end_copy(fetch->stream);
             fetch->stream->holds--;
             fetch_end(fetch);
         }
@@ -552,8 +575,10 @@ static int read_piece(struct stream *stream, const struct log_fetch_view *ask, s
     bool is_last = false;
     bool may_wait = copy_may_wait(stream);
     uint64_t damaged = 0;
-    int error;
-    if (ask->records != 0) {
+    int error = 0;
+    if (ask->summary_from != 0) {
+        summaries_pack(stream, ask->summary_from, out);
+    } else if (ask->records != 0) {
         error = ask->no_heads ? piece_find_evicted(stream, ask->records, &damaged)
                               : piece_read_heads(stream, ask->records, PIECE_BYTES, out);
         if (error == 0 && out->size != 0) {
@@ -581,7 +606,8 @@ static int read_piece(struct stream *stream, const struct log_fetch_view *ask, s
     stream->sent_bytes += out->size;
     VIEW_WRITE(meta, log_fetch_ok, WITH(may_wait, may_wait), WITH(last, is_last),
                WITH(stream_id, uuid_span(&stream->id)), WITH(first_offset, stream->first_offset),
-               WITH(next_offset, stream->next_offset), .table = stream->spec.table);
+               WITH(next_offset, stream->next_offset), .table = stream->spec.table,
+               .summaries_end = summaries_end(stream));
     return error;
 }
 

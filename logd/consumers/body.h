@@ -271,7 +271,8 @@ uint64_t groups_dying_first(const struct hosted *hosted);
 
 /* In deliver.c: read messages of a group, from `first` to at most `last`. Returns 0, ERR_CORRUPT or
  * ERR_REMOVED as stream_scan, ERR_NOT_FOUND if `first` was replayed and is gone (it is settled
- * now), or another error if it cannot be read now. */
+ * now), or another error if it cannot be read now. New records that are known not to match the
+ * filter may count as removed. */
 int groups_read(struct groups *self, struct hosted *hosted, uint64_t first, uint64_t last,
                 uint64_t bytes_max, struct stream_page *ret_read, uint64_t *ret_corrupt_last);
 /* Make the position of a group exact, which lags while it sleeps (agenda.h). */

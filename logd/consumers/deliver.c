@@ -4,6 +4,7 @@
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/body.h"
 #include "logd/group/removed.h"
+#include "logd/keys/selection.h"
 #include "logd/stream/read_rate.h"
 #include "logd/stream/removal.h"
 #include "logd/stream/retention.h"
@@ -221,9 +222,32 @@ static int read_page(struct groups *self, struct hosted *hosted, bool is_whole, 
     return error != 0 ? ERR_AGAIN : 0;
 }
 
+/* Do the summaries show that new records from `first` on do not match the filter? Then *last is the
+ * last of these. Otherwise it may be lowered, so that little else is read. */
+static bool is_unwanted(struct stream *stream, struct group *group, uint64_t first, uint64_t *last)
+{
+    const struct selection *chosen;
+    uint64_t end = stream_stable_offset(stream);
+    uint64_t corrupt_last;
+    struct key_query query = {.filter = group_replicated(group)->filter};
+    if (query.filter == NULL || !selection_can_help(stream) || first < group_cursor(group) ||
+        first >= end || removal_kept(stream, first, first + 1) == 0 ||
+        selection_get(stream, &query, first, &chosen, &corrupt_last) != 0) {
+        return false;
+    }
+    uint64_t next = selection_next(chosen, first);
+    bool is_far = next == chosen->end || next - first > chosen->near;
+    *last = is_far ? min_u64(next, end) - 1 : min_u64(*last, selection_read_end(chosen, next) - 1);
+    return is_far;
+}
+
 int groups_read(struct groups *self, struct hosted *hosted, uint64_t first, uint64_t last,
                 uint64_t bytes_max, struct stream_page *ret_read, uint64_t *ret_corrupt_last)
 {
+    if (is_unwanted(self->stream, hosted->group, first, &last)) {
+        *ret_corrupt_last = last;
+        return ERR_REMOVED;
+    }
     return read_page(self, hosted, false, first, last, bytes_max, ret_read, ret_corrupt_last);
 }
 

@@ -55,8 +55,13 @@ static uint64_t match_from(struct groups *self, struct hosted *hosted, uint64_t 
     for (unsigned i = 0; i < LOOK_AHEAD_PAGES && !is_found && at < end; i++) {
         struct stream_page read = {0};
         uint64_t corrupt_last;
-        if (groups_read(self, hosted, at, end - 1, GROUP_PAGE_BYTES_MAX, &read, &corrupt_last) !=
-            0) {
+        int error =
+            groups_read(self, hosted, at, end - 1, GROUP_PAGE_BYTES_MAX, &read, &corrupt_last);
+        if (error == ERR_REMOVED) {
+            at = corrupt_last + 1;
+            continue;
+        }
+        if (error != 0) {
             break;
         }
         struct page_walk walk = page_walk_begin(&read);

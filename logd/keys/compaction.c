@@ -115,7 +115,7 @@ static bool take_record(void *ud, const struct page_walk *walk)
         ring_add(self, value - 1, walk->offset, expires);
     }
     self->visit.work += RECORD_WORK;
-    return key_table_put(self->keys, walk->key, value, 0);
+    return key_table_put(self->keys, walk->key, value);
 }
 
 /* --- what earlier passes have done --- */

@@ -58,13 +58,10 @@ static struct slot *part_find(const struct part *self, const struct slot *wanted
     return &self->slots[at];
 }
 
-/* Move the keys whose records are still there into new slots, with room for half as many more. */
-static bool part_rebuild(struct key_table *table, struct part *self, uint64_t first_offset)
+/* Move the keys into new slots, with room for half as many more. */
+static bool part_rebuild(struct key_table *table, struct part *self)
 {
-    struct part next = {0};
-    for (uint32_t i = 0; i < self->capacity; i++) {
-        next.count += self->slots[i].offset >= first_offset;
-    }
+    struct part next = {.count = self->count};
     next.capacity = SLOTS_MIN + next.count / 4 * 7 + next.count % 4 * 2;
     next.slots = mem_try_new_array(next.capacity, sizeof(struct slot));
     if (next.slots == NULL) {
@@ -72,7 +69,7 @@ static bool part_rebuild(struct key_table *table, struct part *self, uint64_t fi
     }
     memset(next.slots, 0, next.capacity * sizeof(struct slot));
     for (uint32_t i = 0; i < self->capacity; i++) {
-        if (self->slots[i].offset >= first_offset) {
+        if (self->slots[i].offset != 0) {
             *part_find(&next, &self->slots[i]) = self->slots[i];
         }
     }
@@ -83,12 +80,12 @@ static bool part_rebuild(struct key_table *table, struct part *self, uint64_t fi
     return true;
 }
 
-bool key_table_put(struct key_table *self, struct span key, uint64_t offset, uint64_t first_offset)
+bool key_table_put(struct key_table *self, struct span key, uint64_t offset)
 {
     struct slot wanted = slot_of(self, key, offset);
     struct part *part = &self->parts[wanted.hash[0] % PARTS];
     bool is_full = ((uint64_t) part->count + 1) * 7 > (uint64_t) part->capacity * 6;
-    if (is_full && !part_rebuild(self, part, first_offset > 0 ? first_offset : 1)) {
+    if (is_full && !part_rebuild(self, part)) {
         return false;
     }
     struct slot *slot = part_find(part, &wanted);
@@ -104,18 +101,6 @@ uint64_t key_table_get(const struct key_table *self, struct span key)
     struct slot wanted = slot_of(self, key, 0);
     const struct part *part = &self->parts[wanted.hash[0] % PARTS];
     return part->capacity != 0 ? part_find(part, &wanted)->offset : 0;
-}
-
-uint64_t key_table_lowest(const struct key_table *self, uint64_t from)
-{
-    uint64_t lowest = UINT64_MAX;
-    for (const struct part *part = self->parts; part < self->parts + PARTS; part++) {
-        for (uint32_t i = 0; i < part->capacity; i++) {
-            uint64_t offset = part->slots[i].offset;
-            lowest = offset >= from && offset != 0 && offset < lowest ? offset : lowest;
-        }
-    }
-    return lowest;
 }
 
 uint64_t key_table_bytes(const struct key_table *self)

@@ -7,7 +7,7 @@
 #include "logd/stream/body.h"
 #include "logd/stream/ends.h"
 #include "logd/stream/read_index.h"
-#include "logd/keys/last_keys.h"
+#include "logd/keys/key_search.h"
 #include "logd/stream/read_rate.h"
 #include "logd/readers/search.h"
 #include "logd/readers/unsent.h"
@@ -21,7 +21,7 @@ enum {
     READ_BYTES_MAX = 4 << 20,
     READ_WAIT_MS_MAX = 60000,
     STORE_WAIT_MS = 5000, /* for the object store */
-    KEYS_WAIT_MS = 1000,  /* for the table of last records */
+    KEYS_WAIT_MS = 1000,  /* for keys that are being collected */
     TURN_READS = 256,     /* of one queue */
     WATCH_BUCKETS = 8192,
     PICK_KEPT_BYTES = 2 << 20,
@@ -48,7 +48,7 @@ struct reader {
     bool may_wait;        /* at the end of the stream */
     bool has_waited;      /* for new records */
     bool waits_for_store; /* for an older record: see read_rate_read and stream_read */
-    bool waits_for_keys;  /* see last_keys_get */
+    bool waits_for_keys;  /* see key_search_newest */
     struct search search;
     struct wheel_timer timer;
 };
@@ -234,7 +234,7 @@ static bool read_answer(struct reader *reader)
     }
     struct answer_error answer = {.error = error};
     if (error == ERR_QUOTA) {
-        answer.detail = TABLE_IS_TOO_LARGE;
+        answer.detail = stream->spec.table ? TABLE_IS_TOO_LARGE : KEYS_LACK_ROOM;
     }
     if (error == ERR_OUT_OF_RANGE) {
         answer.first_offset = stream->first_offset;
@@ -361,7 +361,7 @@ void readers_wake_watchers(struct stream *stream, uint64_t offset)
 void readers_wake(struct stream *stream)
 {
     struct list waiting;
-    last_keys_turn(stream);
+    key_search_turn(stream);
     list_take_all(&waiting, &stream->readers);
     LIST_EACH (struct reader, reader, &waiting, link) {
         bool has_records = reader->offset < search_end(&reader->search, stream);
@@ -381,7 +381,6 @@ void readers_refuse(struct stream *stream, int error)
     ends_note(stream);
     read_index_refuse(stream, error);
     readers_wake_watchers(stream, stream->next_offset);
-    last_keys_drop(stream);
     LIST_EACH (struct reader, reader, &stream->readers, link) {
         answer_status(stream->logd, reader->ticket, error);
         reader_free(reader);
@@ -393,7 +392,6 @@ void readers_forget(struct stream *stream)
     ends_note(stream);
     read_index_refuse(stream, 0);
     readers_wake_watchers(stream, stream->next_offset);
-    last_keys_drop(stream);
     LIST_EACH (struct reader, reader, &stream->readers, link) {
         reader_free(reader);
     }

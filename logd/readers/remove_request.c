@@ -66,19 +66,17 @@ static int scan(struct remove_request *self, struct stream *stream, uint64_t end
     struct pick pick = {0};
     uint64_t damaged_last = 0;
     self->search.scanned = 0;
+    self->search.found = &self->found;
+    self->search.before = end;
     int error = search_run(&self->search, stream, &self->at, STEP_RECORDS, STEP_BYTES, &pick,
                            &damaged_last);
-    struct hot_runs runs = pick_runs(&pick);
-    for (struct hot_range run; pick.page.count != 0 && hot_runs_next(&runs, &run);) {
-        offset_set_add(&self->found, run.first, min_u64(run.last, end - 1));
-    }
     pick_release(&pick);
     self->steps += error == 0;
-    if (error == ERR_CORRUPT && self->at < end) {
+    if (error == ERR_CORRUPT) {
         refusal->range_first = self->at;
         refusal->range_last = damaged_last;
     }
-    return error == ERR_CORRUPT && self->at >= end ? 0 : error;
+    return error;
 }
 
 /* Choose the records before `end` that take about one step. */
@@ -223,9 +221,10 @@ static const char *request_read(struct remove_request *self, const struct remove
     } else if (ask->resume.size != 0) {
         return "resume: not from an answer";
     }
-    return search_init(
-        &self->search,
-        &(struct read_view){.key = ask->key, .filter = ask->filter, .uncommitted = true});
+    return search_init(&self->search, &(struct read_view){.key = ask->key,
+                                                          .filter = ask->filter,
+                                                          .uncommitted = true,
+                                                          .count_matches = ask->ranges.count == 0});
 }
 
 void remove_request_handle(const struct request *request)

@@ -3,7 +3,8 @@
 #include "logd/readers/search.h"
 
 #include "logd/stream/body.h"
-#include "logd/keys/last_keys.h"
+#include "logd/keys/key_search.h"
+#include "logd/keys/selection.h"
 #include "logd/stream/read_rate.h"
 #include "logd/readers/peaks.h"
 #include "logd/stream/single_read.h"
@@ -14,7 +15,8 @@ enum {
     STEP_BYTES = 1 << 20,
     SINGLE_BYTES = 1 << 10,       /* a record that is read alone counts so much more */
     UNPACED_BYTES_MAX = 16 << 10, /* of such a record */
-    SMALL_TABLE_BYTES = 2 << 20,  /* is read faster than SCAN_BYTES of records */
+    JUMP_BYTES = 32 << 10,        /* a read after a jump counts so much more */
+    COUNT_BYTES = 16,             /* a record that is counted without reading it */
 };
 
 /* Does the filter match only the key with the same text? */
@@ -76,8 +78,8 @@ bool search_is_spent(const struct search *self)
 struct scan {
     struct search *search;
     struct stream *stream;
-    const struct key_table *table; /* NULL: without last_per_key, or with an index */
-    const struct key_index *index; /* NULL: the stream has none */
+    const struct selection *chosen; /* NULL: all records */
+    const struct key_index *index;  /* NULL: the stream has none */
     uint64_t offset;
     uint64_t end; /* no record from here on is wanted */
     uint32_t records_max;
@@ -86,9 +88,6 @@ struct scan {
 
 static uint64_t newest_of(const struct scan *self, struct span key)
 {
-    if (self->index == NULL) {
-        return key_table_get(self->table, key);
-    }
     /* A count tells what a group will get, and that includes overdue records. */
     const struct key_record *record =
         (self->search->only_counts ? key_index_newest
@@ -99,14 +98,23 @@ static uint64_t newest_of(const struct scan *self, struct span key)
 static bool is_wanted(const struct scan *self, const struct page_walk *record)
 {
     const struct search *search = self->search;
-    return (search->key.size == 0 || span_equal(record->key, buf_span(&search->key))) &&
+    return (self->chosen == NULL || selection_has(self->chosen, record->offset)) &&
+           (search->key.size == 0 || span_equal(record->key, buf_span(&search->key))) &&
            key_filter_matches(search->filter, record->key) &&
-           (!search->last_per_key || newest_of(self, record->key) == record->offset);
+           (!search->last_per_key || self->index == NULL ||
+            newest_of(self, record->key) == record->offset);
 }
 
-static void count_match(struct search *self, uint64_t offset)
+/* Count the record, and move past it. Returns false if that is enough. */
+static bool count_match(struct scan *self, uint64_t offset)
 {
-    self->first_match = self->matches++ == 0 ? offset : self->first_match;
+    struct search *search = self->search;
+    search->first_match = search->matches++ == 0 ? offset : search->first_match;
+    self->offset = offset + 1;
+    if (search->found != NULL) {
+        offset_set_add(search->found, offset, offset);
+    }
+    return search->found == NULL || --self->records_max != 0;
 }
 
 /* Returns false if the pick is full. */
@@ -117,7 +125,9 @@ static bool scan_page(struct scan *self, const struct stream_page *page, struct 
             continue;
         }
         if (self->search->only_counts) {
-            count_match(self->search, walk.offset);
+            if (!count_match(self, walk.offset)) {
+                return false;
+            }
             continue;
         }
         self->offset = walk.offset;
@@ -134,23 +144,70 @@ static bool scan_page(struct scan *self, const struct stream_page *page, struct 
     return true;
 }
 
+/* Let the summaries choose among the records from the offset on. */
+static int scan_select(struct scan *self, uint64_t *ret_corrupt_last)
+{
+    struct search *search = self->search;
+    bool needs_last = search->last_per_key && self->index == NULL;
+    uint32_t wanted = search->scanned == 0 && !search->only_counts ? self->records_max : UINT32_MAX;
+    struct key_query query = {buf_span(&search->key), search->filter, needs_last ? wanted : 0, true,
+                              0};
+    if (search->last_per_key && search->key.size != 0) {
+        query = (struct key_query){0}; /* scan_narrow has left one record */
+    }
+    int error = selection_get(self->stream, &query, self->offset, &self->chosen, ret_corrupt_last);
+    search->scanned += query.work;
+    return error;
+}
+
+/* Count the chosen record at the offset without reading it. Returns false if that is enough. */
+static bool count_chosen(struct scan *self)
+{
+    uint64_t offset = self->offset++;
+    self->search->scanned += COUNT_BYTES;
+    if (self->search->last_per_key && self->index != NULL) {
+        const struct key_record *record = key_index_at(self->index, offset);
+        if (record == NULL || record->offset != offset || !record->is_newest) {
+            return true;
+        }
+    }
+    return count_match(self, offset);
+}
+
 static int scan_pages(struct scan *self, struct pick *pick, uint64_t *ret_corrupt_last)
 {
+    struct search *search = self->search;
     const struct offset_set *hidden = removal_hidden(self->stream);
-    for (bool goes_on = true;;) {
+    for (bool goes_on = true;; goes_on = goes_on && !search_is_spent(search)) {
         struct stream_page page;
         self->offset = min_u64(offset_set_skip(hidden, self->offset), self->end);
         if (!goes_on || self->offset == self->end) {
             return 0;
         }
-        uint32_t records = (uint32_t) min_u64(self->end - self->offset, UINT32_MAX);
-        int error = read_rate_scan(self->stream, self->offset, records, STEP_BYTES, &page,
-                                   ret_corrupt_last);
+        bool has =
+            self->chosen != NULL && !self->chosen->is_all && self->offset < self->chosen->end;
+        int error = has ? 0 : scan_select(self, ret_corrupt_last);
         if (error != 0) {
             return error;
         }
-        self->search->scanned += page.batch.bytes.size;
-        goes_on = scan_page(self, &page, pick) && !search_is_spent(self->search);
+        uint64_t from = self->offset;
+        self->offset = selection_next(self->chosen, from);
+        if (self->offset >= min_u64(self->chosen->end, self->end)) {
+            continue;
+        }
+        if (search->only_counts && self->chosen->is_exact) {
+            goes_on = count_chosen(self);
+            continue;
+        }
+        uint64_t end = min_u64(selection_read_end(self->chosen, self->offset), self->end);
+        error = read_rate_scan(self->stream, self->offset,
+                               (uint32_t) min_u64(end - self->offset, UINT32_MAX), STEP_BYTES,
+                               &page, ret_corrupt_last);
+        if (error != 0) {
+            return error;
+        }
+        search->scanned += page.batch.bytes.size + (self->offset != from ? JUMP_BYTES : 0);
+        goes_on = scan_page(self, &page, pick);
         stream_page_release(&page);
     }
 }
@@ -173,13 +230,14 @@ static int scan_index(struct scan *self, struct pick *pick, uint64_t *ret_corrup
     const struct key_record *record =
         key.size != 0 ? key_index_from(self->index, table_hash(self->stream, key), self->offset)
                       : key_index_at(self->index, self->offset);
-    for (bool goes_on = true; record != NULL;
+    for (bool goes_on = true; record != NULL && record->offset < self->end;
          record = (key.size != 0 ? key_index_newer : key_index_next)(self->index, record)) {
         struct stream_page page;
         self->offset = record->offset;
         if (search->only_counts) {
-            if (record->is_newest || !search->last_per_key) {
-                count_match(search, record->offset);
+            if ((record->is_newest || !search->last_per_key) &&
+                !count_match(self, record->offset)) {
+                return 0;
             }
             continue;
         }
@@ -204,35 +262,32 @@ static int scan_index(struct scan *self, struct pick *pick, uint64_t *ret_corrup
     return 0;
 }
 
-/* Let the table tell which records need no scan. Returns 0, or ERR_CORRUPT with the range. */
+/* Leave only the key's newest record to scan. Errors as key_search_newest. */
 static int scan_narrow(struct scan *self, uint64_t *ret_corrupt_last)
 {
     struct span key = buf_span(&self->search->key);
     struct range damaged = {0};
-    uint64_t next = self->offset;
-    if (key.size != 0) {
-        uint64_t newest = newest_of(self, key);
-        if ((self->index != NULL ? table_find_damage : last_keys_find_damage)(
-                self->stream, max_u64(newest, self->offset), &damaged)) {
-            self->offset = damaged.first; /* a newer record may be there */
-            *ret_corrupt_last = damaged.last;
-            return ERR_CORRUPT;
-        }
-        next = newest >= self->offset ? newest : self->end;
-        self->end = min_u64(next + 1, self->end);
-    } else if (self->table != NULL && key_table_bytes(self->table) <= SMALL_TABLE_BYTES) {
-        next = min_u64(key_table_lowest(self->table, self->offset), self->end);
-        bool has_damage = last_keys_find_damage(self->stream, self->offset, &damaged);
-        next = has_damage ? min_u64(next, damaged.first) : next;
+    uint64_t newest = self->index != NULL ? newest_of(self, key) : 0;
+    int error = 0;
+    if (self->index == NULL) {
+        error = key_search_newest(self->stream, key, self->offset, &newest, &damaged);
+    } else if (table_find_damage(self->stream, max_u64(newest, self->offset), &damaged)) {
+        error = ERR_CORRUPT;
     }
-    self->offset = next;
-    return 0;
+    if (error == ERR_CORRUPT) {
+        self->offset = damaged.first; /* a newer record may be there */
+        *ret_corrupt_last = damaged.last;
+    } else if (error == 0) {
+        self->offset = newest >= self->offset ? newest : self->end;
+        self->end = min_u64(self->offset + 1, self->end);
+    }
+    return error;
 }
 
 int search_run(struct search *self, struct stream *stream, uint64_t *offset, uint32_t records_max,
                uint64_t bytes_max, struct pick *pick, uint64_t *ret_corrupt_last)
 {
-    uint64_t end = search_end(self, stream);
+    uint64_t end = min_u64(search_end(self, stream), self->before != 0 ? self->before : UINT64_MAX);
     struct scan scan = {self, stream, NULL, NULL, *offset, end, records_max, bytes_max};
     if (*offset < stream->first_offset || *offset >= end) {
         return ERR_OUT_OF_RANGE;
@@ -240,13 +295,11 @@ int search_run(struct search *self, struct stream *stream, uint64_t *offset, uin
     if (self->is_by_time) {
         return peaks_search(stream, self->wanted_ms, offset, end, pick, ret_corrupt_last);
     }
-    int error = stream->spec.table   ? table_get(stream, &scan.index)
-                : self->last_per_key ? last_keys_get(stream, buf_span(&self->key), &scan.table)
-                                     : 0;
+    int error = stream->spec.table ? table_get(stream, &scan.index) : 0;
     if (error == ERR_QUOTA && !self->last_per_key) {
         error = 0; /* so the records of a table that is too large can still be removed */
     }
-    if (error == 0 && self->last_per_key) {
+    if (error == 0 && self->last_per_key && self->key.size != 0) {
         error = scan_narrow(&scan, ret_corrupt_last);
     }
     uint64_t begin = scan.offset;
@@ -257,6 +310,8 @@ int search_run(struct search *self, struct stream *stream, uint64_t *offset, uin
         begin = offset_set_skip(removal_hidden(stream), begin);
         error = scan_pages(&scan, pick, ret_corrupt_last);
         *stream->logd->count.scanned += scan.offset - min_u64(begin, scan.offset);
+        bool has_found = pick->page.count != 0 || self->matches != 0;
+        begin = error == ERR_CORRUPT && self->last_per_key && !has_found ? scan.offset : begin;
     }
     if (error != 0 && scan.offset == begin) {
         /* After ERR_AGAIN the key may have a newer record, and this one may be removed. */

@@ -17,7 +17,9 @@ struct search {
     uint64_t wanted_ms; /* as in peaks_search */
     uint64_t matches;   /* with only_counts; the pick stays empty */
     uint64_t first_match;
-    uint64_t scanned; /* bytes, in all calls */
+    struct offset_set *found; /* NULL, or it gets the counted offsets: records_max in a call */
+    uint64_t before;          /* not 0: the stream ends here at the latest */
+    uint64_t scanned;         /* bytes, in all calls */
 };
 
 /* Read the fields of a Read. Returns NULL, or what is wrong with them. */
@@ -32,7 +34,7 @@ bool search_is_spent(const struct search *self);
 
 /* Add the matching records from *offset on to the empty pick, and move *offset behind those that
  * were scanned. Returns 0 if it has moved, even without a match; for a search by time, see peaks.h.
- * Errors: those of read_rate_scan and last_keys_get. With ERR_CORRUPT, the records from *offset to
+ * Errors: those of read_rate_scan and selection_get. With ERR_CORRUPT, the records from *offset to
  * *ret_corrupt_last are damaged. */
 int search_run(struct search *self, struct stream *stream, uint64_t *offset, uint32_t records_max,
                uint64_t bytes_max, struct pick *pick, uint64_t *ret_corrupt_last);

@@ -167,7 +167,7 @@ struct stream {
     struct list readers;  /* reads that wait for records */
     struct list watchers; /* reads that wait for a record of one key */
     struct list read_rate_link;
-    struct last_keys *last_keys; /* NULL: nobody has asked for the last record of a key */
+    struct summaries *summaries; /* of its keys; NULL: none */
     struct table *table;         /* NULL: the stream is no table, or this replica does not lead */
     struct admission *admission; /* see append/admit.c; NULL: not needed so far */
     struct peaks *peaks;         /* NULL: none */

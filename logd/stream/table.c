@@ -57,7 +57,7 @@ struct tables {
 
 /* --- memory --- */
 
-uint64_t tables_bytes(const struct tables *self)
+static uint64_t tables_bytes(const struct tables *self)
 {
     return self->records * KEY_INDEX_RECORD_BYTES;
 }

@@ -22,8 +22,6 @@ struct tables;
 struct tables *tables_new(struct logd *logd);
 /* Scan a little. Returns true if waiting publishes and settings should be tried again. */
 bool tables_turn(struct tables *self);
-/* The part of memory.keys that the tables take. */
-uint64_t tables_bytes(const struct tables *self);
 /* How many tables lack memory? *ret_log_group is one of them. */
 uint64_t tables_count_full(const struct tables *self, uint64_t *ret_log_group);
 

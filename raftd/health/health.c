@@ -272,7 +272,7 @@ static void check_named_streams(struct decision *self, uint32_t node,
                         stream->key);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__KEYS_FULL && stream != NULL) {
             reasons_add(self->reasons, about(REASON_KEYS_FULL, node),
-                        "node %" PRIu32 " lacks memory for the keys of tables such as %s", node,
+                        "node %" PRIu32 " lacks memory for the keys of streams such as %s", node,
                         stream->key);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__TRANSACTION_HANGS &&
                    stream != NULL) {

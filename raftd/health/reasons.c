@@ -73,8 +73,9 @@ static const struct {
     [REASON_TRANSACTION_HANGS] =
         {"transaction_hangs", false,
          "start a Kafka gateway, or: adminctl stream end-transaction STREAM ID"},
-    [REASON_KEYS_FULL] = {"keys_full", false,
-                          "raise memory.keys of logd on all nodes, or remove keys"},
+    [REASON_KEYS_FULL] =
+        {"keys_full", false,
+         "raise memory.keys of logd on all nodes, remove keys, or free a full disk"},
     [REASON_PUSH_LOST] = {"push_lost", false,
                           "keep records longer, and give the receiver the lost ones if you can; "
                           "then: adminctl push resume STREAM PUSH --accept-loss"},

@@ -13,6 +13,9 @@
 #include "common/wire/batch.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/piece.h"
+#include "logd/keys/key_search.h"
+#include "logd/keys/private.h"
+#include "logd/keys/summaries.h"
 #include "logd/records/cold.h"
 #include "logd/stream/rereader.h"
 #include "logd/readers/verify.h"
@@ -134,6 +137,23 @@ TEST_WITHIN(a_stream_with_chunks_grows_to_three_replicas, 60)
     }
     trio_kill(&trio, 0, 0); /* the others have everything */
     ck_assert_uint_eq(trio_publish(&trio, count + 1, 1), count + 1);
+}
+
+TEST_WITHIN(a_new_replica_gets_the_summaries_of_keys, 60)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    begin(&trio, true);
+    uint64_t count = publish_and_seal(&trio, 0);
+    struct stream *stream = node_stream(node_of(&trio, 0), TRIO_STREAM);
+    while (key_search_prepare(stream, 0) != 0) {
+        trio_turn(&trio);
+    }
+    trio_place(&trio, (const uint32_t[]){1, 2, 3});
+    trio_settle(&trio);
+    stream = wait_for_all(&trio, 1, count);
+    ck_assert_uint_eq(summaries_end(stream), count + 1);
+    ck_assert_int_eq(key_search_prepare(stream, 0), 0);
+    ck_assert_uint_eq(stream->summaries->fills, 0);
 }
 
 /* Read all records from this node's disk. Returns how many are lost. */

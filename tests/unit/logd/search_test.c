@@ -1,43 +1,54 @@
-/* Reads with a filter, a key or last_per_key, and the tables of last records. */
+/* Reads with a filter, a key or last_per_key, and the summaries of keys. */
+/* @rooms logd/readers */
+#include <glob.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/key_filter.h"
+#include "common/base/rand.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
+#include "logd/chunk/private.h"
 #include "logd/keys/key_table.h"
+#include "logd/keys/private.h"
+#include "logd/keys/summaries.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/shipping.h"
 
-enum { OTHER_STREAM = 2000 };
-
-/* Publish a record for each number, with the key "k.<number % keys>". */
-static void publish(struct node *node, uint64_t stream, unsigned first, unsigned count,
-                    unsigned keys)
+static void publish_batch(struct node *node, uint64_t stream, const struct buf *batch)
 {
-    struct buf batch CLOSED_BY(buf_release) = {0};
     struct answer answer CLOSED_BY(answer_clear);
-    for (unsigned i = first; i < first + count; i++) {
-        char key[16];
-        (void) snprintf(key, sizeof(key), "k.%u", i % keys);
-        batch_append(&batch, span_of("x"), (struct span){0}, span_of(key), (struct span){0});
-    }
-    struct payload *copy = payload_copy(buf_span(&batch));
+    struct payload *copy = payload_copy(buf_span(batch));
     struct slice body = {copy, payload_span(copy)};
     node_ask(node, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, stream, (struct span){0}, &body, &answer);
     slice_release(&body);
     ck_assert_int_eq(answer.status, 0);
 }
 
+/* Publish a record for each number, with the key "k.<number % keys>". */
+static void publish(struct node *node, uint64_t stream, unsigned first, unsigned count,
+                    unsigned keys)
+{
+    struct buf batch CLOSED_BY(buf_release) = {0};
+    for (unsigned i = first; i < first + count; i++) {
+        char key[16];
+        (void) snprintf(key, sizeof(key), "k.%u", i % keys);
+        batch_append(&batch, span_of("x"), (struct span){0}, span_of(key), (struct span){0});
+    }
+    publish_batch(node, stream, &batch);
+}
+
 struct query {
-    uint64_t stream; /* 0: NODE_STREAM */
-    uint64_t from;   /* 0: the first record */
+    uint64_t from; /* 0: the first record */
     const char *filter;
     const char *key;
     bool last;
+    bool counts;
     uint64_t records;
     uint64_t bytes;
     uint64_t wait_ms;
@@ -52,11 +63,11 @@ static void send_query(struct node *node, const struct query *query, struct answ
     pb_append_bytes(&meta, READ__FILTER, span_of(query->filter != NULL ? query->filter : ""));
     pb_append_bytes(&meta, READ__KEY, span_of(query->key != NULL ? query->key : ""));
     pb_append_varint(&meta, READ__LAST_PER_KEY, query->last);
+    pb_append_varint(&meta, READ__COUNT_MATCHES, query->counts);
     pb_append_varint(&meta, READ__MAX_RECORDS, query->records);
     pb_append_varint(&meta, READ__MAX_BYTES, query->bytes);
     pb_append_varint(&meta, READ__WAIT_MS, query->wait_ms);
-    node_send(node, RAILGUN__BUS_TYPE__BUS_LOG_READ,
-              query->stream != 0 ? query->stream : NODE_STREAM, buf_span(&meta), NULL, answer);
+    node_send(node, RAILGUN__BUS_TYPE__BUS_LOG_READ, NODE_STREAM, buf_span(&meta), NULL, answer);
 }
 
 /* The answer as text: its offsets and "> NEXT", or the error with its range. Clears it. */
@@ -101,6 +112,11 @@ static const char *ask(struct node *node, const struct query *query)
         const char *got_ = ask(node, &(struct query){__VA_ARGS__});                                \
         ck_assert_str_eq(got_, text);                                                              \
     } while (0)
+
+static uint64_t read_for_keys(struct node *node)
+{
+    return *metrics_counter(node->metrics, "railgun_key_summaries_read_bytes_total", "");
+}
 
 TEST_WITH(node, a_filtered_page_has_the_matching_records_and_says_where_to_go_on)
 {
@@ -154,7 +170,7 @@ TEST_WITH(node, the_last_record_of_a_key_follows_publishes_and_purges)
     node_purge(node, NODE_STREAM, 6);
     EXPECT("> 10", .key = "k.2", .last = true);
     EXPECT("7 9 > 10", .last = true);
-    ck_assert_uint_eq(*metrics_counter(node->metrics, "railgun_key_tables_built_total", ""), 1);
+    ck_assert_uint_eq(read_for_keys(node), 0);
 }
 
 TEST_WITH(node, a_key_whose_newer_record_may_be_damaged_has_no_answer)
@@ -166,6 +182,9 @@ TEST_WITH(node, a_key_whose_newer_record_may_be_damaged_has_no_answer)
     tail_shrink(node->logd->tail, 0);
     stream_mark_corrupt(stream, 4, 5);
     EXPECT("CORRUPT 4-5", .key = "k.2", .last = true);
+    EXPECT("> 7", .key = "k.9", .last = true); /* their keys are still known */
+    summaries_drop(stream);
+    EXPECT("CORRUPT 4-5", .key = "k.2", .last = true);
     EXPECT("CORRUPT 4-5", .key = "k.9", .last = true);
     EXPECT("6 > 7", .key = "k.3", .last = true);
     EXPECT("2 > 4", .key = "k.2");
@@ -175,49 +194,256 @@ TEST_WITH(node, a_key_whose_newer_record_may_be_damaged_has_no_answer)
     EXPECT("1 4 6 > 7", .last = true);
 }
 
-TEST(tables_share_their_memory_and_one_that_cannot_fit_is_refused)
+/* --- summaries --- */
+
+struct found {
+    uint64_t count;
+    uint64_t sum; /* of the offsets */
+};
+
+/* Read all pages. */
+static struct found find_all(struct node *node, struct query query)
 {
-    struct node one CLOSED_BY(node_end);
-    struct node *node = &one;
-    node_init(node);
-    node->options.keys_bytes = 50 << 10;
-    snapshot_begin(&node->changes, node->revision, false);
-    catalog_stream_append(&node->changes, NODE_STREAM, 1, (struct span){0});
-    catalog_stream_append(&node->changes, OTHER_STREAM, 1, (struct span){0});
-    node_start(node);
-    const uint64_t *built = metrics_counter(node->metrics, "railgun_key_tables_built_total", "");
-    publish(node, NODE_STREAM, 1, 900, 10000);
-    publish(node, OTHER_STREAM, 1, 900, 10000);
-    EXPECT("5 > 901", .key = "k.5", .last = true);
-    EXPECT("5 > 901", .key = "k.5", .last = true, .stream = OTHER_STREAM);
-    ck_assert_ptr_null(node_stream(node, NODE_STREAM)->last_keys);
-    publish(node, NODE_STREAM, 901, 2000, 10000);
-    EXPECT("QUOTA 0-0", .key = "k.5", .last = true);
-    EXPECT("QUOTA 0-0", .last = true);
-    ck_assert_uint_eq(*built, 3); /* the refusal is remembered */
-    node_purge(node, NODE_STREAM, 2500);
-    EXPECT("2600 > 2901", .key = "k.2600", .last = true);
+    struct found found = {0};
+    while (query.from < node_stream(node, NODE_STREAM)->next_offset) {
+        struct answer answer CLOSED_BY(answer_clear);
+        struct hot_delivery page;
+        struct hot_range run;
+        send_query(node, &query, &answer);
+        node_wait(node, &answer);
+        if (answer.status == ERR_OVERLOADED) {
+            continue;
+        }
+        ck_assert_int_eq(answer.status, 0);
+        ck_assert_int_eq(hot_read_ok_read(buf_span(&answer.meta), &page), 0);
+        found.count += meta_number(buf_span(&answer.meta), READ_OK__MATCHES);
+        for (struct hot_runs runs = hot_runs_of(&page); hot_runs_next(&runs, &run);) {
+            found.count += run.last - run.first + 1;
+            found.sum += (run.first + run.last) * (run.last - run.first + 1) / 2;
+        }
+        query.from = page.next_offset;
+    }
+    return found;
 }
 
-TEST_WITH(shipping, keys_are_found_among_records_that_only_the_store_has)
+#define FIND(...) find_all(node, (struct query){__VA_ARGS__})
+
+/* Returns the number of files with summaries. With `damages`, each keeps only its first bytes. */
+static size_t visit_files(const struct node *node, bool damages)
+{
+    LOCAL_BUF(pattern);
+    glob_t files = {0};
+    buf_printf(&pattern, "%s/keys/*", node->data_dir);
+    size_t count = glob(buf_text(&pattern), 0, NULL, &files) == 0 ? files.gl_pathc : 0;
+    for (size_t i = 0; i < count && damages; i++) {
+        ck_assert(truncate(files.gl_pathv[i], 100) == 0 &&
+                  truncate(files.gl_pathv[i], 1 << 20) == 0);
+    }
+    globfree(&files);
+    return count;
+}
+
+static bool has_no_files(void *ud)
+{
+    return visit_files(ud, false) == 0;
+}
+
+static bool has_room_again(void *ud)
+{
+    uint64_t log_group = 0;
+    return !summaries_lack_room(((struct node *) ud)->logd, &log_group);
+}
+
+/* Publish 20,000 keys, which are far more than the memory holds. */
+static void publish_many(struct node *node)
+{
+    node->logd->options.keys_bytes = 64 << 10;
+    for (unsigned i = 0; i < 20; i++) {
+        publish(node, NODE_STREAM, 1 + i * 1000, 1000, UINT_MAX);
+    }
+}
+
+TEST_WITH(node, more_keys_than_fit_into_memory_are_found_and_their_files_go_with_them)
+{
+    publish_many(node);
+    EXPECT("5 > 20001", .key = "k.5", .last = true);
+    EXPECT("> 20001", .key = "k.0", .last = true);
+    ck_assert_uint_eq(FIND(.last = true).count, 20000);
+    ck_assert_uint_eq(read_for_keys(node), 0);
+    ck_assert_uint_le(shelf_memory(node_stream(node, NODE_STREAM)->summaries->items[0]->shelf),
+                      96 << 10);
+    ck_assert(!has_no_files(node) && visit_files(node, false) < 8);
+    node_purge_all(node, NODE_STREAM);
+    node_run_until(node, has_no_files, node);
+}
+
+TEST_WITH(node, a_damaged_summary_is_made_again)
+{
+    publish_many(node);
+    ck_assert_uint_ne(visit_files(node, true), 0);
+    EXPECT("5000 > 20001", .key = "k.5000", .last = true);
+    ck_assert_uint_ne(visit_files(node, true), 0);
+    ck_assert_uint_eq(FIND(.filter = "k.*", .counts = true).count, 20000);
+}
+
+TEST_WITH(node, keys_without_room_on_the_disk_or_in_memory_are_reported_until_there_is_some)
+{
+    node->logd->chunks->reserve = INT64_MAX;
+    publish_many(node);
+    EXPECT("QUOTA 0-0", .key = "k.5", .last = true);
+    ck_assert(!has_room_again(node));
+    ck_assert_uint_eq(FIND(.key = "k.15000").sum, 15000);
+    node->logd->chunks->reserve = 0;
+    node_run_until(node, has_room_again, node);
+    EXPECT("5 > 20001", .key = "k.5", .last = true);
+}
+
+static uint64_t fetches(struct node *node)
+{
+    return *metrics_counter(node->metrics, "railgun_ship_fetches_total", "");
+}
+
+TEST_WITH(shipping, after_a_restart_or_a_removal_only_the_wanted_records_leave_the_store)
 {
     struct node *node = &shipping->node;
-    char expected[32];
     publish(node, NODE_STREAM, 1, 5, 3);
-    (void) snprintf(expected, sizeof(expected), "4 > %" PRIu64, shipping_fill(shipping));
-    ck_assert(shipping_is_away(shipping, 4));
-    EXPECT(expected, .key = "k.1", .last = true);
-    ck_assert(strncmp(ask(node, &(struct query){.filter = "k.2"}), "2 5 > ", 6) == 0);
+    (void) shipping_fill(shipping);
+    shipping_restart(shipping);
+    uint64_t before = fetches(node);
+    ck_assert_uint_eq(FIND(.key = "k.9", .last = true).count, 0);
+    ck_assert_uint_eq(FIND(.filter = "*.9,other.#").count, 0);
+    ck_assert_uint_eq(FIND(.filter = "k.*", .last = true, .counts = true).count, 3);
+    ck_assert_uint_eq(fetches(node), before);
+    ck_assert_uint_eq(FIND(.key = "k.1", .last = true).sum, 4);
+    ck_assert_uint_eq(node_remove(node, NODE_STREAM, 4, 4), 1);
+    ck_assert_uint_eq(FIND(.key = "k.1", .last = true).sum, 1);
+    ck_assert_uint_eq(FIND(.filter = "k.2").sum, 2 + 5);
+    ck_assert_uint_eq(read_for_keys(node), 0);
 }
 
-TEST(a_key_table_keeps_the_newest_offsets_and_forgets_removed_keys)
+TEST_WITH(shipping, without_summaries_a_lookup_reads_back_to_its_key_and_only_once)
+{
+    struct node *node = &shipping->node;
+    publish(node, NODE_STREAM, 1, 5, 3);
+    uint64_t next = shipping_fill(shipping);
+    publish(node, NODE_STREAM, 2, 1, 3);
+    summaries_drop(node_stream(node, NODE_STREAM)); /* as after an upgrade */
+    ck_assert_uint_eq(FIND(.key = "k.2", .last = true).sum, next);
+    ck_assert_uint_le(read_for_keys(node), 5 << 20);
+    ck_assert_uint_eq(FIND(.key = "k.1", .last = true).sum, 4);
+    uint64_t before = read_for_keys(node);
+    ck_assert_uint_eq(FIND(.key = "k.9", .last = true).count, 0);
+    ck_assert_uint_eq(read_for_keys(node), before);
+}
+
+enum { ROUNDS = 30, ROUND_RECORDS = 500, MODEL_KEYS = 900 };
+
+struct model {
+    struct prng prng;
+    char keys[MODEL_KEYS][320];                   /* the first one is empty */
+    unsigned records[ROUNDS * ROUND_RECORDS + 1]; /* the key of each offset; 0: none, or removed */
+    uint64_t next;
+};
+
+/* One key has so many offsets that they fill pages. */
+static unsigned model_key(struct model *self)
+{
+    return prng_below(&self->prng, 2) == 0 ? 7 : (unsigned) prng_below(&self->prng, MODEL_KEYS);
+}
+
+static void model_change(struct model *self, struct node *node)
+{
+    LOCAL_BUF(batch);
+    for (unsigned i = 0; i < ROUND_RECORDS; i++) {
+        unsigned key = self->records[self->next++] = model_key(self);
+        batch_append(&batch, span_of("x"), (struct span){0}, span_of(self->keys[key]),
+                     (struct span){0});
+    }
+    publish_batch(node, NODE_STREAM, &batch);
+    uint64_t first = 1 + prng_below(&self->prng, self->next - 1);
+    uint64_t last = min_u64(first + prng_below(&self->prng, 400), self->next - 1);
+    (void) node_remove(node, NODE_STREAM, first, last);
+    memset(self->records + first, 0, (last - first + 1) * sizeof(unsigned));
+    uint64_t event = prng_below(&self->prng, 12);
+    if (event == 0) {
+        node_stop(node);
+        node_start(node);
+    } else if (event == 1) {
+        (void) visit_files(node, true);
+    } else if (event == 2) {
+        node_purge(node, NODE_STREAM, first / 4 + 1);
+        memset(self->records, 0, (first / 4 + 1) * sizeof(unsigned));
+    }
+}
+
+static void model_check(const struct model *self, struct node *node, struct query query)
+{
+    struct key_filter *filter = key_filter_new(span_or_empty(query.filter));
+    struct found expected = {0};
+    bool is_wanted[MODEL_KEYS] = {false};
+    for (unsigned i = 1; i < MODEL_KEYS; i++) {
+        is_wanted[i] = key_filter_matches(filter, span_of(self->keys[i])) &&
+                       (query.key == NULL || query.key == self->keys[i]);
+    }
+    key_filter_destroy(&filter);
+    for (uint64_t offset = self->next - 1; offset >= query.from; offset--) {
+        if (is_wanted[self->records[offset]]) {
+            is_wanted[self->records[offset]] = !query.last;
+            expected.count++;
+            expected.sum += query.counts ? 0 : offset;
+        }
+    }
+    struct found found = find_all(node, query);
+    ck_assert_msg(found.count == expected.count && found.sum == expected.sum,
+                  "%" PRIu64 " instead of %" PRIu64 " for %s%s, last=%d", found.count,
+                  expected.count, or_empty(query.key), or_empty(query.filter), query.last);
+}
+
+TEST_WITHIN(searches_find_what_a_scan_of_all_records_would, 120)
+{
+    static const char *const filters[] = {"3.#", "*.17", "1.*,2.8,5", "#.z1", "*.#", "7,4.*.*"};
+    static struct model model = {.next = 1};
+    struct node node CLOSED_BY(node_end);
+    node_init(&node);
+    node.options.keys_bytes = 256 << 10;
+    node_start(&node);
+    prng_init(&model.prng, test_seed());
+    for (unsigned i = 1; i < MODEL_KEYS; i++) { /* some are folded, and differ only at their ends */
+        (void) snprintf(model.keys[i], sizeof(model.keys[i]),
+                        i < 10    ? "%u"
+                        : i < 840 ? "%u.%u"
+                                  : "%u.%0250u.z%u",
+                        i % 10, i < 840 ? i / 10 : 0, i >= 890 ? 1 : i);
+    }
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        model_change(&model, &node);
+        uint64_t first = node_stream(&node, NODE_STREAM)->first_offset;
+        for (unsigned i = 0; i < 8; i++) {
+            uint64_t bits = prng_next(&model.prng);
+            unsigned key = model_key(&model);
+            bool is_by_key = (bits & 1) != 0 && key != 0;
+            model_check(
+                &model, &node,
+                (struct query){
+                    .from =
+                        first + ((bits & 2) != 0 ? prng_below(&model.prng, model.next - first) : 0),
+                    .key = is_by_key ? model.keys[key] : NULL,
+                    .filter = is_by_key ? NULL : filters[(bits >> 8) % 6],
+                    .last = (bits & 4) != 0,
+                    .counts = (bits & 8) != 0,
+                    .records = (bits & 16) != 0 ? 300 : 0});
+        }
+    }
+}
+
+TEST(a_key_table_keeps_the_newest_offsets)
 {
     struct key_table *table = key_table_new();
     bool is_right = true;
     for (uint64_t i = 1; i <= 60000; i++) {
         uint64_t key = i % 40000;
-        is_right &= key_table_put(table, span_make(&key, sizeof(key)), i, 1);
-        is_right &= key_table_put(table, span_make(&key, sizeof(key)), 1, 1); /* a second scan */
+        is_right &= key_table_put(table, span_make(&key, sizeof(key)), i);
+        is_right &= key_table_put(table, span_make(&key, sizeof(key)), 1); /* a second scan */
     }
     for (uint64_t key = 1; key < 50000; key++) {
         is_right &=
@@ -225,11 +451,7 @@ TEST(a_key_table_keeps_the_newest_offsets_and_forgets_removed_keys)
                                                                    : key < 40000 ? key
                                                                                  : 0);
     }
-    ck_assert(is_right && key_table_lowest(table, 1) == 20001);
+    ck_assert(is_right);
     ck_assert_uint_le(key_table_bytes(table), 40000 * 43);
-    for (uint64_t i = 60001; i <= 160000; i++) {
-        is_right &= key_table_put(table, span_make(&i, sizeof(i)), i, i - 1000);
-    }
-    ck_assert(is_right && key_table_bytes(table) < 100000);
     key_table_destroy(&table);
 }

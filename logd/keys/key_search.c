@@ -1,0 +1,143 @@
+/* key_search: see the header. The summaries keep all progress, so a search can begin again at any
+ * time. Must never answer while a gap or a broken summary may hide a newer record. */
+#include "logd/keys/key_search.h"
+
+#include "logd/chunk/chunks.h"
+#include "logd/keys/private.h"
+#include "logd/stream/body.h"
+#include "logd/stream/trim.h"
+
+enum {
+    TURN_WORK = 1 << 20,
+    PIECE_BYTES = 4 << 20, /* a gap is read from its end, in pieces of about this size */
+    SOUGHT_MS = 10000,     /* so long after a request, the reading goes on for its repetition */
+};
+
+static struct kept kept_from(const struct stream *stream, uint64_t from)
+{
+    return (struct kept){max_u64(from, stream->first_offset), stream_stable_offset(stream),
+                         removal_hidden(stream)};
+}
+
+/* Look for the key from the end backwards. With `gap`, stop at the first gap that has kept records,
+ * and set it. No record has the empty key. */
+static uint64_t look_back(struct summaries *self, struct span key, const struct kept *kept,
+                          struct range *gap)
+{
+    uint64_t hash = summary_hash(key);
+    uint64_t offset = draft_newest(&self->draft, key, kept);
+    uint64_t end = self->draft.first != 0 ? min_u64(self->draft.first, kept->end) : kept->end;
+    for (size_t i = self->count; offset == 0 && end > kept->first; i--) {
+        struct summary *summary = i != 0 ? &self->items[i - 1]->summary : NULL;
+        uint64_t first = summary != NULL ? max_u64(summary->end, kept->first) : kept->first;
+        if (gap != NULL && first < end && offset_set_skip(kept->removed, first) < end) {
+            *gap = (struct range){.first = first, .last = end - 1};
+            break;
+        }
+        if (summary == NULL || summary->end <= kept->first) {
+            break;
+        }
+        if (key.size != 0 && summary_may_have(summary, hash)) {
+            offset = summary_newest(summary, key, kept);
+        }
+        end = min_u64(end, summary->first);
+    }
+    return offset;
+}
+
+/* Read a part of the gap's last piece. ERR_CORRUPT: it ends with damaged records, now in *gap. */
+static int fill_end(struct summaries *self, struct range *gap)
+{
+    struct stream *stream = self->stream;
+    uint64_t end = gap->last + 1;
+    uint64_t newest = offset_set_skip(removal_hidden(stream), removal_newest(stream, end, 1));
+    uint64_t average = trim_live_bytes(stream) / (removal_kept(stream, 0, UINT64_MAX) + 1) + 1;
+    uint64_t from = max_u64(gap->first, removal_newest(stream, end, PIECE_BYTES / average + 1));
+    const struct chunk_place *place = chunks_find(stream->logd->chunks, &stream->id, newest);
+    /* A piece never reaches into an older chunk, which only the object store may have. */
+    uint64_t border = place != NULL ? place->first : chunks_end(stream->logd->chunks, &stream->id);
+    from = border <= newest ? max_u64(from, border) : from;
+    int error;
+    do {
+        gap->first = offset_set_skip(removal_hidden(stream), from);
+        error = summaries_fill(self, gap->first, end, &self->work, &gap->last);
+        from = gap->last + 1;
+    } while (error == ERR_CORRUPT && from <= newest);
+    return error;
+}
+
+static int seek(struct summaries *self, struct span key, uint64_t from, uint64_t *ret_offset,
+                struct range *gap)
+{
+    struct kept kept = kept_from(self->stream, from);
+    for (;;) {
+        *gap = (struct range){0};
+        uint64_t offset = look_back(self, key, &kept, gap);
+        if (summaries_drop_broken(self)) {
+            continue;
+        }
+        if (gap->first == 0) {
+            *ret_offset = offset;
+            return 0;
+        }
+        if (self->work >= TURN_WORK) {
+            self->stream->has_fresh = true;
+            logd_mark_dirty(self->stream->logd, self->stream);
+            return ERR_OVERLOADED;
+        }
+        int error = fill_end(self, gap);
+        if (error == ERR_CORRUPT && key.size == 0) {
+            kept.end = gap->first;
+        } else if (error != 0) { /* after ERR_AGAIN the stream is woken */
+            return error == ERR_CORRUPT || error == ERR_QUOTA ? error : ERR_OVERLOADED;
+        }
+    }
+}
+
+int key_search_newest(struct stream *stream, struct span key, uint64_t from, uint64_t *ret_offset,
+                      struct range *ret_damaged)
+{
+    struct summaries *self = summaries_of(stream);
+    uint8_t room[SUMMARY_KEY_BYTES];
+    key = summary_fold(key, room);
+    self->is_asked = true;
+    int error = seek(self, key, from, ret_offset, ret_damaged);
+    if (error == ERR_OVERLOADED) {
+        buf_set(&self->sought, key);
+        self->sought_from = from;
+        self->sought_until_ms = loop_now_ms(stream->logd->loop) + SOUGHT_MS;
+    } else if (error == ERR_QUOTA) {
+        summaries_note_refusal(self);
+    }
+    return error;
+}
+
+int key_search_prepare(struct stream *stream, uint64_t from)
+{
+    struct range damaged;
+    uint64_t offset;
+    return key_search_newest(stream, span_of(""), from, &offset, &damaged);
+}
+
+bool key_search_has(struct stream *stream, struct span key, uint64_t from)
+{
+    struct kept kept = kept_from(stream, from);
+    return look_back(stream->summaries, key, &kept, NULL) != 0;
+}
+
+void key_search_turn(struct stream *stream)
+{
+    struct summaries *self = stream->summaries;
+    struct range damaged;
+    uint64_t offset;
+    if (self == NULL) {
+        return;
+    }
+    self->work = 0;
+    if (loop_now_ms(stream->logd->loop) >= self->sought_until_ms || !stream_leads(stream) ||
+        stream_is_gone(stream) ||
+        seek(summaries_of(stream), buf_span(&self->sought), self->sought_from, &offset, &damaged) !=
+            ERR_OVERLOADED) {
+        self->sought_until_ms = 0;
+    }
+}
