@@ -64,6 +64,14 @@ static void deadline_set(struct raft *self, bool soon)
     self->election_deadline = self->now + wait + (before < 3 ? before : 3) * width;
 }
 
+void raft_set_timeouts(struct raft *self, const struct raft_config *config)
+{
+    if (!self->lease_reads) {
+        self->election_timeout_us_min = config->election_timeout_us_min;
+        self->election_timeout_us_max = config->election_timeout_us_max;
+    }
+}
+
 void raft_election_deadline_reset(struct raft *self)
 {
     deadline_set(self, self->leader_gone);

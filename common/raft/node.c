@@ -165,6 +165,11 @@ void raft_node_lost(struct raft_node *self, uint32_t node)
     }
 }
 
+void raft_node_set_timeout(struct raft_node *self, uint32_t timeout_us)
+{
+    self->timeout_us = timeout_us;
+}
+
 void raft_node_advance(struct raft_node *self, raft_time now)
 {
     self->now = now > self->now ? now : self->now;

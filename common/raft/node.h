@@ -68,6 +68,7 @@ int raft_node_add(struct raft_node *self, uint32_t node);
 /* End the session with this node, without a LOST output. May return ERR_NOT_FOUND. */
 int raft_node_remove(struct raft_node *self, uint32_t node);
 
+void raft_node_set_timeout(struct raft_node *self, uint32_t timeout_us);
 void raft_node_advance(struct raft_node *self, raft_time now);
 /* Handle a received beat. Read the clock for `now` after the beat has arrived. Beats from unknown
  * nodes, for other nodes, or older than the last one are ignored. */

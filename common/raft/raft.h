@@ -193,6 +193,9 @@ void raft_session(struct raft *self, raft_time now, uint32_t node, bool up);
  * was there, its followers campaign soon, instead of after an election timeout. A leader that is
  * alive keeps its office as long as a majority hears it. Ignored with lease_reads. */
 void raft_disconnected(struct raft *self, raft_time now, uint32_t node);
+/* Use the election timeouts of this valid configuration from the next deadline on. Does nothing
+ * with lease reads, which rely on equal timeouts. */
+void raft_set_timeouts(struct raft *self, const struct raft_config *config);
 /* A beat that we sent at `sent` was answered in the current session. Extends the lease of a
  * sleeping leader. */
 void raft_session_contact(struct raft *self, uint32_t node, raft_time sent);

@@ -9,6 +9,7 @@
 #include "common/raft/node.h"
 #include "common/raft/raft.h"
 #include "common/raft/trail.h"
+#include "common/replica/patience.h"
 #include "common/replica/replica.h"
 
 struct replica_set {
@@ -24,6 +25,8 @@ struct replica_set {
     struct raft_config config;
     uint64_t epoch;             /* 0: members never sleep */
     struct raft_node *sessions; /* NULL: there is no member yet, or they never sleep */
+    struct patience patience;
+    uint32_t stretch; /* the factor that the timeouts in `config` and `sessions` have now */
     struct heap timers;
     struct list dirty; /* replicas that have something to do at the end of the turn */
     struct buf out;

@@ -54,6 +54,7 @@ void replica_set_destroy(struct replica_set **self)
     hash64_destroy(&(*self)->groups);
     hash64_destroy(&(*self)->full_nodes);
     heap_release(&(*self)->timers);
+    patience_release(&(*self)->patience);
     buf_release(&(*self)->out);
     core_message_free(&(*self)->incoming);
     mem_free((*self)->sessions);

@@ -9,6 +9,8 @@
 #include "common/base/mem.h"
 #include "common/wire/cluster.h"
 
+enum { TIMEOUT_HEARTBEATS = 4 };
+
 /* Send the heartbeats that the sessions ask for, and tell all members when a session begins or
  * ends. */
 static void obey(struct replica_set *self)
@@ -40,11 +42,13 @@ void sessions_begin(const struct core *core)
         struct raft_node_config config = {.node = core->id.node,
                                           .epoch = set->epoch,
                                           .beat_us = 2 * set->config.heartbeat_us,
-                                          .timeout_us = 4 * set->config.heartbeat_us,
+                                          .timeout_us =
+                                              TIMEOUT_HEARTBEATS * set->config.heartbeat_us,
                                           .peers_max = CLUSTER_NODES_MAX};
         size_t size = raft_node_size(&config);
         int error = raft_node_init(mem_new(size), size, &config, set->now, &set->sessions);
         INVARIANT(error == 0); /* raft_config_check has accepted these times */
+        set->stretch = 1;
     }
 }
 
@@ -92,9 +96,28 @@ void sessions_meet(const struct core *core)
     }
 }
 
+static void stretch_timeouts(struct replica_set *self)
+{
+    struct raft_config *config = &self->config;
+    uint32_t factor = patience_factor(&self->patience, self->now);
+    if (factor == self->stretch) {
+        return;
+    }
+    config->election_timeout_us_min = config->election_timeout_us_min / self->stretch * factor;
+    config->election_timeout_us_max = config->election_timeout_us_max / self->stretch * factor;
+    self->stretch = factor;
+    raft_node_set_timeout(self->sessions, TIMEOUT_HEARTBEATS * config->heartbeat_us * factor);
+    HASH64_EACH (const struct replica, replica, self->groups) {
+        if (replica->core != NULL && replica->core->raft != NULL) {
+            raft_set_timeouts(replica->core->raft, config);
+        }
+    }
+}
+
 void sessions_advance(struct replica_set *self)
 {
     if (self->sessions != NULL && self->now >= raft_node_deadline(self->sessions)) {
+        stretch_timeouts(self);
         raft_node_advance(self->sessions, self->now);
         obey(self);
     }
@@ -109,6 +132,10 @@ int sessions_receive(struct replica_set *self, struct span message)
          * members yet, and its leader sleeps until there is a session. An error only means that the
          * session exists. */
         (void) raft_node_add(self->sessions, beat.from);
+        if (beat.echo_epoch >= self->epoch) { /* late: the session has almost timed out */
+            patience_note(&self->patience, self->now, &beat,
+                          (uint64_t) self->config.heartbeat_us * TIMEOUT_HEARTBEATS * 7 / 8);
+        }
         raft_node_recv(self->sessions, self->now, &beat);
         obey(self);
     }
