@@ -60,7 +60,7 @@ struct fetch {
     bool lacks_ids;        /* message IDs of the missing records are still to be copied */
     uint32_t ids_node;     /* the node that sends them; 0: not chosen yet */
     struct ids_place_view ids; /* the next IDs to copy */
-    uint64_t closed_us;        /* time of the last replica_copy_end */
+    uint64_t closed_us;        /* time of the last replica_copy_end, or of the beginning */
     int error;                 /* the copy has failed, and must be ended */
     uint64_t summary_from;     /* summaries of keys are copied before the IDs */
     uint64_t summaries_end;
@@ -492,6 +492,7 @@ void fetch_begin(struct fetcher *self, struct stream *stream)
     stream->holds++;
     fetch->log_group = stream->log_group;
     fetch->last = stream->applied_index;
+    fetch->closed_us = loop_now_us(self->logd->loop);
     list_push_back(&self->fetches, &fetch->link);
     loop_timer_ensure(self->logd->loop, &self->timer, 0);
 }
