@@ -324,7 +324,7 @@ int rg_reader_open(struct rg_client *client, const char *stream, struct rg_start
                    struct rg_reader **ret_reader);
 /* Which records to read. Zeroed fields mean all. An older server gives RG_ERR_UNSUPPORTED. */
 struct rg_read_options {
-    /* Up to 16 matchers with commas between them, of which the key must match one. Keys are words
+    /* Matchers with commas between them, of which the key must match one. Keys are words
      * between dots: "*" stands for one word, "#" for any number, as in "eu.*.paid,us.#". */
     const char *filter;
     struct rg_bytes key; /* only records with exactly this key */
@@ -846,7 +846,7 @@ int rg_group_ensure(struct rg_client *client, const char *stream, const char *gr
                     const struct rg_group_spec *spec, enum rg_ensure_result *ret_result);
 /* More fields of a group's specification. */
 struct rg_group_keys {
-    /* Up to 16 matchers, separated by commas: "eu.*.paid,us.#". Keys are split at dots; `*` stands
+    /* Matchers, separated by commas: "eu.*.paid,us.#". Keys are split at dots; `*` stands
      * for one word, `#` for any number. Other records count as acknowledged. "": no filter */
     const char *filter;
     uint64_t max_waiting; /* keyed groups: unfinished messages that the server keeps in memory */

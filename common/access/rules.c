@@ -6,6 +6,7 @@
 #include "common/base/topic.h"
 
 struct pattern {
+    struct span text;
     struct span words[TOPIC_WORDS_MAX];
     size_t count;
 };
@@ -178,6 +179,7 @@ static const char *resource_read(struct span text, enum rules_kind *ret_kind, st
 static struct pattern pattern_read(struct span matcher)
 {
     struct pattern self;
+    self.text = matcher;
     self.count = topic_split(matcher, self.words);
     return self;
 }
@@ -234,7 +236,7 @@ const char *rules_read_wish(struct span verb, struct span resource, struct rules
     const char *problem = resource_read(resource, &wish.kind, &wish.name, &wish.group);
     *ret_wish = wish;
     /* every topic may be asked for, also one that is no valid pattern of a rule */
-    return wish.kind == RULES_TOPIC && wish.name.size != 0 && topic_check(wish.name) == NULL
+    return wish.kind == RULES_TOPIC && wish.name.size != 0 && topic_check_subject(wish.name) == NULL
                ? NULL
                : problem;
 }
@@ -283,13 +285,14 @@ bool rules_are(const struct rules *self, char *const *texts, size_t count)
 
 /* --- deciding --- */
 
+/* `name` is NULL for a subject that is too long for a topic. */
 static bool rule_applies(const struct rule *self, const struct rules_wish *wish,
                          const struct pattern *name, const struct pattern *group)
 {
     bool (*compare)(const struct pattern *, const struct pattern *) =
         self->is_deny ? pattern_meets : pattern_covers;
     return (self->verbs & wish->verb) != 0 && self->kind == wish->kind &&
-           compare(&self->name, name) &&
+           (name != NULL ? compare(&self->name, name) : topic_matches(self->name.text, wish->name)) &&
            (!self->has_group || (wish->group.size != 0 && compare(&self->group, group)));
 }
 
@@ -298,16 +301,16 @@ bool rules_allow(const struct rules *self, uint32_t verbs, const struct rules_wi
 {
     bool is_allowed = (verbs & wish->verb) != 0;
     const char *reason = NULL;
-    bool is_valid =
-        topic_check_matcher(wish->name) == NULL && topic_check_matcher(wish->group) == NULL;
+    bool is_short = topic_check_matcher(wish->name) == NULL;
+    bool is_valid = (is_short || (wish->kind == RULES_TOPIC && topic_check_subject(wish->name) == NULL)) && topic_check_matcher(wish->group) == NULL;
     if (self != NULL && (self->is_unreadable || !is_valid)) {
         is_allowed = false;
     } else if (self != NULL) {
-        struct pattern name = pattern_read(wish->name);
+        struct pattern name = pattern_read(is_short ? wish->name : span_of(""));
         struct pattern group = pattern_read(wish->group);
         for (size_t i = 0; i < self->count; i++) {
             const struct rule *rule = &self->items[i];
-            if ((rule->is_deny || !is_allowed) && rule_applies(rule, wish, &name, &group)) {
+            if ((rule->is_deny || !is_allowed) && rule_applies(rule, wish, is_short ? &name : NULL, &group)) {
                 is_allowed = !rule->is_deny;
                 reason = rule->text;
                 if (rule->is_deny) {

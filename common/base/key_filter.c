@@ -1,18 +1,19 @@
 /* key_filter: runs all matchers over a key at once, and never goes back. A matcher's state is a set
  * of bits: bit i says that its first i words match the key's words so far. Several matchers
- * share a lane of 64 bits, and take each step together. Owns a copy of the matchers' words. Must
- * never allocate while it matches. */
+ * share a lane of 64 bits, and take each step together. A long filter leaves to key_shapes all
+ * matchers that it can. Owns a copy of the matchers. Must never allocate while it matches. */
 #include "common/base/key_filter.h"
 
 #include "common/base/buf.h"
 #include "common/base/invariant.h"
+#include "common/base/key_shapes.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
 
 enum {
-    MATCHER_BITS_MAX = KEY_MATCHER_WORDS_MAX + 1,
-    LANES_MAX = KEY_FILTER_MATCHERS_MAX / (64 / MATCHER_BITS_MAX) + 1,
+    MATCHER_BITS_MAX = SHORT_MATCHER_WORDS + 1,
+    LANES_MAX = SHORT_FILTER_MATCHERS / (64 / MATCHER_BITS_MAX) + 1,
     BUCKET_BITS = 7,
 };
 
@@ -41,6 +42,7 @@ struct lane {
 
 struct key_filter {
     struct buf text;
+    struct key_shapes *shapes; /* NULL: all matchers are in the lanes */
     size_t count;
     struct lane lanes[LANES_MAX];
     uint64_t factor; /* random and odd: it chooses the buckets */
@@ -60,33 +62,70 @@ static struct span part_take(struct span text, uint8_t separator, size_t *at)
     return span_make(text.data + begin, end - begin);
 }
 
+static size_t words_count(struct span matcher)
+{
+    size_t count = 1;
+    for (size_t i = 0; i < matcher.size; i++) {
+        count += matcher.data[i] == '.';
+    }
+    return count;
+}
+
+static bool has_inner_hash(struct span matcher)
+{
+    return matcher.size > 1 && memchr(matcher.data, '#', matcher.size - 1) != NULL;
+}
+
 static const char *matcher_check(struct span text)
 {
     if (text.size == 0) {
         return "a matcher is empty";
     }
-    for (size_t at = 0, words = 1; at <= text.size; words++) {
+    if (text.size > KEY_MATCHER_SIZE_MAX) {
+        return "a matcher is longer than 4,096 bytes";
+    }
+    for (size_t at = 0; at <= text.size;) {
         struct span word = part_take(text, '.', &at);
-        if (words > KEY_MATCHER_WORDS_MAX) {
-            return "a matcher has more than 16 words";
-        }
         if (word.size > 1 && (memchr(word.data, '*', word.size) != NULL ||
                               memchr(word.data, '#', word.size) != NULL)) {
             return "a wildcard must be a separate word, between dots";
         }
     }
-    return NULL;
+    return has_inner_hash(text) && words_count(text) > SHORT_MATCHER_WORDS
+               ? "a matcher with # before its last word has more than 16 words"
+               : NULL;
 }
 
 const char *key_filter_check(struct span text)
 {
-    const char *reason = text.size > KEY_FILTER_SIZE_MAX ? "longer than 1,024 bytes" : NULL;
-    for (size_t at = 0, count = 1; text.size > 0 && at <= text.size && reason == NULL; count++) {
-        reason = count > KEY_FILTER_MATCHERS_MAX
-                     ? "more than 16 matchers"
-                     : matcher_check(str_trim(part_take(text, ',', &at)));
+    struct key_shapes shapes = {0};
+    if (text.size > KEY_FILTER_SIZE_MAX) {
+        return "longer than 256 KiB";
     }
-    return reason;
+    for (size_t at = 0, in_lanes = 0; text.size > 0 && at <= text.size;) {
+        struct span matcher = str_trim(part_take(text, ',', &at));
+        const char *reason = matcher_check(matcher);
+        if (reason != NULL) {
+            return reason;
+        }
+        if (has_inner_hash(matcher) && ++in_lanes > SHORT_FILTER_MATCHERS) {
+            return "more than 16 matchers have # before their last word";
+        }
+        if (!has_inner_hash(matcher) && !key_shapes_note(&shapes, matcher)) {
+            return "the matchers have more than 64 arrangements of wildcards";
+        }
+    }
+    return NULL;
+}
+
+bool key_filter_is_long(struct span text)
+{
+    bool is_long = text.size > SHORT_FILTER_SIZE;
+    for (size_t at = 0, count = 1; at < text.size && !is_long; count++) {
+        is_long = count > SHORT_FILTER_MATCHERS ||
+                  words_count(part_take(text, ',', &at)) > SHORT_MATCHER_WORDS;
+    }
+    return is_long;
 }
 
 /* Like part_take with a dot. */
@@ -170,8 +209,15 @@ struct key_filter *key_filter_new(struct span text)
     struct key_filter *self = MEM_NEW(struct key_filter);
     buf_append(&self->text, text);
     self->factor = entropy_u64() | 1;
+    self->shapes = key_filter_is_long(text) ? MEM_NEW(struct key_shapes) : NULL;
+    text = buf_span(&self->text);
     for (size_t at = 0; at <= text.size;) {
-        matcher_add(self, str_trim(part_take(text, ',', &at)));
+        struct span matcher = str_trim(part_take(text, ',', &at));
+        if (self->shapes == NULL || has_inner_hash(matcher)) {
+            matcher_add(self, matcher);
+        } else {
+            key_shapes_add(self->shapes, matcher);
+        }
     }
     return self;
 }
@@ -184,6 +230,10 @@ void key_filter_destroy(struct key_filter **self)
             next = literal->next;
             mem_free(literal);
         }
+    }
+    if (*self != NULL && (*self)->shapes != NULL) {
+        key_shapes_release((*self)->shapes);
+        mem_free((*self)->shapes);
     }
     if (*self != NULL) {
         buf_release(&(*self)->text);
@@ -236,7 +286,7 @@ static __attribute__((noinline)) bool all_lanes_match(const struct key_filter *s
 
 bool key_filter_matches(const struct key_filter *self, struct span key)
 {
-    if (self == NULL) {
+    if (self == NULL || (self->shapes != NULL && key_shapes_match(self->shapes, key))) {
         return true;
     }
     /* Most filters have one lane. With a constant, its state stays in a register. */

@@ -5,6 +5,7 @@
 #include "common/base/invariant.h"
 #include "common/base/json.h"
 #include "common/base/name.h"
+#include "common/base/str.h"
 
 static const char *word_check(struct span word, bool may_be_wildcard)
 {
@@ -27,10 +28,10 @@ static const char *word_check(struct span word, bool may_be_wildcard)
     return NULL;
 }
 
-static const char *topic_check_words(struct span text, bool may_have_wildcards)
+static const char *topic_check_words(struct span text, bool may_have_wildcards, bool is_subject)
 {
-    if (text.size > TOPIC_SIZE_MAX) {
-        return "longer than 255 bytes";
+    if (text.size > (is_subject ? (size_t) SUBJECT_SIZE_MAX : (size_t) TOPIC_SIZE_MAX)) {
+        return is_subject ? "longer than 4,096 bytes" : "longer than 255 bytes";
     }
     if (text.size == 0) {
         return NULL;
@@ -48,17 +49,27 @@ static const char *topic_check_words(struct span text, bool may_have_wildcards)
         }
         begin = end + 1;
     }
-    return words > TOPIC_WORDS_MAX ? "more than 16 words" : NULL;
+    return words > TOPIC_WORDS_MAX && !is_subject ? "more than 16 words" : NULL;
 }
 
 const char *topic_check(struct span topic)
 {
-    return topic_check_words(topic, false);
+    return topic_check_words(topic, false, false);
 }
 
 const char *topic_check_matcher(struct span matcher)
 {
-    return topic_check_words(matcher, true);
+    return topic_check_words(matcher, true, false);
+}
+
+const char *topic_check_subject(struct span subject)
+{
+    return topic_check_words(subject, false, true);
+}
+
+const char *topic_check_subject_matcher(struct span matcher)
+{
+    return topic_check_words(matcher, true, true);
 }
 
 size_t topic_split(struct span topic, struct span ret_words[TOPIC_WORDS_MAX])
@@ -78,37 +89,34 @@ size_t topic_split(struct span topic, struct span ret_words[TOPIC_WORDS_MAX])
     return words;
 }
 
-/* Bit i of `reached` is set if the matcher's words so far match the topic's first i words. */
+/* Bit k of `reached` is set if the matcher's first k words match the topic's words so far. */
 bool topic_matches(struct span matcher, struct span topic)
 {
     struct span steps[TOPIC_WORDS_MAX];
-    struct span words[TOPIC_WORDS_MAX];
-    size_t step_count = topic_split(matcher, steps);
-    size_t word_count = topic_split(topic, words);
-    const uint32_t all = (UINT32_C(2) << word_count) - 1;
+    size_t count = topic_split(matcher, steps);
     uint32_t reached = 1;
 
-    if (topic.size > 0 && topic.data[0] == '$' && step_count > 0 &&
-        topic_word_is_wildcard(steps[0])) {
+    if (topic.size > 0 && topic.data[0] == '$' && count > 0 && topic_word_is_wildcard(steps[0])) {
         return false;
     }
-    for (size_t k = 0; k < step_count && reached != 0; k++) {
-        if (span_is(steps[k], "#")) {
-            /* `#` matches any number of words: set all bits from the lowest set bit up */
-            reached = all & ~((reached & -reached) - 1);
-        } else if (span_is(steps[k], "*")) {
-            reached = reached << 1 & all;
-        } else {
-            uint32_t next = 0;
-            for (size_t i = 0; i < word_count; i++) {
-                if ((reached >> i & 1) != 0 && span_equal(steps[k], words[i])) {
-                    next |= UINT32_C(2) << i;
-                }
+    while (reached != 0) {
+        struct span word = str_take(&topic, '.'); /* empty after the last one */
+        uint32_t next = 0;
+        for (size_t k = 0; k < count; k++) {
+            uint32_t bit = reached & UINT32_C(1) << k;
+            if (bit != 0 && span_is(steps[k], "#")) {
+                reached |= bit << 1; /* it may match no word */
+                next |= bit;
+            } else if (bit != 0 && (span_is(steps[k], "*") || span_equal(steps[k], word))) {
+                next |= bit << 1;
             }
-            reached = next;
         }
+        if (word.size == 0) {
+            break;
+        }
+        reached = next;
     }
-    return (reached >> word_count & 1) != 0;
+    return (reached >> count & 1) != 0;
 }
 
 /* Is the byte at this position a whole word `*` or `#`? */

@@ -21,6 +21,12 @@ const char *topic_check(struct span topic);
  * empty topic. */
 const char *topic_check_matcher(struct span matcher);
 
+/* The *subject* of a stored NATS message is a topic with up to 4,096 bytes, in any number of words.
+ * It is a record's key, and is not routed. */
+enum { SUBJECT_SIZE_MAX = 4096 };
+const char *topic_check_subject(struct span subject);
+const char *topic_check_subject_matcher(struct span matcher);
+
 /* Has this valid matcher only wildcards and words of [A-Za-z0-9_-], after an optional `$`? */
 bool topic_is_plain(struct span matcher);
 
@@ -44,9 +50,9 @@ bool topic_is_inbox(struct span matcher);
 /* Split a valid topic or matcher into its words. Returns their number. */
 size_t topic_split(struct span topic, struct span ret_words[TOPIC_WORDS_MAX]);
 
-/* Does the matcher match the topic? Both must be valid. This is the simplest implementation; tests
- * compare the faster ones with it. The number of steps is at most the product of the two word
- * counts. */
+/* Does the matcher match the topic or subject? Both must be valid. This is the simplest
+ * implementation; tests compare the faster ones with it. The number of steps is at most the product
+ * of the two word counts. */
 bool topic_matches(struct span matcher, struct span topic);
 
 /* Does the matcher have a word `*` or `#`? */

@@ -146,7 +146,18 @@ static void config_append(struct buf *spec, enum gateway_kind kind, struct span 
                           struct span old)
 {
     LOCAL_BUF(line);
-    label_append(&line, "", span_of(JET_SETTING_CONFIG), config);
+    LOCAL_BUF(kept);
+    LOCAL_OBJECT(object);
+    (void) jet_object_read(&object, config);
+    struct span list = jet_json(&object, "filter_subjects");
+    if (list.size > KEPT_SUBJECTS_SIZE_MAX) {
+        size_t start = (size_t) (list.data - object.bytes.data);
+        buf_append(&kept, span_make(config.data, start));
+        buf_append_text(&kept, "[]");
+        config = span_after(config, start + list.size);
+    }
+    buf_append(&kept, config);
+    label_append(&line, "", span_of(JET_SETTING_CONFIG), buf_span(&kept));
     gateway_settings_replace(kind, old, JET_SETTING_CONFIG, buf_span(&line), spec);
     if (kind == GATEWAY_GROUP) { /* a client may work on a message without being a member */
         VIEW_WRITE(spec, group_spec, .kept_while_delayed = true);
@@ -158,21 +169,28 @@ bool nats_has_room_for_word(size_t words, size_t size)
     return words < TOPIC_WORDS_MAX && size + 2 <= TOPIC_SIZE_MAX;
 }
 
-bool jet_matcher_append(struct buf *out, struct span subject)
+/* A stream's subjects are matchers of topics. Those of keys may be longer. */
+static bool matcher_append(struct buf *out, struct span subject, bool is_topic)
 {
     size_t start = out->size;
     bool is_valid = subject.size != 0 && subject.data[subject.size - 1] != '.';
     for (size_t count = 1, size = subject.size; subject.size != 0; count++) {
         struct span word = str_take(&subject, '.');
-        struct span rest = span_of(nats_has_room_for_word(count, size) ? "*.#" : "*");
+        struct span rest = span_of(!is_topic || nats_has_room_for_word(count, size) ? "*.#" : "*");
         is_valid = is_valid && !span_is(word, "#");
         buf_append(out, span_is(word, ">") && subject.size == 0 ? rest : word);
         buf_append_text(out, subject.size != 0 ? "." : "");
     }
-    return is_valid && topic_check_matcher(span_make(out->data + start, out->size - start)) == NULL;
+    struct span matcher = span_after(buf_span(out), start);
+    return is_valid && (is_topic ? topic_check_matcher : topic_check_subject_matcher)(matcher) == NULL;
 }
 
-/* Append the matchers for a JSON array of subjects. */
+bool jet_matcher_append(struct buf *out, struct span subject)
+{
+    return matcher_append(out, subject, false);
+}
+
+/* Append the matchers for a JSON array: a stream's with spaces, a filter's with commas. */
 static bool matchers_append(struct buf *out, struct span array, char separator)
 {
     LOCAL_BUF(copy);
@@ -184,7 +202,7 @@ static bool matchers_append(struct buf *out, struct span array, char separator)
         struct text text = parser_text(&parser);
         buf_append(out, span_make(&separator, out->size != 0));
         is_valid = text.size != 0 && memchr(text.data, separator, text.size) == NULL &&
-                   jet_matcher_append(out, span_make(text.data, text.size));
+                   matcher_append(out, span_make(text.data, text.size), separator == ' ');
         (void) parser_take(&parser, ',');
     }
     return is_valid && parser.problem == NULL;
@@ -196,8 +214,9 @@ static void subjects_append(struct buf *out, const char *name, struct span match
     buf_printf(out, ",\"%s\":[", name);
     while (matchers.size != 0) {
         struct span matcher = str_trim(str_take(&matchers, separator));
+        size_t start = out->size;
         json_string(out, matcher);
-        if (str_ends_with(buf_text(out), "*.#\"")) {
+        if (str_ends_with(buf_text(out) + start, "*.#\"")) {
             out->size -= strlen("*.#\"");
             buf_append_text(out, ">\"");
         }
@@ -505,6 +524,7 @@ struct jet_traits jet_traits_of(struct span spec)
         .refuses_known_subjects = jet_flag(&config, "discard_new_per_subject"),
         .has_markers = native.tombstone_ms != 0,
         .max_age_ms = native.max_age_ms,
+        .message_bytes_max = native.record_max_bytes,
     };
 }
 

@@ -11,7 +11,7 @@
 #include "common/base/str.h"
 #include "common/gateways/gateway_state.h"
 
-enum { JET_FIELDS_MAX = 96, JET_JSON_SIZE_MAX = 64 << 10, JET_NS_PER_MS = 1000000 };
+enum { JET_FIELDS_MAX = 96, JET_JSON_SIZE_MAX = 512 << 10, JET_NS_PER_MS = 1000000 };
 
 #define JET_UNSUPPORTED " is not supported by Railgun"
 #define JET_NEEDS_LEVEL JET_UNSUPPORTED " below cluster level 4"
@@ -57,9 +57,9 @@ bool jet_object_has_only(const struct jet_object *self, const char *names, struc
 void jet_settings_read(struct jet_object *self, enum gateway_kind kind, struct span spec);
 /* Append a specification in which one field has other bytes. */
 void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct span bytes);
-/* Can a longer subject than this one be valid? If not, `>` at its end is the same as `*`. */
+/* Can a longer topic than this one be valid? If not, `>` at its end is the same as `*`. */
 bool nats_has_room_for_word(size_t words, size_t size);
-/* Append the native matcher for a subject with wildcards. Returns false if there is none. */
+/* Append the matcher of keys for a subject with wildcards. Returns false if there is none. */
 bool jet_matcher_append(struct buf *out, struct span subject);
 /* Append a time as in RFC 3339, without quotes. */
 void jet_time_append(struct buf *out, uint64_t us);
@@ -106,6 +106,7 @@ struct jet_traits {
     bool refuses_known_subjects; /* discard_new_per_subject */
     bool has_markers;            /* by default, tombstones do not live for max_age_ms */
     uint64_t max_age_ms;
+    uint64_t message_bytes_max; /* of headers and payload; 0: only max_payload applies */
 };
 struct jet_traits jet_traits_of(struct span spec);
 

@@ -137,6 +137,8 @@ void jet_headers_read(struct jet_wishes *self, const struct jet_traits *traits, 
         } else if (name.size != 0) {
             wish_read(self, traits, stream, name, str_trim(value));
             batch_header_append(headers, name, str_trim(value));
+            self->header_count++;
+            self->header_bytes += name.size + str_trim(value).size;
         }
     }
     self->extras.is_null &= traits->is_table && payload.size == 0;

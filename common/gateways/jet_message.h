@@ -51,6 +51,8 @@ struct jet_wishes {
     uint8_t hashes[2][32]; /* of IDs that are too long: its own, and the expected one */
     struct expect_view expect;
     unsigned conditions;
+    size_t header_count;
+    size_t header_bytes; /* of names and values */
     bool needs_new_subject; /* the condition comes from discard_new_per_subject */
     struct batch_record extras;
     enum jet_code code; /* not 0: the message is refused */

@@ -26,7 +26,7 @@ static struct range gap_before(const struct page *page, uint32_t index)
 static void record_append(const struct reader *self, uint64_t offset, struct span subject,
                           struct span lines, struct span payload, struct page *page)
 {
-    if (page->refused == 0 && topic_check(subject) != NULL) {
+    if (page->refused == 0 && topic_check_subject(subject) != NULL) {
         page->refused = offset;
     }
     struct jet_wishes wishes = {0};
@@ -193,9 +193,10 @@ static bool consumer_create(struct reader *self, uint64_t from)
  * already put a NUL after each name and value. Returns false if the block is not there. */
 static bool lines_read(const natsMsg *message, struct buf *lines)
 {
+    enum { LINES_SIZE_MAX = 64 << 10 };
     const char *start = strchr(natsMsg_GetReply(message), '\0') + 1;
     uintptr_t size = (uintptr_t) natsMsg_GetData(message) - (uintptr_t) start;
-    if (size == 0 || size > JET_JSON_SIZE_MAX || strncmp(start, "NATS/1.0", 8) != 0) {
+    if (size == 0 || size > LINES_SIZE_MAX || strncmp(start, "NATS/1.0", 8) != 0) {
         return size == 0;
     }
     buf_append(lines, span_make(start, size - 1));

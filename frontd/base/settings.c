@@ -76,7 +76,7 @@ static const struct conf_key keys[] = {
      true, "Maximum number of connections from one address."},
     {"limits.loopback_connections", CONF_NUMBER, AT(loopback_connections_max), "10000", 1, 1000000,
      true, "Maximum number of connections from one loopback address."},
-    {"limits.channels", CONF_NUMBER, AT(channels_max), "1000", 1, 65535, false,
+    {"limits.channels", CONF_NUMBER, AT(channels_max), "50000", 1, 65535, false,
      "Maximum number of consumers on one connection."},
     {"limits.requests", CONF_NUMBER, AT(requests_max), "16384", 1, 1000000, false,
      "Unanswered requests per connection. At this number nothing more is read from it."},
@@ -102,7 +102,7 @@ static const struct conf_key keys[] = {
     {"limits.open_requests", CONF_NUMBER, AT(open_requests_max), "100000", 1, 10000000, true,
      "Requests (of request and reply) without a result, of all connections. Also how many "
      "requests given to responders are remembered; beyond it the oldest are forgotten."},
-    {"limits.subscriptions", CONF_NUMBER, AT(subscriptions_max), "10000", 1, 1000000, true,
+    {"limits.subscriptions", CONF_NUMBER, AT(subscriptions_max), "50000", 1, 1000000, true,
      "Ephemeral subscriptions of one connection."},
     {"limits.subscriptions_total", CONF_NUMBER, AT(subscriptions_total_max), "1000000", 1, 16000000,
      true, "Ephemeral subscriptions of all connections."},

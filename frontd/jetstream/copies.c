@@ -135,7 +135,7 @@ bool jet_copy_read(struct jet *self, const struct es_message *native, struct nat
         return false;
     }
     struct span subject = str_take(&reply, ' ');
-    if (subject.size == 0 || topic_check(subject) != NULL || topic_check(reply) != NULL) {
+    if (subject.size == 0 || topic_check_subject(subject) != NULL || topic_check(reply) != NULL) {
         return false;
     }
     struct span words[TOPIC_WORDS_MAX];

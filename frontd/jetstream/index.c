@@ -193,8 +193,8 @@ struct span jet_index_stream(struct jet *jet, struct span subject, bool is_match
         const struct entry *entry =
             depths & 1 ? hash_get(self->streams, key_of(self, jet->session->namespace_, fixed))
                        : NULL;
-        if (entry != NULL && !is_matcher && topic_check(subject) != NULL) {
-            jet->subject_problem = fixed.size != 0 ? topic_check(subject) : NULL;
+        if (entry != NULL && !is_matcher && topic_check_subject(subject) != NULL) {
+            jet->subject_problem = fixed.size != 0 ? topic_check_subject(subject) : NULL;
             break;
         }
         for (; entry != NULL; entry = entry->next) {

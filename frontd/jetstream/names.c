@@ -21,10 +21,15 @@ struct span jet_spec_of(const struct jet *self, struct span stream)
     return found != NULL ? found->spec : span_of("");
 }
 
+bool jet_has_level(const struct jet *self, uint32_t level)
+{
+    return catalog_mode(self->frontd->catalog)->level >= level ||
+           self->frontd->peers->node_count <= 1;
+}
+
 bool jet_has_tables(const struct jet *self)
 {
-    return catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS ||
-           self->frontd->peers->node_count <= 1;
+    return jet_has_level(self, CLUSTER_LEVEL_JOBS);
 }
 
 void jet_key_append(struct buf *out, struct span stream, struct span group)

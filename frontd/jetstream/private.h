@@ -167,6 +167,8 @@ const struct catalog_group *jet_find_group(const struct jet *self, struct span s
                                            struct span name);
 /* Empty if there is no such stream. */
 struct span jet_spec_of(const struct jet *self, struct span stream);
+/* Has the cluster this level, or no other node? */
+bool jet_has_level(const struct jet *self, uint32_t level);
 /* Does the level allow tables and removing single records, or will it be raised for them? */
 bool jet_has_tables(const struct jet *self);
 

@@ -51,7 +51,7 @@ bool jet_walk_next(struct jet_walk *self)
 
 struct span jet_subject_of(const struct batch_record *record, struct span shown_stream)
 {
-    return record->key.size != 0 && topic_check(record->key) == NULL ? record->key : shown_stream;
+    return record->key.size != 0 && topic_check_subject(record->key) == NULL ? record->key : shown_stream;
 }
 
 static void header_append(struct buf *out, struct span name, struct span value)
@@ -142,7 +142,7 @@ static void scan_again(struct jet_call *call, const struct gateway_answer *answe
 static void subject_count(struct jet_scan *scan, struct span key)
 {
     struct jet_subject *subject = hash_get(scan->subjects, key);
-    if (subject == NULL && key.size != 0 && topic_check(key) == NULL) {
+    if (subject == NULL && key.size != 0 && topic_check_subject(key) == NULL) {
         subject = mem_new(sizeof(*subject) + key.size + 1);
         memcpy(subject->name, key.data, key.size);
         (void) hash_put(scan->subjects, span_make(subject->name, key.size), subject);
@@ -226,7 +226,7 @@ void jet_scan(struct jet_call *call, uint64_t from, struct span filter, bool is_
               jet_done_fn *done)
 {
     struct jet_scan *scan = &call->scan;
-    bool is_key = filter.size != 0 && topic_check(filter) == NULL &&
+    bool is_key = filter.size != 0 && topic_check_subject(filter) == NULL &&
                   (scan->is_subject || memchr(filter.data, ',', filter.size) == NULL);
     scan->done = done;
     buf_reset(&scan->read);

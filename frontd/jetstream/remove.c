@@ -103,7 +103,7 @@ void jet_stream_purge(struct jet_call *call, struct span json)
     uint64_t before = jet_number(&request, "seq");
     uint64_t keep = jet_number(&request, "keep");
     struct span subject = jet_text(&request, "filter");
-    bool is_key = topic_check(subject) == NULL;
+    bool is_key = topic_check_subject(subject) == NULL;
     if (before != 0 && keep != 0) {
         jet_refuse(call, JET_BAD_REQUEST, "seq and keep exclude each other");
     } else if (subject.size == 0 && jet_object_has_only(&request, "seq keep", &filter)) {

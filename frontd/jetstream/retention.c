@@ -2,6 +2,8 @@
  * acknowledged. */
 #include "frontd/jetstream/private.h"
 
+enum { COMPARED_BYTES_MAX = 1 << 30, PAIR_BYTES = 64 };
+
 bool jet_matchers_overlap(struct span one, struct span other)
 {
     while (one.size != 0 || other.size != 0) {
@@ -18,30 +20,39 @@ bool jet_matchers_overlap(struct span one, struct span other)
     return true;
 }
 
-static bool filters_overlap(struct span one, struct span other)
+/* Also returns true when it has used up *bytes_left, which keeps long filters from stopping all
+ * other clients. */
+static bool filters_overlap(struct span one, struct span other, int64_t *bytes_left)
 {
     bool overlap = one.size == 0 || other.size == 0;
     while (!overlap && one.size != 0) {
         struct span matcher = str_trim(str_take(&one, ','));
         for (struct span rest = other; !overlap && rest.size != 0;) {
-            overlap = jet_matchers_overlap(matcher, str_trim(str_take(&rest, ',')));
+            struct span rival = str_trim(str_take(&rest, ','));
+            *bytes_left -= (int64_t) (matcher.size + rival.size + PAIR_BYTES);
+            overlap = *bytes_left < 0 || jet_matchers_overlap(matcher, rival);
         }
     }
     return overlap;
 }
 
-static bool has_rival(const struct jet_call *call, struct span filter)
+/* Why the filter does not fit those of the other consumers of a work queue, or NULL. */
+static const char *rival_problem(const struct jet_call *call, struct span filter)
 {
     struct span stream = buf_span(&call->stream);
     struct span none = span_of("");
     const struct catalog_group *group = NULL;
+    int64_t bytes_left = COMPARED_BYTES_MAX;
     do {
         group = catalog_next_group(call->jet->frontd->catalog, call->jet->session->namespace_,
                                    group != NULL ? stream : none,
                                    group != NULL ? group->name : none, stream, none);
     } while (group != NULL && (span_equal(group->name, buf_span(&call->group)) ||
-                               !filters_overlap(filter, group_spec_view(group->spec).filter)));
-    return group != NULL;
+                               !filters_overlap(filter, group_spec_view(group->spec).filter, &bytes_left)));
+    if (bytes_left < 0) {
+        return "the consumers of this work queue have too many subjects to compare them";
+    }
+    return group != NULL ? "another consumer of this work queue gets some of the same subjects" : NULL;
 }
 
 void jet_stream_settings(const struct jet_call *call, struct jet_object *ret_config)
@@ -68,13 +79,13 @@ bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span o
     jet_stream_settings(call, &settings);
     jet_settings_read(&config, GATEWAY_GROUP, buf_span(spec));
     bool is_queue = span_is(jet_text(&settings, "retention"), "workqueue");
+    const char *rivalry = is_queue ? rival_problem(call, filter) : NULL;
     if (is_queue && !span_is(jet_text(&config, "ack_policy"), "explicit")) {
         jet_refuse(call, JET_QUEUE_NEEDS_ACKS, "a work queue needs the ack_policy explicit");
     } else if (is_queue && !span_is(jet_text(&config, "deliver_policy"), "all")) {
         jet_refuse(call, JET_QUEUE_NEEDS_ALL, "a work queue needs the deliver_policy all");
-    } else if (is_queue && has_rival(call, filter)) {
-        jet_refuse(call, filter.size == 0 ? JET_QUEUE_UNFILTERED : JET_QUEUE_OVERLAP,
-                   "another consumer of this work queue gets some of the same subjects");
+    } else if (rivalry != NULL) {
+        jet_refuse(call, filter.size == 0 ? JET_QUEUE_UNFILTERED : JET_QUEUE_OVERLAP, rivalry);
     } else {
         is_allowed = true;
     }

@@ -26,7 +26,6 @@ enum {
     KEPT_BYTES_MAX = 4096, /* a larger buffer is freed when it is empty */
     PING_HEARTBEATS = 12,  /* two minutes, as clients expect */
     PINGS_MAX = 2,
-    RECORD_OVERHEAD = 2048, /* subjects, a message ID, and the encoding of headers */
     OWN_NUMBER_MAX = JET_NUMBERS_FROM - 1,
 };
 
@@ -411,7 +410,7 @@ static void client_closed(void *ud)
 static void nats_begin(void *state, struct session *session)
 {
     static const struct gateway_protocol protocol = {
-        .outlet = {GATEWAY_OUTLET("nats"), .key_start = nats_key_start},
+        .outlet = {GATEWAY_OUTLET("nats"), .checks_limits = true, .key_start = nats_key_start},
         .conn = {client_input, client_end, client_last, client_ping, .on_closed = client_closed},
         .step = client_step,
         .steps_max = STEPS_PER_TURN,
@@ -452,10 +451,9 @@ static void *nats_start(struct frontd *frontd, struct owner *owner)
     owner_buf(owner, &self->headers);
     struct metrics *metrics = daemon_metrics(frontd->context);
     struct uuid id = uuid_random();
-    uint64_t record_max = frontd->settings->record_bytes_max;
     self->frontd = frontd;
     self->jetstream = jetstream_new(frontd, owner);
-    self->payload_max = record_max - min_u64(RECORD_OVERHEAD, record_max * 3 / 4);
+    self->payload_max = frontd->settings->record_bytes_max;
     uuid_format(&id, self->id);
     list_init(&self->clients);
     owner_on_end(owner, nats_departures_free, self);

@@ -97,8 +97,8 @@ static const char *add(struct nats_client *self, const struct nats_message *mess
     struct span topic = topic_split_inbox(message->subject, &key);
     struct span reply_to = {0};
     const char *problem = subject_problem(self, message->subject, topic, key);
-    if (problem != NULL) {
-        return problem;
+    if (problem != NULL) { /* a stream also takes subjects that are too long for a topic */
+        return is_stored && topic_check(message->subject) != NULL ? NULL : problem;
     }
     if (message->reply.size != 0 && (problem = reply_problem(self, message->reply)) == NULL) {
         address[0] = TOPIC_REPLY_PREFIX;

@@ -4,6 +4,7 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/base/topic.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/es.h"
@@ -96,6 +97,7 @@ static int return_all(struct session *session, struct exchange *exchange, struct
     struct span rest = span_after(messages, memo->done);
     struct es_message message;
     int result = 0;
+    limits.message_bytes_max = max_u64(limits.message_bytes_max, session->frontd->settings->record_bytes_max) + GATEWAY_OVERHEAD_MAX; /* the publisher may use NATS */
     while ((result = es_next(&rest, &limits, &message)) != 0) {
         if (result == ERR_PROTOCOL) {
             return result;

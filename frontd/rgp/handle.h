@@ -11,6 +11,14 @@
 typedef int request_handler_fn(struct session *self, const struct frame_view *view,
                                const Railgun__Frame *frame);
 
+/* What an ephemeral message may have beyond the usual size, if a gateway has checked it: NATS
+ * counts neither subjects nor our encoding. */
+enum { GATEWAY_OVERHEAD_MAX = 8 << 10 };
+static inline uint64_t message_overhead_max(const struct session *self)
+{
+    return self->outlet->checks_limits ? GATEWAY_OVERHEAD_MAX : 0;
+}
+
 request_handler_fn handle_auth;
 request_handler_fn handle_read;
 request_handler_fn handle_watch;

@@ -12,7 +12,7 @@
 #include "frontd/session/auth.h"
 
 /* Like request_check in request.c. */
-static int reply_check(const struct reply_view *reply, const char **ret_problem)
+static int reply_check(const struct session *self, const struct reply_view *reply, const char **ret_problem)
 {
     struct es_limits limits = es_limits_default();
     struct es_message message;
@@ -21,6 +21,7 @@ static int reply_check(const struct reply_view *reply, const char **ret_problem)
         *ret_problem = "message is missing";
         return ERR_BAD_REQUEST;
     }
+    limits.message_bytes_max += message_overhead_max(self);
     int result = es_message_read(reply->message, &limits, &message);
     if (result == 0 && message.reply_to.size != 0) {
         *ret_problem = "message.reply_to: only the server may set it";
@@ -74,7 +75,7 @@ int handle_reply(struct session *self, const struct frame_view *view, struct pay
     if (result != 0) {
         return result;
     }
-    result = reply_check(&reply, &problem);
+    result = reply_check(self, &reply, &problem);
     if (result == ERR_PROTOCOL) {
         return result;
     }

@@ -3,6 +3,7 @@
 #include "frontd/session/spec_rights.h"
 
 #include "common/base/err.h"
+#include "common/base/key_filter.h"
 #include "common/base/topic.h"
 #include "common/wire/client.view.h"
 
@@ -196,6 +197,9 @@ bool spec_rights_allow_level(struct session *session, const struct frame_view *v
 bool spec_rights_allow_keys(struct session *session, const struct frame_view *view,
                             const Railgun__GroupSpec *spec)
 {
+    if (spec != NULL && key_filter_is_long(span_of_field(spec->filter))) {
+        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_SIZES, "such a long filter");
+    }
     if (spec != NULL && spec->push != NULL && span_of_field(spec->push->headers).size != 0) {
         return spec_rights_allow_level(session, view, CLUSTER_LEVEL_JOBS, "a push with headers");
     }

@@ -45,6 +45,19 @@ static bool limits_are_fair(const struct group_limits *limits)
            limits->delayed_max <= LIMIT_MAX && limits->waiting_max <= LIMIT_MAX;
 }
 
+static bool has_room_for_filter(const struct memory_groups *self, struct span spec)
+{
+    size_t total = group_spec_view(spec).filter.size;
+    if (total <= SHORT_FILTER_SIZE) {
+        return true;
+    }
+    HASH_EACH (const struct hosted, hosted, self->by_name) {
+        size_t size = group_spec_view(buf_span(&group_replicated(hosted->group)->spec)).filter.size;
+        total += size > SHORT_FILTER_SIZE ? size : 0;
+    }
+    return total <= STREAM_FILTERS_SIZE_MAX;
+}
+
 static int memory_group_begin(struct groups *groups, const struct wish *wish, struct span name,
                               struct group_state *state)
 {
@@ -81,7 +94,7 @@ int memory_groups_open(struct groups *groups, const struct wish *wish, struct ho
         *ret_hosted = hosted;
         return 0;
     }
-    if (hash_count(self->by_name) >= MEMORY_GROUPS_MAX) {
+    if (hash_count(self->by_name) >= MEMORY_GROUPS_MAX || !has_room_for_filter(self, wish->ask.spec)) {
         return ERR_QUOTA;
     }
     if (name.size == 0) {

@@ -10,7 +10,7 @@
 struct groups;
 struct hosted;
 
-enum { MEMORY_GROUPS_MAX = 1000 /* in-memory groups of one stream */, MEMORY_GROUP_REST_MS = 5000 };
+enum { MEMORY_GROUPS_MAX = 10000 /* of one stream */, MEMORY_GROUP_REST_MS = 5000 };
 
 /* Part of struct groups. */
 struct memory_groups {

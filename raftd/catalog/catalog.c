@@ -3,6 +3,7 @@
 #include "raftd/catalog/private.h"
 
 #include "common/base/err.h"
+#include "common/base/key_filter.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/wire/message.h"
@@ -263,6 +264,30 @@ static const char *groups_problem(const struct catalog *self, const struct ensur
                : NULL;
 }
 
+/* Why a group (NULL: a new one) cannot get the filter of `spec`, or NULL. Each daemon keeps all
+ * filters in memory, and a stream's snapshot has those of its groups. */
+static const char *filters_problem(const struct catalog *self, const struct catalog_stream *stream,
+                                   const struct catalog_group *group, const struct spec *spec)
+{
+    enum { ALL_FILTERS_SIZE_MAX = 16 << 20 };
+    size_t of_stream = strlen(spec_text(spec, SPEC_GROUP_FILTER));
+    size_t of_all = of_stream;
+    if (of_stream <= SHORT_FILTER_SIZE) {
+        return NULL;
+    }
+    WALK_EACH (const struct catalog_group, other, catalog_next_group, self) {
+        size_t size = strlen(spec_text(&other->spec, SPEC_GROUP_FILTER));
+        if (other != group && size > SHORT_FILTER_SIZE) {
+            of_all += size;
+            of_stream += other->stream == stream ? size : 0;
+        }
+    }
+    return of_stream > STREAM_FILTERS_SIZE_MAX || of_all > ALL_FILTERS_SIZE_MAX
+               ? "filters over 1 KiB may have 4 MiB in a stream, and 16 MiB in all streams, "
+                 "deleted ones included"
+               : NULL;
+}
+
 const char *catalog_subjects_problem(const struct catalog *self, struct span namespace_,
                                      const struct catalog_stream *stream, const struct spec *spec)
 {
@@ -328,6 +353,9 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
                             group != NULL ? group->locked : 0, ret_decision);
         const char *problem =
             ret_decision->action == ENSURE_DO_CREATE ? groups_problem(self, request) : NULL;
+        if (problem == NULL && ret_decision->action != ENSURE_DO_NOTHING) {
+            problem = filters_problem(self, stream, group, &ret_decision->effective);
+        }
         if (problem != NULL) {
             ensure_decision_release(ret_decision);
             ensure_decide_error(ERR_QUOTA, problem, ret_decision);

@@ -206,6 +206,9 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
     if (error == 0 && spec_uses_mirrors(&request->wanted)) {
         error = need(self, CLUSTER_LEVEL_JOBS, "a mirror or a frozen stream", problem);
     }
+    if (error == 0 && spec_has_long_filter(&request->wanted)) {
+        error = need(self, CLUSTER_LEVEL_SIZES, "such a long filter", problem);
+    }
     if (error == 0 && spec_uses_keys(&request->wanted)) {
         error = need(self, CLUSTER_LEVEL_GROUPS, "a keyed or filtered group", problem);
     }

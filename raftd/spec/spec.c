@@ -267,6 +267,12 @@ bool spec_has_crash_rules(const struct spec *self)
            (self->numbers[SPEC_GROUP_ON_CRASH] != 0 || self->numbers[SPEC_GROUP_ISOLATE] != 0);
 }
 
+bool spec_has_long_filter(const struct spec *self)
+{
+    unsigned field = self->kind == SPEC_GROUP ? SPEC_GROUP_FILTER : SPEC_STREAM_MIRROR_STREAMS;
+    return self->kind != SPEC_EXCHANGE && key_filter_is_long(span_of(spec_text(self, field)));
+}
+
 bool spec_uses_keys(const struct spec *self)
 {
     uint64_t waiting = self->numbers[SPEC_GROUP_MAX_WAITING];

@@ -104,6 +104,7 @@ int spec_check(const struct spec *self, struct buf *problem);
 bool spec_is_keyed(const struct spec *self);
 /* Is it a group with on_crash or isolate_ms, which need level 5? */
 bool spec_has_crash_rules(const struct spec *self);
+bool spec_has_long_filter(const struct spec *self); /* see key_filter.h */
 /* Is it a group that earlier releases would misread: keyed, or with a filter or max_waiting? */
 bool spec_uses_keys(const struct spec *self);
 /* Has it labels or subjects, which earlier releases would lose? */

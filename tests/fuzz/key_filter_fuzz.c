@@ -2,7 +2,9 @@
  * end, and a key. */
 #include "common/base/key_filter.h"
 
+#include "common/base/buf.h"
 #include "common/base/invariant.h"
+#include "common/base/key_shapes.h"
 #include "common/base/str.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -18,8 +20,8 @@ static size_t count_words(struct span text)
 
 static bool matches_slowly(struct span matcher, struct span key)
 {
-    struct span steps[KEY_MATCHER_WORDS_MAX];
-    bool fits[KEY_MATCHER_WORDS_MAX + 1] = {true}; /* so many steps match the words so far */
+    struct span steps[KEY_MATCHER_SIZE_MAX + 1];
+    bool fits[KEY_MATCHER_SIZE_MAX + 2] = {true}; /* so many steps match the words so far */
     size_t count = count_words(matcher);
     for (size_t i = 0; i < count; i++) {
         steps[i] = str_take(&matcher, '.');
@@ -51,6 +53,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     bool matches = key_filter_matches(filter, key);
     if (memchr(text.data, ',', text.size) == NULL && memchr(text.data, ' ', text.size) == NULL) {
         INVARIANT(matches == matches_slowly(text, key));
+        LOCAL_BUF(padded); /* a long filter has another algorithm */
+        buf_append(&padded, text);
+        buf_printf(&padded, "%*s", SHORT_FILTER_SIZE, "");
+        key_filter_destroy(&filter);
+        filter = key_filter_new(buf_span(&padded));
+        INVARIANT(matches == key_filter_matches(filter, key));
     }
     key_filter_destroy(&filter);
     return 0;

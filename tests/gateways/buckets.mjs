@@ -143,6 +143,65 @@ const tests = {
     assert.deepEqual([await own.get("a"), await own.create("a", "")], [null, 1]);
   },
 
+  async names() {
+    const kv = await kvm.create("names", { history: 2 });
+    const deep = "w.".repeat(100);
+    const keys = ["k".repeat(3000), `${deep}a.b`];
+    for (const key of keys) {
+      await kv.update(key, "2", await kv.create(key, "1"));
+      assert.equal((await kv.get(key))?.string(), "2");
+      assert.equal(shown(await all(kv.history({ key }))), `${key}=1 ${key}=2`);
+    }
+    assert.deepEqual(await all(kv.keys()), keys);
+    for (const start of [deep, "w.".repeat(13)]) {
+      assert.deepEqual(await all(kv.keys(`${start}>`)), [keys[1]]);
+    }
+    const filter = `$KV.names.${keys[0]}`;
+    assert.equal((await jsm.streams.purge("KV_names", { filter })).purged, 2);
+    const { state } = await jsm.streams.info("KV_names", { subjects_filter: ">" });
+    assert.deepEqual(state.subjects, { [`$KV.names.${keys[1]}`]: 2 });
+
+    const rule = "deny pub topic:$KV.names.#.fixed";
+    const ruled = await user("long", "--role", "write", "--rule", rule);
+    await ruled.publish(`$KV.names.${deep}free`);
+    await assert.rejects(ruled.publish(`$KV.names.${deep}fixed`), /no permission/);
+
+    const store = await objm.create("names");
+    const name = "folder/".repeat(400);
+    for (const byte of [1, 2]) await store.putBlob({ name }, Uint8Array.of(byte));
+    assert.deepEqual([...await store.getBlob(name) ?? []], [2]);
+    assert.deepEqual((await store.list()).map((info) => info.name), [name]);
+    await store.delete(name);
+    assert.deepEqual(await store.list(), []);
+  },
+
+  async largest() {
+    const small = await kvm.create("small", { maxValueSize: 1024 });
+    await small.put("key", randomBytes(1024));
+    await assert.rejects(small.put("key", randomBytes(1025)), { code: 10054 });
+    await assert.rejects(small.create("with-a-header", randomBytes(1024)), { code: 10054 });
+
+    const value = randomBytes(1 << 20);
+    const kv = await kvm.create("largest");
+    const plain = nc.subscribe("$KV.largest.key");
+    for (const key of ["key", "k".repeat(3000)]) {
+      await kv.put(key, value);
+      assert.ok(value.equals((await kv.get(key))?.value ?? Uint8Array.of()));
+      assert.ok(value.equals((await all(kv.watch({ key }), 1))[0].value));
+    }
+    assert.ok(value.equals((await all(plain, 1))[0].data));
+  },
+
+  async filters() {
+    for (const history of [1, 2]) {
+      const kv = await kvm.create(`filters${history}`, { history });
+      for (const key of ["k5000", "k4999"]) await kv.put(key, "1");
+      const watcher = await kv.watch({ key: Array.from({ length: 5000 }, (_, i) => `k${i}`) });
+      for (const key of ["k5000", "k0"]) await kv.put(key, "2");
+      assert.equal(shown(await all(watcher, 2)), "k4999=1 k0=2");
+    }
+  },
+
   async native() {
     adminctl("stream", "ensure", "KV_native", "--table", "--subjects", "$KV.native.*.#");
     const kv = await kvm.create("native");

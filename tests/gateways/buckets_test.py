@@ -82,14 +82,6 @@ def test_a_heartbeat_ends_a_list_that_is_purged(node: Node) -> None:
     peer.close()
 
 
-def test_a_put_with_a_long_subject_gets_an_error(node: Node) -> None:
-    peer = Peer(node.address("nats"))
-    peer.api("STREAM.CREATE.long", {"subjects": ["long.>"], "max_msgs_per_subject": 1})
-    for key in "k" * 300, "k." * 40 + "k":
-        assert "error" in json.loads(peer.request(f"long.{key}", "").payload)
-    assert json.loads(peer.request("long.k", "").payload)["seq"] == 1
-
-
 def test_deleted_details_list_the_gaps(node: Node) -> None:
     peer = Peer(node.address("nats"))
     peer.api("STREAM.CREATE.gaps", {"subjects": ["gaps.*"], "max_msgs_per_subject": 1})

@@ -209,7 +209,7 @@ def test_a_refused_subject_stops_the_copy(new: Node) -> None:
     with nats_server() as address:
         old = Peer(address)
         old.api("STREAM.CREATE.long", {"name": "long", "subjects": ["long.>"]})
-        for rest in "a", "b" * 300, "c" + ".c" * 20, "d":
+        for rest in "a" * 300, "b.#", "c.#", "d" + ".d" * 20:
             old.request(f"long.{rest}", rest[0])
         mirror(new, "long", address)
         wait_for(lambda: "message 2 has a subject" in attempt(new, "mirror", "info", "long"))

@@ -2,6 +2,7 @@
 #include "common/base/key_filter.h"
 
 #include "common/base/buf.h"
+#include "common/base/key_shapes.h"
 #include "common/base/rand.h"
 #include "tests/lib/test.h"
 
@@ -44,17 +45,17 @@ TEST(invalid_filters_have_a_reason)
         {" ", "a matcher is empty"},
         {"order*", "a wildcard must be a separate word, between dots"},
         {"a.##", "a wildcard must be a separate word, between dots"},
-        {"................", "a matcher has more than 16 words"},
-        {"a,a,a,a,a,a,a,a,a,a,a,a,a,a,a,a,a", "more than 16 matchers"},
+        {"#................", "a matcher with # before its last word has more than 16 words"},
+        {"#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.", "more than 16 matchers have # before their last word"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         ck_assert_pstr_eq(key_filter_check(span_of(cases[i][0])), cases[i][1]);
     }
     ck_assert(matches("...............", span_of("...............")));
     ck_assert(matches("a,a,a,a,a,a,a,a,a,a,a,a,a,a,a,b", span_of("b")));
-    char text[KEY_FILTER_SIZE_MAX + 1];
+    char text[KEY_MATCHER_SIZE_MAX + 1];
     memset(text, 'a', sizeof(text));
-    ck_assert_ptr_null(key_filter_check(span_make(text, KEY_FILTER_SIZE_MAX)));
+    ck_assert_ptr_null(key_filter_check(span_make(text, KEY_MATCHER_SIZE_MAX)));
     ck_assert_ptr_nonnull(key_filter_check(span_make(text, sizeof(text))));
 }
 
@@ -62,11 +63,11 @@ TEST(each_of_the_most_and_longest_matchers_matches_by_itself)
 {
     struct buf text = {0};
     struct buf key = {0};
-    for (int i = 0; i < KEY_FILTER_MATCHERS_MAX; i++) {
+    for (int i = 0; i < SHORT_FILTER_MATCHERS; i++) {
         buf_printf(&text, "%s%d...............%d", i > 0 ? "," : "", i, i);
     }
-    for (int i = 0; i < KEY_FILTER_MATCHERS_MAX; i++) {
-        for (int j = 0; j < KEY_FILTER_MATCHERS_MAX; j++) {
+    for (int i = 0; i < SHORT_FILTER_MATCHERS; i++) {
+        for (int j = 0; j < SHORT_FILTER_MATCHERS; j++) {
             buf_reset(&key);
             buf_printf(&key, "%d...............%d", i, j);
             ck_assert(matches(buf_text(&text), buf_span(&key)) == (i == j));
@@ -75,6 +76,36 @@ TEST(each_of_the_most_and_longest_matchers_matches_by_itself)
     ck_assert(!matches("a,b", span_of("a.b")) && !matches("a,*,b", span_of("a.x.b")));
     buf_release(&text);
     buf_release(&key);
+}
+
+TEST(a_filter_is_long_if_the_previous_release_refuses_it)
+{
+    char text[1025];
+    memset(text, 'a', sizeof(text));
+    ck_assert(!key_filter_is_long(span_make(text, 1024)));
+    ck_assert(key_filter_is_long(span_make(text, 1025)));
+    ck_assert(!key_filter_is_long(span_of("a,a,a,a,a,a,a,a,a,a,a,a,a,a,a,...............")));
+    ck_assert(key_filter_is_long(span_of("a,a,a,a,a,a,a,a,a,a,a,a,a,a,a,a,a")));
+    ck_assert(key_filter_is_long(span_of("a,................")));
+}
+
+TEST(a_long_filter_has_thousands_of_matchers_of_few_shapes)
+{
+    LOCAL_BUF(text);
+    LOCAL_BUF(deep);
+    for (int i = 0; i < 10000; i++) {
+        buf_printf(&text, "%sa.%d,b.%d.*.#", i > 0 ? "," : "", i, i);
+    }
+    for (int i = 1; i < KEY_SHAPES_MAX; i++) {
+        buf_append_text(&deep, "c.");
+        buf_printf(&text, ",%s*", buf_text(&deep));
+    }
+    const char *all = buf_text(&text);
+    ck_assert(matches(all, span_of("a.9999")) && !matches(all, span_of("a.10000")));
+    ck_assert(matches(all, span_of("b.7.x.y")) && !matches(all, span_of("b.7")));
+    ck_assert(matches(all, buf_span(&deep)) && !matches(all, span_of("b.*.x")));
+    buf_append_text(&text, ",*");
+    ck_assert_ptr_nonnull(key_filter_check(buf_span(&text)));
 }
 
 /* A matcher that goes back would not finish this. */
@@ -120,8 +151,8 @@ TEST(random_filters_agree_with_a_recursive_matcher)
     size_t matched = 0;
     prng_init(&prng, 28);
     for (int round = 0; round < 20000; round++) {
-        char words[KEY_MATCHER_WORDS_MAX + 1];
-        char steps[KEY_MATCHER_WORDS_MAX + 1];
+        char words[SHORT_MATCHER_WORDS + 1];
+        char steps[SHORT_MATCHER_WORDS + 1];
         bool expected = false;
         buf_reset(&text);
         buf_reset(&key);
@@ -131,7 +162,9 @@ TEST(random_filters_agree_with_a_recursive_matcher)
             buf_append_text(&text, left > 1 ? "," : "");
             expected = expected || matches_slowly(steps, words);
         }
-        if (matches(buf_text(&text), buf_span(&key)) != expected) {
+        bool is_right = matches(buf_text(&text), buf_span(&key)) == expected;
+        buf_append_text(&text, ",................"); /* now it is long */
+        if (!is_right || matches(buf_text(&text), buf_span(&key)) != expected) {
             ck_abort_msg("filter '%s', key '%s'", buf_text(&text), buf_text(&key));
         }
         matched += expected;

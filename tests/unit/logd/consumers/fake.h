@@ -14,7 +14,7 @@
 #include "logd/stream/lead.h"
 #include "logd/stream/stream.h"
 
-enum { FAKE_RECORD = 100, FAKE_SENT_MAX = 4096, FAKE_LOG_MAX = 4096, FAKE_GROUP = 77 };
+enum { FAKE_RECORD = 100, FAKE_SENT_MAX = 16384, FAKE_LOG_MAX = 4096, FAKE_GROUP = 77 };
 
 struct bus_link {
     uint64_t id;

@@ -178,12 +178,13 @@ TEST(in_memory_groups_are_limited_and_have_no_dead_letters)
     char name[16];
     refused(&(struct wish){.consumer = 1, .name = "mine", .dlq = "dead"}, ERR_BAD_CONFIG);
     refused(&(struct wish){.consumer = 1, .name = "mine", .max_holes = 1000001}, ERR_BAD_CONFIG);
-    for (unsigned i = 1; i <= 1000; i++) {
+    for (unsigned i = 1; i <= 10000; i++) {
         (void) snprintf(name, sizeof name, "g%u", i);
         (void) joined(&(struct wish){.consumer = i, .name = name});
     }
-    refused(&(struct wish){.consumer = 2000, .name = "one-more"}, ERR_QUOTA);
-    (void) joined(&(struct wish){.consumer = 2000, .name = "g7"});
+    (void) detach(7, false, 0); /* so the limit of consumers is not reached; its group stays */
+    refused(&(struct wish){.consumer = 20000, .name = "one-more"}, ERR_QUOTA);
+    (void) joined(&(struct wish){.consumer = 20000, .name = "g7"});
 }
 
 TEST(a_durable_group_replaces_the_in_memory_group_of_its_name)
