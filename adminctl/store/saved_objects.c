@@ -197,6 +197,9 @@ static int open_object(const struct lost_objects *self, struct lost_piece *piece
             (void) chunk_open(&piece->chunk, buf_span(&head), self->key); /* or it stays closed */
         }
     }
+    if (piece->chunk.first != piece->object.first || piece->chunk.last != piece->object.last) {
+        chunk_close(&piece->chunk); /* it has the content of another object */
+    }
     uint64_t end = (uint64_t) piece->chunk.data + piece->chunk.bytes;
     if (piece->chunk.blocks != 0 && head.size < end) {
         buf_reset(&head);

@@ -172,10 +172,14 @@ static int copy_newest(struct sending *self, const struct lost_stream *stream,
         struct chunk_records records;
         /* the first records of the block may be removed, or copied before */
         more = block.first <= *next && block.first + block.records > *next &&
-               block.raw_bytes <= COPIED_BLOCK_BYTES &&
-               lost_read_block(self->ctl, piece, &block, &content, &records);
-        if (more) {
+               block.raw_bytes <= COPIED_BLOCK_BYTES;
+        if (more && lost_read_block(self->ctl, piece, &block, &content, &records)) {
             result = copy_block(self, stream, id, &records, end, next);
+        } else if (more && *next < end) {
+            self->counts->incomplete++;
+            ctl_note("stream '%s': the records from %" PRIu64 " on cannot be read from the store. "
+                     "`adminctl stream verify` shows whether they are lost",
+                     stream->path, *next);
         }
     }
     return result;

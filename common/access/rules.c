@@ -292,7 +292,8 @@ static bool rule_applies(const struct rule *self, const struct rules_wish *wish,
     bool (*compare)(const struct pattern *, const struct pattern *) =
         self->is_deny ? pattern_meets : pattern_covers;
     return (self->verbs & wish->verb) != 0 && self->kind == wish->kind &&
-           (name != NULL ? compare(&self->name, name) : topic_matches(self->name.text, wish->name)) &&
+           (name != NULL ? compare(&self->name, name)
+                         : topic_matches(self->name.text, wish->name)) &&
            (!self->has_group || (wish->group.size != 0 && compare(&self->group, group)));
 }
 
@@ -302,7 +303,9 @@ bool rules_allow(const struct rules *self, uint32_t verbs, const struct rules_wi
     bool is_allowed = (verbs & wish->verb) != 0;
     const char *reason = NULL;
     bool is_short = topic_check_matcher(wish->name) == NULL;
-    bool is_valid = (is_short || (wish->kind == RULES_TOPIC && topic_check_subject(wish->name) == NULL)) && topic_check_matcher(wish->group) == NULL;
+    bool is_valid =
+        (is_short || (wish->kind == RULES_TOPIC && topic_check_subject(wish->name) == NULL)) &&
+        topic_check_matcher(wish->group) == NULL;
     if (self != NULL && (self->is_unreadable || !is_valid)) {
         is_allowed = false;
     } else if (self != NULL) {
@@ -310,7 +313,8 @@ bool rules_allow(const struct rules *self, uint32_t verbs, const struct rules_wi
         struct pattern group = pattern_read(wish->group);
         for (size_t i = 0; i < self->count; i++) {
             const struct rule *rule = &self->items[i];
-            if ((rule->is_deny || !is_allowed) && rule_applies(rule, wish, is_short ? &name : NULL, &group)) {
+            if ((rule->is_deny || !is_allowed) &&
+                rule_applies(rule, wish, is_short ? &name : NULL, &group)) {
                 is_allowed = !rule->is_deny;
                 reason = rule->text;
                 if (rule->is_deny) {

@@ -182,7 +182,8 @@ static bool matcher_append(struct buf *out, struct span subject, bool is_topic)
         buf_append_text(out, subject.size != 0 ? "." : "");
     }
     struct span matcher = span_after(buf_span(out), start);
-    return is_valid && (is_topic ? topic_check_matcher : topic_check_subject_matcher)(matcher) == NULL;
+    return is_valid &&
+           (is_topic ? topic_check_matcher : topic_check_subject_matcher)(matcher) == NULL;
 }
 
 bool jet_matcher_append(struct buf *out, struct span subject)

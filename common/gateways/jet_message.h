@@ -52,7 +52,7 @@ struct jet_wishes {
     struct expect_view expect;
     unsigned conditions;
     size_t header_count;
-    size_t header_bytes; /* of names and values */
+    size_t header_bytes;    /* of names and values */
     bool needs_new_subject; /* the condition comes from discard_new_per_subject */
     struct batch_record extras;
     enum jet_code code; /* not 0: the message is refused */

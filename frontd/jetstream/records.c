@@ -51,7 +51,8 @@ bool jet_walk_next(struct jet_walk *self)
 
 struct span jet_subject_of(const struct batch_record *record, struct span shown_stream)
 {
-    return record->key.size != 0 && topic_check_subject(record->key) == NULL ? record->key : shown_stream;
+    return record->key.size != 0 && topic_check_subject(record->key) == NULL ? record->key
+                                                                             : shown_stream;
 }
 
 static void header_append(struct buf *out, struct span name, struct span value)

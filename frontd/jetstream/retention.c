@@ -47,12 +47,14 @@ static const char *rival_problem(const struct jet_call *call, struct span filter
         group = catalog_next_group(call->jet->frontd->catalog, call->jet->session->namespace_,
                                    group != NULL ? stream : none,
                                    group != NULL ? group->name : none, stream, none);
-    } while (group != NULL && (span_equal(group->name, buf_span(&call->group)) ||
-                               !filters_overlap(filter, group_spec_view(group->spec).filter, &bytes_left)));
+    } while (group != NULL &&
+             (span_equal(group->name, buf_span(&call->group)) ||
+              !filters_overlap(filter, group_spec_view(group->spec).filter, &bytes_left)));
     if (bytes_left < 0) {
         return "the consumers of this work queue have too many subjects to compare them";
     }
-    return group != NULL ? "another consumer of this work queue gets some of the same subjects" : NULL;
+    return group != NULL ? "another consumer of this work queue gets some of the same subjects"
+                         : NULL;
 }
 
 void jet_stream_settings(const struct jet_call *call, struct jet_object *ret_config)

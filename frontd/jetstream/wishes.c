@@ -13,7 +13,8 @@ static void key_wishes_finish(struct jet_wishes *self, struct jet *jet)
     if (expect->has_key_offset && !jet_has_tables(jet)) {
         jet_wish_refuse(self, JET_REFUSED, span_of(JET_OF_SUBJECT), JET_NEEDS_LEVEL);
     }
-    if (expect->key.size != 0 && (!expect->has_key_offset || topic_check_subject(expect->key) != NULL)) {
+    if (expect->key.size != 0 &&
+        (!expect->has_key_offset || topic_check_subject(expect->key) != NULL)) {
         jet_wish_refuse(self, JET_REFUSED, span_of(JET_OF_SUBJECT "-Subject"),
                         " with a wildcard or without a sequence" JET_UNSUPPORTED);
     }

@@ -184,7 +184,8 @@ static int publish_walk(struct publish *self)
     struct publish_run *last = NULL;
     bool is_asking = self->view->corr != 0;
     int result = 0;
-    limits.message_bytes_max = self->session->frontd->settings->record_bytes_max + message_overhead_max(self->session);
+    limits.message_bytes_max =
+        self->session->frontd->settings->record_bytes_max + message_overhead_max(self->session);
     while ((result = es_next(&messages, &limits, &message)) != 0) {
         if (result == ERR_PROTOCOL || self->count == limits.messages_max) {
             return result == ERR_PROTOCOL ? result : ERR_TOO_LARGE;

@@ -97,7 +97,9 @@ static int return_all(struct session *session, struct exchange *exchange, struct
     struct span rest = span_after(messages, memo->done);
     struct es_message message;
     int result = 0;
-    limits.message_bytes_max = max_u64(limits.message_bytes_max, session->frontd->settings->record_bytes_max) + GATEWAY_OVERHEAD_MAX; /* the publisher may use NATS */
+    limits.message_bytes_max =
+        max_u64(limits.message_bytes_max, session->frontd->settings->record_bytes_max) +
+        GATEWAY_OVERHEAD_MAX; /* the publisher may use NATS */
     while ((result = es_next(&rest, &limits, &message)) != 0) {
         if (result == ERR_PROTOCOL) {
             return result;

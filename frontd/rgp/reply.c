@@ -12,7 +12,8 @@
 #include "frontd/session/auth.h"
 
 /* Like request_check in request.c. */
-static int reply_check(const struct session *self, const struct reply_view *reply, const char **ret_problem)
+static int reply_check(const struct session *self, const struct reply_view *reply,
+                       const char **ret_problem)
 {
     struct es_limits limits = es_limits_default();
     struct es_message message;

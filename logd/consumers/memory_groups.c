@@ -94,7 +94,8 @@ int memory_groups_open(struct groups *groups, const struct wish *wish, struct ho
         *ret_hosted = hosted;
         return 0;
     }
-    if (hash_count(self->by_name) >= MEMORY_GROUPS_MAX || !has_room_for_filter(self, wish->ask.spec)) {
+    if (hash_count(self->by_name) >= MEMORY_GROUPS_MAX ||
+        !has_room_for_filter(self, wish->ask.spec)) {
         return ERR_QUOTA;
     }
     if (name.size == 0) {

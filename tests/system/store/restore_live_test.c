@@ -380,3 +380,12 @@ TEST_WITHIN(a_restore_does_not_take_an_empty_object_for_a_missing_one, 300)
                "empty $S/r/*/*; ends 1 restore; said 'rgr: it is damaged'; said '^lost  *-'; "
                "is 1 $A read s; empty $S/catalogue/*; ends 1 restore; said 'catalogue/.*damaged'");
 }
+
+TEST_WITHIN(a_restore_names_objects_with_wrong_content_and_goes_on, 300)
+{
+    play("", "for s in a b c; do $A stream ensure $s; $A pub $s 1; done; ship; $A pub a 2; ship; "
+             "of_a=($S/s/$(id a | tr -d -)/*.rgc); of_b=$(ls $S/s/$(id b | tr -d -)/*.rgc); lose; "
+             "cp ${of_a[1]} ${of_a[0]}; truncate -s -8 $of_b; printf 12345678 >> $of_b; "
+             "ends 1 restore; said \"'a': the store has lost the records 1 to 1\"; "
+             "said \"'b': the records from 1 on cannot be read\"; is 2 $A read a; is 1 $A read c");
+}

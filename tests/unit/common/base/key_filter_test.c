@@ -46,7 +46,8 @@ TEST(invalid_filters_have_a_reason)
         {"order*", "a wildcard must be a separate word, between dots"},
         {"a.##", "a wildcard must be a separate word, between dots"},
         {"#................", "a matcher with # before its last word has more than 16 words"},
-        {"#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.", "more than 16 matchers have # before their last word"},
+        {"#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.,#.",
+         "more than 16 matchers have # before their last word"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         ck_assert_pstr_eq(key_filter_check(span_of(cases[i][0])), cases[i][1]);
