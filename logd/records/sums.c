@@ -87,6 +87,7 @@ static struct sum joined(struct sum run, const struct sum *next)
     run.records += next->records;
     run.size += next->size;
     run.work += next->work;
+    run.is_measured &= next->is_measured;
     run.state = next->state > run.state ? next->state : run.state;
     return run;
 }

@@ -22,6 +22,7 @@ struct sum {
     uint64_t size;    /* of these records */
     uint64_t work;    /* about how many bytes must be read to count them again */
     enum sum_state state;
+    bool is_measured; /* this process has seen all its records, so their sizes add up to `size` */
 };
 
 struct sums {

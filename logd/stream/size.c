@@ -31,7 +31,8 @@ void size_add(struct stream *stream, const struct stored *batch, uint64_t size)
                       .end = batch->base + batch->count,
                       .records = records,
                       .size = size,
-                      .work = batch->batch.bytes.size + records * RECORD_WORK};
+                      .work = batch->batch.bytes.size + records * RECORD_WORK,
+                      .is_measured = true};
     sums_fit(&stream->size.sums, stream->first_offset, batch->base);
     sums_append(&stream->size.sums, run, removal_hidden(stream));
 }
@@ -112,7 +113,7 @@ static bool count_record(void *ud, const struct page_walk *record)
     if (self->part.work >= sums_work_max(self->sums)) {
         self->part.end = record->offset;
         sums_put(self->sums, self->part);
-        self->part = (struct sum){.first = record->offset};
+        self->part = (struct sum){.first = record->offset, .is_measured = true};
     }
     self->part.records++;
     self->part.size += batch_measure(record->bytes).size;
@@ -124,7 +125,7 @@ static bool count_record(void *ud, const struct page_walk *record)
 static bool count_by_reading(struct stream *stream, uint64_t at, uint64_t end, bool is_paced)
 {
     struct logd *logd = stream->logd;
-    struct counting counting = {{.first = at}, &stream->size.sums};
+    struct counting counting = {{.first = at, .is_measured = true}, &stream->size.sums};
     struct visit visit = {
         .stream = stream, .on_record = count_record, .ud = &counting, .is_paced = is_paced};
     if (logd->counting_work >= TURN_WORK) {
@@ -198,7 +199,6 @@ void size_turn(struct stream *stream)
 
 struct cutting {
     uint64_t excess;
-    bool is_encoded; /* the run may have been counted like that: see find_summed */
     const struct visit *visit;
 };
 
@@ -207,22 +207,31 @@ static bool cut_record(void *ud, const struct page_walk *record)
     struct cutting *self = ud;
     /* The run may still count damaged records. Others must not go in their place. */
     bool must_go = self->excess != 0 && !self->visit->met_damage;
-    uint64_t size = self->is_encoded ? record->bytes.size : batch_measure(record->bytes).size;
-    self->excess -= min_u64(self->excess, size);
+    self->excess -= min_u64(self->excess, batch_measure(record->bytes).size);
     return must_go;
 }
 
-/* The first offset to keep in a run whose size is above `excess`. */
-static uint64_t cut_run(struct stream *stream, const struct sum *run, uint64_t excess)
+/* The first offset to keep in a run whose size is above `excess`. A sum that was taken over may
+ * count encoded bytes (find_summed), and records must not go for the difference. So such a run is
+ * measured first, and cut by the next check. */
+static uint64_t cut_run(struct stream *stream, struct sum run, uint64_t excess)
 {
-    uint64_t at = run->first;
-    const struct chunk_place *place = find_summed(stream, at);
-    struct cutting cutting = {excess, place != NULL && place->sum.is_encoded, NULL};
+    uint64_t at = run.first;
+    struct cutting cutting = {excess, NULL};
     struct visit visit = {.stream = stream, .on_record = cut_record, .ud = &cutting};
     cutting.visit = &visit;
-    if (!is_evicted(stream, at) || excess > stream->spec.max_bytes / FETCH_PARTS) {
-        stream->size.is_wanted |= !visit_records(&visit, &at, run->end);
+    if (is_evicted(stream, at) && excess <= stream->spec.max_bytes / FETCH_PARTS) {
+        return at;
     }
+    if (run.is_measured) {
+        stream->size.is_wanted |= !visit_records(&visit, &at, run.end);
+        return at;
+    }
+    size_forget(stream, at, at);
+    if (count_by_reading(stream, at, run.end, false)) {
+        logd_mark_dirty(stream->logd, stream);
+    }
+    stream->size.is_wanted = true;
     return at;
 }
 
@@ -238,7 +247,7 @@ uint64_t size_cut(struct stream *stream, uint64_t excess)
         const struct sum *run = &sums->items[i];
         uint64_t size = run->state == SUM_EXACT ? run->size : 0;
         if (size > excess) {
-            return cut_run(stream, run, excess);
+            return cut_run(stream, *run, excess);
         }
         excess -= size;
         cut = run->end;

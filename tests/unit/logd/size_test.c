@@ -199,6 +199,22 @@ TEST_WITH(model, the_size_is_known_after_a_restart_without_reading)
     ck_assert_uint_eq(size_at_most(model->stream), model_size(model));
 }
 
+/* Chunks of version 0.3.0 may be counted like that, and be rewritten afterwards. */
+TEST_WITH(model, a_run_that_was_counted_in_encoded_bytes_loses_no_record_for_that)
+{
+    struct sums old CLOSED_BY(sums_release) = {0};
+    LOCAL_BUF(saved);
+    while (model->next < 200) {
+        publish(model);
+    }
+    struct sum run = {.first = 1, .end = model->next, .records = model->next - 1};
+    run.size = model_size(model) * 3 / 2;
+    sums_append(&old, run, removal_hidden(model->stream));
+    sums_write(&old, &saved);
+    size_load(model->stream, buf_span(&saved));
+    limit(model);
+}
+
 TEST_WITH(model, a_record_that_a_former_leader_has_only_hidden_has_its_size_again)
 {
     publish(model);
@@ -245,7 +261,7 @@ TEST(sums_of_sizes_do_not_pile_up_behind_one_old_record)
     struct sums sums CLOSED_BY(sums_release) = {0};
     LOCAL_OFFSET_SET(gone);
     for (uint64_t at = 1; at < 10000; at++) {
-        sums_append(&sums, (struct sum){at, at + 1, 1, 100000, 100000, SUM_EXACT}, &gone);
+        sums_append(&sums, (struct sum){at, at + 1, 1, 100000, 100000, SUM_EXACT, true}, &gone);
         if (at > 2) {
             offset_set_add(&gone, at - 1, at - 1);
             sums_forget(&sums, at - 1, at - 1);
