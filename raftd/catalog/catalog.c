@@ -9,7 +9,6 @@
 #include "common/wire/message.h"
 #include "raftd/spec/gateway.h"
 #include "raftd/spec/mirror.h"
-#include "raftd/spec/subjects.h"
 
 struct catalog *catalog_new(catalog_change_fn *on_change, void *ud)
 {
@@ -21,6 +20,7 @@ struct catalog *catalog_new(catalog_change_fn *on_change, void *ud)
     self->exchanges = hash_new();
     self->endpoints = hash_new();
     self->hints = mem_new(HINT_BITS / 8);
+    self->subjects = subject_index_new();
     self->rosters.by_key = hash_new();
     self->users = users_new();
     self->mode.level = CLUSTER_LEVEL_OLDEST;
@@ -62,6 +62,7 @@ void catalog_destroy(struct catalog **self)
     hash_destroy(&catalog->streams);
     mem_free(catalog->nodes);
     mem_free(catalog->hints);
+    subject_index_destroy(&catalog->subjects);
     rosters_release(&catalog->rosters);
     users_destroy(&catalog->users);
     MEM_FREE(*self);
@@ -292,18 +293,12 @@ const char *catalog_subjects_problem(const struct catalog *self, struct span nam
                                      const struct catalog_stream *stream, const struct spec *spec)
 {
     struct span subjects = span_of(spec_text(spec, SPEC_STREAM_SUBJECTS));
-    const struct catalog_stream *other;
-    bool may_overlap = hints_meet_subjects(self, namespace_, spec, false);
-    for (size_t at = 0; may_overlap && (other = hash_next(self->streams, &at)) != NULL;) {
-        if (other != stream && span_equal(catalog_stream_namespace(other), namespace_) &&
-            subjects_overlap(subjects, span_of(spec_text(&other->spec, SPEC_STREAM_SUBJECTS)))) {
-            return "subjects: they overlap with those of another stream";
-        }
-    }
-    return NULL;
+    return subject_index_overlaps(self->subjects, stream, namespace_, subjects)
+               ? "subjects: they overlap with those of another stream"
+               : NULL;
 }
 
-/* If so, thousands of streams can change at once without being compared with each other. */
+/* If so, they are not checked again. */
 static bool keeps_subjects(const struct catalog *self, const struct spec *current,
                            const struct spec *next)
 {

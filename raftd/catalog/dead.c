@@ -21,7 +21,7 @@ static bool is_dead_letter_stream(const struct catalog *self, struct span namesp
                                   struct span name)
 {
     const struct catalog_group *group;
-    bool may_be = hints_have(self, HINT_DEAD_LETTERS, namespace_, name);
+    bool may_be = hints_may_take_dead_letters(self, namespace_, name);
     for (size_t cursor = 0; may_be && (group = catalog_next_group(self, &cursor)) != NULL;) {
         if (group->stream->deleted_us == 0 && span_equal(dlq_name(&group->spec), name) &&
             span_equal(catalog_stream_namespace(group->stream), namespace_)) {

@@ -58,6 +58,7 @@ void catalog_drop_stream(struct catalog *self, struct catalog_stream *stream)
     }
     /* cannot fail: the stream is in the table */
     (void) hash64_remove(self->streams_by_group, stream->log_group);
+    subject_index_set(self->subjects, stream, span_of(""), span_of(""));
     catalog_stream_destroy(&stream);
 }
 

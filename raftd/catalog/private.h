@@ -7,6 +7,7 @@
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/rosters.h"
 #include "raftd/catalog/catalog.h"
+#include "raftd/spec/subject_index.h"
 
 struct catalog_counts {
     uint64_t streams;
@@ -21,6 +22,7 @@ struct catalog {
     struct hash *exchanges;          /* exchanges by key */
     struct hash *endpoints;          /* endpoints by key */
     uint8_t *hints;                  /* see hints.c */
+    struct subject_index *subjects;  /* of `streams` */
     struct uuid cluster;
     uint64_t node;
     uint64_t node_created_us;
@@ -44,16 +46,11 @@ struct catalog {
 };
 
 enum { HINT_BITS = 1 << 22 };
-/* The start of a subject is its words before the first wildcard. */
-enum hint { HINT_START, HINT_PART_OF_START, HINT_DEAD_LETTERS };
 /* Note a stream or group that is new or has changed. Each may be NULL. */
 void hints_add(const struct catalog *self, const struct catalog_stream *stream,
                const struct catalog_group *group);
-bool hints_have(const struct catalog *self, enum hint use, struct span namespace_,
-                struct span name);
-/* False if the subjects certainly overlap with none that were added. */
-bool hints_meet_subjects(const struct catalog *self, struct span namespace_,
-                         const struct spec *spec, bool adds);
+bool hints_may_take_dead_letters(const struct catalog *self, struct span namespace_,
+                                 struct span name);
 
 /* Why `stream` (NULL: a new one) cannot have the subjects of `spec`, or NULL. */
 const char *catalog_subjects_problem(const struct catalog *self, struct span namespace_,

@@ -44,9 +44,13 @@ static void undo_trial(struct catalog *trial, const struct catalog *self)
 {
     for (size_t i = trial->undo->count; i != 0; i--) {
         const struct before *before = &trial->undo->changes[i - 1];
+        bool is_stream = before->spec_at->kind == SPEC_STREAM;
         spec_release(before->spec_at);
         *before->spec_at = before->spec;
         *before->version_at = before->version;
+        if (is_stream) {
+            hints_add(trial, LIST_ENTRY(before->spec_at, struct catalog_stream, spec), NULL);
+        }
     }
     for (uint64_t id = self->next_group_id; id < trial->next_group_id; id++) {
         catalog_drop_group(trial, hash64_get(trial->groups_by_id, id));

@@ -2,15 +2,11 @@
 #ifndef RAFTD_SPEC_SUBJECTS_H
 #define RAFTD_SPEC_SUBJECTS_H
 
-#include <stdbool.h>
-
 #include "common/base/span.h"
 
 enum { SUBJECTS_MAX = 1000 };
 
 /* Returns NULL if the text is valid or empty, otherwise a short reason for people. */
 const char *subjects_check(struct span text);
-/* Is there a subject that both match? `$` is not special. Both must be valid. */
-bool subjects_overlap(struct span one, struct span other);
 
 #endif
