@@ -30,11 +30,11 @@ struct clocks *clocks_new(struct logd *logd)
     return self;
 }
 
-void clocks_note(struct clocks *self, uint32_t node, uint64_t real_us, uint64_t from_us,
+bool clocks_note(struct clocks *self, uint32_t node, uint64_t real_us, uint64_t from_us,
                  uint64_t until_us)
 {
     if (until_us - from_us > EXACT_US || real_us == 0 || real_us > INT64_MAX / 4) {
-        return;
+        return false;
     }
     int64_t doubt_us = (int64_t) (until_us - from_us) / 2;
     int64_t ahead_us = (int64_t) (real_us - from_us) - doubt_us;
@@ -47,12 +47,14 @@ void clocks_note(struct clocks *self, uint32_t node, uint64_t real_us, uint64_t 
     if (llabs(ahead_us - other->ahead_us) > doubt_us + JITTER_US) {
         other->ahead_us = ahead_us;
     }
+    bool is_news = !other->is_up;
     other->is_up = true;
     self->lowest_us = self->highest_us = other->ahead_us;
     for (size_t cursor = 0; (other = hash64_next(self->others, &cursor)) != NULL;) {
         self->lowest_us = other->ahead_us < self->lowest_us ? other->ahead_us : self->lowest_us;
         self->highest_us = other->ahead_us > self->highest_us ? other->ahead_us : self->highest_us;
     }
+    return is_news;
 }
 
 void clocks_lose(struct clocks *self, uint32_t node)
@@ -118,6 +120,16 @@ uint64_t clocks_real_us(struct logd *logd)
     int64_t error_us = clocks_any_differs(logd) ? own_error_us(logd, &others) : 0;
     bool is_wrong = others >= 2 && llabs(error_us) > SAME_US;
     return logd_now(logd).real_us - (uint64_t) (is_wrong ? error_us : 0);
+}
+
+uint64_t clocks_agreed_us(struct logd *logd)
+{
+    size_t others;
+    int64_t error_us = own_error_us(logd, &others);
+    if (others == 0) {
+        return 0;
+    }
+    return logd_now(logd).real_us - (uint64_t) (error_us > 0 ? error_us : 0);
 }
 
 bool clocks_any_differs(struct logd *logd)

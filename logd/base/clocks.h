@@ -13,8 +13,8 @@ enum { CLOCKS_TOLERATED_S = 60 };
 struct clocks *clocks_new(struct logd *logd);
 
 /* The node's wall clock showed `real_us` at some moment between these two times of this node's
- * steady clock. */
-void clocks_note(struct clocks *self, uint32_t node, uint64_t real_us, uint64_t from_us,
+ * steady clock. Returns true if the node did not answer before. */
+bool clocks_note(struct clocks *self, uint32_t node, uint64_t real_us, uint64_t from_us,
                  uint64_t until_us);
 /* The node cannot be asked any more. */
 void clocks_lose(struct clocks *self, uint32_t node);
@@ -25,6 +25,8 @@ int64_t clocks_error_s(struct logd *logd);
 /* The wall clock for what belongs to no group of replicas: the median of all nodes that answer, if
  * there are at least three, or else this node's. */
 uint64_t clocks_real_us(struct logd *logd);
+/* A date that most nodes that answer have reached. 0: no other node answers. */
+uint64_t clocks_agreed_us(struct logd *logd);
 /* Does any known clock differ noticeably from this node's? If not, this node's is the median. */
 bool clocks_any_differs(struct logd *logd);
 

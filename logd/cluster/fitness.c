@@ -13,6 +13,7 @@
 #include "logd/cluster/handover.h"
 #include "logd/cluster/neighbours.h"
 #include "logd/cluster/relief.h"
+#include "logd/stream/body.h"
 
 enum {
     TELL_MS = 1000,
@@ -56,8 +57,12 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
         clocks_lose(logd->clocks, peer->node);
     } else if (reply->status != 0) {
         peer->is_old = reply->status == ERR_UNKNOWN_FRAME;
-    } else if (log_fitness_ok_view_read(reply->meta, &ok) == 0) {
-        clocks_note(logd->clocks, peer->node, ok.real_us, peer->asked_us, steady_us(logd->steady));
+    } else if (log_fitness_ok_view_read(reply->meta, &ok) == 0 &&
+               clocks_note(logd->clocks, peer->node, ok.real_us, peer->asked_us,
+                           steady_us(logd->steady))) {
+        STREAM_EACH (logd, stream) {
+            stream_confirm_clock(stream);
+        }
     }
 }
 

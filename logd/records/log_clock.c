@@ -53,6 +53,7 @@ static void replace(struct log_clock *self, struct own_time now, struct log_time
     time.guess_us = 0;
     set(self, now, &time);
     self->is_known = true;
+    self->unconfirmed_us = 0;
     memset(self->guesses, 0, sizeof(self->guesses));
 }
 
@@ -148,6 +149,17 @@ bool log_clock_lead(struct log_clock *self, struct own_time now, unsigned voters
     time.steady_us += is_table && voters > 1 ? missed_us : 0;
     self->learnt_us = 0;
     replace(self, now, time);
+    self->unconfirmed_us = is_table && voters <= 1 ? missed_us : 0;
+    return missed_us != 0;
+}
+
+bool log_clock_confirm(struct log_clock *self, struct own_time now, uint64_t dated_us)
+{
+    uint64_t missed_us =
+        min_u64(self->unconfirmed_us, excess(dated_us, log_clock_read(self, now).steady_us));
+    self->ahead_us += missed_us;
+    self->off_us -= missed_us;
+    self->unconfirmed_us = 0;
     return missed_us != 0;
 }
 

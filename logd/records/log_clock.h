@@ -10,7 +10,9 @@
  *    that one of them has counted.
  * 4. No steady clock counts while machines are off. Each replica guesses that time by its own wall
  *    clock, and a new leader adds what a majority has guessed. It always counts for delays. It
- *    counts for ages only in a table, and never on the word of a single machine.
+ *    counts for ages only in a table.
+ * 5. A table with one replica has no voters to ask. It counts its guess for ages as far as the date
+ *    of most nodes confirms it. So a standalone node never does.
  *
  * Dates are another matter: see timeline.h. Pure values. */
 #ifndef LOGD_RECORDS_LOG_CLOCK_H
@@ -47,6 +49,7 @@ struct log_clock {
     uint64_t off_us;         /* wait_us minus steady_us */
     uint64_t guess_ahead_us; /* guess_us minus the machine's clock for delays */
     uint64_t learnt_us;      /* since then, the bound allows for drift; 0: this replica has led */
+    uint64_t unconfirmed_us; /* the part of off_us that waits for rule 5; not saved */
     struct log_guess {       /* of other replicas, for `term`; not saved */
         uint32_t node;       /* 0: unused */
         uint64_t ahead_us;   /* of this machine's steady clock */
@@ -69,6 +72,9 @@ bool log_clock_hear(struct log_clock *self, struct own_time now, const struct lo
 /* Begin to lead, after all entries of earlier leaders were applied. Returns true if that has added
  * time. */
 bool log_clock_lead(struct log_clock *self, struct own_time now, unsigned voters, bool is_table);
+/* By the date, the clock for ages should show `dated_us`; 0: the date is not known. Call it before
+ * the leader's first entry with a time. Returns true if it has added time. */
+bool log_clock_confirm(struct log_clock *self, struct own_time now, uint64_t dated_us);
 /* The leader has applied an entry of its own. Returns true if the change is worth saving. */
 bool log_clock_apply_own(struct log_clock *self, uint64_t term);
 

@@ -279,6 +279,8 @@ void stream_hear_clock(struct stream *self, const struct log_time *told, uint32_
                        bool is_leader);
 /* Call these when this replica begins to lead, and when another one does. */
 void stream_lead_clock(struct stream *self);
+/* Another node may have told the date. */
+void stream_confirm_clock(struct stream *self);
 void stream_follow_clock(struct stream *self);
 
 /* The stream was deleted or undeleted in the catalogue. Readers and consumers are told; records,

@@ -139,6 +139,9 @@ void stream_heed_clock(struct stream *self, uint64_t term, uint64_t ts_us, bool 
         clock->log.term = max_u64(clock->log.term, term);
         clock->log.is_known = stream_leads(self);
     } else if (stream_leads(self)) {
+        if (!clock->log.is_known) { /* a new log: when the machine was off before does not matter */
+            (void) log_clock_lead(&clock->log, own_now(self), 1, false);
+        }
         save_if(self, log_clock_apply_own(&clock->log, term));
     } else {
         save_if(self, log_clock_apply(&clock->log, own_now(self), term,
@@ -175,7 +178,31 @@ void stream_lead_clock(struct stream *self)
     }
     save_if(self,
             log_clock_lead(&clock->log, now, raft_members_voters(&members), self->spec.table));
+    stream_confirm_clock(self);
     clock->has_news = clock->log.off_us != clock->off_us;
+}
+
+/* See rule 5 of log_clock.h. `date_us` may be 0. Slow stored times say nothing about the date. */
+static void confirm(struct stream *self, uint64_t date_us)
+{
+    const struct timeline *timeline = &self->timeline;
+    bool is_slow = timeline->count != 0 && timeline->marks[timeline->count - 1].is_slow;
+    uint64_t dated_us = timeline_steady(timeline, max_u64(is_slow ? 0 : date_us, self->ts_us));
+    dated_us -= min_u64(dated_us, TIMELINE_TOLERATED_US);
+    if (log_clock_confirm(&self->clock.log, own_turn(self), dated_us)) {
+        stream_mark_unsaved(self, STREAM_UNSAVED_CONTROL);
+        logd_save_soon(self->logd);
+        logd_mark_dirty(self->logd, self);
+    }
+}
+
+void stream_confirm_clock(struct stream *self)
+{
+    bool waits = self->clock.log.unconfirmed_us != 0 && stream_leads(self);
+    uint64_t date_us = waits ? clocks_agreed_us(self->logd) : 0;
+    if (date_us != 0) {
+        confirm(self, date_us);
+    }
 }
 
 void stream_follow_clock(struct stream *self)
@@ -237,6 +264,9 @@ void stream_recover_clock(struct stream *self, bool is_steady_lost)
     if (is_alone || (is_old && last.first_index <= self->applied_saved)) {
         (void) log_clock_apply_own(log, max_u64(last.term, 1)); /* each start finds the same */
     }
+    if (is_alone && !stream_has_foreign_times(self)) { /* it leads without an election */
+        save_if(self, log_clock_lead(log, own_now(self), 1, self->spec.table));
+    }
     log->is_known = is_alone || (log->is_known && !is_steady_lost);
     if (is_alone || (log->is_known && last.last_index <= self->applied_saved)) {
         return;
@@ -258,6 +288,9 @@ uint64_t stream_stamp_us(struct stream *self)
     }
     if (self->spec.table) { /* a lease must not begin before it was asked for */
         logd_renew_now(self->logd);
+    }
+    if (self->clock.log.unconfirmed_us != 0) { /* later, it would shorten this entry's lease */
+        confirm(self, clocks_agreed_us(self->logd));
     }
     uint64_t real_us = stream_wall_us(self);
     uint64_t steady_us = stream_steady_us(self);
