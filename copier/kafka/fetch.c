@@ -9,7 +9,8 @@
 
 enum {
     FILL_MS = 200,
-    WAITS_MAX = 40, /* librdkafka is silent while it passes a large aborted transaction */
+    SAMPLE_BYTES = 4 << 20, /* several of Kafka's batches */
+    WAITS_MAX = 40,         /* librdkafka is silent while it passes a large aborted transaction */
 };
 
 int fetch_offset(const struct reader *reader, int64_t which, uint64_t *ret_offset, struct buf *why)
@@ -98,9 +99,9 @@ static rd_kafka_resp_err_t receive(const struct reader *reader, rd_kafka_queue_t
                         : add(page, message, timesource_real_us(timesource_system()) / 1000);
         }
         rd_kafka_message_destroy(message);
-        bool goes_on = error == 0 && !page->is_at_end && page->next < below &&
-                       page->batch.size < bytes_max && client_now_us() < until_us;
-        message = goes_on ? next_message(queue, FILL_MS) : NULL;
+        bool goes_on =
+            error == 0 && !page->is_at_end && page->next < below && page->batch.size < bytes_max;
+        message = goes_on ? next_message(queue, client_now_us() < until_us ? FILL_MS : 0) : NULL;
     }
     return error;
 }
@@ -143,6 +144,26 @@ static int fetch(const struct reader *reader, uint64_t below, size_t bytes_max, 
     return kafka_check(error, "read the partition", why);
 }
 
+/* librdkafka does not show the stored batches, and a part of one compresses worse than the whole.
+ * So a small page that may end within a batch gets its share of a larger sample. */
+static int set_size(struct reader *reader, size_t bytes_max, struct page *page, struct buf *why)
+{
+    struct sample *sample = &reader->sample;
+    if (page->from < sample->from || page->next > sample->end) {
+        LOCAL_PAGE(larger, page->from);
+        bool is_cut = page->batch.size >= bytes_max && bytes_max < SAMPLE_BYTES;
+        int result = is_cut ? fetch(reader, UINT64_MAX, SAMPLE_BYTES, &larger, why) : 0;
+        if (result != 0) {
+            return result;
+        }
+        const struct page *all = larger.batch.size > page->batch.size ? &larger : page;
+        *sample = (struct sample){all->from, all->next, all->batch.size,
+                                  kafka_size_estimate(buf_span(&all->batch))};
+    }
+    page_set_size(page, sample->size * page->batch.size / sample->bytes);
+    return 0;
+}
+
 int fetch_page(struct reader *reader, size_t bytes_max, struct page *page, struct buf *why)
 {
     int result = fetch(reader, UINT64_MAX, bytes_max, page, why);
@@ -150,10 +171,9 @@ int fetch_page(struct reader *reader, size_t bytes_max, struct page *page, struc
         reader->gap_from = page->count != 0 ? page_offset(page, page->count - 1) + 1 : page->from;
     }
     reader->gap_end = page->next;
-    if (result == 0 && page->takes_sizes) { /* librdkafka does not show the stored batches */
-        page_set_size(page, kafka_size_estimate(buf_span(&page->batch)));
-    }
-    return result;
+    return result == 0 && page->takes_sizes && page->count != 0
+               ? set_size(reader, bytes_max, page, why)
+               : result;
 }
 
 /* Markers and aborted records at the end are not fetched again and again. */

@@ -35,6 +35,12 @@ struct reader {
     int32_t partition;
     uint64_t gap_from; /* the last pages had no record from here to before `gap_end` */
     uint64_t gap_end;
+    struct sample { /* the last records whose size in Kafka was estimated */
+        uint64_t from;
+        uint64_t end;
+        uint64_t bytes;
+        uint64_t size;
+    } sample;
 };
 
 /* Returns 0 if there is no error. Otherwise append what has failed to `why`. */

@@ -1,6 +1,7 @@
 """A stream's size counts only kept records, never more than Kafka or NATS, and stays with them."""
 
 import json
+import random
 from contextlib import ExitStack
 
 from gateway_cluster import Cluster, enter_network
@@ -8,6 +9,7 @@ from gateway_node import Node, main, run, wait_for
 from jetstream_peer import Peer
 from kafka.record import default_records  # type: ignore[import]
 from kafka_settings_test import create
+from kafka_txn_operate_test import repair
 from kafka_wire_test import Client
 from mirror_sites import Site
 from operate_test import attempt, with_old_data
@@ -17,9 +19,9 @@ LINES = [b"%05d " % i + b"the same words again " * 20 for i in range(1000)]
 PLAIN = sum(map(len, LINES))
 
 
-def batch(codec: int) -> bytes:
+def batch(codec: int, lines: list[bytes] = LINES) -> bytes:
     builder = default_records.DefaultRecordBatchBuilder(2, codec, 0, -1, -1, -1, 1 << 30)
-    for i, line in enumerate(LINES):
+    for i, line in enumerate(lines):
         builder.append(i, 1000, None, line, [])
     return bytes(builder.build())
 
@@ -32,6 +34,11 @@ def kept(node: Node, stream: str) -> tuple[int, int]:
     code, text = attempt(node, "stream", "info", stream, "-o", "json")
     info = json.loads(text) if code == 0 else {}
     return info.get("records", 0), info.get("bytes", 0)
+
+
+def holders(node: Node, stream: str) -> list[int]:
+    code, text = attempt(node, "stream", "info", stream, "-o", "json")
+    return [each["node"] for each in json.loads(text)["replicas"]] if code == 0 else []
 
 
 def fill(node: Node, topic: str) -> tuple[int, int]:
@@ -115,13 +122,58 @@ def test_backups_mirrors_and_the_store_keep_the_size(_: Node) -> None:
         new.adminctl("mirror", "verify", "b")
 
 
-def test_each_leader_knows_the_size(_: Node) -> None:
+def test_a_mirror_counts_no_more_than_the_batches_in_kafka(old: Node) -> None:
+    numbers = [range(first, first + 3000) for first in range(0, 39000, 3000)]
+    batches = {
+        "k.repeated": batch(GZIP, [random.Random(1).randbytes(30000)] * 10),
+        "k.counters": batch(GZIP, [b"".join(n.to_bytes(4, "big") for n in row) for row in numbers]),
+        "k.equal": batch(GZIP, [b"x"] * 5000),
+    }
+    for name, sent in batches.items():
+        old.adminctl("stream", "ensure", name)
+        assert Client(old).produce(name, sent)[0] == 0
+    with Node() as new:
+        source = f"kafka://{old.address('kafka')}"
+        new.adminctl("mirror", "ensure", "k", "--from", source, "--streams", "k.*")
+        wait_for(lambda: all(kept(new, name)[0] == kept(old, name)[0] for name in batches))
+        for name, sent in batches.items():
+            assert 0 < kept(new, name)[1] <= len(sent), (name, kept(new, name), len(sent))
+
+
+def test_a_mirror_of_nats_and_a_repair_keep_the_size(old: Node) -> None:
+    peer = Peer(old.address("nats"))
+    peer.api("STREAM.CREATE.n", {"name": "n", "max_bytes": 2000})
+    for i in range(20):
+        peer.request("n", "x" * 48, f"Nats-Msg-Id: {i:040}\r\n")
+    peer.api("STREAM.MSG.DELETE.n", {"seq": 7, "no_erase": True})
+    peer.close()
+    with Node() as new:
+        source = f"nats://{old.address('nats')}"
+        new.adminctl("mirror", "ensure", "n", "--from", source, "--streams", "n")
+        wait_for(lambda: kept(new, "n")[0] == 19)
+        assert kept(new, "n") == kept(old, "n") == (19, 1900)
+        wanted = fill(new, "s")
+        new.adminctl("down")
+        repair(new)
+        wait_for(lambda: kept(new, "s") == wanted)
+
+
+def test_each_leader_knows_the_size_also_after_a_move(_: Node) -> None:
     with ExitStack() as stack:
         cluster = Cluster(stack, "--kafka-port", "0")
         wanted = fill(cluster.nodes[0], "logs")
         for node in cluster.nodes:
             node.kill("logd")
             wait_for(lambda: kept(cluster.nodes[0], "logs") == wanted)
+        cluster.wait_until_healthy()
+        first = cluster.nodes[0]
+        first.adminctl("stream", "ensure", "moved", "--replicas", "1")
+        assert Client(first).produce("moved", batch(GZIP))[0] == 0
+        wanted = kept(first, "moved")
+        assert 0 < wanted[1] <= SENT
+        target = holders(first, "moved")[0] % 3 + 1
+        first.adminctl("stream", "move", "moved", "--to", str(target))
+        wait_for(lambda: holders(first, "moved") == [target] and kept(first, "moved") == wanted)
 
 
 def test_compressed_sizes_wait_for_level_5(_: Node) -> None:
