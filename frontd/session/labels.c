@@ -118,6 +118,9 @@ static int check_user(const struct session *session, struct change *change, stru
                "%s: only Kafka and NATS clients change this field, and the labels kafka.* or "
                "nats.* that stand for it",
                field);
+    if (strcmp(field, "partitions") == 0) {
+        buf_append_text(problem, "; you can raise it if the streams NAME._p1 and so on exist");
+    }
     return error;
 }
 
