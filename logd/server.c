@@ -111,7 +111,7 @@ void logd_became_ready(struct logd *self)
     sealer_look(self->sealer); /* an earlier version may have left a large journal */
     STREAM_EACH (self, stream) {
         if (stream->groups != NULL) {
-            groups_usable_again(stream->groups);
+            groups_resume(stream->groups);
         }
     }
     outputs_catalog_changed(self);

@@ -55,6 +55,7 @@ struct frontd {
     struct hash64 *ends;     /* by log group: see stream/ends.h */
     struct leaders *leaders; /* of streams with several replicas */
     struct to_raftd *raftd;
+    struct kafka_room *kafka_room; /* NULL without the Kafka gateway */
     /* ephemeral messages */
     struct exchanges *exchanges;
     struct routers *routers;

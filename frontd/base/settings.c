@@ -51,6 +51,9 @@ static const struct conf_key keys[] = {
     {"kafka.session_timeout", CONF_DURATION, AT(kafka_session_ms), "45s", 1000, 1800000, true,
      "A consumer with group.protocol=consumer loses its partitions after so long without a "
      "heartbeat."},
+    {"kafka.offsets_retention", CONF_DURATION, AT(kafka_offsets_ms), "7d", 0,
+     UINT64_C(3650) * 86400000, true,
+     "Delete a group after so long without members and commits. 0: only if room is short."},
     {"kafka.transaction_timeout_max", CONF_DURATION, AT(kafka_transaction_ms_max), "1h", 1000,
      INT32_MAX, true,
      "Highest transaction.timeout.ms. A dead producer can hold readers back for this long."},

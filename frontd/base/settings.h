@@ -34,6 +34,7 @@ struct settings {
     struct gateway_settings kafka;
     uint64_t kafka_partitions;
     uint64_t kafka_session_ms;
+    uint64_t kafka_offsets_ms;
     uint64_t kafka_transaction_ms_max;
     uint64_t kafka_transactional_id_ms;
     bool kafka_creates_topics;

@@ -8,6 +8,7 @@
 #include "common/wire/catalog.view.h"
 
 #include "frontd/catalog/to_raftd.h"
+#include "frontd/kafka/room.h"
 #include "frontd/kafka_admin/saved.h"
 
 enum {
@@ -161,6 +162,7 @@ static void held_prepare(struct held *held)
         replies_end(&held->covered, 0);
         return;
     }
+    kafka_room_note_members(frontd, buf_span(&held->key));
     held->content = content;
     held->write_ms = loop_now_ms(frontd->loop);
     VIEW_WRITE(out, catalog_roster, WITH(key, buf_span(&held->key)),

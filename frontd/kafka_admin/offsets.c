@@ -126,6 +126,7 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
     buf_append_text(&body, partition->epoch > 0 && floor != KEEP_FLOOR ? HAD_EPOCH : "");
     pb_end(&body, begin);
     int64_t keep_ms = ((const struct commit *) call->state)->keep_ms;
+    keep_ms = keep_ms > 0 ? keep_ms : (int64_t) call->frontd->settings->kafka_offsets_ms;
     pb_append_varint(&body, GROUP_CONTROL__KEEP_MS, keep_ms > 0 ? (uint64_t) keep_ms : KEEP_MS);
     kafka_ask(call, BODY(GROUP_CONTROL), buf_span(&body), answer, partition);
 }

@@ -68,7 +68,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
         groups_refuse(self, attach->ticket, ERR_READ_ONLY, why);
         return;
     }
-    if (hosted->is_expiring) {
+    if (inactive_is_expiring(self, group_replicated(hosted->group)->id)) {
         groups_refuse(self, attach->ticket, ERR_OVERLOADED,
                       "the group was not used for long and is being deleted");
         return;

@@ -22,6 +22,7 @@
 #include "logd/base/events.h"
 #include "logd/group/group.h"
 #include "logd/consumers/groups.h"
+#include "logd/consumers/inactive.h"
 #include "logd/consumers/member.h"
 #include "logd/consumers/start.h"
 #include "logd/stream/stream.h"
@@ -37,9 +38,8 @@ enum {
     GROUPS_FLUSH_RANGES = 65536, /* with this many changed ranges the entry is proposed at once */
     GROUPS_ENTRY_BYTES = 256 * 1024, /* approximate size of an ACKS entry */
     GROUPS_WAKE_PAGES = 64,          /* pages delivered per call */
-    GROUPS_STILL_MS = 5000, /* after this long without deliveries a consumer is attached again */
-    GROUPS_EXPIRY_AGAIN_MS = 2000, /* time until the next request to the catalogue */
-    GROUPS_RETURN_MS = 15000,      /* time for consumers to come back when their server restarts */
+    GROUPS_STILL_MS = 5000,   /* after this long without deliveries a consumer is attached again */
+    GROUPS_RETURN_MS = 15000, /* time for consumers to come back when their server restarts */
 };
 
 struct move;
@@ -81,9 +81,6 @@ struct hosted {
     /* since when the group gets no messages although it could; 0: it gets messages */
     uint64_t still_since_ms;
     uint64_t choose_at_ms; /* no member becomes active before this time (exclusive.c); 0: at once */
-    uint64_t idle_since_ms; /* since when the group has no members */
-    uint64_t kept_until_ms; /* until when the group is kept for consumers whose server was lost */
-    bool is_expiring;       /* the catalogue was asked to delete it: no member may join */
     uint64_t
         unsure_from; /* recovery has missed an entry: seek back to this offset; 0: it has not */
     struct group_changes changes; /* used while an entry is built */
@@ -169,6 +166,7 @@ struct groups {
     struct agenda agenda;
     struct aways aways;
     struct finished finished;
+    struct inactive inactive;
     struct txns txns;
     struct hash64 *unused; /* see unused.c; NULL: none */
     struct hash64 *leases; /* members with a lease, by its number; NULL: there was none yet */
@@ -186,7 +184,6 @@ struct groups {
     uint64_t acks_proposed; /* index of the last ACKS entry proposed since the process started */
     uint64_t acks_applied;  /* index of the last ACKS entry that was applied */
     uint64_t flush_at_ms;   /* 0: nothing waits */
-    uint64_t expiry_at_ms;  /* no group expires before this; UINT64_MAX: none will */
     uint64_t starts_at_ms;  /* when to look for groups that need their position (unused.c) */
     uint64_t leases_at_ms;  /* when to look at the leases */
     /* the first offset that readers have needed in this period and the one before; 0: none */
@@ -323,20 +320,12 @@ bool groups_watch_turn(struct groups *self, struct hosted *hosted, bool has_deli
                        uint64_t end);
 /* A member that was attached again got messages. */
 void groups_watch_helped(struct groups *self, struct hosted *hosted, struct member *member);
-/* The group has no members from now on. */
-void groups_idle(struct groups *self, struct hosted *hosted);
-/* Consumers lost their server: keep all groups until they had time to come back. */
-void groups_keep_for_return(struct groups *self);
-/* Ask the catalogue to delete expired groups. Returns when to call again. */
-uint64_t groups_expiry_turn(struct groups *self);
-/* A group has begun to expire: repeat the request to the catalogue until it has an answer. */
-void groups_expire_again(struct groups *self);
 
 /* --- room.c --- */
-/* Call it for each new note. If `keep_ms` is not 0, it appends the last field of the note. */
+/* Call it for each new note. If `keep_ms` is not 0, it appends the last fields of the note. */
 void groups_keep(struct groups *self, uint64_t keep_ms, struct buf *note);
-/* `says` is a LogGroupControl.Kafka. */
-void groups_hear_gateway(struct groups *self, struct hosted *hosted, uint64_t says);
+/* Take what a gateway says about a Kafka group. Returns false if it should say it again soon. */
+bool groups_hear_gateway(struct groups *self, const struct log_group_control_view *told);
 
 /* In lease.c: answer a LogDetach that asks for a lease. Returns true if the member got one; else
  * the caller removes the member. */
@@ -438,6 +427,8 @@ struct known_group {
     struct span spec;
 };
 struct known_group *groups_known(const struct groups *self);
+/* The same for one group; zeroed if it is not known. */
+struct known_group groups_known_one(const struct groups *self, uint64_t group_id);
 /* A new configuration was applied. `ack_wait_ms` is the deadline before the change. */
 void groups_configured(struct groups *self, struct hosted *hosted, uint64_t ack_wait_ms);
 /* In attach.c: propose a configuration for a group that has a position. */

@@ -94,14 +94,15 @@ static int control_move(struct groups *self, struct hosted *hosted, const struct
     }
     groups_keep(self, control->ask.keep_ms, &note);
     group_set_note(hosted->group, buf_span(&note));
-    groups_idle(self, hosted); /* the group is in use: inactive_ttl begins again */
+    inactive_use(self, group_replicated(hosted->group)->id);
     return 0;
 }
 
 /* Returns 0 if the group takes a SET_FLOOR now. */
 static int floor_problem(const struct hosted *hosted)
 {
-    return hosted->is_expiring                      ? ERR_OVERLOADED
+    return inactive_is_expiring(hosted->groups, group_replicated(hosted->group)->id)
+               ? ERR_OVERLOADED
            : group_member_count(hosted->group) != 0 ? ERR_FENCED
                                                     : 0;
 }
@@ -267,8 +268,11 @@ void groups_handle_control(const struct request *request)
     int error = control_read(outer->control, &control);
     struct hosted *hosted = NULL;
     if (error == 0 && outer->kafka != 0) {
-        groups_hear_gateway(self, groups_find(self, outer->group_id), outer->kafka);
-        groups_answer(self, message->ticket, message->type, NULL);
+        if (groups_hear_gateway(self, outer)) {
+            groups_answer(self, message->ticket, message->type, NULL);
+        } else {
+            groups_refuse(self, message->ticket, ERR_AGAIN, NULL);
+        }
         return;
     }
     if (error == 0 && control_problem(&control) != NULL) {

@@ -238,6 +238,7 @@ static uint64_t acks_flush(struct groups *self, uint64_t now_ms)
 
 uint64_t groups_flush(struct groups *self, uint64_t now_ms)
 {
+    uint64_t expiry_ms = inactive_turn(self, now_ms);
     uint64_t txns_again = self->txns.listeners->turn(self, now_ms);
     if (self->deliver_more) {
         groups_wake(self);
@@ -260,7 +261,6 @@ uint64_t groups_flush(struct groups *self, uint64_t now_ms)
     if (self->deliver_more) {
         again = later(now_ms, 1);
     }
-    uint64_t expiry_ms = groups_expiry_turn(self);
     again = again < expiry_ms ? again : expiry_ms;
     return min_u64(again, agenda_next_ms(&self->agenda));
 }

@@ -24,6 +24,8 @@ void groups_freeze_turn(struct groups *self)
     bool are_closed = stream->spec.frozen != 0 || stream->spec.copy_of.size != 0;
     if (self->were_closed && !are_closed) {
         groups_usable_again(self);
+    } else if (are_closed && !self->were_closed) {
+        inactive_look(self);
     }
     self->were_closed = are_closed;
     if (stream->spec.frozen == 0) {

@@ -91,13 +91,13 @@ struct groups *groups_new(struct stream *stream, const struct txn_listeners *lis
     list_init(&self->aways.members);
     list_init(&self->dying);
     list_init(&self->configures);
+    list_init(&self->inactive.unlogged);
     memory_groups_init(&self->memory_groups);
     agenda_init(&self->agenda);
     self->txns.listeners = listeners;
     list_init(&self->txns.waiting);
     list_init(&self->txns.open);
     self->count = counters_of(stream_logd(stream));
-    self->expiry_at_ms = UINT64_MAX;
     return self;
 }
 
@@ -144,6 +144,7 @@ void groups_cancel(struct groups *self, int error)
 {
     groups_detach_all(self, error);
     groups_sync_refuse(self, 0, error);
+    inactive_look(self);
 }
 
 void groups_destroy(struct groups **self)
@@ -172,6 +173,7 @@ void groups_destroy(struct groups **self)
     groups_release_unused(groups);
     hash64_destroy(&groups->hosted);
     hash64_destroy(&groups->leases);
+    hash64_destroy_all(&groups->inactive.by_id);
     hash64_destroy(&groups->aways.by_token);
     agenda_release(&groups->agenda);
     memory_groups_release(&groups->memory_groups);
@@ -326,10 +328,8 @@ static void groups_apply_drop(struct groups *self, uint64_t group_id, uint64_t i
 {
     struct hosted *hosted = groups_find(self, group_id);
     if (hosted != NULL) {
-        if (hosted->is_expiring) {
-            groups_note(self, hosted, &(struct event){.type = RAILGUN__EVENT__TYPE__GROUP_DELETED});
-        }
         groups_dismiss(hosted, ERR_NOT_FOUND);
+        inactive_forget(self, group_id);
         groups_unhost(self, hosted);
         ranges_add_lazy(&self->drops_unsaved, group_id);
         (void) members_tell_cancelled(self); /* members whose link is full are told later */
@@ -392,7 +392,7 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
     }
     groups_trim_one(self, hosted, stream_first_offset(self->stream));
     hosted_mark_unsaved(hosted);
-    groups_idle(self, hosted);
+    inactive_use(self, entry.group_id);
     groups_attach_applied(self, entry.group_id, hosted, index);
     return 0;
 }
@@ -428,6 +428,7 @@ static int groups_apply_acks(struct groups *self, uint64_t index, struct span pa
         group_rest(hosted->group);
         hosted_mark_unsaved(hosted);
     }
+    inactive_apply(self, index, entry.idle);
     self->acks_applied = index;
     (void) finished_remove(self); /* so a full queue has room when the answers arrive */
     groups_sync_applied(self, index);
@@ -509,6 +510,7 @@ void groups_unload(struct groups *self)
         groups_unhost(self, hosted);
     }
     ranges_destroy(&self->drops_unsaved);
+    inactive_unload(self);
     self->acks_applied = 0;
     self->acks_proposed = 0;
 }
@@ -524,7 +526,7 @@ int groups_load(struct groups *self, struct span bytes)
         return ERR_BAD_FORMAT;
     }
     struct hosted *hosted = groups_host(self, &state);
-    groups_idle(self, hosted);
+    inactive_watch(self, group_replicated(hosted->group)->id);
     groups_dead_applied(self, hosted);
     return 0;
 }
@@ -536,6 +538,9 @@ void groups_drop(struct groups *self, uint64_t group_id)
     bool is_opening = groups_is_opening(self, group_id);
     ranges_add_lazy(&self->dropped, group_id);
     groups_configure_forget(self, group_id);
+    if (groups_find(self, group_id) == NULL) {
+        inactive_forget(self, group_id);
+    }
     groups_forget_unused(self, group_id);
     if (!stream_leads(self->stream)) {
         return; /* groups_lead proposes it when this replica leads */
@@ -575,7 +580,7 @@ void groups_link_ready(struct groups *self, struct bus_link *link)
 
 void groups_link_down(struct groups *self, struct bus_link *link)
 {
-    groups_keep_for_return(self);
+    inactive_keep_for_return(self);
     self->txns.listeners->link_down(self, link);
     LIST_EACH (struct hosted, hosted, &self->active, active) {
         struct group_member *next;

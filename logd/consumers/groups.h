@@ -51,6 +51,8 @@ void groups_cancel(struct groups *self, int error);
 /* The groups could not be used until now: restart their idle time, and give consumers time to come
  * back. */
 void groups_usable_again(struct groups *self);
+/* The same after a restart, where their idle time goes on. */
+void groups_resume(struct groups *self);
 
 /* groups_lead: this replica begins to lead. groups_follow: another one does. groups_cut: the
  * entries from `from` on will never be applied. See stream/lead.h. */
@@ -85,6 +87,9 @@ bool groups_is_dirty(const struct groups *self);
 void groups_unload(struct groups *self);
 /* Load one saved state, before the first groups_apply. Returns 0 or ERR_BAD_FORMAT. */
 int groups_load(struct groups *self, struct span state);
+/* Append the IdleGroups to a StreamState, or take those of one. Both accept NULL for `self`. */
+void groups_save_idle(const struct groups *self, struct buf *state);
+void groups_load_idle(struct groups *self, struct view_list marks);
 
 /* The catalogue refused to delete this unused group: the id is unknown, or belongs to another
  * group. */

@@ -26,7 +26,7 @@ void groups_lead(struct groups *self)
     self->finished = (struct finished){0};
     self->starts_at_ms = 0;
     drop_deleted(self);
-    groups_usable_again(self);
+    groups_resume(self);
     logd_mark_dirty(stream_logd(self->stream), self->stream);
 }
 
@@ -92,12 +92,12 @@ void groups_follow(struct groups *self)
         group_follow(hosted->group);
         list_remove(&hosted->changed);
         hosted->configs = 0;
-        hosted->is_expiring = false;
         hosted->still_since_ms = 0;
         progress->move = NULL;
         progress->noted = 0;
         retry_reset(&progress->retry);
     }
+    inactive_follow(self);
     ranges_destroy(&self->drops_wanted);
     offset_set_release(&self->finished.handled); /* a transaction may not be committed */
     self->aways.is_restored = false;

@@ -66,6 +66,7 @@ struct member *member_new(struct groups *groups, struct hosted *hosted, struct s
     groups_tick(groups, hosted);
     group_join(hosted->group, &self->share, ++groups->member_last);
     memory_group_busy(groups, hosted);
+    inactive_use(groups, group_replicated(hosted->group)->id);
     list_push_once(&groups->active, &hosted->active);
     return self;
 }
@@ -94,7 +95,7 @@ static void member_leave(struct member *self, bool is_lost)
         list_remove(&hosted->active);
         agenda_remove(self->groups, hosted);
         hosted->item.unwanted_end = 0;
-        groups_idle(self->groups, hosted);
+        inactive_use(self->groups, group_replicated(hosted->group)->id);
         if (hosted->is_in_memory) {
             memory_group_rests(self->groups, hosted);
         }

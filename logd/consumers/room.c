@@ -1,25 +1,32 @@
-/* groups_room: Kafka groups that are long empty make room for new groups.
+/* groups_room: Kafka groups that are long empty expire.
  *
  * This destroys a position, so the rule is narrow. A group is deleted only if all of this holds:
- * - a gateway says that room is short, and that the group has no Kafka members;
+ * - a gateway says that the group has no Kafka members;
  * - a Kafka commit has set its position, and nothing else has moved it since;
- * - the time that this commit has asked for is over, and so is the week after a gateway has last
- *   seen members;
+ * - the time that this commit has asked for is over;
+ * - so is kafka.offsets_retention since the last member, and since that commit unless room is short;
  * - it has no native consumer, no unfinished message and no dead letter, and is not paused;
- * - the retention of its stream does not depend on groups. */
+ * - the retention of its stream does not depend on groups.
+ *
+ * Version 0.3.0 has promised to keep its offsets while there is room. For these, the retention
+ * begins at level 5. */
 
 #include "common/wire/log.pb-c.h"
 #include "logd/consumers/body.h"
 #include "logd/stream/body.h"
 #include "logd/stream/retention.h"
 
-#define DAY_US UINT64_C(86400000000)
+enum {
+    WEEK_MS = 7 * 86400000,
+    RENEWALS = 14, /* a note is written so often per retention, while members commit nothing */
+};
 
 void groups_keep(struct groups *self, uint64_t keep_ms, struct buf *note)
 {
     if (keep_ms != 0 && keep_ms < INT64_MAX / 1000) {
         pb_append_fixed64(note, GROUP_NOTE__KEPT_UNTIL_US,
                           stream_steady_us(self->stream) + keep_ms * 1000);
+        pb_append_fixed64(note, GROUP_NOTE__USED_US, stream_steady_us(self->stream));
     }
 }
 
@@ -35,32 +42,55 @@ static bool is_only_position(const struct groups *self, struct hosted *hosted, u
            !retention_is_queue(self->stream) && !retention_is_interest(self->stream);
 }
 
-void groups_hear_gateway(struct groups *self, struct hosted *hosted, uint64_t says)
+/* Kafka's clients create groups without these settings. */
+static bool was_set_up(const struct group_state *state)
 {
+    struct group_spec_view spec = group_spec_view(buf_span(&state->spec));
+    return spec.inactive_ttl_ms != 0 || state->limits.has_gaps || state->limits.is_exclusive ||
+           spec.description.size != 0 || spec.labels.size != 0 ||
+           dlq_spec_view(spec.dlq).stream.size != 0;
+}
+
+static void set_note(struct groups *self, struct hosted *hosted, const struct group_note_view *note)
+{
+    LOCAL_BUF(bytes);
+    group_note_view_write(&bytes, note);
+    group_set_note(hosted->group, buf_span(&bytes));
+    groups_touched(self, hosted);
+}
+
+bool groups_hear_gateway(struct groups *self, const struct log_group_control_view *told)
+{
+    struct hosted *hosted = groups_find(self, told->group_id);
+    bool has_members = told->kafka == RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS;
+    if (has_members) {
+        inactive_use(self, told->group_id);
+    }
     if (hosted == NULL || groups_why_closed(self, hosted, span_of("")) != NULL) {
-        return;
+        return true;
     }
-    const struct group_state *state = group_replicated(hosted->group);
+    struct group_note_view note = group_note_view(group_note(hosted->group));
     uint64_t now_us = stream_steady_us(self->stream);
-    struct span note = group_note(hosted->group);
-    struct group_note_view view = group_note_view(note);
-    uint64_t until_us = view.kept_until_us;
-    uint64_t settled = view.has_settled ? view.settled : UINT64_MAX;
-    if (until_us == 0 || hosted->is_expiring) {
-        return;
+    uint64_t keep_us = (told->retention_ms != 0 ? told->retention_ms : WEEK_MS) * 1000;
+    if (note.kept_until_us == 0 || inactive_is_expiring(self, told->group_id)) {
+        return true;
     }
-    if (says == RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS && until_us < now_us + 7 * DAY_US) {
-        LOCAL_BUF(longer);
-        /* The time is the last field: a tag and 8 bytes. With the eighth day, one write a day is
-         * enough. */
-        buf_append(&longer, span_make(note.data, note.size - 1 - sizeof(until_us)));
-        groups_keep(self, 8 * DAY_US / 1000, &longer);
-        group_set_note(hosted->group, buf_span(&longer));
-        groups_touched(self, hosted);
-    } else if (says == RAILGUN__LOG_GROUP_CONTROL__KAFKA__MAY_GO && until_us <= now_us &&
-               is_only_position(self, hosted, settled)) {
-        hosted->is_expiring =
-            logd_expire_group(stream_logd(self->stream), self->stream, state->id, state->name);
-        groups_expire_again(self);
+    if (has_members) {
+        if (note.used_us < now_us || note.kept_until_us < now_us + keep_us) {
+            note.used_us = now_us + keep_us / RENEWALS;
+            note.kept_until_us = max_u64(note.kept_until_us, note.used_us + keep_us);
+            set_note(self, hosted, &note);
+        }
+        return true;
     }
+    if (note.used_us == 0 && logd_has_level(stream_logd(self->stream), CLUSTER_LEVEL_SIZES)) {
+        note.used_us = now_us;
+        set_note(self, hosted, &note);
+    }
+    bool is_over = told->kafka == RAILGUN__LOG_GROUP_CONTROL__KAFKA__MAY_GO ||
+                   (note.used_us != 0 && note.used_us + keep_us <= now_us &&
+                    !was_set_up(group_replicated(hosted->group)));
+    return !is_over || note.kept_until_us > now_us ||
+           !is_only_position(self, hosted, note.has_settled ? note.settled : UINT64_MAX) ||
+           inactive_expire(self, told->group_id);
 }

@@ -28,10 +28,12 @@ bool groups_note_unused(struct groups *self, uint64_t group_id, struct span name
         buf_release(&state);
         return false;
     }
+    bool is_changed = unused != NULL;
     groups_forget_unused(self, group_id);
     unused = MEM_NEW(struct unused);
     *unused = (struct unused){group_id, state, key_filter_new(group_spec_view(spec).filter), 0};
     (void) hash64_put(self->unused, group_id, unused); /* cannot fail: the id is not in the table */
+    (is_changed ? inactive_use : inactive_watch)(self, group_id);
     return true;
 }
 
@@ -130,6 +132,19 @@ bool groups_next_unused(const struct groups *self, size_t *cursor,
         }
     }
     return false;
+}
+
+struct known_group groups_known_one(const struct groups *self, uint64_t group_id)
+{
+    const struct hosted *hosted = groups_find(self, group_id);
+    if (hosted != NULL) {
+        const struct group_state *state = group_replicated(hosted->group);
+        return (struct known_group){group_id, span_of(state->name), buf_span(&state->spec)};
+    }
+    const struct unused *unused = self->unused != NULL ? hash64_get(self->unused, group_id) : NULL;
+    struct group_state_view state =
+        group_state_view(unused != NULL ? buf_span(&unused->state) : span_of(""));
+    return (struct known_group){state.group_id, state.name, state.spec};
 }
 
 struct known_group *groups_known(const struct groups *self)

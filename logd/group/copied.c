@@ -40,6 +40,8 @@ static void translate_note(struct group_state *self, uint64_t ahead_us)
                    .accepted_gap = note.accepted_gap);
     } else {
         note.kept_until_us = note.kept_until_us != 0 ? shifted(note.kept_until_us, ahead_us) : 0;
+        note.has_used_us = false; /* the retention begins again after the promotion */
+        note.used_us = 0;
         group_note_view_write(&bytes, &note);
     }
     buf_release(&self->note);

@@ -205,6 +205,7 @@ int database_decode_stream(struct stream *stream, struct span value)
     error = state.config.size != 0 ? stream_take_config(stream, state.config) : 0;
     peaks_read(stream, value);
     size_load(stream, state.sizes);
+    groups_load_idle(stream->groups, state.idle);
     if (error == 0 && stream->ids != NULL) {
         ids_load(stream->ids, state.ids_from, state.ids_forgotten);
     }
@@ -405,6 +406,7 @@ static int database_save_stream(struct database *self, struct bdb_txn *txn, stru
     outbox_write(&stream->outbox, true, value);
     peaks_write(stream, value);
     size_save(stream, value);
+    groups_save_idle(stream->groups, value);
     stream_save_clock(stream, value);
     VIEW_WRITE(value, stream_state, .incarnation = stream->incarnation);
     /* IDs are not part of a snapshot: they are only valid together with the runs in this

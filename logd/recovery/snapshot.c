@@ -33,6 +33,7 @@ static void make(struct snapshot *self, struct stream *stream, bool has_outputs)
     outbox_write(&stream->outbox, has_outputs, &self->content);
     peaks_write(stream, &self->content);
     size_save(stream, &self->content);
+    groups_save_idle(stream->groups, &self->content);
     pb_end(&self->content, state);
     int error = groups_visit(stream->groups, snapshot_put_group, &self->content);
     INVARIANT(error == 0);

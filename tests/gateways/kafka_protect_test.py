@@ -169,6 +169,24 @@ def test_only_kafka_groups_that_are_long_empty_make_room(_: Node) -> None:
         assert groups() == kept
 
 
+def test_abandoned_groups_expire_although_there_is_room(_: Node) -> None:
+    env = {"RAILGUN_FRONTD_KAFKA_OFFSETS_RETENTION": "1s"}
+    with Node("--kafka-port", "0", env=env) as node, events(node) as next_event:
+        client = Client(node)
+        node.adminctl("stream", "ensure", "t")
+        assert client.produce("t", batch(b"x"))[0] == 0
+        node.adminctl("group", "ensure", "t", "native")
+        node.adminctl("group", "ensure", "t", "prepared", "--description", "mine")
+        assert client.commit("joined", "t", 1, client.join("joined")).error() == 0
+        for group in "prepared", "abandoned":
+            assert client.commit(group, "t", 1).error() == 0
+        assert next_event("GROUP_DELETED")["group"] == "abandoned"
+        node.adminctl("group", "ensure", "t", "unused", "--inactive-ttl", "1s")
+        assert next_event("GROUP_DELETED")["group"] == "unused"
+        listed = json.loads(node.adminctl("group", "ls", "t", "-o", "json"))
+        assert {each["group"] for each in listed} == {"native", "prepared", "joined"}
+
+
 def test_a_group_that_was_just_deleted_is_not_listed(node: Node) -> None:
     client = Client(node)
     node.adminctl("stream", "ensure", "listed")

@@ -40,8 +40,8 @@ TEST_WITHIN(a_group_that_nobody_uses_is_deleted_only_in_its_namespace, 120)
     struct node *node CLOSED_BY(node_down) = NODE_UP();
     node_expect(node, "$A stream ensure orders && $A group ensure orders idlers", OK);
     node_expect(node, "$A -N games stream ensure orders", OK);
-    node_expect(node, "$A -N games group ensure orders idlers --inactive-ttl 1s", OK);
     node_expect(node, "$A -N games pub orders x && $A -N games consume orders -g idlers -n 1", OK);
+    node_expect(node, "$A -N games group set orders idlers --inactive-ttl 1s", OK);
     node_expect(node, "while $A -N games group ls | grep -q idlers; do sleep 0.1; done", OK);
     node_expect(node, "$A group ls | grep idlers", OK);
 }

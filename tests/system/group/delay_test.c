@@ -190,6 +190,10 @@ TEST_WITHIN(a_slow_handler_keeps_its_message_and_a_silent_one_loses_it, 90)
     node_ctl_start(
         node, &hung, NULL,
         (const char *const[]){"consume", stream, "-g", group, "--exec", "sleep 1000", NULL});
+    struct process ctl = {0};
+    ck_assert_int_eq(NODE_CTL(node, &ctl, "group", "set", stream, group, "inactive_ttl=1s"), 0);
+    ck_assert_int_eq(NODE_CTL(node, &ctl, "group", "set", stream, "idle", "inactive_ttl=1s"), 0);
+    process_release(&ctl);
     rg_consumer_close(&idle);
     ck_assert_int_eq(rg_publish(other, stream, "y", 1, NULL), RG_OK);
     while (group_number(node, "in_flight") == 0) {
@@ -302,11 +306,7 @@ static bool group_is_there(const struct node *node, const char *name)
 
 TEST_WITHIN(a_group_that_nobody_uses_ends_and_one_in_use_does_not, 90)
 {
-    struct node *node CLOSED_BY(node_destroy) = node_with_group(1, "inactive_ttl_ms=1s");
-    struct process ctl = {0};
-    ck_assert_int_eq(
-        NODE_CTL(node, &ctl, "group", "ensure", stream, "idle", "--set", "inactive_ttl_ms=1s"), 0);
-    process_release(&ctl);
+    struct node *node CLOSED_BY(node_destroy) = node_with_group(1, "inactive_ttl_ms=1h");
     struct rg_client *client CLOSED_BY(rg_close) = node_client(node);
     struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) =
         join(client, (struct rg_consume_options){0});
@@ -315,7 +315,7 @@ TEST_WITHIN(a_group_that_nobody_uses_ends_and_one_in_use_does_not, 90)
     (void) expect_offset(idle, 1);
     ck_assert_int_eq(rg_ack_sync(idle, 1, 1), RG_OK);
     rg_consumer_close(&idle);
-    /* logd still knows the unused group, whose idle time begins again now */
+    /* logd still knows the unused group, and waits for its consumers */
     node_restart_logd(node, false);
     while (group_is_there(node, "idle")) { /* the test's timeout is the limit */
     }

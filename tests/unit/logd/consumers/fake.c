@@ -127,11 +127,29 @@ bool stream_is_open(const struct stream *self)
     return true;
 }
 
+uint64_t stream_steady_us(const struct stream *self);
+uint64_t stream_steady_us(const struct stream *self)
+{
+    (void) self;
+    return (FAKE_REAL_MS + fake.now_ms) * 1000;
+}
+
+bool stream_is_gone(const struct stream *self);
+bool stream_is_gone(const struct stream *self)
+{
+    return self->is_gone;
+}
+
+bool logd_has_read_catalog(const struct logd *self)
+{
+    (void) self;
+    return !fake.is_catalog_away;
+}
+
 bool logd_has_level(const struct logd *self, uint32_t level)
 {
     (void) self;
-    (void) level;
-    return true;
+    return fake.level == 0 || level <= fake.level;
 }
 
 bool stream_leads(const struct stream *self)

@@ -45,6 +45,7 @@ struct stream {
     uint64_t corrupt_last;
     uint64_t large; /* an offset whose record has 10,000 bytes; 0: none */
     unsigned reads;
+    bool is_gone;
     bool has_keys; /* the key of a record is "k.OFFSET.x" */
     bool is_away;  /* only the object store has the records, and does not answer */
 };
@@ -56,6 +57,7 @@ struct fake {
     unsigned events[FAKE_EVENT_TYPES]; /* the number of reported events of each type */
     struct event event;                /* the last event; its spans may be invalid */
     struct stream stream;
+    uint32_t level; /* 0: the newest */
     struct members *members;
     struct metrics *metrics;
     struct fake_sent *sent;
