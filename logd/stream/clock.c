@@ -242,11 +242,20 @@ void stream_load_clock(struct stream *self, const struct stream_state_view *stat
     }
 }
 
+/* An extent with only entries of Raft itself repeats the last time of the one before. */
+static bool has_own_time(const struct extents *extents, size_t i)
+{
+    const struct extent *item = &extents->items[i];
+    return item->records != 0 || item->first_ts_us != 0 ||
+           (item->first_index != item->last_index &&
+            item->last_ts_us > (i != 0 ? item[-1].last_ts_us : 0));
+}
+
 /* The newest extent that has a time; zeroed: none. */
 static struct extent last_with_time(const struct extents *extents)
 {
     size_t i = extents->count;
-    while (i > 0 && extents->items[i - 1].last_ts_us == 0) {
+    while (i > 0 && !has_own_time(extents, i - 1)) {
         i--;
     }
     return i > 0 ? extents->items[i - 1] : (struct extent){0};

@@ -230,3 +230,21 @@ TEST(a_replica_without_its_database_continues_the_time_of_a_quiet_stream)
 {
     check_return(true);
 }
+
+TEST(a_replica_that_returns_after_quiet_elections_does_not_set_the_time_back)
+{
+    struct skewed skewed CLOSED_BY(skewed_end);
+    skewed_open(&skewed, 0);
+    (void) trio_publish(&skewed.trio, 1, 1);
+    for (unsigned i = 1; i <= TRIO + 1; i++) {
+        ck_assert_uint_eq(age_at(&skewed, (FIRST + i) % TRIO), 0);
+        trio_agree(&skewed.trio);
+    }
+    trio_kill(&skewed.trio, FIRST, 0);
+    for (unsigned i = 0; i < TRIO; i++) {
+        skewed.machines[i] = (struct machine){HOURS_S, INT64_C(2) * HOURS_S};
+    }
+    node_remove_db(&skewed.trio.nodes[FIRST].node);
+    trio_start(&skewed.trio, FIRST);
+    ck_assert_uint_eq(age_at(&skewed, FIRST), HOURS_S / 3600);
+}
