@@ -33,6 +33,23 @@ def start_cold(node: Railgun) -> float:
     return time.monotonic() - began
 
 
+def deleted_streams(settings: Settings, count: int) -> Figures:
+    with Railgun(settings, settings.programs) as node:
+        link = plain.Native(node.port())
+        for first in range(0, count, 200):
+            names = [f"job-{number}" for number in range(first, first + 200)]
+            link.call_all(plain.ENSURE, [{1: 1, 2: name} for name in names])
+            link.call_all(plain.ENSURE, [{1: 2, 2: name, 3: "work"} for name in names])
+            link.call_all(plain.PUBLISH, [{1: name, 2: {1: {1: "result"}}} for name in names])
+            link.call_all(plain.DELETE, [{1: 1, 2: name, 4: 1} for name in names])
+        link.close()
+        time.sleep(10)  # logd forgets a stream some seconds after its deletion
+        figures = {"idle, % of a core": idle_percent(node, 10),
+                   "memory, MiB": node.memory("RssAnon") / 2**20}
+        node.restart()
+        return {**figures, "memory after a restart, MiB": node.memory("RssAnon") / 2**20}
+
+
 def many_chunk_files(settings: Settings, count: int) -> Figures:
     with Railgun(settings, settings.programs) as node:
         node.make_streams("large", 10)
@@ -105,6 +122,7 @@ def many_keys(settings: Settings, count: int) -> Figures:
 # name: what the size counts, two sizes, and the function
 ROWS: dict[str, tuple[str, tuple[int, int], Callable[[Settings, int], Figures]]] = {
     "quiet-streams": ("turns of the journal with 1,000 quiet streams", (30, 300), quiet_streams),
+    "deleted-streams": ("streams that were deleted for good", (2_800, 28_000), deleted_streams),
     "chunk-files": ("chunk files of 8 MiB, made up", (120_000, 1_200_000), many_chunk_files),
     "keys": ("keys in a stream, after a restart", (600_000, 6_000_000), many_keys),
 }
