@@ -260,7 +260,7 @@ TEST_WITHIN(the_check_names_damaged_objects_that_it_cannot_replace, 120)
         "gone=$D/store/r/$(printf %032d 7); mkdir $gone; cp $(ls $D/store/r/*/*.rgr) $gone; "
         "flip $gone/*; finds 'r/.*: it is damaged' '-N default'; "
         "truncate -s 0 $gone/*; finds 'r/.*: it is damaged' '-N default'; "
-        "$A store check; rmdir $gone; "
+        "$A store check; [ ! -e $gone ]; "
         /* a stream that can be undeleted */
         "$A stream ensure t; $A store ship --wait; n=$(ls $D/store/r/*/*.rgr | wc -l); "
         "$A pub t 1; until [ $(ls $D/store/r/*/*.rgr | wc -l) != $n ]; do sleep 0.1; done; "
