@@ -136,7 +136,8 @@ static void go_on_without_third(struct moving *self)
 static uint64_t digest(struct stream *stream)
 {
     struct snapshot snapshot = {0};
-    peaks_destroy(&stream->peaks); /* they are only a cache, which a replay does not fill */
+    peaks_destroy(&stream->peaks);    /* they are only a cache, which a replay does not fill */
+    sums_release(&stream->size.sums); /* the same */
     snapshot_make(&snapshot, stream);
     uint64_t hash = hash_bytes(buf_span(&snapshot.content), ids_count(stream->ids));
     snapshot_drop(&snapshot);
