@@ -227,10 +227,12 @@ uint64_t summary_last_offset(struct summary_walk *self, const struct kept *kept)
     while (summary_next_offset(self)) {
         offsets[count++] = self->offset;
     }
-    while (count != 0 && !kept_has(kept, offsets[count - 1])) {
-        count--;
+    for (size_t i = 0; i < count; i++) {
+        if (kept_has(kept, offsets[count - 1 - i])) {
+            return offsets[count - 1 - i];
+        }
     }
-    return count != 0 ? offsets[count - 1] : 0;
+    return 0;
 }
 
 static bool seek_from(struct summary_walk *self, struct summary *summary, size_t page,

@@ -71,6 +71,44 @@ TEST(a_filtered_read_goes_over_many_empty_pages_and_follows)
     node_down(&node);
 }
 
+static void run_with_restarts(const char *script)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    cluster_open_healthy(&cluster, 1);
+    int code = cluster_shell(&cluster, 0, "%s", script);
+    ck_assert_msg(code == OK, "exit code %d: %s", code, buf_text(&cluster.said.err));
+}
+
+TEST_WITHIN(reads_groups_and_removals_by_key_leave_other_records_on_the_disk, 90)
+{
+    run_with_restarts(SCRIPT(
+        "$A stream ensure s; $A pub s first --key rare.1; "
+        "yes \"other:$(printf %9000s)\" | head -n 3000 | $A pub s -K :; "
+        "$A pub s second --key rare.2; $A group ensure s g --filter 'rare.*'; "
+        "$A group ensure s k --filter '*.1,*.2' --group-mode keyed; "
+        "$A down; $A up --detach; "
+        "taken() { awk 'NR == 1 {print $2}' /proc/$(cat $D/data/logd/lock)/io; }; "
+        "before=$(taken); is first $A get s rare.1; ends 3 $A get s none; "
+        "is 'first second' $A read s --filter 'rare.#'; is 'rare.1 other rare.2' $A keys s; "
+        "is 'first second' $A consume s -g g -n 2; is 'first second' $A consume s -g k -n 2; "
+        "$A stream remove s --key rare.1 --yes s; ends 3 $A get s rare.1; "
+        "[ $(($(taken) - before)) -lt 20000000 ]; "
+        "$A stream remove s --key other --keep 2 --yes s; "
+        "is '3000 3001 3002' $A read s -f '%o '"));
+}
+
+TEST_WITHIN(summaries_of_keys_are_not_used_for_offsets_that_get_other_records, 90)
+{
+    run_with_restarts(
+        SCRIPT("fill() { yes \"$1:$(printf %9000s)\" | head -n 40 | $A pub s -K :; }; "
+               "stop() { $A down; flock $D/data/logd/lock true; }; "
+               "$A stream ensure s; fill a; stop; cp -a $D/data/logd $D/old; "
+               "$A up --detach; fill b; stop; rm -r $D/old/keys; mv $D/data/logd/keys $D/old; "
+               "rm -r $D/data/logd; mv $D/old $D/data/logd; "
+               "$A up --detach; fill c; stop; $A up --detach; "
+               "is 'a c' $A keys s; is 80 $A get s c -f %o; ends 3 $A get s b"));
+}
+
 static void expect_last(struct rg_client *client, const char *payload, uint64_t offset)
 {
     struct rg_record *record = NULL;

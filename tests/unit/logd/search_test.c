@@ -14,6 +14,7 @@
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
 #include "logd/chunk/private.h"
+#include "logd/keys/key_search.h"
 #include "logd/keys/key_table.h"
 #include "logd/keys/private.h"
 #include "logd/keys/summaries.h"
@@ -296,6 +297,20 @@ TEST_WITH(node, keys_without_room_on_the_disk_or_in_memory_are_reported_until_th
     node->logd->chunks->reserve = 0;
     node_run_until(node, has_room_again, node);
     EXPECT("5 > 20001", .key = "k.5", .last = true);
+}
+
+TEST_WITH(node, a_record_whose_removal_was_never_logged_is_found_again)
+{
+    struct stream *stream = node_stream(node, NODE_STREAM);
+    struct range damaged;
+    uint64_t offset = 0;
+    publish(node, NODE_STREAM, 1, 5, 3);
+    summaries_drop(stream);
+    removal_hide(stream, 4, 4);
+    ck_assert(key_search_newest(stream, span_of("k.1"), 0, &offset, &damaged) == 0 && offset == 1);
+    stream_follow(stream);
+    stream_lead(stream, stream->term);
+    EXPECT("4 > 6", .key = "k.1", .last = true);
 }
 
 static uint64_t fetches(struct node *node)

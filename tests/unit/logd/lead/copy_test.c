@@ -10,6 +10,7 @@
 #include "common/wire/report.pb-c.h"
 #include "common/wire/report.view.h"
 #include "logd/copy_report.h"
+#include "logd/keys/compaction.h"
 #include "logd/stream/retention.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/lead/talk.h"

@@ -8,6 +8,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
+#include "logd/keys/summaries.h"
 #include "logd/stream/retention.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/lead/talk.h"
@@ -371,6 +372,7 @@ TEST(remove_gives_up_damaged_records)
     attach(SHARED);
     expect_delivered("1 2 5 6");
     (void) talk_ack(0, CONSUMER, 1, 6);
+    summaries_drop(stream()); /* so their keys are unknown */
     (void) await(POST_REMOVE(.key = span_of("k.1")), ERR_CORRUPT);
     ck_assert_uint_eq(remove_range(3, 4), 2);
     ck_assert_uint_eq(group_info().floor, 6);

@@ -10,6 +10,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "logd/consumers/body.h"
+#include "logd/keys/compaction.h"
 #include "logd/stream/group_index.h"
 #include "logd/stream/retention.h"
 #include "tests/lib/test.h"

@@ -5,6 +5,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/hot.h"
 #include "logd/consumers/groups.h"
+#include "logd/keys/compaction.h"
 #include "logd/stream/retention.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/lead/talk.h"
