@@ -598,9 +598,7 @@ static int logd_load_state(struct logd *self)
     int error = database_open(self, self->options.data_dir, self->options.db_cache_bytes, &rebuilt,
                               &self->database);
     if (error == 0 && rebuilt) {
-        log_warn("the database was damaged",
-                 "dir=%s/db action=\"rebuilt from the journal, without the message IDs of removed "
-                 "records\"",
+        log_warn("the database was damaged", "dir=%s/db action=\"rebuilt from the journal\"",
                  self->options.data_dir);
     }
     if (error == 0) {

@@ -5,6 +5,7 @@
 #include "common/base/bytes.h"
 #include "common/store/bdb.h"
 #include "logd/base/core.h"
+#include "logd/ids/files.h"
 #include "logd/ids/run.h"
 
 /* --- the filter: one part of the hash selects a block of 64 bytes, another selects eight bits in
@@ -279,6 +280,7 @@ bool ids_cold_forget(struct ids *ids, const struct ids_key *key, uint64_t below)
             continue;
         }
         was_known = true;
+        ids_files_renew(ids, run);
         ids->cold_forgotten++;
     }
     return was_known;

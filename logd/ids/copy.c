@@ -7,6 +7,7 @@
 #include "common/store/bdb.h"
 #include "logd/base/core.h"
 #include "logd/ids/cold.h"
+#include "logd/ids/files.h"
 #include "logd/ids/run.h"
 
 enum { ROW_HEAD_BYTES = 8, COPY_BYTES = 256 << 10 };
@@ -30,7 +31,12 @@ static int check(struct ids_pool *pool, int error)
 
 /* --- the node that has the IDs --- */
 
-static int row_append(struct ids *ids, const struct ids_run *run, uint32_t part, struct buf *out)
+uint32_t ids_run_parts(const struct ids_run *run)
+{
+    return 1 + ids_filter_pieces(run) + (UINT32_C(1) << run->bits);
+}
+
+int ids_row_append(struct ids *ids, const struct ids_run *run, uint32_t part, struct buf *out)
 {
     struct ids_pool *pool = ids->pool;
     uint32_t pieces = ids_filter_pieces(run);
@@ -61,7 +67,7 @@ int ids_copy_read(struct ids *ids, uint64_t first_offset, struct ids_place_view 
 {
     *ret_is_last = false;
     place->below = place->below != 0 ? place->below : first_offset;
-    if (ids_keep_below(ids, place->below) != 0) {
+    if (ids_keep_below(ids, place->below) != 0 && ids->keep_target != 0) { /* it needs no files */
         return 0;
     }
     if (place->run == 0 && place->part == 0) {
@@ -74,14 +80,14 @@ int ids_copy_read(struct ids *ids, uint64_t first_offset, struct ids_place_view 
         if (run->number < place->run) {
             continue;
         }
-        uint32_t parts = 1 + ids_filter_pieces(run) + (UINT32_C(1) << run->bits);
+        uint32_t parts = ids_run_parts(run);
         place->part = run->number == place->run ? place->part : 0;
         place->run = run->number;
         for (; place->part < parts; place->part++) {
             if (out->size >= COPY_BYTES) {
                 return 0;
             }
-            int error = row_append(ids, run, place->part, out);
+            int error = ids_row_append(ids, run, place->part, out);
             if (error != 0) {
                 return check(ids->pool, error);
             }
@@ -191,6 +197,24 @@ static int head_write(struct ids_pool *pool, struct bdb_txn *txn, uint64_t log_g
                    buf_span(&pool->block));
 }
 
+int ids_rows_restore(struct ids_pool *pool, uint64_t log_group, uint64_t number, struct span rows)
+{
+    struct bdb_txn *txn = NULL;
+    INVARIANT(list_is_empty(&pool->copied));
+    pool->next_copied = number;
+    int error = bdb_begin(pool->bdb, &txn);
+    while (error == 0 && rows.size != 0) {
+        error = row_write(pool, txn, log_group, &rows);
+    }
+    LIST_EACH (struct ids_run, run, &pool->copied, link) {
+        error = error == 0 ? head_write(pool, txn, log_group, run, IDS_RUN_COMPLETE) : error;
+        ids_run_free(run);
+    }
+    error = error == 0 ? bdb_commit(&txn) : error;
+    bdb_abort(&txn);
+    return error;
+}
+
 /* Write the state of the copied runs of this log group. Log group 0 stands for all. */
 static int copied_write(struct ids_pool *pool, struct bdb_txn *txn, uint64_t log_group,
                         enum ids_run_state state)
@@ -247,6 +271,7 @@ int ids_copy_take(struct ids *ids)
             ids_run_add(ids, run);
         }
     }
+    (void) ids_files_want(ids, ids->cold_upto); /* nothing waits for them */
     /* the stream numbers its next runs after these, so later copies begin far above */
     pool->next_copied = ((pool->next_copied >> 32) + 1) << 32;
     ids_account(ids);

@@ -9,6 +9,7 @@
 #include "logd/base/events.h"
 #include "logd/ids/private.h"
 #include "logd/ids/cold.h"
+#include "logd/ids/files.h"
 #include "logd/ids/run.h"
 
 enum { TELL_EVERY_MS = 1000 };
@@ -37,6 +38,7 @@ struct ids_pool *ids_pool_new(struct logd *logd, uint64_t bytes_max)
     list_init(&self->members);
     list_init(&self->drops);
     list_init(&self->copied);
+    self->files = ids_files_new(self);
     self->shrunk = metrics_counter(
         metrics, "railgun_dedup_shrunk_total",
         "Message IDs that were forgotten before the end of their window, for lack of space.");
@@ -110,6 +112,7 @@ struct ids *ids_new(struct ids_pool *pool, const struct ids_stream *of)
     self->next_run = pool->first_run;
     self->hot = ids_hot_new();
     list_init(&self->pool_link);
+    list_init(&self->files_link);
     list_init(&self->asks.all);
     list_init(&self->runs);
     self->settled_end = ids_hot_end(self->hot);
@@ -126,6 +129,7 @@ void ids_destroy(struct ids **self)
     }
     waits_refuse(&ids->asks, ids->pool->logd, 0, ERR_STREAM_DELETED);
     ids_spill_cancel(ids);
+    ids_files_forget(ids);
     ids_cold_release(ids);
     /* a new replica of the stream must not use the numbers of runs that are being deleted */
     ids->pool->first_run = max_u64(ids->pool->first_run, ids->next_run);
@@ -312,7 +316,8 @@ void ids_forget_below(struct ids *self, uint64_t offset)
 
 uint64_t ids_keep_target(const struct ids *self)
 {
-    return self->keep_target;
+    return self->keep_target == 0 && list_is_linked(&self->files_link) ? self->files_below
+                                                                       : self->keep_target;
 }
 
 uint64_t ids_forgotten_below(const struct ids *self)

@@ -129,7 +129,7 @@ void ids_unload(struct ids *self);
 int ids_recover(struct ids *self);
 
 /* Call this before the journal releases records below `offset`. Returns 0 if all their IDs are in
- * the database; ERR_AGAIN if they are being written: ask again in a later turn. */
+ * the database and in files (files.h); ERR_AGAIN if they are being written: ask again later. */
 int ids_keep_below(struct ids *self, uint64_t offset);
 /* Returns the `offset` of ids_keep_below while IDs are being written, or 0. */
 uint64_t ids_keep_target(const struct ids *self);

@@ -8,6 +8,7 @@
 
 struct bdb;
 struct bdb_table;
+struct ids_files;
 struct spill;
 
 struct ids_pool {
@@ -22,6 +23,7 @@ struct ids_pool {
     struct bdb *bdb; /* NULL: not open yet */
     struct bdb_table *runs;
     struct bdb_table *blocks;
+    struct ids_files *files;
     struct buf block;     /* the current block */
     struct spill *spill;  /* the run being written; NULL: none */
     struct list drops;    /* runs to be deleted */
@@ -50,6 +52,8 @@ struct ids {
     uint64_t evicted_below; /* IDs of records below this offset were removed from runs early */
     /* IDs of records below this offset must be written to the database; 0: none */
     uint64_t keep_target;
+    uint64_t files_below; /* the same for files.h */
+    struct list files_link;
     uint64_t start_us; /* IDs are expired if their window began at this time or earlier */
     uint64_t now_us;   /* time of the last ids_expire */
     uint64_t settled_end;

@@ -38,6 +38,7 @@ struct ids_run {
     unsigned bits; /* the run has 2^bits blocks */
     uint64_t count;
     uint64_t upto; /* the offset after the last record of this run */
+    bool has_file; /* that is up to date: see files.h */
     unsigned gone; /* number of expired steps */
     struct ids_step steps[IDS_RUN_STEPS + 1];
     uint8_t *filter;
@@ -58,6 +59,12 @@ void ids_head_encode(const struct ids_run *run, enum ids_run_state state, struct
 bool ids_head_decode(struct span head, struct ids_run *run, enum ids_run_state *ret_state);
 uint64_t ids_run_alive(const struct ids_run *run);
 void ids_run_free(struct ids_run *run);
+
+/* A run as rows (copy.c). The functions return 0 or an error of the database. */
+uint32_t ids_run_parts(const struct ids_run *run);
+int ids_row_append(struct ids *ids, const struct ids_run *run, uint32_t part, struct buf *out);
+/* Store all rows of one run as a complete run, without loading it. May return ERR_BAD_FORMAT. */
+int ids_rows_restore(struct ids_pool *pool, uint64_t log_group, uint64_t number, struct span rows);
 
 /* Add a complete run to its stream. */
 void ids_run_add(struct ids *ids, struct ids_run *run);

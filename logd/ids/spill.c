@@ -5,6 +5,7 @@
 #include "common/store/bdb.h"
 #include "logd/base/core.h"
 #include "logd/ids/cold.h"
+#include "logd/ids/files.h"
 #include "logd/ids/run.h"
 
 enum {
@@ -100,6 +101,7 @@ void ids_run_add(struct ids *ids, struct ids_run *run)
 static void drop_add(struct ids_pool *pool, uint64_t log_group, const struct ids_run *run)
 {
     struct ids_drop *drop = MEM_NEW(struct ids_drop);
+    ids_files_delete(pool->files, log_group, run);
     drop->log_group = log_group;
     drop->number = run->number;
     drop->blocks = UINT32_C(1) << run->bits;
@@ -305,6 +307,9 @@ static void spill_end(struct ids_pool *pool)
     struct ids *ids = spill->ids;
     ids_run_add(ids, spill->run);
     ids_hot_pop_to(ids->hot, spill->end);
+    if (ids->keep_target != 0) {
+        (void) ids_files_want(ids, ids->cold_upto); /* ids_keep_below waits for it */
+    }
     spill_free(pool);
     ids_account(ids);
     if (pool->logd->recovered) {
@@ -394,7 +399,7 @@ static bool pool_begin_spill(struct ids_pool *pool)
            ids_cold_begin(best, best->keep_target != 0 ? best->keep_target : UINT64_MAX);
 }
 
-bool ids_cold_turn(struct ids_pool *pool)
+static bool database_turn(struct ids_pool *pool)
 {
     int error = 0;
     if (pool->bdb == NULL) {
@@ -425,6 +430,12 @@ bool ids_cold_turn(struct ids_pool *pool)
     return pool->spill != NULL || !list_is_empty(&pool->drops);
 }
 
+bool ids_cold_turn(struct ids_pool *pool)
+{
+    bool is_busy = database_turn(pool);
+    return ids_files_turn(pool->files) || is_busy;
+}
+
 int ids_cold_relieve(struct ids_pool *pool)
 {
     int error = 0;
@@ -445,7 +456,7 @@ int ids_keep_below(struct ids *self, uint64_t offset)
     struct ids_entry entry;
     if (!ids_hot_first(self->hot, &entry) || entry.offset >= offset) {
         self->keep_target = 0;
-        return 0;
+        return ids_files_want(self, offset) ? 0 : ERR_AGAIN;
     }
     uint64_t next_offset = *self->of.next_offset;
     self->keep_target = offset < next_offset ? offset : next_offset;
@@ -474,6 +485,7 @@ static void loading_end(struct loading *self)
         return;
     }
     bool is_whole = run->filter != NULL && self->filled == run->filter_bytes;
+    run->has_file = ids_files_has(self->pool->files, self->log_group, run);
     if (is_whole && self->state == IDS_RUN_COMPLETE && self->ids != NULL) {
         ids_run_add(self->ids, run);
         self->run = NULL;
@@ -542,12 +554,14 @@ int ids_cold_load(struct ids_pool *pool, struct bdb *bdb)
     pool->bdb = bdb;
     pool->runs = bdb_table(bdb, "idruns");
     pool->blocks = bdb_table(bdb, "ids");
+    int error = ids_files_restore(pool->files);
     pool->next_copied = UINT64_C(1) << 32;
-    int error = bdb_walk(pool->runs, (struct span){0}, loading_visit, &loading);
+    error = error == 0 ? bdb_walk(pool->runs, (struct span){0}, loading_visit, &loading) : error;
     loading_end(&loading);
     hash64_destroy(&loading.members);
     LIST_EACH (struct ids, each, &pool->members, pool_link) {
         ids_account(each);
+        (void) ids_files_want(each, each->cold_upto); /* an earlier release has written none */
     }
     return error;
 }

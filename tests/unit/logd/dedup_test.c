@@ -1,7 +1,9 @@
 /* Message IDs: which records are stored once, how duplicates are answered, and which IDs are known
  * after a restart. */
 #include <inttypes.h>
+#include <fcntl.h>
 #include <stdio.h>
+#include <unistd.h>
 #include <stdlib.h>
 
 #include "common/base/err.h"
@@ -717,7 +719,12 @@ static bool a_file_is_released(void *ud)
     return stats.first_seq > 2;
 }
 
-TEST(ids_outlive_the_journal_files_of_their_records)
+static bool files_are_written(void *ud)
+{
+    return !list_is_linked(&node_ids(ud)->files_link);
+}
+
+TEST(ids_outlive_the_journal_files_of_their_records_and_the_database)
 {
     struct node node CLOSED_BY(node_end);
     node_init(&node);
@@ -745,6 +752,16 @@ TEST(ids_outlive_the_journal_files_of_their_records)
     publish_numbers(&node, 0, 1000, "+0@0 0=DUPLICATE@");
     ck_assert_uint_eq(dedup_ask(&node, "large39", false, false, 8), 1040);
     ck_assert_uint_eq(dedup_ask(&node, "large5", false, false, 8), 1006);
+    ck_assert_uint_eq(dedup_ask(&node, "large5", true, false, 10), 1);
+    node_run_until(&node, files_are_written, &node);
+    for (unsigned i = 0; i < 2; i++) {
+        wished_restart(&node, true);
+        publish_numbers(&node, 0, 1000, "+0@0 0=DUPLICATE@");
+        ck_assert_uint_eq(dedup_ask(&node, "large39", false, false, 8), 1040);
+        ck_assert_uint_eq(dedup_ask(&node, "large5", false, false, 7), 0);
+    }
+    ck_assert_uint_gt(dedup_ask(&node, NULL, true, true, 10), 1000);
+    ck_assert_int_eq(unlinkat(node.logd->dir_fd, "ids", AT_REMOVEDIR), 0); /* it is empty */
     buf_release(&text);
     mem_free(large);
 }
