@@ -11,6 +11,7 @@
 #include "logd/ship/leave.h"
 #include "logd/ship/load.h"
 #include "logd/ship/moment.h"
+#include "logd/ship/recall.h"
 #include "logd/ship/store.h"
 #include "logd/ship/upload.h"
 #include "logd/stream/body.h"
@@ -32,6 +33,7 @@ struct shipper {
     struct uploader *uploader;
     struct loader *loader;
     struct evictor *evictor;
+    struct recaller *recaller;
     struct leaver *leaver;
     struct auditor *auditor;
     struct cleaner *cleaner;
@@ -117,6 +119,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     }
     if (logd->ready) {
         auditor_look(self->auditor);
+        recaller_look(self->recaller);
     }
     loop_timer_start(logd->loop, timer,
                      logd->options.ship_look_ms); /* the turn after it looks for uploads */
@@ -130,6 +133,7 @@ void shipper_turn(struct shipper *self)
     }
     evictor_turn(self->evictor);
     leaver_turn(self->leaver);
+    recaller_turn(self->recaller);
     loader_turn(self->loader);
     cleaner_turn(self->cleaner);
     rewriter_turn(self->rewriter);
@@ -142,6 +146,7 @@ struct shipper *shipper_new(struct logd *logd)
     self->store = store_new(logd);
     self->loader = loader_new(logd, self->store);
     self->evictor = evictor_new(logd, self->store);
+    self->recaller = recaller_new(logd);
     self->leaver = leaver_new(logd, self->store);
     self->rewriter = rewriter_new(logd, self->store);
     self->cleaner = cleaner_new(logd, self->store, self->rewriter);

@@ -28,6 +28,9 @@ struct ship_state {
     uint64_t unreadable; /* a removed record that could not be read for its upload; 0: none */
     struct list due_link;
 
+    uint64_t local_below; /* no record below it has to be recalled (ship/recall.h) */
+    uint64_t recall_after_ms;
+
     enum ship_check wants_check; /* a check that has not begun yet */
     bool is_checking;            /* until the check has ended, and what it found is mended */
     bool is_checking_recent;     /* the same for the objects with recent changes */

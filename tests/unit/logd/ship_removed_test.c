@@ -4,6 +4,7 @@
 #include "common/wire/log.view.h"
 #include "logd/chunk/chunks.h"
 #include "logd/ship/ship.h"
+#include "logd/stream/table.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/shipping.h"
 
@@ -163,4 +164,35 @@ TEST_WITH(shipping, uploads_go_on_after_damaged_records_that_are_removed)
     ship_and_check(shipping);
     ck_assert(has_object(shipping, 300) && has_object(shipping, 701));
     ck_assert_uint_eq(stream->shipped.end, next);
+}
+
+static bool is_scanned(void *ud)
+{
+    return !table_is_scanning(stream_of(ud));
+}
+
+static bool is_all_local(void *ud)
+{
+    bool is_local = true;
+    for (uint64_t offset = 1; offset < stream_of(ud)->next_offset && is_local; offset++) {
+        is_local = !shipping_is_away(ud, offset);
+    }
+    return is_local;
+}
+
+TEST_WITH(shipping, a_table_gets_its_evicted_records_back_and_then_needs_no_store)
+{
+    LOCAL_BUF(spec);
+    struct node *node = &shipping->node;
+    uint64_t end = shipping_fill(shipping);
+    (void) node_remove(node, NODE_STREAM, 2, 2);
+    VIEW_WRITE(&spec, stream_spec, .table = true);
+    snapshot_begin(&node->changes, ++node->revision, false);
+    catalog_stream_append(&node->changes, NODE_STREAM, 2, buf_span(&spec));
+    shipping_restart(shipping);
+    node_run_until(node, is_all_local, shipping);
+    shipping->depot.is_down = true;
+    shipping_restart(shipping);
+    node_run_until(node, is_scanned, shipping);
+    node_check_records(node, NODE_STREAM, 3, end, 0);
 }
