@@ -297,6 +297,16 @@ bool journal_has_room(struct journal *self, uint64_t bytes)
     return has_room;
 }
 
+bool journal_spares(struct journal *self, uint64_t bytes, uint64_t used)
+{
+    pthread_mutex_lock(&self->lock);
+    uint64_t half = self->reserve_bytes / 2;
+    uint64_t left = atomic_load(&self->room) + (self->reserve_ready ? self->reserve_bytes : 0);
+    pthread_mutex_unlock(&self->lock);
+    return used + bytes <= self->reserve_wanted_bytes / 2 &&
+           (!journal_is_full(self) || self->queued_bytes + bytes + half <= left);
+}
+
 static int append(struct journal *self, const struct journal_entry *entry, bool is_shared,
                   uint64_t *ret_wseq)
 {

@@ -227,6 +227,13 @@ uint64_t journal_durable_upto(const struct journal *self);
  * nothing was written to a file that recovery has begun. */
 uint64_t journal_written_upto(const struct journal *self);
 uint64_t journal_queued_bytes(const struct journal *self);
+/* A full journal frees most of its reserve, so that the owner can copy the records that keep old
+ * files. Until journal_end_loan it stays full, and takes no free space. Returns false if that would
+ * free less than `bytes`, or is impossible now. */
+bool journal_lend(struct journal *self, uint64_t bytes);
+void journal_end_loan(struct journal *self);
+/* Is half of the reserve left after so many more bytes? At least `used` bytes count as used. */
+bool journal_spares(struct journal *self, uint64_t bytes, uint64_t used);
 bool journal_is_full(const struct journal *self); /* true: data entries are refused */
 /* The disk counts as full unless this many bytes are free in addition to disk_free_min. */
 void journal_keep_free(struct journal *self, uint64_t bytes);

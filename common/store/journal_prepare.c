@@ -22,9 +22,11 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 
 enum {
     FULL_RECHECK_MS = 200,
+    KEPT_RESERVE_PARTS = 16, /* this part of the reserve is never lent */
     ROOM_RECHECK_MS = 1000,
     KEPT_STEP_BYTES = 4 << 20, /* check at once if so much more must be kept free */
     FILL_STEP_BYTES = 1 << 20,
@@ -45,6 +47,9 @@ bool journal_prepare_has_room(struct journal *self, uint64_t bytes)
 {
     uint64_t free_bytes = 0;
     uint64_t least = self->disk_free_min + atomic_load(&self->kept_free);
+    if (atomic_load(&self->is_lending)) {
+        return false;
+    }
     if (self->disk_free_min == 0) {
         return true;
     }
@@ -85,7 +90,7 @@ static bool holds_room(const struct journal *self, int fd, uint64_t bytes)
 static bool has_room_for_whole_reserve(const struct journal *self)
 {
     uint64_t free_bytes = 0;
-    return fs_free_bytes(self->dir_fd, &free_bytes) == 0 &&
+    return !atomic_load(&self->is_lending) && fs_free_bytes(self->dir_fd, &free_bytes) == 0 &&
            free_bytes >= self->disk_free_min + self->reserve_wanted_bytes;
 }
 
@@ -321,6 +326,31 @@ bool journal_give_room(const char *dir)
     return has_given;
 }
 
+bool journal_lend(struct journal *self, uint64_t bytes)
+{
+    uint64_t kept =
+        max_u64(self->reserve_wanted_bytes / KEPT_RESERVE_PARTS / JOURNAL_RESERVE_MIN, 1) *
+        JOURNAL_RESERVE_MIN;
+    pthread_mutex_lock(&self->lock);
+    /* The reserve may have been promised to the entries in the queue. */
+    bool lends = atomic_load(&self->is_full) && self->reserve_ready && !self->reserve_wanted &&
+                 self->queued_bytes == 0 && self->reserve_bytes >= kept + bytes;
+    LOCAL_FD(fd, lends ? fs_open_file(self->ops, self->dir_fd, JOURNAL_RESERVE_NAME, O_RDWR) : -1);
+    if (fd >= 0) {
+        atomic_store(&self->is_lending, true);
+        lends = ftruncate(fd, (off_t) kept) == 0;
+        self->reserve_bytes = lends ? kept : self->reserve_bytes;
+        atomic_store(&self->is_lending, lends);
+    }
+    pthread_mutex_unlock(&self->lock);
+    return fd >= 0 && lends;
+}
+
+void journal_end_loan(struct journal *self)
+{
+    atomic_store(&self->is_lending, false);
+}
+
 /* --- the thread; functions named *_locked are called with the lock held and may drop it for a
  * while --- */
 
@@ -483,6 +513,16 @@ static void make_next_locked(struct journal *self, bool from_reserve)
     next_made_locked(self, error, &file, from_reserve);
 }
 
+/* Would the whole reserve fit if the spare files were deleted? */
+static bool has_room_with_spare(struct journal *self)
+{
+    uint64_t bytes = self->reserve_wanted_bytes;
+    for (unsigned slot = 0; slot < JOURNAL_SPARES_MAX; slot++) {
+        bytes -= self->preparer.spares[slot] ? min_u64(bytes, self->file_bytes) : 0;
+    }
+    return journal_prepare_has_room(self, bytes);
+}
+
 /* Check the free space again. The reserve is restored before the next file is prepared. */
 static void recheck_locked(struct journal *self)
 {
@@ -491,6 +531,7 @@ static void recheck_locked(struct journal *self)
         self->reserve_ready = false; /* make a new one */
     }
     bool had_reserve = self->reserve_ready;
+    bool is_small = self->reserve_bytes < self->reserve_wanted_bytes;
     bool was_room_ok = self->preparer.is_room_ok;
     pthread_mutex_unlock(&self->lock);
     atomic_store(&self->kept_checked, atomic_load(&self->kept_free));
@@ -502,7 +543,7 @@ static void recheck_locked(struct journal *self)
         error = journal_prepare_reserve(self);
         is_ready = self->reserve_ready;
     }
-    if (!is_ready) {
+    if (!is_ready || (is_small && has_room_with_spare(self))) {
         (void) drop_spare(self); /* if there was one, the next check may find room */
     }
     pthread_mutex_lock(&self->lock);

@@ -296,6 +296,7 @@ struct journal {
 
     /* any thread may read these: */
     atomic_bool is_full;
+    atomic_bool is_lending; /* see journal_lend */
     atomic_bool is_poisoned;
     atomic_uint version;     /* of new files; read it with journal_version */
     atomic_int system_errno; /* errno of the write or sync that failed */

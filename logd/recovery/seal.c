@@ -54,6 +54,7 @@ struct sealer {
     bool thins;              /* this round is that of find_waste or find_rows */
     struct joiner *joiner;
     struct survey *survey;
+    bool borrows;           /* it has the journal's reserve, or may need it */
     bool is_surveyed;       /* since the last find_waste */
     uint64_t thin_after_ms; /* after an error; 0: none */
     bool has_blanks;        /* the job has new ones */
@@ -165,24 +166,67 @@ static bool has_room(struct sealer *self)
     return self->most >= LEAST_BYTES;
 }
 
-/* A full disk has no room for the usual copies, so a few old records would keep a journal that is
- * mostly removed. Then the records of the oldest file that has any are due, and no others. */
-static void find_pins(struct sealer *self)
+/* Is a good part of the journal removed? Then returns the oldest file with records, or else 0.
+ * *ret_bytes is about the most that the copy of a file takes. */
+static uint64_t find_pinned_file(const struct logd *logd, uint64_t *ret_bytes)
 {
-    struct logd *logd = self->logd;
     uint64_t last = journal_durable_upto(logd->journal) >> 32;
     uint64_t oldest = last;
     uint64_t live = 0;
-    struct journal_stats stats = journal_stats_read(logd->journal);
     STREAM_EACH (logd, stream) {
         const struct extent *item =
             extents_find_offset(&stream->extents, stream->extents.first_offset);
         if (item != NULL && stream_may_seal(stream)) {
             oldest = min_u64(oldest, item->position >> 32);
-            live += trim_journal_bytes(stream, survey_blanks_below(stream));
+            /* if the disk needs room, all records are uploaded soon */
+            live += trim_journal_bytes(stream,
+                                       logd->needs_room ? UINT64_MAX : survey_blanks_below(stream));
         }
     }
-    if (oldest == last || live > journal_file_bytes(logd->journal, stats.first_seq, last - 1) / 2) {
+    if (oldest == last) {
+        return 0;
+    }
+    uint64_t bytes =
+        journal_file_bytes(logd->journal, journal_stats_read(logd->journal).first_seq, last - 1);
+    *ret_bytes = 0;
+    STREAM_EACH (logd, stream) {
+        *ret_bytes =
+            min_u64(live, *ret_bytes + plan_bytes_below(&stream->extents, (oldest + 1) << 32));
+    }
+    return live <= bytes / 2 || live + logd->options.journal.file_bytes <= bytes ? oldest : 0;
+}
+
+/* Files are released in order, so kept records must be copied before the removed ones behind them
+ * give any space back. If a full disk has no room for that, the journal lends its reserve. */
+static void borrow_room(struct sealer *self)
+{
+    const struct logd *logd = self->logd;
+    const struct journal_options *options = &logd->options.journal;
+    uint64_t bytes = 0;
+    uint64_t free_bytes = 0;
+    self->borrows =
+        journal_is_full(logd->journal) && find_pinned_file(logd, &bytes) != 0 &&
+        fs_free_bytes(logd->dir_fd, &free_bytes) == 0 &&
+        free_bytes < options->disk_free_min + options->reserve_bytes + 2 * options->file_bytes;
+    bytes += least_reserve(logd) + LEAST_BYTES;
+    if (!self->borrows) {
+        journal_end_loan(logd->journal);
+    } else if (free_bytes < bytes) {
+        (void) journal_lend(logd->journal, bytes - free_bytes); /* or the next look tries again */
+    }
+    if (self->borrows) {
+        logd_start_saving(self->logd); /* its timer brings the next look */
+    }
+}
+
+/* A full disk has no room for the usual copies, so a few old records would keep a journal that is
+ * mostly removed. Then the records of the oldest file that has any are due, and no others. */
+static void find_pins(struct sealer *self)
+{
+    struct logd *logd = self->logd;
+    uint64_t copy_bytes;
+    uint64_t oldest = find_pinned_file(logd, &copy_bytes);
+    if (oldest == 0) {
         return;
     }
     STREAM_EACH (logd, stream) {
@@ -222,6 +266,7 @@ static void find_unreadable(struct sealer *self)
 static void find_in_journal(struct sealer *self)
 {
     struct logd *logd = self->logd;
+    borrow_room(self);
     self->unpins = !logd->needs_room && journal_is_full(logd->journal);
     if (self->unpins && has_room(self)) {
         find_pins(self);
@@ -317,7 +362,7 @@ void sealer_look(struct sealer *self)
 
 bool sealer_waits(const struct sealer *self)
 {
-    return self->pause_until_ms != 0;
+    return self->pause_until_ms != 0 || self->borrows;
 }
 
 /* --- reading --- */

@@ -11,7 +11,8 @@
  * Removed records become blanks. Files with many of them are written again (chunk/waste.h), and so
  * are small chunks that follow each other (join.h).
  *
- * If the disk is full and most of the journal is removed, copies may use half of disk_free. */
+ * If the disk is full and much of the journal is removed, copies may use half of disk_free, and
+ * most of the journal's reserve. */
 #ifndef LOGD_RECOVERY_SEAL_H
 #define LOGD_RECOVERY_SEAL_H
 
@@ -24,7 +25,7 @@ struct sealer *sealer_new(struct logd *logd);
 
 /* Begin if something is due. Call it from time to time after something was published. */
 void sealer_look(struct sealer *self);
-/* Must sealer_look be called again, because there was an error? */
+/* Must sealer_look be called again, because there was an error, or room is missing? */
 bool sealer_waits(const struct sealer *self);
 /* Do a little, at the end of the loop's turn. Returns true if there is more to do at once. */
 bool sealer_turn(struct sealer *self);
