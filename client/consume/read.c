@@ -81,6 +81,9 @@ struct rg_reader {
     bool is_at_end;  /* the last Read found no records */
     bool has_gaps;   /* the last page left out removed records */
     bool is_table;
+    bool is_watcher;       /* with last_per_key */
+    uint64_t watches_from; /* deletions below it do not concern the reader; 0: no page has come */
+    bool has_missed;       /* a later deletion */
 };
 
 static void reader_ask(struct rg_reader *self, struct rg_start from, uint32_t wait_ms);
@@ -179,6 +182,17 @@ static void reader_learn(struct rg_reader *self, const struct hot_delivery *head
     }
 }
 
+/* Call it before the reader moves behind the page. A reader that begins at an offset continues the
+ * work of an earlier one. */
+static void reader_check_deletions(struct rg_reader *self, const struct hot_delivery *head)
+{
+    if (self->watches_from == 0) {
+        bool continues = self->from.at == RG_START_OFFSET && self->from.value > head->first_offset;
+        self->watches_from = continues && self->offset == 0 ? self->from.value : head->end_offset;
+    }
+    self->has_missed |= self->is_watcher && head->forgotten_below > self->watches_from;
+}
+
 /* Store the page that answers the first Read, which ends that Read. Returns 0, ERR_PROTOCOL, or
  * ERR_UNSUPPORTED if the server has ignored the selection. */
 static int reader_put_page(struct rg_reader *self, struct call *call)
@@ -196,6 +210,7 @@ static int reader_put_page(struct rg_reader *self, struct call *call)
     uint64_t asked = self->from.at == RG_START_OFFSET ? self->from.value : head.base_offset;
     self->has_gaps = asked != 0 && head.next_offset - asked != head.count;
     self->is_table = head.is_table;
+    reader_check_deletions(self, &head);
     if (self->first_end == 0 && head.next_offset >= head.end_offset) {
         self->first_end = head.next_offset;
     }
@@ -426,6 +441,7 @@ int rg_reader_open_with(struct rg_client *client, const char *stream, struct rg_
     self->stream = mem_strdup(stream);
     self->from = start;
     self->selection = selection;
+    self->is_watcher = options != NULL && options->last_per_key;
     self->page_records = selection.size != 0 ? READ_RECORDS_MAX : READ_RECORDS_FIRST;
     self->page_bytes_max = selection.size != 0 ? READ_BYTES_SELECTED : READ_BYTES_MAX;
     if (options != NULL && options->last_per_key && options->key.size != 0) {
@@ -468,7 +484,12 @@ int rg_reader_open_with(struct rg_client *client, const char *stream, struct rg_
 static int reader_fill(struct rg_reader *self, uint64_t until_us)
 {
     struct rg_client *client = self->client;
-    while (!reader_take_page(self)) {
+    /* A reader that only lists the keys stops before this. */
+    bool is_watching = rg_reader_caught_up(self);
+    while (!(is_watching && self->has_missed)) {
+        if (reader_take_page(self)) {
+            return 0;
+        }
         if (self->has_failed && !reader_forgives(self, until_us)) {
             int error = reader_refused(self, reader_take_failure(self));
             /* a new leader collects the keys first */
@@ -491,12 +512,15 @@ static int reader_fill(struct rg_reader *self, uint64_t until_us)
         }
         reader_go_on(self);
         if (!client_wait(client, &self->waiter.cond, until_us, (struct on_cancel){0}) &&
-            list_is_empty(&self->pages) && !self->has_failed) {
+            list_is_empty(&self->pages) && !self->has_failed &&
+            !(is_watching && self->has_missed)) {
             self->offset = self->is_at_end ? self->from.value : self->offset;
             return error_note(ERR_AGAIN, "nothing came");
         }
     }
-    return 0;
+    return error_note(
+        ERR_OUT_OF_RANGE,
+        "the watcher may have missed a deletion, whose tombstone is gone: read all keys again");
 }
 
 /* No page is usable: read again from the caller's position. */

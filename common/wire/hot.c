@@ -90,6 +90,7 @@ int hot_read_ok_read(struct span body, struct hot_delivery *ret_delivery)
         .stream_id = page.stream_id,
         .is_filtered = page.filtered,
         .is_table = page.table,
+        .forgotten_below = page.forgotten_below,
     };
     return result == 0 ? delivery_finish(ret_delivery, page.skips) : result;
 }

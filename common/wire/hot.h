@@ -27,6 +27,7 @@ struct hot_delivery {
     uint64_t next_offset;         /* only in ReadOk, like the following fields */
     uint64_t first_offset;
     uint64_t end_offset;
+    uint64_t forgotten_below;
     struct span stream_id;
     bool is_filtered;
     bool is_table;

@@ -73,9 +73,13 @@ struct reader {
     bool has_limit;
     bool has_gaps; /* records are removed, so a limit does not say where the response ends */
     bool has_caught_up;
-    struct buf held;  /* JSON Lines: they wait until Railgun-Next-Offset is known */
-    uint64_t told;    /* events: the offset after the last ID */
-    uint64_t told_ms; /* when there was last an ID without an event */
+    bool is_watcher;
+    uint64_t start_offset; /* 0: it has named none */
+    uint64_t watches_from; /* deletions below it do not concern the reader; 0: no page has come */
+    uint64_t forgotten_below; /* the highest of all pages */
+    struct buf held;          /* JSON Lines: they wait until Railgun-Next-Offset is known */
+    uint64_t told;            /* events: the offset after the last ID */
+    uint64_t told_ms;         /* when there was last an ID without an event */
 };
 
 static struct read_ok_view page_of(struct span meta, struct span batch)
@@ -319,11 +323,35 @@ static void reader_hold(struct reader *self, struct span lines, uint64_t stream_
     }
 }
 
+/* A watcher that begins at an offset continues the work of an earlier one. Returns false after
+ * web_fail. */
+static bool reader_check_deletions(struct reader *self, const struct read_ok_view *page)
+{
+    if (!self->is_watcher) {
+        return true;
+    }
+    if (self->watches_from == 0) {
+        self->watches_from =
+            self->start_offset > page->first_offset ? self->start_offset : page->end_offset;
+    }
+    self->forgotten_below = max_u64(self->forgotten_below, page->forgotten_below);
+    if (self->forgotten_below > self->watches_from) {
+        web_fail(
+            self->call, ERR_OUT_OF_RANGE,
+            "the watcher may have missed a deletion, whose tombstone is gone: read all keys again");
+        return false;
+    }
+    return true;
+}
+
 /* `events` is the whole page as events if it comes from a tail, else empty. */
 static void reader_take(struct reader *self, const struct read_ok_view *page, struct span events)
 {
     struct web_call *call = self->call;
     struct readers *readers = call->part;
+    if (!reader_check_deletions(self, page)) {
+        return;
+    }
     self->has_gaps = self->has_gaps || page->table ||
                      (page->count != 0 ? page->next_offset - page->base_offset != page->count
                                        : page->next_offset < page->end_offset);
@@ -359,7 +387,8 @@ static void reader_take(struct reader *self, const struct read_ok_view *page, st
         web_write(call, span_of("event: caught_up\ndata: {}\n\n"));
     }
     if (self->is_events && self->told < self->at.offset &&
-        loop_now_ms(call->frontd->loop) - self->told_ms >= POSITION_MS) {
+        (self->told < self->forgotten_below ||
+         loop_now_ms(call->frontd->loop) - self->told_ms >= POSITION_MS)) {
         reader_tell_position(self); /* or retention might pass the offset where it resumes */
     }
     if (web_has_begun(call) && (self->left == 0 || self->at.offset == self->end)) {
@@ -496,6 +525,9 @@ static void read_records(struct web_call *call)
     self->is_events = web_header_has(call, "Accept", WEB_EVENTS);
     self->may_wait = !self->is_events && wait_ms != 0 && self->left != 0;
     self->has_limit = self->left != UINT64_MAX;
+    self->is_watcher =
+        self->last_per_key && (self->is_events || (self->may_wait && !self->has_limit));
+    self->start_offset = from.at == RAILGUN__START__AT__AT_OFFSET ? from.value : 0;
     /* else a client that gives up counts until the wait or the search is over */
     call->ends_with_client = self->may_wait || is_by_key(self);
     if (self->may_wait) {

@@ -57,15 +57,17 @@ static const char *names_problem(Railgun__Kind kind, const char *name, const cha
     return problem;
 }
 
-/* An interest stream that has not heard of a group would drop the group's records at once. */
-static bool sets_interest(struct session *self, const Railgun__Ensure *ensure)
+/* A queue that has not heard of a group, or that it is no queue any more, would go on removing the
+ * records that its known groups have finished. */
+static bool makes_queue_keep(struct session *self, const Railgun__Ensure *ensure)
 {
-    bool sets_group = ensure->kind == RAILGUN__KIND__KIND_GROUP &&
-                      ensure->mode != RAILGUN__ENSURE__MODE__MODE_CHECK;
-    const struct catalog_stream *stream =
-        sets_group ? session_stream(self, span_of(ensure->name)) : NULL;
-    struct stream_spec_view spec = stream_spec_view(stream != NULL ? stream->spec : span_of(""));
-    return spec.remove_acked && spec.retention == RAILGUN__STREAM_SPEC__RETENTION__INTEREST;
+    const struct catalog_stream *stream = ensure->mode != RAILGUN__ENSURE__MODE__MODE_CHECK
+                                              ? session_stream(self, span_of(ensure->name))
+                                              : NULL;
+    uint32_t retention = stream != NULL ? stream_spec_view(stream->spec).retention : 0;
+    return retention != 0 && (ensure->kind == RAILGUN__KIND__KIND_GROUP ||
+                              (ensure->stream != NULL && ensure->stream->has_retention &&
+                               ensure->stream->retention != retention));
 }
 
 static bool allow_change(struct session *self, const struct frame_view *view,
@@ -91,7 +93,7 @@ static bool allow_change(struct session *self, const struct frame_view *view,
     bool sets_fence = ensure->kind == RAILGUN__KIND__KIND_STREAM &&
                       ensure->mode != RAILGUN__ENSURE__MODE__MODE_CHECK && ensure->stream != NULL &&
                       ensure->stream->fence != NULL && ensure->stream->fence[0] != '\0';
-    ret_allowed->guarded = sets_fence || sets_interest(self, ensure)
+    ret_allowed->guarded = sets_fence || makes_queue_keep(self, ensure)
                                ? session_stream(self, span_of(ensure->name))
                                : NULL;
     ret_allowed->hides_loss = !may_manage && ensure->allow_data_loss;

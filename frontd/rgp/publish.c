@@ -122,7 +122,7 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     result = result == 0 ? publish_need_level(self, view, &publish) : result;
     result = result == 0 && publish.transactional ? transact_admit(self, view) : result;
     if (result == 0) {
-        result = stored_admit(self, view, stream, publish.again);
+        result = stored_admit(self, view, stream, publish.batch, publish.again);
     }
     if (result == 0 && publish.needs_dedup && !catalog_stream_has_dedup(stream)) {
         return session_refuse(self, view, ERR_BAD_REQUEST,

@@ -40,7 +40,7 @@ int handle_restore(struct session *self, const struct frame_view *view, struct p
         session_find_stream(self, view, restore.stream, restore.stream_id, ERR_NOT_FOUND, &stream);
     bool is_root = (self->who.verbs & ACCESS_ROOT) != 0; /* may restore a lost cluster */
     if (result == 0 && !is_root) {
-        result = stored_admit(self, view, stream, false);
+        result = stored_admit(self, view, stream, (struct span){0}, false);
     }
     if (result == 0 && (restore.skips.count != 0 || restore.has_removed)) {
         result = session_need_level_of(self, view, CLUSTER_LEVEL_JOBS, "restoring removed records");
@@ -64,7 +64,7 @@ int handle_copy(struct session *self, const struct frame_view *view, struct payl
             session_find_stream(self, view, copy.stream, copy.stream_id, ERR_NOT_FOUND, &stream);
     }
     if (result == 0 && restore_view(copy.page).batch.size != 0) {
-        result = stored_admit(self, view, stream, false);
+        result = stored_admit(self, view, stream, restore_view(copy.page).batch, false);
     }
     return result != 0 ? result : pass_pinned(self, view, &COPY, stream, COPY__STREAM_ID);
 }

@@ -52,7 +52,7 @@ static int check_target(struct session *self, const struct frame_view *view,
     }
     int result =
         find_stream(self, view, output->stream, output->stream_id, ERR_ENSURE_FIRST, &stream);
-    result = result == 0 ? stored_admit(self, view, stream, false) : result;
+    result = result == 0 ? stored_admit(self, view, stream, output->batch, false) : result;
     if (result != 0) {
         return result;
     }

@@ -4,10 +4,12 @@
 
 #include "common/access/users.h"
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/log.view.h"
 
 #include "frontd/base/upstream.h"
+#include "frontd/stream/deletions.h"
 #include "frontd/stream/to_logd.h"
 
 enum {
@@ -17,6 +19,7 @@ enum {
     UNKNOWN_MS = 1000, /* between looks while a namespace is not counted */
     WAIT_MS = 3000,    /* how long publishes wait for the size of a stream */
     TIMEOUT_MS = 5000,
+    DELETION_BYTES_MIN = 64 << 10,
 };
 
 /* A namespace. */
@@ -35,9 +38,10 @@ struct size {
     uint64_t log_group;
     struct total *total;
     uint64_t bytes;
-    uint64_t told_ms;   /* when its leader last answered; 0: never */
-    uint64_t wanted_ms; /* when a publish first waited for this size; 0: never */
-    uint64_t look;      /* the last look that found it in the catalogue */
+    uint64_t told_ms;       /* when its leader last answered; 0: never */
+    uint64_t wanted_ms;     /* when a publish first waited for this size; 0: never */
+    uint64_t look;          /* the last look that found it in the catalogue */
+    uint64_t deleting_from; /* `bytes` at the first deletion since the quota was reached; 0: none */
 };
 
 struct stored {
@@ -188,6 +192,7 @@ static void look_at(struct stored *self, const struct catalog_stream *stream, st
     reach_stream(to_logd_reach(self->frontd->logd), stream);
     struct size *size = size_of(self, stream);
     size->look = self->look;
+    size->deleting_from = stored_is_full(self, stream->namespace_) ? size->deleting_from : 0;
     size->total->groups += stream->group_count;
     VIEW_WRITE(
         question, log_counts,
@@ -270,8 +275,26 @@ static int wait_for_count(struct stored *self, const struct catalog_stream *stre
     return wait_for_look(self);
 }
 
+bool stored_is_full(const struct stored *self, struct span namespace_)
+{
+    const Railgun__Quota *quota = users_quota(users_of(self), namespace_);
+    const struct total *total = hash_get(self->totals, namespace_);
+    return quota != NULL && quota->bytes != 0 && total != NULL && total->bytes >= quota->bytes;
+}
+
+/* Deletions may take space until their values are gone. If they triple the stream, they are for keys
+ * that do not exist. */
+static int admit_deletion(struct stored *self, const struct catalog_stream *stream)
+{
+    struct size *size = size_of(self, stream);
+    if (size->deleting_from == 0 && size->told_ms != 0) {
+        size->deleting_from = max_u64(size->bytes, DELETION_BYTES_MIN);
+    }
+    return size->deleting_from == 0 || size->bytes / 3 < size->deleting_from ? 0 : ERR_QUOTA;
+}
+
 int stored_admit(struct session *session, const struct frame_view *view,
-                 const struct catalog_stream *stream, bool may_be_done)
+                 const struct catalog_stream *stream, struct span batch, bool may_be_done)
 {
     struct stored *self = session->frontd->stored;
     const Railgun__Quota *quota = users_quota(users_of(self), stream->namespace_);
@@ -282,7 +305,8 @@ int stored_admit(struct session *session, const struct frame_view *view,
     const struct total *total = hash_get(self->totals, stream->namespace_);
     int result = 0;
     if (total != NULL && total->bytes >= quota->bytes) {
-        result = ERR_QUOTA;
+        result = deletions_only(batch, stream->spec) ? admit_deletion(self, stream) : ERR_QUOTA;
+        look_within(self, UNKNOWN_MS + self->walked / STREAMS_PER_MS); /* space may be free soon */
     } else if (total == NULL || !total->is_counted) {
         result = wait_for_count(self, stream);
     }

@@ -19,9 +19,11 @@ struct stored *stored_new(struct frontd *frontd);
 void stored_catalog_changed(struct stored *self);
 /* Does the quota of bytes let the frame add records to this stream? Returns 0; ERR_AGAIN while the
  * namespace is counted for the first time; or 1 if the frame was refused and answered. With
- * `may_be_done`, a refusal is TIMEOUT. */
+ * `may_be_done`, a refusal is TIMEOUT. A `batch` that only deletes keys passes; it may be empty. */
 int stored_admit(struct session *session, const struct frame_view *view,
-                 const struct catalog_stream *stream, bool may_be_done);
+                 const struct catalog_stream *stream, struct span batch, bool may_be_done);
+/* Has the namespace reached its quota of bytes? */
+bool stored_is_full(const struct stored *self, struct span namespace_);
 /* Returns the streams, groups and bytes of a namespace that has a quota. */
 struct quota_view stored_used(const struct stored *self, struct span namespace_);
 

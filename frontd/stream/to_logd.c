@@ -15,6 +15,8 @@
 #include "frontd/stream/ends.h"
 #include "frontd/stream/leaders.h"
 #include "frontd/stream/watchers.h"
+#include "frontd/stream/deletions.h"
+#include "frontd/stream/stored.h"
 
 enum { REPLICAS = 3 };
 
@@ -250,6 +252,10 @@ void to_logd_publish(struct to_logd *self, struct request *request,
         if (kafka_txn_is_urgent(stream->name, publish->expect, batch->bytes)) {
             pb_append_varint(meta, LOG_PUBLISH__URGENT, 1);
         }
+    }
+    if (deletions_only(batch->bytes, stream->spec)) {
+        VIEW_WRITE(meta, log_publish, .deletes = true,
+                   .at_quota = stored_is_full(self->frontd->stored, stream->namespace_));
     }
     if (publish->fence.size != 0) {
         pb_append_bytes(meta, LOG_PUBLISH__FENCE, publish->fence);

@@ -94,7 +94,7 @@ static int find_in_table(struct stream *stream, struct key_record *newest,
 {
     const struct key_index *index;
     int error = table_get(stream, &index);
-    const struct key_record *record = error == 0 ? key_index_current(index, newest->hash) : NULL;
+    const struct key_record *record = error == 0 ? key_index_newest(index, newest->hash) : NULL;
     if (record != NULL) {
         *newest = *record;
     }
@@ -197,20 +197,27 @@ static int check_conditions(struct publish *publish, struct answer_error *refusa
 
 /* --- limits --- */
 
-/* Subtract what the batch displaces in a table. */
+/* In a table, only live records count (key_index.h). Subtract those that the batch displaces. */
 static int measure_growth(struct publish *publish, const struct key_index *index, struct span batch)
 {
     struct stream *stream = publish->stream;
     uint64_t per_key = stream->spec.per_key != 0 ? stream->spec.per_key : UINT64_MAX;
     struct key_index own __attribute__((cleanup(key_index_release))) = {0};
     struct growth freed = {0};
-    bool only_deletes = true;
+    struct growth added = {0};
+    uint64_t displaced = 0;
     if (!index_batch(stream, &own, batch, 1, per_key)) {
         return ERR_NO_MEMORY;
     }
     for (const struct key_record *record = key_index_at(&own, 0); record != NULL;
          record = key_index_next(&own, record)) {
-        only_deletes = only_deletes && record->is_tombstone;
+        const struct key_record *newest = key_index_newest(index, record->hash);
+        bool repeats =
+            newest != NULL && newest->is_tombstone && !newest->is_dead && !record->replaces;
+        if (!record->is_dead || repeats) {
+            added.records++;
+            added.bytes += record->size;
+        }
         if (!record->is_newest) {
             continue;
         }
@@ -219,20 +226,20 @@ static int measure_growth(struct publish *publish, const struct key_index *index
             return ERR_AGAIN;
         }
         const struct key_record *old = key_index_from(index, record->hash, 0);
-        uint64_t count = old != NULL ? key_index_newest(index, record->hash)->count : 0;
+        uint64_t count = newest != NULL ? newest->count : 0;
         uint64_t stay =
             key_index_from(&own, record->hash, 0)->replaces ? 0 : per_key - record->count;
         for (; old != NULL && count > stay; count--, old = key_index_newer(index, old)) {
-            freed.records++;
-            freed.bytes += old->size;
+            displaced++;
+            freed.records += !old->is_dead;
+            freed.bytes += old->is_dead ? 0 : old->size;
         }
     }
-    publish->growth.records = own.kept - min_u64(own.kept, freed.records);
-    publish->growth.bytes = own.kept_bytes - min_u64(own.kept_bytes, freed.bytes);
-    if (only_deletes && publish->growth.records == 0) {
-        publish->growth.bytes = 0;
-    }
-    return 0;
+    publish->growth.records = added.records - min_u64(added.records, freed.records);
+    publish->growth.bytes = added.bytes - min_u64(added.bytes, freed.bytes);
+    return own.kept <= displaced || table_has_room_for_dead(stream, own.kept - displaced)
+               ? 0
+               : ERR_QUOTA;
 }
 
 /* The limit that the publish would exceed, together with those in flight; NULL: none. */
@@ -265,6 +272,11 @@ static bool has_limits(const struct stream *stream)
            (stream->spec.max_records != 0 || stream->spec.max_bytes != 0);
 }
 
+static uint64_t or_unlimited(uint64_t limit)
+{
+    return limit != 0 ? limit : UINT64_MAX;
+}
+
 static int check_limits(struct publish *publish, struct span batch, struct answer_error *refusal)
 {
     struct stream *stream = publish->stream;
@@ -277,9 +289,15 @@ static int check_limits(struct publish *publish, struct span batch, struct answe
         (void) stream->logd->listeners->finished_remove(stream->groups);
     }
     bool has_max_bytes = stream->spec.refuse_when_full && stream->spec.max_bytes != 0;
-    struct growth kept = {index != NULL ? index->kept : removal_kept(stream, 0, UINT64_MAX),
+    struct growth kept = {index != NULL ? index->live.records : removal_kept(stream, 0, UINT64_MAX),
                           size_at_most(stream)};
     if (find_limit(publish, kept) == NULL) {
+        return 0;
+    }
+    if (publish->deletes && index == NULL &&
+        kept.records / 2 < or_unlimited(stream->spec.max_records) &&
+        kept.bytes / 2 < or_unlimited(stream->spec.max_bytes)) {
+        publish->is_needed = true; /* a compacted stream has room for a tombstone of each value */
         return 0;
     }
     if (index != NULL) {

@@ -13,7 +13,10 @@
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
 
-enum { APPEND_POOL_MAX = 1024 };
+enum {
+    APPEND_POOL_MAX = 1024,
+    DELETION_EXTRA_BYTES = 256, /* in the journal: its frame, and that of the removal */
+};
 
 static void append_on_end(void *ud)
 {
@@ -130,19 +133,46 @@ static int publish_payload(const struct publish *publish, const struct slice *ba
     return 0;
 }
 
+static int propose_entry(struct publish *publish, const struct screening *screening)
+{
+    struct stream *stream = publish->stream;
+    struct slice payload;
+    int error = publish_payload(publish, &screening->batch, &payload);
+    if (error == 0) {
+        error = replica_propose(stream->replica, publish_kind(publish),
+                                screening->count != 0 ? stream->next_proposed : 0, screening->count,
+                                screening->ts_us, &payload, &publish->index);
+        slice_release(&payload);
+    }
+    return error;
+}
+
+/* A full disk takes deletions, or it would stay full. Expiry looks at the reserve itself. */
+static int propose_in_reserve(struct publish *publish, const struct screening *screening)
+{
+    uint64_t bytes = screening->batch.bytes.size + DELETION_EXTRA_BYTES;
+    if (publish->is_urgent ||
+        (publish->ticket != 0 && !removal_has_reserve(publish->stream, bytes))) {
+        return ERR_STORAGE_FULL;
+    }
+    publish->is_urgent = publish->is_needed = true;
+    int error = propose_entry(publish, screening);
+    publish->is_urgent = error == 0;
+    publish->stream->removal.reserve_bytes += error == 0 ? bytes : 0;
+    return error;
+}
+
 /* Propose the batch: its IDs were checked and its expectations are met. */
 static enum publish_step publish_commit(struct append *self, struct publish *publish,
                                         struct screening *screening)
 {
     struct stream *stream = publish->stream;
     uint64_t ts_us = screening->ts_us;
-    struct slice payload;
-    int error = publish_payload(publish, &screening->batch, &payload);
-    if (error == 0) {
-        error = replica_propose(stream->replica, publish_kind(publish),
-                                screening->count != 0 ? stream->next_proposed : 0, screening->count,
-                                ts_us, &payload, &publish->index);
-        slice_release(&payload);
+    int error = propose_entry(publish, screening);
+    if (error == ERR_STORAGE_FULL && publish->deletes) {
+        error = propose_in_reserve(publish, screening);
+    } else if (error == 0) {
+        stream->removal.reserve_bytes = 0;
     }
     if (error != 0) {
         screening_undo(publish, screening);
@@ -173,6 +203,9 @@ static enum publish_step publish_commit(struct append *self, struct publish *pub
     publish->ts_us = ts_us;
     publish->base = stream->next_proposed;
     stream->next_proposed += publish->count;
+    if (publish->is_needed) {
+        stream->compaction.needed_below = stream->next_proposed;
+    }
     if (!list_is_empty(&stream->publishes)) {
         publish->grown = LIST_ENTRY(stream->publishes.previous, struct publish, link)->grown;
     }
@@ -334,6 +367,7 @@ int append_now(struct stream *stream, struct span batch)
     uint64_t base = stream->next_proposed;
     publish->stream = stream;
     publish->arrived_us = loop_now_us(stream->logd->loop);
+    publish->deletes = true;
     for (struct span key; batch_next_key(&batch, &key) == 1;) {
         screening.count++;
     }
@@ -560,6 +594,8 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     publish->fence_version = stream->fence_version;
     publish->batch = slice_ref(&message->body);
     publish->is_urgent = is_urgent(publish, &meta.ask);
+    publish->deletes = meta.ask.deletes;
+    publish->is_needed = meta.ask.at_quota;
     uint32_t record;
     error = publish_check_batch(logd, publish, &record);
     if (error != 0) {

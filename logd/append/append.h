@@ -49,7 +49,8 @@ uint64_t append_open_count(const struct append *self);
 
 /* A batch was committed. Returns false if it was not published here, but at an earlier leader. */
 bool append_applied(struct stream *stream, const struct journal_entry *entry);
-/* Propose a batch without IDs, ahead of all publishes that wait. Returns 0 if it is in flight. */
+/* Propose tombstones without IDs, ahead of all publishes that wait, and also on a full disk.
+ * Returns 0 if it is in flight. */
 int append_now(struct stream *stream, struct span batch);
 /* Another replica leads: refuse the publishes that are not proposed. */
 void append_follow(struct stream *stream);

@@ -50,6 +50,8 @@ struct publish {
     bool atomic;
     bool is_transactional;
     bool is_urgent;
+    bool deletes;         /* as in LogPublish */
+    bool is_needed;       /* publishers wait for the space that it frees */
     bool is_large;        /* see common/wire/large.h */
     struct origin origin; /* only in clusters in which streams can have several replicas */
     bool is_past;         /* a later publish of its producer is stored, so this one must not be */

@@ -20,6 +20,8 @@ struct screen {
     uint64_t ts_us;
     uint64_t base;
     uint32_t kept;
+    struct span rest; /* the batch from the record `rest_at` on */
+    uint32_t rest_at;
     size_t exceptions_before;
     struct buf dropped;   /* uint32_t: records of publish->batch that are not stored */
     struct buf refreshed; /* the content of an EntryIds */
@@ -98,6 +100,16 @@ static bool screen_full(struct screen *self, uint32_t at, uint64_t retry_us)
     return screen_drop(self, at, ERR_DEDUP_FULL, NULL);
 }
 
+/* A tombstone needs no ID: the calls that delete a key have none. `at` must rise with each call. */
+static bool screen_is_tombstone(struct screen *self, uint32_t at)
+{
+    struct batch_record record = {0};
+    for (; self->rest_at <= at; self->rest_at++) {
+        (void) batch_next(&self->rest, &record); /* the batch was checked */
+    }
+    return record.is_null && record.key.size != 0;
+}
+
 /* Returns false if the batch must be refused or held. */
 static bool screen_record(struct screen *self, uint32_t at, const struct ids_mark *mark)
 {
@@ -108,7 +120,8 @@ static bool screen_record(struct screen *self, uint32_t at, const struct ids_mar
             self->error.detail = "message ids of this form are reserved for dead letters";
             return screen_drop(self, at, ERR_BAD_REQUEST, NULL);
         }
-        if (ids_spec(self->ids)->mode == IDS_REQUIRED && self->publish->own == NULL) {
+        if (ids_spec(self->ids)->mode == IDS_REQUIRED && self->publish->own == NULL &&
+            !screen_is_tombstone(self, at)) {
             self->error.detail = "the stream requires message ids";
             return screen_drop(self, at, ERR_BAD_REQUEST, NULL);
         }
@@ -304,6 +317,7 @@ bool publish_screen(struct append *self, struct publish *publish, uint64_t ts_us
         .append = self,
         .publish = publish,
         .ids = stream->ids,
+        .rest = publish->batch.bytes,
         .ts_us = ts_us,
         .base = stream->next_proposed,
         .exceptions_before = publish->exceptions.size,

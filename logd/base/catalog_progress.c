@@ -13,13 +13,20 @@ bool logd_catalog_is_leased(const struct logd *self)
            (self->catalog_progress.has_read && freshness_is_leased(self->freshness));
 }
 
-bool logd_catalog_is_current(const struct logd *self)
+bool logd_catalog_is_complete(const struct logd *self)
 {
     const struct catalog_progress *progress = &self->catalog_progress;
     return self->catalog == NULL ||
-           (logd_catalog_is_leased(self) && progress->is_watching && !progress->in_snapshot &&
-            !progress->went_back && progress->revision >= progress->revision_watched &&
+           (progress->has_read && !progress->in_snapshot && !progress->went_back &&
+            progress->revision >= progress->revision_watched &&
             progress->revision >= progress->revision_heard);
+}
+
+bool logd_catalog_is_current(const struct logd *self)
+{
+    return self->catalog == NULL ||
+           (logd_catalog_is_leased(self) && self->catalog_progress.is_watching &&
+            logd_catalog_is_complete(self));
 }
 
 bool logd_catalog_lacks(const struct logd *self, uint64_t log_group, uint64_t revision)

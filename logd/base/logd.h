@@ -28,6 +28,9 @@ bool logd_has_read_catalog(const struct logd *self);
 /* May logd remove what the catalogue's limits allow? In a cluster, that needs a lease
  * (common/daemon/freshness.h): the limits may have been raised. True if logd has no catalogue. */
 bool logd_catalog_is_leased(const struct logd *self);
+/* Has logd every revision that raftd or a request has mentioned? Together with logd_lacks_change,
+ * this covers all changes that were confirmed to a client, also while raftd is away. */
+bool logd_catalog_is_complete(const struct logd *self);
 /* Does logd know the latest state of the catalogue? Like logd_catalog_is_leased, but also false
  * while raftd is not connected, because its last changes may be missing. */
 bool logd_catalog_is_current(const struct logd *self);

@@ -592,6 +592,13 @@ static int read_piece(struct stream *stream, const struct log_fetch_view *ask, s
             error = 0;
         }
         error = error == ERR_AGAIN ? 0 : error; /* asked again: the object store sends them */
+    } else if (ask->has_removed) {
+        struct offset_range_view range = offset_range_view(ask->removed);
+        if (range.last < stream->next_offset - 1) { /* otherwise the replica gets the entries */
+            pb_append_varint(meta, LOG_FETCH_OK__REMOVED_END,
+                             offset_set_write(removal_logged(stream), range.first, range.last + 1,
+                                              PIECE_BYTES, out));
+        }
     } else if (ask->ids.data != NULL) {
         struct ids_place_view place;
         error = ids_place_view_read(ask->ids, &place);

@@ -1,6 +1,6 @@
-/* relief: see the header. Owns nothing. Must never change the stream's replicated state: that
- * follows the log alone. The replica cannot lead before it has applied the purge, because that is
- * committed. So nobody misses the records. */
+/* relief: see the header. Owns nothing. Must never change the stream's replicated state, except
+ * for adding what the log will add to the removed set. The replica cannot lead before it has applied
+ * the purge or removal, because that is committed. So nobody misses the records. */
 #include "logd/cluster/relief.h"
 
 #include "logd/cluster/fetch.h"
@@ -24,17 +24,23 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
     }
     struct log_fetch_ok_view ok = log_fetch_ok_view(reply->meta);
     struct stream *stream = hash_get(logd->stream_ids, ok.stream_id);
-    if (stream != NULL && follows_with_records(stream) && journal_is_full(logd->journal) &&
-        ok.first_offset > stream->first_offset && ok.next_offset > stream->next_offset &&
-        trim_ahead(stream, ok.first_offset)) {
+    if (stream == NULL || !follows_with_records(stream) || !journal_is_full(logd->journal) ||
+        ok.next_offset <= stream->next_offset) {
+        return;
+    }
+    bool has_removed = ok.has_removed_end && reply->body.bytes.size != 0;
+    if (has_removed) {
+        removal_take_ahead(stream, reply->body.bytes);
+    }
+    stream->removal.ahead_from = ok.removed_end < stream->next_offset ? ok.removed_end : 0;
+    if ((has_removed || ok.first_offset > stream->first_offset) &&
+        trim_ahead(stream, max_u64(ok.first_offset, stream->first_offset))) {
         fetch_ask_snapshot(stream); /* it takes the place of the entries that are released */
     }
 }
 
 void relief_look(struct logd *logd, size_t *cursor)
 {
-    LOCAL_BUF(meta);
-    pb_append_varint(&meta, LOG_FETCH__AFTER, INT64_MAX); /* no entries */
     for (unsigned asked = 0; asked < ASKS_MAX;) {
         const struct stream *stream = hash64_next(logd->streams, cursor);
         if (stream == NULL) {
@@ -42,6 +48,10 @@ void relief_look(struct logd *logd, size_t *cursor)
             break;
         }
         if (follows_with_records(stream)) {
+            LOCAL_BUF(meta);
+            VIEW_WRITE(&meta, log_fetch, .after = INT64_MAX, /* no entries */
+                       WITH_MESSAGE(removed, offset_range, WITH(first, stream->removal.ahead_from),
+                                    WITH(last, stream->next_offset - 1)));
             struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_FETCH,
                                        .subject = stream->log_group,
                                        .meta = buf_span(&meta)};

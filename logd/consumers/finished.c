@@ -243,7 +243,7 @@ bool finished_remove(struct groups *self)
     judge.visit = (struct visit){.stream = stream, .on_record = judge_record, .ud = &judge};
     /* While these hold, no client has been told of a group that is unknown here. */
     bool may_judge = !stream->logd->mode.is_on_hold && stream_is_open(stream) &&
-                     stream->wanted.size == 0 && logd_catalog_is_current(stream->logd) &&
+                     stream->wanted.size == 0 && logd_catalog_is_complete(stream->logd) &&
                      !logd_lacks_change(stream) && judge_begin(&judge);
     bool is_complete = may_judge && judge_all(&judge);
     mem_free(judge.keepers);

@@ -13,6 +13,7 @@ enum {
     RECORD_WORK = 256,
     PAUSE_BYTES_PER_MS = 20,
     HURRIED_BYTES_PER_MS = 1000,
+    NEEDED_BYTES_PER_MS = 50000,
     HURRIED_BELOW_MS = 3600 * 1000, /* a lower compact_after_ms asks for prompt passes */
     PAUSE_MS_MAX = 24 * 3600 * 1000,
     STUCK_MS = 30000, /* a pass that cannot go on for so long gives way to other streams */
@@ -105,6 +106,9 @@ static bool take_record(void *ud, const struct page_walk *walk)
     /* The last record stays, as in Kafka: programs read until they get it. Its successor brings
      * another pass. */
     expires &= walk->offset + 1 != self->stream->next_offset;
+    if (expires) {
+        removal_forget_below(self->stream, walk->offset + 1);
+    }
     uint64_t value = key_table_get(self->keys, walk->key);
     if (self->stream->spec.per_key == 1) {
         remove_record(self, value);
@@ -149,7 +153,11 @@ static uint64_t pause_ms(const struct stream *stream)
 {
     uint64_t after_ms = stream->spec.compact_after_ms;
     bool hurries = after_ms != 0 && after_ms < HURRIED_BELOW_MS;
-    uint64_t bytes_per_ms = hurries ? HURRIED_BYTES_PER_MS : PAUSE_BYTES_PER_MS;
+    bool is_needed = stream->compaction.needed_below > swept_of(stream).end ||
+                     journal_is_full(stream->logd->journal);
+    uint64_t bytes_per_ms = is_needed ? NEEDED_BYTES_PER_MS
+                            : hurries ? HURRIED_BYTES_PER_MS
+                                      : PAUSE_BYTES_PER_MS;
     return min_u64(max_u64(trim_live_bytes(stream) / bytes_per_ms, after_ms), PAUSE_MS_MAX);
 }
 

@@ -3,7 +3,8 @@
  * one pass at a time, and needs no memory for keys between passes.
  *
  * A pass is due when these records have doubled. It is also due after a pause, if there are new
- * records or expired tombstones. The pause grows with the stream's size, up to a day.
+ * records or expired tombstones. The pause grows with the stream's size, up to a day. It is short
+ * if publishers wait for the space.
  *
  * A finished pass logs a Swept. A tombstone expires tombstone_ms after the first pass that covered
  * it. So a reader that got an older value of its key has that long to reach the tombstone. */

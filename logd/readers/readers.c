@@ -36,6 +36,7 @@ struct reader {
     uint64_t ticket;
     uint64_t offset;
     uint64_t bytes_max;
+    uint64_t forgotten_below; /* as in ReadOk */
     uint32_t records_max;
     uint32_t wait_ms;
     /* the read begins at this time, and its offset is not known yet */
@@ -112,7 +113,7 @@ static void read_answer_page(const struct reader *reader, const struct stream_pa
         WITH(count, page->count), WITH(next_offset, reader->offset),
         WITH(first_offset, stream->first_offset), WITH(end_offset, search_end(search, stream)),
         .version = reader->takes_skips ? stream->version : 0,
-        .stable_offset = stream->txns.hidden_from,
+        .forgotten_below = reader->forgotten_below, .stable_offset = stream->txns.hidden_from,
         .uncommitted_end = stream->txns.hidden_from != 0 ? stream->next_offset : 0);
     stream_page_append_times(page, meta, READ_OK__TIMES);
     pb_append_bytes(meta, READ_OK__STREAM_ID, uuid_span(stream_id(stream)));
@@ -206,6 +207,9 @@ static bool read_answer(struct reader *reader)
     if (error == 0 && reader->is_from_time) {
         error = stream_find_time(stream, reader->from_ts_us, &reader->offset);
         reader->is_from_time = error == ERR_AGAIN;
+    }
+    if (reader->offset < removal_forgotten_below(stream)) {
+        reader->forgotten_below = removal_forgotten_below(stream);
     }
     error = error == 0 ? pass_removed(reader) : error;
     if (error == 0 && !is_at_end(reader) && has_gaps(reader)) {

@@ -88,10 +88,7 @@ struct scan {
 
 static uint64_t newest_of(const struct scan *self, struct span key)
 {
-    /* A count tells what a group will get, and that includes overdue records. */
-    const struct key_record *record =
-        (self->search->only_counts ? key_index_newest
-                                   : key_index_current)(self->index, table_hash(self->stream, key));
+    const struct key_record *record = key_index_newest(self->index, table_hash(self->stream, key));
     return record != NULL ? record->offset : 0;
 }
 

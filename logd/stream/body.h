@@ -61,6 +61,7 @@ struct compaction {   /* see keys/compaction.h */
     /* On the leader: */
     struct pass *pass; /* it runs or waits in logd.passes; NULL: none */
     uint64_t not_before_ms;
+    uint64_t needed_below; /* keys were deleted below this offset on a full disk, or at a quota */
 };
 
 enum { STREAM_MEMBERS_MAX = 8 }; /* that the catalogue lists */

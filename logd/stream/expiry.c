@@ -1,7 +1,7 @@
 /* expiry: works in rounds. A round begins when nothing is in flight, so its tombstones cannot
  * replace a newer value. Must never hide a record before that is logged: the next leader's clock
- * may be behind. Only if the log keeps refusing tombstones, as on a full disk, do gets and
- * conditions ignore their values. Removing those instead would tell no watcher. */
+ * may be behind. If a full disk has no reserve left for tombstones, a round writes only one, and
+ * tells the watchers that they have missed the others. */
 #include "logd/stream/expiry.h"
 
 #include "logd/stream/body.h"
@@ -41,6 +41,8 @@ struct round {
     uint64_t records;
     uint64_t read_bytes;
     bool is_full;
+    bool lacks_room;
+    bool omits_tombstones;
 };
 
 /* The index has only a hash of the key. Returns 0 or an error of stream_read. */
@@ -68,7 +70,11 @@ static bool round_add(void *ud, const struct key_record *record)
 {
     struct round *self = ud;
     bool takes_older = record->is_tombstone;
-    if (!record->is_tombstone && record->is_newest && self->stream->spec.tombstone_ms != 0) {
+    bool needs_tombstone =
+        !record->is_tombstone && record->is_newest && self->stream->spec.tombstone_ms != 0;
+    if (needs_tombstone && self->lacks_room && self->tombstones.size != 0) {
+        self->omits_tombstones = takes_older = true;
+    } else if (needs_tombstone) {
         int error = add_tombstone(self, record);
         if (error != 0 && error != ERR_CORRUPT) {
             return false;
@@ -89,20 +95,19 @@ static bool round_add(void *ud, const struct key_record *record)
 /* Returns how long to wait for the next round. */
 static uint64_t run_round(struct stream *stream, struct key_index *index, uint64_t steady_ms)
 {
-    struct round round = {.stream = stream, .index = index};
+    struct round round = {.stream = stream,
+                          .index = index,
+                          .lacks_room = !removal_has_reserve(stream, ROUND_BATCH_BYTES)};
     int error = 0;
     key_index_visit_expired(index, steady_ms, round_add, &round);
+    if (round.omits_tombstones) {
+        removal_forget_below(stream, stream->next_proposed + 1);
+    }
     if (round.removed.total != 0) {
-        LOCAL_BUF(offsets); /* if not all fit, the oldest go first */
-        uint64_t entry;
-        offset_set_write(&round.removed, 0, UINT64_MAX, REMOVAL_ENTRY_BYTES, &offsets);
-        error = removal_propose(stream, (struct entry_remove_view){.offsets = buf_span(&offsets)},
-                                &entry);
+        error = removal_propose_oldest(stream, &round.removed);
     }
     if (error == 0 && round.tombstones.size != 0) {
         error = stream->logd->listeners->append_now(stream, buf_span(&round.tombstones));
-        index->overdue_ms = max_u64(index->overdue_ms, error != 0 ? index->failed_ms : 0);
-        index->failed_ms = error != 0 ? steady_ms : 0;
     }
     offset_set_release(&round.removed);
     buf_release(&round.tombstones);

@@ -3,6 +3,7 @@
 #include "logd/stream/key_index.h"
 
 #include "common/base/hash.h"
+#include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/search.h"
 
@@ -183,8 +184,64 @@ static void rebuild(struct key_index *self)
     }
 }
 
+static struct key_sum *sum_of(struct key_index *self, const struct key_record *record)
+{
+    return !record->is_dead       ? &self->live
+           : record->is_tombstone ? &self->dead_tombstones
+                                  : &self->dead_values;
+}
+
+static void sum_add(struct key_index *self, const struct key_record *record)
+{
+    struct key_sum *sum = sum_of(self, record);
+    sum->records++;
+    sum->bytes += record->size;
+}
+
+static void sum_subtract(struct key_index *self, const struct key_record *record)
+{
+    struct key_sum *sum = sum_of(self, record);
+    INVARIANT(sum->records != 0);
+    sum->records--;
+    sum->bytes -= record->size;
+}
+
+static void set_dead(struct key_index *self, const struct key_record *record, bool is_dead)
+{
+    sum_subtract(self, record);
+    self->records[record - self->records].is_dead = is_dead;
+    sum_add(self, record);
+}
+
+static void bury(struct key_index *self, const struct key_record *tombstone)
+{
+    const struct key_record *older = key_index_older(self, tombstone);
+    if (tombstone->expires_ms == 0 && older != NULL && !older->is_dead) {
+        return;
+    }
+    set_dead(self, tombstone, true);
+    for (; older != NULL && !older->is_dead; older = key_index_older(self, older)) {
+        set_dead(self, older, true);
+    }
+}
+
+/* A tombstone that is removed alone gives its key the older values back. */
+static void revive(struct key_index *self, const struct key_record *tombstone)
+{
+    const struct key_record *newer = key_index_newer(self, tombstone);
+    const struct key_record *older =
+        newer != NULL && newer->is_dead ? NULL : key_index_older(self, tombstone);
+    for (; older != NULL && !older->is_tombstone; older = key_index_older(self, older)) {
+        set_dead(self, older, false);
+    }
+}
+
 static void remove_record(struct key_index *self, struct key_record *record)
 {
+    if (record->is_dead && record->is_tombstone) {
+        revive(self, record);
+    }
+    sum_subtract(self, record);
     record->is_kept = false;
     self->kept--;
     self->kept_bytes -= record->size;
@@ -235,11 +292,13 @@ bool key_index_put(struct key_index *self, const struct key_record *record, uint
     struct key_record *own = &self->records[position];
     *own = *record;
     own->is_kept = true;
+    own->is_dead = false;
     own->is_newest = own->has_key;
     own->count = 1;
     own->older = own->newer = position;
     self->kept++;
     self->kept_bytes += own->size;
+    sum_add(self, own);
     note_expiry(self, position);
     if (own->has_key) {
         link_newest(self, position);
@@ -251,6 +310,9 @@ bool key_index_put(struct key_index *self, const struct key_record *record, uint
             offset_set_add(displaced, oldest->offset, oldest->offset);
         }
         remove_record(self, oldest);
+    }
+    if (own->is_tombstone && own->has_key) {
+        bury(self, own);
     }
     return true;
 }
@@ -311,13 +373,6 @@ const struct key_record *key_index_older(const struct key_index *self, const str
     return self->records[of->older].offset < of->offset ? &self->records[of->older] : NULL;
 }
 
-const struct key_record *key_index_current(const struct key_index *self, struct key_hash hash)
-{
-    const struct key_record *record = key_index_newest(self, hash);
-    bool expires = record != NULL && record->expires_ms != 0;
-    return expires && record->expires_ms <= self->overdue_ms ? NULL : record;
-}
-
 const struct key_record *key_index_from(const struct key_index *self, struct key_hash hash,
                                         uint64_t from)
 {
@@ -338,14 +393,18 @@ const struct key_record *key_index_from(const struct key_index *self, struct key
     return record;
 }
 
-uint64_t key_index_offset_after(const struct key_index *self, uint64_t bytes)
+uint64_t key_index_offset_after(const struct key_index *self, struct key_sum least)
 {
     uint64_t offset = 0;
-    uint64_t passed = 0;
-    for (const struct key_record *record = kept_from(self, 0); record != NULL && passed < bytes;
+    struct key_sum passed = {0};
+    for (const struct key_record *record = kept_from(self, 0);
+         record != NULL && (passed.records < least.records || passed.bytes < least.bytes);
          record = key_index_next(self, record)) {
-        passed += record->size;
-        offset = record->offset + 1;
+        if (!record->is_dead) {
+            passed.records++;
+            passed.bytes += record->size;
+            offset = record->offset + 1;
+        }
     }
     return offset;
 }

@@ -1,5 +1,9 @@
 /* key_index: the kept records of a stream, by offset and by key. It stores only a hash of each key.
- * A zeroed struct is empty. Pointers to records are valid until the next change. */
+ * A zeroed struct is empty. Pointers to records are valid until the next change.
+ *
+ * A tombstone is *dead*, and so are the older records that go when it expires. If it never expires
+ * and follows a live record, it is a part of the key's history, and *live* like all other records.
+ * So a dead record never follows a live one of its key. */
 #ifndef LOGD_STREAM_KEY_INDEX_H
 #define LOGD_STREAM_KEY_INDEX_H
 
@@ -24,6 +28,7 @@ struct key_record {
     bool replaces : 1;
     /* The index sets the rest: */
     bool is_kept : 1;
+    bool is_dead : 1;
     bool is_newest : 1; /* of its key */
     uint32_t count;     /* if it is the newest: the number of its key's records */
     uint32_t older;     /* the records of a key form a ring */
@@ -37,13 +42,19 @@ static inline uint32_t key_record_bytes(const struct key_record *self)
     return stored > self->size ? stored : self->size;
 }
 
+struct key_sum {
+    uint64_t records;
+    uint64_t bytes;
+};
+
 struct key_index {
     uint64_t keys;
     uint64_t kept;
     uint64_t kept_bytes;
+    struct key_sum live; /* these three add up to the kept records */
+    struct key_sum dead_values;
+    struct key_sum dead_tombstones;
     uint64_t expires_ms; /* no record expires earlier; 0: none ever does */
-    uint64_t failed_ms;  /* when the last round of expiry failed; 0: it did not */
-    uint64_t overdue_ms; /* records that expired until then only wait for room in the log */
     struct key_record *records;
     uint32_t used; /* includes records that are no longer kept */
     uint32_t capacity;
@@ -72,11 +83,9 @@ const struct key_record *key_index_from(const struct key_index *self, struct key
 const struct key_record *key_index_newer(const struct key_index *self, const struct key_record *of);
 const struct key_record *key_index_older(const struct key_index *self, const struct key_record *of);
 const struct key_record *key_index_newest(const struct key_index *self, struct key_hash hash);
-/* The newest one, unless it is overdue. */
-const struct key_record *key_index_current(const struct key_index *self, struct key_hash hash);
 
-/* The offset after the oldest records that together have at least this size. */
-uint64_t key_index_offset_after(const struct key_index *self, uint64_t bytes);
+/* The offset after the oldest live records that together reach this number and this size. */
+uint64_t key_index_offset_after(const struct key_index *self, struct key_sum least);
 
 /* Visit the expired records, lowest offset first, until `visit` returns false. */
 typedef bool key_index_visit_fn(void *ud, const struct key_record *record);

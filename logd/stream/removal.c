@@ -35,7 +35,24 @@ uint64_t removal_newest(const struct stream *stream, uint64_t end, uint64_t coun
     return kept > count ? offset_set_pass(removal_hidden(stream), first, kept - count) : first;
 }
 
+uint64_t removal_forgotten_below(const struct stream *stream)
+{
+    const struct removal *self = &stream->removal;
+    return min_u64(max_u64(self->forgotten_below, self->forgetting_below), stream->next_offset);
+}
+
 /* --- proposing --- */
+
+void removal_forget_below(struct stream *stream, uint64_t offset)
+{
+    stream->removal.forgetting_below = max_u64(stream->removal.forgetting_below, offset);
+}
+
+bool removal_has_reserve(const struct stream *stream, uint64_t bytes)
+{
+    /* The full disks may be those of the followers. */
+    return journal_spares(stream->logd->journal, bytes, stream->removal.reserve_bytes);
+}
 
 uint64_t removal_per_key(const struct stream *stream)
 {
@@ -82,6 +99,7 @@ static int propose(struct stream *stream, struct entry_remove_view entry, uint64
         stream_read_last_id(stream, &last_id);
         entry.last_id = buf_span(&last_id);
     }
+    entry.forgotten_below = stream->removal.forgetting_below;
     entry_remove_view_write(&bytes, &entry);
     return stream_propose_control(stream, LOG_KIND_REMOVE, buf_span(&bytes), ret_index);
 }
@@ -106,11 +124,20 @@ int removal_log_due(struct stream *stream)
 int removal_propose(struct stream *stream, struct entry_remove_view entry, uint64_t *ret_index)
 {
     int error = removal_log_due(stream);
+    removal_forget_below(stream, table_deletions_end(stream, entry.offsets));
     error = error == 0 ? propose(stream, entry, ret_index) : error;
     if (error == 0) {
         stream->removal.proposed_index = *ret_index;
     }
     return error;
+}
+
+int removal_propose_oldest(struct stream *stream, const struct offset_set *offsets)
+{
+    LOCAL_BUF(bytes);
+    uint64_t index;
+    offset_set_write(offsets, 0, UINT64_MAX, REMOVAL_ENTRY_BYTES, &bytes);
+    return removal_propose(stream, (struct entry_remove_view){.offsets = buf_span(&bytes)}, &index);
 }
 
 bool removal_is_in_flight(const struct stream *stream)
@@ -148,6 +175,7 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
     if (stream_is_deleted(stream)) {
         return 0;
     }
+    self->forgotten_below = max_u64(self->forgotten_below, fields.forgotten_below);
     if (fields.has_swept) {
         buf_set(&stream->compaction.swept, fields.swept);
     }
@@ -176,6 +204,20 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
         }
     }
     return 0;
+}
+
+void removal_take_ahead(struct stream *stream, struct span offsets)
+{
+    LOCAL_OFFSET_SET(set);
+    INVARIANT(!stream_leads(stream));
+    if (offset_set_read(&set, offsets) == 0 &&
+        offset_set_add_from(&stream->removal.removed, &set, stream->first_offset,
+                            stream->next_offset) != 0) {
+        for (struct range run = {0}; offset_set_find_from(&set, run.last + 1, &run);) {
+            size_forget(stream, run.first, run.last);
+        }
+        stream_mark_unsaved(stream, STREAM_UNSAVED_CONTROL);
+    }
 }
 
 void removal_apply_blank(struct stream *stream, const struct journal_entry *entry)
@@ -221,6 +263,8 @@ void removal_follow(struct stream *stream)
     offset_set_release(&stream->removal.hidden);
     offset_set_release(&stream->removal.due);
     stream->removal.proposed_index = 0;
+    stream->removal.forgetting_below = 0;
+    stream->removal.reserve_bytes = 0;
 }
 
 void removal_release(struct stream *stream)
@@ -234,7 +278,8 @@ void removal_release(struct stream *stream)
 
 void removal_save(const struct stream *stream, struct buf *out)
 {
-    VIEW_WRITE(out, stream_state, .swept = buf_span(&stream->compaction.swept));
+    VIEW_WRITE(out, stream_state, .swept = buf_span(&stream->compaction.swept),
+               .forgotten_below = stream->removal.forgotten_below);
     if (stream->removal.removed.total != 0) {
         size_t field = pb_begin(out, STREAM_STATE__REMOVED);
         offset_set_write(&stream->removal.removed, 0, UINT64_MAX, SIZE_MAX, out);
@@ -246,5 +291,6 @@ int removal_load(struct stream *stream, const struct stream_state_view *state)
 {
     removal_release(stream);
     buf_append(&stream->compaction.swept, state->swept);
+    stream->removal.forgotten_below = state->forgotten_below;
     return offset_set_read(&stream->removal.removed, state->removed);
 }

@@ -18,9 +18,13 @@ struct removal {
     /* Replicated; has only offsets from first_offset to before next_offset. Only this set may
      * decide what is stored, uploaded or compared. */
     struct offset_set removed;
+    uint64_t forgotten_below; /* replicated: see removal_forgotten_below */
+    uint64_t ahead_from;      /* on a follower: where cluster/relief.c goes on asking */
     /* On the leader: */
-    struct offset_set hidden; /* removed or due offsets; empty until an offset becomes due */
-    struct offset_set due;    /* not proposed yet */
+    uint64_t forgetting_below; /* goes into each entry */
+    uint64_t reserve_bytes;    /* of the deletions since the log last had room for records */
+    struct offset_set hidden;  /* removed or due offsets; empty until an offset becomes due */
+    struct offset_set due;     /* not proposed yet */
     uint64_t due_at_ms;
     uint64_t proposed_index; /* of the last entry of removal_propose */
 };
@@ -46,11 +50,23 @@ int removal_log_due(struct stream *stream);
  * Returns 0 or an error of stream_propose_control. */
 int removal_propose(struct stream *stream, struct entry_remove_view entry, uint64_t *ret_index);
 enum { REMOVAL_ENTRY_BYTES = 128 << 10 }; /* the limit for offset_set_write */
+/* The same for the lowest of these offsets, as many as fit into an entry. */
+int removal_propose_oldest(struct stream *stream, const struct offset_set *offsets);
 /* Is an entry of removal_propose not applied yet? */
 bool removal_is_in_flight(const struct stream *stream);
 /* Call it in the leader's turn. Proposes the due offsets when their time has come. */
 void removal_turn(struct stream *stream);
 
+/* A watcher below this offset may have missed a deletion, because the tombstone is gone. */
+uint64_t removal_forgotten_below(const struct stream *stream);
+/* Raise it. For the tombstones of a table, removal_propose does that. */
+void removal_forget_below(struct stream *stream, uint64_t offset);
+/* May so many bytes of tombstones be written even if disks are full? Half of the journal's reserve
+ * stays for the entries that give the space back. */
+bool removal_has_reserve(const struct stream *stream, uint64_t bytes);
+
+/* On a follower that cannot get the entries: take encoded offsets of the leader's removed set. */
+void removal_take_ahead(struct stream *stream, struct span offsets);
 /* Apply a committed entry of kind REMOVE, also during recovery. Returns 0 or ERR_BAD_FORMAT. */
 int removal_apply(struct stream *stream, const struct journal_entry *entry);
 /* The same for an entry of kind BLANK; it ignores other kinds. */

@@ -175,7 +175,7 @@ static void look_at(struct retention *self, struct retained *retained, uint64_t 
 static bool acked_facts(struct stream *stream, struct retention_facts *facts)
 {
     const struct logd *logd = stream->logd;
-    if (!logd_catalog_is_current(logd)) {
+    if (!logd_catalog_is_complete(logd) || logd_lacks_change(stream)) {
         logd->retention->waits_for_catalog = true;
         return true;
     }
@@ -198,6 +198,19 @@ static bool acked_facts(struct stream *stream, struct retention_facts *facts)
     return is_complete && are_applied;
 }
 
+/* How many offsets among the newest `count` records are removed, or are dead in a table? */
+static uint64_t count_free_offsets(const struct stream *stream, uint64_t count)
+{
+    const struct key_index *index = table_peek(stream);
+    uint64_t first = removal_newest(stream, UINT64_MAX, count);
+    if (index != NULL) {
+        uint64_t excess = index->live.records - min_u64(index->live.records, count);
+        first = key_index_offset_after(index, (struct key_sum){.records = excess});
+    }
+    uint64_t offsets = stream->next_offset - max_u64(first, stream->first_offset);
+    return offsets - min_u64(offsets, count);
+}
+
 static uint64_t age_late_ms(uint64_t max_age_ms)
 {
     uint64_t late_ms = max_age_ms / 100;
@@ -210,7 +223,8 @@ static uint64_t age_late_ms(uint64_t max_age_ms)
 static uint64_t look(struct retained *retained, uint64_t now_ms)
 {
     struct stream *stream = retained->stream;
-    const struct retention_limits *limits = &retained->limits;
+    struct retention_limits allowed = retained->limits;
+    const struct retention_limits *limits = &allowed;
     uint64_t step_ms = stream->logd->options.retention_ms;
     uint64_t again_ms = UINT64_MAX;
     retained->looked_ms = now_ms;
@@ -219,7 +233,10 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
     }
     if (!logd_catalog_is_leased(stream->logd)) {
         stream->logd->retention->waits_for_catalog = true;
-        return UINT64_MAX;
+        allowed.force = false; /* only finished records go */
+        if (!limits->acked) {
+            return UINT64_MAX;
+        }
     }
     if (stream->wanted.size != 0) {
         return step_ms; /* new limits are proposed: wait until they are applied */
@@ -241,8 +258,7 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
         .next_offset = stream->next_offset,
     };
     if (limits->max_records != 0) {
-        uint64_t newest = removal_newest(stream, UINT64_MAX, limits->max_records);
-        facts.removed = offset_set_count(removal_hidden(stream), newest, UINT64_MAX);
+        facts.removed = count_free_offsets(stream, limits->max_records);
     }
     bool is_complete = !limits->acked || acked_facts(stream, &facts);
     if (limits->max_bytes != 0 && size_at_most(stream) > limits->max_bytes &&

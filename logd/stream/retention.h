@@ -16,8 +16,8 @@
  *
  * Nothing is removed before the catalogue was read once since the start: limits may have been
  * raised while logd did not run. In a cluster they may be raised at any time, so logd needs a lease
- * on its catalogue. ACKED also waits while raftd is away, because only the catalogue knows groups
- * that have not consumed anything yet.
+ * on its catalogue. Settled records need none, because a queue must go on without raftd: see
+ * logd_catalog_is_complete.
  *
  * Ages are counted by a clock that nobody sets (records/timeline.h). As a further protection from
  * wrong clocks, the age rule has a limit per minute. The limit is the largest of these numbers:
@@ -75,7 +75,7 @@ void retention_look(struct stream *stream);
 struct retention_facts {
     uint64_t first_offset;
     uint64_t next_offset;
-    uint64_t removed;      /* removed offsets among the newest max_records kept records */
+    uint64_t removed;      /* offsets among the newest max_records records that do not count */
     bool has_groups;       /* there are durable groups, and each has a position */
     uint64_t settled_upto; /* all groups have settled the records up to this offset */
     uint64_t bytes;        /* bytes in the stream */

@@ -65,7 +65,7 @@ uint64_t size_at_most(struct stream *stream)
 {
     const struct key_index *index = table_peek(stream);
     if (index != NULL) {
-        return index->kept_bytes;
+        return index->live.bytes;
     }
     const struct sums *sums = sums_of(stream);
     uint64_t size = sums->size[SUM_EXACT] + sums->size[SUM_STALE];
@@ -183,7 +183,7 @@ bool size_count(struct stream *stream, uint64_t *ret_size)
 {
     const struct key_index *index = table_peek(stream);
     bool is_done = index != NULL || count_all(stream, false);
-    *ret_size = index != NULL ? index->kept_bytes : stream->size.sums.size[SUM_EXACT];
+    *ret_size = index != NULL ? index->live.bytes : stream->size.sums.size[SUM_EXACT];
     return is_done;
 }
 
@@ -239,7 +239,7 @@ uint64_t size_cut(struct stream *stream, uint64_t excess)
 {
     const struct key_index *index = table_peek(stream);
     if (index != NULL) {
-        return key_index_offset_after(index, excess);
+        return key_index_offset_after(index, (struct key_sum){.bytes = excess});
     }
     const struct sums *sums = sums_of(stream);
     uint64_t cut = stream->first_offset;
@@ -299,5 +299,7 @@ uint64_t size_for_quota(struct stream *stream)
 {
     uint64_t disk = chunks_local_bytes(stream->logd->chunks, &stream->id);
     disk -= min_u64(disk, stream->logd->options.seal_above);
-    return max_u64(size_shown(stream), disk / QUOTA_DISK_PER_BYTE);
+    const struct key_index *index = table_peek(stream);
+    return max_u64(index != NULL ? index->live.bytes : size_shown(stream),
+                   disk / QUOTA_DISK_PER_BYTE);
 }

@@ -5,7 +5,8 @@
  * Every replica adds up the records that it applies (records/sums.h). When somebody asks, the
  * leader reads what these sums lack: the neighbours of removed records, the last records before a
  * crash, and those of an earlier release. It reads a little in each turn, so the size may be
- * uncertain for a while. A table's index of keys has the size at once. */
+ * uncertain for a while. A table's index of keys has the size at once. Its dead records
+ * (key_index.h) are shown, but count for no limit and no quota. */
 #ifndef LOGD_STREAM_SIZE_H
 #define LOGD_STREAM_SIZE_H
 

@@ -9,11 +9,15 @@
 #include "logd/stream/expiry.h"
 #include "logd/stream/pick.h"
 #include "logd/stream/retention.h"
+#include "logd/stream/shed.h"
 
 enum {
     TURN_BYTES = 1 << 20,      /* scanned in one turn of the loop, for each queue */
     PAGE_BYTES_MIN = 16 << 10, /* a page counts at least so much */
     PENDING_MAX = 32,
+    DEAD_PARTS = 16, /* dead records may always take this part of memory.keys */
+    SHED_MS = 50,
+    FULL_MS = 3000,        /* a disk that is full for so long needs the space of dead records */
     AGAIN_MS = 1000,       /* between two checks of a table that has a problem */
     REPAIR_WAIT_MS = 5000, /* then a scan goes on without the damaged records */
 };
@@ -22,18 +26,22 @@ struct share { /* the tables of one namespace */
     struct buf name;
     uint64_t tables;
     uint64_t records;
+    uint64_t dead;
 };
 
 struct table {
     struct stream *stream;
     struct share *share;
     struct list of_queue;
+    struct list of_dead;
     struct key_index index;
     struct offset_set displaced; /* not hidden yet */
     struct offset_set damaged;   /* could not be scanned */
     uint64_t next;               /* the records below it are scanned */
     uint64_t expiry_ms;          /* see expiry_turn */
     uint64_t counted;            /* its part of share->records */
+    uint64_t dead;               /* its part of share->dead */
+    uint64_t shed_ms;            /* see shed_turn */
     uint64_t new_bytes;          /* committed since the last step of the scan */
     uint64_t stalled_ms;         /* since when the scan cannot read; 0: it can */
     uint64_t stopped_at;         /* so many records did not fit; 0: it has not stopped */
@@ -48,6 +56,11 @@ struct tables {
     struct list queues[2]; /* tables to scan, by is_wanted */
     struct hash *shares;
     uint64_t records;
+    uint64_t dead;         /* of these records */
+    struct list with_dead; /* the tables that have some */
+    uint64_t with_dead_count;
+    struct wheel_timer shed_timer; /* gives them a turn */
+    uint64_t full_since_ms;        /* of the disk; 0: it has room */
     uint64_t seeds[2];
     uint64_t *scans;
     struct key_record pending[PENDING_MAX]; /* on their way into an index */
@@ -77,16 +90,96 @@ static bool fits(const struct table *self, uint64_t records, uint64_t times)
            self->share->records + records <= most / 2 / hash_count(all->shares);
 }
 
+/* The same for live records, to which the dead ones give way. */
+static bool fits_live(const struct table *self, uint64_t records)
+{
+    const struct tables *all = self->stream->logd->tables;
+    uint64_t most = records_max(self);
+    return fits(self, records, 2) && (all->records - all->dead + records <= most ||
+                                      self->share->records - self->share->dead + records <=
+                                          most / 2 / hash_count(all->shares));
+}
+
 bool table_has_room(const struct stream *stream, uint64_t records)
 {
-    return stream->table == NULL || fits(stream->table, records, 1);
+    return stream->table == NULL || fits_live(stream->table, records);
+}
+
+bool table_has_room_for_dead(const struct stream *stream, uint64_t records)
+{
+    return stream->table == NULL || fits(stream->table, records, 2);
+}
+
+/* How many dead records all tables may have together. */
+static uint64_t dead_max(const struct tables *self)
+{
+    uint64_t most = self->logd->options.keys_bytes / KEY_INDEX_RECORD_BYTES;
+    return max_u64(most - min_u64(most, self->records - self->dead), most / DEAD_PARTS);
+}
+
+static bool needs_disk(const struct tables *self)
+{
+    return self->full_since_ms != 0 &&
+           loop_now_ms(self->logd->loop) >= self->full_since_ms + FULL_MS;
+}
+
+/* How many of its dead records must go. A table keeps at least an equal share, so a busy table
+ * does not take the tombstones of a quiet one. Some more go, so that this is seldom needed. */
+static uint64_t dead_excess(const struct table *self)
+{
+    const struct tables *all = self->stream->logd->tables;
+    uint64_t most = dead_max(all);
+    if (all->dead <= most) {
+        return 0;
+    }
+    most -= most / DEAD_PARTS;
+    return min_u64(all->dead - most, self->dead - min_u64(self->dead, most / all->with_dead_count));
+}
+
+static void tables_on_shed_timer(struct wheel_timer *timer, void *ud)
+{
+    struct tables *self = ud;
+    LIST_EACH (struct table, table, &self->with_dead, of_dead) {
+        if (needs_disk(self) || dead_excess(table) != 0) {
+            logd_mark_dirty(self->logd, table->stream);
+        }
+    }
+    if (self->full_since_ms != 0 && !needs_disk(self)) {
+        loop_timer_start(self->logd->loop, timer, AGAIN_MS);
+    }
+}
+
+static void note_disk(struct tables *self)
+{
+    if (!journal_is_full(self->logd->journal)) {
+        self->full_since_ms = 0;
+    } else if (self->full_since_ms == 0) {
+        self->full_since_ms = loop_now_ms(self->logd->loop);
+        loop_timer_ensure(self->logd->loop, &self->shed_timer, SHED_MS);
+    }
 }
 
 static void count_records(struct table *self)
 {
-    self->stream->logd->tables->records += self->index.kept - self->counted;
+    struct tables *all = self->stream->logd->tables;
+    uint64_t dead = self->index.kept - self->index.live.records;
+    bool grows = self->index.kept > self->counted || dead > self->dead;
+    if (dead != 0 && self->dead == 0) {
+        list_push_back(&all->with_dead, &self->of_dead);
+        all->with_dead_count++;
+    } else if (dead == 0 && self->dead != 0) {
+        list_remove(&self->of_dead);
+        all->with_dead_count--;
+    }
+    all->records += self->index.kept - self->counted;
     self->share->records += self->index.kept - self->counted;
     self->counted = self->index.kept;
+    all->dead += dead - self->dead;
+    self->share->dead += dead - self->dead;
+    self->dead = dead;
+    if (grows && all->dead > dead_max(all)) {
+        loop_timer_ensure(all->logd->loop, &all->shed_timer, SHED_MS);
+    }
 }
 
 static void forget_index(struct table *self)
@@ -110,7 +203,8 @@ uint64_t tables_count_full(const struct tables *self, uint64_t *ret_log_group)
     STREAM_EACH (self->logd, stream) {
         /* a batch is refused as a whole, so a little room is always left */
         const struct table *table = stream->table;
-        if (table != NULL && (table->stopped_at != 0 || !fits(table, table->counted / 50 + 1, 1))) {
+        if (table != NULL &&
+            (table->stopped_at != 0 || !fits_live(table, table->index.live.records / 50 + 1))) {
             *ret_log_group = stream->log_group;
             count++;
         }
@@ -140,6 +234,8 @@ struct tables *tables_new(struct logd *logd)
     self->shares = hash_new();
     list_init(&self->queues[0]);
     list_init(&self->queues[1]);
+    list_init(&self->with_dead);
+    owner_timer(logd->owner, &self->shed_timer, tables_on_shed_timer, self);
     entropy_fill(self->seeds, sizeof(self->seeds));
     self->scans = metrics_counter(logd->options.metrics, "railgun_table_scans_total",
                                   "Scans of a table for its keys.");
@@ -165,6 +261,7 @@ static void table_begin(struct stream *stream)
     stream->table = MEM_NEW(struct table);
     *stream->table = (struct table){.stream = stream, .share = share, .next = stream->first_offset};
     list_init(&stream->table->of_queue);
+    list_init(&stream->table->of_dead);
 }
 
 void table_drop(struct stream *stream)
@@ -292,6 +389,9 @@ void table_add(struct stream *stream, const struct stored *stored)
         self->new_bytes += stored->batch.bytes.size;
         stream->logd->listeners->readers_wake_watchers(stream, self->next);
     } else if (self != NULL) {
+        if (stream->removal.forgetting_below > stored->base) { /* it concerns every key */
+            stream->logd->listeners->readers_wake_watchers(stream, self->next);
+        }
         put_batch(self, stored->batch.bytes, stored->base, stored->ts_us);
         put_pending(self);
         self->next += stored->count;
@@ -308,6 +408,26 @@ void table_remove(struct stream *stream, uint64_t first, uint64_t last)
         key_index_remove(&self->index, first, last);
         count_records(self);
     }
+}
+
+uint64_t table_deletions_end(const struct stream *stream, struct span offsets)
+{
+    LOCAL_OFFSET_SET(set);
+    const struct key_index *index = table_peek(stream);
+    uint64_t end = 0;
+    if (index == NULL || offset_set_read(&set, offsets) != 0) {
+        return 0;
+    }
+    struct range run;
+    for (uint64_t from = 1; from != 0 && offset_set_find_from(&set, from, &run);) {
+        const struct key_record *record = key_index_at(index, run.first);
+        for (; record != NULL && record->offset <= run.last;
+             record = key_index_next(index, record)) {
+            end = record->is_tombstone && record->is_newest ? record->offset + 1 : end;
+        }
+        from = record != NULL ? record->offset : 0;
+    }
+    return end;
 }
 
 bool table_has_displaced(const struct stream *stream, uint64_t from)
@@ -409,6 +529,7 @@ static uint64_t scan_step(struct table *self)
 
 bool tables_turn(struct tables *self)
 {
+    note_disk(self);
     for (struct list *queue = self->queues; queue < self->queues + 2; queue++) {
         for (uint64_t bytes = 0; bytes < TURN_BYTES && !list_is_empty(queue);) {
             bytes += scan_step(LIST_ENTRY(queue->next, struct table, of_queue));
@@ -519,6 +640,9 @@ void table_turn(struct stream *stream)
     if (self->stopped_at != 0 || table_find_damage(stream, 0, &damaged)) {
         logd_flush_at(logd, stream, loop_now_ms(logd->loop) + AGAIN_MS);
     } else if (!is_scanning(self)) {
+        if (self->dead != 0) {
+            shed_turn(stream, dead_excess(self), needs_disk(logd->tables), &self->shed_ms);
+        }
         expiry_turn(stream, &self->index, &self->expiry_ms);
     }
     if (self->holds_publishes && was_idle) { /* each removal has had its chance */

@@ -42,8 +42,12 @@ struct key_hash table_hash(const struct stream *stream, struct span key);
 /* Read the next record of a batch, and advance *rest. Offset and expiry stay 0. */
 bool table_next_record(const struct stream *stream, struct span *rest,
                        struct key_record *ret_record, struct batch_record *ret_fields);
-/* Is there memory for so many more records? */
+/* Is there memory for so many more live records (key_index.h)? Dead ones make room (shed.h), so
+ * they lack memory only while nothing can be removed. */
 bool table_has_room(const struct stream *stream, uint64_t records);
+bool table_has_room_for_dead(const struct stream *stream, uint64_t records);
+/* The offset after the last of these encoded offsets that tells of a deleted key; 0: none does. */
+uint64_t table_deletions_end(const struct stream *stream, struct span offsets);
 
 /* Call it before removal_propose. Otherwise a record could be removed while the records that it
  * has displaced are not, and the next leader would show those again. Returns 0 or:

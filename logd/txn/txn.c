@@ -158,7 +158,7 @@ static int check_ids(struct attempt *self, struct span batch, bool are_required)
 {
     struct batch_record record;
     for (self->error.record = 0; batch_next(&batch, &record) == 1; self->error.record++) {
-        if (record.id.size == 0 && are_required) {
+        if (record.id.size == 0 && are_required && !(record.is_null && record.key.size != 0)) {
             return refuse(self, ERR_BAD_REQUEST, "the stream requires message ids");
         }
         if (record.id.size != 0 && is_reserved(stream_logd(self->groups->stream), record.id)) {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes, webcrypto } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
 import { Objm } from "@nats-io/obj";
@@ -200,6 +201,20 @@ const tests = {
       for (const key of ["k5000", "k0"]) await kv.put(key, "2");
       assert.equal(shown(await all(watcher, 2)), "k4999=1 k0=2");
     }
+  },
+
+  async quota() {
+    const own = await user("small", "--namespace", "small", "--role", "admin,write,consume");
+    const kv = await new Kvm(own).create("small");
+    const store = await new Objm(own).create("small");
+    for (const key of "ab") await kv.put(key, "x".repeat(2000));
+    await store.putBlob({ name: "file" }, randomBytes(5000));
+    adminctl("quota", "set", "small", "--bytes", "1k");
+    await assert.rejects(kv.put("c", "1"));
+    await store.delete("file");
+    await kv.delete("a");
+    await kv.purge("b");
+    while (!await kv.put("c", "1").catch(() => 0)) await sleep(100);
   },
 
   async native() {

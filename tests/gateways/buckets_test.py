@@ -19,6 +19,10 @@ def test_a_key_expires_with_a_marker_and_a_deleted_key_keeps_its_history(node: N
     node.javascript("buckets.mjs", "expiry")
 
 
+def test_keys_and_objects_can_be_deleted_at_a_quota(node: Node) -> None:
+    node.javascript("buckets.mjs", "quota")
+
+
 def test_only_the_ttl_never_outlasts_max_age(node: Node) -> None:
     peer = Peer(node.address("nats"))
     peer.api("STREAM.CREATE.aged", {"allow_msg_ttl": True, "max_age": 200_000_000})

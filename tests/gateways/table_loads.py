@@ -145,6 +145,13 @@ class Table(Load):
             yield False
 
     def watch(self, stream: railgun.Stream, _: random.Random) -> Iterator[bool]:
+        try:
+            yield from self.keep_copy(stream)
+        except railgun.Error as error:
+            if error.name != "OUT_OF_RANGE":  # it has missed a deletion, and starts again
+                raise
+
+    def keep_copy(self, stream: railgun.Stream) -> Iterator[bool]:
         self.watched, offset = {}, 0
         with stream.watch() as watcher:
             while True:
@@ -155,7 +162,7 @@ class Table(Load):
 
     def settle(self, stream: railgun.Stream) -> None:
         def is_watched(key: str) -> bool:
-            may_miss_end = key.startswith("removed") or self.tombstone_age < DAY
+            may_miss_end = key.startswith("removed")
             return self.watched.get(key) == last.get(key) or (may_miss_end and key not in last)
 
         wait_for(lambda: not any("brief" in record.text for record in list(stream.read())))

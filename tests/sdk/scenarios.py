@@ -649,6 +649,20 @@ def a_watcher_of_a_table_gets_its_state_and_then_deletions(scene: Scene) -> None
 
 
 @scenario
+def a_watcher_that_has_missed_a_deletion_is_told(scene: Scene) -> None:
+    client = scene.client()
+    client("ensure_stream", stream="s", table=True)
+    client("put", stream="s", key="a", payload="1")
+    client("put", stream="s", key="a")
+    client("remove", stream="s", offset=2)
+    client("read", "late", stream="s", last_per_key=True, start={"offset": 2})
+    client("read", "new", stream="s", last_per_key=True)
+    client("put", stream="s", key="b", payload="2")
+    same(client.offsets("new", 1), [3])
+    same(client.attempt("take", of="late", count=2, wait_ms=30000)["error"]["name"], "OUT_OF_RANGE")
+
+
+@scenario
 def removed_records_are_neither_read_nor_delivered(scene: Scene) -> None:
     client = scene.filled("a", "b", "x.1", "x.2", "x.3", "b", "a")
     same(client("remove", stream="s", key="a")["removed"], 2)

@@ -43,16 +43,21 @@ export async function readPage(session: Session, read: wire.Read, signal?: Abort
 /**
  * If the stream is replaced by another with its name, the reader fails with STREAM_CHANGED. After
  * CORRUPT, `next` continues behind the damaged records; after other errors it tries again.
+ * A watcher that may have missed a deletion fails with OUT_OF_RANGE: read all keys again.
  */
 export class Reader extends Source<StoredRecord> {
   readonly #read: wire.Read;
   readonly #follows: boolean;
+  readonly #startOffset: bigint;
   readonly #closed = new AbortController();
   /** The offset before which it ends. */
   #stopAt: bigint | undefined;
   #isAtEnd = false;
   #wasAtEnd = false;
   #isFetching = false;
+  /** Deletions below this offset do not concern the reader. */
+  #watchesFrom: bigint | undefined;
+  #hasMissed = false;
   #failure: { error: unknown } | undefined;
 
   /** @internal */
@@ -63,6 +68,7 @@ export class Reader extends Source<StoredRecord> {
     this.#read =
       { stream, start, filter, key: key as Uint8Array, lastPerKey, streamId, takesSkips: true };
     this.#follows = options.follow === true;
+    this.#startOffset = start?.at === "offset" ? BigInt(start.offset ?? 0) : 0n;
   }
 
   /** The ID of the stream. A name may be given to another stream, an ID never. */
@@ -102,8 +108,23 @@ export class Reader extends Source<StoredRecord> {
     return true;
   }
 
+  /** A reader that begins at an offset continues the work of an earlier one. */
+  #noteDeletions({ firstOffset = 0n, endOffset = 0n, forgottenBelow = 0n }: wire.ReadOk): void {
+    this.#watchesFrom ??= this.#startOffset > firstOffset ? this.#startOffset : endOffset;
+    this.#hasMissed ||= this.#read.lastPerKey === true && forgottenBelow > this.#watchesFrom;
+  }
+
+  /** A reader that only lists the keys ends before it fails. */
+  #checkDeletions(): void {
+    if (this.#hasMissed && this.#wasAtEnd) {
+      throw new RailgunError(Code.OUT_OF_RANGE,
+        "the watcher may have missed a deletion, whose tombstone is gone: read all keys again");
+    }
+  }
+
   async #fetch(): Promise<void> {
     const { session } = this;
+    this.#checkDeletions();
     const slots = waiting.get(session) ?? { count: 0 };
     const waitMs = this.#isAtEnd && slots.count < WAITING_MAX ? WAIT_MS : undefined;
     waiting.set(session, slots);
@@ -114,6 +135,8 @@ export class Reader extends Source<StoredRecord> {
         if (waitMs && this.end) void session.clock.sleep(waitMs).then(() => slots.count--);
         else if (waitMs) slots.count--;
       });
+    this.#noteDeletions(page);
+    this.#checkDeletions();
     const { nextOffset = 0n, endOffset = 0n } = page;
     this.#read.start = { at: "offset", offset: nextOffset };
     this.#read.streamId ??= page.streamId?.slice();

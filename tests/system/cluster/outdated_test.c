@@ -122,11 +122,14 @@ TEST_WITHIN(an_outdated_node_stops_only_what_has_changed, 180)
     ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A pub %s x --fence new", changed) == 0, LONG));
 }
 
-TEST_WITHIN(without_the_catalogues_majority_streams_work_but_nothing_is_removed, 180)
+TEST_WITHIN(without_the_catalogues_majority_streams_work_and_only_finished_jobs_go, 180)
 {
     struct cluster cluster CLOSED_BY(cluster_close);
     cluster_open_healthy(&cluster, 3);
     SHELL(&cluster, 0, "$A stream ensure logs --max-records 5 && $A group ensure logs all");
+    SHELL(&cluster, 0,
+          "for s in true false; do $A stream ensure $s --retention acked --remove-acked=$s "
+          "--max-records 5 --refuse-when-full && $A group ensure $s all || exit; done");
     add_user(&cluster, 2, "worker");
     cluster_hang(&cluster, 0, "raftd-0");
     cluster_hang(&cluster, 1, "raftd-0");
@@ -136,6 +139,10 @@ TEST_WITHIN(without_the_catalogues_majority_streams_work_but_nothing_is_removed,
     SHELL(&cluster, 0, "seq 20 | $A --server file:$D/worker pub logs");
     ck_assert_int_ne(cluster_shell(&cluster, 2, "$A stream ensure other"), 0);
     SHELL(&cluster, 0, "[ $($A --server file:$D/worker consume logs -g all -n 20 | wc -l) = 20 ]");
+    SHELL(&cluster, 0,
+          "for s in true false; do seq 5 | $A pub $s && $A consume $s -g all -n 5 || exit; done");
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A pub true job") == 0, LONG));
+    ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A pub false job") == 0, LONG));
 
     cluster_resume(&cluster, 0, "raftd-0");
     ck_assert(WAIT_FOR(has_records(&cluster, "logs", 5), LONG));
@@ -160,10 +167,12 @@ TEST_WITHIN(a_stream_without_a_majority_is_deleted_on_every_replica, 180)
           "mkdir $D/store && $A store set dir:$D/store && for s in a b kept; do "
           "$A stream ensure $s && $A pub $s hello || exit; done; $A store ship --wait && "
           "[ $(find $D/store/s -type f | wc -l) = 3 ]");
+    SHELL(&cluster, 0, "$A stream ensure jobs --retention acked");
     cluster_hang(&cluster, 1, "logd-0");
     cluster_hang(&cluster, 2, "logd-0");
 
     /* for all that node 1 knows, the other two still take publishes */
+    ck_assert_int_ne(cluster_shell(&cluster, 0, "$A group ensure jobs late"), 0);
     ck_assert_int_ne(cluster_shell(&cluster, 0, "$A stream ensure a --version 2 --fence new"), 0);
     ck_assert(process_complained(&cluster.said, "no answer from node 2, node 3"));
     ck_assert_int_eq(rg_connect(cluster.addresses[0], NULL, &client), 0);

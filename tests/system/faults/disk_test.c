@@ -426,3 +426,49 @@ TEST_WITHIN(records_can_be_removed_on_a_full_disk, 120)
     ck_assert_uint_eq(raw_remove(raw, "orders", 2, last), last - 1);
     mem_free(payload);
 }
+
+TEST_WITHIN(deleting_the_keys_of_a_table_makes_room_on_a_full_disk, 120)
+{
+    struct node *node CLOSED_BY(node_destroy) = node_on_small_disk();
+    if (node == NULL) {
+        return;
+    }
+    node_set(node, NODE_LOGD, "history.seal=true");
+    node_start_all(node);
+    node_expect(node,
+                "$A stream ensure t --table && $A put t first 1 && n=0 && "
+                "while head -c 500000 /dev/urandom | $A put t k.$n; do n=$((n + 1)); done",
+                OK);
+    node_expect(node, "for key in $($A keys t 'k.*'); do $A del t $key || exit; done", OK);
+    node_expect(node,
+                "for n in $(seq 10); do until head -c 500000 /dev/urandom | $A put t k.$n; "
+                "do sleep 0.1; done; done; $A get t first",
+                OK);
+}
+
+TEST_WITHIN(a_full_disk_gets_the_room_of_removed_records_behind_a_file_of_kept_ones, 120)
+{
+    struct node *node CLOSED_BY(node_destroy) = node_on_small_disk();
+    if (node == NULL) {
+        return;
+    }
+    node_set(node, NODE_LOGD, "journal.file_size=4M");
+    node_set(node, NODE_LOGD, "journal.reserve=10M");
+    node_set(node, NODE_LOGD, "journal.disk_free=8M");
+    node_start_all(node);
+    node_expect(node,
+                "$A stream ensure kept && $A stream ensure t --table && for n in $(seq 9); do "
+                "head -c 500000 /dev/urandom | $A put kept k.$n || exit; done; "
+                "while head -c 500000 /dev/urandom | $A put t k.$n; do n=$((n + 1)); done",
+                OK);
+    ballast_put(node, 0, (off_t) 5 * MIB);
+    ballast_put(node, 1, 0);
+    ballast_take(node, 0);
+    node_kill_all(node);
+    node_set(node, NODE_LOGD, "history.seal=true");
+    node_start_all(node);
+    node_expect(node,
+                "for key in $($A keys t); do $A del t $key || exit; done; "
+                "until $A put t a 1; do sleep 0.1; done; [ $($A keys kept | wc -l) = 9 ]",
+                OK);
+}

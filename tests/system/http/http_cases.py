@@ -553,6 +553,12 @@ def tables() -> None:
     ask("POST", f"{table}/records", LINES, lines.encode()).json()
     for wire in (watcher, follower):
         assert re.search(r'"offset": 8, .*"c"', wire.until('"payload": "c"'))
+    ask("DELETE", f"{table}/records?offsets=3").json()  # the tombstone
+    for query, headers in (("", EVENTS), ("&wait=1s", {})):
+        assert b"OUT_OF_RANGE" in ask("GET", f"{table}/records?last_per_key&from=3{query}",
+                                      headers).body
+    assert ask("GET", f"{table}/records?last_per_key&from=3").payloads() == list("abc")
+    Wire().follow(f"{table}/records?last_per_key").until("event: caught_up")
     ask("POST", RECORDS, LINES, lines_of(9)).json()
     for query in ("", "key=", "filter=", "offsets=3-2", "offsets=1&key=a", "key=a&before=0"):
         ask("DELETE", f"{RECORDS}?{query}").problem(400, "BAD_REQUEST")

@@ -57,6 +57,21 @@ TEST(adminctl_puts_deletes_lists_and_removes_the_keys_of_a_table)
     node_down(&node);
 }
 
+TEST_WITHIN(keys_can_be_deleted_at_a_quota_and_their_space_comes_back, 120)
+{
+    struct node *node = NODE_UP();
+    node_expect(
+        node,
+        SCRIPT("G=\"$A -N games\"; $G stream ensure t --table --per-key 3 --tombstone-age 1d; "
+               "$G stream ensure c --per-key 1; $G stream ensure s; "
+               "for s in t c; do seq -f k%g:1 9 | $G pub $s -K :; seq 99999 | $G put $s a; done; "
+               "$A quota set games --bytes 1k; $G put t b 1 2>&1 | grep QUOTA; "
+               "$G del s a 2>&1 | grep QUOTA; $G del t a; $G del c a; "
+               "until $G put t b 1; do sleep 0.1; done"),
+        OK);
+    node_down(&node);
+}
+
 TEST(a_filtered_read_goes_over_many_empty_pages_and_follows)
 {
     struct node *node = NODE_UP();

@@ -267,6 +267,27 @@ TEST_WITH(disks, a_purge_frees_a_full_follower_that_lags_behind)
     trio_agree(&disks->trio);
 }
 
+TEST_WITH(disks, a_removal_frees_a_full_follower_that_lags_behind)
+{
+    unsigned full = (disks->leader + 1) % TRIO;
+    for (unsigned i = 0; i < TRIO; i++) {
+        ck_assert_int_eq(journal_raise_version(logd_at(disks, i)->journal,
+                                               cluster_journal_version(CLUSTER_LEVEL_JOBS)),
+                         0);
+    }
+    publish_files(disks, 3);
+    atomic_store(&is_full[full], true);
+    publish_files(disks, 3);
+    disks->asked = full;
+    ck_assert(!has_caught_up(disks));
+    logd_at(disks, full)->options.seals = true;
+    (void) node_remove(&disks->trio.nodes[disks->leader].node, TRIO_STREAM, 2,
+                       stream_at(disks, disks->leader)->next_offset - 1);
+    wait_for(disks, has_caught_up, full);
+    ck_assert_ptr_null(stream_at(disks, full)->corrupt);
+    ck_assert_uint_eq(removal_kept(stream_at(disks, full), 0, UINT64_MAX), 1);
+}
+
 static bool has_released(void *ud)
 {
     struct disks *self = ud;

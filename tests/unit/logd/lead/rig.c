@@ -94,7 +94,7 @@ int replica_propose(struct replica *self, uint8_t kind, uint64_t base, uint32_t 
     if (log->is_transferring) {
         return ERR_AGAIN;
     }
-    if (rig.is_full && count != 0) {
+    if (rig.is_full && count != 0 && kind != JOURNAL_KIND_URGENT) {
         return ERR_STORAGE_FULL;
     }
     self->open = mem_resize(self->open, self->open_count + 1, sizeof(*self->open));

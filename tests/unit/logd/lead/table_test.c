@@ -366,21 +366,113 @@ TEST(table_expiry_writes_tombstones_but_spares_a_renewed_key)
     ck_assert_uint_eq(led()->first_offset, 1);
 }
 
-TEST(table_on_a_full_disk_hides_expired_values_and_writes_their_tombstones_later)
+/* What a read from this offset on says about tombstones that are gone. */
+static uint64_t forgotten_for(uint64_t offset)
+{
+    uint64_t read =
+        ends(READ(WITH_MESSAGE(start, start, .offset = offset), .last_per_key = true), 0);
+    return read_ok_view(buf_span(&rig.answers[read].meta)).forgotten_below;
+}
+
+static uint64_t delete_keys(const char *text)
+{
+    LOCAL_BUF(meta);
+    struct slice batch CLOSED_BY(slice_release) = batch_of(text);
+    VIEW_WRITE(&meta, log_publish, .deletes = true);
+    return rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, RIG_STREAM, buf_span(&meta),
+                   &batch);
+}
+
+TEST(table_on_a_full_disk_expires_and_deletes)
 {
     TABLE(.per_key = 1, .tombstone_ms = HOUR_MS);
     ends(put("a~ b"), 0);
     rig.is_full = true;
     pass_ms(HOUR_MS + 1000);
-    while (table_peek(led())->overdue_ms == 0) {
-        rig_settle();
-    }
-    FINDS(GET("a"), "");
-    FINDS(GET("b"), "2");
-    ends(put_if("a", 1), ERR_WRONG_OFFSET);
-    rig.is_full = false;
     await_removal(1);
-    FINDS(ALL, "2 3");
+    ends(put("c"), ERR_STORAGE_FULL);
+    ends(delete_keys("b-"), 0);
+    FINDS(ALL, "3 4");
+    ck_assert_uint_eq(forgotten_for(3), 0);
+}
+
+TEST(table_without_a_reserve_expires_without_tombstones_and_tells_its_watchers)
+{
+    TABLE(.per_key = 1, .tombstone_ms = HOUR_MS);
+    ends(put("a~ b~ c~ d"), 0);
+    rig.is_full = true;
+    led()->removal.reserve_bytes = UINT32_MAX;
+    ends(delete_keys("d-"), ERR_STORAGE_FULL);
+    pass_ms(HOUR_MS + 1000);
+    await_removal(1);
+    FINDS(ALL, "4 5");
+    ck_assert_uint_eq(forgotten_for(5), 6);
+}
+
+TEST(table_tells_a_reader_of_deletions_that_it_cannot_get_any_more)
+{
+    TABLE(.per_key = 1, .tombstone_ms = HOUR_MS);
+    ends(put("a b a- b- b"), 0);
+    ck_assert_uint_eq(forgotten_for(2), 0);
+    pass_ms(HOUR_MS + 1000);
+    await_removal(3);
+    rig_step_down(RIG_STREAM, 0, true);
+    rig_restart(1, false, 0);
+    rig_elect(RIG_STREAM, 1);
+    ck_assert_uint_eq(forgotten_for(3), 4);
+    ck_assert_uint_eq(forgotten_for(4), 0);
+}
+
+TEST(table_limits_do_not_count_tombstones)
+{
+    TABLE(.per_key = 1, .tombstone_ms = HOUR_MS, .max_records = 2, .max_bytes = 8);
+    ends(put("a b b- c c- d"), 0);
+    FINDS(ALL, "1 3 5 6");
+    retention_look(led());
+    rig_settle();
+    FINDS(ALL, "1 3 5 6");
+    ends(put("e"), 0);
+    retention_look(led());
+    rig_settle();
+    FINDS(ALL, "3 5 6 7");
+}
+
+TEST(table_that_is_full_gives_up_the_history_of_deleted_keys)
+{
+    TABLE(.per_key = 5, .tombstone_ms = HOUR_MS, .refuse_when_full = true, .max_records = 3);
+    ends(put("a b b"), 0);
+    is_full(put("c"), "max_records:");
+    ends(put("b-"), 0);
+    FINDS(ALL, "1 2 3 4");
+    ends(put("c"), 0);
+    await_removal(2);
+    FINDS(ALL, "1 3 4 5");
+    ends(remove_one(4), 0); /* the key has a value again */
+    is_full(put("d"), "max_records:");
+}
+
+TEST(table_tombstones_give_their_memory_to_the_values_of_any_table)
+{
+    TABLE(.per_key = 1, .tombstone_ms = HOUR_MS);
+    uint64_t full;
+    led()->logd->options.keys_bytes = UINT64_C(8) * KEY_INDEX_RECORD_BYTES;
+    ends(put("a b- c- d- e- f- g- h-"), 0);
+    ck_assert_uint_eq(tables_count_full(led()->logd->tables, &full), 0);
+    LOCAL_BUF(config);
+    VIEW_WRITE(&config, entry_config, .name = span_of("scores"), .version = 2,
+               WITH_MESSAGE(spec, stream_spec, .table = true));
+    stream_want_config(rig_stream(0, RIG_DEAD), buf_span(&config));
+    ends(put_to(RIG_DEAD, "a b c d e", span_of("")), 0);
+    await_removal(2);
+    FINDS(ALL, "1 7 8");
+    ck_assert_uint_eq(forgotten_for(2), 7);
+}
+
+TEST(table_that_requires_ids_takes_tombstones_without_one)
+{
+    TABLE(.per_key = 1, WITH_MESSAGE(dedup, dedup_spec, .mode = 2, .window_ms = HOUR_MS));
+    ends(put("a= a- b= b-"), 0);
+    ends(put("a- c"), ERR_BAD_REQUEST);
 }
 
 TEST(table_with_damage_refuses_conditions_until_the_repair)
@@ -417,7 +509,6 @@ TEST(table_that_is_full_takes_only_what_does_not_enlarge_it)
     put("a a b");
     is_full(put("c"), "max_records:");
     is_full(put("a a c"), "max_records:");
-    is_full(put("c-"), "max_records:");
     put("a");
     put("b");
     ck_assert_uint_eq(led()->next_proposed, 6);
