@@ -18,6 +18,7 @@ enum { LISTS_AGAIN_MAX = 3 };
 struct listed {
     struct chunk_object object;
     uint64_t lowest; /* first offset of this one and the following ones with its mark */
+    uint64_t bytes;  /* before compression; 0 if it was joined from others that are still there */
 };
 
 struct lost_objects {
@@ -78,6 +79,14 @@ static void sort(struct lost_objects *self)
     self->items = (struct listed *) (void *) self->list.data;
     self->count = self->list.size / sizeof(struct listed);
     sort_items(self->items, self->count, sizeof(struct listed), compare);
+    uint64_t before = 0; /* the next lower last offset with this mark */
+    for (size_t i = 0; i < self->count; i++) {
+        struct listed *item = &self->items[i];
+        if (i != 0 && compare(&item[-1], item) != 0) {
+            before = item[-1].object.mark == item->object.mark ? item[-1].object.last : 0;
+        }
+        item->bytes = item->object.first > before ? item->object.raw_bytes : 0;
+    }
     for (size_t i = self->count; i-- > 0;) {
         struct listed *item = &self->items[i];
         bool has_next = i + 1 < self->count && item[1].object.mark == item->object.mark;
@@ -168,7 +177,7 @@ uint64_t lost_objects_bytes(const struct lost_objects *self, uint64_t offset)
 {
     uint64_t bytes = 0;
     for (size_t i = 0; i < self->count; i++) {
-        bytes += self->items[i].object.last >= offset ? self->items[i].object.raw_bytes : 0;
+        bytes += self->items[i].object.last >= offset ? self->items[i].bytes : 0;
     }
     return bytes;
 }
@@ -225,7 +234,7 @@ uint64_t lost_objects_bytes_within(const struct lost_objects *self, uint64_t mar
     uint64_t bytes = 0;
     size_t after = index_of(self, mark, end);
     for (size_t i = index_of(self, mark, first); i < after; i++) {
-        bytes += self->items[i].object.raw_bytes;
+        bytes += self->items[i].bytes;
     }
     return bytes;
 }

@@ -226,11 +226,11 @@ static int add_object(struct sending *self, struct lost_stream *stream, const st
     /* An object and the one that replaces it are both there for a day. Only one counts. */
     uint64_t passed =
         lost_objects_bytes_within(self->objects, piece.object.mark, from, piece.object.last + 1);
-    self->left -= min_u64(self->left, passed - min_u64(passed, piece.object.raw_bytes));
+    self->left = self->left - min_u64(self->left, passed) + piece.object.raw_bytes;
     if (piece.chunk.blocks != 0 && first == begin && first < end) {
         result = copy_newest(self, stream, &piece, id, end, next);
     }
-    self->left -= self->left < piece.object.raw_bytes ? self->left : piece.object.raw_bytes;
+    self->left -= piece.object.raw_bytes;
     begin = *next < end ? *next : begin;
     result =
         result == 0 && first < end ? add_stored(self, stream, &piece, id, end, &begin) : result;
