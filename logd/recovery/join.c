@@ -48,7 +48,8 @@ struct step {
     uint64_t room;  /* on the disk */
     uint64_t bytes; /* of the visited records */
     uint64_t rows;
-    struct buf *heads; /* that were joined */
+    struct chunk_place *places; /* WINDOW_PLACES */
+    struct buf *heads;          /* that were joined */
     size_t head_count;
 };
 
@@ -100,17 +101,17 @@ static uint64_t kept_bytes(const struct stream *stream, const struct chunk_place
 
 /* A head that cannot be read stays as it is. The scan for damage reports it. */
 static void join_heads(struct step *step, const struct stream *stream,
-                       const struct chunk_place *const *places, size_t count)
+                       const struct chunk_place *places, size_t count)
 {
     struct chunk_stretch *parts = MEM_NEW_ARRAY(count, struct chunk_stretch);
     struct buf joined = {0};
     int error = 0;
     for (size_t i = 0; i < count && error == 0; i++) {
         LOCAL_BUF(head);
-        parts[i] = (struct chunk_stretch){.first = places[i]->first,
-                                          .end = places[i]->last + 1,
-                                          .last_ts_us = places[i]->last_ts_us};
-        error = chunks_read(stream->logd->chunks, places[i], 0, places[i]->head_bytes, &head);
+        parts[i] = (struct chunk_stretch){.first = places[i].first,
+                                          .end = places[i].last + 1,
+                                          .last_ts_us = places[i].last_ts_us};
+        error = chunks_read(stream->logd->chunks, &places[i], 0, places[i].head_bytes, &head);
         error = error == 0 ? chunk_open(&parts[i].chunk, buf_span(&head), NULL) : error;
     }
     if (error == 0 && chunk_join_heads(parts, count, &stream->removal.removed, &joined) == 0) {
@@ -150,7 +151,7 @@ static bool is_full(const struct step *step)
 static uint64_t look_at(struct step *step, const struct stream *stream, uint64_t offset)
 {
     const struct logd *logd = stream->logd;
-    const struct chunk_place *places[WINDOW_PLACES];
+    struct chunk_place *places = step->places;
     struct row_piece pieces[WINDOW_PLACES];
     uint64_t small = stream->spec.table ? 0 : logd->options.seal_above / JOURNAL_PARTS;
     struct row_rule rule =
@@ -162,7 +163,7 @@ static uint64_t look_at(struct step *step, const struct stream *stream, uint64_t
            (place = chunks_find(logd->chunks, &stream->id, offset)) != NULL) {
         enum kind kind = kind_of(stream, place);
         bool follows = kind == before && kind != STUCK && place->first == offset;
-        places[count] = place;
+        places[count] = *place;
         pieces[count++] =
             (struct row_piece){kept_bytes(stream, place, kind), place->last_ts_us, follows};
         before = kind;
@@ -172,19 +173,19 @@ static uint64_t look_at(struct step *step, const struct stream *stream, uint64_t
     size_t end = count == WINDOW_PLACES ? count - ROW_PLACES : count;
     while (at < end && !is_full(step)) {
         struct row row = row_find(&rule, &pieces[at], count - at);
-        if (row.count != 0 && kind_of(stream, places[at]) >= EVICTED) {
+        if (row.count != 0 && kind_of(stream, &places[at]) >= EVICTED) {
             join_heads(step, stream, &places[at], row.count);
         } else if (row.count != 0 && step->bytes + row.bytes <= step->room) {
             step->visit(step->ud, &stream->id,
-                        &(struct chunk_rest){places[at]->first,
-                                             places[at + row.count - 1]->last + 1, row.bytes});
+                        &(struct chunk_rest){places[at].first, places[at + row.count - 1].last + 1,
+                                             row.bytes});
             step->bytes += row.bytes;
             step->rows++;
         }
         at += max_u64(row.count, 1);
     }
     step->work += count;
-    return at < count ? places[at]->first : 0;
+    return at < count ? places[at].first : 0;
 }
 
 /* A replica that gets records from others has a hold. */
@@ -210,6 +211,7 @@ void joiner_step(struct joiner *self, chunks_rest_fn *visit, void *ud)
     }
     struct step step = {.visit = visit, .ud = ud, .room = find_room(logd)};
     const struct stream *stream = streams_find(logd, self->log_group);
+    step.places = mem_resize(NULL, WINDOW_PLACES, sizeof(*step.places));
     self->is_due = false;
     self->is_outdated = self->is_outdated && self->cursor != 0;
     self->offset = can_join(stream) ? self->offset : 0;
@@ -225,6 +227,7 @@ void joiner_step(struct joiner *self, chunks_rest_fn *visit, void *ud)
             break;
         }
     }
+    mem_free(step.places);
     store_heads(&step, logd->chunks);
     *self->joins += step.rows;
     self->is_outdated = self->is_outdated || step.rows != 0;
