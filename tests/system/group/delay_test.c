@@ -190,10 +190,6 @@ TEST_WITHIN(a_slow_handler_keeps_its_message_and_a_silent_one_loses_it, 90)
     node_ctl_start(
         node, &hung, NULL,
         (const char *const[]){"consume", stream, "-g", group, "--exec", "sleep 1000", NULL});
-    struct process ctl = {0};
-    ck_assert_int_eq(NODE_CTL(node, &ctl, "group", "set", stream, group, "inactive_ttl=1s"), 0);
-    ck_assert_int_eq(NODE_CTL(node, &ctl, "group", "set", stream, "idle", "inactive_ttl=1s"), 0);
-    process_release(&ctl);
     rg_consumer_close(&idle);
     ck_assert_int_eq(rg_publish(other, stream, "y", 1, NULL), RG_OK);
     while (group_number(node, "in_flight") == 0) {
@@ -314,6 +310,10 @@ TEST_WITHIN(a_group_that_nobody_uses_ends_and_one_in_use_does_not, 90)
     ck_assert_int_eq(rg_consume(client, stream, "idle", NULL, &idle), RG_OK);
     (void) expect_offset(idle, 1);
     ck_assert_int_eq(rg_ack_sync(idle, 1, 1), RG_OK);
+    struct process ctl = {0};
+    ck_assert_int_eq(NODE_CTL(node, &ctl, "group", "set", stream, group, "inactive_ttl=1s"), 0);
+    ck_assert_int_eq(NODE_CTL(node, &ctl, "group", "set", stream, "idle", "inactive_ttl=1s"), 0);
+    process_release(&ctl);
     rg_consumer_close(&idle);
     /* logd still knows the unused group, and waits for its consumers */
     node_restart_logd(node, false);
