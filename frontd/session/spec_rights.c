@@ -200,6 +200,9 @@ bool spec_rights_allow_keys(struct session *session, const struct frame_view *vi
     if (spec != NULL && key_filter_is_long(span_of_field(spec->filter))) {
         return spec_rights_allow_level(session, view, CLUSTER_LEVEL_SIZES, "such a long filter");
     }
+    if (spec != NULL && (spec->on_crash != 0 || spec->isolate_ms != 0)) {
+        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_SIZES, "on_crash or isolate");
+    }
     if (spec != NULL && spec->push != NULL && span_of_field(spec->push->headers).size != 0) {
         return spec_rights_allow_level(session, view, CLUSTER_LEVEL_JOBS, "a push with headers");
     }

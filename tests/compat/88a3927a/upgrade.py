@@ -42,6 +42,9 @@ def run(folder: str, built: str, new: str, check_data: Callable[[Cluster, str], 
             pipeline.wait_for_progress()
             if name == 'up' and number != order[-1]:
                 change_catalogue(cluster, f'mixed-{number}')
+                early = cluster.run(number, 'group', 'ensure', 'clicks', 'early', '--on-crash', 'count')
+                if 'needs level 5' not in early.stderr:  # a leader of the release would ignore it
+                    raise Failed(f'--on-crash is not refused at level 4: {cluster.said}')
                 if cluster.run(number, 'cluster', 'upgrade').returncode == 0:
                     raise Failed(f'an upgrade succeeds while a node runs the old release: {cluster.said}')
         expect(cluster.level(), LEVEL)
