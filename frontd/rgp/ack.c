@@ -35,6 +35,9 @@ static bool report_end(struct request *request, enum bus_outcome outcome,
         }
         return true;
     }
+    if (is_ok && is_ack && channel != NULL && channel->comeback.token != 0) {
+        ledger_answered(&channel->comeback.ledger, reply->meta);
+    }
     if (channel != NULL && channel->comeback.token != 0 && outcome == BUS_OK &&
         (reply->status == ERR_NOT_DELIVERED || reply->status == ERR_NOT_LEADER)) {
         /* the next leader goes by the ledger, so the messages may not come again */

@@ -2,6 +2,7 @@
  * message as acknowledged that was given back, taken back or delivered again. */
 #include "frontd/stream/ledger.h"
 
+#include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -92,9 +93,19 @@ static bool holds_some(const struct ledger *self, uint64_t first, uint64_t last)
            held.first <= last;
 }
 
+/* logd refuses such an Ack as a whole. */
+static bool is_refused(const struct ledger *self, const struct ack_view *ack)
+{
+    return (ack->has_up_to && self->is_transactional) ||
+           (uint64_t) ack->ranges.count + ack->nacks.count > HOT_ACK_RANGES_MAX;
+}
+
 void ledger_ack(struct ledger *self, const struct ack_view *ack)
 {
     struct hot_range run;
+    if (is_refused(self, ack)) {
+        return;
+    }
     VIEW_EACH (nack, nack, ack->nacks) {
         struct offset_range_view range = offset_range_view(nack.range);
         let_go(self, range.first, range.last);
@@ -109,7 +120,7 @@ void ledger_ack(struct ledger *self, const struct ack_view *ack)
             acknowledge(self, covers_earlier ? 1 : run.first, run.last);
         }
     }
-    if (!self->is_transactional && !self->is_rewinding) {
+    if (!self->is_rewinding) {
         acknowledge(self, 1, ack->up_to);
     }
 }
@@ -129,10 +140,20 @@ static void hold_again(struct ledger *self, struct ranges *done, struct hot_rang
 void ledger_unack(struct ledger *self, const struct ack_view *ack)
 {
     struct view_list rest = ack->ranges;
-    for (struct hot_range run; hot_range_next(&rest, &run);) {
+    for (struct hot_range run; !is_refused(self, ack) && hot_range_next(&rest, &run);) {
         hold_again(self, self->done[0], run);
         hold_again(self, self->done[1], run);
     }
+}
+
+void ledger_answered(struct ledger *self, struct span ack_ok)
+{
+    VIEW_EACH (ack_result, result, ack_ok_view(ack_ok).results) {
+        if (result.code == (uint32_t) -ERR_BAD_CONFIG && result.first <= result.last) {
+            ranges_set(self->held, result.first, result.last, 0);
+        }
+    }
+    bound(self);
 }
 
 void ledger_commit(struct ledger *self, struct view_list ranges)

@@ -24,6 +24,8 @@ void ledger_delivered(struct ledger *self, const struct hot_delivery *delivery);
 void ledger_ack(struct ledger *self, const struct ack_view *ack);
 /* This Ack will be sent again, and its answer must be true: until then, its messages are held. */
 void ledger_unack(struct ledger *self, const struct ack_view *ack);
+/* The consumer keeps what it could not reject. */
+void ledger_answered(struct ledger *self, struct span ack_ok);
 /* These OffsetRanges are the inputs of a transaction. They never count as acknowledged here. */
 void ledger_commit(struct ledger *self, struct view_list ranges);
 void ledger_event(struct ledger *self, const struct group_event_view *event);

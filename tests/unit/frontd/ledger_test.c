@@ -1,0 +1,47 @@
+/* What logd refuses does not change what a consumer holds. */
+#include "frontd/stream/ledger.h"
+
+#include "common/base/err.h"
+#include "tests/lib/test.h"
+
+#define BOTH(field) WITH_MESSAGE(field, offset_range, .first = 1, .last = 2)
+
+/* How many of two messages a transactional consumer holds after this Ack and its answer. */
+static uint64_t held_after(struct span ack, struct span answer)
+{
+    LOCAL_BUF(bytes);
+    struct comeback_view comeback = comeback_view(VIEW_WRITE(&bytes, comeback, BOTH(held)));
+    struct ack_view view = ack_view(ack);
+    struct ledger ledger;
+    ledger_init(&ledger, &comeback);
+    ledger.is_transactional = true;
+    ledger_ack(&ledger, &view);
+    ledger_answered(&ledger, answer);
+    uint64_t held = ranges_total(ledger.held);
+    ledger_release(&ledger);
+    return held;
+}
+
+TEST(an_ack_that_is_refused_as_a_whole_does_not_enter_the_ledger)
+{
+    LOCAL_BUF(ack);
+    ck_assert_uint_eq(held_after(VIEW_WRITE(&ack, ack, BOTH(ranges), .up_to = 2), span_of("")), 2);
+    buf_reset(&ack);
+    for (unsigned i = 0; i < HOT_ACK_RANGES_MAX; i++) {
+        VIEW_WRITE(&ack, ack, BOTH(ranges));
+    }
+    ck_assert_uint_eq(held_after(buf_span(&ack), span_of("")), 0);
+    VIEW_WRITE(&ack, ack, BOTH(ranges));
+    ck_assert_uint_eq(held_after(buf_span(&ack), span_of("")), 2);
+}
+
+TEST(a_message_that_could_not_be_rejected_stays_in_the_ledger)
+{
+    LOCAL_BUF(ack);
+    LOCAL_BUF(ok);
+    struct nack_view nack = {BOTH(range), .reject = true};
+    VIEW_WRITE(&ack, ack, .nacks_view = &nack);
+    VIEW_WRITE(&ok, ack_ok,
+               WITH_MESSAGE(results, ack_result, .first = 1, .last = 1, .code = -ERR_BAD_CONFIG));
+    ck_assert_uint_eq(held_after(buf_span(&ack), buf_span(&ok)), 1);
+}
