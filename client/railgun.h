@@ -855,6 +855,16 @@ struct rg_group_keys {
 int rg_group_ensure_with(struct rg_client *client, const char *stream, const char *group,
                          const struct rg_group_spec *spec, const struct rg_group_keys *keys,
                          enum rg_ensure_result *ret_result);
+/* What a crash of a worker counts for (docs/use/groups.md). Needs cluster level 5. */
+enum rg_on_crash { RG_CRASH_UNSET, RG_CRASH_ISOLATE, RG_CRASH_COUNT, RG_CRASH_IGNORE };
+struct rg_group_crashes {
+    enum rg_on_crash on_crash;
+    uint64_t isolate_ms;
+};
+int rg_group_ensure_crashes(struct rg_client *client, const char *stream, const char *group,
+                            const struct rg_group_spec *spec, const struct rg_group_keys *keys,
+                            const struct rg_group_crashes *crashes,
+                            enum rg_ensure_result *ret_result);
 /* Stop or resume delivery to a group. A group that was paused by its dead-letter breaker stays
  * paused until rg_group_resume. Acknowledgements work meanwhile. Durable on return. *ret_changed
  * (may be NULL): false if nothing changed. Pausing an unused group also sets its start position. */

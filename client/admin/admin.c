@@ -93,6 +93,14 @@ int rg_group_ensure_with(struct rg_client *client, const char *stream, const cha
                          const struct rg_group_spec *spec, const struct rg_group_keys *keys,
                          enum rg_ensure_result *ret_result)
 {
+    return rg_group_ensure_crashes(client, stream, group, spec, keys, NULL, ret_result);
+}
+
+int rg_group_ensure_crashes(struct rg_client *client, const char *stream, const char *group,
+                            const struct rg_group_spec *spec, const struct rg_group_keys *keys,
+                            const struct rg_group_crashes *crashes,
+                            enum rg_ensure_result *ret_result)
+{
     int result = admin_check(client, "rg_group_ensure", stream != NULL && group != NULL);
     if (result == 0 && keys != NULL && keys->filter != NULL) {
         result = filter_check(client, span_of(keys->filter));
@@ -116,6 +124,10 @@ int rg_group_ensure_with(struct rg_client *client, const char *stream, const cha
     }
     if (keys != NULL) {
         specs_fill_keys(&group_spec, keys);
+        request.group_spec = &group_spec;
+    }
+    if (crashes != NULL) {
+        specs_fill_crashes(&group_spec, crashes);
         request.group_spec = &group_spec;
     }
     return ensure(client, RAILGUN__KIND__KIND_GROUP, stream, &request, ret_result);

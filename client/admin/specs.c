@@ -123,3 +123,12 @@ void specs_fill_keys(Railgun__GroupSpec *to, const struct rg_group_keys *keys)
     to->labels = borrowed(keys->labels);
     fill_small(&to->max_waiting, &to->has_max_waiting, keys->max_waiting);
 }
+
+void specs_fill_crashes(Railgun__GroupSpec *to, const struct rg_group_crashes *crashes)
+{
+    to->has_on_crash = crashes->on_crash != RG_CRASH_UNSET;
+    if (to->has_on_crash) {
+        to->on_crash = (Railgun__GroupSpec__OnCrash) (crashes->on_crash - RG_CRASH_ISOLATE);
+    }
+    fill_big(&to->isolate_ms, &to->has_isolate_ms, crashes->isolate_ms);
+}

@@ -89,12 +89,16 @@ static PyObject *ensure_group(PyObject *Py_UNUSED(module), PyObject *arguments)
     };
     static const struct field key_fields[] = {
         FIELD(rg_group_keys, filter), FIELD(rg_group_keys, labels), {0}};
+    static const struct field crash_fields[] = {
+        FIELD(rg_group_crashes, on_crash), FIELD(rg_group_crashes, isolate_ms), {0}};
     uint64_t delays[16];
+    struct rg_group_crashes crashes = {0};
     struct rg_group_spec spec = {0};
     struct rg_group_keys keys = {0};
     struct target to;
     if (!target_from(arguments, "O!ssO!", &to) || !fields_from(to.given, fields, &spec) ||
-        !fields_from(to.given, key_fields, &keys)) {
+        !fields_from(to.given, key_fields, &keys) ||
+        !fields_from(to.given, crash_fields, &crashes)) {
         return NULL;
     }
     PyObject *backoff = PyDict_GetItemString(to.given, "backoff_ms");
@@ -109,8 +113,9 @@ static PyObject *ensure_group(PyObject *Py_UNUSED(module), PyObject *arguments)
     if (PyErr_Occurred() || !link_enter(to.link)) {
         return NULL;
     }
-    return leave(rg_group_ensure_with(to.link->client, to.name, to.group, wanted,
-                                      wanted != NULL ? &keys : NULL, NULL));
+    return leave(rg_group_ensure_crashes(to.link->client, to.name, to.group, wanted,
+                                         wanted != NULL ? &keys : NULL,
+                                         wanted != NULL ? &crashes : NULL, NULL));
 }
 
 static PyObject *ensure_exchange(PyObject *Py_UNUSED(module), PyObject *arguments)

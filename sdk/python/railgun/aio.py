@@ -225,7 +225,8 @@ class Stream:
             max_in_flight: int | None = None, max_in_flight_member: int | None = None,
             drain_timeout: Seconds | None = None, inactive_ttl: Seconds | None = None,
             dlq_stream: str | None = None, dlq_max_failed: int | None = None,
-            labels: Mapping[str, str] | None = None) -> None:
+            on_crash: Literal["isolate", "count", "ignore"] | None = None,
+            isolate: Seconds | None = None, labels: Mapping[str, str] | None = None) -> None:
         """Like `Client.ensure_stream`, for a group."""
         spec = given({
             "version": version, "description": description, **start_of(start), "filter": filter,
@@ -234,6 +235,8 @@ class Stream:
             "dlq_max_failed": limit_of(dlq_max_failed), "labels": labels_of(labels),
             "ack_wait_ms": limit_of(ms_of("ack_wait", ack_wait)),
             "backoff_ms": [ms_of("backoff", delay) for delay in backoff] if backoff else None,
+            "on_crash": choice_of("on_crash", on_crash, (None, "isolate", "count", "ignore")),
+            "isolate_ms": limit_of(ms_of("isolate", isolate)),
             "drain_timeout_ms": limit_of(ms_of("drain_timeout", drain_timeout)),
             "inactive_ttl_ms": limit_of(ms_of("inactive_ttl", inactive_ttl))})
         await self._session.call(_native.ensure_group, self._session.link, self.name, group, spec)
