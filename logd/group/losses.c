@@ -8,6 +8,7 @@
 enum {
     LOSSES_MAX = 4096,
     RETURN_MS = 500, /* a dead letter waits so long for a program that has only been cut off */
+    TURNS_MAX = 32,  /* so many last attempts may wait for each other */
     HAS_FAILED = 1 << 8,
 };
 
@@ -23,6 +24,7 @@ struct scene {
     struct group_member *member;
     struct loss *loss; /* NULL: it cannot be undone */
     uint64_t avoid;
+    bool is_lease; /* its time is over, and its program never says what it does */
     bool held_one;
     bool began_one;
     bool has_blamed;
@@ -62,6 +64,7 @@ void suspects_release(struct group *self)
     INVARIANT(self->suspects.loss_count == 0);
     ranges_destroy(&self->suspects.ranks);
     self->suspects.waits_until_ms = 0;
+    self->suspects.last_tries_ms = 0;
 }
 
 void suspects_forget(struct group *self, uint64_t first, uint64_t last)
@@ -118,6 +121,24 @@ static struct verdict verdict_of(const struct scene *scene, enum suspect_rank ra
     return no_failure(rank, is_likely ? RANK_SUSPECT : RANK_BEGUN);
 }
 
+/* A lease of one message has failed. If one attempt is left, plan a turn for it that is as long as
+ * the lease. Returns how long the message must wait for that. */
+static uint64_t turn_plan(struct group *self, const struct group_member *member, uint64_t offset)
+{
+    struct range held;
+    bool dies_next;
+    (void) deaths_part(self, offset, offset, 2, &dies_next); /* one message is one part */
+    if (!dies_next || !ranges_find(member->held, offset, &held)) {
+        return 0;
+    }
+    uint64_t now_ms = self->now_ms;
+    uint64_t turn_ms = min_u64(now_ms - min_u64(held.value, now_ms), self->state.limits.isolate_ms);
+    uint64_t wait_ms = max_u64(self->suspects.last_tries_ms, now_ms) - now_ms;
+    wait_ms = wait_ms < TURNS_MAX * turn_ms ? wait_ms : 0;
+    self->suspects.last_tries_ms = now_ms + wait_ms + turn_ms;
+    return wait_ms;
+}
+
 /* Judge the messages from `first` on that are alike, at most up to `last`. */
 static void judge_alike(struct group *self, struct scene *scene, uint64_t first, uint64_t last)
 {
@@ -136,12 +157,18 @@ static void judge_alike(struct group *self, struct scene *scene, uint64_t first,
         ranges_set(scene->loss->before, first, last, rank + (verdict.has_failed ? HAS_FAILED : 0U));
     }
     bool never_dies = !limits->dlq.is_on || limits->dlq.max_failed == 0;
+    uint64_t wait_ms = 0;
+    if (verdict.has_failed && dies) {
+        wait_ms = scene->loss != NULL ? RETURN_MS : 0;
+    } else if (verdict.has_failed && verdict.rank == RANK_PRIME && scene->is_lease) {
+        wait_ms = turn_plan(self, member, first);
+    }
     if (verdict.has_failed && rank >= RANK_SUSPECT && never_dies) { /* others must go first */
         struct group_nack nack = {.backoff_ms_max =
                                       verdict.rank == RANK_BATCH ? limits->isolate_ms : 0};
         group_do_nack(self, member, &nack, first, last);
-    } else if (verdict.has_failed && dies && scene->loss != NULL) {
-        group_delay(self, member, true, first, last, self->clock_ms + RETURN_MS);
+    } else if (wait_ms != 0) {
+        group_delay(self, member, true, first, last, self->clock_ms + wait_ms);
     } else {
         group_give_back(self, member, first, last, verdict.has_failed, scene->avoid);
     }
@@ -155,6 +182,7 @@ void losses_judge(struct group *self, struct group_member *member, uint64_t firs
     struct scene scene = {
         .member = member,
         .avoid = is_gone ? 0 : member->number,
+        .is_lease = !is_gone && !member->tells_busy,
         .held_one = ranges_total(member->held) == 1 && !suspicion->had_others,
         .began_one = suspicion->begun != NULL && ranges_total(suspicion->begun) == 1,
     };

@@ -131,15 +131,24 @@ static struct group_member *choose(const struct group *self, struct group_member
  * them: it tries the suspects of one such member at a time. */
 static bool awaits_turn(const struct group *self, const struct group_member *member)
 {
-    if (member->identity != 0 || !member->tells_busy) {
+    if (member->identity != 0 || !member->tells_busy || member->suspicion.is_collecting) {
         return false;
     }
     MEMBER_EACH (self, other) {
-        if (other->identity == 0 && other->suspicion.alone_until_ms != 0) {
+        if (other->identity == 0 && other->suspicion.alone_until_ms != 0 &&
+            !other->suspicion.is_stepping) {
             return true;
         }
     }
     return false;
+}
+
+/* Those libraries announce a message only if no other one waits behind it. */
+static bool is_step(const struct group_page *page)
+{
+    const struct group_member *member = page->member;
+    return member->identity == 0 && member->tells_busy && !member->suspicion.skips_steps &&
+           page->rank >= (member->suspicion.is_collecting ? RANK_SUSPECT : RANK_BATCH);
 }
 
 /* The last offset of a page that begins with these messages, and has no other rank. */
@@ -178,6 +187,8 @@ bool suspects_plan(struct group *self, struct group_page *page, uint64_t *count)
     }
     if (page->is_alone) {
         *count = min_u64(*count, page->rank == RANK_PRIME ? 1 : suspects->page_max);
+    } else if (is_step(page)) {
+        *count = 1;
     }
     page->last = page_last(self, next, min_u64(*count, PAGE_RANGES_MAX));
     return true;
@@ -214,6 +225,10 @@ void suspects_delivered(struct group *self, const struct group_page *page, uint6
         if (suspects->single_until_ms == 0) {
             suspects->single_until_ms = self->now_ms + SINGLE_MS;
         }
+    } else if (is_step(page)) {
+        struct group_member *member = page->member;
+        member->suspicion.is_stepping = true;
+        leave_alone(self, member);
     } else if (page->rank >= RANK_SUSPECT && page->member->suspicion.is_collecting) {
         page->member->suspicion.watched_until_ms = wait_end_ms(self);
     }
@@ -239,6 +254,7 @@ void suspects_member_is_empty(struct group *self, struct group_member *member)
     }
     ranges_destroy(&suspicion->begun);
     suspicion->alone_until_ms = 0;
+    suspicion->is_stepping = false;
     suspicion->had_others = false;
 }
 
@@ -257,6 +273,8 @@ void suspects_tick(struct group *self)
             suspicion->watched_until_ms = wait_end_ms(self);
             suspicion->alone_until_ms = 0;
             suspicion->is_collecting = true;
+            suspicion->skips_steps |= suspicion->is_stepping;
+            suspicion->is_stepping = false;
             group_member_changed(self, member);
         }
     }
@@ -275,7 +293,10 @@ void group_set_busy(struct group *self, struct group_member *member, bool is_bus
 {
     struct group_suspicion *suspicion = &member->suspicion;
     struct range held;
-    if (member->is_busy && suspicion->alone_until_ms != 0) {
+    if (!is_busy && suspicion->is_stepping) {
+        suspicion->is_stepping = false;
+        suspicion->alone_until_ms = 0;
+    } else if (member->is_busy && suspicion->alone_until_ms != 0) {
         leave_alone(self, member);
     }
     member->is_busy = is_busy;

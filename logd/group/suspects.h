@@ -15,7 +15,9 @@
  *                   └────────────── begun alone ────────────┘   └──────────────► BATCH
  *
  * A member without an identity does not name all that it begins. So all that it loses twice is a
- * suspect, and what it loses alone has failed at once.
+ * suspect, and what it loses alone has failed at once. It names what comes singly, so its batch is
+ * filled step by step. Several leases may belong to one process, so their messages get their last
+ * attempts one after another.
  *
  * Members that follow JetStream's rules are different: each delivery counts, and their messages
  * wait for the deadline even when the member is gone. */
@@ -43,9 +45,11 @@ struct group_suspicion {
     struct ranges *begun;      /* held messages that its program has announced; NULL: none */
     uint64_t alone_until_ms;   /* it holds suspects, and gets nothing else until then; 0: it may */
     uint64_t watched_until_ms; /* it fills a batch with suspects, and announces all until then */
-    bool is_collecting;   /* it has waited long enough, and gets suspects like other messages */
-    bool had_others;      /* it has lost some of its messages: the last one was not held alone */
-    bool has_returned;    /* its program lives, and is another member by now */
+    bool is_collecting; /* it has waited long enough, and gets suspects like other messages */
+    bool is_stepping;   /* it has one more suspect for its batch, and gets the next when it asks */
+    bool skips_steps;   /* it has not asked in time, so it gets whole pages */
+    bool had_others;    /* it has lost some of its messages: the last one was not held alone */
+    bool has_returned;  /* its program lives, and is another member by now */
     bool is_among_others; /* Extend.among_others; the caller sets this */
     bool is_reported;     /* its program has said that it fails; the caller sets this */
 };
@@ -60,6 +64,7 @@ struct group_suspects {
     uint64_t single_until_ms; /* pages do not grow before this; 0: none came since the last loss */
     uint64_t waits_until_ms;  /* no member could take the next suspect; 0: it does not wait */
     uint64_t wake_ms;         /* no member's alone_until_ms is earlier; 0: there is none */
+    uint64_t last_tries_ms;   /* until then, such last attempts are planned */
 };
 
 /* --- for the daemon --- */

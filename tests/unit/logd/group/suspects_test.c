@@ -363,7 +363,9 @@ TEST(a_program_that_collects_a_batch_gets_the_other_suspects_after_a_fixed_time)
     ck_assert(!group_is_standing_still(group, 21));
     ck_assert_uint_eq(group_next_ms(group), 1000 + ISOLATE_MS);
     group_tick(group, 1000 + ISOLATE_MS, 1000 + ISOLATE_MS);
-    ck_assert_uint_eq(deliver(group, 21), 19);
+    ck_assert_uint_eq(deliver(group, 21), 1); /* it does not announce this step */
+    group_tick(group, 1000 + 2 * ISOLATE_MS, 1000 + 2 * ISOLATE_MS);
+    ck_assert_uint_eq(deliver(group, 21), 18);
 }
 
 TEST(members_with_an_older_library_get_suspects_in_turn)
@@ -433,6 +435,27 @@ TEST(a_batch_that_always_crashes_waits_once_and_fails_as_a_whole)
     }
     for (uint64_t offset = 1; offset <= 100; offset++) {
         ck_assert_uint_eq(failures_of(group, offset), offset <= 20 ? 5 : 0);
+    }
+}
+
+TEST(the_batch_of_an_older_library_is_filled_step_by_step_and_fails_as_a_whole)
+{
+    struct group *group CLOSED_BY(group_end) = group_make((struct spec){.max_failed = 9});
+    static struct group_member member;
+    crash_with(group, 101, 100);
+    crash_with(group, 101, 100);
+    join(group, &member, true);
+    for (uint64_t offset = 1; offset <= 20; offset++) {
+        uint64_t now_ms = offset == 1 ? 1000 : 1000 + ISOLATE_MS;
+        group_set_busy(group, &member, false, 0);
+        group_tick(group, now_ms, now_ms);
+        ck_assert_uint_eq(deliver(group, 101), 1);
+        group_set_busy(group, &member, true, offset);
+    }
+    group_leave(group, &member, true);
+    commit(group);
+    for (uint64_t offset = 1; offset <= 100; offset++) {
+        ck_assert_uint_eq(failures_of(group, offset), offset <= 20);
     }
 }
 
@@ -537,7 +560,7 @@ TEST(deadlines_that_pass_one_after_the_other_do_not_blame_the_last_message)
 }
 
 /* Workers that fail by saying nothing, as with leases. */
-TEST(many_bad_messages_whose_deadlines_pass_together_do_not_wait_for_each_other)
+TEST(many_bad_messages_whose_deadlines_pass_together_wait_for_each_other_only_once)
 {
     enum { BAD = 30, FAILURES = 20, WAIT_MS = 30000 };
     struct group *group CLOSED_BY(group_end) =
@@ -559,7 +582,26 @@ TEST(many_bad_messages_whose_deadlines_pass_together_do_not_wait_for_each_other)
         }
         commit(group);
     }
-    ck_assert_uint_le(now_ms, 1000 + (uint64_t) FAILURES * WAIT_MS);
+    ck_assert_uint_le(now_ms, 1000 + (uint64_t) FAILURES * WAIT_MS + (uint64_t) BAD * ISOLATE_MS);
+}
+
+TEST(leases_that_end_together_get_their_last_attempts_one_after_another)
+{
+    struct group *group CLOSED_BY(group_end) =
+        group_make((struct spec){.max_failed = 2, .ack_wait_ms = 5000});
+    static struct group_member members[3];
+    for (size_t i = 0; i < 3; i++) {
+        join(group, &members[i], false);
+    }
+    ck_assert_uint_eq(deliver(group, 4), 3);
+    group_tick(group, 6000, 6000);
+    for (size_t i = 0; i < 3; i++) {
+        report(group, &members[i], GROUP_EXPIRE, 1, 3);
+    }
+    for (uint64_t now_ms = 6000; now_ms <= 16000; now_ms += 5000) {
+        group_tick(group, now_ms, now_ms);
+        ck_assert_uint_eq(deliver(group, 4), 1);
+    }
 }
 
 TEST(a_busy_member_gets_nothing_and_what_it_has_not_seen_keeps_its_attempt)
