@@ -36,17 +36,18 @@ static void info_append_members(struct groups *self, const struct group *group)
          share != NULL && count < INFO_MEMBERS_MAX; share = group_member_next(group, share)) {
         const struct member *member = member_of(share);
         struct buf *meta = &self->meta;
-        VIEW_WRITE(
-            meta, group_info,
-            WITH_MESSAGE(
-                members, member_info, WITH(member, share->number),
-                WITH(consumer, span_of(member->name)), WITH(in_flight, ranges_total(share->held)),
-                WITH(credit_messages, share->credit_messages),
-                WITH(credit_bytes, share->credit_bytes > 0 ? (uint64_t) share->credit_bytes : 0),
-                WITH(delivered, share->delivered), WITH(acked, share->acked),
-                WITH(address, span_of(member->address)),
-                .active = group_member_is_active(group, share),
-                .priority = share->standing.priority, .draining = share->is_draining));
+        VIEW_WRITE(meta, group_info,
+                   WITH_MESSAGE(members, member_info, WITH(member, share->number),
+                                WITH(consumer, span_of(member->name)),
+                                WITH(in_flight, group_member_in_flight(share)),
+                                WITH(credit_messages, share->credit_messages),
+                                WITH(credit_bytes,
+                                     share->credit_bytes > 0 ? (uint64_t) share->credit_bytes : 0),
+                                WITH(delivered, share->delivered), WITH(acked, share->acked),
+                                WITH(address, span_of(member->address)),
+                                .active = group_member_is_active(group, share),
+                                .priority = share->standing.priority,
+                                .draining = share->is_draining));
         count++;
     }
 }
@@ -103,7 +104,8 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, struct b
                          lag != 0 ? stream_age_us(self->stream, ts_us) / 1000 : 0);
     }
     VIEW_WRITE(item, list_item, WITH(done, done > gaps ? done - gaps : 0),
-               WITH(redelivered_total, numbers.redelivered_total), WITH(in_flight, numbers.held),
+               WITH(redelivered_total, numbers.redelivered_total),
+               WITH(in_flight, numbers.in_flight),
                WITH(members, hosted != NULL ? group_member_count(hosted->group) : 0));
     if (hosted != NULL) {
         push_report_append_item(hosted->group, item);
@@ -118,7 +120,7 @@ void groups_list(const struct groups *self, groups_list_fn *visit, void *ud)
             struct group_numbers numbers = group_numbers(hosted->group);
             visit(ud, state->name,
                   &(struct groups_item){.lag = group_lag(self, hosted, &numbers),
-                                        .in_flight = numbers.held,
+                                        .in_flight = numbers.in_flight,
                                         .dead = state->dead.dead.total});
         }
     }
@@ -142,7 +144,7 @@ static void info_append(struct groups *self, struct hosted *hosted)
     VIEW_WRITE(meta, group_info, WITH(name, span_of(state->name)),
                WITH(spec, buf_span(&state->spec)), WITH(floor, numbers.floor),
                WITH(acked_above, numbers.acked_above), WITH(holes, numbers.holes),
-               WITH(in_flight, numbers.held), WITH(redelivery, numbers.ready),
+               WITH(in_flight, numbers.in_flight), WITH(redelivery, numbers.ready),
                WITH(next_offset, numbers.cursor), WITH(lag, group_lag(self, hosted, &numbers)),
                WITH(redelivered_total, numbers.redelivered_total));
     info_append_members(self, hosted->group);

@@ -67,6 +67,7 @@ void group_let_go(struct group *self, struct group_member *member, uint64_t firs
                          : ranges_clear_range(member->held, first, last);
     INVARIANT(count == range_length(first, last));
     self->held -= count;
+    removed_let_go(self, member, first, last);
     suspects_let_go(self, member, first, last);
 }
 

@@ -30,6 +30,7 @@ void group_take_all(struct group *self, uint64_t last)
         if (ranges_count(member->held) > 0) {
             member->is_stale = self->keys != NULL;
             self->held -= group_dues_clear_range(&member->deadlines, member->held, 0, last);
+            removed_let_go(self, member, 0, last);
         }
     }
 }

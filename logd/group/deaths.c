@@ -153,6 +153,7 @@ void group_take_out(struct group *self, uint64_t first, uint64_t last)
         struct range held;
         if (ranges_find_from(member->held, first, &held) && held.first <= last) {
             self->held -= group_dues_clear_range(&member->deadlines, member->held, first, last);
+            removed_let_go(self, member, first, last);
             group_member_changed(self, member);
         }
     }

@@ -167,7 +167,7 @@ static bool member_is_able(const struct group *self, const struct group_member *
     if (member->is_blocked || member->is_draining || member->is_stale || member->is_busy ||
         member->suspicion.alone_until_ms != 0 || !exclusive_is_able(self, member) ||
         member->credit_messages == 0 || member->credit_bytes <= 0 ||
-        held >= self->state.limits.member_in_flight_max) {
+        group_member_in_flight(member) >= self->state.limits.member_in_flight_max) {
         return false;
     }
     return held == 0 || member->need_bytes <= (uint64_t) member->credit_bytes;
@@ -214,6 +214,7 @@ void group_leave(struct group *self, struct group_member *member, bool is_lost)
     self->counts_delayed &= self->member_count != 0;
     exclusive_leave(self, member);
     ranges_destroy(&member->held);
+    ranges_destroy(&member->removed);
     group_dues_release(&member->deadlines);
     INVARIANT_SLOW(group_invariant(self));
 }
@@ -318,7 +319,7 @@ static bool group_next_ready(struct group *self, struct range *ret_again, bool *
 
 bool group_may_deliver(const struct group *self)
 {
-    return self->ready_count > 0 && self->held < self->state.limits.in_flight_max &&
+    return self->ready_count > 0 && group_in_flight(self) < self->state.limits.in_flight_max &&
            self->paused == 0 && !deaths_hold_up(self) &&
            (self->keys == NULL || !keys_are_backed_up(self));
 }
@@ -355,8 +356,9 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
     /* Split a short backlog among all members that can take something. With a long one, give each
      * member full pages in turn. */
     count = min_u64(count, (backlog + self->ready_count - 1) / self->ready_count);
-    count = min_u64(count, self->state.limits.in_flight_max - self->held);
-    count = min_u64(count, self->state.limits.member_in_flight_max - ranges_total(member->held));
+    count = min_u64(count, self->state.limits.in_flight_max - group_in_flight(self));
+    count =
+        min_u64(count, self->state.limits.member_in_flight_max - group_member_in_flight(member));
     count = min_u64(count, member->credit_messages);
     count = exclusive_cut(self, member, count);
     page.records_max = (uint32_t) min_u64(count, UINT32_MAX);

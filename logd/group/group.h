@@ -59,6 +59,7 @@ struct group_member {
     struct list ready; /* member of the group's turn order, while it can take messages */
     /* held ranges; value: since when, in monotonic ms (rounded to 1,000 if there is no deadline) */
     struct ranges *held;
+    struct ranges *removed;      /* those of them whose records are removed; NULL: none */
     struct group_dues deadlines; /* deadlines of the ranges in `held` */
     uint64_t credit_messages;
     int64_t credit_bytes; /* below 0 after a record larger than the credit: see above */
@@ -80,6 +81,12 @@ struct group_member {
     uint64_t delivered;
     uint64_t acked;
 };
+
+static inline uint64_t group_member_in_flight(const struct group_member *member)
+{
+    return ranges_total(member->held) -
+           (member->removed != NULL ? ranges_total(member->removed) : 0);
+}
 
 /* Moves the content of `state` into the group. */
 struct group *group_new(struct group_state *state);
@@ -308,6 +315,7 @@ struct group_numbers {
     uint64_t acked_above; /* only those below the offsets that keys are behind */
     uint64_t holes;
     uint64_t held;
+    uint64_t in_flight; /* held, and not removed */
     uint64_t ready;
     uint64_t delayed;
     uint64_t skipped;

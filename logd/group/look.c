@@ -64,6 +64,7 @@ struct group_numbers group_numbers(struct group *self)
         .acked_above = ranges_total(self->acked),
         .holes = ranges_count(self->acked),
         .held = self->held,
+        .in_flight = group_in_flight(self),
         .ready = ranges_total(self->ready),
         .delayed = ranges_total(self->delayed),
         .next_due_ms = has_due ? due.value : 0,
@@ -181,7 +182,7 @@ bool group_is_standing_still(const struct group *self, uint64_t end)
                                         : self->cursor < end && !self->is_full &&
                                               !group_holds_up_new(self) && group_room(self) != 0);
     if (!has_some || exclusive_waits(self) || self->paused != 0 || deaths_hold_up(self) ||
-        self->held >= self->state.limits.in_flight_max ||
+        group_in_flight(self) >= self->state.limits.in_flight_max ||
         self->suspects.waits_until_ms > self->now_ms ||
         (self->keys != NULL && keys_are_backed_up(self))) {
         return false;
@@ -189,7 +190,7 @@ bool group_is_standing_still(const struct group *self, uint64_t end)
     MEMBER_EACH (self, member) {
         if (member->credit_messages > 0 && member->credit_bytes > 0 && !member->is_draining &&
             !member->is_busy && member->suspicion.alone_until_ms == 0 &&
-            ranges_total(member->held) < self->state.limits.member_in_flight_max &&
+            group_member_in_flight(member) < self->state.limits.member_in_flight_max &&
             (ranges_total(member->held) == 0 ||
              member->need_bytes <= (uint64_t) member->credit_bytes) &&
             exclusive_is_able(self, member)) {
@@ -247,10 +248,12 @@ bool group_invariant(const struct group *self)
         add_disjoint(self, whole, self->acked) && add_disjoint(self, whole, self->ready) &&
         add_disjoint(self, whole, self->delayed) && add_disjoint(self, whole, self->skipped);
     uint64_t held = 0;
+    uint64_t in_flight = 0;
     size_t members = 0;
     MEMBER_EACH (self, member) {
         is_sound = is_sound && add_disjoint(self, whole, member->held);
         held += ranges_total(member->held);
+        in_flight += group_member_in_flight(member);
         members++;
     }
     struct range range;
@@ -261,7 +264,8 @@ bool group_invariant(const struct group *self)
         is_sound = is_sound && range.first > self->floor && range.last < self->cursor;
     }
     ranges_destroy(&whole);
-    return is_sound && held == self->held && members == self->member_count &&
+    return is_sound && held == self->held && in_flight == group_in_flight(self) &&
+           in_flight <= held && members == self->member_count &&
            (self->floor >= self->state.floor || self->seek_new != 0 || self->proposed > 0 ||
             self->keys != NULL || ranges_count(self->resumed_new) != 0);
 }

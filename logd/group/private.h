@@ -38,6 +38,7 @@ struct group {
     struct group_keys *keys;  /* NULL: it is not a keyed group */
     uint64_t entry_bytes_max; /* see group_limit_entries */
     uint64_t held;            /* messages held by all members */
+    uint64_t held_removed;    /* those of them whose records are removed */
     /* counters of messages below this offset are proposed or applied */
     uint64_t delivered_proposed;
     uint64_t seek_new; /* position of a seek that was not proposed yet, plus 1; 0: none */
@@ -98,6 +99,8 @@ bool group_may_deliver(const struct group *self);
 void group_take_out(struct group *self, uint64_t first, uint64_t last);
 /* The member no longer holds [first, last]. */
 void group_let_go(struct group *self, struct group_member *member, uint64_t first, uint64_t last);
+/* In removed.c: call it when [first, last] is cleared in the member's `held`. */
+void removed_let_go(struct group *self, struct group_member *member, uint64_t first, uint64_t last);
 /* Make [first, last] ready, with the due time `due_ms`. It must not be in any state yet. */
 void group_make_ready(struct group *self, uint64_t first, uint64_t last, uint64_t due_ms,
                       uint64_t avoid);
@@ -126,10 +129,16 @@ void group_delay(struct group *self, struct group_member *member, bool count_fai
 void group_hold(struct group *self, struct group_member *member, uint64_t first, uint64_t last);
 void group_deadlines_changed(struct group *self, uint64_t wait_ms_before);
 
+static inline uint64_t group_in_flight(const struct group *self)
+{
+    return self->held - self->held_removed;
+}
+
 /* How many new messages max_in_flight allows. */
 static inline uint64_t group_room(const struct group *self)
 {
-    uint64_t open = self->held + (self->counts_delayed ? ranges_total(self->delayed) : 0);
+    uint64_t open =
+        group_in_flight(self) + (self->counts_delayed ? ranges_total(self->delayed) : 0);
     return self->state.limits.in_flight_max - min_u64(open, self->state.limits.in_flight_max);
 }
 

@@ -22,8 +22,29 @@ void group_heed_removed(struct group *self, const struct offset_set *removed, bo
     }
 }
 
-/* Settle the removed offsets in `map`. */
-static void drop_in(struct group *self, const struct offset_set *removed, const struct ranges *map)
+void removed_let_go(struct group *self, struct group_member *member, uint64_t first, uint64_t last)
+{
+    if (member->removed != NULL) {
+        self->held_removed -= ranges_clear_range(member->removed, first, last);
+    }
+}
+
+static void drop(struct group *self, struct group_member *keeper, uint64_t first, uint64_t last)
+{
+    if (keeper == NULL) {
+        group_filter_out(self, first, last);
+        return;
+    }
+    keeper->removed = keeper->removed != NULL ? keeper->removed : ranges_new();
+    uint64_t before = ranges_total(keeper->removed);
+    ranges_set(keeper->removed, first, last, 0);
+    self->held_removed += ranges_total(keeper->removed) - before;
+    group_member_changed(self, keeper);
+}
+
+/* Settle the removed offsets in `map`. With a `keeper`, they only stop counting as in flight. */
+static void drop_in(struct group *self, const struct offset_set *removed, const struct ranges *map,
+                    struct group_member *keeper)
 {
     struct range pending;
     struct range run;
@@ -31,7 +52,7 @@ static void drop_in(struct group *self, const struct offset_set *removed, const 
                           offset_set_find_from(removed, max_u64(at, pending.first), &run);) {
         uint64_t until = min_u64(run.last, pending.last);
         if (run.first <= until && !group_is_reopened(self, run.first, until, &until)) {
-            group_filter_out(self, run.first, until);
+            drop(self, keeper, run.first, until);
         }
         at = max_u64(until + 1, run.first);
     }
@@ -49,15 +70,15 @@ uint64_t group_drop_removed(struct group *self, const struct offset_set *removed
     }
     group_start(self);
     size_t work = ranges_count(self->delayed) + ranges_count(self->ready);
-    drop_in(self, removed, self->delayed);
+    drop_in(self, removed, self->delayed, NULL);
     if (self->keys == NULL) { /* there, the next delivery does it in smaller steps */
-        drop_in(self, removed, self->ready);
+        drop_in(self, removed, self->ready, NULL);
     }
     MEMBER_EACH (self, member) {
+        bool keeps = self->keys != NULL || member->is_transactional || exclusive_is_strict(self);
         work += 1 + ranges_count(member->held);
-        if (self->keys == NULL && !member->is_transactional && !exclusive_is_strict(self)) {
-            drop_in(self, removed, member->held);
-        }
+        drop_in(self, removed, member->held, keeps ? member : NULL);
+        work += member->removed != NULL ? ranges_count(member->removed) : 0;
     }
     self->sweep_at_ms = self->now_ms + work / SWEPT_RANGES_PER_MS;
     return UINT64_MAX;
@@ -106,7 +127,7 @@ uint64_t group_count_removed(const struct group *self, const struct offset_set *
          (member = group_member_next(self, member)) != NULL;) {
         others += count_in(removed, member->held, UINT64_MAX);
     }
-    return all - min_u64(all, others);
+    return all - min_u64(all, others - min_u64(others, self->held_removed));
 }
 
 uint64_t group_trim_kept(struct group *self, uint64_t first_offset,

@@ -12,10 +12,11 @@
 void group_heed_removed(struct group *self, const struct offset_set *removed, bool is_queue,
                         struct offset_set *handled);
 /* Settle the removed messages that are in flight, except replayed ones. A member keeps its own
- * if the group has an order, or if it may need them for a transaction. A large group does that
- * only now and then: returns when to call again, or UINT64_MAX. */
+ * if the group has an order, or if it may need them for a transaction; but they no longer count as
+ * in flight. A large group does that only now and then.
+ * Returns when to call again, or UINT64_MAX. */
 uint64_t group_drop_removed(struct group *self, const struct offset_set *removed);
-/* How many of the unsettled offsets are removed, and are neither held, delayed nor replayed? */
+/* How many of the unsettled offsets are removed, and are not in flight, delayed or replayed? */
 uint64_t group_count_removed(const struct group *self, const struct offset_set *removed);
 /* As group_trim, but removed records are no gap. `removed` must be the same on all replicas. */
 uint64_t group_trim_kept(struct group *self, uint64_t first_offset,

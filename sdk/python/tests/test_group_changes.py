@@ -80,8 +80,8 @@ def test_a_replayed_job_outlasts_another_filter(node: Node, client: Client, kind
     assert sorted(texts) == ["abroad"] * 20 + ["refund"]
 
 
-@pytest.mark.parametrize(("mode", "is_delayed"), [("shared", False), ("exclusive", True),
-                                                  ("keyed", True)])
+@pytest.mark.parametrize(("mode", "is_delayed"), [("shared", False), ("exclusive", False),
+                                                  ("exclusive", True), ("keyed", True)])
 def test_a_removed_job_is_not_in_flight(node: Node, stream: Stream, mode: str,
                                         is_delayed: bool) -> None:
     node.adminctl("group", "ensure", stream.name, "g", "--group-mode", mode, "--max-in-flight", "1")
@@ -96,3 +96,24 @@ def test_a_removed_job_is_not_in_flight(node: Node, stream: Stream, mode: str,
         node.adminctl("stream", "remove", stream.name, "--offsets", "2", "--yes", stream.name)
         assert take(consumer).text == "good"
         assert stream.group_info("g").delayed == 0
+
+
+def test_a_removed_job_at_work_holds_up_only_its_own_key(node: Node, stream: Stream) -> None:
+    stream.ensure_group("g", mode="keyed", max_in_flight=1)
+    for key in "cy", "ann", "ann", "bob":
+        stream.publish("job", key=key)
+    with stream.consume("g", transactional=True) as consumer:
+        take(consumer).ack()
+        removed = take(consumer)
+        node.adminctl("stream", "remove", stream.name, "--offsets", "2", "--yes", stream.name)
+        consumer.ack_sync(other := take(consumer))
+        info = stream.group_info("g")
+        assert (other.offset, info.in_flight, info.lag) == (4, 0, 1)
+        consumer.commit([removed], [])
+        assert take(consumer).offset == 3
+
+
+def test_a_program_chooses_what_a_crash_counts_for(node: Node, stream: Stream) -> None:
+    stream.ensure_group("g", on_crash="ignore", isolate=90)
+    spec = json.loads(node.adminctl("group", "info", stream.name, "g", "-o", "json"))["spec"]
+    assert (spec["on_crash"], spec["isolate_ms"]) == ("ignore", 90000)
