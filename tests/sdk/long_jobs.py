@@ -40,6 +40,8 @@ class Team:
 
     def finish(self, job: int) -> None:
         """Reports succeed only for a message that the worker still holds."""
+        # A report on a connection whose loss is not noticed yet would have an unknown outcome.
+        self.worker("describe", stream=STREAM)
         for mode in MODES:
             if mode == "keyed":
                 commits = [{"offsets": [job], "outputs": []}]
