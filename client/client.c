@@ -16,6 +16,7 @@
 #include "client/conn/conn.h"
 #include "client/conn/deadlines.h"
 #include "client/conn/outbox.h"
+#include "client/consume/consume.h"
 #include "client/io/io.h"
 #include "client/publish/publish.h"
 #include "client/topics/arrival.h"
@@ -290,6 +291,9 @@ void rg_close(struct rg_client **client)
     *client = NULL;
     client_lock(self);
     subscriptions_leave_groups(self, deadline_us);
+    if (!subscriptions_are_full(self)) {
+        consumers_flush(self, deadline_us);
+    }
     client_settle(self, deadline_us);
     client_unlock(self);
     client_end(self, deadline_us);

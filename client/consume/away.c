@@ -85,7 +85,9 @@ void away_give_up(struct rg_consumer *self)
     away_lose_all(self);
     consumer_tell(self, (struct rg_event){.type = RG_EVENT_DOWN, .code = self->away.code},
                   buf_span(&self->away.detail));
-    if (self->channel.state == CHANNEL_ATTACHING) { /* that attempt still names the messages */
+    if (self->leaves_by_us != 0 && self->channel.state != CHANNEL_UP) {
+        channel_close(&self->channel, ERR_TIMEOUT, "the server was lost during the drain");
+    } else if (self->channel.state == CHANNEL_ATTACHING) { /* it still names the messages */
         channel_cancel(&self->channel);
         channel_cancelled(self->client, self->channel.number, ERR_TIMEOUT, (struct span){0});
     }
@@ -114,7 +116,8 @@ void consumers_check_away(struct rg_client *client, uint64_t now_us)
     client->has_away = false;
     LIST_EACH (struct channel, channel, &client->channels.all, of_client) {
         struct rg_consumer *self = consumer_of(channel);
-        if (self != NULL && now_us >= self->away.until_us) {
+        if (self != NULL && (now_us >= self->away.until_us ||
+                             (self->leaves_by_us != 0 && now_us >= self->leaves_by_us))) {
             away_give_up(self);
         } else if (self != NULL) {
             client->has_away = true;

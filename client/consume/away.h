@@ -16,6 +16,7 @@ struct away {
     uint64_t token;    /* of its member; 0: it cannot return */
     uint64_t until_us; /* when it gives up; 0: it is not away */
     int code;          /* why the attachment has ended */
+    bool is_flushed;   /* consumers_flush has dealt with it */
     struct buf detail;
     struct buf held; /* these two are fields of the next Comeback */
     struct buf done;

@@ -17,7 +17,8 @@ enum {
     CHECKS_IN_WAIT = 4,
     CHECK_US_MIN = 2000,
     TURN_CHECK_US = 10000,
-    WRITE_US = 100, /* an announcement waits so long for the I/O thread, and so often: */
+    ALONE_WAITS = 15, /* other threads wait so many times isolate_ms for a suspect */
+    WRITE_US = 100,   /* an announcement waits so long for the I/O thread, and so often: */
     WRITE_TRIES = 200,
 };
 
@@ -38,10 +39,20 @@ void busy_open(struct rg_consumer *self, const struct hot_delivery *delivery)
 static void busy_tell(struct rg_consumer *self, bool is_busy, struct buf *body)
 {
     self->busy.is_told = is_busy;
+    self->busy.alone_us = 0;
     pb_append_varint(body, EXTEND__BUSY, is_busy);
     pb_append_varint(body, EXTEND__AMONG_OTHERS, turn_is_among_others(self));
     channel_send(&self->channel, RAILGUN__FRAME__BODY_EXTEND, buf_span(body));
     buf_release(body);
+}
+
+/* A thread that collects a batch asks for more itself. If only others ask, the suspect is at work,
+ * and the server must not take the program for a batch worker. */
+static bool waits_for_suspect(struct rg_consumer *self)
+{
+    const struct busy *busy = &self->busy;
+    return !pthread_equal(busy->taker, pthread_self()) && client_now_us() < busy->alone_us &&
+           turn_check(self) == TURN_OWN;
 }
 
 void busy_end(struct rg_consumer *self)
@@ -50,7 +61,10 @@ void busy_end(struct rg_consumer *self)
     self->busy.is_overdue = false;
     if (self->busy.is_told) {
         acks_send(self); /* the next message may wait for them */
-        busy_tell(self, false, &(struct buf){0});
+        self->busy.has_waiters = waits_for_suspect(self);
+        if (!self->busy.has_waiters) {
+            busy_tell(self, false, &(struct buf){0});
+        }
         conn_write_soon(self->client);
     }
 }
@@ -66,6 +80,11 @@ void busy_announce(struct rg_consumer *self, uint64_t offset)
     acks_send(self);
     acks_append_range(&body, EXTEND__RANGES, offset, offset);
     busy_tell(self, true, &body);
+    if ((self->flags & RG_CONSUME_ON_DEMAND) == 0) { /* any thread may pull for the taker */
+        self->busy.taker = pthread_self();
+        self->busy.alone_us =
+            client_now_us() + (uint64_t) self->busy.current.isolate_ms * 1000 * ALONE_WAITS;
+    }
     conn_write_soon(client);
     for (unsigned i = 0; i < WRITE_TRIES && client->state == CLIENT_UP && conn_has_output(client) &&
                          !client->conn.is_blocked;
@@ -80,6 +99,7 @@ void busy_announce(struct rg_consumer *self, uint64_t offset)
 static void try_again(struct rg_consumer *self)
 {
     self->busy.awaits_turn = false;
+    self->busy.has_waiters = false;
     consumer_wake(self);
     consumer_schedule(self);
     client_wake(self->client);
@@ -120,7 +140,7 @@ static uint64_t turn_watch(struct rg_consumer *self, uint64_t now_us)
             conn_write_soon(self->client);
             turn_end(self);
         }
-        if (busy->awaits_turn) {
+        if (busy->awaits_turn || (busy->has_waiters && !waits_for_suspect(self))) {
             try_again(self);
         }
         busy->turn_us = state != TURN_NONE ? now_us + TURN_CHECK_US : 0;

@@ -2,6 +2,7 @@
 #ifndef CLIENT_CONSUME_BUSY_H
 #define CLIENT_CONSUME_BUSY_H
 
+#include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -29,6 +30,9 @@ struct busy {
     uint64_t batch_us;   /* messages taken until then were in a batch that passed work_ms */
     uint64_t check_us;   /* when to check again */
     uint64_t turn_us;    /* the same, while it has or awaits the turn; otherwise 0 */
+    pthread_t taker;     /* of the message that was announced last */
+    uint64_t alone_us; /* that is a suspect, and other threads wait for it until then; 0: not so */
+    bool has_waiters;  /* such a thread has asked for a message */
 };
 
 /* All functions need the client's lock. */

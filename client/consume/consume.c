@@ -189,10 +189,10 @@ static void consumer_ended(struct channel *channel, bool was_attached)
         };
         consumer_tell(self, event, span_of(channel->detail));
     }
-    if (!is_closed && self->is_moving) {
-        self->is_moving = false;
+    self->is_moving = false;
+    if (!is_closed && self->leaves_by_us == 0) {
         atomic_store(&self->is_draining, false);
-    } else if (!is_closed && atomic_load(&self->is_draining)) {
+    } else if (!is_closed && !consumer_is_away(self)) {
         channel_close(channel, 0, "drained");
     }
 }
@@ -227,7 +227,9 @@ static void consumer_attached(struct channel *channel, struct span answer)
         channel_close(channel, ERR_UNSUPPORTED, "the server is too old for transactions");
         return;
     }
-    if (!is_unnoticed) {
+    if (self->leaves_by_us != 0) {
+        consumer_drain_rest(self);
+    } else if (!is_unnoticed) {
         consumer_tell(self, (struct rg_event){.type = RG_EVENT_UP}, (struct span){0});
         consumer_tell_differences(self, ok.differs);
     }
@@ -236,8 +238,8 @@ static void consumer_attached(struct channel *channel, struct span answer)
 static void consumer_encode(struct channel *channel, struct buf *out)
 {
     struct rg_consumer *self = consumer_of(channel);
-    self->granted_messages =
-        (self->flags & RG_CONSUME_ON_DEMAND) != 0 ? 0 : self->options.prefetch_messages;
+    bool prefetches = (self->flags & RG_CONSUME_ON_DEMAND) == 0 && self->leaves_by_us == 0;
+    self->granted_messages = prefetches ? self->options.prefetch_messages : 0;
     Railgun__Start start = start_of(self->options.start);
     Railgun__GroupSpec spec = {MESSAGE(group_spec), .filter = self->filter};
     Railgun__Credit credit = {MESSAGE(credit), WITH(messages, self->granted_messages),

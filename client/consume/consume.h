@@ -140,7 +140,8 @@ struct rg_consumer {
 
     struct call drain;
     atomic_bool is_draining;
-    bool is_moving; /* drains because its server ends, then attaches to another server */
+    bool is_moving;        /* drains because its server ends, then attaches to another server */
+    uint64_t leaves_by_us; /* the end of the program's own drain; 0: it has asked for none */
     uint64_t group_drain_ms;
 };
 
@@ -221,6 +222,10 @@ void consumer_skip_settled(struct rg_consumer *self, struct span ack, struct spa
 /* The server ends: let all consumers finish what the program has taken, within `drain_ms`. They
  * attach again on the next connection. On the I/O thread, lock held. */
 void consumers_move(struct rg_client *client, uint64_t drain_ms);
+/* Go on with the program's drain. Lock held; the consumer is attached again. */
+void consumer_drain_rest(struct rg_consumer *self);
+/* The client closes: wait until the groups have what the consumers have reported. Lock held. */
+void consumers_flush(struct rg_client *client, uint64_t deadline_us);
 
 /* Give back all queued deliveries. Lock held. */
 void consumer_give_back_queue(struct rg_consumer *self);

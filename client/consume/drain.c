@@ -1,7 +1,8 @@
 /* drain: leaves a group in an orderly way, because the program wants it, or because the
  * server ends and the consumer moves to another one. The server delivers nothing more. Records that
  * the caller has not taken go back to the server at once. The caller can acknowledge the others
- * until the server reports that none are left. */
+ * until the server reports that none are left. A consumer that loses its server meanwhile returns
+ * to its messages (away.h), and drains on. */
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
@@ -10,6 +11,8 @@
 #include "client/base/to_wire.h"
 #include "client/conn/call.h"
 #include "client/consume/consume.h"
+
+enum { LOOK_US = 10000 };
 
 void consumer_give_back_queue(struct rg_consumer *self)
 {
@@ -49,8 +52,11 @@ static void drain_done(struct call *call)
     struct rg_consumer *self = call->ud;
     /* any other result means that the consumer has left the group */
     int result = call->result == ERR_TIMEOUT ? ERR_TIMEOUT : 0;
+    struct range held;
+    bool returns = self->client->state != CLIENT_UP && self->away.token != 0 &&
+                   acks_find_held(&self->acks, 0, &held);
     slice_release(&call->ret_body);
-    if (!self->is_moving) {
+    if (self->leaves_by_us != 0 && !returns) {
         channel_close(&self->channel, result, result == 0 ? "drained" : "no answer in time");
     }
 }
@@ -85,6 +91,29 @@ void consumers_move(struct rg_client *client, uint64_t drain_ms)
     }
 }
 
+void consumer_drain_rest(struct rg_consumer *self)
+{
+    uint64_t now_us = client_now_us();
+    uint64_t until_us = max_u64(self->leaves_by_us, now_us + 1); /* 0 ms would mean the default */
+    drain_begin(self, (until_us - now_us + 999) / 1000,
+                client_request_deadline(self->client, until_us));
+}
+
+/* Lock held. */
+static void drain_ask(struct rg_consumer *self, uint64_t drain_ms)
+{
+    self->leaves_by_us = client_now_us() + drain_ms * 1000;
+    atomic_store(&self->is_draining, true);
+    if (self->is_moving || consumer_is_away(self)) {
+        return;
+    }
+    if (self->channel.state == CHANNEL_UP) {
+        drain_begin(self, drain_ms, client_request_deadline(self->client, self->leaves_by_us));
+    } else {
+        channel_close(&self->channel, 0, "drained");
+    }
+}
+
 int rg_consumer_drain(struct rg_consumer *consumer, uint32_t timeout_ms)
 {
     if (consumer == NULL) {
@@ -96,17 +125,52 @@ int rg_consumer_drain(struct rg_consumer *consumer, uint32_t timeout_ms)
         return result;
     }
     client_lock(client);
-    if (atomic_load(&consumer->is_draining) || consumer->channel.state == CHANNEL_CLOSED) {
-        /* if the consumer drains because it will move to another server, cancel the move */
-        consumer->is_moving = false;
-    } else if (consumer->channel.state != CHANNEL_UP || client->state != CLIENT_UP) {
-        atomic_store(&consumer->is_draining, true);
-        channel_close(&consumer->channel, 0, "drained");
-    } else {
-        uint64_t drain_ms = timeout_ms != 0 ? timeout_ms : consumer->group_drain_ms;
-        drain_begin(consumer, drain_ms,
-                    client_request_deadline(client, client_now_us() + drain_ms * 1000));
+    if (consumer->leaves_by_us == 0 && consumer->channel.state != CHANNEL_CLOSED) {
+        drain_ask(consumer, timeout_ms != 0 ? timeout_ms : consumer->group_drain_ms);
     }
     client_unlock(client);
     return 0;
+}
+
+/* --- closing the client. Other threads may close consumers while these functions wait --- */
+
+static bool reports_await_return(struct rg_client *client)
+{
+    LIST_EACH (struct channel, channel, &client->channels.all, of_client) {
+        struct rg_consumer *self = consumer_of(channel);
+        if (self != NULL && consumer_is_away(self) &&
+            (acks_are_waiting(&self->acks) || self->commits.live != 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the channel of a consumer whose reports may wait in frontd for a new leader, or 0. */
+static uint32_t take_unconfirmed(struct rg_client *client)
+{
+    LIST_EACH (struct channel, channel, &client->channels.all, of_client) {
+        struct rg_consumer *self = consumer_of(channel);
+        if (self != NULL && channel->state == CHANNEL_UP && self->away.token != 0 &&
+            self->walk_last != 0 && !self->away.is_flushed) {
+            self->away.is_flushed = true;
+            acks_send(self);
+            return channel->number;
+        }
+    }
+    return 0;
+}
+
+void consumers_flush(struct rg_client *client, uint64_t deadline_us)
+{
+    while (reports_await_return(client) && client_now_us() < deadline_us) {
+        /* the loop checks the condition */
+        (void) cond_wait_until(&client->first_over, &client->lock, client_now_us() + LOOK_US);
+    }
+    for (uint32_t number; client->state == CLIENT_UP && client_now_us() < deadline_us &&
+                          (number = take_unconfirmed(client)) != 0;) {
+        struct call call = {.field = RAILGUN__FRAME__BODY_EXTEND, .channel = number};
+        (void) call_wait(client, &call, deadline_us); /* any answer comes after the reports */
+        call_release(&call);
+    }
 }

@@ -15,6 +15,8 @@ export abstract class Channel<T> extends Source<T> {
   protected wasAttached = false;
   /** @internal It grants credit as messages leave its queue. */
   protected grantsCredit = true;
+  /** @internal It attaches again although its loops have ended. */
+  protected outlastsEnd = false;
   #attaching: Link | undefined;
   #failures = 0;
   #isPausing = false;
@@ -55,7 +57,7 @@ export abstract class Channel<T> extends Source<T> {
     super.finish(end);
     this.#opening?.reject(end.error ?? new RailgunError(Code.CLOSED, "the client is closed"));
     this.#opening = undefined;
-    if (this.#attaching) {
+    if (this.#attaching && !this.outlastsEnd) {
       this.#attaching.send({ channel: this.number, cancel: {} });
       this.#detach(new RailgunError(Code.CLOSED));
     }
@@ -68,7 +70,7 @@ export abstract class Channel<T> extends Source<T> {
       const late = link ? new RailgunError(Code.TIMEOUT) : this.session.notSent();
       this.finish({ error: this.#refusal ?? late });
     }
-    if (!link || this.number !== 0 || this.end || this.#isPausing) return;
+    if (!link || this.number !== 0 || (this.end && !this.outlastsEnd) || this.#isPausing) return;
     const channel = this.number = ++this.session.lastChannel;
     this.#attaching = link;
     this.#usedMessages = this.#usedBytes = 0;
@@ -119,6 +121,7 @@ export abstract class Channel<T> extends Source<T> {
         this.pump();
       });
     } else {
+      this.outlastsEnd = false;
       this.finish({ error });
     }
   }
@@ -147,7 +150,7 @@ export abstract class Channel<T> extends Source<T> {
     return new Promise((resolve) => {
       if (!link) return resolve();
       link.ask({ channel, cancel }, session.clock.deadline(session.timeoutMs + waitMs), () => {
-        if (this.number === channel) this.#detach(new RailgunError(Code.GOING_AWAY));
+        if (this.number === channel) this.#detach(new RailgunError(Code.GOING_AWAY), cancel);
         resolve();
       });
     });

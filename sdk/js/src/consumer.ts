@@ -84,6 +84,8 @@ const TURN_MS = 250;
 const STALL_MS = 30000;
 /** How long a consumer tries to return to its messages. */
 const AWAY_MS = 15000;
+/** Other handlers wait so many times `isolateMs` for a suspect. */
+const ALONE_WAITS = 15;
 const ALL = 1n << 64n;
 const byOffset = (a: Message, b: Message) => Number(a.offset - b.offset);
 
@@ -132,6 +134,8 @@ export class Consumer extends Channel<Message> {
   #hungAt = Infinity;
   /** The message that was announced last. */
   #announced: Message | undefined;
+  /** If that is a suspect, the other handlers wait for it until then. */
+  #aloneUntil = 0;
   /** The announced message, until the program reads it. */
   #unread: Message | undefined;
   /** Since then, the program has left messages waiting. */
@@ -148,6 +152,8 @@ export class Consumer extends Channel<Message> {
   /** Strict order: a nack is sent, and its "rewound" has not come yet. */
   #isRewinding = false;
   #draining: Promise<void> | undefined;
+  /** The program has asked for a drain. */
+  #isLeaving = false;
   #isMoving = false;
   #extendedAt = -Infinity;
   #seeks = 0;
@@ -296,26 +302,38 @@ export class Consumer extends Channel<Message> {
    */
   async drain(timeoutMs?: number): Promise<void> {
     const drainMs = positive("timeoutMs", timeoutMs, this.#spec.drainTimeoutMs || 30000);
-    if (this.#away) await this.#awaitReturn();
-    this.finish({});
+    const until = performance.now() + drainMs;
+    const leftMs = () => Math.max(Math.ceil(until - performance.now()), 1);
+    this.#endLoops({});
     await this.#beginDrain(drainMs);
+    while (this.#away) {
+      await this.#awaitReturn(leftMs());
+      await this.#beginDrain(leftMs());
+    }
     await this.close();
   }
 
+  #endLoops(end: { error?: unknown }): void {
+    if (!this.end && this.wasAttached) this.#isLeaving = this.outlastsEnd = true;
+    this.finish(end);
+  }
+
   override async close(): Promise<void> {
-    if (this.#away && this.#acks.length + this.#nacks.length > 0) await this.#awaitReturn();
+    const hasReports = this.#acks.length + this.#nacks.length > 0 || this.#committer.isBusy;
+    if (this.#away && hasReports) await this.#awaitReturn();
+    this.outlastsEnd = false;
     return super.close();
   }
 
   /** @internal Handlers that are running may still acknowledge. */
   protected override abort(error: unknown): void {
-    this.finish({ error });
+    this.#endLoops({ error });
     void this.drain();
   }
 
   /** @internal */
   protected override exhausted(): void {
-    if (!this.#draining) super.exhausted();
+    if (!this.#draining && !this.outlastsEnd) super.exhausted();
   }
 
   /** @internal */
@@ -350,7 +368,7 @@ export class Consumer extends Channel<Message> {
   /** @internal */
   protected async release(): Promise<void> {
     const ending = this.session.platform.ending?.();
-    const isInOrder = ending === "stop" || this.#draining !== undefined
+    const isInOrder = ending === "stop" || this.#isLeaving || this.#draining !== undefined
       || (this.#isInLoop && ending !== "error");
     this.#checkAway();
     await this.#committer.flush();
@@ -380,12 +398,19 @@ export class Consumer extends Channel<Message> {
 
   #asks(): void {
     this.#stillSince = this.session.clock.now;
-    if (this.#hasToldBusy) this.#tellBusy(false);
+    if (this.#hasToldBusy && !this.#waitsForSuspect()) this.#tellBusy(false);
+  }
+
+  /** Idle handlers must not make the server take the program for a batch worker. */
+  #waitsForSuspect(): boolean {
+    return this.#hasHandlers && this.#announced?.state === "held"
+      && performance.now() < this.#aloneUntil;
   }
 
   /** This message may end the process, so the server must know. */
   async #announce(message: Message): Promise<Message> {
     this.#tellBusy(true, message);
+    this.#aloneUntil = performance.now() + ALONE_WAITS * (this.#watched?.get(message) ?? 0);
     await this.link?.written();
     this.#unread = message;
     message.watch(() => {
@@ -455,7 +480,7 @@ export class Consumer extends Channel<Message> {
       spec: hasSpec ? { ...wireMode(mode), filter } : undefined, strict: hasSpec && strict,
       comeback: this.wasAttached ? { ...this.#comeback, ...this.#claim() } : undefined,
       identity: this.#identity ??= this.session.platform.random() | 1n,
-      credit: this.grantsCredit ? this.prefetch : undefined,
+      credit: this.grantsCredit && !this.end ? this.prefetch : undefined,
       takesSkips: true, tellsBusy: true, returns: true, priority, ephemeral, transactional,
     } };
   }
@@ -480,7 +505,7 @@ export class Consumer extends Channel<Message> {
       this.changed();
     } else {
       if (this.#away) this.#loseAll(this.#away.detail);
-      notify(this.#options.onEvent, { type: "up" });
+      if (!this.end) notify(this.#options.onEvent, { type: "up" });
     }
     const detail = ok.differs?.length ? errorOf({ diff: ok.differs }).cause : "";
     if (detail && detail !== this.#differences) {
@@ -496,16 +521,21 @@ export class Consumer extends Channel<Message> {
     if (this.#epoch) {
       this.#comeback = { epoch: this.#isActive ? this.#epoch : 0n, planned: this.#isMoving };
     }
+    if (cancel?.drain && !this.#isMoving) this.outlastsEnd = false; // its own drain is over
     this.#draining = undefined;
     this.#isMoving = this.#hasToldBusy = false;
     const count = this.#claim().held.length;
-    if (this.#token && !this.end && !this.#isRewinding && error.code !== Code.STALE_DELIVERY
+    if (this.#token && this.#mayReturn && !this.#isRewinding && error.code !== Code.STALE_DELIVERY
       && count > 0 && count <= 2 * RANGES_IN_FRAME) {
       this.#dropQueued(() => true);
       this.#away = { until: this.session.clock.deadline(AWAY_MS), detail: error.cause };
     } else {
       this.#loseAll(error.cause);
     }
+  }
+
+  get #mayReturn(): boolean {
+    return !this.end || this.outlastsEnd;
   }
 
   /** What it says when it returns to its member: see logd/consumers/away.h. */
@@ -520,7 +550,7 @@ export class Consumer extends Channel<Message> {
     this.#takenBack(0n, ALL);
     this.#done = done;
     this.#epoch = this.#away = undefined;
-    this.#isActive = this.#isRewinding = false;
+    this.#isActive = this.#isRewinding = this.outlastsEnd = false;
     this.changed();
     if (!this.end) notify(this.#options.onEvent, { type: "down", detail });
   }
@@ -528,12 +558,14 @@ export class Consumer extends Channel<Message> {
   /** An open attempt to attach names the messages, so its answer must decide. */
   #checkAway(): void {
     if (this.#away && this.number === 0
-      && (this.end || this.session.clock.now >= this.#away.until)) this.#loseAll(this.#away.detail);
+      && (!this.#mayReturn || this.session.clock.now >= this.#away.until)) {
+      this.#loseAll(this.#away.detail);
+    }
   }
 
-  /** Resolves when it has returned, or has given that up after the request timeout. */
-  async #awaitReturn(): Promise<void> {
-    const deadline = this.session.clock.deadline(this.session.timeoutMs);
+  /** Resolves when it has returned, or has given that up after `waitMs`. */
+  async #awaitReturn(waitMs = this.session.timeoutMs): Promise<void> {
+    const deadline = this.session.clock.deadline(waitMs);
     while (this.#away) {
       this.#away.until = Math.min(this.#away.until, deadline);
       await this.change(TICK_MS);
@@ -651,6 +683,7 @@ export class Consumer extends Channel<Message> {
     this.#checkAway();
     super.pump();
     this.#turn.tick();
+    if (this.#hasToldBusy && this.#hasHandlers) this.changed(); // their wait may be over
     this.#committer.pump();
     if (this.link && !this.end && !this.#draining) this.#checkProgress();
     if (waitMs) this.#extendAfter(waitMs / 4);

@@ -44,6 +44,12 @@ async function queueOf(t, jobs, spec) {
 /** @param {import("../dist/node.js").Consumer} consumer */
 const take = async (consumer) => /** @type {Message} */ (await consumer.next());
 
+function oneJob() {
+  const batch = new Writer();
+  encodeRecord(batch, "job", undefined);
+  return { baseOffset: 1n, count: 1, batch: batch.view() };
+}
+
 /**
  * A consumer of a scripted server, with the frames that it has sent.
  * @param {Test} t
@@ -336,4 +342,50 @@ test("release 0.2.0 is not told of a loss, because it would blame all messages",
   deliver(1, 3);
   for await (const message of consumer) if (message.text) break;
   assert.deepEqual(settled(), []);
+});
+
+for (const how of ["drain, loss", "loss, drain", "loss, abort"]) {
+  test(`a consumer that leaves returns to its job first: ${how}`, async (t) => {
+    /** @type {Frame[]} */
+    const frames = [];
+    let letReturn = () => {};
+    const server = await scriptedServer(t, () => ({}), (frame, send) => {
+      const { corr, channel, consume } = frame;
+      frames.push(frame);
+      if (!consume) return;
+      letReturn = () => send({ corr, channel, consumeOk: { token: 7n, kept: !!consume.comeback } });
+      if (consume.comeback) return;
+      letReturn();
+      send({ channel, deliver: oneJob() });
+    });
+    const client = await clientFor(t, server.address), stop = new AbortController();
+    const consumer = await client.stream("s").consume({ group: "g", signal: stop.signal });
+    const job = await take(consumer);
+    if (how === "drain, loss") void consumer.drain();
+    server.cut();
+    await until(() => frames.some(({ consume }) => consume?.comeback));
+    if (how === "loss, abort") stop.abort();
+    const drained = consumer.drain();
+    job.ack();
+    letReturn();
+    await drained;
+    assert.deepEqual(frames.flatMap(({ ack }) => ack?.ranges ?? []), [{ first: 1n, last: 1n }]);
+  });
+}
+
+test("idle handlers ask for nothing while a suspect is at work", async (t) => {
+  /** @type {unknown[]} */
+  const told = [];
+  const { address } = await scriptedServer(t, () => ({}), (frame, send) => {
+    const { corr, channel } = frame;
+    if (frame.extend) told.push(frame.extend.busy ? "busy" : "asks");
+    if (frame.ack) told.push("done");
+    if (!frame.consume) return;
+    send({ corr, channel, consumeOk: {} });
+    send({ channel, deliver: { ...oneJob(), announce: true, isolateMs: 20000 } });
+  });
+  const consumer = await (await clientFor(t, address)).stream("s").consume({ group: "g" });
+  void consumer.run(() => until(() => told.length > 0), { concurrency: 2 });
+  await until(() => told.length === 3);
+  assert.deepEqual(told, ["busy", "done", "asks"]);
 });

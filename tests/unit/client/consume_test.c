@@ -9,6 +9,7 @@
 #include "client/railgun.h"
 #include "common/base/err.h"
 #include "common/wire/batch.h"
+#include "common/wire/client.view.h"
 #include "common/wire/hot.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -689,5 +690,33 @@ CLIENT_TEST(redeliveries_carry_their_attempt)
     buf_release(&again);
     buf_release(&batch);
     buf_release(&body);
+    rg_consumer_close(&consumer);
+}
+
+static void *ask_in_vain(void *consumer)
+{
+    struct rg_record record;
+    ck_assert_int_eq(rg_consumer_next(consumer, 0, &record), RG_ERR_AGAIN);
+    return NULL;
+}
+
+CLIENT_TEST(only_the_thread_that_has_a_suspect_asks_for_a_batch)
+{
+    struct rg_consumer *consumer = join(client, NULL);
+    pthread_t other;
+    LOCAL_BUF(batch);
+    LOCAL_BUF(body);
+    fake_handle(fake, BODY(EXTEND), fake_say_nothing);
+    batch_append(&batch, span_of("m1"), (struct span){0}, (struct span){0}, (struct span){0});
+    fake_send(fake, FAKE_CHANNEL, 0, BODY(DELIVER),
+              VIEW_WRITE(&body, deliver, .base_offset = 1, .count = 1, .announce = true,
+                         .isolate_ms = 20000, .batch = buf_span(&batch)));
+    expect_message(consumer, 1);
+    ck_assert_int_eq(pthread_create(&other, NULL, ask_in_vain, consumer), 0);
+    ck_assert_int_eq(pthread_join(other, NULL), 0);
+    fake_ping(client);
+    ck_assert_uint_eq(fake_frames(fake, BODY(EXTEND)), 1);
+    (void) ask_in_vain(consumer);
+    fake_await_frames(fake, BODY(EXTEND), 2);
     rg_consumer_close(&consumer);
 }
