@@ -11,7 +11,7 @@ struct groups;
 struct stored;
 struct stream;
 
-/* What a room above the stream is told, on every replica. A room leaves out what it does not need. */
+/* What a room above the stream is told, on every replica. Any member may be NULL. */
 struct stream_events {
     void (*applied)(struct stream *stream, const struct stored *batch,
                     struct batch_measure measure);
