@@ -32,9 +32,9 @@ struct cleaner {
     struct store *store;
     struct rewriter *rewriter;
     uint64_t *deletes; /* counter */
-    bool is_active;    /* some streams were not looked at yet */
     bool is_quick;     /* only streams that are deleted for good */
-    size_t cursor;
+    /* Log groups of the streams to look at. A cursor would miss some if their table is rebuilt. */
+    struct buf unseen;
     /* The streams that are not deleted, by the first bytes of their IDs and of their keys' IDs; the
      * cleaner itself where there are several. NULL: not collected yet. */
     struct hash64 *users;
@@ -539,11 +539,12 @@ static void begin(struct cleaner *self, const struct stream *stream)
 
 void cleaner_turn(struct cleaner *self)
 {
-    struct stream *stream;
-    while (self->is_active && self->step == IDLE && store_is_usable(self->store) &&
+    while (self->unseen.size != 0 && self->step == IDLE && store_is_usable(self->store) &&
            logd_catalog_is_current(self->logd)) { /* it has the streams on other nodes */
-        stream = hash64_next(self->logd->streams, &self->cursor);
-        self->is_active = stream != NULL;
+        uint64_t log_group;
+        self->unseen.size -= sizeof(log_group);
+        memcpy(&log_group, self->unseen.data + self->unseen.size, sizeof(log_group));
+        struct stream *stream = streams_find(self->logd, log_group);
         if (stream != NULL && (!self->is_quick || is_due(self, stream))) {
             begin(self, stream);
         }
@@ -552,28 +553,37 @@ void cleaner_turn(struct cleaner *self)
 
 bool cleaner_is_idle(const struct cleaner *self)
 {
-    return !self->is_active && self->step == IDLE;
+    return self->unseen.size == 0 && self->step == IDLE;
+}
+
+static void begin_round(struct cleaner *self, bool is_quick)
+{
+    self->is_quick = is_quick;
+    hash64_destroy(&self->users);
+    buf_release(&self->unseen);
+    STREAM_EACH (self->logd, stream) {
+        if (!is_quick || stream_is_deleted(stream)) {
+            buf_append(&self->unseen, span_make(&stream->log_group, sizeof(uint64_t)));
+        }
+    }
 }
 
 void cleaner_begin(struct cleaner *self)
 {
-    self->is_active = true;
-    self->is_quick = false;
-    hash64_destroy(&self->users);
-    self->cursor = 0;
+    begin_round(self, false);
 }
 
 void cleaner_look(struct cleaner *self)
 {
-    if (!self->is_active && self->step == IDLE) {
-        cleaner_begin(self);
-        self->is_quick = true;
+    if (cleaner_is_idle(self)) {
+        begin_round(self, true);
     }
 }
 
 static void cleaner_on_end(void *ud)
 {
     struct cleaner *self = ud;
+    buf_release(&self->unseen);
     buf_release(&self->page);
     offset_set_release(&self->removed);
     buf_release(&self->unsettled);

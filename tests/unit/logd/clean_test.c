@@ -9,6 +9,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
+#include "logd/ship/ship.h"
 #include "logd/stream/trim.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/shipping.h"
@@ -71,6 +72,56 @@ TEST_WITH(shipping, removed_records_are_deleted_in_the_store)
     ck_assert_uint_gt(shipping->depot.deletes, 0);
     ck_assert_uint_lt(shipping->depot.count, count);
     node_check_records(node, NODE_STREAM, stream->first_offset, next, 0);
+}
+
+static bool has_cleaned(void *ud)
+{
+    return !shipper_is_cleaning(ud);
+}
+
+TEST_WITH(shipping, a_round_misses_no_stream_while_many_others_are_forgotten)
+{
+    enum { STREAMS = 4, FORGOTTEN = 10000 };
+    struct node *node = &shipping->node;
+    struct logd *logd = node->logd;
+    char name[CHUNK_OBJECT_NAME_BYTES];
+    LOCAL_BUF(changes);
+    snapshot_begin(&changes, ++node->revision, false);
+    for (uint64_t i = 0; i < STREAMS; i++) {
+        catalog_stream_append(&changes, NODE_STREAM + i, 1, (struct span){0});
+    }
+    node_send_changes(node, &changes);
+    while (logd->catalog_progress.revision != node->revision) {
+        loop_turn(node->loop);
+    }
+    STREAM_EACH (logd, stream) {
+        (void) node_publish(node, stream->log_group, 1, 1, 10);
+        shipper_take_request(logd->shipper, stream, true, 0);
+        while (stream->ship.wants_head || stream->ship.head_index == 0) {
+            loop_turn(node->loop);
+        }
+        const struct depot_object *head = shipping->depot.objects;
+        while (strcmp(head->name, stream->ship.head) != 0) {
+            head++;
+        }
+        stream_head_name(&stream->id, 2, name);
+        depot_put(&shipping->depot, name, buf_span(&head->content));
+        stream_head_name(&stream->id, 1, name);
+        depot_put(&shipping->depot, name, span_of("outdated"));
+    }
+    for (uint64_t i = 0; i < FORGOTTEN; i++) {
+        (void) hash64_put(logd->streams, UINT32_MAX + i, node);
+    }
+    for (uint64_t i = 0; i < FORGOTTEN; i++) {
+        (void) hash64_remove(logd->streams, UINT32_MAX + i);
+    }
+    shipper_begin_round(logd->shipper);
+    shipper_turn(logd->shipper);
+    ck_assert(hash64_shrink(logd->streams));
+    node_run_until(node, has_cleaned, logd->shipper);
+    for (size_t i = 0; i < shipping->depot.count; i++) {
+        ck_assert(!span_equal(buf_span(&shipping->depot.objects[i].content), span_of("outdated")));
+    }
 }
 
 /* Copies of the data directory that are less than a day old need them. */
