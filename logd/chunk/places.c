@@ -2,8 +2,13 @@
  * never delete a file with a chunk that is in a list. */
 #include <sys/stat.h>
 
+#include "common/base/invariant.h"
 #include "common/base/search.h"
 #include "logd/chunk/private.h"
+
+/* A place keeps at least 7/8 of what waste.c has measured. So a file of which 4/7 seem kept is at
+ * most half waste. */
+enum { KEPT_SEVENTHS = 4 };
 
 uint64_t places_share(uint64_t bytes, uint64_t part, uint64_t whole)
 {
@@ -52,6 +57,23 @@ bool places_is_evicted(struct chunk_file *file)
     return file->is_evicted;
 }
 
+uint64_t places_kept(const struct chunk_place *place)
+{
+    return place->raw_bytes - place->waste.bytes;
+}
+
+bool places_is_wasteful(const struct chunk_file *file)
+{
+    return file->had_waste && !file->is_evicted && file->kept * 7 < file->raw_bytes * KEPT_SEVENTHS;
+}
+
+void places_set_kept(struct chunk_file *file, uint64_t before, uint64_t after)
+{
+    INVARIANT(before <= file->kept);
+    file->kept = file->kept - before + after;
+    file->chunks->has_waste = file->chunks->has_waste || places_is_wasteful(file);
+}
+
 void places_free(struct place_list *self)
 {
     mem_free(self->places - self->unused);
@@ -88,6 +110,7 @@ void places_remove(struct chunks *chunks, struct place_list *self, size_t from, 
         self->bytes -= self->places[i].raw_bytes;
         self->offsets -= self->places[i].last - self->places[i].first + 1;
         chunks->removed += self->places[i].raw_bytes;
+        places_set_kept(self->places[i].file, places_kept(&self->places[i]), 0);
         places_leave_file(chunks, self->places[i].file);
     }
     if (to == from) {
@@ -119,6 +142,7 @@ static void places_insert(struct place_list *self, size_t at, struct chunk_place
     self->offsets += place.last - place.first + 1;
     self->bytes += place.raw_bytes;
     place.file->places++;
+    places_set_kept(place.file, 0, places_kept(&place));
 }
 
 /* Keep only these records of a place. */
@@ -129,6 +153,7 @@ static void places_narrow(struct place_list *self, size_t at, uint64_t first, ui
         1, places_share(place->raw_bytes, last - first + 1, place->last - place->first + 1));
     self->bytes -= place->raw_bytes - raw_bytes;
     self->offsets -= (place->last - place->first) - (last - first);
+    places_set_kept(place->file, places_kept(place), raw_bytes);
     place->raw_bytes = raw_bytes;
     place->first = first;
     place->last = last;

@@ -18,10 +18,12 @@ struct chunk_file {
     uint64_t heads_bytes;
     /* before compression: of all records; after chunks_find_rests has visited some, `rest` */
     uint64_t raw_bytes;
+    uint64_t kept;   /* raw bytes of its places, without their waste; see places_set_kept */
     uint64_t rest;   /* used by chunks_find_rests: how many of these bytes are needed */
-    bool is_joined;  /* used by chunks_find_rests: its needed records are visited */
     uint32_t places; /* how many places of streams are in this file; it is deleted at 0 */
     uint32_t stored; /* used by chunks_find_stored: how many of the places were uploaded */
+    bool is_joined;  /* used by chunks_find_rests: its needed records are visited */
+    bool had_waste;  /* in one of its places */
     bool is_chosen;  /* used by chunks_find_stored */
     bool is_damaged; /* a head cannot be read: never delete the file */
     bool is_evicted; /* it has only heads; before you read it, ask places_is_evicted */
@@ -66,6 +68,11 @@ void places_leave_file(struct chunks *self, struct chunk_file *file);
 /* The first call looks at the file, because the index may have missed its eviction. */
 bool places_is_evicted(struct chunk_file *file);
 void places_note_evicted(struct chunk_file *file);
+uint64_t places_kept(const struct chunk_place *place);
+/* Is about half of the file waste? */
+bool places_is_wasteful(const struct chunk_file *file);
+/* places_kept of one of its places has changed. Sets has_waste if that is due. */
+void places_set_kept(struct chunk_file *file, uint64_t before, uint64_t after);
 void places_free(struct place_list *self);
 /* The trimmed bytes of the first place, if they are most of what the stream has in chunks; else 0.
  * A long stream does not need them freed: it soon loses the whole place. */

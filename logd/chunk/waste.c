@@ -6,19 +6,11 @@
 #include "logd/chunk/private.h"
 
 enum {
-    /* A place keeps at least 7/8 of what was measured. So a file of which 4/7 seem kept is at most
-     * half waste. */
-    ERROR_PARTS = 8,
-    KEPT_SEVENTHS = 4,
+    ERROR_PARTS = 8,            /* a place keeps at least 7/8 of what was measured */
     BLANKS_BYTES_MAX = 4 << 10, /* a larger place has more than blanks */
     REST_BYTES = 8 << 20,
     READ_BYTES_MIN = 4 << 10, /* what reading a block costs at least */
 };
-
-static uint64_t kept_bytes(const struct chunk_place *place)
-{
-    return place->raw_bytes - place->waste.bytes;
-}
 
 /* --- measuring --- */
 
@@ -112,6 +104,16 @@ static bool begin_place(const struct waste_stream *stream, struct chunk_place *p
     return true;
 }
 
+/* The next place after this one that has removed records. */
+static size_t next_place(const struct place_list *list, const struct waste_stream *stream,
+                         size_t at)
+{
+    struct range run;
+    return offset_set_find_from(stream->removed, list->places[at].last + 1, &run)
+               ? places_find(list, run.first)
+               : list->count;
+}
+
 bool waste_measure(struct chunks *self, const struct waste_stream *stream, uint64_t bytes_max,
                    struct waste_walk *walk)
 {
@@ -122,20 +124,21 @@ bool waste_measure(struct chunks *self, const struct waste_stream *stream, uint6
         return true;
     }
     list->measured = walk->offset == 0 ? progress : list->measured;
-    self->has_waste = true;
-    for (size_t at = places_find(list, walk->offset); at < list->count; at++) {
+    for (size_t at = places_find(list, walk->offset); at < list->count;
+         at = next_place(list, stream, at)) {
         struct chunk_place *place = &list->places[at];
+        uint64_t kept = places_kept(place);
         if (is_stuck(stream, place)) {
             place->waste = (struct chunk_waste){0};
-            continue;
-        }
-        if (place->waste.next == 0 && !begin_place(stream, place, walk->is_thorough)) {
+        } else if (place->waste.next == 0 && !begin_place(stream, place, walk->is_thorough)) {
             walk->has_postponed = true;
             list->measured = 0;
         }
         while (place->waste.next != 0 && walk->bytes < bytes_max) {
             walk->bytes += measure_block(self, stream, place);
         }
+        place->file->had_waste = place->file->had_waste || place->waste.bytes != 0;
+        places_set_kept(place->file, kept, places_kept(place));
         if (place->waste.next != 0) {
             walk->offset = place->first;
             return false;
@@ -151,19 +154,18 @@ static bool choose_files(const struct chunks *self, uint64_t room)
 {
     uint64_t left = WASTE_KEPT_BYTES;
     bool has_more = false;
-    for (unsigned round = 0; round < 3; round++) {
+    for (unsigned round = 0; round < 2; round++) {
         HASH_EACH (const struct place_list, list, self->place_lists) {
             for (size_t i = 0; i < list->count; i++) {
                 const struct chunk_place *place = &list->places[i];
                 struct chunk_file *file = place->file;
-                if (round < 2) {
+                if (round == 0) {
                     file->is_joined = false;
-                    file->rest = round == 0 ? 0 : file->rest + kept_bytes(place);
-                } else if (!file->is_joined && !file->is_evicted && place->waste.bytes != 0 &&
-                           file->rest * 7 < file->raw_bytes * KEPT_SEVENTHS) {
-                    uint64_t stored = places_share(file->bytes, file->rest, file->raw_bytes);
-                    file->is_joined = file->rest <= left && stored <= room;
-                    left -= file->is_joined ? file->rest : 0;
+                } else if (place->waste.bytes != 0 && !file->is_joined &&
+                           places_is_wasteful(file)) {
+                    uint64_t stored = places_share(file->bytes, file->kept, file->raw_bytes);
+                    file->is_joined = file->kept <= left && stored <= room;
+                    left -= file->is_joined ? file->kept : 0;
                     room -= file->is_joined ? stored : 0;
                     has_more = has_more || !file->is_joined;
                 }
@@ -182,7 +184,7 @@ static bool take_row(const struct place_list *list, size_t *at, struct chunk_res
         if (place->first != rest.end || !place->file->is_joined) {
             break;
         }
-        rest.bytes += kept_bytes(place);
+        rest.bytes += places_kept(place);
         rest.end = place->last + 1;
     }
     *at += rest.end == rest.first;

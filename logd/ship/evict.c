@@ -13,6 +13,7 @@ enum {
      * a batch. */
     MORE_PARTS = 16,
     BATCH_BYTES = 1 << 30,
+    REST_FILES = 100, /* after a search in vain, rest 1 ms for so many files */
     FAILED_LOOKS = 5, /* after a failure, wait for so many intervals */
 };
 
@@ -24,6 +25,7 @@ struct evictor {
     uint64_t target; /* a little less */
     bool is_crowded;
     uint64_t pause_until_ms;
+    uint64_t rest_until_ms; /* unless the disk needs room */
     /* The files up to this one have had their turn. So an object that the store never returns does
      * not hold up the others. */
     char after[CHUNKS_NAME_BYTES];
@@ -75,6 +77,8 @@ static void begin_batch(struct evictor *self)
     }
     self->after[0] = '\0';
     self->is_crowded = bytes > self->most;
+    self->rest_until_ms =
+        self->is_crowded ? loop_now_ms(logd->loop) + chunks_files(logd->chunks) / REST_FILES : 0;
     chunks_set_crowded(logd->chunks, self->is_crowded);
     if (logd->needs_room) {
         sealer_look(logd->sealer);
@@ -174,7 +178,8 @@ void evictor_look(struct evictor *self)
     self->most = most < left ? most : left;
     self->target = self->most - self->most / MORE_PARTS;
     logd->needs_room = missing != 0;
-    if (self->parts == NULL && loop_now_ms(logd->loop) >= self->pause_until_ms) {
+    uint64_t due_ms = max_u64(self->pause_until_ms, logd->needs_room ? 0 : self->rest_until_ms);
+    if (self->parts == NULL && loop_now_ms(logd->loop) >= due_ms) {
         begin_batch(self);
     } else if (logd->needs_room) {
         sealer_look(logd->sealer);

@@ -16,6 +16,8 @@
 #include "common/chunk/chunk.h"
 #include "common/chunk/writer.h"
 #include "common/wire/batch.h"
+#include "logd/chunk/private.h"
+#include "logd/chunk/waste.h"
 #include "tests/lib/test.h"
 
 static const struct uuid A = {{1}};
@@ -238,6 +240,42 @@ TEST(a_damaged_file_is_kept_and_the_others_are_used)
     restart(&node);
     ck_assert(has(&node, &A, 10));
     ck_assert_uint_eq(count_files(&node), 3);
+}
+
+/* --- removed records --- */
+
+static void remove_and_measure(struct node *self, struct offset_set *removed, uint64_t first,
+                               uint64_t last)
+{
+    struct waste_stream stream = {.id = &A, .removed = removed, .first_offset = 1, .below = 1000};
+    offset_set_add(removed, first, last);
+    ck_assert(waste_measure(self->chunks, &stream, UINT64_MAX, &(struct waste_walk){0}));
+}
+
+static void note_rest(void *ud, const struct uuid *stream, const struct chunk_rest *rest)
+{
+    (void) stream;
+    *(struct chunk_rest *) ud = *rest;
+}
+
+/* Otherwise one busy table makes a node look at a million chunks each second. */
+TEST(all_chunks_are_searched_for_waste_only_if_a_file_has_enough)
+{
+    struct node node CLOSED_BY(node_end);
+    struct offset_set removed CLOSED_BY(offset_set_release) = {0};
+    struct chunk_rest rest = {0};
+    node_begin(&node);
+    add_one(&node, &A, 1, 101);
+    add_one(&node, &A, 101, 201);
+    add_two(&node, 201, 301, 1, 51);
+    remove_and_measure(&node, &removed, 201, 230);
+    ck_assert(!node.chunks->has_waste);
+    chunks_trim(node.chunks, &B, UINT64_MAX);
+    ck_assert(!waste_find(node.chunks, UINT64_MAX, note_rest, &rest));
+    ck_assert_uint_eq(rest.first, 201);
+    remove_and_measure(&node, &removed, 140, 199);
+    ck_assert(!waste_find(node.chunks, UINT64_MAX, note_rest, &rest));
+    ck_assert(rest.first == 101 && rest.end == 301);
 }
 
 /* --- a node with many files --- */
