@@ -75,9 +75,11 @@ static void start(struct node *node)
 
 static int read_status(struct node *node, uint64_t log_group)
 {
-    struct answer answer CLOSED_BY(answer_clear);
+    struct answer answer;
     node_ask(node, RAILGUN__BUS_TYPE__BUS_LOG_READ, log_group, (struct span){0}, NULL, &answer);
-    return answer.status;
+    int status = answer.status;
+    answer_clear(&answer);
+    return status;
 }
 
 TEST_WITHIN(neither_the_journal_nor_an_old_catalogue_brings_a_forgotten_stream_back, 60)
