@@ -2,9 +2,12 @@
  * library that ask for the time and sync files, and lets them fail as the test wants. */
 #include "tests/machine/daemon.h"
 
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
@@ -14,16 +17,21 @@
 static const struct machine_faults none;
 static const volatile struct machine_faults *faults = &none;
 
-/* Daemons are started as `logd --config NODE/etc/logd.conf ...`. Other programs have no faults. */
+/* Daemons are started as `logd --config NODE/etc/logd.conf ...`. Other programs have no faults,
+ * unless the variable MACHINE names one file for all. */
 __attribute__((constructor)) static void find_faults(int count, char **arguments)
 {
     char path[PATH_MAX];
-    if (count < 3 || strcmp(arguments[1], "--config") != 0) {
+    const char *shared = getenv("MACHINE");
+    if (shared != NULL) {
+        (void) snprintf(path, sizeof(path), "%s", shared);
+    } else if (count >= 3 && strcmp(arguments[1], "--config") == 0) {
+        const char *end = strstr(arguments[2], "/etc/");
+        int length = end != NULL ? (int) (end - arguments[2]) : 0;
+        (void) snprintf(path, sizeof(path), "%.*s/machine", length, arguments[2]);
+    } else {
         return;
     }
-    const char *end = strstr(arguments[2], "/etc/");
-    int length = end != NULL ? (int) (end - arguments[2]) : 0;
-    (void) snprintf(path, sizeof(path), "%.*s/machine", length, arguments[2]);
     int fd = open(path, O_RDWR | O_CLOEXEC);
     void *content = mmap(NULL, sizeof(*faults), PROT_READ, MAP_SHARED, fd, 0);
     faults = content != MAP_FAILED ? content : faults;
@@ -36,7 +44,37 @@ int clock_gettime(clockid_t id, struct timespec *ret)
     if (id == CLOCK_REALTIME) {
         ret->tv_sec += faults->clock_s;
     }
+    if (id != CLOCK_PROCESS_CPUTIME_ID && id != CLOCK_THREAD_CPUTIME_ID) {
+        ret->tv_sec += faults->skipped_s;
+    }
     return result;
+}
+
+/* The kernel's clocks have skipped nothing. */
+static struct timespec for_kernel(const struct timespec *deadline)
+{
+    time_t seconds = deadline->tv_sec - faults->skipped_s;
+    return (struct timespec){seconds > 0 ? seconds : 0, deadline->tv_nsec};
+}
+
+int pthread_cond_timedwait(pthread_cond_t *cond, pthread_mutex_t *mutex,
+                           const struct timespec *deadline)
+{
+    int (*wait)(pthread_cond_t *, pthread_mutex_t *, const struct timespec *);
+    void *found = dlsym(RTLD_NEXT, "pthread_cond_timedwait");
+    memcpy(&wait, &found, sizeof(wait));
+    struct timespec until = for_kernel(deadline);
+    return wait(cond, mutex, &until);
+}
+
+int pthread_cond_clockwait(pthread_cond_t *cond, pthread_mutex_t *mutex, clockid_t id,
+                           const struct timespec *deadline)
+{
+    int (*wait)(pthread_cond_t *, pthread_mutex_t *, clockid_t, const struct timespec *);
+    void *found = dlsym(RTLD_NEXT, "pthread_cond_clockwait");
+    memcpy(&wait, &found, sizeof(wait));
+    struct timespec until = for_kernel(deadline);
+    return wait(cond, mutex, id, &until);
 }
 
 time_t time(time_t *ret)

@@ -5,8 +5,9 @@
 #include <stdint.h>
 
 struct machine_faults {
-    int64_t clock_s; /* how far the wall clock is ahead */
-    int64_t sync_ms; /* how much longer each sync takes */
+    int64_t clock_s;   /* how far the wall clock is ahead */
+    int64_t sync_ms;   /* how much longer each sync takes */
+    int64_t skipped_s; /* time that has passed at once: all clocks are this far ahead */
 };
 
 #endif

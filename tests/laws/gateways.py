@@ -1,0 +1,137 @@
+"""gateways: single requests of Kafka and NATS clients, each on a connection of its own."""
+
+import json
+import socket
+import struct
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from functools import partial
+from typing import Any
+
+from jetstream_peer import Peer
+from kafka.protocol import admin, commit, fetch, metadata, offset, produce  # type: ignore[import]
+from kafka.record import memory_records  # type: ignore[import]
+from kafka_broker import array, text
+
+from .nodes import Node
+from .verdict import PATIENCE, Refused, Unsure, eventually
+
+KAFKA_TEMPORARY = 3, 5, 6, 7, 14, 15, 16, 19, 20
+CODECS = {"none": 0, "gzip": 1, "snappy": 2, "lz4": 3}
+
+
+def kafka_call(port: int, key: int, version: int, request: bytes) -> bytes:
+    body = struct.pack(">hhih", key, version, 1, 0) + request
+    try:
+        with socket.create_connection(("127.0.0.1", port), PATIENCE) as link:
+            link.sendall(struct.pack(">i", len(body)) + body)
+            with link.makefile("rb") as file:
+                answer = file.read(struct.unpack(">i", file.read(4))[0])
+    except (OSError, struct.error) as error:
+        raise Unsure(f"Kafka: {error!r}") from None
+    return answer[4:]
+
+
+def kafka(port: int, request: Any) -> Any:
+    answer = kafka_call(port, request.API_KEY, request.API_VERSION, request.encode())
+    return request.RESPONSE_TYPE.decode(answer)
+
+
+def kafka_check(error: int) -> None:
+    if error in KAFKA_TEMPORARY:
+        raise Unsure(f"Kafka's error {error}")
+    if error:
+        raise Refused(f"Kafka's error {error}")
+
+
+def kafka_partition(port: int, request: Any) -> Any:
+    """Return the answer for the only partition, from the field after the error on."""
+    _, error, *rest = kafka(port, request).topics[0][1][0]
+    kafka_check(error)
+    return rest
+
+
+def kafka_produce(node: Node, topic: str, key: str, value: str | None, codec: str) -> int:
+    """Offsets here are Railgun's, which are Kafka's plus 1."""
+    node.machine.note(f"Kafka: Produce {topic} {key} {value}, compression {codec}")
+    batch = memory_records.MemoryRecordsBuilder(2, CODECS[codec], 2**20)
+    batch.append(int(node.machine.now_ms()), key.encode(), value and value.encode())
+    batch.close()
+    request = produce.ProduceRequest[3](None, -1, 60000, [(topic, [(0, batch.buffer())])])
+    return int(kafka_partition(node.kafka_port, request)[0]) + 1
+
+
+def kafka_fetch(node: Node, topic: str, first: int, size: int = 2**20) -> dict[int, str]:
+    request = fetch.FetchRequest[4](-1, 200, 1, size, 0, [(topic, [(0, first - 1, size)])])
+    batches = memory_records.MemoryRecords(kafka_partition(node.kafka_port, request)[-1] or b"")
+    records = []
+    while batches.has_next():
+        records += list(batches.next_batch())
+    return {record.offset + 1: (record.value or b"").decode() for record in records}
+
+
+def kafka_end(node: Node, topic: str) -> int:
+    request = offset.OffsetRequest[1](-1, [(topic, [(0, -1)])])
+    return int(kafka_partition(node.kafka_port, request)[1]) + 1
+
+
+def kafka_describe(node: Node, topic: str) -> None:
+    kafka(node.kafka_port, metadata.MetadataRequest[4]([topic], False))
+    kafka(node.kafka_port, admin.DescribeConfigsRequest[0]([(2, topic, None)]))
+
+
+def kafka_set(node: Node, topic: str, name: str, value: object) -> None:
+    node.machine.note(f"Kafka: IncrementalAlterConfigs {topic} {name}={value}")
+    request = array(b"\2" + text(topic) + array(text(name) + b"\0" + text(str(value)))) + b"\0"
+    kafka_check(struct.unpack_from(">8xh", kafka_call(node.kafka_port, 44, 0, request))[0])
+
+
+def coordinator(node: Node, group: str) -> int:
+    answer = kafka(node.kafka_port, commit.GroupCoordinatorRequest[0](group))
+    kafka_check(answer.error_code)
+    return int(answer.port)
+
+
+def kafka_commit(node: Node, topic: str, group: str, floor: int) -> None:
+    node.machine.note(f"Kafka: OffsetCommit {topic} {group} {floor}")
+    request = commit.OffsetCommitRequest[2](group, -1, "", -1, [(topic, [(0, floor, "")])])
+    kafka_partition(coordinator(node, group), request)
+
+
+def kafka_committed(node: Node, topic: str, group: str) -> int:
+    request = commit.OffsetFetchRequest[1](group, [(topic, [0])])
+    _, floor, _, error = kafka(coordinator(node, group), request).topics[0][1][0]
+    kafka_check(error)
+    return int(floor)
+
+
+@contextmanager
+def nats(node: Node) -> Iterator[Peer]:
+    try:
+        with closing(Peer(f"127.0.0.1:{node.nats_port}")) as peer:
+            yield peer
+    except (OSError, ValueError) as error:
+        raise Unsure(f"NATS: {error!r}") from None
+
+
+def nats_request(node: Node, subject: str, payload: str, headers: str = "") -> Any:
+    node.machine.note(f"NATS: {subject} {headers.strip()} {payload}")
+    with nats(node) as peer:
+        message = peer.request(subject, payload, headers)
+    if message.status:
+        raise Refused(f"status {message.status}")
+    answer = json.loads(message.payload)
+    if error := answer.get("error"):
+        raise (
+            Unsure(error) if error["err_code"] == 10008 else Refused(str(error["err_code"]), error)
+        )
+    return answer
+
+
+def jetstream(node: Node, subject: str, body: object = None) -> Any:
+    return nats_request(node, f"$JS.API.{subject}", json.dumps(body) if body else "")
+
+
+def jetstream_ask(node: Node, subject: str, body: object = None) -> Any:
+    """For a request that is safe to repeat."""
+    return eventually(partial(jetstream, node, subject, body))

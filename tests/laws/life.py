@@ -1,0 +1,83 @@
+"""life: a round in which drawn streams are used, go through all maintenance, and grow old."""
+
+from . import costs, maintenance, uses
+from .compare import EXCEPTIONS
+from .rows import LIFETIMES_MS, Settings
+from .verdict import Law, eventually, expect, require
+from .world import DAY_S, World
+
+DAYS = 4  # that pass between the kinds of maintenance
+
+
+def use_all(world: World, turns: int, only: uses.Use | None = None) -> None:
+    for name, subject in list(world.subjects.items()):
+        for _ in range(turns):
+            if name in world.subjects and not name.endswith("-letters"):
+                law, use = (Law.SUCCESS, only) if only else subject.dice.choice(uses.USES)
+                uses.take_turn(world, subject, law, use)
+    for name, subject in list(world.subjects.items()):
+        if name.endswith("-letters"):
+            with world.checking(Law.LOOKING, "the use of its source", name):
+                world.judge(subject, {"new records"})
+
+
+def pass_days(world: World, days: int) -> None:
+    with world.checking(Law.GONE, "time passes"):
+        world.machine.note(f"# {days * 25} hours pass")
+        world.skip(days * (DAY_S + 3600))
+    world.judge_all(Law.GONE, "time passes")
+
+
+def have_expired(world: World, stream: str, groups: set[str]) -> None:
+    left = groups & {each["group"] for each in world.node.get(f"streams/{stream}/groups")}
+    expect(not left, f"the groups {sorted(left)} do not expire")
+
+
+def idle_through_maintenance(world: World) -> None:
+    """A group expires, although there is maintenance every day."""
+    kinds = [k for k in kinds_of(world) if "idle time of groups" not in EXCEPTIONS.get(k, ())]
+    kind = world.dice.choice(kinds)
+
+    def pass_a_day() -> None:
+        maintenance.perform(world, kind)
+        costs.pass_a_day(world)
+
+    with world.checking(Law.MAINTENANCE, kind, "idle"):
+        world.node.ensure("streams/idle")
+        for name in "used", "unused":
+            world.node.ensure(f"streams/idle/groups/{name}", {"inactive_ttl_ms": LIFETIMES_MS[0]})
+        world.node.insist("consume", "idle", "-g", "used", "--idle", "100ms")
+        eventually(lambda: have_expired(world, "idle", {"used", "unused"}), pass_a_day)
+
+
+def kinds_of(world: World) -> list[str]:
+    return [kind for kind, (_, fits) in maintenance.KINDS.items() if fits(world.setup)]
+
+
+def live(world: World, draws: dict[str, Settings]) -> None:
+    before = costs.measure(world)
+    for name, settings in draws.items():
+        with world.checking(Law.SUCCESS, "create", name):
+            uses.create(world, name, settings)
+    use_all(world, 5, uses.publish)
+    use_all(world, 1, uses.wait_for_the_push)
+    events = kinds_of(world) + ["day"] * DAYS
+    world.dice.shuffle(events)
+    for event in events:
+        use_all(world, 4)
+        if event == "day":
+            pass_days(world, 1)
+        else:
+            maintenance.maintain(world, event)
+    pass_days(world, 4)
+    use_all(world, 1, uses.finish_all_jobs)
+    pass_days(world, 10)
+    for name, subject in list(world.subjects.items()):
+        with world.checking(Law.GONE, "groups are unused", name):
+            idle = {*world.idle_groups(subject)} - {"push"}
+            eventually(lambda: have_expired(world, name, idle), lambda: world.skip(4 * DAY_S))
+    with world.checking(Law.GONE, "all streams are deleted", "all"):
+        require(world.unsure < max(len(draws), 2), "all streams had requests without an answer")
+        for name in maintenance.names(world):
+            maintenance.delete(world, name)
+        costs.wait_for_return(world, before, costs.COUNTS)

@@ -1,0 +1,286 @@
+"""maintenance: what operators and failures do (law 2). A new kind is a row of KINDS."""
+
+import base64
+import shutil
+from collections.abc import Callable, Set
+from contextlib import suppress
+from functools import partial
+from random import Random
+
+from . import uses
+from .compare import EXCEPTIONS, is_older
+from .nodes import Node
+from .verdict import Law, NotYet, Refused, eventually, expect, require
+from .world import Setup, Subject, World
+
+
+def names(world: World) -> list[str]:
+    return [stream["name"] for stream in world.node.get("streams")]
+
+
+def succeed(node: Node, *words: object) -> None:
+    """Repeat a command that fails while a node or the store is catching up."""
+
+    def attempt() -> None:
+        try:
+            node.adminctl(*words)
+        except Refused as refusal:
+            raise NotYet(refusal) from None
+
+    eventually(attempt)
+
+
+def delete(world: World, name: str) -> None:
+    with suppress(Refused):  # an attempt without an answer may have deleted it
+        eventually(partial(world.node.http, "DELETE", f"streams/{name}?now=true"))
+
+
+def noise(size: int) -> str:
+    """Return text that can hardly be compressed."""
+    return base64.b64encode(Random().randbytes(size * 3 // 4)).decode()
+
+
+def start(world: World, nodes: list[Node]) -> None:
+    for node in nodes:
+        node.up()
+    world.wait_until_healthy()
+
+
+def stop(nodes: list[Node]) -> None:
+    for node in nodes:
+        node.run("down")
+
+
+def restart(world: World) -> None:
+    stop(world.nodes)
+    start(world, world.nodes)
+
+
+def crash(world: World) -> None:
+    for node in world.nodes:
+        node.kill()
+    start(world, world.nodes)
+
+
+def lose_database(world: World) -> None:
+    stop(world.nodes)
+    for node in world.nodes:
+        shutil.rmtree(node.disk / "logd/db")
+        shutil.rmtree(node.disk / "raftd/db")
+    start(world, world.nodes)
+
+
+def change_leaders(world: World) -> None:
+    for number in world.dice.sample([1, 2, 3], 2):
+        succeed(world.node, "node", "drain", number)
+        world.node.insist("node", "undrain", number)
+        world.wait_until_healthy()
+
+
+def move_to(world: World, first: int) -> None:
+    for name in names(world):
+        count = len(world.node.get(f"streams/{name}")["replicas"])
+        nodes = [first, *({1, 2, 3} - {first})][: 3 if count > 2 else 1]
+        succeed(world.node, "stream", "move", name, "--to", ",".join(map(str, nodes)))
+    for name in names(world):
+
+        def check() -> None:
+            info = world.node.get(f"streams/{name}")
+            leaders = [each["node"] for each in info["replicas"] if each["leads"]]
+            has_moved = leaders == [first] or len(info["replicas"]) == 3
+            expect(
+                has_moved and len(info["replicas"]) != 2 and not info["copying"],
+                f"not moved: {info}",
+            )
+
+        eventually(check)
+
+
+def lose_disks(world: World, nodes: list[Node]) -> None:
+    stop(nodes)
+    for node in nodes:
+        shutil.rmtree(node.disk / "logd")
+        node.up()
+
+
+def move(world: World) -> None:
+    """With three replicas on three nodes, only an empty disk makes a node copy a stream."""
+    keeper, empty = world.dice.sample([1, 2, 3], 2)
+    move_to(world, keeper)
+    succeed(world.node, "stream", "verify", "--all")
+    lose_disks(world, [world.nodes[empty - 1]])
+    succeed(world.node, "stream", "verify", "--all")
+    move_to(world, empty)
+
+
+def turn_journal(world: World) -> None:
+    """Publish to the stream `busy`, until none of the journal's present files is left."""
+    files = [sorted(node.disk.glob("logd/journal/*.jnl")) for node in world.nodes]
+
+    def turn() -> None:
+        world.node.run("pub", "busy", stdin=f"{'x' * 60_000}\n" * 30)
+        expect(
+            not any(file.exists() for each in files for file in each), "the journal keeps old files"
+        )
+
+    eventually(turn)
+
+
+def seal(world: World) -> None:
+    world.node.ensure("streams/busy")
+    turn_journal(world)
+    delete(world, "busy")
+
+
+def ship(world: World) -> None:
+    succeed(world.node, "store", "ship", "--wait")
+
+
+def evict(world: World) -> None:
+    """Leave the nodes no room for what the store has."""
+    seal(world)
+    ship(world)
+    world.machine.env["RAILGUN_LOGD_HISTORY_LOCAL"] = "1"
+    restart(world)
+    ship(world)
+    seal(world)
+
+
+def repair(world: World) -> None:
+    move_to(world, 1)
+    succeed(world.node, "stream", "verify", "--all")
+    lose_disks(world, world.nodes[1:])
+    repair_all(world)
+
+
+def repair_from_store(world: World) -> None:
+    ship(world)
+    lose_disks(world, world.nodes)
+    repair_all(world)
+
+
+def repair_all(world: World) -> None:
+    succeed(world.node, "stream", "repair", "--all", "--accept-loss")
+
+
+def restore_from_file(world: World) -> None:
+    every = sorted(names(world), reverse=True)  # dead letters and partitions come first
+    for name in every:
+        (world.machine.folder / f"{name}.tar").unlink(missing_ok=True)
+        world.node.insist("stream", "backup", name, f"{name}.tar")
+    for name in reversed(every):
+        delete(world, name)
+    for name in every:
+        world.node.insist("stream", "restore", f"{name}.tar")
+
+
+def restore_from_store(world: World) -> None:
+    (world.machine.folder / "key").write_text(eventually(lambda: world.node.run("store", "key")))
+    ship(world)
+    for node in world.nodes:
+        node.kill()
+    world.found_cluster()
+    world.node.insist("restore", "--from", f"dir:{world.store}", "--key", "key")
+    world.node.insist("store", "take-over", "--yes")
+
+
+def switch(world: World) -> None:
+    old, every = world.nodes, names(world)
+    token = eventually(lambda: old[0].run("user", "add", f"to-{old[0].port}", "--role", "read"))
+    (world.machine.folder / "token").write_text(token)
+    world.found_cluster()
+    world.equip()
+    source = (
+        f"--from railgun://127.0.0.1:{old[0].port} --secret-file token --streams # --max-lag 1h"
+    )
+    world.node.insist("mirror", "ensure", "old", *source.split())
+    old[0].insist("stream", "freeze", "#")
+    eventually(lambda: expect({*every} <= {*names(world)}, "the mirror leaves streams out"))
+    world.node.insist("mirror", "promote", "old", "#")
+    world.node.insist("mirror", "delete", "old", "--yes", "old")
+    for node in old:
+        node.kill()
+    world.exchanges.clear()  # each site has its own
+
+
+# By the names in the manual's table of exceptions, and with the clusters in which they can happen.
+KINDS: dict[str, tuple[Callable[[World], None], Callable[[Setup], bool]]] = {
+    "restart": (restart, lambda _: True),
+    "crash": (crash, lambda _: True),
+    "lost database": (lose_database, lambda _: True),
+    "new leader": (change_leaders, lambda setup: setup.nodes > 1),
+    "move": (move, lambda setup: setup.nodes > 1),
+    "sealing": (seal, lambda _: True),
+    "eviction": (evict, lambda setup: setup.has_store),
+    "repair": (repair, lambda setup: setup.nodes > 1),
+    "repair from the store": (repair_from_store, lambda setup: setup.has_store),
+    "restore from a file": (restore_from_file, lambda _: True),
+    "restore from the store": (restore_from_store, lambda setup: setup.has_store),
+    "planned switch": (switch, lambda _: True),
+}
+assert EXCEPTIONS.keys() <= KINDS.keys(), "the manual names a kind of maintenance that is not tried"
+
+
+def perform(world: World, kind: str) -> None:
+    world.machine.note(f"# {kind}")
+    with world.quietly():
+        KINDS[kind][0](world)
+        world.wait_until_healthy()
+
+
+def check_ids(world: World, subject: Subject, free: Set[str]) -> None:
+    """The oldest and the newest ID within the window are still known."""
+    spec = subject.view.spec
+    window_ms = 0 if "dedup.forever" in spec else spec.number("dedup.window_ms")
+    for tag, record in list(subject.ids.items()):
+        is_removed = record["offset"] not in subject.view.records
+        is_excused = "message IDs" in free or (is_removed and "IDs of removed records" in free)
+        if is_excused or is_older(record, window_ms, world.machine.now_ms()):
+            del subject.ids[tag]
+    for tag in {*[*subject.ids][:1], *[*subject.ids][-1:]}:
+        record = subject.ids[tag]
+        found = world.node.insist("dedup", "show", subject.name, "--id", tag).get("offset")
+        has_ended = is_older(record, window_ms, world.machine.now_ms() + 60_000)
+        require(
+            found == record["offset"] or has_ended,
+            f"the ID of record {record['offset']} is forgotten",
+        )
+
+
+def maintain(world: World, kind: str) -> None:
+    free = EXCEPTIONS.get(kind, set())
+    with world.checking(Law.MAINTENANCE, kind):
+        perform(world, kind)
+        with world.quietly():
+            for name, options in [*world.exchanges.items()][:2]:
+                world.node.insist("es", "ensure", name, "--mode", "check", *options)
+    for name, subject in list(world.subjects.items()):
+        with world.checking(Law.MAINTENANCE, kind, name), world.quietly():
+            world.judge(subject, free)
+            check_ids(world, subject, free)
+            uses.look_up_keys(uses.Turn(world, subject, subject.view, world.node, Random(0)))
+            if "secrets of pushes" in free and "push" in subject.view.groups:
+                world.node.insist("push", "rotate", name, "push")
+                world.node.insist("push", "resume", name, "push")
+
+
+def verify_after_damage(world: World, name: str) -> None:
+    """If `stream verify` succeeds, all records can be read."""
+    with world.checking(Law.SUCCESS, "verify", name):
+        count = world.node.get(f"streams/{name}")["records"]
+        stop(world.nodes)
+        folder = world.store / "s" if world.setup.has_store else world.node.disk / "logd/chunks"
+        file = max(folder.rglob("*"), key=lambda file: file.stat().st_size)
+        world.machine.note(f"# a bit flips in the middle of {file}")
+        content = bytearray(file.read_bytes())
+        content[len(content) // 2] ^= 1
+        file.write_bytes(content)
+        for node in world.nodes:
+            node.up()
+        world.node.get(f"streams/{name}/records?from=-1")
+        try:
+            world.node.insist("stream", "verify", name)
+        except Refused:
+            return
+        read = len(eventually(lambda: world.node.run("read", name, "-f", ".")))
+        require(read == count, f"{read} of {count} records can be read")

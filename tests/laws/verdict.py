@@ -1,0 +1,70 @@
+"""verdict: the laws, the ways in which a request or a check can end, and waiting for a state."""
+
+import os
+import time
+from collections.abc import Callable
+from enum import Enum
+from typing import TypeVar
+
+T = TypeVar("T")
+PATIENCE = float(os.environ.get("PATIENCE") or 120)  # seconds until a state counts as never reached
+
+
+class Law(Enum):
+    LOOKING = "1, looking changes nothing"
+    MAINTENANCE = "2, maintenance is invisible"
+    GONE = "3, what is gone costs nothing"
+    SMALL = "4, a small request does little work"
+    SUCCESS = "5, success is true"
+
+
+class Broken(Exception):
+    """A law does not hold."""
+
+
+class NotYet(Broken):
+    """A state that must come has not come, or a request was refused only for now."""
+
+
+class Unsure(NotYet):
+    """A request may or may not have taken effect."""
+
+
+class Refused(Broken):
+    """The server has said no. That breaks a law only if the caller does not expect it."""
+
+    def __init__(self, error: str, detail: object = "") -> None:
+        super().__init__(f"refused with {error}: {detail}")
+        self.error = error
+
+
+def require(holds: object, otherwise: str) -> None:
+    if not holds:
+        raise Broken(otherwise)
+
+
+def expect(holds: object, otherwise: str) -> None:
+    """Like `require`, for what may take a while: see `eventually`."""
+    if not holds:
+        raise NotYet(otherwise)
+
+
+def eventually(
+    attempt: Callable[[], T], hurry: Callable[[], None] | None = None, repeatable: bool = True
+) -> T:
+    """Repeat while it raises NotYet. Call `hurry` ever more rarely, for slow machines."""
+    began, hurry_at, hurries_left = time.monotonic(), 1.0, 8 if hurry else 0
+    while True:
+        try:
+            return attempt()
+        except NotYet as reason:
+            waited = time.monotonic() - began
+            if isinstance(reason, Unsure) and not repeatable:
+                raise
+            if waited > PATIENCE and hurries_left <= 0:
+                raise Broken(f"{reason} (for {waited:.0f} s)") from None
+        if hurry and waited > hurry_at:
+            hurry()
+            hurries_left -= 1
+            hurry_at = 1.2 * (time.monotonic() - began) + 1.5
+        time.sleep(min(0.02 + waited / 4, 0.5))
