@@ -283,6 +283,14 @@ static void handle_ensure_limit_to_level(const struct raftd *self, Railgun__Ensu
     }
 }
 
+/* Without `at`, the other fields of a start position would be ignored. */
+static bool start_lacks_at(const Railgun__GroupSpec *spec)
+{
+    const Railgun__Start *start = spec != NULL ? spec->start : NULL;
+    return start != NULL && start->at == RAILGUN__START__AT__AT_DEFAULT &&
+           (start->offset != 0 || start->ts_us != 0 || start->allow_future);
+}
+
 int handle_ensure_read(struct raftd *self, Railgun__CatalogEnsure *ensure,
                        struct ensure_request *ret_request, struct buf *problem)
 {
@@ -299,6 +307,9 @@ int handle_ensure_read(struct raftd *self, Railgun__CatalogEnsure *ensure,
         /* Refuse the highest number: the next change must be able to have a higher version. */
         buf_printf(problem, "version: at most %" PRIu64, HANDLE_VERSION_MAX);
         error = ERR_BAD_REQUEST;
+    } else if (start_lacks_at(ensure->ensure->group_spec)) {
+        buf_append_text(problem, "start.at: missing; the other fields of start need it");
+        error = ERR_BAD_CONFIG;
     }
     /* Check this only here, not when it is applied: later versions may accept more, but a replay
      * must decide the same. */
