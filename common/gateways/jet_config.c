@@ -529,13 +529,21 @@ struct jet_traits jet_traits_of(struct span spec)
     };
 }
 
-/* The fields of level 4. A table stays one, and a compacted stream keeps its settings. */
+static bool is_native_stream(struct span spec)
+{
+    return spec.size != 0 && gateway_setting(GATEWAY_STREAM, spec, JET_SETTING_CONFIG).size == 0;
+}
+
+/* The fields of level 4. A table stays one. A compacted stream and a native queue keep their
+ * settings. */
 static void removal_fields(struct buf *spec, const struct jet_object *config, struct span old)
 {
     uint64_t per_key = jet_number(config, "max_msgs_per_subject");
+    bool removes_acked = !span_is(jet_text(config, "retention"), "limits") &&
+                         (!is_native_stream(old) || stream_spec_view(old).remove_acked);
     VIEW_WRITE(spec, stream_spec,
                WITH(refuse_when_full, span_is(jet_text(config, "discard"), "new")),
-               WITH(remove_acked, !span_is(jet_text(config, "retention"), "limits")));
+               WITH(remove_acked, removes_acked));
     if (stream_spec_view(old).table || per_key != 0 || jet_flag(config, "allow_rollup_hdrs") ||
         jet_flag(config, "allow_msg_ttl")) {
         VIEW_WRITE(spec, stream_spec, .table = true, WITH(per_key, per_key),
@@ -678,7 +686,12 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
     if (subjects.size != 0) {
         pb_append_bytes(spec, STREAM_SPEC__SUBJECTS, buf_span(&subjects));
     }
+    size_t fields_size = spec->size;
     config_append(spec, GATEWAY_STREAM, buf_span(&kept), old);
+    if (is_native_stream(old) && jet_config_equal(jet_stream_config, name, buf_span(spec),
+                                                  span_make(spec->data, fields_size))) {
+        spec->size = fields_size; /* the fields say everything, so the stream stays native */
+    }
     buf_release(&config.bytes);
     return is_valid;
 }
@@ -770,6 +783,29 @@ static const char *fixed_setting(const struct jet_object *config, struct span na
     return changed;
 }
 
+/* An update keeps what JetStream cannot show: a limit for each member, and no deadline. */
+static void limits_append(struct buf *spec, const struct jet_object *config, struct span name,
+                          struct span old)
+{
+    struct group_spec_view was = group_spec_view(old);
+    LOCAL_OBJECT(shown);
+    LOCAL_BUF(json);
+    bool has_acks = !span_is(jet_text(config, "ack_policy"), "none");
+    uint64_t wait_ms = has_acks ? jet_ms(config, "ack_wait") : 0;
+    uint64_t in_flight = has_acks ? jet_number(config, "max_ack_pending") : 0;
+    in_flight = in_flight != 0 ? min_u64(in_flight, IN_FLIGHT_MAX) : IN_FLIGHT_MAX;
+    uint64_t each = in_flight;
+    if (old.size != 0) {
+        jet_group_config(&json, name, old);
+        (void) jet_object_read(&shown, buf_span(&json));
+        wait_ms = wait_ms == jet_ms(&shown, "ack_wait") ? was.ack_wait_ms : wait_ms;
+        each = in_flight == was.max_in_flight ? was.max_in_flight_member : each;
+    }
+    VIEW_WRITE(spec, group_spec, WITH(max_in_flight, (uint32_t) in_flight),
+               WITH(max_in_flight_member, (uint32_t) each), WITH(ack_wait_ms, wait_ms),
+               WITH(inactive_ttl_ms, jet_ms(config, "inactive_threshold")));
+}
+
 bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct span old,
                     struct buf *problem)
 {
@@ -807,13 +843,7 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
         is_valid = refuse(problem, span_of("deliver_policy"),
                           " does not fit opt_start_seq and opt_start_time");
     }
-    bool has_acks = !span_is(jet_text(&config, "ack_policy"), "none");
-    uint64_t in_flight = has_acks ? jet_number(&config, "max_ack_pending") : 0;
-    in_flight = in_flight != 0 ? min_u64(in_flight, IN_FLIGHT_MAX) : IN_FLIGHT_MAX;
-    VIEW_WRITE(spec, group_spec, WITH(max_in_flight, (uint32_t) in_flight),
-               WITH(max_in_flight_member, (uint32_t) in_flight),
-               WITH(ack_wait_ms, has_acks ? jet_ms(&config, "ack_wait") : 0),
-               WITH(inactive_ttl_ms, jet_ms(&config, "inactive_threshold")));
+    limits_append(spec, &config, name, old);
     VIEW_WRITE(spec, group_spec, WITH(description, jet_text(&config, "description")),
                WITH(filter, buf_span(&filter)));
     config_append(spec, GATEWAY_GROUP, buf_span(&kept), old);

@@ -162,6 +162,19 @@ def test_that_needs_no_new_level_and_outlasts_the_upgrade(_: Node) -> None:
         expect_labels(node, "team=other")
 
 
+def test_an_update_through_nats_changes_no_other_field_of_a_native_queue(node: Node) -> None:
+    node.adminctl("stream", "ensure", "native", "--retention", "acked")
+    before = spec(node, "native")
+    for change in {"description": "one"}, {"description": "two"}:
+        api(node, "STREAM.UPDATE.native", api(node, "STREAM.INFO.native")["config"] | change)
+        assert spec(node, "native") == before | change
+    node.adminctl("group", "ensure", "native", "workers", "--max-in-flight-member", "3")
+    config = api(node, "CONSUMER.INFO.native.workers")["config"] | change
+    api(node, "CONSUMER.CREATE.native.workers", {"stream_name": "native", "config": config})
+    group = do(node, "group native workers", "info")["spec"]
+    assert (change | {"max_in_flight_member": 3, "ack_wait_ms": 0}).items() <= group.items()
+
+
 def test_a_topic_can_get_its_lost_partitions_back(node: Node) -> None:
     for stream in "lost", "lost._p1", "lost._p2":
         node.adminctl("stream", "ensure", stream, "--labels", "team=shop")
