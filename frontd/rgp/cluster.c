@@ -67,14 +67,16 @@ static bool op_is(uint32_t op, unsigned trait)
     return op < sizeof(operations) && (operations[op] & trait) != 0;
 }
 
-/* Append how many streams each node leads, as fields of a ClusterOk. */
+/* Append how many streams each node leads, as fields of a ClusterOk. A single replica that has
+ * moved has a leader, too, but no other node can take it over. */
 static void put_leads(struct frontd *frontd, struct buf *out)
 {
     struct cluster_leads_view counts[CLUSTER_NODES_MAX];
     size_t count = 0;
     WALK_EACH (const struct catalog_stream, stream, catalog_walk_streams, frontd->catalog) {
+        bool has_several = stream->is_replicated && stream_spec_view(stream->spec).replicas > 1;
         const struct upstream *logd =
-            stream->is_replicated ? leaders_find(frontd->leaders, stream->log_group) : NULL;
+            has_several ? leaders_find(frontd->leaders, stream->log_group) : NULL;
         uint32_t node = logd != NULL ? to_logd_node(frontd, logd) : 0;
         size_t at = 0;
         while (at < count && counts[at].node != node) {

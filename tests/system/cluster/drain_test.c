@@ -149,3 +149,17 @@ TEST_WITHIN(a_node_is_drained_and_undrained_without_its_number, 60)
     ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "cluster", "status"), 0);
     ck_assert_ptr_null(strstr(buf_text(&cluster.said.out), "\"is_drained\": true"));
 }
+
+TEST_WITHIN(a_drain_does_not_wait_for_a_single_replica_that_has_moved, 120)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    cluster_open_started(&cluster, NODES);
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "ensure", "lone", "--replicas", "1"), 0);
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "move", "lone", "--to", "2"), 0);
+    ck_assert(WAIT_FOR(
+        cluster_shell(&cluster, 0,
+                      "$A -o json stream info lone | jq -e '"
+                      "[.replicas[] | .node, .leads] == [2, true] and (.copying | not)'") == 0,
+        LONG));
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "node", "drain", "2"), 0);
+}
