@@ -73,6 +73,10 @@ static bool round_add(void *ud, const struct key_record *record)
     bool needs_tombstone =
         !record->is_tombstone && record->is_newest && self->stream->spec.tombstone_ms != 0;
     if (needs_tombstone && self->lacks_room && self->tombstones.size != 0) {
+        if (!self->index->is_expiring) { /* that tombstone shows whether room has come back */
+            self->is_full = true;
+            return false;
+        }
         self->omits_tombstones = takes_older = true;
     } else if (needs_tombstone) {
         int error = add_tombstone(self, record);
@@ -109,6 +113,7 @@ static uint64_t run_round(struct stream *stream, struct key_index *index, uint64
     if (error == 0 && round.tombstones.size != 0) {
         error = stream->logd->listeners->append_now(stream, buf_span(&round.tombstones));
     }
+    index->is_expiring = round.is_full;
     offset_set_release(&round.removed);
     buf_release(&round.tombstones);
     return error != 0 ? WAIT_MS : round.is_full ? 0 : ROUND_MS;

@@ -55,6 +55,7 @@ struct key_index {
     struct key_sum dead_values;
     struct key_sum dead_tombstones;
     uint64_t expires_ms; /* no record expires earlier; 0: none ever does */
+    bool is_expiring;    /* the last round of expiry has left records for the next one */
     struct key_record *records;
     uint32_t used; /* includes records that are no longer kept */
     uint32_t capacity;

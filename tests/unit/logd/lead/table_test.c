@@ -404,9 +404,20 @@ TEST(table_without_a_reserve_expires_without_tombstones_and_tells_its_watchers)
     led()->removal.reserve_bytes = UINT32_MAX;
     ends(delete_keys("d-"), ERR_STORAGE_FULL);
     pass_ms(HOUR_MS + 1000);
-    await_removal(1);
-    FINDS(ALL, "4 5");
-    ck_assert_uint_eq(forgotten_for(5), 6);
+    await_removal(2);
+    FINDS(ALL, "4 5 6");
+    ck_assert_uint_eq(forgotten_for(6), 7);
+}
+
+TEST(table_writes_all_tombstones_once_the_disk_has_room_again)
+{
+    TABLE(.per_key = 1, .tombstone_ms = HOUR_MS);
+    ends(put("a~ b~ c~ d"), 0);
+    led()->removal.reserve_bytes = UINT32_MAX; /* and no record has come since */
+    pass_ms(HOUR_MS + 1000);
+    await_removal(3);
+    FINDS(ALL, "4 5 6 7");
+    ck_assert_uint_eq(forgotten_for(5), 0);
 }
 
 TEST(table_tells_a_reader_of_deletions_that_it_cannot_get_any_more)
