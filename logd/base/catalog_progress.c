@@ -16,10 +16,12 @@ bool logd_catalog_is_leased(const struct logd *self)
 bool logd_catalog_is_complete(const struct logd *self)
 {
     const struct catalog_progress *progress = &self->catalog_progress;
-    return self->catalog == NULL ||
-           (progress->has_read && !progress->in_snapshot && !progress->went_back &&
-            progress->revision >= progress->revision_watched &&
-            progress->revision >= progress->revision_heard);
+    /* A frontd of version 0.3.0 counts on the lease when it confirms a queue's new group. */
+    bool has_heard = logd_has_level(self, CLUSTER_LEVEL_SIZES) ? progress->has_read
+                                                               : logd_catalog_is_leased(self);
+    return self->catalog == NULL || (has_heard && !progress->in_snapshot && !progress->went_back &&
+                                     progress->revision >= progress->revision_watched &&
+                                     progress->revision >= progress->revision_heard);
 }
 
 bool logd_catalog_is_current(const struct logd *self)

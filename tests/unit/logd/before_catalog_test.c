@@ -2,6 +2,7 @@
  * was stopped. */
 #include <stdio.h>
 
+#include "common/daemon/freshness.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/pb.h"
 #include "logd/catalog/client.h"
@@ -219,4 +220,24 @@ TEST(requests_wait_until_the_catalogue_was_read_or_raftd_stays_away)
         }
         node_stop(&node);
     }
+}
+
+static bool has_no_lease(void *ud)
+{
+    const struct node *node = ud;
+    return !logd_catalog_is_leased(node->logd);
+}
+
+TEST_WITH(node, queues_need_the_lease_while_an_earlier_frontd_may_add_groups)
+{
+    LOCAL_BUF(seen);
+    node_run_until(node, is_current, node);
+    VIEW_WRITE(&seen, log_seen, .revision = node->revision + 100);
+    freshness_hear(node->logd->freshness, buf_span(&seen));
+    node_run_until(node, has_no_lease, node);
+    ck_assert(!logd_catalog_is_complete(node->logd));
+    ck_assert_int_eq(
+        journal_raise_version(node->logd->journal, cluster_journal_version(CLUSTER_LEVEL_SIZES)),
+        0);
+    ck_assert(logd_catalog_is_complete(node->logd));
 }
