@@ -23,6 +23,7 @@ struct summaries {
     uint64_t added_ms;
     uint64_t tidy_from; /* the next offset to check for removed records; 0: none */
     uint64_t paused_until_ms;
+    uint64_t calm_at_ms; /* then `pauses` begins again */
     unsigned pauses;
     bool has_removed; /* since that check began */
     bool erases_all;  /* that check rewrites a summary even for one removed record */

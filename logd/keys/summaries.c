@@ -24,6 +24,7 @@ enum {
     BUSY_TICK_MS = 50,
     ERASE_MS = 3600 * 1000, /* so long may a file keep the key of a removed record */
     PAUSE_MS = 30000,
+    CALM_MS = 600 * 1000, /* so long without a pause, and the next one is short again */
     /* Work that nobody has asked for may take about 3 % of a core. A unit is about 60 ns. */
     UNITS_PER_MS = 500,
     UNITS_MAX = 4000000,
@@ -280,8 +281,10 @@ static bool may_work_unasked(struct summaries *self, bool is_cheap)
     pool->units_ms = now;
     bool is_over = pool->shelf.disk_bytes > pool->disk_bytes_max ||
                    (pool->units <= 0 && !(is_cheap && has_room(pool)));
+    self->pauses = now < self->calm_at_ms ? self->pauses : 0;
     if (is_over && now >= self->paused_until_ms) {
         self->paused_until_ms = now + ((uint64_t) PAUSE_MS << self->pauses++);
+        self->calm_at_ms = self->paused_until_ms + CALM_MS;
     }
     return now >= self->paused_until_ms;
 }
@@ -436,6 +439,16 @@ static uint64_t tidy_at(struct summaries *self, size_t at)
     return work;
 }
 
+/* The next offset from `from` on whose record is gone; 0: none. */
+static uint64_t next_gone(const struct stream *stream, uint64_t from)
+{
+    struct range run;
+    if (from < stream->first_offset) {
+        return from;
+    }
+    return offset_set_find_from(removal_logged(stream), from, &run) ? run.first : 0;
+}
+
 /* Returns true if nothing is left to do. */
 static bool tidy(struct summaries *self, uint64_t *work)
 {
@@ -453,7 +466,8 @@ static bool tidy(struct summaries *self, uint64_t *work)
     }
     while (self->tidy_from != 0 && *work < TICK_PAGES) {
         size_t at = summaries_find(self, self->tidy_from);
-        self->tidy_from = at < self->count ? self->items[at]->summary.end : 0;
+        self->tidy_from =
+            at < self->count ? next_gone(self->stream, self->items[at]->summary.end) : 0;
         *work += at < self->count ? tidy_at(self, at) : 0;
     }
     return is_quiet && self->tidy_from == 0 && !self->has_removed;

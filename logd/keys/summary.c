@@ -29,7 +29,7 @@ struct span summary_fold(struct span key, uint8_t room[SUMMARY_KEY_BYTES])
 
 uint64_t summary_hash(struct span key)
 {
-    return hash_bytes(key, UINT64_C(0x9e3779b97f4a7c15));
+    return hash_bytes(key, UINT64_C(0x243f6a8885a308d3)); /* none of its own constants */
 }
 
 bool kept_has(const struct kept *self, uint64_t offset)

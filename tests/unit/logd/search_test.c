@@ -451,6 +451,28 @@ TEST_WITHIN(searches_find_what_a_scan_of_all_records_would, 120)
     }
 }
 
+TEST(the_hash_of_summaries_tells_pairs_of_small_numbers_apart)
+{
+    for (uint64_t i = 0; i < 1000; i++) {
+        const uint64_t keys[2][2] = {{i, 1}, {i, 2}};
+        ck_assert(summary_hash(span_make(keys[0], sizeof(keys[0]))) !=
+                  summary_hash(span_make(keys[1], sizeof(keys[1]))));
+    }
+}
+
+TEST_WITH(node, floods_of_keys_that_are_long_past_do_not_lengthen_the_next_pause)
+{
+    publish(node, NODE_STREAM, 1, 1, 1);
+    struct summaries *summaries = node_stream(node, NODE_STREAM)->summaries;
+    summaries->pauses = 12;
+    summaries->calm_at_ms = UINT64_MAX;
+    publish(node, NODE_STREAM, 2, 1, 1);
+    ck_assert_uint_eq(summaries->pauses, 12);
+    summaries->calm_at_ms = loop_now_ms(node->logd->loop);
+    publish(node, NODE_STREAM, 3, 1, 1);
+    ck_assert_uint_eq(summaries->pauses, 0);
+}
+
 TEST(a_key_table_keeps_the_newest_offsets)
 {
     struct key_table *table = key_table_new();
