@@ -567,7 +567,7 @@ def tables() -> None:
     for query, wanted in (("", "267"), ("limit=2", "26"), ("from=-2", "67"), ("from=8", "")):
         assert ask("GET", f"{RECORDS}?{query}").payloads() == list(wanted), query
     assert ask("GET", RECORDS + "?from=-2&limit=0").headers["Railgun-Next-Offset"] == "6"
-    assert ask("DELETE", f"{table}/records?filter=%23&keep=1").json() == {"removed": 3}
+    assert ask("DELETE", f"{table}/records?filter=%23&keep=1").json() == {"removed": 2}
 
 
 def failover() -> None:

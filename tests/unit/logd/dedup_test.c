@@ -830,3 +830,21 @@ TEST_WITHIN(a_stream_with_ids_in_the_database_agrees_with_a_model_over_restarts,
 {
     model_run(5000);
 }
+
+TEST(a_window_that_was_restarted_outlives_the_record_and_the_database)
+{
+    struct node node CLOSED_BY(node_end);
+    wished_start(&node, &(struct wish){.mode = OPTIONAL, .window_ms = 60000, .refresh = true});
+    node_seal_early(&node.options);
+    wished_restart(&node, false);
+    SAYS(wished_publish(&node, "a=1"), "+1@1");
+    while (!a_file_is_released(&node)) {
+        (void) node_publish(&node, NODE_STREAM, 1, 100, 1000);
+    }
+    node_purge_all(&node, NODE_STREAM);
+    for (unsigned i = 0; i < 4; i++) {
+        wished_time.real_us += 40000000;
+        SAYS(wished_publish(&node, "a=1"), "+0@0 0=DUPLICATE@1");
+        wished_restart(&node, i % 2 != 0);
+    }
+}
