@@ -139,7 +139,7 @@ static int write_file(void *ud)
     error =
         error == 0 ? objects_put(&self->folder, self->name.text, buf_span(&self->content)) : error;
     return error == 0
-               ? objects_delete(&self->folder, STR_FORMAT(2 * NAME_SIZE, "%s.old", self->name.text))
+               ? objects_delete(&self->folder, STR_FORMAT(NAME_SIZE + 4, "%s.old", self->name.text))
                : error;
 }
 
