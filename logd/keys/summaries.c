@@ -46,6 +46,8 @@ struct summaries_pool {
     uint64_t save_at_ms; /* after a failure */
     uint64_t refused;    /* a log group; 0: there has been room since */
     uint64_t *read_bytes;
+    uint64_t *fills;
+    uint64_t *refusals;
 };
 
 static struct summaries_pool *pool_of(const struct summaries *self)
@@ -260,6 +262,7 @@ static bool make_room(struct summaries_pool *pool)
 void summaries_note_refusal(const struct summaries *self)
 {
     pool_of(self)->refused = self->stream->log_group;
+    ++*pool_of(self)->refusals;
 }
 
 bool summaries_lack_room(const struct logd *logd, uint64_t *ret_log_group)
@@ -385,6 +388,7 @@ int summaries_fill(struct summaries *self, uint64_t from, uint64_t end, uint64_t
         return error;
     }
     self->fills++;
+    ++*pool->fills;
     *work += draft_memory(&draft);
     *pool->read_bytes += draft.record_bytes;
     take_draft(self, &draft, has_unlogged(stream, from, draft.end));
@@ -593,7 +597,7 @@ static void check_found(struct summaries *self)
 static void put_metrics(void *ud, const struct metrics_out *out)
 {
     const struct summaries_pool *pool = ud;
-    metrics_put(out, "railgun_key_summaries_memory_bytes", shelf_memory(&pool->shelf),
+    metrics_put(out, "railgun_key_tables_bytes", shelf_memory(&pool->shelf),
                 "Memory of the summaries of keys.");
     metrics_put(out, "railgun_key_summaries_disk_bytes", pool->shelf.disk_bytes,
                 "Size of the files with summaries of keys.");
@@ -622,6 +626,11 @@ void summaries_open(struct logd *logd)
     pool->read_bytes =
         metrics_counter(logd->options.metrics, "railgun_key_summaries_read_bytes_total",
                         "Bytes of records that searches have read for lack of a summary.");
+    pool->fills = metrics_counter(logd->options.metrics, "railgun_key_tables_built_total",
+                                  "Summaries of keys that searches have made by reading records.");
+    pool->refusals = metrics_counter(
+        logd->options.metrics, "railgun_key_tables_dropped_total",
+        "Searches whose summaries fitted neither on the disk nor into memory.keys.");
     list_init(&pool->changed);
     list_init(&pool->unsaved);
     owner_timer(logd->owner, &pool->timer, on_tick, pool);

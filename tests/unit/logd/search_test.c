@@ -297,6 +297,50 @@ TEST_WITH(node, keys_without_room_on_the_disk_or_in_memory_are_reported_until_th
     node->logd->chunks->reserve = 0;
     node_run_until(node, has_room_again, node);
     EXPECT("5 > 20001", .key = "k.5", .last = true);
+    ck_assert_uint_ne(*metrics_counter(node->metrics, "railgun_key_tables_dropped_total", ""), 0);
+    ck_assert_uint_ne(*metrics_counter(node->metrics, "railgun_key_tables_built_total", ""), 0);
+}
+
+TEST_WITH(node, summaries_that_nobody_has_used_leave_a_full_disk)
+{
+    publish_many(node);
+    ck_assert(!has_no_files(node));
+    node->logd->chunks->reserve = INT64_MAX;
+    node_run_until(node, has_no_files, node);
+    node->logd->chunks->reserve = 0;
+    node->logd->options.keys_bytes = 64 << 20;
+    EXPECT("5 > 20001", .key = "k.5", .last = true);
+}
+
+static uint64_t summarised(const struct summaries *summaries)
+{
+    uint64_t records = summaries->draft.count;
+    for (size_t i = 0; i < summaries->count; i++) {
+        records += summaries->items[i]->summary.records;
+    }
+    return records;
+}
+
+static bool is_tidy(void *ud)
+{
+    return ((const struct summaries *) ud)->tidy_from == 0;
+}
+
+TEST_WITH(node, the_hourly_check_erases_single_removed_keys_from_all_summaries)
+{
+    publish_many(node);
+    struct summaries *summaries = node_stream(node, NODE_STREAM)->summaries;
+    ck_assert_uint_gt(summaries->count, 1);
+    uint64_t late = summaries->items[summaries->count - 1]->summary.first;
+    node_purge(node, NODE_STREAM, 2);
+    ck_assert_uint_eq(node_remove(node, NODE_STREAM, late, late), 1);
+    ck_assert_uint_eq(summarised(summaries), 20000);
+    summaries_removed(summaries->stream, 0, 0);
+    summaries->erases_all = true;
+    summaries->tidy_from = 1;
+    node_run_until(node, is_tidy, summaries);
+    ck_assert_uint_eq(summarised(summaries), 19998);
+    ck_assert_uint_eq(FIND(.last = true).count, 19998);
 }
 
 TEST_WITH(node, a_record_whose_removal_was_never_logged_is_found_again)
