@@ -324,6 +324,8 @@ class Run:
             return
         if is_wild(filter_) and not is_wild(consumer.filter):
             return  # nats-server 2.9 would take it literally
+        if self.retention == "interest" and consumer.filter and not filter_:
+            return  # nats-server 2.9.10 would drop new messages that no other consumer wants
         self.catch_up(consumer)  # else it is unknown how far each server has looked ahead
         is_shared = self.retention == "interest" and len(self.consumers) > 1
         if is_shared and self.holds_others(consumer, filter_):
