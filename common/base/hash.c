@@ -261,6 +261,7 @@ struct hash64 {
     size_t used;
     uint64_t seed;
     uint64_t factor;
+    size_t base; /* cursors of hash64_resume below it are from before the last rebuild */
 };
 
 static inline bool hash64_slot_is_free(const struct hash64_slot *slot)
@@ -334,6 +335,7 @@ static void hash64_rebuild(struct hash64 *self)
     size_t old_capacity = self->mask + 1;
     size_t capacity = hash_capacity_for(self->count);
 
+    self->base += self->mask + 1;
     self->slots = MEM_NEW_ARRAY(capacity, struct hash64_slot);
     self->mask = capacity - 1;
     self->used = 0;
@@ -397,6 +399,14 @@ void *hash64_next(const struct hash64 *self, size_t *cursor)
         }
     }
     return NULL;
+}
+
+void *hash64_resume(const struct hash64 *self, size_t *cursor)
+{
+    size_t slot = *cursor > self->base ? *cursor - self->base : 0;
+    void *value = hash64_next(self, &slot);
+    *cursor = self->base + slot;
+    return value;
 }
 
 bool hash64_shrink(struct hash64 *self)

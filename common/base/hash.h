@@ -42,6 +42,9 @@ void *hash64_get(const struct hash64 *self, uint64_t key);
 void *hash64_put(struct hash64 *self, uint64_t key, void *value);
 void *hash64_remove(struct hash64 *self, uint64_t key);
 void *hash64_next(const struct hash64 *self, size_t *cursor);
+/* For a walk during which the table may grow or shrink. It then begins again, so it may repeat
+ * values, but misses none that was there all the time. */
+void *hash64_resume(const struct hash64 *self, size_t *cursor);
 size_t hash64_memory(const struct hash64 *self);
 bool hash64_shrink(struct hash64 *self);
 

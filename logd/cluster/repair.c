@@ -247,7 +247,7 @@ static bool begin(struct repairer *self)
     if (stream != NULL && begin_stream(self, stream, self->after)) {
         return true;
     }
-    while ((stream = hash64_next(self->logd->streams, &self->cursor)) != NULL) {
+    while ((stream = hash64_resume(self->logd->streams, &self->cursor)) != NULL) {
         if (begin_stream(self, stream, stream->first_offset)) {
             return true;
         }

@@ -218,7 +218,7 @@ void joiner_step(struct joiner *self, chunks_rest_fn *visit, void *ud)
     while (!is_full(&step)) {
         if (self->offset != 0) {
             self->offset = look_at(&step, stream, self->offset);
-        } else if ((stream = hash64_next(logd->streams, &self->cursor)) != NULL) {
+        } else if ((stream = hash64_resume(logd->streams, &self->cursor)) != NULL) {
             self->log_group = stream->log_group;
             self->offset = can_join(stream) ? stream->first_offset : 0;
             step.work++;

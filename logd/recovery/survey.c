@@ -73,7 +73,7 @@ bool survey_turn(struct survey *self)
     const struct stream *stream = streams_find(self->logd, self->log_group);
     while (stream == NULL || !may_have_waste(stream) || measure(self, stream, bytes_max)) {
         self->walk.offset = 0;
-        if ((stream = hash64_next(self->logd->streams, &self->cursor)) == NULL) {
+        if ((stream = hash64_resume(self->logd->streams, &self->cursor)) == NULL) {
             break;
         }
     }

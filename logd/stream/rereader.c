@@ -122,7 +122,7 @@ static uint64_t look(struct rereader *self)
         if (stream != NULL && find_record(self, stream, &offset)) {
             return read_record(self, stream, offset);
         }
-        stream = hash64_next(self->logd->streams, &self->cursor);
+        stream = hash64_resume(self->logd->streams, &self->cursor);
         if (stream == NULL) {
             self->is_looking = false;
             return 0;

@@ -253,3 +253,28 @@ TEST(a_table_says_what_it_takes_and_grows_with_its_values)
     hash_destroy(&table);
     hash64_destroy(&numbers);
 }
+
+TEST(a_resumed_walk_misses_nothing_when_the_table_shrinks)
+{
+    enum { ALL = 10000, KEPT = 100 };
+    static bool seen[ALL];
+    struct hash64 *table = hash64_new();
+    size_t cursor = 0;
+    for (unsigned i = 0; i < ALL; i++) {
+        hash64_put(table, i, &seen[i]);
+    }
+    for (unsigned i = KEPT; i < ALL; i++) {
+        hash64_remove(table, i);
+    }
+    unsigned steps = 0;
+    for (bool *value; (value = hash64_resume(table, &cursor)) != NULL;) {
+        *value = true;
+        if (++steps == KEPT / 2) {
+            ck_assert(hash64_shrink(table));
+        }
+    }
+    for (unsigned i = 0; i < KEPT; i++) {
+        ck_assert(seen[i]);
+    }
+    hash64_destroy(&table);
+}
