@@ -99,6 +99,9 @@ void chunks_keep(struct chunks *self, const struct uuid *stream, uint64_t first,
 
 /* Was the record at this offset evicted? Then only the object store has it. */
 bool chunks_is_evicted(const struct chunks *self, const struct uuid *stream, uint64_t offset);
+/* After a start, chunks_is_evicted may have to look at the file. Do that for at most `files_max`
+ * files of the stream. Returns false if more are left. */
+bool chunks_check_evicted(const struct chunks *self, const struct uuid *stream, size_t files_max);
 
 /* Reading a place without the list of chunks. The file may be deleted meanwhile. */
 const char *chunks_file_name(const struct chunk_place *place);

@@ -20,6 +20,23 @@ bool chunks_is_evicted(const struct chunks *self, const struct uuid *stream, uin
     return place != NULL && place->first <= offset && places_is_evicted(place->file);
 }
 
+bool chunks_check_evicted(const struct chunks *self, const struct uuid *stream, size_t files_max)
+{
+    const struct place_list *list = places_get(self, stream);
+    for (size_t at = 0; list != NULL && at < list->count; at++) {
+        struct chunk_file *file = list->places[at].file;
+        if (file->is_checked || file->is_evicted) {
+            continue;
+        }
+        if (files_max == 0) {
+            return false;
+        }
+        (void) places_is_evicted(file); /* it remembers the result */
+        files_max -= file->is_checked;  /* a file that is gone must not hold up the others */
+    }
+    return true;
+}
+
 void chunks_keep(struct chunks *self, const struct uuid *stream, uint64_t first, uint64_t last)
 {
     const struct place_list *list = places_get(self, stream);

@@ -11,7 +11,7 @@
 #include "logd/ship/proof.h"
 #include "logd/stream/body.h"
 
-enum { TIMEOUT_MS = 5000, PAUSE_MS = 1000, WARN_MS = 60000 };
+enum { TIMEOUT_MS = 5000, PAUSE_MS = 1000, WARN_MS = 60000, TURN_FILES = 4096 };
 
 struct leaver {
     struct logd *logd;
@@ -49,11 +49,21 @@ static uint64_t run_end(const struct stream *stream, uint64_t offset, bool *ret_
                                    : max_u64(cold_next(chunks, &places, offset, limit), offset + 1);
 }
 
+/* Is run_end quick for all records? If not, each call brings that nearer. */
+static bool check_files(const struct stream *stream)
+{
+    return stream->shipped.end <= stream->first_offset ||
+           chunks_check_evicted(stream->logd->chunks, &stream->id, TURN_FILES);
+}
+
 uint64_t leave_local_from(const struct stream *stream)
 {
     struct range damaged = {0};
     uint64_t from = 1;
     bool is_here = false;
+    if (!check_files(stream)) {
+        return UINT64_MAX;
+    }
     for (uint64_t offset = stream->first_offset; offset < stream->shipped.end;) {
         offset = run_end(stream, offset, &is_here);
         from = is_here ? from : offset;
@@ -143,6 +153,10 @@ static void on_report(void *ud, enum bus_outcome outcome, const struct bus_messa
         ask_next(self);
         return;
     }
+    if (!check_files(stream) || report.local_from == UINT64_MAX) {
+        self->stream = NULL; /* a later round costs less than reading all in the store */
+        return;
+    }
     /* The stream may have removed records since this replica has left it. */
     self->offset = max_u64(stream->first_offset, report.first_offset);
     self->end =
@@ -194,7 +208,7 @@ void leaver_turn(struct leaver *self)
     while (self->stream == NULL && logd->bus != NULL &&
            (logd->has_given_up || logd->is_removing || self->cursor != 0) &&
            loop_now_ms(logd->loop) >= self->pause_until_ms) {
-        struct stream *stream = hash64_next(logd->streams, &self->cursor);
+        struct stream *stream = hash64_resume(logd->streams, &self->cursor);
         if (stream == NULL) {
             self->cursor = 0;
             self->pause_until_ms = loop_now_ms(logd->loop) + PAUSE_MS;

@@ -14,7 +14,8 @@
 
 struct leaver;
 
-/* From this offset on, the disk has all uploaded records of the stream. */
+/* From this offset on, the disk has all uploaded records of the stream. UINT64_MAX: there are many
+ * files to look at, so ask again. */
 uint64_t leave_local_from(const struct stream *stream);
 /* May this replica have the last copy of uploaded records, so that its node must not be removed?
  * It is true before the removal begins, too: no report can then be too old to say it. */

@@ -358,3 +358,16 @@ TEST(the_files_count_where_the_index_is_damaged_or_outdated)
     ck_assert_uint_eq(chunks_covered(node.chunks, &A, 0x11), MANY + 1);
     ck_assert(chunks_is_evicted(node.chunks, &A, 0x20) && has(&node, &A, 0x300));
 }
+
+TEST(many_files_are_checked_for_evictions_in_portions)
+{
+    struct node node CLOSED_BY(node_end);
+    begin_with_many(&node);
+    ck_assert_uint_eq(restart_counting(&node), 0);
+    uint64_t bytes = chunks_disk_bytes(node.chunks);
+    in_folder(&node, "rm *0010-0.rgc && truncate -s 160 *0500-0.rgc");
+    ck_assert(!chunks_check_evicted(node.chunks, &A, MANY / 2));
+    ck_assert_uint_eq(chunks_disk_bytes(node.chunks), bytes);
+    ck_assert(chunks_check_evicted(node.chunks, &A, MANY / 2));
+    ck_assert_uint_lt(chunks_disk_bytes(node.chunks), bytes);
+}
