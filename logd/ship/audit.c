@@ -185,6 +185,12 @@ static void want_head(struct auditor *self)
     due_add(self->due, self->stream);
 }
 
+/* Only a head of its own term is sure to be the newest: other leaders delete older ones. */
+static bool knows_newest_head(const struct stream *stream)
+{
+    return stream->ship.head_index != 0 && stream->ship.head_term == stream->term;
+}
+
 static bool is_own_head(const struct auditor *self, struct span object)
 {
     LOCAL_BUF(state);
@@ -206,7 +212,7 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
         fail(self);
         return;
     }
-    if (!is_refused && self->stream->ship.head != NULL &&
+    if (!is_refused && knows_newest_head(self->stream) &&
         strcmp(self->head, self->stream->ship.head) == 0 && due_can_ship(self->stream) &&
         (error != 0 || !is_own_head(self, reply->body.bytes))) {
         log_warn("the object store has lost the state of a stream",
@@ -217,12 +223,11 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
     finish(self);
 }
 
-/* A leader that has not uploaded a head yet cannot say which one is the newest. */
 static void check_head(struct auditor *self)
 {
     const struct stream *stream = self->stream;
     bool is_needed = due_can_ship(stream) && !stream->is_restoring && store_is_usable(self->store);
-    if (is_needed && stream->ship.head_index != 0) {
+    if (is_needed && knows_newest_head(stream)) {
         (void) snprintf(self->head, sizeof(self->head), "%s", stream->ship.head);
         self->stage = READING_HEAD;
         if (store_get(self->store, self->head, 0, 0, on_head, self) != 0) {
@@ -262,10 +267,16 @@ static void take_gaps(struct stream *stream, const struct ranges *gaps)
     clear_missing(stream, 0, 0); /* some pieces may have only removed records */
 }
 
-/* Readers of earlier releases try only the first object that has a record. */
+/* Readers of earlier releases try only the first object that has a record.
+ *
+ * The leader may read the object intact, and delete the others in its favour (rewrite.h). So another
+ * node deletes it only after it has uploaded records itself. */
 static void delete_replaced(const struct auditor *self, const struct proof_result *result)
 {
     const struct chunk_object *damaged = (const void *) result->damaged.data;
+    if (!stream_may_upload(self->stream) && self->stage != PROVING_AGAIN) {
+        return;
+    }
     for (size_t i = 0; i < result->damaged.size / sizeof(*damaged); i++) {
         char name[CHUNK_OBJECT_NAME_BYTES];
         if (proof_has_kept(self->stream, result->read, damaged[i].first, damaged[i].last) &&

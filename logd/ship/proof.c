@@ -39,7 +39,9 @@ struct proof {
     struct listed *page; /* LIST_MAX */
     size_t count;
     size_t next;
-    size_t newest; /* the objects from this one on are read */
+    size_t newest;        /* the objects from this one on are read */
+    bool is_rereading;    /* the next object seemed damaged, */
+    uint32_t damaged_crc; /* with this content */
 };
 
 bool proof_has_any(const struct ranges *set, uint64_t first, uint64_t last)
@@ -173,6 +175,18 @@ static int read_blocks(const struct proof *self, const struct chunk_object *obje
     return error == ERR_NO_MEMORY ? error : is_intact ? 0 : ERR_CORRUPT;
 }
 
+/* An object may be damaged on its way. So it counts as damaged only if the same bytes come twice.
+ * Returns ERR_CORRUPT then; ERR_AGAIN: read it again. */
+static int confirm_damage(struct proof *self, struct span content)
+{
+    uint32_t before = self->damaged_crc;
+    self->damaged_crc = crc32c_extend(0, content);
+    if (!self->is_rereading) {
+        return ERR_AGAIN;
+    }
+    return self->damaged_crc == before ? ERR_CORRUPT : ERR_TIER_UNAVAILABLE;
+}
+
 static int take_object(struct proof *self, const struct chunk_object *object, struct span content)
 {
     struct proof_result *result = &self->result;
@@ -182,6 +196,7 @@ static int take_object(struct proof *self, const struct chunk_object *object, st
     }
     struct ranges *intact = ranges_new();
     int error = read_blocks(self, object, &valid, content, intact);
+    error = error == ERR_CORRUPT ? confirm_damage(self, content) : error;
     RANGE_EACH (range, intact) {
         ranges_set(error == 0 ? result->read : result->readable, range.first, range.last, 0);
         if (error == 0) {
@@ -218,19 +233,23 @@ static bool is_doubted(const struct proof *self, const struct listed *listed,
 static void on_object(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct proof *self = ud;
-    const struct listed *listed = &self->page[self->next++];
+    const struct listed *listed = &self->page[self->next];
+    bool is_unsure = false;
     struct range valid;
     int error = outcome == BUS_OK ? reply->status : ERR_CLOSED;
     if (error == 0 || error == ERR_TOO_LARGE) {
         struct span content = error == 0 ? reply->body.bytes : (struct span){0};
         error = take_object(self, &listed->object, content);
+        is_unsure = error == ERR_AGAIN;
     } else if (store_has_refused(self->store, error) && self->depth != SHIP_CHECK_ALL &&
                find_valid(self, &listed->object, &valid) && !is_doubted(self, listed, &valid)) {
         /* it is not lost, so it counts by its name, as older ones do */
         (void) ranges_clear_range(self->result.gaps, valid.first, valid.last); /* any number */
         error = 0;
     }
-    if (error != 0 && error != ERR_NOT_FOUND) { /* a list may be out of date */
+    self->is_rereading = is_unsure;
+    self->next += !is_unsure;
+    if (error != 0 && !is_unsure && error != ERR_NOT_FOUND) { /* a list may be out of date */
         end(self, error);
     } else {
         go_on(self);
@@ -327,7 +346,7 @@ static void go_on(struct proof *self)
     int error = 0;
     if (self->result.has_failed) {
         error = ERR_TIER_UNAVAILABLE;
-    } else if (find_unsure(self)) {
+    } else if (self->is_rereading || find_unsure(self)) {
         chunk_object_name(&self->page[self->next].object, name);
         error = store_get(self->store, name, 0, 0, on_object, self);
     } else if ((self->has_more &&
@@ -363,6 +382,7 @@ void proof_begin(struct proof *self, const struct stream *stream, uint64_t first
         }
     }
     self->is_busy = true;
+    self->is_rereading = false;
     self->stream = stream;
     self->depth = depth;
     self->folder_end = 0;

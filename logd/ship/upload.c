@@ -227,6 +227,7 @@ static void on_read_back(void *ud, enum bus_outcome outcome, const struct bus_me
         return;
     }
     stream->ship.head_index = self->index;
+    stream->ship.head_term = stream->term;
     stream->ship.lacks_outputs = self->lacks_outputs;
     stream->ship.wants_head =
         stream->ship.wants_head &&
