@@ -4,9 +4,11 @@
 #include "logd/stream/retention.h"
 
 #include "common/store/steady.h"
+#include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
 #include "logd/stream/trim.h"
 #include "logd/stream/table.h"
+#include "logd/stream/wants.h"
 
 enum {
     RETENTION_LOOKS_PER_TURN = 64,
@@ -17,6 +19,8 @@ enum {
      * value of this extra time. */
     RETENTION_LATE_MIN_MS = 1000,
     RETENTION_LATE_MAX_MS = 60000,
+    RETENTION_LATE_EVICTED_MS = 3600000, /* the largest, if the store has to be read */
+    RETENTION_FETCH_MS = 10000,          /* how long to wait for the store */
     RETENTION_MINUTE_MS = 60000,
     RETENTION_RECORDS_MIN = 16, /* the limit of removals per minute is never below this */
 };
@@ -35,8 +39,10 @@ struct retained {
     uint64_t minute_ms; /* when the current minute of the age rule began; 0: never */
     uint64_t minute_base;
     uint64_t minute_removed;
-    bool is_behind; /* the age rule reached its limit in this minute */
-    bool has_more;  /* the last check compared only a part of the settled records with filters */
+    uint64_t fetch_until_ms; /* the age rule waits for the store */
+    uint64_t fetch_after_ms; /* it does not ask the store again before this time */
+    bool is_behind;          /* the age rule reached its limit in this minute */
+    bool has_more; /* the last check compared only a part of the settled records with filters */
     uint64_t unmatched; /* the record at which it stopped, because no filter matches; 0: none */
 };
 
@@ -121,6 +127,39 @@ static void leave_future(struct stream *stream, uint64_t now_us)
     }
 }
 
+/* This disk knows only when an evicted block begins, and a quiet stream needs hours to fill one.
+ * If the block at `cut` is overdue, read it, and return the offset after its expired records. */
+static uint64_t cut_evicted(struct retained *retained, uint64_t cut, uint64_t cutoff_us)
+{
+    struct stream *stream = retained->stream;
+    const struct logd *logd = stream->logd;
+    uint64_t now_ms = retained->looked_ms;
+    uint64_t late_ms = min_u64(retained->limits.max_age_ms / 100, RETENTION_LATE_EVICTED_MS);
+    uint64_t kept = offset_set_skip(&stream->removal.removed, cut);
+    struct cold_run run;
+    if (!chunks_is_evicted(logd->chunks, &stream->id, kept) ||
+        stream_ts_us(stream, kept) + late_ms * US_PER_MS >= cutoff_us ||
+        logd->wants->count > WANTS_MAX / 16) { /* readers go first */
+        return cut;
+    }
+    if (now_ms >= retained->fetch_after_ms) {
+        retained->fetch_until_ms = now_ms + RETENTION_FETCH_MS;
+        retained->fetch_after_ms = now_ms + late_ms;
+    }
+    if (now_ms >= retained->fetch_until_ms || stream_read_run(stream, kept, &run) != 0) {
+        return cut;
+    }
+    for (size_t i = 0; i < run.count && run.items[i].ts_us < cutoff_us; i++) {
+        if (run.items[i].batch.bytes.size != 0) { /* the time of a blank may be too low */
+            cut = max_u64(cut, run.items[i].base + run.items[i].count);
+        }
+    }
+    if (offset_set_skip(&stream->removal.removed, cut) < run.end) {
+        retained->fetch_until_ms = 0; /* else the next block may have more */
+    }
+    return cut;
+}
+
 /* Find the first offset that the age rule keeps, and when the next record expires. */
 static uint64_t age_cut(struct retained *retained, uint64_t now_ms, uint64_t *ret_again_ms)
 {
@@ -139,13 +178,16 @@ static uint64_t age_cut(struct retained *retained, uint64_t now_ms, uint64_t *re
     }
     uint64_t cutoff_us = stream_too_old(stream, max_age_us);
     uint64_t cut;
-    if (stream_find_expired(stream, cutoff_us, &cut) != 0 || cut == first) {
+    int error = stream_find_expired(stream, cutoff_us, &cut);
+    cut = error == 0 ? cut_evicted(retained, cut, cutoff_us) : first;
+    if (cut == first) {
         *ret_again_ms = RETENTION_AGAIN_MS;
         return first;
     }
     uint64_t allowed = age_allowance(retained, now_ms);
     if (cut - first > allowed) {
         retained->is_behind = true;
+        retained->fetch_after_ms = min_u64(retained->fetch_after_ms, now_ms + RETENTION_MINUTE_MS);
         cut = first + allowed;
     }
     retained->minute_removed += cut - first;
@@ -268,6 +310,7 @@ static uint64_t look(struct retained *retained, uint64_t now_ms)
     }
     if (limits->max_age_ms != 0 && (!limits->acked || limits->force)) {
         facts.age_cut = age_cut(retained, now_ms, &again_ms);
+        is_complete = is_complete && now_ms >= retained->fetch_until_ms;
     }
     struct entry_trim_view trim = {.first_offset = retention_decide(limits, &facts)};
     if (trim.first_offset > stream->first_offset) {
@@ -414,5 +457,6 @@ void retention_configure(struct retention *self, struct stream *stream,
         stream->retained->stream = stream;
     }
     stream->retained->limits = *limits;
+    stream->retained->fetch_after_ms = 0;
     look_at(self, stream->retained, loop_now_ms(self->logd->loop));
 }

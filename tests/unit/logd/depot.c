@@ -103,6 +103,9 @@ static int take_get(struct depot *depot, const char *name, struct span meta, str
     size = size != 0 && size < content.size - position ? size : content.size - position;
     struct payload *copy = payload_copy(span_make(content.data + position, size));
     ck_assert_ptr_nonnull(copy);
+    if (depot->damage_get != 0 && --depot->damage_get == 0 && size != 0) {
+        payload_data(copy)[size - 1] ^= 1;
+    }
     *body = (struct slice){copy, payload_span(copy)};
     return 0;
 }

@@ -24,10 +24,11 @@ struct depot {
     unsigned lose_put;   /* stored, but answered with an error */
     unsigned damage_put; /* stored with a wrong byte, and answered as good */
     unsigned fail_get;
-    unsigned fail_any; /* request of any kind */
-    bool is_down;      /* all requests fail */
-    bool refuses_puts; /* it is full */
-    bool keeps_quiet;  /* about deletes: they get no answer */
+    unsigned damage_get; /* answered with a wrong byte */
+    unsigned fail_any;   /* request of any kind */
+    bool is_down;        /* all requests fail */
+    bool refuses_puts;   /* it is full */
+    bool keeps_quiet;    /* about deletes: they get no answer */
 };
 
 /* Call it after node_start, and depot_close before node_stop. The objects stay. */

@@ -4,10 +4,11 @@
 #include "logd/recovery/seal.h"
 #include "logd/ship/moment.h"
 #include "logd/ship/ship.h"
+#include "logd/stream/retention.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/shipping.h"
 
-enum { CHECK_ALL = 2, DAY_MS = 86400000 };
+enum { CHECK_NEWEST = 1, CHECK_ALL = 2, DAY_MS = 86400000 };
 
 static struct stream *stream_of(struct shipping *self)
 {
@@ -243,6 +244,66 @@ TEST_WITH(shipping, a_damaged_object_replaces_no_others)
         check_records(shipping, 1, 26);
     }
     ck_assert_uint_eq(stock_of(shipping).objects, 1);
+}
+
+/* Its sources may be deleted at the same time, by somebody who has read it intact. */
+TEST_WITH(shipping, a_joined_object_that_is_damaged_on_its_way_stays)
+{
+    add_objects(shipping, 5, 5, 20);
+    set_level(shipping, CLUSTER_LEVEL_SIZES);
+    run_round(shipping, 0);
+    for (unsigned get = 1; get <= 6; get++) {
+        shipping->depot.damage_get = get;
+        shipper_take_request(shipping->node.logd->shipper, stream_of(shipping), false,
+                             CHECK_NEWEST);
+        node_run_until(&shipping->node, is_quiet, stream_of(shipping));
+        ck_assert_uint_eq(shipping->depot.damage_get, 0);
+        ck_assert_uint_eq(stock_of(shipping).objects, 6);
+    }
+}
+
+TEST_WITH(shipping, a_leader_does_not_miss_the_head_of_its_earlier_term)
+{
+    add_objects(shipping, 1, 5, 20);
+    for (unsigned is_earlier = 0; is_earlier < 2; is_earlier++) {
+        unsigned puts = shipping->depot.puts;
+        while (shipping->depot.objects[0].name[0] == 'h') {
+            depot_drop(&shipping->depot, 0);
+        }
+        stream_of(shipping)->ship.head_term -= is_earlier;
+        run_round(shipping, DAY_MS);
+        ck_assert_uint_eq(shipping->depot.puts, puts + !is_earlier);
+    }
+}
+
+static bool has_expired(void *ud)
+{
+    return ((const struct stream *) ud)->first_offset != 1;
+}
+
+TEST_WITH(shipping, evicted_records_expire_before_the_rest_of_their_block)
+{
+    const uint64_t hour_us = UINT64_C(3600000000);
+    static struct timesource_manual hands;
+    static struct timesource time;
+    hands = (struct timesource_manual){.monotonic_us = hour_us,
+                                       .real_us = timesource_real_us(timesource_system())};
+    time = timesource_manual_make(&hands);
+    shipping->node.options.time = &time;
+    shipping->node.options.retention_ms = 5;
+    shipping_restart(shipping);
+    struct stream *stream = stream_of(shipping);
+    struct logd *logd = shipping->node.logd;
+    (void) node_publish(&shipping->node, NODE_STREAM, 1, 5, 20);
+    hands.monotonic_us += 2 * hour_us;
+    hands.real_us += 2 * hour_us;
+    add_objects(shipping, 2, 5, 20);
+    ck_assert(shipping_is_away(shipping, 1));
+    forget_caches(stream);
+    retention_configure(logd->retention, stream,
+                        &(struct retention_limits){.max_age_ms = hour_us / 1000});
+    node_run_until(&shipping->node, has_expired, stream);
+    ck_assert_uint_eq(stream->first_offset, 6);
 }
 
 TEST_WITH(shipping, no_record_is_lost_wherever_rewriting_is_interrupted)
