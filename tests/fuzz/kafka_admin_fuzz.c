@@ -232,6 +232,11 @@ void to_raftd_when(struct to_raftd *self, struct request *request, uint64_t revi
     INVARIANT(self != NULL && request != NULL && revision != 0);
 }
 
+bool to_logd_has_room(struct to_logd *self)
+{
+    return self != NULL;
+}
+
 bool to_logd_is_cut_off(const struct to_logd *self)
 {
     return self != NULL;

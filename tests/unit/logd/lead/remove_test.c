@@ -305,7 +305,7 @@ TEST(a_held_message_blocks_its_key_although_it_is_removed)
     expect_delivered("1 2 3 4");
     (void) REMOVE(.key = span_of("k.1"), .keep = 1);
     expect_delivered("");
-    ck_assert_uint_eq(group_info().lag, 8);
+    ck_assert_uint_eq(group_info().lag, 7); /* the removed one does not count */
     (void) talk_ack(0, CONSUMER, 1, 1);
     expect_delivered("9");
 }

@@ -64,6 +64,10 @@ struct replica *replica_open(struct replica_set *set, uint64_t group, uint64_t t
     self->group = group;
     self->ud = group_ud;
     self->applied = last_index;
+    /* As in place_open. A member that recovered as a leader would trust its own clock. */
+    struct stream *stream = group_ud;
+    stream->replica = self;
+    stream_follow(stream);
     return self;
 }
 
