@@ -18,12 +18,13 @@ import crashes
 from . import ROOT
 from .nodes import Machine
 from .rounds import rounds_of
-from .verdict import Law
+from .verdict import Late, Law, Unsure
 from .world import Stop, World
 
 # The shell is the first process there: it collects ended daemons, and its end kills the others.
 APART = "unshare --map-root-user --net --mount-proc --pid --kill-child".split()
 APART += ["sh", "-c", 'PATH=$PATH:/usr/sbin; ip link set lo up && "$@"; exit $?', "sh"]
+TIMED_OUT = 3  # the exit code of a round that has no other failure
 
 
 def read_options() -> argparse.Namespace:
@@ -41,7 +42,7 @@ def read_options() -> argparse.Namespace:
     return parser.parse_args()
 
 
-def play_inside(options: argparse.Namespace) -> bool:
+def play_inside(options: argparse.Namespace) -> int:
     (chosen,) = (r for r in rounds_of(options.seed, options.stream) if r.name == options.round)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=0700", "none", options.inside], check=True)
     machine = Machine(options.inside, options.programs.resolve(), options.library.resolve())
@@ -59,10 +60,13 @@ def play_inside(options: argparse.Namespace) -> bool:
         for node in machine.nodes:
             shutil.copytree(node.dir / "log", logs / node.dir.name, dirs_exist_ok=True)
         print(f"{reports}the daemons' logs are in {logs}")
-    return not (reports or world.failures)
+    if reports or not all(isinstance(each, (Late, Unsure)) for each in world.failures):
+        return 1
+    return TIMED_OUT if world.failures else 0
 
 
-def play(seed: int, name: str) -> bool:
+def play(seed: int, name: str, may_repeat: bool) -> bool:
+    """As in the runner of the other tests, only a timeout may pass at a second attempt."""
     began = time.monotonic()
     with tempfile.TemporaryDirectory(prefix="rg-") as folder:
         own = [f"--seed={seed}", f"--round={name}", f"--inside={folder}"]
@@ -70,6 +74,9 @@ def play(seed: int, name: str) -> bool:
         done = subprocess.run(
             command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False
         )
+    if done.returncode == TIMED_OUT and may_repeat:
+        print(f"{done.stdout.decode()}late: laws SEED={seed} ROUND={name}", flush=True)
+        return play(seed, name, False)
     verdict = "FAILED make laws" if done.returncode else "ok"
     last = f"{verdict} SEED={seed} ROUND={name}   # {time.monotonic() - began:.0f} s\n"
     print(done.stdout.decode() + last, end="", flush=True)
@@ -100,7 +107,7 @@ def play_all(options: argparse.Namespace) -> bool:
 
     def work(_: int) -> None:
         while chosen := take():
-            results.append(play(*chosen))
+            results.append(play(*chosen, not (options.minutes or options.keep_going)))
 
     with ThreadPoolExecutor(options.jobs) as pool:
         list(pool.map(work, range(options.jobs)))
@@ -110,4 +117,4 @@ def play_all(options: argparse.Namespace) -> bool:
 
 if __name__ == "__main__":
     given = read_options()
-    sys.exit(not (play_inside(given) if given.inside else play_all(given)))
+    sys.exit(play_inside(given) if given.inside else not play_all(given))

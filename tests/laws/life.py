@@ -75,6 +75,9 @@ def live(world: World, draws: dict[str, Settings]) -> None:
     for name, subject in list(world.subjects.items()):
         with world.checking(Law.GONE, "groups are unused", name):
             idle = {*world.idle_groups(subject)} - {"push"}
+            is_queue = subject.view.spec["retention"] != "limits"
+            if is_queue or "expiry of Kafka's offsets" in subject.excuses:
+                idle.discard(f"kafka-{name}")
             eventually(lambda: have_expired(world, name, idle), lambda: world.skip(4 * DAY_S))
     with world.checking(Law.GONE, "all streams are deleted", "all"):
         require(world.unsure < max(len(draws), 2), "all streams had requests without an answer")

@@ -277,8 +277,8 @@ def verify_after_damage(world: World, name: str) -> None:
         file.write_bytes(content)
         for node in world.nodes:
             node.up()
-        world.node.get(f"streams/{name}/records?from=-1")
         try:
+            world.node.get(f"streams/{name}/records?from=-1")
             world.node.insist("stream", "verify", name)
         except Refused:
             return

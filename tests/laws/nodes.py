@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from .verdict import PATIENCE, Broken, NotYet, Refused, Unsure, eventually, expect
+from .verdict import PATIENCE, Broken, Late, NotYet, Refused, Unsure, eventually, expect
 
 DAEMONS = "frontd", "routerd", "logd", "raftd", "tierd", "pushd"
 # Small files and short intervals, so that a few megabytes and seconds go a long way.
@@ -128,7 +128,7 @@ class Node:
                 check=False,
             )
         except subprocess.TimeoutExpired:
-            raise Broken(f"adminctl {shlex.join(given)} does not end") from None
+            raise Late(f"adminctl {shlex.join(given)} does not end") from None
         if done.returncode == 0:
             return done.stdout
         said = f"adminctl {shlex.join(given)[:200]}: {done.stderr.strip()} {done.stdout[-1200:]}"

@@ -14,7 +14,7 @@ from random import Random
 from typing import Any
 
 from . import gateways, rows
-from .compare import SLACK_MS, changed_settings, counted, may_go, size_of
+from .compare import changed_settings, counted, size_of
 from .nodes import Node
 from .rows import LIFETIMES_MS, Settings
 from .verdict import Broken, Law, Refused, Unsure, eventually, expect, require
@@ -33,20 +33,21 @@ class Turn:
     def key(self) -> str:
         return f"{self.view.name}.{self.dice.choice(['eu', 'us'])}.{self.dice.choice('abc')}"
 
+    def groups(self) -> list[str]:
+        """Leave out what may expire at any moment: a consumer would create it anew."""
+        staying = self.view.groups.keys() - self.world.idle_groups(self.subject)
+        return [name for name in ("drawn", "drawn", "plain") if name in staying]
+
     def group(self) -> tuple[str, Group, str]:
         """Choose a group. Return its name and its URL, too."""
-        name = self.dice.choice(["drawn", "drawn", "plain"])
-        if name not in self.view.groups:
-            name = "plain"
+        name = self.dice.choice(self.groups() or [""])
+        if not name:
+            raise Refused("NOT_FOUND")
         return name, self.view.groups[name], f"{self.subject.path}/groups/{name}"
 
     def lasting(self) -> dict[int, Record]:
         """Return the records that no setting is about to remove."""
-        soon_ms = self.world.machine.now_ms() + SLACK_MS
-        idle = {*self.world.idle_groups(self.subject)}
-        if idle and self.view.spec["retention"] != "limits":
-            return {}
-        return {at: r for at, r in self.view.records.items() if not may_go(self.view, r, soon_ms)}
+        return {at: r for at, r in self.view.records.items() if at not in self.subject.passing}
 
 
 Use = Callable[[Turn], None]
@@ -130,8 +131,8 @@ def set_one(turn: Turn, kind: str, spec: Spec, url: str, *names: str) -> str:
         change = {"start.at": spec.get("start.at", "first")} | change
     if path == "max_in_flight" and spec[path] == spec["max_in_flight_member"]:
         turn.subject.free.add("max_in_flight_member")  # that is its default
-    # To an ensure, one replica means any number.
-    if (turn.dice.random() < 0.5 and len(change) == 1) or path == "replicas":
+    # To an ensure, one replica means any number, and a table includes its defaults.
+    if (turn.dice.random() < 0.5 and len(change) == 1) or path in ("replicas", "table"):
         text = rows.as_text(change[path])
         text = text.replace(",", "ms,") + "ms" if path.endswith("_ms") else text
         turn.node.adminctl(kind, "set", *names, f"{path}={text}", "--allow-data-loss")
@@ -171,7 +172,6 @@ def set_a_field_through_nats(turn: Turn) -> None:
 @use(Law.LOOKING)
 def set_a_field_of_a_group_through_nats(turn: Turn) -> None:
     name, group, _ = turn.group()
-    require_group(turn, name)
     both = f"{turn.view.name}.{name}"
     with turn.world.quietly():
         info = gateways.jetstream_ask(turn.node, f"CONSUMER.INFO.{both}")
@@ -276,7 +276,6 @@ def remove_records(turn: Turn) -> None:
     else:
         turn.node.http("DELETE", f"streams/{name}/records?key={key}")
         gone = [at for at in records if records[at]["key"] == key]
-    turn.subject.free |= {f"record {at}" for at in records.keys() - turn.lasting().keys()}
     for at in gone:
         records.pop(at, None)
 
@@ -301,7 +300,6 @@ def delivered(turn: Turn, group: Group, offset: int, payload: str) -> None:
 def fetch(turn: Turn, name: str, url: str) -> Any:
     """Return one message, or None."""
     began_ms = turn.world.machine.now_ms()
-    require_group(turn, name)
     for message in turn.node.http("POST", f"{url}/fetch?limit=1&wait=100ms&lease=1h")["messages"]:
         turn.subject.joined_ms[name] = began_ms
         delivered(turn, turn.view.groups[name], message["offset"], message["payload"])
@@ -311,12 +309,6 @@ def fetch(turn: Turn, name: str, url: str) -> Any:
 
 def letters(turn: Turn) -> list[str]:
     return [record["payload"] for record in turn.node.get(f"{turn.subject.path}-letters/records")]
-
-
-def require_group(turn: Turn, name: str) -> None:
-    """A consumer would make a group anew if it has just expired."""
-    if name in turn.world.idle_groups(turn.subject):
-        raise Refused("NOT_FOUND")
 
 
 @use(Law.SUCCESS, 8)
@@ -360,7 +352,6 @@ def work_over_http(turn: Turn) -> None:
 @use(Law.SUCCESS)
 def work_natively(turn: Turn) -> None:
     name, group, _ = turn.group()
-    require_group(turn, name)
     options = "-n 1 --prefetch 1 --idle 200ms".split()
     for message in turn.node.adminctl("consume", turn.view.name, "-g", name, *options):
         delivered(turn, group, message["offset"], message["payload"])
@@ -389,6 +380,7 @@ def commit_through_kafka(turn: Turn) -> None:
     shown = eventually(lambda: gateways.kafka_committed(turn.node, topic, name))
     require(shown == floor, f"the committed offset is {shown} instead of {floor}")
     turn.view.groups.pop(name, None)
+    turn.subject.excuses.discard("expiry of Kafka's offsets")
     turn.subject.free.add(f"group {name}")
     turn.subject.joined_ms[name] = turn.world.machine.now_ms()
 
@@ -405,7 +397,6 @@ def pause_or_resume(turn: Turn) -> None:
 def seek(turn: Turn) -> None:
     _, group, url = turn.group()
     to = turn.dice.choice([*turn.lasting(), turn.view.next_offset])
-    turn.subject.free |= {f"record {at}" for at in turn.view.records.keys() - turn.lasting().keys()}
     turn.node.http("POST", f"{url}/seek?to={to}")
     group.jobs = {
         at: Job(None) for at, r in turn.view.records.items() if at >= to and group.wants(r)
@@ -418,8 +409,6 @@ def replay_dead_letters(turn: Turn) -> None:
     name, group, _ = turn.group()
     count = turn.node.adminctl("dlq", "replay", turn.view.name, name, "--all")["messages"]
     require(count == len(group.dead) or group.buries, f"{count} of {group.dead} are replayed")
-    lasting = turn.lasting()
-    turn.subject.free |= {f"record {at}" for at in group.dead if at not in lasting}
     group.jobs |= {
         at: Job(0, None) for at in group.dead if group.wants(turn.view.records.get(at, {}))
     }
@@ -441,7 +430,7 @@ def finish_all_jobs(turn: Turn) -> None:
             left = group.jobs.keys() & lasting.keys()
             expect(not left or group.buries, f"group {name} does not deliver {sorted(left)}")
 
-        if name in ("drawn", "plain"):
+        if name in turn.groups():
             with suppress(Refused):
                 eventually(work, repeatable=False)
 

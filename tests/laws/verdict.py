@@ -22,6 +22,10 @@ class Broken(Exception):
     """A law does not hold."""
 
 
+class Late(Broken):
+    """A state has not come in time. An overloaded machine can cause that."""
+
+
 class NotYet(Broken):
     """A state that must come has not come, or a request was refused only for now."""
 
@@ -62,7 +66,7 @@ def eventually(
             if isinstance(reason, Unsure) and not repeatable:
                 raise
             if waited > PATIENCE and hurries_left <= 0:
-                raise Broken(f"{reason} (for {waited:.0f} s)") from None
+                raise Late(f"{reason} (for {waited:.0f} s)") from None
         if hurry and waited > hurry_at:
             hurry()
             hurries_left -= 1

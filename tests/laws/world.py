@@ -4,11 +4,11 @@ import json
 import threading
 from collections.abc import Iterator, Set
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from random import Random
 
-from .compare import SLACK_MS, changes, overdue
+from .compare import SLACK_MS, changes, may_go, overdue
 from .nodes import Machine, Node
 from .rows import HOUR_MS
 from .verdict import Broken, Law, NotYet, Refused, eventually, expect, require
@@ -34,7 +34,8 @@ class Subject:
     dice: Random
     free: set[str] = field(default_factory=set)  # what else the step may have changed
     makes_letters: bool = False  # dead letters may come at any time
-    expires_in_blocks: bool = False
+    excuses: set[str] = field(default_factory=set)  # all exceptions that have applied to it
+    passing: set[int] = field(default_factory=set)  # records whose removal may have begun
     ids: dict[str, Record] = field(default_factory=dict)
     joined_ms: dict[str, float] = field(default_factory=dict)  # each group was surely in use then
 
@@ -76,7 +77,8 @@ class World:
         self.exchanges: dict[str, list[str]] = {}
         self.nodes: list[Node] = []
         self.store = machine.folder
-        self.failures = self.unsure = 0
+        self.failures: list[Broken] = []
+        self.unsure = 0
         server = ThreadingHTTPServer(("127.0.0.1", 0), Receiver)
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.receiver = f"127.0.0.1:{server.server_port}"
@@ -133,7 +135,7 @@ class World:
         try:
             yield
         except Broken as fault:
-            self.failures += 1
+            self.failures.append(fault)
             commands = [
                 text for of, text in self.machine.commands if of in ("", name.split("-")[0])
             ]
@@ -162,7 +164,7 @@ class World:
     def judge(self, subject: Subject, free: Set[str] = frozenset()) -> None:
         """Compare what clients see with what they should, and wait for what must go."""
         free, subject.free = free | subject.free, set()
-        subject.expires_in_blocks |= "time of expiry" in free
+        subject.excuses |= free
         source = self.subjects.get(subject.name.removesuffix("-letters"))
         if source is not subject and (not source or source.makes_letters):
             free |= {"new records"}
@@ -174,11 +176,18 @@ class World:
                 raise NotYet(refusal) from None
             now_ms = self.machine.now_ms()
             idle = {f"group {name}" for name in self.idle_groups(subject)}
-            found = list(changes(old, new, now_ms + 60_000, free | idle))
+            passing = {f"record {at}" for at in subject.passing}
+            found = list(changes(old, new, now_ms + 60_000, free | idle | passing))
             require(not found, "; ".join(found[:3]))
             subject.view = new
+            held = replace(
+                new, groups={n: g for n, g in new.groups.items() if f"group {n}" not in idle}
+            )
+            subject.passing |= {
+                at for at, r in new.records.items() if may_go(held, r, now_ms + SLACK_MS)
+            }
             subject.makes_letters |= any(g.buries or g.is_push for g in new.groups.values())
-            late = list(overdue(new, now_ms, subject.expires_in_blocks))
+            late = list(overdue(new, now_ms, "time of expiry" in subject.excuses))
             expect(not late, "; ".join(late[:3]))
 
         eventually(check, hurry=lambda: self.skip(61))
