@@ -101,7 +101,9 @@ static void add_removed(struct repair_entries *self, const struct stream *stream
         LOCAL_BUF(offsets);
         from = offset_set_write(&all, from, set->end, REMOVAL_ENTRY_BYTES, &offsets);
         struct buf *out = add(self, LOG_KIND_REMOVE, 0);
-        VIEW_WRITE(out, entry_remove, WITH(offsets, buf_span(&offsets)));
+        /* each of them may have been a tombstone */
+        VIEW_WRITE(out, entry_remove, WITH(offsets, buf_span(&offsets)),
+                   .forgotten_below = removal_last_of(buf_span(&offsets)) + 1);
     }
 }
 

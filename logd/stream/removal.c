@@ -82,7 +82,7 @@ void removal_hide(struct stream *stream, uint64_t first, uint64_t last)
 }
 
 /* The highest offset of an encoded set is the sum of its numbers. */
-static uint64_t last_of(struct span offsets)
+uint64_t removal_last_of(struct span offsets)
 {
     uint64_t last = 0;
     for (uint64_t number; offsets.size != 0 && pb_take_varint(&offsets, &number);) {
@@ -95,7 +95,8 @@ static int propose(struct stream *stream, struct entry_remove_view entry, uint64
 {
     LOCAL_BUF(bytes);
     LOCAL_BUF(last_id);
-    if (last_of(entry.offsets) + 1 == stream->next_offset) { /* a publisher may expect its ID */
+    if (removal_last_of(entry.offsets) + 1 ==
+        stream->next_offset) { /* a publisher may expect its ID */
         stream_read_last_id(stream, &last_id);
         entry.last_id = buf_span(&last_id);
     }
@@ -163,6 +164,14 @@ void removal_turn(struct stream *stream)
 
 /* --- applying --- */
 
+/* A backup does not say which of its removed records were tombstones, so each may have been one. */
+static void note_restored(struct stream *stream, uint64_t last)
+{
+    if (stream->is_restoring && stream->spec.tombstone_ms != 0) {
+        stream->removal.forgotten_below = max_u64(stream->removal.forgotten_below, last + 1);
+    }
+}
+
 int removal_apply(struct stream *stream, const struct journal_entry *entry)
 {
     struct removal *self = &stream->removal;
@@ -176,6 +185,7 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
         return 0;
     }
     self->forgotten_below = max_u64(self->forgotten_below, fields.forgotten_below);
+    note_restored(stream, removal_last_of(fields.offsets));
     if (fields.has_swept) {
         buf_set(&stream->compaction.swept, fields.swept);
     }
@@ -185,7 +195,7 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
     if (self->hidden.total != 0 && entry->index <= self->proposed_index) {
         offset_set_add_from(&self->hidden, &offsets, stream->first_offset, end);
     }
-    if (offsets.total != 0 && last_of(fields.offsets) + 1 >= stream->next_offset) {
+    if (offsets.total != 0 && removal_last_of(fields.offsets) + 1 >= stream->next_offset) {
         buf_reset(&stream->last_id);
         buf_append(&stream->last_id, fields.last_id);
     }
@@ -226,6 +236,7 @@ void removal_apply_blank(struct stream *stream, const struct journal_entry *entr
     if (entry->kind == LOG_KIND_BLANK && !stream_is_deleted(stream)) {
         uint64_t first = max_u64(entry->base, stream->first_offset);
         offset_set_add(&self->removed, first, entry->base + entry->count - 1);
+        note_restored(stream, entry->base + entry->count - 1);
         if (self->hidden.total != 0) {
             offset_set_add(&self->hidden, first, entry->base + entry->count - 1);
         }

@@ -57,6 +57,8 @@ bool removal_is_in_flight(const struct stream *stream);
 /* Call it in the leader's turn. Proposes the due offsets when their time has come. */
 void removal_turn(struct stream *stream);
 
+/* The highest offset in EntryRemove.offsets. */
+uint64_t removal_last_of(struct span offsets);
 /* A watcher below this offset may have missed a deletion, because the tombstone is gone. */
 uint64_t removal_forgotten_below(const struct stream *stream);
 /* Raise it. For the tombstones of a table, removal_propose does that. */

@@ -220,6 +220,18 @@ TEST_WITHIN(backup_shred_and_restore_destroy_removed_records_and_keep_all_else, 
          "ship; lose; restore; same \"$A\"");
 }
 
+TEST_WITHIN(a_watcher_is_told_of_a_missed_deletion_after_a_restore_and_a_repair, 300)
+{
+    play(SHORT_LAG,
+         REPAIRS "$A stream ensure s --table --tombstone-age 1s; $A put s a 1; $A del s a; "
+                 "$A put s b 2; until [ $($A read s | wc -l) = 1 ]; do sleep 0.1; done; ship; "
+                 "told() { timeout 60 $1 read $2 --from 2 --last-per-key --follow 2>&1 | "
+                 "grep OUT_OF_RANGE; is 2 $1 read $2 --last-per-key; }; told \"$A\" s; "
+                 "up $B; C=$B restore; told \"$B\" s; "
+                 "$A stream backup s $a/s.tar; $B stream restore $a/s.tar --as t; told \"$B\" t; "
+                 "wipe; repair s; told \"$A\" s");
+}
+
 /* The oldest key is only in the store afterwards. */
 TEST_WITHIN(a_table_knows_its_keys_after_a_restore_and_a_repair, 300)
 {
