@@ -30,11 +30,16 @@ void groups_keep(struct groups *self, uint64_t keep_ms, struct buf *note)
     }
 }
 
+uint64_t groups_settled(struct hosted *hosted)
+{
+    return group_numbers(hosted->group).floor - group_replicated(hosted->group)->gap_records;
+}
+
 static bool is_only_position(const struct groups *self, struct hosted *hosted, uint64_t settled)
 {
     const struct group_state *state = group_replicated(hosted->group);
     struct group_numbers numbers = group_numbers(hosted->group);
-    return settled == numbers.floor - state->gap_records && numbers.cursor <= numbers.floor + 1 &&
+    return settled == groups_settled(hosted) && numbers.cursor <= numbers.floor + 1 &&
            state->delivered <= numbers.floor && group_member_count(hosted->group) == 0 &&
            state->dead.dying.count + state->dead.dead.count + state->dead.reopened.count == 0 &&
            state->paused == 0 && hosted->configs == 0 && !groups_is_opening(self, state->id) &&
@@ -57,6 +62,18 @@ static void set_note(struct groups *self, struct hosted *hosted, const struct gr
     group_note_view_write(&bytes, note);
     group_set_note(hosted->group, buf_span(&bytes));
     groups_touched(self, hosted);
+}
+
+void groups_carry_commit(struct groups *self, struct hosted *hosted, uint64_t was_settled)
+{
+    struct group_note_view note = group_note_view(group_note(hosted->group));
+    if (note.kept_until_us != 0 && note.has_settled && note.settled == was_settled &&
+        groups_why_closed(self, hosted, span_of("")) == NULL &&
+        !producer_txns_has_position(self->stream, group_replicated(hosted->group)->id)) {
+        note.floor = group_numbers(hosted->group).floor;
+        note.settled = groups_settled(hosted);
+        set_note(self, hosted, &note);
+    }
 }
 
 bool groups_hear_gateway(struct groups *self, const struct log_group_control_view *told)

@@ -5,6 +5,7 @@
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
 #include "logd/group/removed.h"
+#include "logd/stream/lead.h"
 #include "logd/stream/pick.h"
 #include "logd/stream/removal.h"
 #include "logd/stream/retention.h"
@@ -50,8 +51,15 @@ void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_
 
 void groups_trim(struct groups *self, uint64_t first_offset)
 {
+    bool leads = stream_leads(self->stream) && /* and does not replay its log */
+                 events_are_own(logd_events(stream_logd(self->stream)), self->stream);
     HASH64_EACH (struct hosted, hosted, self->hosted) {
+        bool has_note = leads && group_note(hosted->group).size != 0;
+        uint64_t settled = has_note ? groups_settled(hosted) : 0;
         groups_trim_one(self, hosted, first_offset);
+        if (has_note && groups_settled(hosted) != settled) {
+            groups_carry_commit(self, hosted, settled);
+        }
     }
 }
 
