@@ -179,9 +179,9 @@ class Node:
     def ensure(self, path: str, body: object = "") -> None:
         eventually(partial(self.http, "PUT", path, body))
 
-    def metrics(self, daemon: str = "logd") -> Counter[str]:
+    def metrics(self, daemon: str = "logd-0") -> Counter[str]:
         """Return the sum of each metric, without "railgun_"."""
-        port = int((self.dir / f"run/{daemon}-0.http").read_text().split(":")[1])
+        port = int((self.dir / f"run/{daemon}.http").read_text().split(":")[1])
         text = eventually(lambda: exchange(port, "GET", "/metrics", "", {}))[1]
         sums = Counter[str]()
         for name, value in re.findall(r"^railgun_(\w+).* (\d+)$", text, re.M):

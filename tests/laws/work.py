@@ -62,11 +62,11 @@ REQUESTS: dict[str, Callable[[Node], object]] = {
 
 
 def totals(world: World) -> tuple[int, int]:
-    """Return the bytes that were read from disks and the store, and that were sent on the bus."""
+    """Return the bytes that were read from disks and the store, and that were sent to frontds."""
     pids = [pid for node in world.nodes for pid in node.pids()]
-    buses = [node.metrics(daemon) for node in world.nodes for daemon in ("logd", "raftd")]
+    buses = [world.node.metrics(daemon) for daemon in ("frontd-0", "frontd-15")]
     return costs.from_proc(pids, "io", r"^rchar: (\d+)"), sum(
-        m["bus_sent_bytes_total"] for m in buses
+        m["bus_received_bytes_total"] for m in buses
     )
 
 
@@ -111,6 +111,7 @@ def small_requests(world: World, shape: Settings) -> None:
     with world.checking(Law.SMALL, "many streams"):
         alone = {name: work_of(world, name)[1] for name in REQUESTS}
         costs.make_crowd(world, CROWD)
+        world.wait_until_healthy()
     for name, was in alone.items():
 
         def check() -> None:
