@@ -187,7 +187,7 @@ static void reader_learn(struct rg_reader *self, const struct hot_delivery *head
 static void reader_check_deletions(struct rg_reader *self, const struct hot_delivery *head)
 {
     if (self->watches_from == 0) {
-        bool continues = self->from.at == RG_START_OFFSET && self->from.value > head->first_offset;
+        bool continues = self->from.at == RG_START_OFFSET && self->from.value > 1;
         self->watches_from = continues && self->offset == 0 ? self->from.value : head->end_offset;
     }
     self->has_missed |= self->is_watcher && head->forgotten_below > self->watches_from;

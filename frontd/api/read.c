@@ -331,8 +331,7 @@ static bool reader_check_deletions(struct reader *self, const struct read_ok_vie
         return true;
     }
     if (self->watches_from == 0) {
-        self->watches_from =
-            self->start_offset > page->first_offset ? self->start_offset : page->end_offset;
+        self->watches_from = self->start_offset > 1 ? self->start_offset : page->end_offset;
     }
     self->forgotten_below = max_u64(self->forgotten_below, page->forgotten_below);
     if (self->forgotten_below > self->watches_from) {

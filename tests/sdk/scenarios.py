@@ -654,6 +654,7 @@ def a_watcher_that_has_missed_a_deletion_is_told(scene: Scene) -> None:
     client("ensure_stream", stream="s", table=True)
     client("put", stream="s", key="a", payload="1")
     client("put", stream="s", key="a")
+    scene.adminctl("stream", "purge", "s", "--keep", "1", "--yes", "s")  # 2 is the first offset
     client("remove", stream="s", offset=2)
     client("read", "late", stream="s", last_per_key=True, start={"offset": 2})
     client("read", "new", stream="s", last_per_key=True)

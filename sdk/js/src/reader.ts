@@ -109,8 +109,8 @@ export class Reader extends Source<StoredRecord> {
   }
 
   /** A reader that begins at an offset continues the work of an earlier one. */
-  #noteDeletions({ firstOffset = 0n, endOffset = 0n, forgottenBelow = 0n }: wire.ReadOk): void {
-    this.#watchesFrom ??= this.#startOffset > firstOffset ? this.#startOffset : endOffset;
+  #noteDeletions({ endOffset = 0n, forgottenBelow = 0n }: wire.ReadOk): void {
+    this.#watchesFrom ??= this.#startOffset > 1n ? this.#startOffset : endOffset;
     this.#hasMissed ||= this.#read.lastPerKey === true && forgottenBelow > this.#watchesFrom;
   }
 
