@@ -4,11 +4,12 @@
 #include <openssl/sha.h>
 
 #include "common/base/foreign_name.h"
+#include "common/base/json_reader.h"
 #include "common/base/minmax.h"
 
 #define TTL_MS_MAX (UINT64_C(100) * 365 * 24 * 3600 * 1000)
 
-enum { ID_SIZE_MAX = 128, TTL_MS_MIN = 1000 };
+enum { ID_SIZE_MAX = 128, TTL_MS_MIN = 1000, MARKER_BYTES = 2048 /* besides the name */ };
 
 static void append_replacing(struct buf *out, struct span name, uint8_t from, uint8_t to)
 {
@@ -146,4 +147,27 @@ void jet_headers_read(struct jet_wishes *self, const struct jet_traits *traits, 
         self->extras.has_ttl_ms = true; /* an earlier expiry would take the key's history along */
         self->extras.ttl_ms = traits->max_age_ms;
     }
+}
+
+bool jet_deletes_object(const struct batch_record *record)
+{
+    if (!record->replaces || !span_begins_with(record->key, span_of("$O.")) ||
+        record->payload.size == 0 || record->payload.size > record->key.size + MARKER_BYTES) {
+        return false;
+    }
+    LOCAL_BUF(json);
+    buf_append(&json, record->payload);
+    struct parser parser = {.at = json.data, .end = json.data + json.size};
+    struct text field;
+    bool is_deleted = false;
+    (void) parser_expect(&parser, '{');
+    for (bool first = true; parser_next_field(&parser, first, &field); first = false) {
+        parser_space(&parser);
+        const uint8_t *value = parser.at;
+        parser_skip(&parser);
+        if (span_is(span_make(field.data, field.size), "deleted")) {
+            is_deleted = span_is(span_make(value, (size_t) (parser.at - value)), "true");
+        }
+    }
+    return is_deleted && parser.problem == NULL;
 }

@@ -63,5 +63,7 @@ void jet_wish_refuse(struct jet_wishes *self, enum jet_code code, struct span na
 /* Read a whole block of headers, also after a refusal, and append them for batch_append. */
 void jet_headers_read(struct jet_wishes *self, const struct jet_traits *traits, struct span stream,
                       struct span lines, struct span payload, struct buf *headers);
+/* Is this the marker that replaces the description of a deleted object? */
+bool jet_deletes_object(const struct batch_record *record);
 
 #endif

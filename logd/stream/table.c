@@ -5,6 +5,7 @@
 
 #include "common/base/name.h"
 #include "common/base/rand.h"
+#include "common/gateways/jet_message.h"
 #include "logd/stream/body.h"
 #include "logd/stream/expiry.h"
 #include "logd/stream/pick.h"
@@ -340,12 +341,13 @@ bool table_next_record(const struct stream *stream, struct span *rest,
         return false;
     }
     own.size -= rest->size;
-    *ret_record = (struct key_record){.hash = table_hash(stream, ret_fields->key),
-                                      .size = (uint32_t) batch_measure(own).size,
-                                      .stored_kib = (uint16_t) min_u64(own.size >> 10, UINT16_MAX),
-                                      .has_key = ret_fields->key.size != 0,
-                                      .is_tombstone = ret_fields->is_null,
-                                      .replaces = ret_fields->replaces};
+    *ret_record =
+        (struct key_record){.hash = table_hash(stream, ret_fields->key),
+                            .size = (uint32_t) batch_measure(own).size,
+                            .stored_kib = (uint16_t) min_u64(own.size >> 10, UINT16_MAX),
+                            .has_key = ret_fields->key.size != 0,
+                            .is_tombstone = ret_fields->is_null || jet_deletes_object(ret_fields),
+                            .replaces = ret_fields->replaces};
     return true;
 }
 

@@ -1,8 +1,9 @@
 /* jetstream_fuzz: any bytes as the settings of a stream and of a consumer. What is shown to clients
- * must be JSON, and must be accepted when they send it back. */
+ * must be JSON, and must be accepted when they send it back. Also as the description of an object. */
 #include "common/base/invariant.h"
 
 #include "common/gateways/jet_config.h"
+#include "common/gateways/jet_message.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -33,5 +34,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check(span_make(data, size), jet_stream_spec, jet_stream_config);
         check(span_make(data, size), jet_group_spec, jet_group_config);
     }
+    (void) jet_deletes_object(&(struct batch_record){
+        .key = span_of("$O.a.M.a"), .payload = span_make(data, size), .replaces = true});
     return 0;
 }

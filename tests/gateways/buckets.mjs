@@ -203,6 +203,15 @@ const tests = {
     }
   },
 
+  async markers() {
+    const store = await objm.create("markers", { max_bytes: 2000 });
+    for (let i = 0; i < 12; i++) {
+      await store.putBlob({ name: `file${i}` }, randomBytes(1000));
+      await store.delete(`file${i}`);
+    }
+    assert.deepEqual([await store.list(), (await store.info("file0"))?.deleted], [[], true]);
+  },
+
   async quota() {
     const own = await user("small", "--namespace", "small", "--role", "admin,write,consume");
     const kv = await new Kvm(own).create("small");

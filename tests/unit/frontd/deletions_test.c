@@ -33,5 +33,7 @@ TEST(only_small_tombstones_and_deleted_objects_count_as_deletions)
     ck_assert(deletes("$O.files.M.YQ==", "{\"deleted\":true}", 0));
     ck_assert(deletes("$O.files.M.YQ==", "{\"deleted\": true}", 0));
     ck_assert(!deletes("$O.files.M.YQ==", "{\"deleted\":false}", 0));
+    ck_assert(!deletes("$O.files.M.YQ==", "{\"metadata\":{\"deleted\":true}}", 0));
+    ck_assert(deletes("$O.files.M.YQ==", "{\"metadata\":{\"deleted\":0},\"deleted\":true}", 0));
     ck_assert(!deletes("$O.files.M.YQ==", "{\"deleted\":", 0));
 }
