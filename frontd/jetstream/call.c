@@ -55,6 +55,7 @@ void jet_call_leave(struct jet_call *call)
         buf_release(bufs[i]);
     }
     hash_destroy_all(&call->scan.subjects);
+    buf_release(&call->census.filter);
     list_remove(&call->link);
     wheel_cancel(loop_wheel(call->jet->frontd->loop), &call->timer);
     gateway_call_end(&call->inner);

@@ -246,9 +246,11 @@ void jet_channel_open(struct jet_member *self, struct jet_call *call)
         stream_spec_view(jet_spec_of(self->jet, buf_span(&self->stream)));
     struct start_view start = start_view(self->settings.start);
     bool needs_lasts = self->is_last_per_subject && !(stream.table && stream.per_key == 1);
-    if (self->is_new && (needs_lasts || (self->starts_at_last && filter.size != 0))) {
-        call->scan.keeps_offsets = needs_lasts;
+    if (self->is_new && needs_lasts) {
+        call->scan.keeps_offsets = true;
         jet_scan(call, 0, filter, true, start_found);
+    } else if (self->is_new && self->starts_at_last && filter.size != 0) {
+        jet_last_find(call, 0, filter, start_found);
     } else if (self->is_new && is_watcher(self) &&
                (start.at == RAILGUN__START__AT__AT_FIRST ||
                 start.at == RAILGUN__START__AT__AT_OFFSET)) {

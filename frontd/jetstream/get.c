@@ -61,26 +61,6 @@ static void got_at(struct jet_call *call, const struct gateway_answer *answer)
     }
 }
 
-/* With a wildcard, the last match may have been on an earlier page. Then it is read again, and may
- * have been displaced or removed. */
-static void get_found(struct jet_call *call, const struct gateway_answer *answer)
-{
-    uint64_t last = call->scan.last;
-    for (struct jet_walk walk = jet_walk_of(answer); answer->error == 0 && jet_walk_next(&walk);) {
-        if (walk.offset == last) {
-            get_answer(call, &walk);
-            return;
-        }
-    }
-    if (answer->error == 0 && (last != 0 || call->offset != 0)) {
-        call->offset = last;
-        call->scan.needs_one = last != 0;
-        jet_scan_repeat(call, last);
-    } else {
-        got(call, answer);
-    }
-}
-
 void jet_get(struct jet_call *call, struct span json, struct span subject)
 {
     LOCAL_OBJECT(request);
@@ -90,13 +70,15 @@ void jet_get(struct jet_call *call, struct span json, struct span subject)
         struct span next = jet_text(&request, "next_by_subj");
         subject = subject.size != 0 ? subject : jet_text(&request, "last_by_subj");
         call->scan.is_subject = true;
-        call->scan.needs_one = subject.size == 0;
+        call->scan.needs_one = true;
         if (subject.size == 0 && next.size == 0 && offset != 0) {
             call->offset = offset;
             jet_scan(call, offset, span_of(""), false, got_at);
-        } else if ((subject.size == 0 && span_is(next, ">")) || /* also records without a key */
-                   jet_matcher_append(&filter, subject.size != 0 ? subject : next)) {
-            jet_scan(call, offset, buf_span(&filter), subject.size != 0, get_found);
+        } else if (subject.size != 0 && jet_matcher_append(&filter, subject)) {
+            jet_last_find(call, offset, buf_span(&filter), got);
+        } else if (subject.size == 0 && (span_is(next, ">") || /* also records without a key */
+                                         jet_matcher_append(&filter, next))) {
+            jet_scan(call, offset, buf_span(&filter), false, got);
         } else {
             jet_refuse(call, JET_BAD_REQUEST, "a sequence or a valid subject is needed");
         }

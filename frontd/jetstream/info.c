@@ -130,8 +130,8 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
         info_answer(call, member->counted);
     } else if (left != 0 && (next < until || (spec.filter.size != 0 &&
                                               (is_table || left <= COUNTED_RECORDS_MAX)))) {
-        call->scan.only_counts = is_table;
-        call->scan.keeps_offsets = false;
+        call->scan.only_counts = jet_has_level(call->jet, CLUSTER_LEVEL_JOBS);
+        call->scan.keeps_offsets = call->scan.needs_one = false;
         call->scan.bytes_max = next < until ? 0 : COUNTED_BYTES_MAX;
         jet_scan(call, next, spec.filter, next < until, counted);
     } else {

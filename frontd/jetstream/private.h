@@ -117,11 +117,24 @@ struct jet_call {
         uint64_t gaps_left;    /* not 0: it only lists so many removed offsets in `data` */
         uint32_t retries;
         uint32_t laps;    /* how often `end` has moved */
-        bool only_counts; /* in a table: logd sends no records */
+        bool only_counts; /* level 4: logd sends no records */
         bool is_subject;  /* the filter is one matcher, even if it has a comma */
         bool keeps_offsets;
         bool needs_one; /* it ends at the first match */
     } scan;
+    struct jet_last {
+        jet_done_fn *done;
+        uint64_t end;       /* the stream's next offset at the first step */
+        uint64_t found;     /* the highest match so far */
+        uint64_t none_from; /* no record from here on has matched */
+        uint64_t asked;     /* where the current step began */
+    } last;
+    struct jet_census { /* of scan.subjects */
+        jet_done_fn *done;
+        struct buf filter;
+        struct jet_subject *current;
+        size_t cursor;
+    } census;
     bool wants_deleted; /* the request has deleted_details */
 };
 
@@ -217,6 +230,12 @@ void jet_scan(struct jet_call *call, uint64_t from, struct span filter, bool is_
               jet_done_fn *done);
 /* Begin the same scan again. */
 void jet_scan_repeat(struct jet_call *call, uint64_t from);
+/* Does the filter of the call's scan name only one subject? */
+bool jet_scan_is_by_key(const struct jet_call *call, struct span filter);
+
+/* --- last.c --- */
+/* Like jet_scan, but only for scan.last. The answer has that record. */
+void jet_last_find(struct jet_call *call, uint64_t from, struct span filter, jet_done_fn *done);
 
 /* --- get.c --- */
 void jet_get(struct jet_call *call, struct span json, struct span subject);

@@ -223,12 +223,17 @@ void jet_scan_repeat(struct jet_call *call, uint64_t from)
     scan_from(call, from);
 }
 
+bool jet_scan_is_by_key(const struct jet_call *call, struct span filter)
+{
+    return filter.size != 0 && topic_check_subject(filter) == NULL &&
+           (call->scan.is_subject || memchr(filter.data, ',', filter.size) == NULL);
+}
+
 void jet_scan(struct jet_call *call, uint64_t from, struct span filter, bool is_last_per_key,
               jet_done_fn *done)
 {
     struct jet_scan *scan = &call->scan;
-    bool is_key = filter.size != 0 && topic_check_subject(filter) == NULL &&
-                  (scan->is_subject || memchr(filter.data, ',', filter.size) == NULL);
+    bool is_key = jet_scan_is_by_key(call, filter);
     scan->done = done;
     buf_reset(&scan->read);
     if (filter.size != 0) {

@@ -1,8 +1,11 @@
 """buckets_test: key-value and object stores. jetstream_test has those of nats.go and libnats."""
 
 import json
+import re
+import urllib.request
+from typing import Any
 
-from gateway_node import Node, main, wait_for
+from gateway_node import PATIENCE, Node, main, wait_for
 from jetstream_peer import SECOND, Peer
 from operate_test import level, with_old_data
 
@@ -21,6 +24,10 @@ def test_a_key_expires_with_a_marker_and_a_deleted_key_keeps_its_history(node: N
 
 def test_keys_and_objects_can_be_deleted_at_a_quota(node: Node) -> None:
     node.javascript("buckets.mjs", "quota")
+
+
+def test_deleted_objects_do_not_fill_their_store(node: Node) -> None:
+    node.javascript("buckets.mjs", "markers")
 
 
 def test_only_the_ttl_never_outlasts_max_age(node: Node) -> None:
@@ -138,6 +145,39 @@ def test_a_bucket_raises_a_lone_level_and_an_old_queue_changes_with_its_update(_
         assert level(node) == 4 and peer.api("STREAM.CREATE.queue", queue)["state"]["messages"] == 2
         assert "error" not in peer.api("STREAM.UPDATE.queue", queue)
         wait_for(lambda: peer.api("STREAM.INFO.queue")["state"]["messages"] == 1)
+
+
+def test_questions_about_subjects_fetch_few_messages(node: Node) -> None:
+    def fetched() -> int:
+        address = (node.dir / "run/frontd-15.http").read_text().strip()
+        with urllib.request.urlopen(f"http://{address}/metrics", timeout=PATIENCE) as answer:
+            page = answer.read().decode()
+        return sum(map(int, re.findall(r"\nrailgun_bus_received_bytes\S* (\d+)", page)))
+
+    def ask(subject: str, **body: object) -> Any:
+        before = fetched()
+        answer = peer.api(subject, body)
+        assert 0 < fetched() - before < 500_000, body
+        return answer
+
+    def consumer(policy: str) -> Any:
+        return ask(f"CONSUMER.CREATE.few.{policy}", stream_name="few", config={
+            "durable_name": policy, "ack_policy": "explicit", "deliver_policy": policy,
+            "filter_subject": "few.a.*"})
+
+    peer = Peer(node.address("nats"))
+    peer.api("STREAM.CREATE.few", {"subjects": ["few.>"]})
+    keys = [f"a.{i}" for i in range(700)] + [f"b.{i % 2}" for i in range(701)]
+    lines = [f"few.{key}:{'x' * 2000}" for key in keys] + [f"few.c.{i}:x" for i in range(5000)]
+    node.adminctl("pub", "few", "-K", ":", stdin="\n".join([*lines, "few.c.7:x"]))
+    for subject, last in ("a.*", 700), ("b.*", 1401), (">", 6402), ("*.4999", 6401), ("d.*", None):
+        answer = ask("STREAM.MSG.GET.few", last_by_subj=f"few.{subject}")
+        assert answer.get("message", {}).get("seq") == last, answer
+    assert [consumer(policy)["num_pending"] for policy in ("all", "last")] == [700, 1]
+    counts = ask("STREAM.INFO.few", subjects_filter="few.b.*")["state"]["subjects"]
+    assert counts == {"few.b.0": 351, "few.b.1": 350}
+    counts = peer.api("STREAM.INFO.few", {"subjects_filter": "few.c.*"})["state"]["subjects"]
+    assert (len(counts), sum(counts.values())) == (5000, 5001)
 
 
 if __name__ == "__main__":
