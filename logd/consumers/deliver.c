@@ -1,6 +1,8 @@
 /* deliver: sends pages of the stream to the members of its groups, as far as credit, limits and
  * links allow. The publisher's bytes are sent without a copy. */
 
+#include "common/base/str.h"
+#include "common/gateways/gateway_state.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/body.h"
 #include "logd/group/removed.h"
@@ -280,11 +282,36 @@ static bool page_has_gaps(struct groups *self, struct hosted *hosted, const stru
             removed.first < page->first + page->records_max);
 }
 
+/* Below JET_SETTING_UNTIL, the gateway drops all but the last record of each key. Does the page
+ * begin with such records? Then *ret_last is the last of these. Otherwise the page may get shorter,
+ * so that few of them are read. */
+static bool page_is_replaced(struct groups *self, struct group *group, struct group_page *page,
+                             uint64_t *ret_last)
+{
+    const struct group_state *state = group_replicated(group);
+    struct key_query query = {.filter = state->filter, .last_count = page->records_max};
+    const struct selection *chosen;
+    if (page->is_again || !member_of(page->member)->counts_remaining ||
+        self->finished.retention != 0 || table_peek(self->stream) != NULL ||
+        str_to_u64(gateway_setting(GATEWAY_GROUP, buf_span(&state->spec), JET_SETTING_UNTIL),
+                   &query.before) != 0 ||
+        page->first >= query.before || query.before > stream_stable_offset(self->stream) ||
+        removal_kept(self->stream, page->first, page->first + 1) == 0 ||
+        selection_get(self->stream, &query, page->first, &chosen, ret_last) != 0) {
+        return false;
+    }
+    *ret_last = min_u64(selection_next(chosen, page->first), query.before) - 1;
+    page->records_max = (uint32_t) min_u64(page->records_max,
+                                           selection_read_end(chosen, page->first) - page->first);
+    return *ret_last >= page->first;
+}
+
 /* Deliver, skip or discard one page. Returns false if the stream cannot be read now. */
 static bool page_deliver(struct groups *self, struct hosted *hosted, struct group_page *page)
 {
     uint64_t last = 0;
-    int error = page_has_gaps(self, hosted, page)
+    int error = page_is_replaced(self, hosted->group, page, &last) ? ERR_REMOVED
+                : page_has_gaps(self, hosted, page)
                     ? groups_deliver_with_gaps(self, hosted, page, &last)
                     : page_deliver_whole(self, hosted, page, &last);
     if (error == ERR_REMOVED) {

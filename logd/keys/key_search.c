@@ -119,9 +119,10 @@ int key_search_prepare(struct stream *stream, uint64_t from)
     return key_search_newest(stream, span_of(""), from, &offset, &damaged);
 }
 
-bool key_search_has(struct stream *stream, struct span key, uint64_t from)
+bool key_search_has(struct stream *stream, struct span key, uint64_t from, uint64_t end)
 {
     struct kept kept = kept_from(stream, from);
+    kept.end = min_u64(kept.end, end);
     return look_back(stream->summaries, key, &kept, NULL) != 0;
 }
 

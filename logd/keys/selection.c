@@ -146,7 +146,7 @@ static bool may_match(struct choice *self, struct span key)
 static bool has_later(struct choice *self, struct span key, uint64_t from)
 {
     self->query->work += self->lookups * KEY_WORK;
-    return key_search_has(self->stream, key, from);
+    return key_search_has(self->stream, key, from, self->kept.end);
 }
 
 static void choose_in_entry(struct choice *self, struct summary_walk *walk)
@@ -290,12 +290,13 @@ static const struct selection *select_at(struct summaries *of, size_t at, struct
     struct summary *summary = at < of->count ? &of->items[at]->summary : NULL;
     uint8_t room[SUMMARY_KEY_BYTES];
     uint64_t work = query->work;
+    uint64_t end = query->before != 0 ? query->before : stream_stable_offset(stream);
     LOCAL_BUF(name);
     struct choice self = {.stream = stream,
                           .query = query,
                           .key = summary_fold(query->key, room),
                           .summary = summary,
-                          .kept = {from, stream_stable_offset(stream), removal_hidden(stream)},
+                          .kept = {from, end, removal_hidden(stream)},
                           .lookups = of->count - at + 1};
     put_name(&self, summary != NULL ? of->items[at]->number : of->draft_number, &name);
     for (const struct slot *old = all->slots; old < all->slots + SLOTS; old++) {

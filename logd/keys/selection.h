@@ -14,6 +14,8 @@ struct key_query {
     uint32_t last_count; /* not 0: only the last record of each key; about so many are wanted */
     bool fills_gaps;     /* otherwise all records of a gap are selected */
     uint64_t work;       /* rises by the cost, in bytes of a scan */
+    uint64_t
+        before; /* not 0: the last records as if the stream ended here; at most its stable offset */
 };
 
 /* The chosen offsets of a range. Some of them may be removed. */

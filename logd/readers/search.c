@@ -147,8 +147,10 @@ static int scan_select(struct scan *self, uint64_t *ret_corrupt_last)
     struct search *search = self->search;
     bool needs_last = search->last_per_key && self->index == NULL;
     uint32_t wanted = search->scanned == 0 && !search->only_counts ? self->records_max : UINT32_MAX;
-    struct key_query query = {buf_span(&search->key), search->filter, needs_last ? wanted : 0, true,
-                              0};
+    struct key_query query = {.key = buf_span(&search->key),
+                              .filter = search->filter,
+                              .last_count = needs_last ? wanted : 0,
+                              .fills_gaps = true};
     if (search->last_per_key && search->key.size != 0) {
         query = (struct key_query){0}; /* scan_narrow has left one record */
     }

@@ -160,14 +160,14 @@ def test_questions_about_subjects_fetch_few_messages(node: Node) -> None:
         assert 0 < fetched() - before < 500_000, body
         return answer
 
-    def consumer(policy: str) -> Any:
+    def consumer(policy: str, subject: str = "few.a.*") -> Any:
         return ask(f"CONSUMER.CREATE.few.{policy}", stream_name="few", config={
             "durable_name": policy, "ack_policy": "explicit", "deliver_policy": policy,
-            "filter_subject": "few.a.*"})
+            "filter_subject": subject})
 
     peer = Peer(node.address("nats"))
     peer.api("STREAM.CREATE.few", {"subjects": ["few.>"]})
-    keys = [f"a.{i}" for i in range(700)] + [f"b.{i % 2}" for i in range(701)]
+    keys = [f"a.{i}" for i in range(700)] + ["b.0"] + ["b.1"] * 700
     lines = [f"few.{key}:{'x' * 2000}" for key in keys] + [f"few.c.{i}:x" for i in range(5000)]
     node.adminctl("pub", "few", "-K", ":", stdin="\n".join([*lines, "few.c.7:x"]))
     for subject, last in ("a.*", 700), ("b.*", 1401), (">", 6402), ("*.4999", 6401), ("d.*", None):
@@ -175,9 +175,16 @@ def test_questions_about_subjects_fetch_few_messages(node: Node) -> None:
         assert answer.get("message", {}).get("seq") == last, answer
     assert [consumer(policy)["num_pending"] for policy in ("all", "last")] == [700, 1]
     counts = ask("STREAM.INFO.few", subjects_filter="few.b.*")["state"]["subjects"]
-    assert counts == {"few.b.0": 351, "few.b.1": 350}
+    assert counts == {"few.b.0": 1, "few.b.1": 700}
     counts = peer.api("STREAM.INFO.few", {"subjects_filter": "few.c.*"})["state"]["subjects"]
     assert (len(counts), sum(counts.values())) == (5000, 5001)
+    assert consumer("last_per_subject", "few.b.*")["num_pending"] == 2
+    for subject in "few.b.0", "few.b.0", "few.b.1":
+        peer.request(subject, "")
+    before = fetched()
+    messages = peer.pull("few.last_per_subject", 5, expires=60 * SECOND)
+    assert [message.seq for message in messages] == [701, 1401, 6403, 6404, 6405]
+    assert fetched() - before < 500_000
 
 
 if __name__ == "__main__":
