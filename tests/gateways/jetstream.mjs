@@ -661,7 +661,7 @@ const tests = {
     await Promise.all(Array.from({ length: 20 }, () => js.publish("lim.large", large)));
     await js.publish("lim.other");
     const counted = await durable("lim", "d", { filter_subject: "lim.large" });
-    assert.ok((await counted.info()).num_pending > 20); // the upper bound
+    assert.equal((await counted.info()).num_pending, 20); // however large they are
     // a record that does not fit ends a request with max_bytes, and no other
     const heads = { filter_subject: "lim.large", ack_wait: 600 * SECOND };
     await durable("lim", "e", heads);

@@ -126,7 +126,7 @@ def test_an_old_acknowledgement_is_refused_a_thousand_consumers_later(node: Node
     node.javascript("jetstream.mjs", "recreated")
 
 
-def test_waiting_pulls_and_counting_have_limits(node: Node) -> None:
+def test_waiting_pulls_have_limits_and_large_messages_are_counted(node: Node) -> None:
     node.javascript("jetstream.mjs", "limits")
 
 
