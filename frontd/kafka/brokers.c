@@ -73,23 +73,44 @@ bool kafka_is_in_cluster(const struct frontd *frontd)
     return frontd->peers->node_count > 1;
 }
 
+struct miss {
+    uint64_t log_group;
+    uint64_t since_ms;
+};
+
+static void forget_deleted(struct hash64 *missed, const struct catalog *catalog)
+{
+    if (hash64_count(missed) <= 2 * catalog_stream_count(catalog)) {
+        return;
+    }
+    HASH64_EACH (const struct miss, miss, missed) {
+        if (!catalog_has_log_group(catalog, miss->log_group)) {
+            mem_free(hash64_remove(missed, miss->log_group));
+        }
+    }
+}
+
 bool kafka_misses_leader(const struct kafka_call *call, const struct catalog_stream *stream)
 {
     const struct frontd *frontd = call->frontd;
     struct hash64 *missed = call->kafka->missed;
-    uintptr_t now_ms = loop_now_ms(frontd->loop);
+    uint64_t now_ms = loop_now_ms(frontd->loop);
     if (!kafka_is_in_cluster(frontd) || to_logd_reaches(frontd->logd, stream)) {
-        (void) hash64_remove(missed, stream->log_group); /* returns a number */
+        mem_free(hash64_remove(missed, stream->log_group));
         return false;
     }
     reach_stream(to_logd_reach(frontd->logd), stream); /* a large cluster connects on demand */
-    uintptr_t since_ms = (uintptr_t) hash64_get(missed, stream->log_group);
-    if (since_ms == 0 || now_ms > since_ms + ELECTION_MS + FORGET_MS) {
-        since_ms = now_ms; /* while nobody asked, there may have been a leader */
+    struct miss *miss = hash64_get(missed, stream->log_group);
+    if (miss == NULL) {
+        forget_deleted(missed, frontd->catalog);
+        miss = MEM_NEW(struct miss);
+        *miss = (struct miss){stream->log_group, now_ms};
+        (void) hash64_put(missed, stream->log_group, miss); /* it is new */
+    } else if (now_ms > miss->since_ms + ELECTION_MS + FORGET_MS) {
+        miss->since_ms = now_ms; /* while nobody asked, there may have been a leader */
     }
-    bool is_missed = now_ms >= since_ms + ELECTION_MS;
-    since_ms = is_missed ? now_ms - ELECTION_MS : since_ms;
-    (void) hash64_put(missed, stream->log_group, (void *) since_ms); /* returns a number */
+    bool is_missed = now_ms >= miss->since_ms + ELECTION_MS;
+    miss->since_ms = is_missed ? now_ms - ELECTION_MS : miss->since_ms;
     return is_missed;
 }
 

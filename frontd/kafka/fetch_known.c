@@ -12,6 +12,25 @@ void kafka_fetched_free(struct kafka_client *client)
 
 /* --- restored streams --- */
 
+/* Drop the deleted streams once they are most of the table. Not sooner: they may be restored. */
+static void forget_deleted(struct hash64 **table, const struct catalog *catalog, bool is_by_name)
+{
+    enum { DELETED_MIN = 4096 };
+    if (hash64_count(*table) <= 2 * catalog_stream_count(catalog) + DELETED_MIN) {
+        return;
+    }
+    struct hash64 *kept = hash64_new();
+    WALK_EACH (const struct catalog_stream, stream, catalog_walk_streams, catalog) {
+        uint64_t key = is_by_name ? hash_bytes(stream->name, 0) : stream->log_group;
+        void *value = hash64_get(*table, key);
+        if (value != NULL) {
+            (void) hash64_put(kept, key, value); /* the values own nothing */
+        }
+    }
+    hash64_destroy(table);
+    *table = kept;
+}
+
 /* Is the consumer beyond the end of a restored stream? Then list_offsets.c has to know. */
 static void note_beyond(struct kafka_call *call, struct kafka_partition *partition,
                         const struct gateway_answer *answer)
@@ -115,6 +134,8 @@ bool fetch_begin_read(struct kafka_call *call, struct kafka_partition *partition
     if (known->log_group != stream->log_group || known->epoch != partition->epoch ||
         !auth_may(call->session,
                   &(struct rules_wish){ACCESS_SUB, RULES_STREAM, stream->name, {0}})) {
+        forget_deleted(&open_call_of(call)->client->seen, call->frontd->catalog, true);
+        forget_deleted(&open_call_of(call)->client->beyond, call->frontd->catalog, false);
         /* by name, because a restore changes the topic's ID */
         *known = (struct fetched){stream->log_group,         hash_bytes(stream->name, 0),
                                   .epoch = partition->epoch, .end_offset = -1,

@@ -120,7 +120,7 @@ struct kafka *kafka_new(struct frontd *frontd, struct owner *owner, const struct
     self->parts[0] = (struct kafka_part){apis, sizeof(apis) / sizeof(apis[0]), NULL, NULL};
     self->parts[1] = *more;
     list_init(&self->fetches.queue);
-    self->missed = owner_hash64(owner, NULL);
+    self->missed = owner_hash64(owner, mem_free);
     kafka_room_start(frontd, owner);
     owner_timer(owner, &self->timer, tick, self);
     self->requests =

@@ -31,7 +31,7 @@ struct kafka {
     struct frontd *frontd;
     struct kafka_part parts[2];
     struct fetch_budget fetches;
-    struct hash64 *missed;    /* by log group: since when, as a number; see kafka_misses_leader */
+    struct hash64 *missed;    /* by log group: since when; see kafka_misses_leader */
     struct buf scratch;       /* for the body of a frame */
     struct buf plain;         /* for records after decompression */
     struct wheel_timer timer; /* runs while there are connections */
