@@ -25,7 +25,8 @@ struct backup_group {
     uint64_t epoch;    /* of an exclusive group; 0: not known */
     uint64_t id;       /* in the lost cluster; 0: not known */
     bool paused;
-    bool has_note; /* its floor was set: see GroupInfo */
+    bool has_note;    /* its floor was set: see GroupInfo */
+    uint64_t keep_ms; /* as in GroupControl; only the object store has it */
     bool has_note_floor;
     uint64_t note_floor;
     struct buf note;

@@ -158,6 +158,8 @@ static int put_note(struct ctl *ctl, const char *stream, const struct backup_gro
         .note = {group->note.size, group->note.data},
         .has_floor = group->has_note_floor,
         .floor = group->note_floor,
+        .has_keep_ms = group->keep_ms != 0,
+        .keep_ms = group->keep_ms,
     };
     int error = ASK_QUIETLY(ctl, &request, NULL, NULL);
     if (error == ERR_UNSUPPORTED || error == ERR_DENIED || error == ERR_OUT_OF_RANGE ||

@@ -166,6 +166,9 @@ static int read_group(struct span bytes, struct lost_stream *stream)
     struct group_note_view note = group_note_view(state.note);
     group->has_note = state.note.size != 0 && !note.has_push;
     buf_append(&group->note, note.text);
+    if (note.used_us != 0 && note.kept_until_us > note.used_us) {
+        group->keep_ms = (note.kept_until_us - note.used_us) / 1000;
+    }
     group->has_note_floor = note.has_floor;
     group->note_floor = note.floor;
     VIEW_EACH (dead, dying, state.dying) {
