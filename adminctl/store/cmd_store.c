@@ -361,10 +361,14 @@ static int check_recent_changes(struct ctl *ctl, const struct lost_copy *copy)
         result = result == 0 ? recents_read(ctl, &recents) : result;
     }
     if (result == 0 && recents_problems(recents)[0] != '\0') {
-        result = ctl_fail_with(ERR_TIER_UNAVAILABLE, recents_problems(recents),
-                               "run `adminctl store ship --wait`. When it has succeeded, delete "
-                               "these objects",
-                               "a restore could not read all recent changes");
+        result =
+            ctl_fail_with(ERR_TIER_UNAVAILABLE, recents_problems(recents),
+                          recents_have_newer_format(recents)
+                              ? "keep these objects, and repeat the command with the newest "
+                                "release that has used this store"
+                              : "run `adminctl store ship --wait`. When it has succeeded, delete "
+                                "these objects",
+                          "a restore could not read all recent changes");
     }
     recents_destroy(&recents);
     return result;

@@ -37,6 +37,7 @@ struct recents {
     struct hash *streams; /* struct parts by ID */
     struct hash *names;   /* the objects that were read */
     struct hash *damaged; /* those of them that are read again, because they may be put back */
+    struct hash *newer;   /* those of `damaged` that a newer release may have written */
     int fd;
     uint64_t size;
     struct buf problems;
@@ -59,7 +60,10 @@ const char *recents_problems(struct recents *self)
     size_t count = self->problem_count;
     buf_set(&self->text, buf_span(&self->problems));
     for (size_t at = 0; count++ < NAMED_MAX && (name = hash_next(self->damaged, &at)) != NULL;) {
-        buf_printf(&self->text, "\n  %s: it is damaged", name);
+        buf_printf(&self->text, "\n  %s: %s", name,
+                   hash_get(self->newer, span_of(name)) != NULL
+                       ? "it is damaged, or comes from a newer release"
+                       : "it is damaged");
     }
     return buf_text(&self->text);
 }
@@ -67,6 +71,11 @@ const char *recents_problems(struct recents *self)
 bool recents_have_damage(const struct recents *self)
 {
     return hash_count(self->damaged) != 0;
+}
+
+bool recents_have_newer_format(const struct recents *self)
+{
+    return hash_count(self->newer) != 0;
 }
 
 /* --- objects --- */
@@ -77,6 +86,7 @@ struct recents *recents_new(const char *folder)
     self->streams = hash_new();
     self->names = hash_new();
     self->damaged = hash_new();
+    self->newer = hash_new();
     self->fd = open(folder, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     /* A container may have no folder that can be written. */
     self->fd = self->fd >= 0 ? self->fd : memfd_create("recent", MFD_CLOEXEC);
@@ -133,6 +143,11 @@ int recents_add(struct recents *self, const char *name, struct span object)
     } else {
         (void) hash_remove(self->damaged, span_of(known)); /* `names` owns it */
     }
+    if (reader.is_damaged && recent_has_newer_format(object)) {
+        (void) hash_put(self->newer, span_of(known), known); /* it was not there */
+    } else {
+        (void) hash_remove(self->newer, span_of(known)); /* `names` owns it */
+    }
     self->size += object.size;
     return 0;
 }
@@ -151,6 +166,7 @@ void recents_destroy(struct recents **self)
     hash_destroy(&(*self)->streams);
     hash_destroy_all(&(*self)->names);
     hash_destroy(&(*self)->damaged);
+    hash_destroy(&(*self)->newer);
     buf_release(&(*self)->problems);
     buf_release(&(*self)->text);
     buf_release(&(*self)->stored);

@@ -26,6 +26,8 @@ void recents_add_problem(struct recents *self, const char *name, const char *pro
 /* Lines with the objects that are damaged, or that the store does not give now; "": none. */
 const char *recents_problems(struct recents *self);
 bool recents_have_damage(const struct recents *self);
+/* May one of the unreadable objects be intact, and come from a newer release? */
+bool recents_have_newer_format(const struct recents *self);
 
 /* The newest part of this stream; NULL: it has none. */
 const struct recent_state *recents_newest(const struct recents *self, const struct uuid *id);

@@ -1,6 +1,7 @@
 /* recent: an object gives back exactly the parts that were put into it, or says that it is
  * damaged. */
 #include "common/chunk/recent.h"
+#include "common/chunk/recents.h"
 
 #include "common/base/err.h"
 #include "common/wire/log.view.h"
@@ -87,4 +88,14 @@ TEST(a_head_replaces_a_part_only_if_it_has_its_state_and_its_records)
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         ck_assert_msg(recent_is_replaced(&part, &cases[i].head) == cases[i].replaces, "%zu", i);
     }
+}
+
+TEST(an_object_with_an_unknown_field_may_come_from_a_newer_release)
+{
+    struct recents *recents = recents_new(test_folder());
+    ck_assert_int_eq(recents_add(recents, "empty", span_of("")), 0);
+    ck_assert(recents_have_damage(recents) && !recents_have_newer_format(recents));
+    ck_assert_int_eq(recents_add(recents, "new", span_of("\x78\x01")), 0);
+    ck_assert(recents_have_newer_format(recents));
+    recents_destroy(&recents);
 }
