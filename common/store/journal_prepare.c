@@ -526,7 +526,8 @@ static bool has_room_with_spare(struct journal *self)
 /* Check the free space again. The reserve is restored before the next file is prepared. */
 static void recheck_locked(struct journal *self)
 {
-    if (self->reserve_bytes < self->reserve_wanted_bytes && has_room_for_whole_reserve(self)) {
+    if (self->reserve_bytes < self->reserve_wanted_bytes && has_room_for_whole_reserve(self) &&
+        journal_prepare_has_room(self, self->reserve_wanted_bytes)) {
         self->reserve_bytes = self->reserve_wanted_bytes;
         self->reserve_ready = false; /* make a new one */
     }
@@ -600,9 +601,9 @@ void *journal_preparer_main(void *journal)
             break;
         }
         bool is_full = atomic_load(&self->is_full);
-        int timeout_ms = is_full                    ? FULL_RECHECK_MS
-                         : self->disk_free_min != 0 ? ROOM_RECHECK_MS
-                                                    : -1;
+        bool watches_room =
+            self->disk_free_min != 0 || self->reserve_bytes < self->reserve_wanted_bytes;
+        int timeout_ms = is_full ? FULL_RECHECK_MS : watches_room ? ROOM_RECHECK_MS : -1;
         if (atomic_load(&self->is_poisoned)) {
             timeout_ms = -1;
         }

@@ -437,6 +437,32 @@ TEST(a_closed_journal_gives_room_and_opens_with_a_smaller_reserve)
     ck_assert_uint_eq(reserve_bytes(dir), 16 << 20);
 }
 
+TEST(a_reserve_that_was_lent_comes_back_also_after_a_restart)
+{
+    const char *dir = test_folder();
+    struct journal_options options = lib_options(dir);
+    struct journal *journal CLOSED_BY(journal_close) = NULL;
+    options.reserve_bytes = 16 << 20;
+    options.disk_free_min = 1;
+    ck_assert_int_eq(lib_try_open(&options, NULL, &journal), 0);
+    for (int restarts = 0; restarts < 2; restarts++) {
+        journal_keep_free(journal, UINT64_C(1) << 60);
+        while (!journal_lend(journal, 1)) {
+            (void) usleep(1000); /* until it is full */
+        }
+        ck_assert_uint_lt(reserve_bytes(dir), 16 << 20);
+        if (restarts != 0) {
+            journal_close(&journal);
+            ck_assert_int_eq(lib_try_open(&options, NULL, &journal), 0);
+        }
+        journal_keep_free(journal, 0);
+        journal_end_loan(journal);
+        while (reserve_bytes(dir) != 16 << 20 || journal_is_full(journal)) {
+            (void) usleep(1000); /* until the next check */
+        }
+    }
+}
+
 struct cached {
     struct journal *journal;
     const uint8_t *page; /* the first page with entries */
