@@ -9,9 +9,67 @@
 
 enum {
     TURN_WORK = 1 << 20,
+    PROBES_MAX = 512,      /* each may read a page from the disk */
     PIECE_BYTES = 4 << 20, /* a gap is read from its end, in pieces of about this size */
     SOUGHT_MS = 10000,     /* so long after a request, the reading goes on for its repetition */
 };
+
+/* The progress of a long lookup: the key has no kept record from `first` to before `end`. */
+struct lookup {
+    uint64_t first;
+    uint64_t end;
+    uint64_t until_ms;
+    size_t key_size;
+    uint8_t key[SUMMARY_KEY_BYTES];
+};
+
+struct step {
+    const struct lookup *known; /* may be NULL */
+    size_t probes;              /* that are left */
+    uint64_t paused_at;         /* the offsets below it were not looked at; 0: it has not paused */
+};
+
+static struct step step_begin(const struct summaries *self, struct span key)
+{
+    return (struct step){.known = self->lookups != NULL ? hash_get(self->lookups, key) : NULL,
+                         .probes = self->probes_max != 0 ? self->probes_max : PROBES_MAX};
+}
+
+/* Is this summary to be asked now? */
+static bool step_takes(struct step *self, const struct summary *summary)
+{
+    if (self->known != NULL && self->known->first <= summary->first &&
+        summary->end <= self->known->end) {
+        return false;
+    }
+    if (self->probes == 0) {
+        self->paused_at = summary->end;
+        return false;
+    }
+    self->probes--;
+    return true;
+}
+
+static void note_absent(struct summaries *self, struct span key, uint64_t first, uint64_t end)
+{
+    uint64_t now_ms = loop_now_ms(self->stream->logd->loop);
+    self->lookups = self->lookups != NULL ? self->lookups : hash_new();
+    struct lookup *lookup = hash_get(self->lookups, key);
+    if (lookup == NULL) {
+        HASH_EACH (const struct lookup, old, self->lookups) {
+            if (old->until_ms <= now_ms) {
+                mem_free(hash_remove(self->lookups, span_make(old->key, old->key_size)));
+            }
+        }
+        lookup = MEM_NEW(struct lookup);
+        lookup->key_size = key.size;
+        memcpy(lookup->key, key.data, key.size);
+        (void) hash_put(self->lookups, span_make(lookup->key, key.size), lookup); /* it is new */
+    }
+    lookup->first = first;
+    lookup->end = end;
+    lookup->until_ms = now_ms + SOUGHT_MS;
+}
 
 static struct kept kept_from(const struct stream *stream, uint64_t from)
 {
@@ -22,12 +80,12 @@ static struct kept kept_from(const struct stream *stream, uint64_t from)
 /* Look for the key from the end backwards. With `gap`, stop at the first gap that has kept records,
  * and set it. No record has the empty key. */
 static uint64_t look_back(struct summaries *self, struct span key, const struct kept *kept,
-                          struct range *gap)
+                          struct step *step, struct range *gap)
 {
     uint64_t hash = summary_hash(key);
     uint64_t offset = draft_newest(&self->draft, key, kept);
     uint64_t end = self->draft.first != 0 ? min_u64(self->draft.first, kept->end) : kept->end;
-    for (size_t i = self->count; offset == 0 && end > kept->first; i--) {
+    for (size_t i = self->count; offset == 0 && end > kept->first && step->paused_at == 0; i--) {
         struct summary *summary = i != 0 ? &self->items[i - 1]->summary : NULL;
         uint64_t first = summary != NULL ? max_u64(summary->end, kept->first) : kept->first;
         if (gap != NULL && first < end && offset_set_skip(kept->removed, first) < end) {
@@ -37,7 +95,8 @@ static uint64_t look_back(struct summaries *self, struct span key, const struct 
         if (summary == NULL || summary->end <= kept->first) {
             break;
         }
-        if (key.size != 0 && summary_may_have(summary, hash)) {
+        if (key.size != 0 && summary->first < kept->end && step_takes(step, summary) &&
+            summary_may_have(summary, hash)) {
             offset = summary_newest(summary, key, kept);
         }
         end = min_u64(end, summary->first);
@@ -72,15 +131,18 @@ static int seek(struct summaries *self, struct span key, uint64_t from, uint64_t
     struct kept kept = kept_from(self->stream, from);
     for (;;) {
         *gap = (struct range){0};
-        uint64_t offset = look_back(self, key, &kept, gap);
+        struct step step = step_begin(self, key);
+        uint64_t offset = look_back(self, key, &kept, &step, gap);
         if (summaries_drop_broken(self)) {
             continue;
         }
-        if (gap->first == 0) {
+        if (step.paused_at != 0) {
+            note_absent(self, key, step.paused_at, kept.end);
+        } else if (gap->first == 0) {
             *ret_offset = offset;
             return 0;
         }
-        if (self->work >= TURN_WORK) {
+        if (step.paused_at != 0 || self->work >= TURN_WORK) {
             self->stream->has_fresh = true;
             logd_mark_dirty(self->stream->logd, self->stream);
             return ERR_OVERLOADED;
@@ -123,7 +185,7 @@ bool key_search_has(struct stream *stream, struct span key, uint64_t from, uint6
 {
     struct kept kept = kept_from(stream, from);
     kept.end = min_u64(kept.end, end);
-    return look_back(stream->summaries, key, &kept, NULL) != 0;
+    return look_back(stream->summaries, key, &kept, &(struct step){.probes = SIZE_MAX}, NULL) != 0;
 }
 
 void key_search_turn(struct stream *stream)

@@ -12,7 +12,7 @@ struct stream;
 
 /* Find the key's newest kept record from `from` on, below the stable offset; 0: there is none.
  * Returns 0 or:
- * - ERR_OVERLOADED: gaps are being read. The stream's readers are woken meanwhile;
+ * - ERR_OVERLOADED: it needs more turns. The stream's readers are woken meanwhile;
  * - ERR_CORRUPT: the records in *ret_damaged may have the key;
  * - ERR_QUOTA: KEYS_LACK_ROOM. */
 int key_search_newest(struct stream *stream, struct span key, uint64_t from, uint64_t *ret_offset,

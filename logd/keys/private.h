@@ -34,6 +34,8 @@ struct summaries {
     uint64_t sought_from;
     uint64_t sought_until_ms; /* 0: no gaps are being read */
     uint64_t work;            /* for that, in this turn */
+    struct hash *lookups;     /* by key, those that have taken several turns; NULL: none */
+    size_t probes_max;        /* summaries that a lookup asks in one step; 0: the default */
 };
 
 /* For a search. The draft, if there is one, reaches to the end of the stream. */

@@ -518,6 +518,9 @@ static void on_tick(struct wheel_timer *timer, void *ud)
 
 void summaries_follow(struct stream *stream)
 {
+    if (stream->summaries != NULL) {
+        hash_destroy_all(&stream->summaries->lookups); /* hidden records may come back */
+    }
     struct summaries *self = stream->summaries;
     for (size_t i = self != NULL ? self->count : 0; i-- != 0;) {
         if (self->items[i]->is_tentative) {
@@ -540,6 +543,7 @@ static void release(struct summaries *self, void (*end_item)(struct shelved *ite
     list_remove(&self->of_changed);
     list_remove(&self->of_unsaved);
     buf_release(&self->sought);
+    hash_destroy_all(&self->lookups);
     self->stream->summaries = NULL;
     mem_free(self->items);
     mem_free(self);

@@ -278,6 +278,21 @@ TEST_WITH(node, more_keys_than_fit_into_memory_are_found_and_their_files_go_with
     node_run_until(node, has_no_files, node);
 }
 
+TEST_WITH(node, a_lookup_in_many_summaries_takes_several_turns)
+{
+    struct range damaged;
+    uint64_t offset;
+    publish_many(node);
+    struct stream *stream = node_stream(node, NODE_STREAM);
+    stream->summaries->probes_max = 1;
+    ck_assert_int_eq(key_search_newest(stream, span_of("k.0"), 0, &offset, &damaged),
+                     ERR_OVERLOADED);
+    EXPECT("5 > 20001", .key = "k.5", .last = true);
+    EXPECT("> 20001", .key = "k.0", .last = true);
+    publish(node, NODE_STREAM, 0, 2000, UINT_MAX);
+    EXPECT("20001 > 22001", .key = "k.0", .last = true);
+}
+
 TEST_WITH(node, a_damaged_summary_is_made_again)
 {
     publish_many(node);
