@@ -41,6 +41,7 @@ static const struct stream_listeners LISTENERS = {
     .groups_apply = groups_apply,
     .groups_before_trim = groups_before_trim,
     .groups_trim = groups_trim,
+    .groups_lose_tombstone = groups_lose_tombstone,
     .groups_cancel = groups_cancel,
     .groups_usable_again = groups_usable_again,
     .groups_lead = groups_lead,

@@ -75,6 +75,7 @@ struct hosted {
     uint64_t reattached;     /* consumers that were attached again */
     uint64_t oldest_ts_us;   /* the time of the record `oldest_of`, kept to save reading it */
     uint64_t oldest_of;
+    uint64_t lost_tombstone; /* an offset that the next member is told of; 0: none */
     struct agenda_item item;
     struct offset_set unjudged; /* newly acknowledged offsets: see finished.h */
     struct dead_progress progress;
@@ -175,7 +176,8 @@ struct groups {
     size_t ending_count;          /* members with an end_ticket */
     size_t member_count;          /* members with a link */
     size_t saved_bytes;           /* size of the last groups_save */
-    struct ranges *dropped;       /* ids of groups deleted since the process started; NULL: none */
+    struct ranges *dropped;       /* ids of recently deleted groups; NULL: none */
+    uint64_t dropped_period;      /* when old ones were last forgotten: see note_dropped */
     struct ranges *drops_wanted;  /* ids of groups whose deletion has to be proposed; NULL: none */
     struct ranges *drops_unsaved; /* ids of groups deleted since groups_save; NULL: none */
     uint64_t member_last;         /* the last number given to a member */
@@ -444,6 +446,8 @@ int groups_propose_config(struct groups *self, uint64_t group_id, struct span na
 int groups_propose_drop(struct groups *self, uint64_t group_id);
 /* Was the group deleted since the process started? */
 bool groups_is_dropped(const struct groups *self, uint64_t group_id);
+/* Tell the members, if there are any, what groups_lose_tombstone has noted. */
+void groups_tell_lost_tombstone(struct groups *self, struct hosted *hosted);
 
 /* Does a consumer wait for this group to open? (configure.c) */
 bool groups_is_opening(const struct groups *self, uint64_t group_id);

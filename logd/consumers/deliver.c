@@ -435,6 +435,7 @@ static bool visit(struct groups *self, struct hosted *hosted, unsigned *pages)
 {
     uint64_t end = stream_stable_offset(self->stream);
     bool is_readable = may_read(self, hosted);
+    groups_tell_lost_tombstone(self, hosted);
     bool finishes = self->finished.retention != 0 && !hosted->is_in_memory;
     group_tick(hosted->group, stream_wait_ms(self->stream), groups_now_ms(self));
     group_heed_removed(hosted->group, removal_hidden(self->stream),

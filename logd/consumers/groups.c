@@ -533,10 +533,31 @@ int groups_load(struct groups *self, struct span bytes)
 
 /* --- dropping, links --- */
 
+/* The ID of a deleted group is needed until the log has removed the group, and while a request for
+ * it may still be on its way. */
+static void note_dropped(struct groups *self, uint64_t group_id)
+{
+    enum { PERIOD_MS = 600000, SWEEP_RANGES = 64 };
+    uint64_t period = groups_now_ms(self) / PERIOD_MS;
+    self->dropped = self->dropped != NULL ? self->dropped : ranges_new();
+    ranges_set(self->dropped, group_id, group_id, period);
+    if (period == self->dropped_period || ranges_count(self->dropped) < SWEEP_RANGES) {
+        return;
+    }
+    self->dropped_period = period;
+    for (struct range run = {0}; ranges_find_from(self->dropped, run.last + 1, &run);) {
+        for (uint64_t id = run.first; run.value + 1 < period && id <= run.last; id++) {
+            if (groups_find(self, id) == NULL && !groups_is_opening(self, id)) {
+                (void) ranges_clear_range(self->dropped, id, id); /* returns 1 */
+            }
+        }
+    }
+}
+
 void groups_drop(struct groups *self, uint64_t group_id)
 {
     bool is_opening = groups_is_opening(self, group_id);
-    ranges_add_lazy(&self->dropped, group_id);
+    note_dropped(self, group_id);
     groups_configure_forget(self, group_id);
     if (groups_find(self, group_id) == NULL) {
         inactive_forget(self, group_id);

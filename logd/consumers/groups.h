@@ -43,6 +43,8 @@ int groups_commit_position(struct groups *self, struct span position, uint64_t *
 void groups_before_trim(struct groups *self);
 /* The records below `first_offset` were trimmed: skip what was pending there. */
 void groups_trim(struct groups *self, uint64_t first_offset);
+/* A table has removed this tombstone. It is a gap for the groups that may have its key's value. */
+void groups_lose_tombstone(struct groups *self, uint64_t offset);
 
 /* Remove all members and tell them with BUS_LOG_CANCEL; waiting requests end with this error. Call
  * before groups_destroy, which tells nobody. */

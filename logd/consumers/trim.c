@@ -63,6 +63,39 @@ void groups_trim(struct groups *self, uint64_t first_offset)
     }
 }
 
+void groups_tell_lost_tombstone(struct groups *self, struct hosted *hosted)
+{
+    uint64_t offset = hosted->lost_tombstone;
+    if (offset == 0 || group_member_count(hosted->group) == 0) {
+        return;
+    }
+    hosted->lost_tombstone = 0;
+    /* If the group has got further, an earlier leader has told it. */
+    if (group_state_floor(group_replicated(hosted->group)) <
+        max_u64(offset + 1, stream_first_offset(self->stream))) {
+        groups_tell_all(self, hosted,
+                        &(struct told){.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_GAP,
+                                       .first = offset,
+                                       .last = offset,
+                                       .count = 1});
+    }
+}
+
+void groups_lose_tombstone(struct groups *self, uint64_t offset)
+{
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
+        const struct group_state *state = group_replicated(hosted->group);
+        struct range acked;
+        /* The position of a group that waits for a match may lag. */
+        bool may_sleep = state->filter != NULL && group_member_count(hosted->group) != 0;
+        if (!hosted->is_in_memory && !may_sleep && state->delivered != 0 &&
+            group_state_floor(state) < offset && !ranges_find(state->acked, offset, &acked)) {
+            hosted->lost_tombstone = offset;
+            groups_tell_lost_tombstone(self, hosted);
+        }
+    }
+}
+
 static bool is_durable(const struct groups *self, const struct hosted *hosted)
 {
     return !hosted->is_in_memory && !groups_is_dropped(self, group_replicated(hosted->group)->id);

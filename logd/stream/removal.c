@@ -184,6 +184,10 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
     if (stream_is_deleted(stream)) {
         return 0;
     }
+    if (fields.forgotten_below > self->forgotten_below && stream->spec.table &&
+        stream->groups != NULL) {
+        stream->logd->listeners->groups_lose_tombstone(stream->groups, fields.forgotten_below - 1);
+    }
     self->forgotten_below = max_u64(self->forgotten_below, fields.forgotten_below);
     note_restored(stream, removal_last_of(fields.offsets));
     if (fields.has_swept) {

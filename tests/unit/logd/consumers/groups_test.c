@@ -422,6 +422,28 @@ TEST(a_group_with_too_many_holes_reports_it_once)
     (void) talk_expect_deliver(&talk_front, 5, 11, 11);
 }
 
+TEST(a_group_is_told_of_a_removed_tombstone_that_it_has_not_acknowledged)
+{
+    talk_begin(10);
+    (void) talk_expect_deliver(&talk_front, 5, 1, 10);
+    talk_ack(&talk_front, 5, 1, 3, true);
+    fake_settle();
+    (void) talk_expect_reply(0);
+    groups_lose_tombstone(fake.stream.groups, 3);
+    talk_expect_silence();
+    groups_lose_tombstone(fake.stream.groups, 4);
+    (void) talk_expect_event(RAILGUN__BUS_TYPE__BUS_LOG_EVENT, 5);
+    talk_detach(&talk_front, 5, false);
+    fake_settle();
+    while (fake_next() != NULL) { /* the answer to that */
+    }
+    groups_lose_tombstone(fake.stream.groups, 5);
+    talk_attach(&talk_other, 9, (struct talk_want){.messages = 1});
+    fake_settle();
+    (void) talk_expect_reply(0);
+    (void) talk_expect_event(RAILGUN__BUS_TYPE__BUS_LOG_EVENT, 9);
+}
+
 TEST(deleting_a_group_cancels_its_consumers)
 {
     talk_begin(10);

@@ -132,6 +132,18 @@ TEST(idle_time_is_logged_only_at_level_5)
     expect_end_after(TTL_DAYS - 3);
 }
 
+TEST(the_ids_of_groups_that_were_deleted_long_ago_are_forgotten)
+{
+    for (uint64_t id = 1000; id < 2000; id += 2) {
+        groups_drop(fake.stream.groups, id);
+    }
+    ck_assert(groups_is_dropped(fake.stream.groups, 1000));
+    pass(1);
+    groups_drop(fake.stream.groups, 999);
+    ck_assert(groups_is_dropped(fake.stream.groups, 999));
+    ck_assert_uint_eq(ranges_total(fake.stream.groups->dropped), 1);
+}
+
 /* --- Kafka --- */
 
 static void commit(bool is_by_0_3_0)
