@@ -148,24 +148,6 @@ static uint64_t least_reserve(const struct logd *logd)
     return journal_is_full(logd->journal) ? least / 2 : least + LEAST_BYTES;
 }
 
-/* Is there room for the next file? If the disk needs room, copies may use what is left for
- * publishers: they leave the disk again, and so does the journal file that they come from. The
- * database keeps its part. */
-static bool has_room(struct sealer *self)
-{
-    const struct logd *logd = self->logd;
-    uint64_t free_bytes = 0;
-    self->reserve = chunks_reserve(logd->chunks);
-    self->most = PLAN_BYTES;
-    if ((logd->needs_room || self->unpins || self->thins) &&
-        fs_free_bytes(logd->dir_fd, &free_bytes) == 0) {
-        self->reserve = least_reserve(logd);
-        uint64_t room = free_bytes > self->reserve ? free_bytes - self->reserve : 0;
-        self->most = room < PLAN_BYTES ? room : PLAN_BYTES;
-    }
-    return self->most >= LEAST_BYTES;
-}
-
 /* Is a good part of the journal removed? Then returns the oldest file with records, or else 0.
  * *ret_bytes is about the most that the copy of a file takes. */
 static uint64_t find_pinned_file(const struct logd *logd, uint64_t *ret_bytes)
@@ -194,6 +176,30 @@ static uint64_t find_pinned_file(const struct logd *logd, uint64_t *ret_bytes)
             min_u64(live, *ret_bytes + plan_bytes_below(&stream->extents, (oldest + 1) << 32));
     }
     return live <= bytes / 2 || live + logd->options.journal.file_bytes <= bytes ? oldest : 0;
+}
+
+/* Is there room for the next file? If the disk needs room, copies may use what is left for
+ * publishers: they leave the disk again, and so does the journal file that they come from. The
+ * database keeps its part. */
+static bool has_room(struct sealer *self)
+{
+    const struct logd *logd = self->logd;
+    uint64_t free_bytes = 0;
+    self->reserve = chunks_reserve(logd->chunks);
+    self->most = PLAN_BYTES;
+    if ((logd->needs_room || self->unpins || self->thins) &&
+        fs_free_bytes(logd->dir_fd, &free_bytes) == 0) {
+        self->reserve = least_reserve(logd);
+        uint64_t bytes = 0;
+        /* Another program may have taken that part while the journal has nothing to lend. */
+        if (self->unpins && journal_is_full(logd->journal) && find_pinned_file(logd, &bytes) != 0 &&
+            bytes <= free_bytes / 2) {
+            self->reserve = min_u64(self->reserve, free_bytes / 2);
+        }
+        uint64_t room = free_bytes > self->reserve ? free_bytes - self->reserve : 0;
+        self->most = room < PLAN_BYTES ? room : PLAN_BYTES;
+    }
+    return self->most >= LEAST_BYTES;
 }
 
 /* Files are released in order, so kept records must be copied before the removed ones behind them
