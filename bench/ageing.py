@@ -54,10 +54,11 @@ def many_chunk_files(settings: Settings, count: int) -> Figures:
     with Railgun(settings, settings.programs) as node:
         node.make_streams("large", 10)
         ids = [json.loads(output_of([*node.ctl(), "stream", "info", f"large-{number}", "-o",
-                                     "json"]))["id"] for number in range(10)]
+                                     "json"]))["stream_id"] for number in range(10)]
         node.stop(0)
         made_up_chunks.write(node.path("data", "logd", "chunks"), count, ids)
-        output_of([*node.ctl(), "up", "--detach"])  # reads each file, and writes the index
+        subprocess.run([*node.ctl(), "up", "--detach", "--timeout", "30m"], check=True,
+                       capture_output=True)  # reads each file, and writes the index
         node.stop(0)
         ready = start_cold(node)
         node.find_daemons()

@@ -16,7 +16,7 @@ void kafka_fetched_free(struct kafka_client *client)
 static void forget_deleted(struct hash64 **table, const struct catalog *catalog, bool is_by_name)
 {
     enum { DELETED_MIN = 4096 };
-    if (hash64_count(*table) <= 2 * catalog_stream_count(catalog) + DELETED_MIN) {
+    if (*table == NULL || hash64_count(*table) <= 2 * catalog_stream_count(catalog) + DELETED_MIN) {
         return;
     }
     struct hash64 *kept = hash64_new();

@@ -109,7 +109,7 @@ def test_a_removed_job_at_work_holds_up_only_its_own_key(node: Node, stream: Str
         consumer.ack_sync(other := take(consumer))
         info = stream.group_info("g")
         assert (other.offset, info.in_flight, info.lag) == (4, 0, 1)
-        consumer.commit([removed], [])
+        consumer.commit([removed], {})
         assert take(consumer).offset == 3
 
 

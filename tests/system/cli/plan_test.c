@@ -128,7 +128,7 @@ TEST_WITHIN(a_node_joins_a_cluster_whose_stream_has_many_large_groups, 400)
     ck_assert_int_eq(cluster_shell(&cluster, 0, "$A stream set s description=changed"), 0);
     ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A stream info s | grep changed") == 0, 60));
     cluster_token(&cluster, 0, token);
-    ck_assert_int_eq(cluster_up(&cluster, 1, token), 0);
+    ck_assert(WAIT_FOR(cluster_up(&cluster, 1, token) == 0, 120)); /* raftd may still be busy */
     ck_assert(WAIT_FOR(cluster_shell(&cluster, 1, "$A group info s g8999") == 0, 120));
     cluster_close(&cluster);
 }

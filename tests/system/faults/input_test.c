@@ -377,7 +377,7 @@ TEST_WITHIN(a_thousand_and_one_channels_are_one_too_many, 60)
     char stream[] = "orders";
     char group[] = "workers";
     struct raw_frame frame;
-    scene_begin(&scene, NULL);
+    scene_begin(&scene, (const char *const[]){"limits.channels=1000", NULL});
     struct raw *raw CLOSED_BY(raw_close) = raw_open(scene.node);
     consume.stream = stream;
     consume.group = group;

@@ -554,7 +554,7 @@ def tables() -> None:
     for wire in (watcher, follower):
         assert re.search(r'"offset": 8, .*"c"', wire.until('"payload": "c"'))
     ask("DELETE", f"{table}/records?offsets=3").json()  # the tombstone
-    for query, headers in (("", EVENTS), ("&wait=1s", {})):
+    for query, headers in (("", EVENTS), ("&wait=1s", dict[str, str]())):
         assert b"OUT_OF_RANGE" in ask("GET", f"{table}/records?last_per_key&from=3{query}",
                                       headers).body
     assert ask("GET", f"{table}/records?last_per_key&from=3").payloads() == list("abc")
