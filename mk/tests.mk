@@ -166,10 +166,10 @@ plan: ## simulate healing and balancing: NODES (200) with STREAMS (100000) fail,
 mutants: ## plant each known bug into the consensus core and let the simulator find it (MUTANTS=n: so many, by the commit; MUTANT=n: that one)
 	@$(BUILD_NOW) $(B)/tests/sim/sim
 	@BUG=$(MUTANT) $(PLANT) LIBRARIES="$(B)/examples/raft/check.o $(call archive,common/raft) $(call archive,common/base) -lpthread -lm" python3 tests/planted/planted.py raft $(B) $(or $(MUTANTS),0)
-laws: ## check five laws with drawn settings on real daemons; MINUTES=n: with new seeds; also ROUND, STREAM, TRACE=1, KEEP_GOING=1, PROGRAMS=folder
+laws: ## check five laws with drawn settings on real daemons; MINUTES=n: with new seeds; also ROUND, STREAM, TRACE=1, KEEP_GOING=1, BIN=folder
 	@sh tests/lib/deps.sh check
-	@$(BUILD_NOW) $(if $(PROGRAMS),,all) $(B)/tests/machine.so
-	@PYTHONPATH=tests /usr/bin/python3 -Bm laws $(or $(PROGRAMS),$(B)/bin) $(B)/tests/machine.so \
+	@$(BUILD_NOW) $(if $(BIN),,all) $(B)/tests/machine.so
+	@PYTHONPATH=tests /usr/bin/python3 -Bm laws $(or $(BIN),$(B)/bin) $(B)/tests/machine.so \
 	    --seed=$(if $(MINUTES)$(SEED),$(FIRST),1) --minutes=$(or $(MINUTES),0) --round=$(ROUND) --stream=$(STREAM) \
 	    $(TEST_JOBS:%=--jobs=%) $(if $(TRACE),--trace) $(if $(KEEP_GOING),--keep-going)
 kills: ## kill the leader of a stream with three replicas KILLS (1000) times while it is used, and show how long programs wait
