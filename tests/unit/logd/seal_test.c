@@ -518,3 +518,30 @@ TEST(records_in_a_bad_sector_are_lost_and_do_not_keep_the_journal)
     wait_sealed(&node);
     check_is_lost(&node, NODE_STREAM, range, next);
 }
+
+static bool is_full(void *ud)
+{
+    return journal_is_full(ud);
+}
+
+TEST(a_few_old_records_are_sealed_on_a_full_disk_that_lacks_the_room_of_the_database)
+{
+    struct node node CLOSED_BY(node_end);
+    seal_early(&node);
+    node.options.seals = false;
+    catalog_stream_append(&node.changes, NODE_STREAM, 1, (struct span){0});
+    catalog_stream_append(&node.changes, NODE_STREAM + 1, 1, (struct span){0});
+    node_start(&node);
+    (void) node_publish(&node, NODE_STREAM + 1, 1, 1, 10);
+    (void) fill_files(&node, NODE_STREAM, 4);
+    node_purge_all(&node, NODE_STREAM);
+    node_stop(&node);
+    node.options.seals = true;
+    node.options.seal_above = 1 << 30; /* no usual copy is due */
+    node.options.journal.disk_free_min = UINT64_MAX / 2;
+    node_start(&node);
+    node_run_until(&node, is_full, node.logd->journal);
+    sealer_look(node.logd->sealer);
+    wait_sealed(&node);
+    node_check_records(&node, NODE_STREAM + 1, 1, 2, 0);
+}
