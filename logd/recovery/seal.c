@@ -22,6 +22,7 @@ enum {
     DISK_PARTS = 10,       /* the journal may take 1/10 of the disk */
     EXTENT_PARTS = 16,     /* extents may take 1/16 of options.seal_above in memory */
     LEAST_BYTES = 1 << 20, /* with less room, copy nothing */
+    SMALL_BYTES = 4 << 20, /* see least_reserve */
 };
 
 struct due {
@@ -141,11 +142,18 @@ static void on_rest(void *ud, const struct uuid *id, const struct chunk_rest *re
     }
 }
 
-/* What stays free on the disk when a copy makes more room than it takes. */
-static uint64_t least_reserve(const struct logd *logd)
+/* What stays free on the disk when a copy makes more room than it takes. A small copy also fits on
+ * a disk that is almost full, which would otherwise stay so. */
+static uint64_t least_reserve(const struct logd *logd, uint64_t free_bytes)
 {
     uint64_t least = logd->options.journal.disk_free_min;
-    return journal_is_full(logd->journal) ? least / 2 : least + LEAST_BYTES;
+    if (journal_is_full(logd->journal)) {
+        return least / 2;
+    }
+    if (logd->needs_room || free_bytes >= least + LEAST_BYTES + SMALL_BYTES) {
+        return least + LEAST_BYTES;
+    }
+    return max_u64(least / 2, free_bytes - min_u64(free_bytes, SMALL_BYTES));
 }
 
 /* Is a good part of the journal removed? Then returns the oldest file with records, or else 0.
@@ -189,7 +197,7 @@ static bool has_room(struct sealer *self)
     self->most = PLAN_BYTES;
     if ((logd->needs_room || self->unpins || self->thins) &&
         fs_free_bytes(logd->dir_fd, &free_bytes) == 0) {
-        self->reserve = least_reserve(logd);
+        self->reserve = least_reserve(logd, free_bytes);
         uint64_t bytes = 0;
         /* Another program may have taken that part while the journal has nothing to lend. */
         if (self->unpins && journal_is_full(logd->journal) && find_pinned_file(logd, &bytes) != 0 &&
@@ -214,7 +222,7 @@ static void borrow_room(struct sealer *self)
         journal_is_full(logd->journal) && find_pinned_file(logd, &bytes) != 0 &&
         fs_free_bytes(logd->dir_fd, &free_bytes) == 0 &&
         free_bytes < options->disk_free_min + options->reserve_bytes + 2 * options->file_bytes;
-    bytes += least_reserve(logd) + LEAST_BYTES;
+    bytes += least_reserve(logd, free_bytes) + LEAST_BYTES;
     if (!self->borrows) {
         journal_end_loan(logd->journal);
     } else if (free_bytes < bytes) {
@@ -610,8 +618,10 @@ static int start_job(struct sealer *self)
     for (size_t i = self->begin; i < self->next; i++) {
         planned += self->due[i].bytes;
     }
-    if (self->has_blanks && job_bytes(self->job) < planned / 2) {
-        job_set_reserve(self->job, min_u64(self->reserve, least_reserve(self->logd)));
+    uint64_t free_bytes = 0;
+    if (self->has_blanks && job_bytes(self->job) < planned / 2 &&
+        fs_free_bytes(self->logd->dir_fd, &free_bytes) == 0) {
+        job_set_reserve(self->job, min_u64(self->reserve, least_reserve(self->logd, free_bytes)));
     }
     int error = self->destroys ? save_removals(self) : 0;
     return error == 0 ? job_start(self->job, on_done, self->logd->loop) : error;

@@ -1,7 +1,9 @@
 /* Blanks: removed records give their space back, and are never damage. */
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/statvfs.h>
 
 #include "common/base/err.h"
 #include "common/chunk/writer.h"
@@ -213,6 +215,40 @@ TEST(a_few_large_records_give_their_space_back_in_an_idle_stream)
     shrink(&node, stream, 50000);
     ck_assert_uint_eq(chunks_files(node.logd->chunks), 1);
     (void) check_kept(stream);
+}
+
+static _Atomic uint64_t pretended_free_bytes; /* 0: the real number */
+
+/* Replaces the function of the C library in this program. */
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+int fstatvfs(int fd, struct statvfs *info)
+{
+    char path[32];
+    (void) snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
+    int result = statvfs(path, info);
+    uint64_t bytes = atomic_load(&pretended_free_bytes);
+    if (result == 0 && bytes != 0) {
+        info->f_bavail = bytes / info->f_frsize;
+    }
+    return result;
+}
+
+TEST(removed_records_leave_a_disk_that_is_almost_full)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream *stream = begin(&node);
+    publish(&node, 100, 1000);
+    seal(&node, stream);
+    publish(&node, 100, 1000);
+    /* Only the sealer sees this limit, so the journal cannot become full. */
+    node.logd->options.journal.disk_free_min = 32 << 20;
+    atomic_store(&pretended_free_bytes, (32 << 20) + (512 << 10));
+    keep_every(&node, stream, 100);
+    seal(&node, stream);
+    shrink(&node, stream, 10000);
+    ck_assert(!journal_is_full(node.logd->journal));
+    (void) check_kept(stream);
+    atomic_store(&pretended_free_bytes, 0);
 }
 
 static bool has_few_files(void *ud)
