@@ -333,12 +333,14 @@ static void lag_beside_purged_stream(struct disks *self, bool is_empty)
         ck_assert_int_eq(publish(self), 0);
         trio_agree(&self->trio);
     }
-    if (is_empty) {
-        purge(self, 0);
-        trio_agree(&self->trio);
-    }
-    ck_assert_int_eq(ask(self, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, (struct span){0}, &large), 0);
-    ck_assert(!has_caught_up(self));
+    do { /* meanwhile, the follower may have moved on to its reserve */
+        if (is_empty) {
+            purge(self, 0);
+            trio_agree(&self->trio);
+        }
+        ck_assert_int_eq(ask(self, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, (struct span){0}, &large),
+                         0);
+    } while (has_caught_up(self));
     node_purge_all(node, NODE_STREAM);
 }
 

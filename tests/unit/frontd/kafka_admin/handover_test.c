@@ -548,7 +548,9 @@ static void world_begin(uint64_t seed)
     pb_end(first, item);
     for (size_t i = 0; i < GATEWAYS; i++) {
         struct gateway *each = &world.gateways[i];
+        static struct settings settings;
         each->frontd = (struct frontd){.catalog = catalog_new(),
+                                       .settings = &settings,
                                        .loop = (struct loop *) each,
                                        .node = i + 1,
                                        .requests = world.requests,

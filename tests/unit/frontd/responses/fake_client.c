@@ -20,6 +20,8 @@ struct client *client_open(unsigned node)
     self->node = node;
     self->is_open = true;
     fake_session_begin(session, &world.nodes[node].frontd, ACCESS_PUB);
+    static const struct outlet outlet;
+    session->outlet = &outlet;
     session->inlet = MEM_NEW(struct inlet);
     list_init(&session->inlet->frames);
     list_push_back(&world.clients, &self->of_all);
