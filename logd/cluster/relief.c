@@ -10,10 +10,21 @@
 
 enum { ASKS_MAX = 256, TIMEOUT_MS = 1000 };
 
-static bool follows_with_records(const struct stream *stream)
+/* Does the stream keep a journal file only until its next snapshot? That, too, comes after the
+ * records that do not fit. */
+static bool waits_for_snapshot(const struct stream *stream)
+{
+    const struct extents *extents = &stream->extents;
+    uint64_t kept = extents->live < extents->count ? extents->items[extents->live].position
+                                                   : journal_durable_upto(stream->logd->journal);
+    return extents_needed(extents, stream->state_index) >> 32 < kept >> 32;
+}
+
+static bool may_give_up(const struct stream *stream)
 {
     return stream->replica != NULL && !stream_leads(stream) && !stream_is_deleted(stream) &&
-           stream->first_offset < stream->next_offset && replica_leader(stream->replica).node != 0;
+           (stream->first_offset < stream->next_offset || waits_for_snapshot(stream)) &&
+           replica_leader(stream->replica).node != 0;
 }
 
 static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
@@ -24,7 +35,7 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
     }
     struct log_fetch_ok_view ok = log_fetch_ok_view(reply->meta);
     struct stream *stream = hash_get(logd->stream_ids, ok.stream_id);
-    if (stream == NULL || !follows_with_records(stream) || !journal_is_full(logd->journal) ||
+    if (stream == NULL || !may_give_up(stream) || !journal_is_full(logd->journal) ||
         ok.next_offset <= stream->next_offset) {
         return;
     }
@@ -33,7 +44,7 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
         removal_take_ahead(stream, reply->body.bytes);
     }
     stream->removal.ahead_from = ok.removed_end < stream->next_offset ? ok.removed_end : 0;
-    if ((has_removed || ok.first_offset > stream->first_offset) &&
+    if ((has_removed || ok.first_offset > stream->first_offset || waits_for_snapshot(stream)) &&
         trim_ahead(stream, max_u64(ok.first_offset, stream->first_offset))) {
         fetch_ask_snapshot(stream); /* it takes the place of the entries that are released */
     }
@@ -47,7 +58,7 @@ void relief_look(struct logd *logd, size_t *cursor)
             *cursor = 0;
             break;
         }
-        if (follows_with_records(stream)) {
+        if (may_give_up(stream)) {
             LOCAL_BUF(meta);
             VIEW_WRITE(&meta, log_fetch, .after = INT64_MAX, /* no entries */
                        WITH_MESSAGE(removed, offset_range, WITH(first, stream->removal.ahead_from),

@@ -44,6 +44,13 @@ static int on_rename(void *ud, int dir_fd, const char *from, const char *to)
     return atomic_load(&self->writes_left) <= 0 ? 0 : renameat(dir_fd, from, dir_fd, to);
 }
 
+/* Released files are renamed or deleted. If only one kind went on, the journal would get a gap. */
+static int on_unlink(void *ud, int dir_fd, const char *name)
+{
+    struct trio_node *self = ud;
+    return atomic_load(&self->writes_left) <= 0 ? 0 : unlinkat(dir_fd, name, 0);
+}
+
 /* The journal writes <seq>.begun without `ops`, so this file may name writes that were dropped. */
 static void forget_dropped_writes(const struct trio_node *self)
 {
@@ -309,6 +316,7 @@ void trio_start(struct trio *self, unsigned number)
     atomic_store(&own->writes_left, INT64_MAX);
     own->ops.pwritev = on_pwritev; /* `pread` stays as the test has set it */
     own->ops.renameat = on_rename;
+    own->ops.unlinkat = on_unlink;
     own->ops.ud = own;
     own->node.options.journal.ops = &own->ops;
     ck_assert_int_eq(node_open(&own->node), 0);

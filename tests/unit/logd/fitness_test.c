@@ -12,6 +12,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/cluster/fitness.h"
+#include "logd/recovery/seal.h"
 #include "tests/lib/test.h"
 
 enum { FILE_BYTES = 1 << 20, BATCH = 100, RECORD_BYTES = 1000, BATCHES_PER_FILE = 11 };
@@ -304,4 +305,73 @@ TEST_WITH(disks, a_follower_that_was_freed_without_a_snapshot_is_not_used_withou
     atomic_store(&is_full[full], false);
     trio_start(&disks->trio, full);
     ck_assert(stream_is_damaged(stream_at(disks, full)));
+}
+
+/* Fill the disk of the first node with another stream, so that it cannot take the next records of
+ * TRIO_STREAM, nor a snapshot after them. Then purge the other stream. */
+static void lag_beside_purged_stream(struct disks *self, bool is_empty)
+{
+    struct node *node = &self->trio.nodes[0].node;
+    wait_for(self, has_caught_up, 0);
+    trio_kill(&self->trio, 0, 0);
+    self->leader = trio_leader(&self->trio);
+    trio_start(&self->trio, 0);
+    trio_tell(&self->trio, 0);
+    catalog_stream_append(&node->changes, NODE_STREAM, 1, (struct span){0});
+    node_run_until(node, node_is_ready, node);
+    trio_agree(&self->trio);
+    struct slice batch CLOSED_BY(slice_release) = batch_make("r", 1, BATCH, RECORD_BYTES);
+    while (!journal_is_full(node->logd->journal)) {
+        struct answer answer CLOSED_BY(answer_clear);
+        atomic_store(&is_full[0], node_last_file(node) > 5);
+        node_ask(node, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, NODE_STREAM, (struct span){0}, &batch,
+                 &answer);
+        ck_assert(answer.status == 0 || answer.status == ERR_STORAGE_FULL);
+    }
+    struct slice large CLOSED_BY(slice_release) = batch_make("r", 1, 3 * BATCH, RECORD_BYTES);
+    while (journal_has_room(node->logd->journal, 2 * batch.bytes.size)) {
+        ck_assert_int_eq(publish(self), 0);
+        trio_agree(&self->trio);
+    }
+    do { /* meanwhile, the follower may have moved on to its reserve */
+        if (is_empty) {
+            purge(self, 0);
+            trio_agree(&self->trio);
+        }
+        ck_assert_int_eq(ask(self, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, (struct span){0}, &large),
+                         0);
+    } while (has_caught_up(self));
+    node_purge_all(node, NODE_STREAM);
+}
+
+TEST_WITH(disks, an_empty_stream_that_lags_does_not_keep_the_journal_of_a_full_follower)
+{
+    lag_beside_purged_stream(disks, true);
+    wait_for(disks, has_caught_up, 0);
+    trio_agree(&disks->trio);
+}
+
+TEST_WITH(disks, a_sealed_stream_that_lags_does_not_keep_the_journal_of_a_full_follower)
+{
+    lag_beside_purged_stream(disks, false);
+    logd_at(disks, 0)->options.seals = true;
+    sealer_look(logd_at(disks, 0)->sealer);
+    wait_for(disks, has_released, 0);
+    atomic_store(&is_full[0], false);
+    trio_restart(&disks->trio, 0);
+    wait_for(disks, has_caught_up, 0);
+    ck_assert_ptr_null(stream_at(disks, 0)->corrupt);
+    trio_agree(&disks->trio);
+}
+
+TEST_WITH(disks, an_empty_stream_that_lags_does_not_begin_anew_without_its_database)
+{
+    lag_beside_purged_stream(disks, true);
+    wait_for(disks, has_released, 0);
+    trio_kill(&disks->trio, 0, 0);
+    node_remove_db(&disks->trio.nodes[0].node);
+    atomic_store(&is_full[0], false);
+    trio_start(&disks->trio, 0);
+    /* the snapshot may have arrived before the end */
+    ck_assert(stream_is_damaged(stream_at(disks, 0)) || stream_at(disks, 0)->first_offset > 1);
 }
