@@ -335,6 +335,11 @@ TEST_WITHIN(frames_at_random_disturb_nobody_and_the_sums_hold, 90)
     struct process said CLOSED_BY(process_release) = {0};
     struct witness witness;
     witness_open(&witness, node);
+    /* The random subscriptions may all end before a message arrives. This one stays. */
+    struct witness listener = {0};
+    ck_assert_int_eq(rg_connect(node_plain_address(node), NULL, &listener.client), RG_OK);
+    ck_assert_int_eq(rg_subscribe(listener.client, NULL, &listener.subscription), RG_OK);
+    witness_look(&listener);
     prng_init(&prng, 20261121);
     for (unsigned i = 0; i < CONNECTIONS; i++) {
         send_random(&prng, node);
@@ -342,6 +347,8 @@ TEST_WITHIN(frames_at_random_disturb_nobody_and_the_sums_hold, 90)
             witness_look(&witness);
         }
     }
+    rg_subscription_close(&listener.subscription);
+    rg_close(&listener.client);
     ck_assert(node_is_running(node, NODE_FRONTD));
     ck_assert(node_is_running(node, NODE_ROUTERD));
     ck_assert(WAIT_FOR(NODE_CTL(node, &said, "es", "info") == 0 &&

@@ -45,7 +45,7 @@ static bool is_clean(void *ud)
 }
 
 /* Let a limit remove the first records. */
-static struct stream *shorten(struct shipping *self)
+static void shorten(struct shipping *self)
 {
     struct node *node = &self->node;
     struct buf spec CLOSED_BY(buf_release) = {0};
@@ -58,7 +58,6 @@ static struct stream *shorten(struct shipping *self)
     while (stream->first_offset < 3000) {
         loop_turn(node->loop);
     }
-    return stream;
 }
 
 TEST_WITH(shipping, removed_records_are_deleted_in_the_store)
@@ -67,11 +66,11 @@ TEST_WITH(shipping, removed_records_are_deleted_in_the_store)
     uint64_t next = shipping_fill(shipping);
     size_t count = shipping->depot.count;
     run_fast(shipping);
-    struct stream *stream = shorten(shipping);
+    shorten(shipping);
     node_run_until(node, is_clean, shipping);
     ck_assert_uint_gt(shipping->depot.deletes, 0);
     ck_assert_uint_lt(shipping->depot.count, count);
-    node_check_records(node, NODE_STREAM, stream->first_offset, next, 0);
+    node_check_kept(node, NODE_STREAM, next);
 }
 
 static bool has_cleaned(void *ud)
@@ -138,7 +137,7 @@ TEST_WITH(shipping, objects_stay_for_older_copies_of_the_data)
     const struct uuid *id = &node_stream(node, NODE_STREAM)->id;
     stream_head_name(id, 3, name); /* long ago, no record was removed */
     depot_put(depot, name, buf_span(&depot->objects[0].content));
-    (void) shorten(shipping);
+    shorten(shipping);
     for (unsigned i = 1; i <= 2; i++) { /* when the second one goes, the first round is over */
         stream_head_name(id, i, name);
         depot_put(depot, name, span_of("x"));
@@ -171,9 +170,9 @@ TEST_WITH(shipping, few_objects_are_deleted_at_the_same_time)
     }
     run_fast(shipping);
     shipping->depot.keeps_quiet = true;
-    struct stream *stream = shorten(shipping);
+    shorten(shipping);
     node_run_until(node, has_deleted, shipping);
-    node_check_records(node, NODE_STREAM, stream->first_offset, next, 0);
+    node_check_kept(node, NODE_STREAM, next);
     ck_assert_uint_le(shipping->depot.deletes, 2);
 }
 

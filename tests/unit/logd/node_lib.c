@@ -490,8 +490,9 @@ uint64_t node_publish(struct node *node, uint64_t log_group, uint64_t first, uin
     return base;
 }
 
-bool node_find_records(struct node *node, uint64_t log_group, uint64_t from, uint64_t to,
-                       uint64_t shift)
+/* Check the records. Returns 0, or the status of the first read that fails. */
+static int read_records(struct node *node, uint64_t log_group, uint64_t from, uint64_t to,
+                        uint64_t shift)
 {
     while (from < to) {
         struct buf start = {0};
@@ -505,11 +506,11 @@ bool node_find_records(struct node *node, uint64_t log_group, uint64_t from, uin
         buf_release(&start);
         buf_release(&meta);
         ck_assert_int_eq(answer.outcome, BUS_OK);
-        if (answer.status == ERR_NOT_LEADER) {
+        int status = answer.status;
+        if (status != 0) {
             answer_clear(&answer);
-            return false;
+            return status;
         }
-        ck_assert_int_eq(answer.status, 0);
         ck_assert_uint_eq(meta_number(buf_span(&answer.meta), 1), from);
         uint64_t count = meta_number(buf_span(&answer.meta), 2);
         ck_assert_uint_gt(count, 0);
@@ -528,7 +529,28 @@ bool node_find_records(struct node *node, uint64_t log_group, uint64_t from, uin
         from += count;
         answer_clear(&answer);
     }
-    return true;
+    return 0;
+}
+
+bool node_find_records(struct node *node, uint64_t log_group, uint64_t from, uint64_t to,
+                       uint64_t shift)
+{
+    int status = read_records(node, log_group, from, to, shift);
+    ck_assert_msg(status == 0 || status == ERR_NOT_LEADER, "status %d", status);
+    return status == 0;
+}
+
+void node_check_kept(struct node *node, uint64_t log_group, uint64_t to)
+{
+    const struct stream *stream = node_stream(node, log_group);
+    uint64_t first;
+    int status;
+    do {
+        first = stream->first_offset;
+        ck_assert_uint_lt(first, to);
+        status = read_records(node, log_group, first, to, 0);
+    } while (status == ERR_OUT_OF_RANGE && stream->first_offset > first);
+    ck_assert_int_eq(status, 0);
 }
 
 void node_check_records(struct node *node, uint64_t log_group, uint64_t from, uint64_t to,

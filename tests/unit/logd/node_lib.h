@@ -119,6 +119,8 @@ void node_check_records(struct node *node, uint64_t log_group, uint64_t from, ui
 /* Like node_check_records. Returns false if the node does not lead the stream. */
 bool node_find_records(struct node *node, uint64_t log_group, uint64_t from, uint64_t to,
                        uint64_t shift);
+/* Check all records before `to` that the stream keeps, while a limit removes others in steps. */
+void node_check_kept(struct node *node, uint64_t log_group, uint64_t to);
 
 /* Find a field in `meta`. If it is absent, the result is 0 or an empty span. */
 uint64_t meta_number(struct span meta, uint32_t field);

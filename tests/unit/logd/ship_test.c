@@ -377,7 +377,7 @@ TEST_WITH(shipping, retention_counts_and_removes_records_in_the_store)
         loop_turn(node->loop);
     }
     ck_assert_uint_eq(shipping->depot.parts, parts);
-    node_check_records(node, NODE_STREAM, stream->first_offset, next, 0);
+    node_check_kept(node, NODE_STREAM, next);
 }
 
 static void shell(const struct node *node, const char *command)
