@@ -51,7 +51,9 @@ def is_older(record: Record, age_ms: int, now_ms: float) -> bool:
 
 def has_expired(view: View, record: Record, now_ms: float) -> bool:
     age_ms = view.spec.number("max_age_ms") * has_limits(view)
-    if record.get("is_null") and "table" in view.spec:
+    if "table" not in view.spec:  # a former table keeps its records like any other stream
+        return is_older(record, age_ms, now_ms)
+    if record.get("is_null"):
         age_ms = view.spec.number("tombstone_ms") or age_ms
     return is_older(record, record.get("ttl_ms", age_ms), now_ms)
 
