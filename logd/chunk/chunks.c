@@ -174,16 +174,16 @@ uint64_t chunks_local_bytes(const struct chunks *self, const struct uuid *stream
     if (list == NULL || list->changes <= list->count / ERROR_PARTS) {
         return list != NULL ? list->local_bytes : 0;
     }
-    double bytes = 0;
+    uint64_t bytes = 0;
     for (size_t i = 0; i < list->count; i++) {
         const struct chunk_place *place = &list->places[i];
         const struct chunk_file *file = place->file;
-        if (!file->is_evicted && file->raw_bytes != 0) {
-            bytes += (double) file->bytes * (double) place->raw_bytes / (double) file->raw_bytes;
+        if (!file->is_evicted) {
+            bytes += places_share(file->bytes, place->raw_bytes, file->all_raw_bytes);
         }
     }
     list->changes = 0;
-    list->local_bytes = (uint64_t) bytes;
+    list->local_bytes = bytes;
     return list->local_bytes;
 }
 

@@ -16,7 +16,8 @@ struct chunk_file {
     struct chunks *chunks;
     uint64_t bytes;
     uint64_t heads_bytes;
-    /* before compression: of all records; after chunks_find_rests has visited some, `rest` */
+    uint64_t all_raw_bytes; /* of all records, before compression */
+    /* the same; but after chunks_find_rests has visited some, `rest` */
     uint64_t raw_bytes;
     uint64_t kept;   /* raw bytes of its places, without their waste; see places_set_kept */
     uint64_t rest;   /* used by chunks_find_rests: how many of these bytes are needed */

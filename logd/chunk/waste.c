@@ -163,7 +163,7 @@ static bool choose_files(const struct chunks *self, uint64_t room)
                     file->is_joined = false;
                 } else if (place->waste.bytes != 0 && !file->is_joined &&
                            places_is_wasteful(file)) {
-                    uint64_t stored = places_share(file->bytes, file->kept, file->raw_bytes);
+                    uint64_t stored = places_share(file->bytes, file->kept, file->all_raw_bytes);
                     file->is_joined = file->kept <= left && stored <= room;
                     left -= file->is_joined ? file->kept : 0;
                     room -= file->is_joined ? stored : 0;

@@ -371,3 +371,26 @@ TEST(many_files_are_checked_for_evictions_in_portions)
     ck_assert(chunks_check_evicted(node.chunks, &A, MANY / 2));
     ck_assert_uint_lt(chunks_disk_bytes(node.chunks), bytes);
 }
+
+static uint64_t stores_all_but_one(void *ud, const struct uuid *stream)
+{
+    (void) ud, (void) stream;
+    return 5000;
+}
+
+static void count_rest(void *ud, const struct uuid *stream, const struct chunk_rest *rest)
+{
+    (void) stream, (void) rest;
+    ++*(unsigned *) ud;
+}
+
+TEST_WITH(node, a_file_that_waits_for_eviction_counts_no_more_than_its_size)
+{
+    unsigned rests = 0;
+    add_two(node, 1, 5001, 1, 2);
+    chunks_set_crowded(node->chunks, true);
+    chunks_find_rests(node->chunks, stores_all_but_one, count_rest, &rests);
+    ck_assert_uint_eq(rests, 1);
+    ck_assert_uint_le(chunks_local_bytes(node->chunks, &A), chunks_disk_bytes(node->chunks));
+    ck_assert_uint_gt(chunks_local_bytes(node->chunks, &A), chunks_disk_bytes(node->chunks) / 2);
+}
