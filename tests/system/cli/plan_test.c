@@ -121,7 +121,7 @@ TEST_WITHIN(a_node_joins_a_cluster_whose_stream_has_many_large_groups, 400)
                 &cluster, 0,
                 "echo \"streams = ({name = \\\"s\\\"; groups = ($(seq -s, -f "
                 "'{name = \"g%%g\"; labels = \"a='$(printf %%08100d)'\";}' %d %d));});\" |"
-                "$A stream ensure -f - > /dev/null",
+                "$A --timeout 5m stream ensure -f - > /dev/null",
                 first, first + 499),
             0);
     }

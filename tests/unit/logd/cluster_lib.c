@@ -19,6 +19,7 @@
 #include "tests/lib/pb_find.h"
 #include "tests/lib/ports.h"
 #include "tests/lib/test.h"
+#include "tests/unit/logd/pauses.h"
 
 enum { READ_RATE_MS = 1 };
 
@@ -341,6 +342,7 @@ void trio_init(struct trio *self)
 {
     memset(self, 0, sizeof(*self));
     self->replicas.members_max = TRIO_MEMBERS_MAX;
+    pauses_hide(true);
     static char folders[TRIO][400];
     for (unsigned i = 0; i < TRIO; i++) {
         struct trio_node *own = &self->nodes[i];
@@ -421,6 +423,7 @@ void trio_end(struct trio *self)
         }
         node_release(&self->nodes[i].node);
     }
+    pauses_hide(false);
 }
 
 /* --- the stream --- */
@@ -547,6 +550,7 @@ void trio_restart(struct trio *trio, unsigned number)
 {
     trio_kill(trio, number, 0);
     trio_start(trio, number);
+    trio->nodes[number].node.revision--; /* a new revision would outdate the other nodes */
     trio_tell(trio, number);
     node_run_until(&trio->nodes[number].node, node_is_ready, &trio->nodes[number].node);
 }

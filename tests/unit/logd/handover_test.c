@@ -12,6 +12,7 @@
 #include "logd/consumers/body.h"
 #include "logd/stream/lead.h"
 #include "tests/lib/test.h"
+#include "tests/unit/logd/pauses.h"
 
 enum { GROUP = 55, CONSUMER = NODE_CONSUMER, FIRST = TRIO_STREAM % TRIO };
 
@@ -201,7 +202,9 @@ TEST_WITH(trio, a_leader_that_has_hung_stops_leading_before_it_delivers)
     }
     const uint64_t *redelivered = node_stream(node, TRIO_STREAM)->groups->count->redelivered;
     nack(node, 1);
+    pauses_hide(false);
     (void) poll(NULL, 0, 700); /* longer than an election takes */
+    pauses_hide(true);
     for (unsigned i = 0; i < TRIO; i++) {
         trio->nodes[i].runs = i == hung; /* nothing comes from the others yet */
     }

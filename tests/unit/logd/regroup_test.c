@@ -26,7 +26,7 @@ static void check_all(struct trio *trio, uint64_t count)
     trio_agree(trio);
     struct node *leader = &trio->nodes[trio_leader(trio)].node;
     ck_assert_uint_eq(node_stream(leader, TRIO_STREAM)->next_offset, count + 1);
-    node_check_records(leader, TRIO_STREAM, 1, count + 1, 0);
+    trio_check_records(trio, count + 1);
 }
 
 static void begin_single(struct trio *trio)
