@@ -181,7 +181,7 @@ void group_check_distance(struct group *self)
     while (next_far(self, at, last, &run)) {
         group_take_out(self, run.first, run.last);
         deaths_die(self, run.first, run.last, RAILGUN__DEAD__REASON__DISTANCE);
-        at = run.last + 1;
+        at = max_u64(run.last, self->floor) + 1; /* the floor may have passed acknowledged ones */
     }
     deaths->distance_done = max_u64(deaths->distance_done, last);
     INVARIANT_SLOW(group_invariant(self));

@@ -192,6 +192,24 @@ TEST(max_distance_is_exact_and_counts_from_the_highest_acknowledged_message)
     ck_assert_uint_eq(group_replicated(group)->dead.dying.total, 3);
 }
 
+TEST(max_distance_spares_the_acknowledged_messages_after_a_dead_letter)
+{
+    Railgun__DlqSpec dlq = RAILGUN__DLQ_SPEC__INIT;
+    dlq.has_max_distance = 1;
+    dlq.max_distance = 3;
+    struct group *group CLOSED_BY(end) = group_make(&dlq, false);
+    struct group_member a;
+    join(group, &a);
+    expect_page(group, 21, 1, 20);
+    ck_assert_int_eq(handle(group, &a, GROUP_ACK, 2, 10), 0);
+    ck_assert_int_eq(handle(group, &a, GROUP_ACK, 12, 20), 0);
+    group_check_distance(group);
+    expect_dying(group, 1, 1, RAILGUN__DEAD__REASON__DISTANCE, 0, 1);
+    expect_dying(group, 11, 11, RAILGUN__DEAD__REASON__DISTANCE, 0, 1);
+    ck_assert_uint_eq(group_replicated(group)->dead.dying.total, 2);
+    ck_assert_uint_eq(group_replicated(group)->floor, 20);
+}
+
 TEST(max_distance_is_ignored_in_strict_order)
 {
     Railgun__DlqSpec dlq = RAILGUN__DLQ_SPEC__INIT;
