@@ -220,6 +220,12 @@ void kafka_call_count(struct kafka_call *call, size_t bytes)
     open_call_of(call)->client->kept_bytes += bytes;
 }
 
+void kafka_call_uncount(struct kafka_call *call, size_t bytes)
+{
+    call->kept_bytes -= bytes;
+    open_call_of(call)->client->kept_bytes -= bytes;
+}
+
 bool kafka_has_room_for_large(const struct kafka_call *call)
 {
     return call->kafka->large_bytes < call->frontd->settings->inbound_total_bytes_max / 4;

@@ -7,11 +7,11 @@ enum { NEVER = INT16_MAX, PARTS = 2, TICK_MS = 1000 };
 
 static void api_versions(struct kafka_call *call);
 
-/* Each request has all versions of Kafka 3.9. */
+/* Each request has at least the versions of Kafka 3.9. */
 static const struct kafka_api apis[] = {
     {KEY_PRODUCE, 0, 11, 9, kafka_produce},
-    {KEY_FETCH, 0, 17, 12, kafka_fetch},
-    {KEY_LIST_OFFSETS, 0, 9, 6, kafka_list_offsets},
+    {KEY_FETCH, 0, 18, 12, kafka_fetch},
+    {KEY_LIST_OFFSETS, 0, 11, 6, kafka_list_offsets},
     {KEY_METADATA, 0, 12, 9, kafka_metadata},
     {KEY_SASL_HANDSHAKE, 0, 1, NEVER, kafka_sasl_handshake},
     {KEY_API_VERSIONS, 0, 4, 3, api_versions},

@@ -14,6 +14,7 @@ enum {
     TIME_HIGHEST = -3,
     TIME_FIRST_LOCAL = -4,
     TIME_LAST_TIERED = -5,
+    TIME_FIRST_TO_UPLOAD = -6,
 };
 
 static kafka_answer_fn on_searched;
@@ -118,11 +119,15 @@ static void offsets_reply(struct kafka_call *call)
 
 static void read_time(struct kafka_call *call, struct kafka_partition *partition)
 {
-    KAFKA_READ(&call->in, SKIP(I32, .since = 4), GET(I64, &partition->wanted_ms),
-               GET(I32, &partition->offsets_max, .before = 1));
-    /* Clients see no tiers: all records are local. */
-    if (partition->wanted_ms == TIME_FIRST_LOCAL && call->in.version >= 8) {
-        partition->wanted_ms = TIME_FIRST;
+    KAFKA_READ(&call->in, GET(I32, &partition->client_epoch, .since = 4),
+               GET(I64, &partition->wanted_ms), GET(I32, &partition->offsets_max, .before = 1));
+    int version = call->in.version;
+    int64_t lowest = version >= 11  ? TIME_FIRST_TO_UPLOAD
+                     : version >= 9 ? TIME_LAST_TIERED
+                     : version == 8 ? TIME_FIRST_LOCAL
+                                    : TIME_HIGHEST;
+    if (partition->wanted_ms < lowest) {
+        partition->error = KAFKA_UNSUPPORTED_VERSION;
     }
 }
 
@@ -134,13 +139,14 @@ void kafka_list_offsets(struct kafka_call *call)
     for (size_t i = 0; i < partitions->count && !call->in.is_bad; i++) {
         struct kafka_partition *partition = &partitions->all[i];
         partition->is_committed = isolation != 0;
-        if (partition->wanted_ms == TIME_LAST_TIERED && call->in.version >= 9) {
-            (void) kafka_partition_begin(partitions, call, partition); /* sets the error */
-        } else if (partition->wanted_ms < TIME_HIGHEST) {
-            partition->error = KAFKA_UNSUPPORTED_VERSION;
-        } else if (partition->wanted_ms != TIME_END && partition->wanted_ms != TIME_FIRST) {
+        if (partition->error != KAFKA_OK ||
+            kafka_partition_begin(partitions, call, partition) == NULL ||
+            !kafka_check_epoch(partition)) {
+            continue;
+        }
+        if (partition->wanted_ms >= 0 || partition->wanted_ms == TIME_HIGHEST) {
             search(call, partition, AT(FIRST), 0);
-        } else if (kafka_partition_begin(partitions, call, partition) != NULL) {
+        } else if (partition->wanted_ms >= TIME_FIRST_LOCAL) { /* to clients, all is local */
             kafka_partition_ask(call, partition, AT(LAST_N), 0, 1, on_offsets);
         }
     }

@@ -29,12 +29,17 @@ struct kafka_partition {
     /* ListOffsets */
     int64_t wanted_ms;
     int64_t offsets_max; /* in version 0 */
+    /* OffsetForLeaderEpoch */
+    int64_t wanted_epoch;
     /* Fetch */
+    int64_t client_offset; /* `offset` is ahead of it while the Fetch only counts records */
     int64_t first_offset;
     int64_t end_offset;
     int64_t removed_end;   /* all records from `offset` to before it are removed; 0: none */
     struct fetched *known; /* NULL: the connection has not fetched it yet */
     struct buf page;       /* its records for the reply */
+    int64_t page_end;
+    int64_t page_records;
     struct end_waiter waiter;
 };
 

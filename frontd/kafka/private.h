@@ -118,6 +118,7 @@ struct open_call *kafka_call_new(struct kafka_client *client);
 void kafka_call_free(struct open_call *self);
 /* The call holds so much more memory until it ends. It counts in limits.inbound_total. */
 void kafka_call_count(struct kafka_call *call, size_t bytes);
+void kafka_call_uncount(struct kafka_call *call, size_t bytes);
 /* A short request may unpack to, or fetch, 30 MiB. So calls take turns with such sizes. */
 enum { KAFKA_LARGE_BYTES = 2 << 20 };
 bool kafka_has_room_for_large(const struct kafka_call *call);

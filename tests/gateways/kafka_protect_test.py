@@ -14,7 +14,7 @@ from kafka.protocol import admin, commit, metadata  # type: ignore[import]
 from kafka.record import default_records  # type: ignore[import]
 from kafka_wire_test import Client, batch
 
-OUT_OF_RANGE, UNKNOWN_MEMBER, POLICY_VIOLATION, FENCED_EPOCH = 1, 25, 44, 74
+OUT_OF_RANGE, UNKNOWN_MEMBER, POLICY_VIOLATION, FENCED_EPOCH, UNKNOWN_EPOCH = 1, 25, 44, 74, 75
 
 
 def partition_of(topic: str) -> bytes:
@@ -108,6 +108,9 @@ def test_after_a_restore_a_consumer_is_told_and_skips_nothing(node: Node) -> Non
     assert client.produce("back", batch(*[b"lost"] * 5)) == (0, 5)
     old = find(client, "back", -1)[3]
     assert (fetch(old, 10), end_of(old)) == (0, (0, 0, old, 10))
+    assert fetch(old + 1, 10) == UNKNOWN_EPOCH
+    assert end_of(old + 1) == end_of(-1) == (0, 0, -1, -1)
+    assert end_of(7) == (0, 0, 7, 10)  # an epoch of Kafka, in an offset that was moved here
     stays, trusts = Client(node), Client(node)
     assert fetch(old, 10, trusts) == 0
     assert stays.ask_records(0, back=10).records() == [(0, 10, [])]
