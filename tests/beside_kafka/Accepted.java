@@ -22,12 +22,17 @@ enum Accepted {
     }
 
     static boolean covers(String line) {
-        return Stream.of(values()).flatMap(row -> row.patterns.stream()).anyMatch(pattern -> pattern.matcher(line).matches());
+        return Stream.of(values())
+            .flatMap(row -> row.patterns.stream())
+            .anyMatch(pattern -> pattern.matcher(line).matches());
     }
 
     static void checkManual() throws IOException {
-        var rows = Pattern.compile("(?m)^\\| (\\w[\\w ]*) \\|").matcher(Files.readString(MANUAL)).results()
-            .map(row -> row.group(1).toUpperCase(Locale.ROOT).replace(' ', '_')).toList();
+        var rows = Pattern.compile("(?m)^\\| (\\w[\\w ]*) \\|")
+                       .matcher(Files.readString(MANUAL))
+                       .results()
+                       .map(row -> row.group(1).toUpperCase(Locale.ROOT).replace(' ', '_'))
+                       .toList();
         if (!rows.equals(Stream.of(values()).map(Accepted::name).toList())) {
             throw new IllegalStateException(MANUAL + " and Accepted.java have different rows");
         }

@@ -67,7 +67,9 @@ abstract class Cluster {
             var metadata = wire.metadata(node, topic);
             var partitions = metadata.topics().stream().flatMap(each -> each.partitions().stream());
             if (metadata.brokers().size() != nodes.size() ||
-                partitions.anyMatch(each -> each.leaderId() < 0 || each.isrNodes().size() < each.replicaNodes().size())) {
+                partitions.anyMatch(each
+                    -> each.leaderId() < 0 ||
+                        each.isrNodes().size() < each.replicaNodes().size())) {
                 return false;
             }
         }
@@ -93,7 +95,8 @@ abstract class Cluster {
     /** Each setting is name=value. */
     final Map<String, Object> config(String... settings) {
         Map<String, Object> all = new HashMap<>();
-        all.put("bootstrap.servers", nodes.stream().map(node -> "127.0.0.1:" + port(node)).toList());
+        all.put(
+            "bootstrap.servers", nodes.stream().map(node -> "127.0.0.1:" + port(node)).toList());
         all.put("metric.reporters", "");
         all.put("enable.metrics.push", false);
         all.put("retry.backoff.ms", 30);

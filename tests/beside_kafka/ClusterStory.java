@@ -12,8 +12,10 @@ import org.apache.kafka.common.protocol.ApiKeys;
 
 /** The cluster's description, and its defaults for new topics. No other story may run beside it. */
 final class ClusterStory extends Story {
-    private static final ConfigResource BROKERS = new ConfigResource(ConfigResource.Type.BROKER, "");
-    private static final List<String> NAMES = List.of("log.retention.ms", "log.retention.bytes", "message.max.bytes", "log.segment.bytes", "log.cleaner.delete.retention.ms");
+    private static final ConfigResource BROKERS =
+        new ConfigResource(ConfigResource.Type.BROKER, "");
+    private static final List<String> NAMES = List.of("log.retention.ms", "log.retention.bytes",
+        "message.max.bytes", "log.segment.bytes", "log.cleaner.delete.retention.ms");
 
     ClusterStory(Round round) {
         super(round, "cluster", 4);
@@ -23,15 +25,19 @@ final class ClusterStory extends Story {
     @Override
     void review() throws Exception {
         judge.look("cluster", (side, facts) -> {
-            var shown = side.admin.describeCluster(new DescribeClusterOptions().includeAuthorizedOperations(true));
-            facts.put("nodes", Facts.sorted(shown.nodes().get().stream().map(node -> node.id()).toList()));
+            var shown = side.admin.describeCluster(
+                new DescribeClusterOptions().includeAuthorizedOperations(true));
+            facts.put("nodes",
+                Facts.sorted(shown.nodes().get().stream().map(node -> node.id()).toList()));
             facts.put("has a controller", shown.nodes().get().contains(shown.controller().get()));
             facts.put("rights", Facts.sorted(shown.authorizedOperations().get()));
             facts.attempt("ACLs", side.admin.describeAcls(AclBindingFilter.ANY).values()::get);
         });
         judge.look("requests", (side, facts) -> {
-            var shown = (ApiVersionsResponseData) side.wire.ask(1, new ApiVersionsRequestData(), 0).data();
-            shown.apiKeys().forEach(each -> facts.put(ApiKeys.forId(each.apiKey()).name, "offered"));
+            var shown =
+                (ApiVersionsResponseData) side.wire.ask(1, new ApiVersionsRequestData(), 0).data();
+            shown.apiKeys().forEach(
+                each -> facts.put(ApiKeys.forId(each.apiKey()).name, "offered"));
         });
     }
 
@@ -53,12 +59,18 @@ final class ClusterStory extends Story {
 
     private static void set(Cluster side, String name, String value) throws Exception {
         var how = value != null ? AlterConfigOp.OpType.SET : AlterConfigOp.OpType.DELETE;
-        side.admin.incrementalAlterConfigs(Map.of(BROKERS, List.of(new AlterConfigOp(new ConfigEntry(name, value), how)))).all().get();
+        side.admin
+            .incrementalAlterConfigs(
+                Map.of(BROKERS, List.of(new AlterConfigOp(new ConfigEntry(name, value), how))))
+            .all()
+            .get();
         for (int node : side.nodes) {
             var broker = new ConfigResource(ConfigResource.Type.BROKER, Integer.toString(node));
             side.until("the default " + name, () -> {
-                var shown = side.admin.describeConfigs(List.of(broker)).all().get().get(broker).get(name);
-                boolean isSet = shown != null && shown.source() == ConfigEntry.ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG;
+                var shown =
+                    side.admin.describeConfigs(List.of(broker)).all().get().get(broker).get(name);
+                boolean isSet = shown != null &&
+                    shown.source() == ConfigEntry.ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG;
                 return Objects.equals(value, isSet ? shown.value() : null);
             });
         }

@@ -36,7 +36,8 @@ final class Facts {
     }
 
     static String kindOf(Throwable error) {
-        return error.getCause() != null ? kindOf(error.getCause()) : error.getClass().getSimpleName();
+        return error.getCause() != null ? kindOf(error.getCause())
+                                        : error.getClass().getSimpleName();
     }
 
     static List<String> sorted(Collection<?> items) {

@@ -6,7 +6,8 @@ import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 /** Consumers of both protocols join and leave one group, while its topics change. */
 final class GroupStory extends Story {
     private final String group = prefix + dice.among("g", "g ü");
-    private final Map<Cluster, Members> members = Map.of(round.kafka(), new Members(round.kafka(), group), round.railgun(), new Members(round.railgun(), group));
+    private final Map<Cluster, Members> members = Map.of(round.kafka(),
+        new Members(round.kafka(), group), round.railgun(), new Members(round.railgun(), group));
     private final List<String> names = new ArrayList<>();
     private final String pattern = dice.oneIn(4) ? prefix + ".*" : null;
     private final String assignor = dice.among("Range", "RoundRobin", "CooperativeSticky");
@@ -14,7 +15,11 @@ final class GroupStory extends Story {
 
     GroupStory(Round round) {
         super(round, "groups", 12);
-        addChange(5, () -> dice.<Step>among(this::join, names.isEmpty() ? this::join : this::leave, names.size() < 3 ? this::join : this::leave).run());
+        addChange(5,
+            ()
+                -> dice.<Step>among(this::join, names.isEmpty() ? this::join : this::leave,
+                           names.size() < 3 ? this::join : this::leave)
+                       .run());
         addChange(1, topics::growAny);
         addChange(1, topics::deleteAny);
         addChange(3, this::consume);
@@ -42,7 +47,8 @@ final class GroupStory extends Story {
     }
 
     private void settle() throws Exception {
-        judge.change("settle", (side, facts) -> members.get(side).settle(topics.partitions(), facts));
+        judge.change(
+            "settle", (side, facts) -> members.get(side).settle(topics.partitions(), facts));
     }
 
     private void join() throws Exception {
@@ -52,7 +58,8 @@ final class GroupStory extends Story {
         List<String> settings = new ArrayList<>();
         if (protocol.equals("classic")) {
             settings.add("heartbeat.interval.ms=300");
-            settings.add("partition.assignment.strategy=org.apache.kafka.clients.consumer." + assignor + "Assignor");
+            settings.add("partition.assignment.strategy=org.apache.kafka.clients.consumer." +
+                assignor + "Assignor");
         } else if (assignor.equals("Range")) {
             settings.add("group.remote.assignor=range");
         }
@@ -60,7 +67,9 @@ final class GroupStory extends Story {
             settings.add("group.instance.id=" + name);
         }
         names.add(name);
-        judge.change("join " + name + " " + settings + " pattern=" + pattern, (side, facts) -> members.get(side).join(name, protocol, topics.names(), pattern, settings));
+        judge.change("join " + name + " " + settings + " pattern=" + pattern,
+            (side, facts)
+                -> members.get(side).join(name, protocol, topics.names(), pattern, settings));
     }
 
     private void leave() throws Exception {
@@ -74,7 +83,8 @@ final class GroupStory extends Story {
             join();
         }
         settle();
-        judge.change("consume", (side, facts) -> members.get(side).consume(topics.partitions(), facts));
+        judge.change(
+            "consume", (side, facts) -> members.get(side).consume(topics.partitions(), facts));
     }
 
     private void administer() throws Exception {

@@ -24,9 +24,7 @@ final class Judge {
     }
 
     /** The sides may have different states now, so the story cannot go on. */
-    static final class Parted extends Exception {
-        private static final long serialVersionUID = 1;
-    }
+    static final class Parted extends Exception { private static final long serialVersionUID = 1; }
 
     private final Round round;
     private final String story;
@@ -75,8 +73,11 @@ final class Judge {
     void report(String what, List<String> faults) {
         var news = faults.stream().filter(fault -> FOUND.add(kindOf(fault))).toList();
         if (!news.isEmpty()) {
-            var text = new StringBuilder("DIFFERENT: make beside-kafka " + round + " STORY=" + story + "\n");
-            history.stream().skip(Math.max(0, history.size() - 8)).forEach(each -> text.append("    after " + each + "\n"));
+            var text = new StringBuilder(
+                "DIFFERENT: make beside-kafka " + round + " STORY=" + story + "\n");
+            history.stream()
+                .skip(Math.max(0, history.size() - 8))
+                .forEach(each -> text.append("    after " + each + "\n"));
             text.append("  " + brief(what) + "\n");
             news.stream().limit(12).forEach(each -> text.append("  ! " + brief(each) + "\n"));
             System.out.print(text);
@@ -92,7 +93,8 @@ final class Judge {
     private void conclude(Outcome outcome) {
         COUNT.incrementAndGet();
         if (Main.TRACES) {
-            System.out.printf("%tT %s STORY=%s %s%n", System.currentTimeMillis(), round, story, brief(outcome.what + " -> " + outcome.kafka.all));
+            System.out.printf("%tT %s STORY=%s %s%n", System.currentTimeMillis(), round, story,
+                brief(outcome.what + " -> " + outcome.kafka.all));
         }
         report(outcome.what, outcome.faults);
     }
@@ -106,13 +108,20 @@ final class Judge {
         if (!Objects.equals(kafka.all.get("error"), railgun.all.get("error"))) {
             names = Set.of("error");
         }
+        for (String name : List.copyOf(names)) { // an error explains why other fields are missing
+            if (name.endsWith(".errorCode") &&
+                !Objects.equals(kafka.all.get(name), railgun.all.get(name))) {
+                names = Set.of(name);
+            }
+        }
         List<String> faults = new ArrayList<>();
         for (String name : names) {
             String theirs = kafka.all.getOrDefault(name, "nothing");
             String ours = railgun.all.getOrDefault(name, "nothing");
             String line = name + ": Kafka " + theirs + ", Railgun " + ours;
             // If both sides hang, nothing was compared.
-            if (ours.equals("TimeoutException") || !theirs.equals(ours) && !Accepted.covers(what + " " + line)) {
+            if (ours.equals("TimeoutException") ||
+                !theirs.equals(ours) && !Accepted.covers(what + " " + line)) {
                 faults.add(what.split(" ")[0] + " " + line);
             }
         }
@@ -136,7 +145,8 @@ final class Judge {
     }
 
     private static String brief(String text) {
-        String line = text.replaceAll("([a-z]{8})[a-z]{22,}", "$1...");
+        String line =
+            text.replaceAll("([a-z]{8})[a-z]{22,}", "$1...").replaceAll("\\p{Cntrl}", "?");
         return line.length() > 500 ? line.substring(0, 500) + "..." : line;
     }
 }

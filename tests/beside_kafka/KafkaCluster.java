@@ -18,16 +18,16 @@ import org.apache.kafka.common.utils.Utils;
 final class KafkaCluster extends Cluster {
     private static final int CONTROLLER = 0;
     // Nothing is removed in the background, and groups do not wait. No default of topics changes.
-    private static final List<String> SETTINGS = List.of(
-        "log.initial.task.delay.ms=86400000", "log.cleaner.enable=false", "offsets.retention.check.interval.ms=86400000",
-        "auto.leader.rebalance.enable=false", "group.initial.rebalance.delay.ms=0",
-        "group.consumer.heartbeat.interval.ms=500", "group.consumer.min.heartbeat.interval.ms=500",
-        "group.share.heartbeat.interval.ms=500", "group.share.min.heartbeat.interval.ms=500",
-        "broker.heartbeat.interval.ms=500", "broker.session.timeout.ms=30000",
-        "replica.fetch.backoff.ms=50", "replica.fetch.wait.max.ms=200",
-        "num.network.threads=1", "num.io.threads=3", "background.threads=2", "metric.reporters=",
-        "transaction.state.log.min.isr=1", "share.coordinator.state.topic.min.isr=1",
-        "controller.listener.names=CONTROLLER");
+    private static final List<String> SETTINGS =
+        List.of("log.initial.task.delay.ms=86400000", "log.cleaner.enable=false",
+            "offsets.retention.check.interval.ms=86400000", "auto.leader.rebalance.enable=false",
+            "group.initial.rebalance.delay.ms=0", "group.consumer.heartbeat.interval.ms=500",
+            "group.consumer.min.heartbeat.interval.ms=500", "group.share.heartbeat.interval.ms=500",
+            "group.share.min.heartbeat.interval.ms=500", "broker.heartbeat.interval.ms=500",
+            "broker.session.timeout.ms=30000", "replica.fetch.backoff.ms=50",
+            "replica.fetch.wait.max.ms=200", "num.network.threads=1", "num.io.threads=3",
+            "background.threads=2", "metric.reporters=", "transaction.state.log.min.isr=1",
+            "share.coordinator.state.topic.min.isr=1", "controller.listener.names=CONTROLLER");
 
     private final Path folder;
     private final Map<Integer, KafkaRaftServer> servers = new ConcurrentHashMap<>();
@@ -42,7 +42,8 @@ final class KafkaCluster extends Cluster {
         Files.createDirectories(folder);
         for (int node = CONTROLLER; node <= nodes.size(); node++) {
             Files.write(file(node), settingsOf(node));
-            String[] words = {"format", "-t", "YmVzaWRlLWthZmthLTAwMQ", "-c", file(node).toString()};
+            String[] words = {
+                "format", "-t", "YmVzaWRlLWthZmthLTAwMQ", "-c", file(node).toString()};
             StorageTool.execute(words, new PrintStream(OutputStream.nullOutputStream()));
         }
         startNode(CONTROLLER);
@@ -86,11 +87,13 @@ final class KafkaCluster extends Cluster {
         List<String> all = new ArrayList<>(SETTINGS);
         all.add("node.id=" + node);
         all.add("process.roles=" + (node == CONTROLLER ? "controller" : "broker"));
-        all.add("listeners=" + (node == CONTROLLER ? "CONTROLLER" : "PLAINTEXT") + "://127.0.0.1:" + port(node));
+        all.add("listeners=" + (node == CONTROLLER ? "CONTROLLER" : "PLAINTEXT") +
+            "://127.0.0.1:" + port(node));
         all.add("controller.quorum.voters=" + CONTROLLER + "@127.0.0.1:" + port(CONTROLLER));
         all.add("log.dirs=" + folder.resolve("kafka" + node));
         all.add("default.replication.factor=" + nodes.size());
-        for (String topic : List.of("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")) {
+        for (String topic :
+            List.of("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")) {
             all.add(topic + ".num.partitions=1");
             all.add(topic + ".replication.factor=" + nodes.size());
         }

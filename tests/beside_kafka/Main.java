@@ -21,11 +21,13 @@ final class Main {
             Accepted.checkManual();
             together(Stream.of(1, 3).filter(nodes -> isWanted("NODES", nodes)).toList(), nodes -> {
                 Path folder = Path.of(arguments[2], nodes.toString());
-                try (var railgun = new RailgunCluster(nodes, folder, Path.of(arguments[0]), Path.of(arguments[3]))) {
+                try (var railgun = new RailgunCluster(
+                         nodes, folder, Path.of(arguments[0]), Path.of(arguments[3]))) {
                     play(new KafkaCluster(nodes, folder), railgun, Long.parseLong(arguments[1]));
                 }
             });
-            System.out.printf("SEED=%s: %s operations, %d differences%n", arguments[1], Judge.COUNT, Judge.FOUND.size());
+            System.out.printf("SEED=%s: %s operations, %d differences%n", arguments[1], Judge.COUNT,
+                Judge.FOUND.size());
             Runtime.getRuntime().halt(Judge.FOUND.isEmpty() && Judge.COUNT.get() > 0 ? 0 : 1);
         } catch (Throwable error) {
             error.printStackTrace();
@@ -42,9 +44,9 @@ final class Main {
             }
             long began = System.nanoTime();
             var round = new Round(kafka, railgun, seed, number);
-            var stories = wanted(new TopicStory(round), new SettingStory(round), new RecordStory(round),
-                new RequestStory(round), new OffsetStory(round), new GroupStory(round),
-                new TransactionStory(round), new ShareStory(round));
+            var stories = wanted(new TopicStory(round), new SettingStory(round),
+                new RecordStory(round), new RequestStory(round), new OffsetStory(round),
+                new GroupStory(round), new TransactionStory(round), new ShareStory(round));
             together(stories, Story::playHalf);
             Dice dice = round.dice("restart");
             List<Integer> nodes = dice.oneIn(2) ? kafka.nodes : List.of(dice.of(kafka.nodes));
@@ -66,7 +68,8 @@ final class Main {
     }
 
     private static boolean isWanted(String name, Object value) {
-        return option(name).isEmpty() || List.of(option(name).split(",")).contains(value.toString());
+        return option(name).isEmpty() ||
+            List.of(option(name).split(",")).contains(value.toString());
     }
 
     interface Job<T> {

@@ -31,10 +31,12 @@ final class Members {
         this.group = group;
     }
 
-    void join(String name, String protocol, List<String> topics, String pattern, List<String> more) {
+    void join(
+        String name, String protocol, List<String> topics, String pattern, List<String> more) {
         List<String> settings = new ArrayList<>(more);
-        settings.addAll(List.of("group.id=" + group, "client.id=" + name, "group.protocol=" + protocol, "metadata.max.age.ms=500", "retry.backoff.ms=200"));
-        var member = side.consumer(settings.toArray(String[]::new));
+        settings.addAll(List.of("group.id=" + group, "client.id=" + name,
+            "group.protocol=" + protocol, "metadata.max.age.ms=500", "retry.backoff.ms=200"));
+        var member = side.consumer(settings.toArray(String[] ::new));
         var listener = new ConsumerRebalanceListener() {
             @Override
             public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
@@ -55,7 +57,8 @@ final class Members {
     }
 
     void leave(String name) {
-        all.remove(name).close(CloseOptions.groupMembershipOperation(CloseOptions.GroupMembershipOperation.LEAVE_GROUP));
+        all.remove(name).close(CloseOptions.groupMembershipOperation(
+            CloseOptions.GroupMembershipOperation.LEAVE_GROUP));
     }
 
     void close() {
@@ -67,7 +70,8 @@ final class Members {
         side.until("a stable group", () -> isStable(partitions));
         all.forEach((name, member) -> {
             int generation = member.groupMetadata().generationId();
-            facts.put(name + " has gone back", generations.merge(name, generation, Math::max) > generation);
+            facts.put(name + " has gone back",
+                generations.merge(name, generation, Math::max) > generation);
         });
     }
 
@@ -79,15 +83,18 @@ final class Members {
         }
         side.until("the ends", () -> {
             all.values().forEach(member -> member.resume(member.assignment()));
-            return isStable(partitions) && all.values().stream().allMatch(member -> commitsAt(member, ends));
+            return isStable(partitions) &&
+                all.values().stream().allMatch(member -> commitsAt(member, ends));
         });
         all.values().forEach(member -> member.pause(member.assignment()));
         facts.put("received", received);
         received.clear();
     }
 
-    private static boolean commitsAt(KafkaConsumer<String, String> member, Map<TopicPartition, Long> ends) {
-        if (member.assignment().stream().anyMatch(each -> member.position(each) != ends.get(each))) {
+    private static boolean commitsAt(
+        KafkaConsumer<String, String> member, Map<TopicPartition, Long> ends) {
+        if (member.assignment().stream().anyMatch(
+                each -> member.position(each) != ends.get(each))) {
             return false;
         }
         try {
@@ -110,8 +117,10 @@ final class Members {
         }
         try {
             var shown = side.admin.describeConsumerGroups(List.of(group)).all().get().get(group);
-            return shown.groupState() == (all.isEmpty() ? GroupState.EMPTY : GroupState.STABLE) && shown.members().size() == all.size() &&
-                shown.members().stream().allMatch(each -> each.assignment().topicPartitions().equals(owned.get(each.clientId())));
+            return shown.groupState() == (all.isEmpty() ? GroupState.EMPTY : GroupState.STABLE) &&
+                shown.members().size() == all.size() &&
+                shown.members().stream().allMatch(
+                    each -> each.assignment().topicPartitions().equals(owned.get(each.clientId())));
         } catch (ExecutionException error) {
             if (error.getCause() instanceof GroupIdNotFoundException) {
                 return all.isEmpty();

@@ -4,7 +4,8 @@ import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 
 /** Committed offsets of groups without members, while records and topics come and go. */
 final class OffsetStory extends Story {
-    private final List<String> groups = List.of(prefix + "g", prefix + dice.among("a b/ü", "*", "..", "x".repeat(300)));
+    private final List<String> groups =
+        List.of(prefix + "g", prefix + dice.among("a b/ü", "*", "..", "x".repeat(300)));
 
     OffsetStory(Round round) {
         super(round, "offsets", 60);
@@ -29,9 +30,11 @@ final class OffsetStory extends Story {
     private void commit() throws Exception {
         String group = dice.of(groups);
         var partition = topics.anyPartition();
-        long offset = dice.oneIn(6) ? dice.among(0L, 150L, Long.MAX_VALUE) : topics.anyOffset(partition);
+        long offset =
+            dice.oneIn(6) ? dice.among(0L, 150L, Long.MAX_VALUE) : topics.anyOffset(partition);
         String note = dice.among("", "", "note", "ü\n", "x".repeat(4096 + dice.below(2)));
-        Groups.commit(judge, group, partition, new OffsetAndMetadata(offset, Optional.ofNullable(dice.among(null, null, 0)), note));
+        Groups.commit(judge, group, partition,
+            new OffsetAndMetadata(offset, Optional.ofNullable(dice.among(null, null, 0)), note));
         Groups.offsets(judge, group, true);
     }
 }

@@ -23,7 +23,8 @@ final class RailgunCluster extends Cluster implements AutoCloseable {
         this.folder = folder;
         this.programs = programs;
         this.logs = logs;
-        Runtime.getRuntime().addShutdownHook(new Thread(() -> processes.keySet().forEach(this::kill)));
+        Runtime.getRuntime().addShutdownHook(
+            new Thread(() -> processes.keySet().forEach(this::kill)));
     }
 
     @Override
@@ -44,7 +45,8 @@ final class RailgunCluster extends Cluster implements AutoCloseable {
             } else {
                 adminctl(node, "down");
             }
-            until("its daemons' end", () -> processes.get(node).stream().noneMatch(ProcessHandle::isAlive));
+            until("its daemons' end",
+                () -> processes.get(node).stream().noneMatch(ProcessHandle::isAlive));
         });
         Main.together(chosen, node -> up(node, ""));
         awaitHealth();
@@ -52,12 +54,15 @@ final class RailgunCluster extends Cluster implements AutoCloseable {
 
     @Override
     boolean hasSpread(String topic) throws IOException {
-        var resource = new DescribeConfigsResource().setResourceName(topic).setConfigurationKeys(null);
-        var request = new DescribeConfigsRequestData().setResources(List.of(resource.setResourceType(ConfigResource.Type.TOPIC.id())));
+        var resource =
+            new DescribeConfigsResource().setResourceName(topic).setConfigurationKeys(null);
+        var request = new DescribeConfigsRequestData().setResources(
+            List.of(resource.setResourceType(ConfigResource.Type.TOPIC.id())));
         Set<Object> views = new HashSet<>();
         for (int node : nodes) {
             var shown = wire.metadata(node, topic).topics().iterator().next();
-            var factors = shown.partitions().stream().map(each -> each.replicaNodes().size()).toList();
+            var factors =
+                shown.partitions().stream().map(each -> each.replicaNodes().size()).toList();
             views.add(List.of(shown.topicId(), factors, wire.ask(node, request, 4).data()));
         }
         return views.size() == 1;
@@ -71,7 +76,8 @@ final class RailgunCluster extends Cluster implements AutoCloseable {
             processes.keySet().forEach(this::kill);
             for (int node : processes.keySet()) {
                 for (var log : dir(node).resolve("log").toFile().listFiles()) {
-                    Files.copy(log.toPath(), logs.resolve(node + "-of-" + nodes.size() + "-" + log.getName()));
+                    Files.copy(log.toPath(),
+                        logs.resolve(node + "-of-" + nodes.size() + "-" + log.getName()));
                 }
             }
         }
@@ -81,7 +87,8 @@ final class RailgunCluster extends Cluster implements AutoCloseable {
     private void checkDaemons() {
         processes.forEach((node, all) -> {
             if (!all.stream().allMatch(ProcessHandle::isAlive)) {
-                throw new IllegalStateException("a daemon of node " + node + " of " + nodes.size() + " has ended");
+                throw new IllegalStateException(
+                    "a daemon of node " + node + " of " + nodes.size() + " has ended");
             }
         });
     }
@@ -96,7 +103,9 @@ final class RailgunCluster extends Cluster implements AutoCloseable {
     }
 
     private void up(int node, String more) throws Exception {
-        adminctl(node, "up --detach --kafka-port %d --port %d --cluster-port %d%s".formatted(port(node), port(node) + 1, port(node) + 100, more));
+        adminctl(node,
+            "up --detach --kafka-port %d --port %d --cluster-port %d%s".formatted(
+                port(node), port(node) + 1, port(node) + 100, more));
         noteProcesses(node);
     }
 
@@ -118,7 +127,8 @@ final class RailgunCluster extends Cluster implements AutoCloseable {
     }
 
     private String adminctl(int node, String words) throws IOException, InterruptedException {
-        var builder = new ProcessBuilder(programs + "/adminctl", "--dir", dir(node).toString(), "--timeout", "60s");
+        var builder = new ProcessBuilder(
+            programs + "/adminctl", "--dir", dir(node).toString(), "--timeout", "60s");
         builder.command().addAll(List.of(words.split(" ")));
         var environment = builder.environment();
         environment.keySet().removeIf(name -> name.startsWith("RAILGUN_"));
@@ -127,7 +137,8 @@ final class RailgunCluster extends Cluster implements AutoCloseable {
         for (String daemon : List.of("FRONTD", "ROUTERD", "LOGD", "RAFTD", "TIERD", "PUSHD")) {
             environment.put("RAILGUN_" + daemon + "_HTTP_PORT", "0");
         }
-        builder.redirectError(ProcessBuilder.Redirect.appendTo(logs.resolve("adminctl.log").toFile()));
+        builder.redirectError(
+            ProcessBuilder.Redirect.appendTo(logs.resolve("adminctl.log").toFile()));
         Process process = builder.start();
         String output = new String(process.getInputStream().readAllBytes()).trim();
         if (process.waitFor() != 0) {

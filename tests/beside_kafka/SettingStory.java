@@ -38,11 +38,20 @@ final class SettingStory extends Story {
     static void describe(Judge judge, ConfigResource resource) throws Exception {
         judge.look("settings of " + resource, (side, facts) -> {
             var options = new DescribeConfigsOptions().includeSynonyms(true);
-            for (var each : side.admin.describeConfigs(List.of(resource), options).all().get().get(resource).entries()) {
+            for (var each : side.admin.describeConfigs(List.of(resource), options)
+                                .all()
+                                .get()
+                                .get(resource)
+                                .entries()) {
                 facts.put(each.name(), each.value());
                 facts.put(each.name() + " source", each.source());
-                facts.put(each.name() + " kind", List.of(each.type(), each.isReadOnly(), each.isSensitive()));
-                facts.put(each.name() + " synonyms", each.synonyms().stream().map(other -> other.name() + "=" + other.value()).toList());
+                facts.put(each.name() + " kind",
+                    List.of(each.type(), each.isReadOnly(), each.isSensitive()));
+                facts.put(each.name() + " synonyms",
+                    each.synonyms()
+                        .stream()
+                        .map(other -> other.name() + "=" + other.value())
+                        .toList());
             }
         });
     }
@@ -51,7 +60,8 @@ final class SettingStory extends Story {
     private String nextName() {
         if (waiting.isEmpty()) {
             waiting.addAll(Facts.sorted(LogConfig.nonInternalConfigNames()));
-            waiting.addAll(List.of("no.such.setting", "cleanup.policy", "cleanup.policy", "retention.ms"));
+            waiting.addAll(
+                List.of("no.such.setting", "cleanup.policy", "cleanup.policy", "retention.ms"));
         }
         return waiting.remove(dice.below(waiting.size()));
     }
@@ -65,7 +75,8 @@ final class SettingStory extends Story {
             return ConfigDef.convertToString(key.defaultValue, key.type);
         }
         if (name.equals("cleanup.policy")) {
-            return dice.among("compact", "delete", "compact,delete", "delete, compact", "Compact", "delete,delete");
+            return dice.among("compact", "delete", "compact,delete", "delete, compact", "Compact",
+                "delete,delete");
         }
         if (name.equals("compression.type")) {
             return dice.among("gzip", "snappy", "lz4", "zstd", "uncompressed", "none", "GZIP");
@@ -80,7 +91,8 @@ final class SettingStory extends Story {
         case STRING:
             return dice.among("CreateTime", "LogAppendTime", "createtime");
         default:
-            return dice.among("-2", "-1", "0", "1", "2", "3", "9", "+17", " 0100 ", "60000", "1048576", "86400000", "2147483647", "2147483648", "9223372036854775807");
+            return dice.among("-2", "-1", "0", "1", "2", "3", "9", "+17", " 0100 ", "60000",
+                "1048576", "86400000", "2147483647", "2147483648", "9223372036854775807");
         }
     }
 
@@ -96,12 +108,14 @@ final class SettingStory extends Story {
         String topic = dice.of(topics.names());
         topics.delete(topic);
         var definition = new NewTopic(topic, 1 + dice.below(2), (short) -1).configs(anySettings());
-        topics.tryChange("define " + topic + " " + definition.configs(), topic, isDry -> (side, facts) -> {
-            var result = side.admin.createTopics(List.of(definition), new CreateTopicsOptions().validateOnly(isDry));
-            var shown = result.config(topic).get();
-            facts.put("count", shown.entries().size());
-            definition.configs().keySet().forEach(name -> facts.put(name, shown.get(name)));
-        });
+        topics.tryChange(
+            "define " + topic + " " + definition.configs(), topic, isDry -> (side, facts) -> {
+                var result = side.admin.createTopics(
+                    List.of(definition), new CreateTopicsOptions().validateOnly(isDry));
+                var shown = result.config(topic).get();
+                facts.put("count", shown.entries().size());
+                definition.configs().keySet().forEach(name -> facts.put(name, shown.get(name)));
+            });
         describe(judge, resource(topic));
     }
 
@@ -109,12 +123,18 @@ final class SettingStory extends Story {
         String topic = topics.any();
         String name = nextName();
         boolean isList = LogConfig.configType(name).orElse(null) == ConfigDef.Type.LIST;
-        var how = isList || dice.oneIn(5) ? dice.among(AlterConfigOp.OpType.values()) : AlterConfigOp.OpType.SET;
+        var how = isList || dice.oneIn(5) ? dice.among(AlterConfigOp.OpType.values())
+                                          : AlterConfigOp.OpType.SET;
         var change = new AlterConfigOp(new ConfigEntry(name, anyValue(name)), how);
-        topics.tryChange("alter " + topic + " " + how + " " + name + "=" + change.configEntry().value(), topic, isDry -> (side, facts) -> {
-            var options = new AlterConfigsOptions().validateOnly(isDry);
-            facts.attempt(name, side.admin.incrementalAlterConfigs(Map.of(resource(topic), List.of(change)), options).all()::get);
-        });
+        topics.tryChange(
+            "alter " + topic + " " + how + " " + name + "=" + change.configEntry().value(), topic,
+            isDry -> (side, facts) -> {
+                var options = new AlterConfigsOptions().validateOnly(isDry);
+                facts.attempt(name,
+                    side.admin
+                        .incrementalAlterConfigs(Map.of(resource(topic), List.of(change)), options)
+                        .all()::get);
+            });
         describe(judge, resource(topic));
     }
 
@@ -122,10 +142,16 @@ final class SettingStory extends Story {
     private void replace() throws Exception {
         String topic = topics.any();
         var settings = anySettings();
-        var entries = settings.entrySet().stream().map(each -> new AlterConfigsRequest.ConfigEntry(each.getKey(), each.getValue())).toList();
+        var entries =
+            settings.entrySet()
+                .stream()
+                .map(each -> new AlterConfigsRequest.ConfigEntry(each.getKey(), each.getValue()))
+                .toList();
         var wish = Map.of(resource(topic), new AlterConfigsRequest.Config(entries));
         topics.tryChange("replace " + topic + " " + settings, topic, isDry -> (side, facts) -> {
-            Wire.note(facts, side.wire.ask(1, new AlterConfigsRequest.Builder(wish, isDry).build().data(), 2), 2);
+            Wire.note(facts,
+                side.wire.ask(1, new AlterConfigsRequest.Builder(wish, isDry).build().data(), 2),
+                2);
         });
         describe(judge, resource(topic));
     }

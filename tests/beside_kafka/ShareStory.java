@@ -40,7 +40,8 @@ final class ShareStory extends Story {
         Groups.describe(judge, group);
         judge.look("share-group " + group, this::describe);
         judge.look("share-offsets " + group, (side, facts) -> {
-            var shown = side.admin.listShareGroupOffsets(Map.of(group, new ListShareGroupOffsetsSpec()));
+            var shown =
+                side.admin.listShareGroupOffsets(Map.of(group, new ListShareGroupOffsetsSpec()));
             shown.partitionsToOffsetInfo(group).get().forEach((partition, at) -> {
                 // Kafka stores a position late, and none before the first acknowledgement.
                 if (next.getOrDefault(partition, 0L) > 0) {
@@ -58,16 +59,22 @@ final class ShareStory extends Story {
 
     private void work() throws Exception {
         String topic = topics.any();
-        var earliest = new AlterConfigOp(new ConfigEntry("share.auto.offset.reset", "earliest"), AlterConfigOp.OpType.SET);
+        var earliest = new AlterConfigOp(
+            new ConfigEntry("share.auto.offset.reset", "earliest"), AlterConfigOp.OpType.SET);
         topics.change("configure-group " + group, topic, (side, facts) -> {
-            side.admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.GROUP, group), List.of(earliest))).all().get();
+            side.admin
+                .incrementalAlterConfigs(
+                    Map.of(new ConfigResource(ConfigResource.Type.GROUP, group), List.of(earliest)))
+                .all()
+                .get();
         });
         Map<String, List<AcknowledgeType>> plan = new TreeMap<>();
         for (var partition : topics.partitionsOf(topic)) {
             topics.fill(partition);
             long end = round.kafka().offset(partition, OffsetSpec.latest());
             for (long offset = next.getOrDefault(partition, 0L); offset < end; offset++) {
-                var answers = new ArrayList<>(Collections.nCopies(dice.among(0, 0, 0, 1, 2, DELIVERIES_MAX), AcknowledgeType.RELEASE));
+                var answers = new ArrayList<>(Collections.nCopies(
+                    dice.among(0, 0, 0, 1, 2, DELIVERIES_MAX), AcknowledgeType.RELEASE));
                 if (answers.size() < DELIVERIES_MAX) {
                     answers.add(dice.among(AcknowledgeType.ACCEPT, AcknowledgeType.REJECT));
                 }
@@ -75,49 +82,69 @@ final class ShareStory extends Story {
             }
             next.put(partition, end);
         }
-        judge.change("work " + topic + " " + plan, (side, facts) -> follow(plan, topic, side, facts));
+        judge.change(
+            "work " + topic + " " + plan, (side, facts) -> follow(plan, topic, side, facts));
     }
 
     /** `plan` has the answer to each delivery of each record. */
-    private void follow(Map<String, List<AcknowledgeType>> plan, String topic, Cluster side, Facts facts) throws Exception {
+    private void follow(Map<String, List<AcknowledgeType>> plan, String topic, Cluster side,
+        Facts facts) throws Exception {
         Map<String, Deque<AcknowledgeType>> left = new HashMap<>();
         plan.forEach((place, answers) -> left.put(place, new ArrayDeque<>(answers)));
-        var config = side.config("group.id=" + group, "client.id=worker", "share.acknowledgement.mode=explicit", "fetch.max.wait.ms=100");
-        try (var worker = new KafkaShareConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
+        var config = side.config("group.id=" + group, "client.id=worker",
+            "share.acknowledgement.mode=explicit", "fetch.max.wait.ms=100");
+        try (var worker = new KafkaShareConsumer<>(
+                 config, new StringDeserializer(), new StringDeserializer())) {
             worker.subscribe(List.of(topic));
             side.until("all deliveries", () -> {
                 for (var each : worker.poll(Duration.ofMillis(500))) {
                     String place = each.partition() + "/" + each.offset();
-                    facts.all.merge(place, each.value() + "#" + each.deliveryCount().orElse(null) + " ", String::concat);
+                    facts.all.merge(place,
+                        each.value() + "#" + each.deliveryCount().orElse(null) + " ",
+                        String::concat);
                     var answer = left.getOrDefault(place, new ArrayDeque<>()).poll();
                     worker.acknowledge(each, answer != null ? answer : AcknowledgeType.ACCEPT);
                 }
-                worker.commitSync().values().forEach(error -> error.ifPresent(it -> facts.put("commit", Facts.kindOf(it))));
+                worker.commitSync().values().forEach(
+                    error -> error.ifPresent(it -> facts.put("commit", Facts.kindOf(it))));
                 return left.values().stream().allMatch(Deque::isEmpty);
             });
             describe(side, facts);
             facts.put("lock", worker.acquisitionLockTimeoutMs());
-            facts.attempt("deleted in use", side.admin.deleteShareGroups(List.of(group)).all()::get);
+            facts.attempt(
+                "deleted in use", side.admin.deleteShareGroups(List.of(group)).all()::get);
         }
-        side.until("an empty group", () -> side.admin.describeShareGroups(List.of(group)).all().get().get(group).members().isEmpty());
+        side.until("an empty group",
+            ()
+                -> side.admin.describeShareGroups(List.of(group))
+                       .all()
+                       .get()
+                       .get(group)
+                       .members()
+                       .isEmpty());
     }
 
     private void seek() throws Exception {
         var partition = topics.anyPartition();
         var wish = Map.of(partition, Math.max(0, topics.anyOffset(partition) - 2));
-        if (judge.change("seek-share " + wish, (side, facts) -> side.admin.alterShareGroupOffsets(group, wish).all().get()).isOk()) {
+        if (judge
+                .change("seek-share " + wish,
+                    (side, facts) -> side.admin.alterShareGroupOffsets(group, wish).all().get())
+                .isOk()) {
             next.putAll(wish);
         }
     }
 
     private void deleteOffsets() throws Exception {
         String topic = topics.any();
-        judge.change("delete-share-offsets " + topic, (side, facts) -> side.admin.deleteShareGroupOffsets(group, Set.of(topic)).all().get());
+        judge.change("delete-share-offsets " + topic,
+            (side, facts) -> side.admin.deleteShareGroupOffsets(group, Set.of(topic)).all().get());
         next.keySet().removeAll(topics.partitionsOf(topic));
     }
 
     private void deleteGroup() throws Exception {
-        judge.change("delete-share-group " + group, (side, facts) -> side.admin.deleteShareGroups(List.of(group)).all().get());
+        judge.change("delete-share-group " + group,
+            (side, facts) -> side.admin.deleteShareGroups(List.of(group)).all().get());
         next.clear();
     }
 }

@@ -23,12 +23,15 @@ import org.apache.kafka.common.Uuid;
 final class TopicStory extends Story {
     private final List<String> names = new ArrayList<>(topics.names());
     /** The IDs of each side in the order in which they appeared. */
-    private final Map<Cluster, List<Uuid>> ids = Map.of(round.kafka(), new ArrayList<>(), round.railgun(), new ArrayList<>());
+    private final Map<Cluster, List<Uuid>> ids =
+        Map.of(round.kafka(), new ArrayList<>(), round.railgun(), new ArrayList<>());
 
     TopicStory(Round round) {
         super(round, "topics", 60);
         for (int i = 0; i < 4; i++) {
-            names.add(dice.among("", "", "", "_", "__", ".", "-") + prefix + dice.among("a._p1", "a.", "A", "b__c", "a.b", "a_b", "x.".repeat(40), "a b", "ä", "a*", "x".repeat(249 - prefix.length())));
+            names.add(dice.among("", "", "", "_", "__", ".", "-") + prefix +
+                dice.among("a._p1", "a.", "A", "b__c", "a.b", "a_b", "x.".repeat(40), "a b", "ä",
+                    "a*", "x".repeat(249 - prefix.length())));
         }
         add(6, this::create);
         add(1, this::createByUse);
@@ -45,7 +48,9 @@ final class TopicStory extends Story {
     @Override
     void review() throws Exception {
         judge.look("list", (side, facts) -> {
-            for (var each : side.admin.listTopics(new ListTopicsOptions().listInternal(true)).listings().get()) {
+            for (var each : side.admin.listTopics(new ListTopicsOptions().listInternal(true))
+                                .listings()
+                                .get()) {
                 if (each.name().contains(prefix)) {
                     facts.put(each.name(), each.isInternal());
                 }
@@ -66,10 +71,14 @@ final class TopicStory extends Story {
         String topic = dice.of(names);
         int factor = dice.of(round.kafka().nodes);
         NewTopic definition = dice.oneIn(5)
-            ? new NewTopic(topic, new TreeMap<>(Map.of(0, anyReplicas(factor), dice.among(1, 1, 1, 2), anyReplicas(factor))))
-            : new NewTopic(topic, dice.among(-1, 1, 1, 2, 3, 5, 0), dice.among(factor, factor, factor, factor, -1, 0, 4).shortValue());
+            ? new NewTopic(topic,
+                  new TreeMap<>(
+                      Map.of(0, anyReplicas(factor), dice.among(1, 1, 1, 2), anyReplicas(factor))))
+            : new NewTopic(topic, dice.among(-1, 1, 1, 2, 3, 5, 0),
+                  dice.among(factor, factor, factor, factor, -1, 0, 4).shortValue());
         topics.tryChange("create " + definition, topic, isDry -> (side, facts) -> {
-            var result = side.admin.createTopics(List.of(definition), new CreateTopicsOptions().validateOnly(isDry));
+            var result = side.admin.createTopics(
+                List.of(definition), new CreateTopicsOptions().validateOnly(isDry));
             facts.put("partitions", result.numPartitions(topic).get());
             facts.put("factor", result.replicationFactor(topic).get());
         });
@@ -89,8 +98,16 @@ final class TopicStory extends Story {
     private void deleteById() throws Exception {
         String topic = topics.any();
         topics.change("delete-by-id " + topic, topic, (side, facts) -> {
-            var id = TopicCollection.ofTopicIds(List.of(side.wire.metadata(1, topic).topics().find(topic).topicId()));
-            facts.put("name", side.admin.describeTopics(id).allTopicIds().get().values().iterator().next().name());
+            var id = TopicCollection.ofTopicIds(
+                List.of(side.wire.metadata(1, topic).topics().find(topic).topicId()));
+            facts.put("name",
+                side.admin.describeTopics(id)
+                    .allTopicIds()
+                    .get()
+                    .values()
+                    .iterator()
+                    .next()
+                    .name());
             side.admin.deleteTopics(id).all().get();
             side.settle(topic);
             facts.attempt("again", side.admin.deleteTopics(id).all()::get);
@@ -104,19 +121,24 @@ final class TopicStory extends Story {
         var replicas = dice.oneIn(4) ? List.of(anyReplicas(dice.of(round.kafka().nodes))) : null;
         var wish = Map.of(topic, NewPartitions.increaseTo(count, replicas));
         topics.tryChange("grow " + wish, topic, isDry -> (side, facts) -> {
-            side.admin.createPartitions(wish, new CreatePartitionsOptions().validateOnly(isDry)).all().get();
+            side.admin.createPartitions(wish, new CreatePartitionsOptions().validateOnly(isDry))
+                .all()
+                .get();
         });
     }
 
     private void reassign() throws Exception {
         String topic = topics.any();
         var replicas = dice.oneIn(8) ? null : anyReplicas(dice.of(round.kafka().nodes));
-        var partitions = dice.oneIn(3) ? List.of(new TopicPartition(topic, dice.below(4))) : topics.partitionsOf(topic);
+        var partitions = dice.oneIn(3) ? List.of(new TopicPartition(topic, dice.below(4)))
+                                       : topics.partitionsOf(topic);
         Map<TopicPartition, Optional<NewPartitionReassignment>> wish = new HashMap<>();
-        partitions.forEach(each -> wish.put(each, Optional.ofNullable(replicas).map(NewPartitionReassignment::new)));
+        partitions.forEach(each
+            -> wish.put(each, Optional.ofNullable(replicas).map(NewPartitionReassignment::new)));
         topics.change("reassign " + partitions + " to " + replicas, topic, (side, facts) -> {
             facts.await(side.admin.alterPartitionReassignments(wish).values());
-            side.until("the reassignment", () -> side.admin.listPartitionReassignments().reassignments().get().isEmpty());
+            side.until("the reassignment",
+                () -> side.admin.listPartitionReassignments().reassignments().get().isEmpty());
         });
         describe(topic);
     }
@@ -124,7 +146,8 @@ final class TopicStory extends Story {
     private void describe(String topic) throws Exception {
         judge.look("describe " + topic, (side, facts) -> {
             var options = new DescribeTopicsOptions().includeAuthorizedOperations(true);
-            var shown = side.admin.describeTopics(List.of(topic), options).allTopicNames().get().get(topic);
+            var shown =
+                side.admin.describeTopics(List.of(topic), options).allTopicNames().get().get(topic);
             if (!ids.get(side).contains(shown.topicId())) {
                 ids.get(side).add(shown.topicId());
             }
@@ -133,8 +156,10 @@ final class TopicStory extends Story {
             facts.put("rights", Facts.sorted(shown.authorizedOperations()));
             for (var each : shown.partitions()) {
                 facts.put(each.partition() + " replicas", Set.copyOf(each.replicas()).size());
-                facts.put(each.partition() + " in sync", Set.copyOf(each.isr()).equals(Set.copyOf(each.replicas())));
-                facts.put(each.partition() + " led by a replica", each.replicas().contains(each.leader()));
+                facts.put(each.partition() + " in sync",
+                    Set.copyOf(each.isr()).equals(Set.copyOf(each.replicas())));
+                facts.put(each.partition() + " led by a replica",
+                    each.replicas().contains(each.leader()));
             }
             facts.put("end", side.offset(new TopicPartition(topic, 0), OffsetSpec.latest()));
         });
@@ -143,9 +168,18 @@ final class TopicStory extends Story {
     private void describeDisks() throws Exception {
         var partition = topics.anyPartition();
         judge.look("disks " + partition, (side, facts) -> {
-            var disks = side.admin.describeLogDirs(side.nodes).allDescriptions().get().values().stream().flatMap(each -> each.values().stream()).toList();
-            facts.put("have room", disks.stream().map(each -> each.usableBytes().orElse(0) > 0).toList());
-            var copies = disks.stream().map(each -> each.replicaInfos().get(partition)).filter(Objects::nonNull);
+            var disks = side.admin.describeLogDirs(side.nodes)
+                            .allDescriptions()
+                            .get()
+                            .values()
+                            .stream()
+                            .flatMap(each -> each.values().stream())
+                            .toList();
+            facts.put(
+                "have room", disks.stream().map(each -> each.usableBytes().orElse(0) > 0).toList());
+            var copies = disks.stream()
+                             .map(each -> each.replicaInfos().get(partition))
+                             .filter(Objects::nonNull);
             facts.put("have records", copies.map(each -> each.size() > 0).toList());
         });
     }

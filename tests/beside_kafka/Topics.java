@@ -20,6 +20,8 @@ import org.apache.kafka.common.TopicPartition;
 final class Topics {
     /** The number of partitions of each, as Kafka shows it. */
     final Map<String, Integer> sizes = new TreeMap<>();
+    /** The settings with which `any` creates them. */
+    final Map<String, String> settings = new TreeMap<>();
     private final Round round;
     private final Judge judge;
     private final Dice dice;
@@ -42,8 +44,11 @@ final class Topics {
     String any() throws Exception {
         String topic = dice.of(names());
         if (!sizes.containsKey(topic)) {
-            var definition = new NewTopic(topic, 1 + dice.below(3), dice.of(round.kafka().nodes).shortValue());
-            change("create " + definition, topic, (side, facts) -> side.admin.createTopics(List.of(definition)).all().get());
+            var definition =
+                new NewTopic(topic, 1 + dice.below(3), dice.of(round.kafka().nodes).shortValue())
+                    .configs(settings);
+            change("create " + definition, topic,
+                (side, facts) -> side.admin.createTopics(List.of(definition)).all().get());
         }
         return topic;
     }
@@ -53,7 +58,9 @@ final class Topics {
     }
 
     List<TopicPartition> partitionsOf(String topic) {
-        return IntStream.range(0, sizes.getOrDefault(topic, 0)).mapToObj(index -> new TopicPartition(topic, index)).toList();
+        return IntStream.range(0, sizes.getOrDefault(topic, 0))
+            .mapToObj(index -> new TopicPartition(topic, index))
+            .toList();
     }
 
     List<TopicPartition> partitions() {
@@ -66,19 +73,22 @@ final class Topics {
             operation.run(side, facts);
             side.settle(topic);
         });
-        sizes.put(topic, round.kafka().wire.metadata(1, topic).topics().iterator().next().partitions().size());
+        sizes.put(topic,
+            round.kafka().wire.metadata(1, topic).topics().iterator().next().partitions().size());
         sizes.remove(topic, 0);
     }
 
     /** A dry run comes first. If only one side refuses it, both stay as they are. */
-    void tryChange(String what, String topic, Function<Boolean, Judge.Operation> withDryRun) throws Exception {
+    void tryChange(String what, String topic, Function<Boolean, Judge.Operation> withDryRun)
+        throws Exception {
         if (judge.look("try-" + what, withDryRun.apply(true))) {
             change(what, topic, withDryRun.apply(false));
         }
     }
 
     void delete(String topic) throws Exception {
-        change("delete " + topic, topic, (side, facts) -> side.admin.deleteTopics(List.of(topic)).all().get());
+        change("delete " + topic, topic,
+            (side, facts) -> side.admin.deleteTopics(List.of(topic)).all().get());
     }
 
     void deleteAny() throws Exception {
@@ -94,14 +104,16 @@ final class Topics {
     void growAny() throws Exception {
         String topic = any();
         var wish = Map.of(topic, NewPartitions.increaseTo(sizes.get(topic) + 1));
-        change("grow " + wish, topic, (side, facts) -> side.admin.createPartitions(wish).all().get());
+        change(
+            "grow " + wish, topic, (side, facts) -> side.admin.createPartitions(wish).all().get());
     }
 
     void trimAny() throws Exception {
         var partition = anyPartition();
         var wish = Map.of(partition, RecordsToDelete.beforeOffset(anyOffset(partition) - 1));
         judge.change("trim " + wish, (side, facts) -> {
-            facts.put("first", side.admin.deleteRecords(wish).lowWatermarks().get(partition).get().lowWatermark());
+            facts.put("first",
+                side.admin.deleteRecords(wish).lowWatermarks().get(partition).get().lowWatermark());
         });
     }
 
@@ -125,8 +137,13 @@ final class Topics {
         return values;
     }
 
-    static void send(KafkaProducer<String, String> producer, TopicPartition to, List<String> values) throws Exception {
-        var sent = values.stream().map(value -> producer.send(new ProducerRecord<>(to.topic(), to.partition(), value, value))).toList();
+    static void send(KafkaProducer<String, String> producer, TopicPartition to, List<String> values)
+        throws Exception {
+        var sent = values.stream()
+                       .map(value
+                           -> producer.send(
+                               new ProducerRecord<>(to.topic(), to.partition(), value, value)))
+                       .toList();
         producer.flush();
         for (var each : sent) {
             each.get();
@@ -134,7 +151,8 @@ final class Topics {
     }
 
     /** Reads up to the end, from the offset if one is given. */
-    static List<ConsumerRecord<String, String>> read(Cluster side, TopicPartition partition, Long from, String... settings) throws Exception {
+    static List<ConsumerRecord<String, String>> read(
+        Cluster side, TopicPartition partition, Long from, String... settings) throws Exception {
         List<ConsumerRecord<String, String>> all = new ArrayList<>();
         var consumer = side.consumer(settings);
         try {

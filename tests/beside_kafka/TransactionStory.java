@@ -21,7 +21,8 @@ import org.apache.kafka.common.TopicPartition;
 final class TransactionStory extends Story {
     private final List<String> ids = List.of(prefix + "t", prefix + "t-1", prefix + "t ü/*");
     private final String group = prefix + "g";
-    private final Map<Cluster, Map<String, KafkaProducer<String, String>>> producers = Map.of(round.kafka(), new HashMap<>(), round.railgun(), new HashMap<>());
+    private final Map<Cluster, Map<String, KafkaProducer<String, String>>> producers =
+        Map.of(round.kafka(), new HashMap<>(), round.railgun(), new HashMap<>());
     /** The values in each open transaction. */
     private final Map<String, List<String>> open = new TreeMap<>();
     private final Set<String> aborted = new HashSet<>();
@@ -70,13 +71,15 @@ final class TransactionStory extends Story {
         String id = dice.of(ids);
         var to = topics.anyPartition();
         var values = topics.newValues();
-        judge.change("send " + id + " " + to + " " + values, (side, facts) -> Topics.send(inTransaction(side, id), to, values));
+        judge.change("send " + id + " " + to + " " + values,
+            (side, facts) -> Topics.send(inTransaction(side, id), to, values));
         open.computeIfAbsent(id, key -> new ArrayList<>()).addAll(values);
     }
 
     private void commitOffset() throws Exception {
         String id = dice.of(ids);
-        var offsets = Map.of(topics.anyPartition(), new OffsetAndMetadata(dice.below(20), dice.among("", "note")));
+        var offsets = Map.of(
+            topics.anyPartition(), new OffsetAndMetadata(dice.below(20), dice.among("", "note")));
         judge.change("send-offset " + id + " " + offsets, (side, facts) -> {
             try (var consumer = side.consumer("group.id=" + group)) {
                 inTransaction(side, id).sendOffsetsToTransaction(offsets, consumer.groupMetadata());
@@ -92,7 +95,14 @@ final class TransactionStory extends Story {
             } else {
                 inTransaction(side, id).abortTransaction();
             }
-            side.until("the end of " + id, () -> !side.admin.describeTransactions(List.of(id)).description(id).get().state().name().startsWith("PREPARE"));
+            side.until("the end of " + id,
+                ()
+                    -> !side.admin.describeTransactions(List.of(id))
+                            .description(id)
+                            .get()
+                            .state()
+                            .name()
+                            .startsWith("PREPARE"));
         });
         if (!commits) {
             aborted.addAll(open.getOrDefault(id, List.of()));
@@ -108,7 +118,10 @@ final class TransactionStory extends Story {
             producers.get(side).remove(id);
             try {
                 if (byAdmin) {
-                    side.admin.fenceProducers(List.of(id), new FenceProducersOptions().timeoutMs(60_000)).all().get();
+                    side.admin
+                        .fenceProducers(List.of(id), new FenceProducersOptions().timeoutMs(60_000))
+                        .all()
+                        .get();
                 }
                 producers.get(side).put(id, start(side, id));
                 old.commitTransaction();
@@ -134,15 +147,23 @@ final class TransactionStory extends Story {
             facts.put("committed", committed.stream().map(ConsumerRecord::value).toList());
             var all = Topics.read(side, partition, null).stream().map(ConsumerRecord::value);
             // See Accepted.ABORTED_RECORDS.
-            facts.put("uncommitted", all.filter(value -> side == round.railgun() || !aborted.contains(value)).toList());
+            facts.put("uncommitted",
+                all.filter(value -> side == round.railgun() || !aborted.contains(value)).toList());
         });
         judge.look("producers " + partition, (side, facts) -> {
             Map<Long, String> names = new HashMap<>();
-            side.admin.listTransactions().all().get().forEach(each -> names.put(each.producerId(), each.transactionalId()));
-            var all = side.admin.describeProducers(List.of(partition)).partitionResult(partition).get().activeProducers();
+            side.admin.listTransactions().all().get().forEach(
+                each -> names.put(each.producerId(), each.transactionalId()));
+            var all = side.admin.describeProducers(List.of(partition))
+                          .partitionResult(partition)
+                          .get()
+                          .activeProducers();
             for (var each : all) {
-                String name = names.getOrDefault(each.producerId(), "idempotent up to " + each.lastSequence());
-                facts.put(name, (each.currentTransactionStartOffset().isPresent() ? "open" : "idle") + (each.lastTimestamp() > 0 ? "" : " without a time"));
+                String name = names.getOrDefault(
+                    each.producerId(), "idempotent up to " + each.lastSequence());
+                facts.put(name,
+                    (each.currentTransactionStartOffset().isPresent() ? "open" : "idle") +
+                        (each.lastTimestamp() > 0 ? "" : " without a time"));
             }
         });
     }
@@ -153,13 +174,18 @@ final class TransactionStory extends Story {
             var shown = side.admin.describeTransactions(List.of(id)).description(id).get();
             facts.put("state", shown.state());
             facts.put("timeout", shown.transactionTimeoutMs());
-            facts.put("has begun", shown.state() + " " + shown.transactionStartTimeMs().isPresent());
+            facts.put(
+                "has begun", shown.state() + " " + shown.transactionStartTimeMs().isPresent());
             shown.topicPartitions().forEach(each -> facts.put(each, "listed"));
         });
-        var states = dice.<List<TransactionState>>among(List.of(), List.of(TransactionState.ONGOING), List.of(TransactionState.EMPTY, TransactionState.COMPLETE_ABORT));
+        var states =
+            dice.<List<TransactionState>>among(List.of(), List.of(TransactionState.ONGOING),
+                List.of(TransactionState.EMPTY, TransactionState.COMPLETE_ABORT));
         String pattern = dice.among(null, null, ".*-1");
         judge.look("transactions " + states + " pattern=" + pattern, (side, facts) -> {
-            var options = new ListTransactionsOptions().filterStates(states).filterOnTransactionalIdPattern(pattern);
+            var options =
+                new ListTransactionsOptions().filterStates(states).filterOnTransactionalIdPattern(
+                    pattern);
             for (var each : side.admin.listTransactions(options).all().get()) {
                 if (ids.contains(each.transactionalId())) {
                     facts.put(each.transactionalId(), each.state());

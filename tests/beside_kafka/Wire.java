@@ -25,13 +25,15 @@ import org.apache.kafka.network.RequestConvertToJson;
 
 /** Single requests, encoded by Kafka's client. They show the fields and errors that it hides. */
 final class Wire {
-    private static final Set<Errors> PASSING = Set.of(Errors.NOT_LEADER_OR_FOLLOWER, Errors.LEADER_NOT_AVAILABLE,
-        Errors.NOT_COORDINATOR, Errors.COORDINATOR_NOT_AVAILABLE, Errors.COORDINATOR_LOAD_IN_PROGRESS,
-        Errors.CONCURRENT_TRANSACTIONS, Errors.OFFSET_NOT_AVAILABLE);
+    private static final Set<Errors> PASSING =
+        Set.of(Errors.NOT_LEADER_OR_FOLLOWER, Errors.LEADER_NOT_AVAILABLE, Errors.NOT_COORDINATOR,
+            Errors.COORDINATOR_NOT_AVAILABLE, Errors.COORDINATOR_LOAD_IN_PROGRESS,
+            Errors.CONCURRENT_TRANSACTIONS, Errors.OFFSET_NOT_AVAILABLE);
     /** Each cluster chooses these numbers. Only whether there is one is compared. */
-    private static final Set<String> CHOSEN = Set.of("leaderId", "leaderEpoch", "nodeId", "port", "controllerId",
-        "brokerId", "replicaNodes", "isrNodes", "producerId", "logAppendTimeMs");
-    private static final Set<String> TEXTS = Set.of("errorMessage", "batchIndexErrorMessage", "clusterId", "topicId", "memberId");
+    private static final Set<String> CHOSEN = Set.of("leaderId", "leaderEpoch", "nodeId", "port",
+        "controllerId", "brokerId", "replicaNodes", "isrNodes", "producerId", "logAppendTimeMs");
+    private static final Set<String> TEXTS =
+        Set.of("errorMessage", "batchIndexErrorMessage", "clusterId", "topicId", "memberId");
 
     private final Cluster side;
 
@@ -41,17 +43,23 @@ final class Wire {
 
     AbstractResponse ask(int node, ApiMessage request, int version) throws IOException {
         var header = new RequestHeader(ApiKeys.forId(request.apiKey()), (short) version, "wire", 1);
-        var body = RequestUtils.serialize(header.data(), header.headerVersion(), request, (short) version);
+        var body =
+            RequestUtils.serialize(header.data(), header.headerVersion(), request, (short) version);
         try (var socket = new Socket("127.0.0.1", side.port(node))) {
             socket.setSoTimeout((int) Cluster.PATIENCE.toMillis());
-            socket.getOutputStream().write(ByteBuffer.allocate(4 + body.remaining()).putInt(body.remaining()).put(body).array());
+            socket.getOutputStream().write(ByteBuffer.allocate(4 + body.remaining())
+                                               .putInt(body.remaining())
+                                               .put(body)
+                                               .array());
             var in = new DataInputStream(socket.getInputStream());
-            return AbstractResponse.parseResponse(ByteBuffer.wrap(in.readNBytes(in.readInt())), header);
+            return AbstractResponse.parseResponse(
+                ByteBuffer.wrap(in.readNBytes(in.readInt())), header);
         }
     }
 
     /** Repeats the request while leaders or coordinators change. */
-    AbstractResponse insist(Callable<Integer> node, ApiMessage request, int version) throws Exception {
+    AbstractResponse insist(Callable<Integer> node, ApiMessage request, int version)
+        throws Exception {
         var answer = new AtomicReference<AbstractResponse>();
         side.until("an answer to " + request, () -> {
             answer.set(ask(node.call(), request, version));
@@ -63,14 +71,16 @@ final class Wire {
     /** null: all topics. */
     MetadataResponseData metadata(int node, String topic) throws IOException {
         var request = new MetadataRequestData().setAllowAutoTopicCreation(false);
-        request.setTopics(topic == null ? null : List.of(new MetadataRequestTopic().setName(topic)));
+        request.setTopics(
+            topic == null ? null : List.of(new MetadataRequestTopic().setName(topic)));
         return (MetadataResponseData) ask(node, request, 12).data();
     }
 
     /** Any node answers for a partition that does not exist. */
     Callable<Integer> leader(TopicPartition partition) {
         return () -> {
-            for (var each : metadata(1, partition.topic()).topics().find(partition.topic()).partitions()) {
+            for (var each :
+                metadata(1, partition.topic()).topics().find(partition.topic()).partitions()) {
                 if (each.partitionIndex() == partition.partition() && each.leaderId() > 0) {
                     return each.leaderId();
                 }
@@ -81,7 +91,9 @@ final class Wire {
 
     Callable<Integer> coordinator(CoordinatorType type, String key) {
         var request = new FindCoordinatorRequestData().setKeyType(type.id()).setKey(key);
-        return () -> Math.max(1, ((FindCoordinatorResponseData) insist(() -> 1, request, 3).data()).nodeId());
+        return ()
+                   -> Math.max(1,
+                       ((FindCoordinatorResponseData) insist(() -> 1, request, 3).data()).nodeId());
     }
 
     /** Notes every field of the answer. */
@@ -100,7 +112,8 @@ final class Wire {
             }
         } else if (value.isArray()) {
             for (int i = 0; i < value.size(); i++) {
-                note(facts, path + "." + value.get(i).path("partitionIndex").asInt(i), field, value.get(i));
+                note(facts, path + "." + value.get(i).path("partitionIndex").asInt(i), field,
+                    value.get(i));
             }
         } else if (field.endsWith("rrorCode")) {
             facts.put(path, Errors.forCode(value.shortValue()));
