@@ -27,7 +27,9 @@ static void search(struct kafka_call *call, struct kafka_partition *partition, u
     if (kafka_partition_begin(call->state, call, partition) == NULL) {
         return;
     }
-    if (partition->has_append_time && at == AT(FIRST)) {
+    /* If a topic began with LogAppendTime and has changed, neither search of logd fits all its
+     * records, so they are read. */
+    if (partition->has_append_time && !partition->has_mixed_times && at == AT(FIRST)) {
         at = is_highest ? AT(LAST_N) : AT(TIMESTAMP);
         from = is_highest ? 1 : min_u64((uint64_t) partition->wanted_ms, INT64_MAX / 1000) * 1000;
     } else if (!partition->has_append_time) {
@@ -62,7 +64,8 @@ static void on_searched(struct kafka_call *call, void *ud, const struct gateway_
         }
     }
     uint64_t next = ok.next_offset;
-    if (is_highest && partition->has_append_time && page.count != 0) {
+    if (is_highest && partition->has_append_time && !partition->has_mixed_times &&
+        page.count != 0) {
         partition->wanted_ms = partition->time_ms; /* earlier records may have this time, too */
         search(call, partition, AT(FIRST), 0);
     } else if ((int64_t) next <= partition->end_offset) {

@@ -17,8 +17,11 @@ struct kafka_partition {
     int64_t bytes_max;
     struct span records;
     enum kafka_error error;
-    struct span problem;  /* for people */
-    bool has_append_time; /* see kafka_has_append_time */
+    struct span problem;    /* for people */
+    struct span settings;   /* the topic's `gateway`; valid in the turn of kafka_partition_begin */
+    bool has_append_time;   /* records without Record.shows_stored_time are of that type */
+    bool gives_append_time; /* new records are */
+    bool has_mixed_times;   /* the topic's type was changed */
     bool is_compacted;
     bool is_committed;    /* read_committed: the partition ends at its stable offset */
     int64_t epoch;        /* see kafka_epoch */

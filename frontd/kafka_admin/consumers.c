@@ -87,7 +87,7 @@ static int heartbeat_read(struct kafka_call *call, struct heartbeat *self)
 static void topic_add(struct heartbeat *self, const struct catalog_stream *first)
 {
     if (hash_put(self->found, first->name, self) == NULL) {
-        KAFKA_WRITE(&self->names, PUT_BYTES(STRING, first->name));
+        KAFKA_WRITE(&self->names, PUT_BYTES(STRING, kafka_topic_name(first)));
         KAFKA_WRITE(&self->sizes, PUT_BYTES(UUID, uuid_span(&first->id)),
                     PUT(I32, kafka_partition_count(first)));
     }
@@ -122,7 +122,7 @@ static int topics_find(struct kafka_call *call, struct heartbeat *self, bool is_
         }
         for (first = kafka_next_topic(call, span_of("")); first != NULL && work <= PATTERN_WORK_MAX;
              first = kafka_next_topic(call, first->name)) {
-            if (pattern_matches(pattern, first->name, &work)) {
+            if (pattern_matches(pattern, kafka_topic_name(first), &work)) {
                 topic_add(self, first);
             }
         }

@@ -177,8 +177,9 @@ static void positions_find(struct kafka_call *call, struct known_group *self, bo
         catalog_find_groups(call->frontd->catalog, call->session->namespace_, self->name);
     for (size_t i = 0; all[i] != NULL && !(needs_one && self->positions.first != NULL); i++) {
         struct span topic;
-        const struct catalog_stream *stream = NULL;
-        int64_t index = kafka_partition_of(all[i]->stream, &topic);
+        const struct catalog_stream *stream =
+            catalog_find_stream(call->frontd->catalog, call->session->namespace_, all[i]->stream);
+        int64_t index = kafka_topic_of(stream, &topic);
         if (!pushes_is_in_spec(all[i]->spec) &&
             (admin_may(call, ACCESS_CONSUME, all[i]->stream, self->name) ||
              admin_may(call, ACCESS_MANAGE, all[i]->stream, self->name)) &&

@@ -167,41 +167,6 @@ void admin_ask_about(struct kafka_call *call, uint32_t type, struct span stream,
     kafka_ask(call, type, buf_span(&body), answer, ud);
 }
 
-/* --- the cluster --- */
-
-static void describe_cluster(struct kafka_call *call)
-{
-    enum { CREATE = 1 << 5, DESCRIBE = 1 << 8 | 1 << 10, IDEMPOTENT_WRITE = 1 << 12 };
-    enum { BROKERS = 1 }; /* the only type of endpoint here */
-    const struct span nothing = {0};
-    int64_t wants_operations = 0;
-    int64_t type = BROKERS;
-    size_t count = 0;
-    KAFKA_READ(&call->in, GET(I8, &wants_operations), GET(I8, &type, .since = 1));
-    const struct kafka_broker *brokers = kafka_brokers(call, &count);
-    KAFKA_WRITE(
-        &call->out, PUT(I32, 0), PUT(I16, type == BROKERS ? 0 : KAFKA_MISMATCHED_ENDPOINT_TYPE),
-        PUT_BYTES(NULLABLE, nothing), PUT(I8, BROKERS, .since = 1),
-        PUT_BYTES(STRING, kafka_cluster_id(call)),
-        PUT(I32, kafka_controller(call->frontd, brokers, count)), PUT(ARRAY, (int64_t) count));
-    for (size_t i = 0; i < count; i++) {
-        KAFKA_WRITE(&call->out, PUT(I32, brokers[i].id), PUT_BYTES(STRING, brokers[i].host),
-                    PUT(I32, brokers[i].port), PUT_BYTES(NULLABLE, nothing), PUT_TAGS());
-    }
-    int64_t operations = (admin_has_rights(call) ? DESCRIBE | IDEMPOTENT_WRITE : 0) |
-                         (admin_may(call, ACCESS_ENSURE, span_of("#"), nothing) ? CREATE : 0);
-    KAFKA_WRITE(&call->out, PUT(I32, wants_operations ? operations : OPERATIONS_NOT_ASKED));
-    kafka_reply(call);
-}
-
-static void describe_acls(struct kafka_call *call)
-{
-    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, KAFKA_SECURITY_DISABLED),
-                PUT_BYTES(NULLABLE, span_of("Railgun has roles and rules instead of ACLs")),
-                PUT(ARRAY, 0));
-    kafka_reply(call);
-}
-
 static const struct kafka_api APIS[] = {
     {8, 0, 9, 8, admin_offset_commit},
     {9, 0, 9, 6, admin_offset_fetch},
@@ -215,7 +180,7 @@ static const struct kafka_api APIS[] = {
     {19, 0, 7, 5, admin_create_topics},
     {20, 0, 6, 4, admin_delete_topics},
     {21, 0, 2, 2, admin_delete_records},
-    {29, 0, 3, 2, describe_acls},
+    {29, 0, 3, 2, admin_describe_acls},
     {32, 0, 4, 4, admin_describe_configs},
     {33, 0, 2, 2, admin_alter_configs},
     {35, 0, 4, 2, admin_describe_log_dirs},
@@ -223,7 +188,7 @@ static const struct kafka_api APIS[] = {
     {42, 0, 2, 2, admin_delete_groups},
     {44, 0, 1, 1, admin_change_configs},
     {47, 0, 0, 1, admin_offset_delete},
-    {60, 0, 1, 0, describe_cluster},
+    {60, 0, 2, 0, admin_describe_cluster},
     {68, 0, 1, 0, admin_consumer_heartbeat},
     {69, 0, 1, 0, admin_describe_consumers},
     /* Later versions of 24 to 28 are for brokers, or for transaction.version 2. */
@@ -235,6 +200,12 @@ static const struct kafka_api APIS[] = {
     {61, 0, 0, 0, admin_describe_producers},
     {65, 0, 0, 0, admin_describe_transactions},
     {66, 0, 1, 0, admin_list_transactions},
+    {43, 0, 2, 2, admin_elect_leaders},
+    {45, 0, 1, 0, admin_reassign},
+    {46, 0, 0, 0, admin_list_reassignments},
+    {48, 0, 1, 1, admin_describe_quotas},
+    {50, 0, 0, 0, admin_describe_scram_users},
+    {74, 1, 1, 0, admin_list_config_resources}, /* version 0 is for telemetry */
 };
 
 static void put_metrics(void *ud, const struct metrics_out *out)

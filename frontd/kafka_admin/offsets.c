@@ -186,8 +186,7 @@ static int commit_check(struct kafka_call *call, struct span *ret_native)
 static int commit_check_epoch(struct kafka_call *call, const struct partition *partition)
 {
     const struct commit *self = call->state;
-    const struct catalog_stream *first =
-        catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->topic);
+    const struct catalog_stream *first = kafka_first_stream(call, partition->topic);
     int refusal =
         incremental_check(admin_coordinator(call), &self->who,
                           first != NULL ? uuid_span(&first->id) : span_of(""), partition->index);

@@ -95,7 +95,7 @@ static void describe_streams(struct kafka_call *call, struct span ids)
         const struct catalog_stream *stream =
             catalog_find_stream_id(call->frontd->catalog, span_make(ids.data + at, UUID_SIZE));
         if (stream != NULL && auth_sees(call->session, stream->name)) {
-            all[count].index = kafka_partition_of(stream->name, &all[count].topic);
+            all[count].index = kafka_topic_of(stream, &all[count].topic);
             count++;
         }
     }

@@ -196,6 +196,43 @@ int64_t kafka_controller(const struct frontd *frontd, const struct kafka_broker 
     return frontd != NULL ? brokers[count - 1].id : -1;
 }
 
+const struct kafka_broker *kafka_all_brokers(struct kafka_call *call, size_t *ret_count)
+{
+    return kafka_brokers(call, ret_count);
+}
+
+struct view_list kafka_nodes(const struct frontd *frontd)
+{
+    (void) frontd;
+    return (struct view_list){0};
+}
+
+bool kafka_misses_leader(const struct kafka_call *call, const struct catalog_stream *stream)
+{
+    return call->in.rest.size == stream->name.size;
+}
+
+bool kafka_lacks_replicas(struct kafka_call *call, const struct catalog_stream *stream,
+                          uint64_t least)
+{
+    return kafka_misses_leader(call, stream) && least > 1;
+}
+
+bool kafka_has_replica(const struct catalog_stream *stream, int64_t node)
+{
+    return stream->log_group % 2 != (uint64_t) node;
+}
+
+bool kafka_is_moving(const struct catalog_stream *stream)
+{
+    return stream->log_group % 2 != 0;
+}
+
+void kafka_move_write(struct kafka_out *out, const struct catalog_stream *stream)
+{
+    KAFKA_WRITE(out, PUT(ARRAY, 1), PUT(I32, stream->home), PUT(ARRAY, 0), PUT(ARRAY, 0));
+}
+
 bool kafka_has_room_for_large(const struct kafka_call *call)
 {
     return call != NULL;

@@ -59,7 +59,7 @@ def follow_the_manual(old: Node, new: Node) -> None:
 
 
 def test_a_group_continues_in_a_compacted_topic_with_aborts(old: Node) -> None:
-    config = {"cleanup.policy": "compact", "segment.bytes": "99999"}
+    config = {"cleanup.policy": "compact", "segment.bytes": "9999999"}
     client = admin.AdminClient(at(old))
     client.create_topics([admin.NewTopic("t", 2, 1, config=config)])["t"].result()
     producer = rd.Producer(at(old) | {"transactional.id": "writer"})
