@@ -201,6 +201,10 @@ kafka-txn-storms: ## let nodes and workers fail, and requests come late, under K
 	@$(BUILD_NOW) all
 	@$(call for_seeds,3) /usr/bin/python3 -B tests/gateways/kafka_txn_storm_test.py $(B) \
 	        $(or $(FAULTS),18) $(done)
+kafka-frameworks: ## kill nodes, Kafka Streams, Connect and Flink, and check their results (needs Java): SEEDS (1) times FAULTS (12) kills
+	@$(BUILD_NOW) all
+	@$(call for_seeds,1) /usr/bin/python3 -B tests/gateways/kafka_frameworks.py $(B) \
+	        $(or $(FAULTS),12) $(done)
 jetstream-compare: ## do the same random operations on nats-server and on a node: SEEDS (300)
 	@$(BUILD_NOW) all
 	@echo SEED=$(FIRST); SEED=$(FIRST) JETSTREAM_RUNS=$(or $(SEEDS),300) \

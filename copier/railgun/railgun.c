@@ -34,6 +34,7 @@ struct link {
 /* Many reads that are slow or hang delay all others on their connection. */
 struct source {
     struct rg_client *lister;
+    struct buf list; /* its last answer */
     struct link usual;
     struct link bulk; /* for the fetches of readers that are far behind */
 };
@@ -120,9 +121,9 @@ static int railgun_connect(const char *from, const char *secret, struct source *
 
 static int railgun_list(struct source *self, struct source_list *list, struct buf *why)
 {
-    LOCAL_BUF(all);
-    int result = site_list(self->lister, span_of(""), &all);
-    VIEW_EACH (list_item, item, list_ok_view(buf_span(&all)).items) {
+    buf_reset(&self->list);
+    int result = site_list(self->lister, span_of(""), &self->list);
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->list)).items) {
         char *name = mem_text(item.name.data, item.name.size);
         if (item.copy_of.size == 0 && mirror_name(item.name).size == 0 &&
             strcmp(name, KAFKA_TXN_TABLE) != 0) {
@@ -133,6 +134,12 @@ static int railgun_list(struct source *self, struct source_list *list, struct bu
         mem_free(name);
     }
     return explain(result, why);
+}
+
+static struct rg_client *railgun_listed(struct source *self, struct span *ret_list)
+{
+    *ret_list = buf_span(&self->list);
+    return self->lister;
 }
 
 /* --- fetches; the lock is held --- */
@@ -389,6 +396,7 @@ int main(int argc, char **argv)
                                             .threads = 192,
                                             .connect = railgun_connect,
                                             .list = railgun_list,
+                                            .listed = railgun_listed,
                                             .open = railgun_open,
                                             .close = railgun_close,
                                             .connection = railgun_connection,

@@ -13,7 +13,6 @@
 enum {
     ADMIN_REPLY_BYTES = 32 << 20, /* further items of a larger reply get an error */
     OPERATIONS_NOT_ASKED = INT32_MIN,
-    TXN_ID_SIZE_MAX = 1024,
 };
 
 #define ADMIN_LOG_DIR "/railgun" /* what clients call the disk of a node */
@@ -108,6 +107,8 @@ int groups_error_of(int error);
 
 /* --- transactions.c --- */
 
+#define PRODUCER_BIT (UINT64_C(1) << 63) /* makes our producer from Kafka's producer ID */
+
 /* The first member of call->state, for the requests of a transactional producer. */
 struct txn_request {
     struct txn_change change;
@@ -125,6 +126,8 @@ const struct catalog_stream *txn_find_table(const struct kafka_call *call);
 int txn_check_rights(const struct kafka_call *call, uint32_t verbs);
 /* Add the partitions of a TxnOffsetCommit to the row, unless change.error is set. */
 void txn_add_positions(struct kafka_call *call, kafka_step_fn *next);
+/* The IDs of the streams to which the row's transaction may write records. */
+struct span txn_written(struct kafka_call *call, const struct kafka_txn_view *row);
 struct transaction_view txn_for_stream(const struct txn_change *change);
 
 /* --- consumers.c --- */
@@ -213,7 +216,7 @@ kafka_step_fn admin_describe_cluster, admin_describe_acls, admin_describe_quotas
 kafka_step_fn admin_describe_scram_users;
 kafka_step_fn admin_init_producer_id, admin_add_partitions, admin_add_offsets, admin_end_txn;
 kafka_step_fn admin_txn_offset_commit, admin_describe_transactions, admin_list_transactions;
-kafka_step_fn admin_describe_producers;
+kafka_step_fn admin_describe_producers, admin_write_txn_markers;
 /* See kafka_part.create. */
 void admin_create_wanted(struct kafka_call *call, struct kafka_wanted *topics, int64_t count,
                          kafka_step_fn *next);

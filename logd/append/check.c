@@ -19,6 +19,8 @@ int publish_meta_read(struct span meta, struct publish_meta *ret_meta)
                                                  .number = ask->number,
                                                  .after = (uint32_t) ask->after,
                                                  .oldest = (uint32_t) ask->oldest};
+    /* Only the Kafka gateway sets `large`. Its sequence 0 follows the highest number. */
+    ret_meta->chained.is_inside_epoch = ask->large && ask->after <= INT32_MAX;
     uint32_t low = (uint32_t) ask->number;
     bool may_chain = ask->producer != 0 && low != 0 && low != ret_meta->chained.after;
     return ask->has_after && !may_chain ? ERR_PROTOCOL : error;

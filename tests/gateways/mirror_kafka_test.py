@@ -55,7 +55,9 @@ def follow_the_manual(old: Node, new: Node) -> None:
     assert len(commands) == 4
     for command in commands:
         words = command.replace("kafka1:9092", old.address("kafka"))
-        new.adminctl(*shlex.split(words.replace("kafka.properties", str(new.dir / "secret"))))
+        words = words.replace("kafka.properties", str(new.dir / "secret"))
+        said = attempt(new, *shlex.split(words))
+        assert said.startswith("0 ") and ("Flink" in said) == ("promote" in command), said
 
 
 def test_a_group_continues_in_a_compacted_topic_with_aborts(old: Node) -> None:

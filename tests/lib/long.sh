@@ -20,7 +20,7 @@ step() { # step TARGET BUILD [VARIABLE=VALUE...]
 step check-all debug SEED="$FIRST"
 step check-all asan SEED="$FIRST"
 step unit tsan SEED="$FIRST"
-for target in sim search life mesh plan kills damage partitions jetstream-compare \
+for target in sim search life mesh plan kills damage partitions jetstream-compare kafka-frameworks \
     {kafka,kafka-txn,jetstream,worker,table,mirror}-storms; do
     step "$target" release SEED= FIRST="$FIRST" # with SEED, a simulator would make only one run
 done
