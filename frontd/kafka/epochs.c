@@ -7,10 +7,7 @@
 #include "frontd/kafka/partitions.h"
 #include "frontd/kafka/private.h"
 
-enum {
-    YEAR_2020_S = 1577836800,
-    FOREIGN_BELOW = 1 << 20, /* lower epochs came from Kafka, with the offsets of a moved topic */
-};
+enum { YEAR_2020_S = 1577836800 };
 
 /* A restored stream is a new one, so its epochs are above those of the lost stream. */
 static int64_t first_epoch(const struct catalog_stream *stream)
@@ -51,7 +48,7 @@ int64_t kafka_epoch_end(const struct kafka_call *call, const struct catalog_stre
 {
     int64_t repairs = (int64_t) repair_of(stream).count;
     int64_t present = kafka_epoch(call, stream);
-    if ((epoch < FOREIGN_BELOW && epoch < first_epoch(stream)) || epoch >= present) {
+    if ((epoch < KAFKA_EPOCH_OWN_MIN && epoch < first_epoch(stream)) || epoch >= present) {
         return INT64_MAX;
     }
     bool is_previous = repairs == 0 || epoch == present - 1;

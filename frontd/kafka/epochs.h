@@ -10,6 +10,9 @@
 
 struct kafka_partition;
 
+/* Lower epochs come with offsets that were copied from Kafka, and say nothing about our records. */
+enum { KAFKA_EPOCH_OWN_MIN = 1 << 20 };
+
 /* -1 below level 4: gateways of version 0.2.0 know no epochs. */
 int64_t kafka_epoch(const struct kafka_call *call, const struct catalog_stream *stream);
 /* Call it after kafka_partition_begin. If the client knows a later epoch than this node, it must

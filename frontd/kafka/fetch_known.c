@@ -3,6 +3,7 @@
 #include "frontd/kafka/fetch.h"
 
 #include "frontd/kafka/epochs.h"
+#include "frontd/kafka/rewinds.h"
 #include "frontd/session/auth.h"
 
 void kafka_fetched_free(struct kafka_client *client)
@@ -143,6 +144,10 @@ bool fetch_begin_read(struct kafka_call *call, struct kafka_partition *partition
                                   .stable_offset = -1,       .true_end = -1};
     }
     known->revision = catalog_revision(call->frontd->catalog);
+    if (partition->offset == 0 && known->end_offset < 0 &&
+        hash64_get(open_call_of(call)->client->seen, known->seen_key) != NULL) {
+        kafka_note_rewind(call, stream);
+    }
     if (partition->offset > kafka_epoch_end(call, stream, partition->client_epoch)) {
         partition->error = KAFKA_FENCED_LEADER_EPOCH;
     } else if (is_reused(call, partition, stream)) {

@@ -27,6 +27,8 @@ enum kafka_key {
     KEY_SASL_AUTHENTICATE = 36,
 };
 
+enum { REWINDS_MAX = 4096 };
+
 struct kafka {
     struct frontd *frontd;
     struct kafka_part parts[2];
@@ -44,6 +46,8 @@ struct kafka {
     uint64_t *produced;
     uint64_t *fetched;
     uint64_t *refused;
+    uint64_t rewinds[REWINDS_MAX]; /* see rewinds.h */
+    uint64_t rewind_count;
 };
 
 enum login {

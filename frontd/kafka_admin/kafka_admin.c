@@ -102,12 +102,16 @@ static void adopt(struct wheel_timer *timer, void *ud)
     bool may = !frontd->is_draining && !to_logd_is_cut_off(frontd->logd);
     size_t cursor = 0;
     for (const struct roster *each; may && (each = hash_next(rosters, &cursor)) != NULL;) {
-        if (each->node == frontd->node || !kafka_is_live(frontd, each->node)) {
+        if (roster_has_members(each) &&
+            (each->node == frontd->node || !kafka_is_live(frontd, each->node))) {
             LOCAL_BUF(name);
-            foreign_name_decode(&name, name_path_name(each->key));
+            handover_name(each, &name);
             handover_take(namespace_of(self, name_path_namespace(each->key))->handover,
                           buf_span(&name));
         }
+    }
+    if (may && catalog_is_known(frontd->catalog)) {
+        empty_sweep(self->frontd);
     }
     loop_timer_start(self->loop, timer, ADOPT_MS);
 }
@@ -175,7 +179,7 @@ static const struct kafka_api APIS[] = {
     {12, 0, 4, 4, admin_heartbeat},
     {13, 0, 5, 4, admin_leave_group},
     {14, 0, 5, 4, admin_sync_group},
-    {15, 0, 5, 5, admin_describe_groups},
+    {15, 0, 6, 5, admin_describe_groups},
     {16, 0, 5, 3, admin_list_groups},
     {19, 0, 7, 5, admin_create_topics},
     {20, 0, 6, 4, admin_delete_topics},

@@ -3,10 +3,12 @@
 #define FRONTD_KAFKA_ADMIN_PRIVATE_H
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
 #include "frontd/kafka/topics.h"
+#include "frontd/kafka_admin/empty.h"
 #include "frontd/kafka_admin/handover.h"
 #include "frontd/kafka_admin/txn_table.h"
 
@@ -46,7 +48,7 @@ struct partition {
     struct uuid id;     /* of that stream */
     struct span group;  /* the native name */
     int64_t number;     /* an offset or a size */
-    int64_t epoch;      /* the leader epoch of a committed offset; 0 or less: none */
+    int64_t epoch;      /* the leader epoch of a committed offset; -1: none */
     struct span note;
     int error;
     int tries; /* of a commit */
@@ -73,9 +75,11 @@ partition_write_fn partition_write_error;
 
 /* --- groups.c --- */
 
-/* A group that has members here, or positions in streams. */
+/* A group that has members here or positions in streams, or had some a short time ago. */
 struct known_group {
     struct span name;                  /* the native one */
+    struct span foreign;               /* Kafka's name */
+    struct empty_group past;           /* counts while it has no members */
     const struct kafka_group *members; /* NULL: it has none */
     struct partitions positions;       /* those that the user may use */
     bool is_usable;                    /* by this user, and it is not taken yet */
@@ -91,6 +95,13 @@ struct known_groups {
  * before: a short request could name a large group again and again. */
 const struct known_group *groups_take(struct kafka_call *call, struct known_groups *known,
                                       struct span name, struct span native);
+/* These two take NULL. The second returns the message for an error in describing the group. */
+bool groups_is_incremental(const struct known_group *group);
+struct span groups_problem(struct kafka_call *call, struct span name,
+                           const struct known_group *group, int error);
+/* The host in a group_join, as Java prints an address. Valid until the end of the block. */
+#define GROUPS_HOST(join)                                                                          \
+    span_of(STR_FORMAT(80, "/%.*s", (int) (join)->host.size, (const char *) (join)->host.data))
 /* Does FindCoordinator name this broker for the group or transactional ID? */
 bool groups_is_coordinator(struct kafka_call *call, struct span key);
 /* Can this broker answer about the group? Returns an error, or 0 and the native name. */
@@ -134,8 +145,8 @@ struct transaction_view txn_for_stream(const struct txn_change *change);
 
 /* The state of a group with the new protocol, as Kafka names it. */
 const char *consumers_state(const struct kafka_group *group);
-/* Write a group of ConsumerGroupDescribe, up to its operations. `group` may be NULL. */
-void consumers_describe(struct kafka_call *call, struct span name, const struct kafka_group *group,
+/* Write a group of ConsumerGroupDescribe, up to its operations. `known` may be NULL. */
+void consumers_describe(struct kafka_call *call, struct span name, const struct known_group *known,
                         int error);
 
 /* --- settings.c --- */

@@ -99,7 +99,7 @@ def test_groups_of_any_name_are_listed_described_and_deleted(node: Node) -> None
     assert "_b64-YmlsbGluZyBhcHA6ZXU" in node.adminctl("group", "ls", "bills")
     with administrator(node) as client:
         assert offsets(client, name) == {"bills": (0, "note")}
-        assert (name, "consumer") in client.list_consumer_groups()
+        assert (name, "") in client.list_consumer_groups()
         assert client.describe_consumer_groups([name])[0].state == "Empty"
         assert client.delete_consumer_groups([name]) == [(name, errors.NoError)]
         assert client.delete_consumer_groups([name]) == [(name, errors.GroupIdNotFoundError)]
@@ -184,14 +184,14 @@ def test_rights_and_namespaces_apply(node: Node) -> None:
     with consumer(node, "mine", ruled) as member, administrator(node, gamer) as other:
         member.subscribe(["pay"])
         assert next(member).value == b"m0"
-        assert other.list_consumer_groups() == [("theirs", "consumer")]
+        assert other.list_consumer_groups() == [("theirs", "")]
         assert offsets(other, "theirs") == {"pay": (1, "note")}
         assert other.delete_consumer_groups(["theirs"]) == [("theirs", denied)]
         topic_denied = errors.TopicAuthorizationFailedError
         refused(topic_denied, lambda: other.delete_topics(["pay"]))
         refused(topic_denied, lambda: other.create_topics([admin.NewTopic("new", 2, 1)]))
     with administrator(node, ruled) as limited, administrator(node) as owner:
-        assert ("theirs", "consumer") not in limited.list_consumer_groups()
+        assert ("theirs", "") not in limited.list_consumer_groups()
         assert offsets(limited, "theirs") == {} and offsets(owner, "theirs") == {"pay": (2, "note")}
 
 

@@ -193,10 +193,6 @@ def test_abandoned_groups_expire_although_there_is_room(_: Node) -> None:
 def test_a_commit_holds_when_compaction_overtakes_it(node: Node) -> None:
     """Otherwise its group would never expire."""
 
-    def has_moved() -> bool:
-        request = commit.OffsetFetchRequest[1]("slow", [("squeezed", [0])])
-        return bool(client.send(request).receive().topics[0][1][0][1:3] == (2, "mine"))
-
     client = Client(node)
     node.adminctl("stream", "ensure", "squeezed", "--per-key", "1")
     node.adminctl("put", "squeezed", "key", "old")
@@ -205,7 +201,7 @@ def test_a_commit_holds_when_compaction_overtakes_it(node: Node) -> None:
     node.adminctl("pub", "squeezed", "--key", "other", stdin="a\nb\n")
     node.adminctl("stream", "remove", "squeezed", "--offsets", "1-2", "--yes", "squeezed")
     node.adminctl("stream", "purge", "squeezed", "--before", "3", "--yes", "squeezed")
-    wait_for(has_moved)
+    assert client.position("slow", "squeezed") == (0, "mine", 0)
 
 
 def test_a_group_that_was_just_deleted_is_not_listed(node: Node) -> None:

@@ -18,7 +18,7 @@ from kafka_test import LINES, kcat
 from kafka_wire_test import Client, batch
 
 # The highest version of each request in Kafka 3.9.
-NEWEST = {0: 11, 1: 18, 2: 11, 3: 12, 10: 6, 12: 4, 13: 5, 14: 5, 15: 5, 16: 5}
+NEWEST = {0: 11, 1: 18, 2: 11, 3: 12, 10: 6, 12: 4, 13: 5, 14: 5, 15: 6, 16: 5}
 NEWEST |= {17: 1, 18: 4, 19: 7, 20: 6, 21: 2, 22: 5, 29: 3, 32: 4, 33: 2, 35: 4, 36: 2, 37: 3}
 NEWEST |= {23: 4, 42: 2, 44: 1, 47: 0, 60: 1}
 PAIRS = [(b"key", b"value"), (None, b""), (b"", None)]

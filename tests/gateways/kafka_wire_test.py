@@ -22,6 +22,7 @@ from kafka.record import default_records, legacy_records  # type: ignore[import]
 from kafka.record import memory_records, util
 
 WRAP = 1 << 31
+generations: dict[str, int] = {}  # by member ID
 
 
 class Client:
@@ -58,12 +59,13 @@ class Client:
     def join(self, group: str) -> str:
         """Become the only member. Return its ID."""
         joined = self.send(JoinGroupRequest[0](group, 600_000, "", "c", [("p", b"")])).receive()
-        self.send(SyncGroupRequest[0](group, 1, joined.member_id, [])).receive()
+        generations[joined.member_id] = joined.generation_id
+        self.send(SyncGroupRequest[0](group, joined.generation_id, joined.member_id, [])).receive()
         return str(joined.member_id)
 
     def commit(self, group: str, topic: str, offset: int, member: str = "") -> "Client":
         topics = [(topic, [(0, offset, "note")])]
-        generation = 1 if member else -1
+        generation = generations.get(member, 1) if member else -1
         return self.send(commit.OffsetCommitRequest[2](group, generation, member, -1, topics))
 
     def error(self) -> int:
