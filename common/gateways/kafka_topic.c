@@ -64,9 +64,10 @@ static size_t map_name(struct span topic, char room[NAME_SIZE_MAX])
     for (size_t i = 0; i < HASH_BYTES; i++) {
         buf_printf(&name, "%02x", hash[i]);
     }
-    INVARIANT(name.size <= KAFKA_NAME_SIZE_MAX);
-    memcpy(room, name.data, name.size);
-    return name.size;
+    size_t size = name.size;
+    INVARIANT(size <= KAFKA_NAME_SIZE_MAX);
+    memcpy(room, name.data, size);
+    return size;
 }
 
 struct span kafka_partition_name(struct span topic, int64_t partition, char room[NAME_SIZE_MAX])

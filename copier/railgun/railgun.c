@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/text.h"
+#include "common/gateways/kafka_topic.h"
 #include "common/gateways/kafka_txn.h"
 #include "common/wire/mirror.h"
 #include "copier/site.h"
@@ -126,7 +127,7 @@ static int railgun_list(struct source *self, struct source_list *list, struct bu
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->list)).items) {
         char *name = mem_text(item.name.data, item.name.size);
         if (item.copy_of.size == 0 && mirror_name(item.name).size == 0 &&
-            strcmp(name, KAFKA_TXN_TABLE) != 0) {
+            strcmp(name, KAFKA_TXN_TABLE) != 0 && strcmp(name, KAFKA_BROKER_STREAM) != 0) {
             uint64_t change = hash_bytes(item.stream_id, item.version) +
                               (item.waits_for.size == 0 ? item.frozen : 0);
             source_list_add(list, &(struct source_item){name, item.next_offset, change});

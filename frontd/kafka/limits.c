@@ -40,7 +40,7 @@ uint64_t kafka_message_bytes(const struct frontd *frontd, const struct catalog_s
 
 uint64_t kafka_message_bytes_default(const struct frontd *frontd)
 {
-    return kafka_message_bytes(frontd, NULL) + (has_large_limits(frontd) ? LOG_OVERHEAD : 0);
+    return kafka_message_bytes(frontd, NULL) + LOG_OVERHEAD;
 }
 
 static bool is_small_as_sent(const struct frontd *frontd, const struct catalog_stream *stream,

@@ -25,7 +25,7 @@ enum {
     GOES = 1 << 7,
 };
 
-enum { NODES_MAX = 2 * RAFT_MEMBERS_MAX }; /* during a move, the old and the new ones */
+enum { NODES_MAX = 2 * RAFT_MEMBERS_MAX + KAFKA_FACTOR_MAX }; /* old, new and missing ones */
 
 struct replicas {
     int64_t nodes[NODES_MAX];
@@ -146,15 +146,22 @@ static int64_t replicas_assign(struct replicas *self, const struct catalog_strea
 static void replicas_cut(struct replicas *self, const struct catalog_stream *stream)
 {
     static const unsigned ranks[] = {IS_SHOWN | IS_IN_SYNC, IS_SHOWN, IS_SHOWN | IS_OFFLINE};
-    int64_t factor = kafka_factor(stream);
+    int64_t given = kafka_factor(stream);
     int64_t shown = 0;
-    factor = factor != 0 ? factor : (int64_t) catalog_stream_view(stream->message).placement.count;
+    int64_t factor =
+        given != 0 ? given : (int64_t) catalog_stream_view(stream->message).placement.count;
     for (size_t rank = 0; factor != 0 && rank < sizeof(ranks) / sizeof(*ranks); rank++) {
         for (size_t i = 0; i < self->count; i++) {
             if (self->flags[i] == ranks[rank] && ++shown > factor) {
                 self->flags[i] = 0;
             }
         }
+    }
+    /* Tools replace a topic whose factor differs. So the first broker stands in for replicas that
+     * are missing, which are not in sync, and for those on nodes without a gateway. */
+    for (size_t real = self->count; shown < given && self->count < NODES_MAX; shown++) {
+        self->nodes[self->count] = self->nodes[0];
+        self->flags[self->count++] = IS_SHOWN | ((size_t) shown < real ? self->flags[0] : 0U);
     }
 }
 

@@ -22,7 +22,7 @@ int64_t kafka_factor(const struct catalog_stream *stream)
 {
     uint64_t factor = 0;
     struct span text = kafka_setting(stream, KAFKA_SETTING_PREFIX KAFKA_NOTE_FACTOR);
-    return str_to_u64(text, &factor) == 0 && factor <= INT16_MAX ? (int64_t) factor : 0;
+    return str_to_u64(text, &factor) == 0 && factor <= KAFKA_FACTOR_MAX ? (int64_t) factor : 0;
 }
 
 bool kafka_compresses_anew(struct span settings, unsigned codec)

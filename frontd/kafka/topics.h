@@ -11,6 +11,7 @@ struct span kafka_setting(const struct catalog_stream *first, const char *name);
 int64_t kafka_partition_count(const struct catalog_stream *first);
 /* Would Kafka compress a batch that comes with this codec, because the topic wants another? */
 bool kafka_compresses_anew(struct span settings, unsigned codec);
+enum { KAFKA_FACTOR_MAX = 32 };
 /* The replication factor that a client gave for this partition; 0: none. */
 int64_t kafka_factor(const struct catalog_stream *stream);
 /* Then each record needs a key. */

@@ -121,7 +121,7 @@ static void change_find(struct kafka_call *call, struct change *change)
         change->settings = kafka_keep(call, buf_span(&settings));
         change->id = kafka_keep(call, uuid_span(&first->id));
         change->version = first->version;
-        change->factor = kafka_factor(first) != 0 ? factor_shown(call->frontd, first) : 0;
+        change->factor = kafka_factor(first);
         change->count = change->old_count = kafka_partition_count(first);
     }
 }
@@ -422,7 +422,7 @@ static int64_t assignments_read(struct kafka_call *call, struct change *change, 
         int64_t factor = 0;
         struct span brokers;
         KAFKA_READ(&call->in, GET(I32, &index, .since = has_index ? 0 : INT16_MAX));
-        const char *problem = factor_read_brokers(call, &factor, &brokers);
+        const char *problem = factor_read_brokers(call, false, &factor, &brokers);
         if (!is_kept) {
             continue;
         }
@@ -472,13 +472,10 @@ static void create_read(struct kafka_call *call, struct change *change)
         change_fail(change, KAFKA_INVALID_REQUEST, "give a number of partitions or assignments");
     }
     change->old_count = 1;
-    if (factor != -1 && assigned <= 0 && (factor < 1 || settings_have_notes(call->frontd))) {
-        const char *problem = factor_problem(call->frontd, factor);
-        if (factor > 0 && change->count < 1) {
-            return; /* Kafka reports the partitions first */
-        }
-        change_fail(change, problem != NULL ? KAFKA_INVALID_REPLICATION_FACTOR : 0, problem);
-        change->factor = factor;
+    if (factor == 0 || factor < -1) {
+        change_fail(change, KAFKA_INVALID_REPLICATION_FACTOR, "the factor must be above 0, or -1");
+    } else if (factor > 0 && assigned <= 0 && settings_have_notes(call->frontd)) {
+        change->factor = factor < KAFKA_FACTOR_MAX ? factor : KAFKA_FACTOR_MAX;
     }
 }
 

@@ -95,7 +95,7 @@ static void default_set(struct listing *self, const struct frontd *frontd,
     if (strcmp(row->name, "max.message.bytes") == 0) {
         buf_printf(line, "%s=%" PRIu64, name, kafka_message_bytes_default(frontd));
     } else if (strcmp(row->name, "min.insync.replicas") == 0) {
-        buf_printf(line, "%s=%" PRId64, name, factor / 2 + 1);
+        buf_printf(line, "%s=%" PRId64, name, factor_kept(frontd, factor) / 2 + 1);
     } else {
         label_append(line, "", span_of(name), span_of(row->fallback));
     }
@@ -300,8 +300,9 @@ static void list_resources(struct kafka_call *call)
     int64_t asked = 0;
     int64_t count = 0;
     int error = admin_has_rights(call) ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
-    KAFKA_READ(&call->in, GET(ARRAY, &asked));
-    int64_t types = asked > 0 ? 0 : INT8_MAX;
+    KAFKA_READ(&call->in, GET(ARRAY, &asked, .since = 1));
+    /* Version 0 lists only subscriptions to telemetry, and there are none. */
+    int64_t types = asked > 0 || call->in.version == 0 ? 0 : INT8_MAX;
     for (int64_t type = 0; asked > 0; asked--) {
         KAFKA_READ(&call->in, GET(I8, &type));
         bool is_known = type >= RESOURCE_TOPIC && type <= TYPE_MAX && (type & (type - 1)) == 0;

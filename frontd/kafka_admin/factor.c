@@ -1,6 +1,5 @@
 /* factor: replication factors, and the requests about reassignments and elections. A factor is a
- * minimum, and the cluster decides where replicas are. Must never take a replica from a stream, nor
- * accept a factor that the cluster cannot keep. */
+ * minimum, and the cluster decides where replicas are. Must never take a replica from a stream. */
 #include "frontd/kafka_admin/private.h"
 
 #include "common/base/str.h"
@@ -15,10 +14,14 @@ enum { REPLICAS_USUAL = 3, REPLICAS_MAX = 5 };
 
 /* --- factors --- */
 
-/* A stream has an odd number of replicas. */
-static int64_t replicas_for(int64_t factor)
+/* A stream has an odd number of replicas, each on a node of its own. */
+static int64_t replicas_for(const struct frontd *frontd, int64_t factor)
 {
-    return factor | 1;
+    size_t nodes = kafka_nodes(frontd).count;
+    if (factor > REPLICAS_USUAL && nodes >= REPLICAS_MAX) {
+        return REPLICAS_MAX;
+    }
+    return factor > 1 && nodes >= REPLICAS_USUAL ? REPLICAS_USUAL : 1;
 }
 
 /* `stream` is NULL for a new one. */
@@ -27,31 +30,25 @@ static int64_t replicas_of(const struct frontd *frontd, const struct catalog_str
     if (stream != NULL) {
         return (int64_t) stream_spec_view(stream->spec).replicas;
     }
-    return kafka_nodes(frontd).count >= REPLICAS_USUAL ? REPLICAS_USUAL : 1;
+    return replicas_for(frontd, REPLICAS_USUAL);
 }
 
 int64_t factor_shown(const struct frontd *frontd, const struct catalog_stream *stream)
 {
     int64_t given = stream != NULL ? kafka_factor(stream) : 0;
-    int64_t real = replicas_of(frontd, stream);
-    return given != 0 && given < real ? given : real;
+    return given != 0 ? given : replicas_of(frontd, stream);
 }
 
-const char *factor_problem(const struct frontd *frontd, int64_t factor)
+int64_t factor_kept(const struct frontd *frontd, int64_t factor)
 {
-    if (factor < 1 || factor > REPLICAS_MAX) {
-        return "the replication factor must be from 1 to 5";
-    }
-    return factor > 1 && replicas_for(factor) > (int64_t) kafka_nodes(frontd).count
-               ? "too few nodes: the replication factors 2 and 3 need three, 4 and 5 need five"
-               : NULL;
+    return factor < replicas_for(frontd, factor) ? factor : replicas_for(frontd, factor);
 }
 
 void factor_to_spec(const struct frontd *frontd, const struct catalog_stream *stream,
                     int64_t factor, struct buf *spec)
 {
-    if (replicas_for(factor) > replicas_of(frontd, stream)) {
-        VIEW_WRITE(spec, stream_spec, WITH(replicas, (uint32_t) replicas_for(factor)));
+    if (replicas_for(frontd, factor) > replicas_of(frontd, stream)) {
+        VIEW_WRITE(spec, stream_spec, WITH(replicas, (uint32_t) replicas_for(frontd, factor)));
     }
 }
 
@@ -65,17 +62,19 @@ static bool is_node(const struct frontd *frontd, int64_t id)
     return id == (int64_t) frontd->node;
 }
 
-const char *factor_read_brokers(struct kafka_call *call, int64_t *ret_factor,
+const char *factor_read_brokers(struct kafka_call *call, bool must_exist, int64_t *ret_factor,
                                 struct span *ret_brokers)
 {
     LOCAL_BUF(list);
     KAFKA_READ(&call->in, GET(ARRAY, ret_factor));
-    const char *problem = factor_problem(call->frontd, *ret_factor);
+    const char *problem = *ret_factor < 1 || *ret_factor > KAFKA_FACTOR_MAX
+                              ? "a partition has 1 to 32 replicas"
+                              : NULL;
     for (int64_t i = 0, id = 0; i < *ret_factor; i++) {
         KAFKA_READ(&call->in, GET(I32, &id));
         const char *text = STR_FORMAT(24, "%" PRId64, id);
-        if (problem == NULL &&
-            (!is_node(call->frontd, id) || definition_list_has(buf_span(&list), span_of(text)))) {
+        if (problem == NULL && (id < 0 || (must_exist && !is_node(call->frontd, id)) ||
+                                definition_list_has(buf_span(&list), span_of(text)))) {
             problem = "a broker does not exist, or is named twice";
         } else if (problem == NULL) {
             buf_printf(&list, "%s%s", i != 0 ? "," : "", text);
@@ -135,7 +134,7 @@ static void reassignment_read(struct kafka_call *call, struct span topic, bool m
     int64_t index = 0;
     KAFKA_READ(&call->in, GET(I32, &index));
     struct partition *partition = partitions_add(call, call->state, topic, index);
-    const char *problem = factor_read_brokers(call, &partition->number, &partition->note);
+    const char *problem = factor_read_brokers(call, true, &partition->number, &partition->note);
     if (partition->error != 0) {
         partition->note = (struct span){0};
     } else if (partition->number < 0 && kafka_is_moving(stream_of(call, partition))) {

@@ -210,7 +210,7 @@ static const struct kafka_api APIS[] = {
     {46, 0, 0, 0, admin_list_reassignments},
     {48, 0, 1, 1, admin_describe_quotas},
     {50, 0, 0, 0, admin_describe_scram_users},
-    {74, 1, 1, 0, admin_list_config_resources}, /* version 0 is for telemetry */
+    {74, 0, 1, 0, admin_list_config_resources},
 };
 
 static void put_metrics(void *ud, const struct metrics_out *out)

@@ -197,14 +197,14 @@ void configs_write_created(struct kafka_call *call, struct span settings, int64_
 /* --- factor.c: `stream` is NULL for a new one --- */
 
 int64_t factor_shown(const struct frontd *frontd, const struct catalog_stream *stream);
-/* Returns NULL if the cluster can keep so many copies, else the reason. */
-const char *factor_problem(const struct frontd *frontd, int64_t factor);
+/* How many of so many replicas can the cluster keep? */
+int64_t factor_kept(const struct frontd *frontd, int64_t factor);
 /* Append StreamSpec.replicas if the stream needs more. */
 void factor_to_spec(const struct frontd *frontd, const struct catalog_stream *stream,
                     int64_t factor, struct buf *spec);
 /* Read the brokers of a partition and its tags. Returns NULL, or what is wrong. Sets both results
  * in any case; the factor of a null array is -1. */
-const char *factor_read_brokers(struct kafka_call *call, int64_t *ret_factor,
+const char *factor_read_brokers(struct kafka_call *call, bool must_exist, int64_t *ret_factor,
                                 struct span *ret_brokers);
 
 /* --- changes.c --- */

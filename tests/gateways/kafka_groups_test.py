@@ -133,7 +133,7 @@ def test_settings_reach_all_partitions_and_compaction_suspends_retention(node: N
 
     given = {"retention.ms": "60000", "segment.ms": "7"}
     with administrator(node) as client:
-        client.create_topics([admin.NewTopic("set", 2, 1, topic_configs=given)])
+        client.create_topics([admin.NewTopic("set", 2, 3, topic_configs=given)])
         client.create_partitions({"set": admin.NewPartitions(3)})
         assert len(client.describe_topics(["set"])[0]["partitions"]) == 3
         assert given.items() <= settings().items()

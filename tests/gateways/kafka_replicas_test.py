@@ -5,7 +5,7 @@ from typing import Any
 
 from gateway_node import Node, wait_for
 from kafka.protocol import admin, metadata  # type: ignore[import]
-from kafka_topics_test import BAD_FACTOR, create, reassign, spec
+from kafka_topics_test import create, reassign, spec
 from kafka_wire_test import Client, batch
 
 # A journal that is soon full.
@@ -27,10 +27,9 @@ def replicas(node: Node, topic: str) -> list[list[int]]:
 
 
 def check_factors(node: Node) -> None:
-    for factor in 1, 2, 3:
+    for factor in 1, 2, 3, 4:
         assert create(node, f"f{factor}", "min.insync.replicas=3", factor=factor) == 0
         assert [len(each) for each in replicas(node, f"f{factor}")] == [factor] * 2
-    assert create(node, "f4", factor=4) == BAD_FACTOR
     assert reassign(node, "f1", 3, 1, 2) == 0
     wait_for(lambda: replicas(node, "f1")[0] == [3, 1, 2])
     assert reassign(node, "f1", 3) == 0

@@ -161,6 +161,14 @@ def test_every_legal_name_is_a_topic_of_its_own(node: Node) -> None:
     assert {create(node, name) for name in ("", ".", "..", "a b", "t" * 250)} == {BAD_NAME}
 
 
+def test_rules_cover_mapped_names(node: Node) -> None:
+    assert create(node, "shop..orders") == create(node, "bank..orders") == 0
+    user = node.adminctl("user", "add", "shop", "--rule", "allow pub stream:shop.#")
+    client = Client(node).log_in(user)
+    errors = [client.produce(f"{each}..orders", batch(b"x"))[0] for each in ("shop", "bank")]
+    assert errors == [0, 29]
+
+
 def test_timestamps_stay_when_their_type_is_changed(node: Node) -> None:
     def read(topic: str) -> list[tuple[int, int]]:
         data = client.ask_records(0, **{topic: 0}).receive().topics[0][1][0][-1]
@@ -191,7 +199,9 @@ def test_an_unknown_id_is_unknown_whatever_name_is_beside_it(node: Node) -> None
 
 
 def test_one_node_keeps_one_copy_and_needs_no_election(node: Node) -> None:
-    assert [create(node, "single", factor=each) for each in (3, 1)] == [BAD_FACTOR, 0]
+    assert [create(node, "single", factor=each) for each in (0, 3)] == [BAD_FACTOR, 0]
+    (found,) = Client(node).send(metadata.MetadataRequest[1](["single"])).receive().topics
+    assert found[-1][0][3:] == ([1, 1, 1], [1])
     wishes: list[list[int]] = [[1], [2], [1, 1], []]
     assert [reassign(node, "single", *each) for each in wishes] == [0, 39, 39, 85]
     client, asked = Client(node), first_partition("single")
