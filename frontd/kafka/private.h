@@ -61,6 +61,7 @@ enum login {
 struct kafka_client {
     struct gateway_client gateway; /* `partial` has the next request, with its length */
     struct kafka *kafka;
+    struct kafka_consumers *consumers;
     enum login login;
     uint64_t connection; /* as in its calls */
     int64_t last_key;    /* of its newest call */

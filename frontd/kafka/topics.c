@@ -3,6 +3,7 @@
 
 #include "common/base/label.h"
 #include "common/wire/client.view.h"
+#include "common/gateways/kafka_share.h"
 #include "common/gateways/kafka_txn.h"
 
 #include "frontd/session/auth.h"
@@ -70,7 +71,8 @@ const struct catalog_stream *kafka_first_stream(const struct kafka_call *call, s
 /* The gateway keeps its own state in these streams. */
 static bool is_hidden(struct span stream)
 {
-    return span_is(stream, KAFKA_TXN_TABLE) || span_is(stream, KAFKA_BROKER_STREAM);
+    return span_is(stream, KAFKA_TXN_TABLE) || span_is(stream, KAFKA_BROKER_STREAM) ||
+           span_is(stream, KAFKA_GROUP_SETTINGS);
 }
 
 bool kafka_is_reserved(struct span topic)

@@ -5,7 +5,7 @@
 
 #include "common/wire/fields.h"
 
-#include "frontd/kafka_admin/definitions.h"
+#include "frontd/kafka_admin/group_settings.h"
 
 enum { SETTINGS_MAX = 100, ROUNDS_MAX = 20 };
 
@@ -243,6 +243,11 @@ static void spec_write(const struct kafka_call *call, const struct change *chang
 static void ensure_stream(struct kafka_call *call, struct change *change, int64_t index,
                           struct span name)
 {
+    if (change->resource == RESOURCE_GROUP) {
+        group_settings_store(call, change->name, change->settings, change->version, ensure_answer,
+                             change);
+        return;
+    }
     if (change->resource == RESOURCE_BROKER) {
         ensure_broker(call, change);
         return;
@@ -339,7 +344,7 @@ static void changes_read(struct kafka_call *call, change_read_fn *read, change_w
             change_fail(change, KAFKA_INVALID_PARTITIONS, "a topic has 1 to 1,000 partitions");
         }
         room -= change->error == 0 ? change->count : 1;
-        if (change->resource != RESOURCE_BROKER) {
+        if (change->resource != RESOURCE_BROKER && change->resource != RESOURCE_GROUP) {
             change_check(call, change, verb);
         }
     }
@@ -387,7 +392,8 @@ static void settings_read(struct kafka_call *call, struct change *change, bool h
     }
     settings_own(has_operations ? change->settings : span_of(""), &settings);
     for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
-        struct setting_wish wish = {.is_of_broker = is_of_broker};
+        struct setting_wish wish = {.is_of_broker = is_of_broker,
+                                    .is_of_group = change->resource == RESOURCE_GROUP};
         KAFKA_READ(&call->in, GET_BYTES(STRING, &wish.name),
                    GET(I8, &wish.operation, .since = has_operations ? 0 : INT16_MAX),
                    GET_BYTES(NULLABLE, &wish.value), SKIP(TAGS));
@@ -402,7 +408,10 @@ static void settings_read(struct kafka_call *call, struct change *change, bool h
     hash_destroy(&seen);
     const char *conflict = settings_conflict(buf_span(&settings), is_of_broker);
     change_fail(change, conflict != NULL ? KAFKA_INVALID_CONFIG : 0, conflict);
-    if (change->error == 0 && !is_of_broker) {
+    if (change->error == 0 && change->resource == RESOURCE_GROUP) {
+        const char *problem = group_settings_problem(call, change->name, buf_span(&settings));
+        change_fail(change, problem != NULL ? KAFKA_INVALID_CONFIG : 0, problem);
+    } else if (change->error == 0 && !is_of_broker) {
         settings_complete(call, change->version != 0 ? &change->settings : NULL, &settings);
     }
     change->settings = kafka_keep(call, buf_span(&settings));
@@ -608,6 +617,15 @@ static void broker_find(struct kafka_call *call, struct change *change)
     }
 }
 
+static void group_find(struct kafka_call *call, struct change *change)
+{
+    LOCAL_BUF(settings);
+    change->count = change->old_count = 1;
+    change_fail(change, group_settings_check(call, change->name, true), NULL);
+    change->version = change->error == 0 ? group_settings_read(call, change->name, &settings) : 0;
+    change->settings = kafka_keep(call, buf_span(&settings));
+}
+
 static void resource_read(struct kafka_call *call, struct change *change)
 {
     KAFKA_READ(&call->in, GET(I8, &change->resource), GET_BYTES(STRING, &change->name));
@@ -615,6 +633,8 @@ static void resource_read(struct kafka_call *call, struct change *change)
         change_find(call, change);
     } else if (change->resource == RESOURCE_BROKER) {
         broker_find(call, change);
+    } else if (change->resource == RESOURCE_GROUP) {
+        group_find(call, change);
     } else {
         change_fail(change, KAFKA_INVALID_REQUEST,
                     "this kind of resource has no settings in Railgun");

@@ -5,7 +5,7 @@
 
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/limits.h"
-#include "frontd/kafka_admin/definitions.h"
+#include "frontd/kafka_admin/group_settings.h"
 
 /* Where a value comes from, with Kafka's numbers. The lowest one counts. */
 enum { FROM_TOPIC = 1, FROM_BROKER, FROM_ALL_BROKERS, FROM_FILE, FROM_DEFAULT, SOURCES };
@@ -15,18 +15,25 @@ struct listing {
     struct buf lines[SOURCES];
     struct hash *keys; /* NULL: all */
     int64_t wants_synonyms;
-    bool is_short; /* as in CreateTopics */
+    bool is_short;    /* as in CreateTopics */
+    bool is_of_group; /* FROM_TOPIC has the group's lines */
     int64_t count;
 };
 
 /* --- writing --- */
+
+static int source_shown(const struct listing *self, int source)
+{
+    enum { FROM_GROUP = 8 };
+    return self->is_of_group && source == FROM_TOPIC ? FROM_GROUP : source;
+}
 
 static void synonyms_write(const struct listing *self, const struct definition *row,
                            struct span name)
 {
     size_t begin = kafka_begin_array(self->out);
     int64_t count = 0;
-    bool is_only_of_topics = row->of_broker == NULL && row->fallback != NULL;
+    bool is_only_of_topics = !self->is_of_group && row->of_broker == NULL && row->fallback != NULL;
     for (int source = FROM_TOPIC; self->wants_synonyms && source < SOURCES; source++) {
         struct span value;
         if (label_find(buf_span(&self->lines[source]), name, &value) &&
@@ -34,7 +41,7 @@ static void synonyms_write(const struct listing *self, const struct definition *
             struct span shown =
                 source != FROM_TOPIC && row->of_broker != NULL ? span_of(row->of_broker) : name;
             KAFKA_WRITE(self->out, PUT_BYTES(STRING, shown), PUT_BYTES(STRING, value),
-                        PUT(I8, source), PUT_TAGS());
+                        PUT(I8, source_shown(self, source)), PUT_TAGS());
             count++;
         }
     }
@@ -54,8 +61,8 @@ static void entry_write(struct listing *self, const struct definition *row, stru
         return;
     }
     KAFKA_WRITE(self->out, PUT_BYTES(STRING, name), PUT_BYTES(STRING, value), PUT(I8, is_read_only),
-                PUT(I8, source == FROM_DEFAULT, .before = 1), PUT(I8, source, .since = 1),
-                PUT(I8, false));
+                PUT(I8, source == FROM_DEFAULT, .before = 1),
+                PUT(I8, source_shown(self, source), .since = 1), PUT(I8, false));
     if (!self->is_short && self->out->version >= 1) {
         synonyms_write(self, row, name);
         KAFKA_WRITE(self->out, PUT(I8, row->type, .since = 3), PUT(NULLABLE, 0, .since = 3));
@@ -126,6 +133,23 @@ void configs_write_created(struct kafka_call *call, struct span settings, int64_
     size_t begin = kafka_begin_array(&call->out);
     topic_write(&listing, call->frontd, settings, factor);
     listing_end(&listing, begin);
+}
+
+/* --- groups --- */
+
+static void group_write(struct listing *self, struct kafka_call *call, struct span group)
+{
+    self->is_of_group = true;
+    (void) group_settings_read(call, group, &self->lines[FROM_TOPIC]); /* it may have none */
+    buf_printf(&self->lines[FROM_DEFAULT], CONSUMER_SESSION_MS "=%" PRIu64 "\n",
+               call->frontd->settings->kafka_session_ms);
+    for (const struct definition *row = GROUP_DEFINITIONS; row->name != NULL; row++) {
+        if (row->fallback != NULL) {
+            label_append(&self->lines[FROM_DEFAULT], "", span_of(row->name),
+                         span_of(row->fallback));
+        }
+        entry_write(self, row, span_of(row->name), false);
+    }
 }
 
 /* --- brokers --- */
@@ -227,6 +251,8 @@ static void describe_resource(struct kafka_call *call, int64_t wants_synonyms)
         message = span_of("ask for fewer resources");
     } else if (type == RESOURCE_TOPIC) {
         error = kafka_find_partition(call, name, 0, &first);
+    } else if (type == RESOURCE_GROUP) {
+        error = group_settings_check(call, name, false);
     } else if (type != RESOURCE_BROKER) {
         message = span_of("this kind of resource has no settings in Railgun");
     } else if (!settings_is_broker(name)) {
@@ -241,6 +267,8 @@ static void describe_resource(struct kafka_call *call, int64_t wants_synonyms)
         LOCAL_BUF(settings);
         settings_in_effect(call->frontd, first, &settings);
         topic_write(&listing, call->frontd, buf_span(&settings), factor_shown(call->frontd, first));
+    } else if (error == 0 && type == RESOURCE_GROUP) {
+        group_write(&listing, call, name);
     } else if (error == 0) {
         broker_write(&listing, call, name);
     }
@@ -284,6 +312,8 @@ static int64_t resources_write(struct kafka_call *call, int type)
             KAFKA_WRITE(&call->out, PUT_BYTES(STRING, kafka_topic_name(first)), PUT(I8, type),
                         PUT_TAGS());
         }
+    } else if (type == RESOURCE_GROUP) {
+        count = group_settings_list(call);
     } else if (type == RESOURCE_BROKER) {
         const struct kafka_broker *brokers = kafka_brokers(call, &count);
         for (size_t i = 0; i < count; i++) {

@@ -4,6 +4,7 @@
 
 #include "common/base/minmax.h"
 
+#include "frontd/kafka_admin/group_settings.h"
 #include "frontd/kafka_admin/mixed.h"
 #include "frontd/kafka_admin/pattern.h"
 
@@ -40,6 +41,8 @@ static int heartbeat_read(struct kafka_call *call, struct heartbeat *self)
     KAFKA_READ(in, GET_BYTES(STRING, &who->group), GET_BYTES(STRING, &who->member),
                GET(I32, &who->generation), GET_BYTES(NULLABLE, &who->instance),
                GET_BYTES(NULLABLE, &parts[JOIN_SIZES].name), GET(I32, &self->join.rebalance_ms));
+    self->join.session_ms =
+        group_setting_or(call, who->group, CONSUMER_SESSION_MS, self->join.session_ms);
     struct span list = in->rest;
     KAFKA_READ(in, GET(ARRAY, &names));
     for (int64_t i = 0; i < names; i++) {
@@ -235,11 +238,13 @@ static void heartbeat_begin(struct kafka_call *call)
         return;
     }
     bool assigns = member != NULL && (self->has_owned || !member->is_confirmed);
-    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, 0), PUT(NULLABLE, 0),
-                PUT_BYTES(STRING, self->who.member),
-                PUT(I32, member != NULL ? member->epoch : self->who.generation),
-                PUT(I32, (int64_t) min_u64(INTERVAL_MS, (uint64_t) self->join.session_ms / 4)),
-                PUT(I8, assigns ? 1 : -1));
+    KAFKA_WRITE(
+        &call->out, PUT(I32, 0), PUT(I16, 0), PUT(NULLABLE, 0), PUT_BYTES(STRING, self->who.member),
+        PUT(I32, member != NULL ? member->epoch : self->who.generation),
+        PUT(I32,
+            group_setting_or(call, self->who.group, CONSUMER_HEARTBEAT_MS,
+                             (int64_t) min_u64(INTERVAL_MS, (uint64_t) self->join.session_ms / 4))),
+        PUT(I8, assigns ? 1 : -1));
     if (assigns) {
         incremental_write(&call->out, member, WITH_IDS);
         KAFKA_WRITE(&call->out, PUT_TAGS());

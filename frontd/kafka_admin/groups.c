@@ -8,6 +8,8 @@
 #include "common/gateways/kafka_group.h"
 
 #include "frontd/kafka/brokers.h"
+#include "frontd/kafka_admin/group_settings.h"
+#include "frontd/kafka_admin/share.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/pushes.h"
 
@@ -46,7 +48,7 @@ bool groups_is_coordinator(struct kafka_call *call, struct span key)
     return coordinator_of(call, key)->is_self;
 }
 
-static struct span native_name(struct kafka_call *call, struct span group)
+struct span groups_native_name(struct kafka_call *call, struct span group)
 {
     LOCAL_BUF(name);
     kafka_group_native(&name, group);
@@ -55,7 +57,7 @@ static struct span native_name(struct kafka_call *call, struct span group)
 
 int groups_check(struct kafka_call *call, struct span group, struct span *ret_native)
 {
-    *ret_native = native_name(call, group);
+    *ret_native = groups_native_name(call, group);
     if (call->in.is_bad || group.data == NULL || group.size > INT16_MAX) {
         return KAFKA_INVALID_GROUP_ID;
     }
@@ -94,6 +96,11 @@ int groups_check_caller(struct kafka_call *call, const struct group_caller *who,
                         struct span *ret_native)
 {
     int error = groups_check(call, who->group, ret_native);
+    if ((error == 0 || error == KAFKA_NOT_COORDINATOR) &&
+        coordinator_find(admin_coordinator(call), who->group) == NULL &&
+        share_exists(call, who->group, *ret_native)) {
+        return KAFKA_GROUP_ID_NOT_FOUND;
+    }
     /* Java's heartbeats fail on COORDINATOR_LOAD_IN_PROGRESS */
     return error == 0 && !call->is_catalog_confirmed && is_in_doubt(call, who)
                ? KAFKA_COORDINATOR_NOT_AVAILABLE
@@ -128,15 +135,26 @@ static bool may_somewhere(const struct kafka_call *call, enum access_verb verb, 
 int groups_check_member(struct kafka_call *call, const struct group_caller *who)
 {
     struct span native;
-    size_t looks = 0;
     int error =
         who->group.size != 0 ? groups_check_caller(call, who, &native) : KAFKA_INVALID_GROUP_ID;
-    if (error == 0 && !may_somewhere(call, ACCESS_CONSUME, native, &looks)) {
+    return error == 0 ? groups_check_right(call, native) : error;
+}
+
+int groups_check_right(struct kafka_call *call, struct span native)
+{
+    size_t looks = 0;
+    if (!may_somewhere(call, ACCESS_CONSUME, native, &looks)) {
         const struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, span_of("#"), native};
         audit_denial(call->session, &wish, "the user may consume no stream in this group");
         return KAFKA_GROUP_AUTHORIZATION_FAILED;
     }
-    return error;
+    return 0;
+}
+
+bool groups_may_use(const struct kafka_call *call, struct span native, size_t *looks)
+{
+    return may_somewhere(call, ACCESS_CONSUME, native, looks) ||
+           may_somewhere(call, ACCESS_MANAGE, native, looks);
 }
 
 int groups_error_of(int error)
@@ -208,10 +226,10 @@ static struct known_group *known_find(struct kafka_call *call, struct known_grou
         group->past = empty_find(call->frontd, call->session->namespace_, native);
         (void) hash_put(known->by_native, native, group);
         positions_find(call, group, known->needs_one_position);
+        group->is_share = members == NULL && share_exists(call, name, native);
         group->is_usable = group->positions.first != NULL ||
-                           ((members != NULL || group->past.is_recent) &&
-                            (may_somewhere(call, ACCESS_CONSUME, native, &known->looks) ||
-                             may_somewhere(call, ACCESS_MANAGE, native, &known->looks)));
+                           ((members != NULL || group->past.is_recent || group->is_share) &&
+                            groups_may_use(call, native, &known->looks));
     }
     group->members = members;
     return group->is_usable ? group : NULL;
@@ -256,7 +274,10 @@ static struct hash *known_find_all(struct kafka_call *call)
     rosters_take(call, &known);
     WALK_EACH (const struct kafka_group, live, coordinator_walk, admin_coordinator(call)) {
         struct span name = buf_span(&live->name);
-        (void) known_find(call, &known, name, native_name(call, name));
+        (void) known_find(call, &known, name, groups_native_name(call, name));
+    }
+    WALK_EACH (const struct buf, name, share_members_walk, admin_share_members(call)) {
+        (void) known_find(call, &known, buf_span(name), groups_native_name(call, buf_span(name)));
     }
     for (size_t at = 0;
          (stored = catalog_walk_groups(call->frontd->catalog, &at, &stream)) != NULL;) {
@@ -301,8 +322,8 @@ static const char *state_of(const struct known_group *group)
 
 static struct span type_of(const struct known_group *group)
 {
-    if (group == NULL) {
-        return span_of("");
+    if (group == NULL || group->is_share) {
+        return span_of(group != NULL ? "share" : "");
     }
     return group->members != NULL ? coordinator_leader(group->members)->join.type
                                   : group->past.type;
@@ -340,6 +361,10 @@ static void list_groups(struct kafka_call *call)
         const char *state = is_classic || group->members == NULL ? state_of(group)
                                                                  : consumers_state(group->members);
         const char *type = is_classic ? "classic" : "consumer";
+        if (group->is_share) {
+            state = share_has_members(call, name) ? "Stable" : "Empty";
+            type = "share";
+        }
         struct kafka_in filter = filters;
         if (group->is_usable && filter_has(&filter, 4, state) && filter_has(&filter, 5, type) &&
             coordinator_of(call, name)->is_self) {
@@ -416,6 +441,7 @@ static void describe(struct kafka_call *call, bool is_classic)
         const struct known_group *group = error != 0   ? NULL
                                           : is_classic ? known_find(call, &known, name, native)
                                                        : groups_take(call, &known, name, native);
+        group = group != NULL && group->is_share ? NULL : group;
         bool may_delete = error == 0 && admin_may(call, ACCESS_MANAGE, span_of("#"), native);
         if (is_classic) {
             classic_write(call, name, group, error);
@@ -481,7 +507,9 @@ static void deletion_look(struct kafka_call *call, void *ud, const struct gatewa
     struct deletion *deletion = ud;
     struct span info = describe_ok_view(answer->body).group;
     deletion_answer(call, ud, answer);
-    if (answer->error == 0 && group_info_view(info).members.count != 0) {
+    if (answer->error == 0 &&
+        (deletion->group->is_share ? share_is_at_work(answer->body)
+                                   : group_info_view(info).members.count != 0)) {
         deletion->error = KAFKA_NON_EMPTY_GROUP;
     }
 }
@@ -536,6 +564,12 @@ static void deletions_store(struct kafka_call *call)
 
 static void deletions_apply(struct kafka_call *call)
 {
+    const struct deletions *all = call->state;
+    for (int64_t i = 0; i < all->count && !call->in.is_bad; i++) {
+        if (all->items[i].error == 0) {
+            group_settings_mark_share(call, all->items[i].name, false, &all->items[i].error);
+        }
+    }
     deletions_ask(call, BODY(DELETE), deletion_answer);
     kafka_then(call, deletions_store);
 }
@@ -555,7 +589,8 @@ void admin_delete_groups(struct kafka_call *call)
             deletion->error == 0 ? groups_take(call, &known, deletion->name, native) : NULL;
         if (deletion->error == 0 && deletion->group == NULL) {
             deletion->error = KAFKA_GROUP_ID_NOT_FOUND;
-        } else if (deletion->error == 0 && deletion->group->members != NULL) {
+        } else if (deletion->error == 0 &&
+                   (deletion->group->members != NULL || share_has_members(call, deletion->name))) {
             deletion->error = KAFKA_NON_EMPTY_GROUP;
         } else if (deletion->error == 0 && deletion->group->positions.first == NULL &&
                    !may_somewhere(call, ACCESS_MANAGE, native, &known.looks)) {
@@ -632,7 +667,7 @@ void admin_offset_delete(struct kafka_call *call)
     struct known_groups known = {.by_native = hash_new(), .needs_one_position = true};
     const struct known_group *group = error == 0 ? groups_take(call, &known, name, native) : NULL;
     hash_destroy(&known.by_native);
-    error = error == 0 && group == NULL ? KAFKA_GROUP_ID_NOT_FOUND : error;
+    error = error == 0 && (group == NULL || group->is_share) ? KAFKA_GROUP_ID_NOT_FOUND : error;
     if (error == 0 && group->members != NULL && !span_is(type_of(group), "consumer")) {
         error = KAFKA_NON_EMPTY_GROUP; /* its members may use any topic */
     }

@@ -3,7 +3,7 @@
 #include "frontd/kafka_admin/kafka_admin.h"
 
 #include "frontd/kafka/brokers.h"
-#include "frontd/kafka_admin/private.h"
+#include "frontd/kafka_admin/share.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/to_logd.h"
@@ -29,6 +29,7 @@ struct namespace_groups {
     struct buf name;
     struct coordinator *coordinator;
     struct handover *handover;
+    struct share_members *shares;
 };
 
 /* --- coordinators --- */
@@ -36,6 +37,7 @@ struct namespace_groups {
 static void namespace_remove(struct kafka_admin *self, struct namespace_groups *groups)
 {
     (void) hash_remove(self->namespaces, buf_span(&groups->name));
+    share_members_destroy(&groups->shares);
     handover_destroy(&groups->handover);
     coordinator_destroy(&groups->coordinator);
     buf_release(&groups->name);
@@ -55,7 +57,8 @@ static void tick(struct wheel_timer *timer, void *ud)
         bool has_members =
             !was_away && coordinator_tick(each->coordinator, loop_now_ms(self->loop));
         bool has_rosters = !was_away && handover_tick(each->handover);
-        if (!has_members && !has_rosters) {
+        bool has_shares = !was_away && share_members_tick(each->shares, loop_now_ms(self->loop));
+        if (!has_members && !has_rosters && !has_shares) {
             namespace_remove(self, each);
         }
     }
@@ -70,6 +73,7 @@ static struct namespace_groups *namespace_of(struct kafka_admin *self, struct sp
     if (groups == NULL) {
         groups = MEM_NEW(struct namespace_groups);
         groups->coordinator = coordinator_new();
+        groups->shares = share_members_new();
         buf_append(&groups->name, name);
         groups->handover = handover_new(self->frontd, buf_span(&groups->name), groups->coordinator);
         (void) hash_put(self->namespaces, buf_span(&groups->name), groups);
@@ -86,6 +90,11 @@ struct coordinator *admin_coordinator(const struct kafka_call *call)
 struct handover *admin_handover(const struct kafka_call *call)
 {
     return namespace_of(call->part, call->session->namespace_)->handover;
+}
+
+struct share_members *admin_share_members(const struct kafka_call *call)
+{
+    return namespace_of(call->part, call->session->namespace_)->shares;
 }
 
 struct txn_tables *admin_txn_tables(const struct kafka_call *call)
@@ -121,6 +130,7 @@ static uint64_t read_members(void *ud)
     const struct kafka_admin *self = ud;
     uint64_t count = 0;
     HASH_EACH (struct namespace_groups, each, self->namespaces) {
+        count += share_members_count(each->shares);
         WALK_EACH (const struct kafka_group, group, coordinator_walk, each->coordinator) {
             count += group->member_count;
         }
@@ -211,6 +221,13 @@ static const struct kafka_api APIS[] = {
     {48, 0, 1, 1, admin_describe_quotas},
     {50, 0, 0, 0, admin_describe_scram_users},
     {74, 0, 1, 0, admin_list_config_resources},
+    {76, 1, 1, 0, share_heartbeat},
+    {77, 1, 1, 0, share_describe},
+    {78, 1, 2, 0, share_fetch},
+    {79, 1, 2, 0, share_acknowledge},
+    {90, 0, 1, 0, share_describe_offsets},
+    {91, 0, 0, 0, share_alter_offsets},
+    {92, 0, 0, 0, share_delete_offsets},
 };
 
 static void put_metrics(void *ud, const struct metrics_out *out)

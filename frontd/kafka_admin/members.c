@@ -124,6 +124,7 @@ static void join_begin(struct kafka_call *call)
     waiter->done = join_done;
     int error = count > COORDINATOR_PROTOCOLS_MAX ? KAFKA_INCONSISTENT_GROUP_PROTOCOL
                                                   : groups_check_member(call, &who);
+    error = error == KAFKA_GROUP_ID_NOT_FOUND ? KAFKA_INCONSISTENT_GROUP_PROTOCOL : error;
     if (error != 0) {
         join_done(waiter, error, NULL);
     } else {

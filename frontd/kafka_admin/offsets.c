@@ -4,6 +4,7 @@
 #include "frontd/kafka_admin/private.h"
 
 #include "common/gateways/kafka_group.h"
+#include "common/gateways/kafka_share.h"
 #include "common/wire/fields.h"
 
 #include "frontd/kafka/epochs.h"
@@ -607,6 +608,9 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct gateway_a
     struct partition *partition = asked->partition;
     struct group_info_view info = info_of(answer);
     struct group_position *known = position_of(call, asked->group, partition);
+    if (kafka_is_share_group(gateway_state_of(GATEWAY_GROUP, info.spec).settings)) {
+        return;
+    }
     if (info.position_pending && ((const struct fetched_group *) call->state)->needs_stable != 0) {
         partition->error = KAFKA_UNSTABLE_OFFSET_COMMIT;
         return;
@@ -736,7 +740,7 @@ static void fetch_begin(struct kafka_call *call)
             group->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
         } else if (group->wants_all && group->error == 0) {
             const struct known_group *found = groups_take(call, &known, group->name, native);
-            group->list = found != NULL ? found->positions : group->list;
+            group->list = found != NULL && !found->is_share ? found->positions : group->list;
         }
         fetch_ask(call, group, native, &room);
     }

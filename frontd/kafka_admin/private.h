@@ -49,6 +49,7 @@ struct partition {
     struct span group;  /* the native name */
     int64_t number;     /* an offset or a size */
     int64_t epoch;      /* the leader epoch of a committed offset; -1: none */
+    int64_t lag;        /* of a share group */
     struct span note;
     int error;
     int tries; /* of a commit */
@@ -82,7 +83,8 @@ struct known_group {
     struct empty_group past;           /* counts while it has no members */
     const struct kafka_group *members; /* NULL: it has none */
     struct partitions positions;       /* those that the user may use */
-    bool is_usable;                    /* by this user, and it is not taken yet */
+    bool is_share;
+    bool is_usable; /* by this user, and it is not taken yet */
 };
 /* The groups that one step of a request has looked up. Destroy the table in that step; its values
  * are freed with the call. */
@@ -113,6 +115,12 @@ int groups_check_caller(struct kafka_call *call, const struct group_caller *who,
                         struct span *ret_native);
 /* The same, and the user must be allowed to consume some stream in this group. */
 int groups_check_member(struct kafka_call *call, const struct group_caller *who);
+/* Only the check of that right. */
+int groups_check_right(struct kafka_call *call, struct span native);
+/* May the user consume or manage the group in some stream? Counts the streams in *looks. */
+bool groups_may_use(const struct kafka_call *call, struct span native, size_t *looks);
+/* It is freed with the call. */
+struct span groups_native_name(struct kafka_call *call, struct span group);
 /* Like kafka_error_of, with the codes that clients expect from a coordinator. */
 int groups_error_of(int error);
 
@@ -159,6 +167,7 @@ struct setting_wish {
     struct span value;
     int64_t operation; /* that of IncrementalAlterConfigs */
     bool is_of_broker;
+    bool is_of_group;
 };
 
 /* Does the level allow notes (kafka_topic.h), and settings of brokers? */

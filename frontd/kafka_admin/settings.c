@@ -6,7 +6,7 @@
 #include "common/base/label.h"
 
 #include "frontd/kafka/limits.h"
-#include "frontd/kafka_admin/definitions.h"
+#include "frontd/kafka_admin/group_settings.h"
 
 enum { SETTINGS_SIZE_MAX = 8192 };
 
@@ -33,9 +33,11 @@ static bool needs_level_4(const struct frontd *frontd, struct span name, struct 
 bool settings_change(const struct frontd *frontd, struct buf *settings,
                      const struct setting_wish *wish, struct buf *why)
 {
-    const struct definition *row = wish->is_of_broker
-                                       ? definition_of_broker(wish->name)
-                                       : definition_find(TOPIC_DEFINITIONS, wish->name);
+    const struct definition *row =
+        wish->is_of_broker
+            ? definition_of_broker(wish->name)
+            : definition_find(wish->is_of_group ? GROUP_DEFINITIONS : TOPIC_DEFINITIONS,
+                              wish->name);
     LOCAL_BUF(value);
     if (wish->operation == SETTING_DELETE) {
         label_replace(settings, wish->name, NULL);

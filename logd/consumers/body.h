@@ -118,6 +118,7 @@ struct sync_ack {
 
 struct groups_counters { /* pointers into the metrics */
     uint64_t *delivered, *redelivered, *acked, *nacked, *skipped, *check_errors, *bad_acks;
+    uint64_t *discarded;
     uint64_t *deadlines, *delay_full, *gap_records, *reattached;
     uint64_t *dead, *dead_errors, *breakers;
     uint64_t *scanned, *filtered, *passed_over;

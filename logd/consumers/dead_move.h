@@ -44,6 +44,7 @@ struct deadletter_origin {
     struct span stream; /* name of the stream */
     struct span group;
     struct span stream_id; /* the stream's ID as text */
+    bool is_share;         /* copies also get Kafka's headers */
 };
 /* Write the ID of a dead letter's copy, at most 128 bytes, to `out`. */
 void deadletter_id(const struct deadletter_origin *origin, uint64_t offset, uint32_t round,

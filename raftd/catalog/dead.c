@@ -5,6 +5,7 @@
 #include "raftd/catalog/private.h"
 
 #include "common/base/err.h"
+#include "common/gateways/kafka_share.h"
 #include "raftd/spec/mirror.h"
 
 /* Within 30 days, moving a dead letter again makes no second copy. */
@@ -44,8 +45,9 @@ static bool has_dead_letters(const struct catalog_stream *stream)
 
 /* Why the dead letters of the requested group cannot go into this stream; NULL: they can. */
 static const char *dead_problem(const struct catalog *self, const struct ensure_request *request,
-                                const struct catalog_stream *target, struct span name)
+                                const struct catalog_stream *target, const struct spec *group)
 {
+    struct span name = dlq_name(group);
     if (span_equal(name, request->name)) {
         return "dlq.stream: a stream cannot hold its own dead letters";
     }
@@ -59,7 +61,8 @@ static const char *dead_problem(const struct catalog *self, const struct ensure_
     if (target != NULL && spec_removes_by_key(&target->spec)) {
         return "dlq.stream: that stream has table or per_key, so it would remove dead letters";
     }
-    if (target != NULL && target->spec.numbers[SPEC_STREAM_DEDUP_MODE] == 0) {
+    if (target != NULL && target->spec.numbers[SPEC_STREAM_DEDUP_MODE] == 0 &&
+        !kafka_is_share_group(span_of(spec_text(group, SPEC_GROUP_GATEWAY)))) {
         return "dlq.stream: that stream has no deduplication: give another one, or a new name";
     }
     return NULL;
@@ -81,14 +84,15 @@ void catalog_dead_decide(const struct catalog *self, const struct ensure_request
         return;
     }
     bool acts = decision->action != ENSURE_DO_NOTHING;
-    struct span name = dlq_name(acts ? &decision->effective : &request->wanted);
+    const struct spec *group = acts ? &decision->effective : &request->wanted;
+    struct span name = dlq_name(group);
     bool is_asked = acts || would_create || decision->result == ENSURE_CREATED ||
                     decision->result == ENSURE_UPDATED;
     if (!is_asked || name.size == 0) {
         return;
     }
     const struct catalog_stream *target = catalog_stream_of(self, request->namespace_, name);
-    const char *problem = dead_problem(self, request, target, name);
+    const char *problem = dead_problem(self, request, target, group);
     int error = problem != NULL ? ERR_BAD_CONFIG : 0;
     if (error == 0 && target == NULL && !spec_is_copied(&request->wanted)) {
         problem = catalog_streams_problem(self, request);

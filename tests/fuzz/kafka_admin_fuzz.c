@@ -19,10 +19,12 @@
 #include "frontd/kafka_admin/kafka_admin.h"
 #include "frontd/kafka_admin/private.h"
 #include "frontd/kafka_admin/saved.h"
+#include "frontd/kafka_admin/share_session.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
 #include "frontd/session/quotas.h"
+#include "frontd/stream/channel.h"
 #include "frontd/stream/ends.h"
 #include "frontd/stream/to_logd.h"
 
@@ -35,6 +37,7 @@ struct ask {
     void *ud;
     bool is_read;
     bool is_row;
+    uint32_t pulls; /* on this channel */
 };
 
 struct fake_call {
@@ -62,7 +65,7 @@ void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_a
                void *ud)
 {
     const struct ask ask = {answer, ud, type == RAILGUN__FRAME__BODY_READ,
-                            span_is(read_view(body).stream, KAFKA_TXN_TABLE)};
+                            span_is(read_view(body).stream, KAFKA_TXN_TABLE), 0};
     INVARIANT(type != 0 && body.size != 0 && !call->in.is_bad);
     buf_append(&FAKE(call)->asks, span_make(&ask, sizeof(ask)));
 }
@@ -71,6 +74,38 @@ void kafka_ask_as_server(struct kafka_call *call, uint32_t type, struct span bod
                          kafka_answer_fn *answer, void *ud)
 {
     kafka_ask(call, type, body, answer, ud);
+}
+
+void kafka_ask_on(struct kafka_call *call, uint32_t channel, const struct uuid *stream,
+                  uint32_t type, struct span body, kafka_answer_fn *answer, void *ud)
+{
+    const struct ask ask = {answer, ud, .pulls = type == BODY(PULL) ? channel : 0};
+    struct ack_view ack;
+    INVARIANT(channel != 0 && !uuid_is_nil(stream) && !call->in.is_bad);
+    INVARIANT(type != BODY(ACK) || (ack_view_check(body, &ack) == 0 && ack.sync));
+    buf_append(&FAKE(call)->asks, span_make(&ask, sizeof(ask)));
+}
+
+struct kafka_consumers **kafka_consumers_of(const struct kafka_call *call)
+{
+    return &open_call_of(call)->client->consumers;
+}
+
+void gateway_send(struct gateway_client *self, uint32_t channel, uint64_t corr, uint32_t type,
+                  struct span body)
+{
+    INVARIANT(self != NULL && channel != 0 && (type == BODY(CANCEL) ? corr : body.size) != 0);
+}
+
+struct channel *session_find_channel(const struct session *session, uint32_t number)
+{
+    INVARIANT(session != NULL && number != 0);
+    return NULL;
+}
+
+void pull_end_now(struct channel *channel)
+{
+    INVARIANT(channel == NULL);
 }
 
 void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,
@@ -253,7 +288,7 @@ bool kafka_is_live(const struct frontd *frontd, uint32_t node)
     return frontd->node == node;
 }
 
-/* The catalogue here has no level for rosters. */
+/* So no roster is ever stored. */
 bool to_raftd_has_room(struct to_raftd *self)
 {
     return self != NULL;
@@ -307,17 +342,20 @@ void audit_denial(const struct session *session, const struct rules_wish *about,
 
 bool pushes_is_in_spec(struct span spec)
 {
-    return spec.size != 0;
+    return group_spec_view(spec).has_push;
 }
 
-/* The topic "t" has two partitions, and the group "g" has a position in both. The third stream is
- * the table of transactions. */
-static struct catalog *catalog_make(void)
+/* The topic "t" has two partitions, and the group "g" and the share group "s" use both. The
+ * third stream is the table of transactions. */
+static struct catalog *catalog_make(uint32_t level)
 {
     struct catalog *catalog = catalog_new();
     struct buf changes = {0};
     pb_append_varint(&changes, CATALOG_CHANGES__REVISION, 1);
     pb_append_varint(&changes, CATALOG_CHANGES__RESET, 1);
+    size_t mode = pb_begin(&changes, CATALOG_CHANGES__MODE);
+    pb_append_varint(&changes, CATALOG_MODE__LEVEL, level);
+    pb_end(&changes, mode);
     for (uint8_t i = 1; i <= 3; i++) {
         const struct uuid id = {{i}};
         size_t item = pb_begin(&changes, CATALOG_CHANGES__STREAMS);
@@ -340,11 +378,57 @@ static struct catalog *catalog_make(void)
         pb_append_varint(&changes, CATALOG_GROUP__LOG_GROUP, 1024U + i);
         pb_append_bytes(&changes, CATALOG_GROUP__NAME, span_of("g"));
         pb_end(&changes, item);
+        item = pb_begin(&changes, CATALOG_CHANGES__GROUPS);
+        pb_append_varint(&changes, CATALOG_GROUP__GROUP_ID, 3U + i);
+        pb_append_varint(&changes, CATALOG_GROUP__LOG_GROUP, 1024U + i);
+        pb_append_bytes(&changes, CATALOG_GROUP__NAME, span_of("s"));
+        spec = pb_begin(&changes, CATALOG_GROUP__SPEC);
+        pb_append_bytes(&changes, GROUP_SPEC__GATEWAY, span_of("kafka.group.type=share"));
+        pb_end(&changes, spec);
+        pb_end(&changes, item);
     }
     catalog_watched(catalog, 1);
     INVARIANT(catalog_apply(catalog, buf_span(&changes)) == 0 && catalog_is_known(catalog));
     buf_release(&changes);
     return catalog;
+}
+
+/* A bit in the first version chooses the level. */
+static struct catalog *catalog_for(struct span input)
+{
+    static struct catalog *catalogs[2];
+    bool is_new = input.size > 1 && (input.data[1] & 32) != 0;
+    if (catalogs[is_new] == NULL) {
+        catalogs[is_new] = catalog_make(is_new ? CLUSTER_LEVEL_SIZES : 2);
+    }
+    return catalogs[is_new];
+}
+
+static void deliver(struct kafka_consumers *consumers, uint32_t channel)
+{
+    static const uint8_t payload[100000];
+    LOCAL_BUF(meta);
+    LOCAL_BUF(batch);
+    batch_append(&batch, span_make(payload, sizeof(payload)), span_of(""), span_of(""),
+                 span_of(""));
+    buf_append(&batch, buf_span(&row));
+    VIEW_WRITE(&meta, deliver, .base_offset = 1, .count = 2);
+    consumers->on_frame(consumers, &(struct gateway_answer){.channel = channel,
+                                                            .type = BODY(DELIVER),
+                                                            .body = buf_span(&meta),
+                                                            .batch = buf_span(&batch)});
+}
+
+/* A share session has one request at a time. Its wait for records ends at once. */
+static void share_end(struct fake_call *self)
+{
+    struct kafka_call *call = &self->open.call;
+    struct share_request *request = call->state;
+    if (request->is_resting) {
+        request->next(call);
+    }
+    call->on_end(call);
+    call->on_end = NULL;
 }
 
 static void call_run(struct fake_call *self, kafka_step_fn *step, int error)
@@ -369,6 +453,9 @@ static void call_run(struct fake_call *self, kafka_step_fn *step, int error)
             const struct gateway_answer answer = {
                 .error = error, .body = span_make(offsets, ask.is_read ? sizeof(offsets) : 0)};
             const struct gateway_answer rows = {.body = meta, .batch = buf_span(&row)};
+            if (ask.pulls != 0) {
+                deliver(self->open.client->consumers, ask.pulls);
+            }
             ask.answer(&self->open.call, ask.ud, ask.is_row && error == 0 ? &rows : &answer);
         }
         buf_release(&self->asks);
@@ -435,6 +522,16 @@ static void logd_reset(void)
     list_init(&for_logd);
 }
 
+static void client_release(struct kafka_client *client)
+{
+    if (client->consumers != NULL) {
+        client->consumers->on_closed(client->consumers);
+    }
+    kafka_producers_free(client);
+    kafka_fetched_free(client);
+    hash64_destroy(&client->seen);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct settings settings = {.kafka_partitions = 2,
@@ -446,9 +543,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct frontd frontd = {.settings = &settings};
     if (frontd.loop == NULL) {
         frontd.loop = loop_new();
-        frontd.catalog = catalog_make();
         frontd.requests = request_pool_new();
     }
+    frontd.catalog = catalog_for(span_make(data, size));
     struct session session = {.namespace_ = span_of("default"),
                               .who.verbs = ACCESS_CONSUME | ACCESS_PUB};
     struct fake_call calls[CALLS_MAX] = {0};
@@ -467,6 +564,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                   .seen = hash64_new(),
                                   .fetched = hash64_new()};
     list_init(&kafka.fetches.queue);
+    session.outlet_ud = &client.gateway;
     struct kafka_in input = {.rest = span_make(data, size)};
     size_t count = 0;
     for (; count < CALLS_MAX && input.rest.size >= 3; count++) {
@@ -491,13 +589,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         size_t body = head[2] < input.rest.size ? head[2] : input.rest.size;
         call->in.rest = kafka_keep(call, kafka_take(&input, body));
         call_run(&calls[count], api->handle, head[1] >= 128 ? ERR_NO_QUORUM : 0);
+        if (api->handle == share_fetch || api->handle == share_acknowledge) {
+            share_end(&calls[count]);
+        }
     }
     if (count != 0) {
         group_move(admin_coordinator(&calls[0].open.call), span_make(data, size));
     }
-    kafka_producers_free(&client);
-    kafka_fetched_free(&client);
-    hash64_destroy(&client.seen);
+    client_release(&client);
     buf_release(&kafka.scratch);
     buf_release(&kafka.plain);
     metrics_destroy(&metrics);
