@@ -155,6 +155,11 @@ void kafka_call_count(struct kafka_call *call, size_t bytes)
     call->kept_bytes += bytes;
 }
 
+void kafka_call_uncount(struct kafka_call *call, size_t bytes)
+{
+    call->kept_bytes -= bytes;
+}
+
 uint64_t kafka_count_pauses(struct kafka *self)
 {
     return self->pauses;

@@ -208,6 +208,7 @@ def test_one_node_keeps_one_copy_and_needs_no_election(node: Node) -> None:
     assert flexible(client, 46, 0, bytes(5)) == b"\0\0\0\1\0"
     assert asked + struct.pack(">h", 84) in flexible(client, 43, 2, b"\0" + asked + bytes(5))
     assert b"\7single\2" in flexible(client, 74, 1, b"\1")
+    assert flexible(client, 18, 4, b"\2a\2b").count(b"group.version\0\1\0\1") == 2
     total, free = struct.unpack(">qq", flexible(client, 35, 4, b"\0")[-18:-2])
     assert total >= free > 0
 

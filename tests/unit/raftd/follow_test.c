@@ -9,6 +9,7 @@
 #include "common/base/hash.h"
 #include "common/wire/catalog.pb-c.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
