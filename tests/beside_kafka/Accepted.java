@@ -12,7 +12,31 @@ import java.util.stream.Stream;
  */
 enum Accepted {
     MARKERS,
-    ABORTED_RECORDS;
+    ABORTED_RECORDS,
+    DEFAULTS("settings .* retention.ms: Kafka 604800000, Railgun -1",
+        "settings .* message.timestamp.after.max.ms: Kafka 3600000, Railgun " + Long.MAX_VALUE,
+        "settings .* min.insync.replicas: Kafka 1, Railgun 2",
+        "settings .* min.insync.replicas source: Kafka DYNAMIC_DEFAULT.*, Railgun DEFAULT_CONFIG",
+        "settings .*BROKER.* min.insync.replicas.*Railgun nothing",
+        "settings .* (min.insync.replicas|message.timestamp.after.max.ms) synonyms: .*",
+        "settings .* (log.)?(retention|flush|segment|segment.jitter).ms synonyms: .*"),
+    DELETED_RECORDS,
+    COPIES,
+    GAPS("sequences .* Kafka OUT_OF_ORDER_SEQUENCE_NUMBER -1, Railgun NOT_ENOUGH_REPLICAS -1"),
+    LARGE_BATCHES,
+    FEWER_REFUSALS("try-create .*-[ab][._]+[a-z].* Kafka InvalidTopicException, Railgun .*",
+        "try-.*remote.storage.enable=(?i:true).* Kafka I.*, Railgun (ok|nothing|NONE)",
+        "describe \\S{250,255} error: Kafka InvalidTopicException, .*",
+        "try-create .*Factor=4.* Kafka InvalidReplicationFactorException, Railgun .*",
+        "try-(create|grow) .*\\[9].* Kafka InvalidReplicaAssignmentException, Railgun nothing",
+        "try-.*segment.bytes=(.17| 0100|60000).* Kafka I.*, Railgun (ok|nothing|NONE)",
+        "ListOffsets .* times 2 .* Kafka INVALID_REQUEST, .*"),
+    PRODUCERS("Produce .*logStartOffset: Kafka \\d+, Railgun -1",
+        "transaction .* __consumer_offsets-0: Kafka listed, Railgun nothing"),
+    MISSING_REQUESTS("requests .*(RaftVoter|Quorum|Unregister|UpdateFeatures|ShareGroupState).*",
+        "requests .*(DelegationToken|Telemetry|StreamsGroup|CreateAcls|DeleteAcls).*",
+        "requests Alter(UserScramCredentials|ClientQuotas|ReplicaLogDirs).*",
+        "cluster right CLUSTER_ACTION: .*");
 
     private static final Path MANUAL = Path.of("docs/reference/kafka-differences.md");
     private final List<Pattern> patterns;

@@ -37,6 +37,10 @@ abstract class Cluster {
     /** Have all nodes applied the last change of this topic? */
     abstract boolean hasSpread(String topic) throws Exception;
 
+    void delete(String topic) throws Exception {
+        admin.deleteTopics(List.of(topic)).all().get();
+    }
+
     final int port(int node) {
         return firstPort + 200 * node;
     }

@@ -30,7 +30,7 @@ final class ClusterStory extends Story {
             facts.put("nodes",
                 Facts.sorted(shown.nodes().get().stream().map(node -> node.id()).toList()));
             facts.put("has a controller", shown.nodes().get().contains(shown.controller().get()));
-            facts.put("rights", Facts.sorted(shown.authorizedOperations().get()));
+            shown.authorizedOperations().get().forEach(each -> facts.put("right " + each, true));
             facts.attempt("ACLs", side.admin.describeAcls(AclBindingFilter.ANY).values()::get);
         });
         judge.look("requests", (side, facts) -> {

@@ -11,6 +11,7 @@ import kafka.server.KafkaConfig;
 import kafka.server.KafkaRaftServer;
 import kafka.server.SharedServer;
 import kafka.tools.StorageTool;
+import org.apache.kafka.common.requests.AlterConfigsRequest;
 import org.apache.kafka.common.utils.Time;
 import org.apache.kafka.common.utils.Utils;
 
@@ -64,6 +65,14 @@ final class KafkaCluster extends Cluster {
             until("its metadata", () -> inside(node).loader().lastAppliedOffset() >= last);
         }
         return true;
+    }
+
+    /** A restarted broker would give the old settings to a new topic of this name. */
+    @Override
+    void delete(String topic) throws Exception {
+        var none = Map.of(SettingStory.resource(topic), new AlterConfigsRequest.Config(List.of()));
+        wire.ask(1, new AlterConfigsRequest.Builder(none, false).build().data(), 2);
+        super.delete(topic);
     }
 
     /** No request tells when a broker has acted on a change. */

@@ -21,6 +21,8 @@ final class RecordStory extends Story {
     RecordStory(Round round) {
         super(round, "records", 80);
         topics.settings.put("message.timestamp.after.max.ms", "3600000"); // see Accepted.DEFAULTS
+        // Otherwise Kafka's search can stop in a segment whose matching records are deleted.
+        topics.settings.put("segment.ms", Long.toString(Long.MAX_VALUE));
         add(14, this::write);
         add(6, this::readAny);
         add(8, this::search);
@@ -145,6 +147,10 @@ final class RecordStory extends Story {
             : dice.among(OffsetSpec.earliest(), OffsetSpec.latest(), OffsetSpec.maxTimestamp(),
                   OffsetSpec.maxTimestamp(), OffsetSpec.earliestLocal(), OffsetSpec.latestTiered(),
                   OffsetSpec.earliestPendingUpload());
+        long theirs = round.kafka().offset(partition, spec);
+        if (theirs >= 0 && theirs < round.kafka().offset(partition, OffsetSpec.earliest())) {
+            return; // see Accepted.DELETED_RECORDS
+        }
         judge.look(
             "search-" + spec.getClass().getSimpleName() + " " + partition + " " + timeText(timeMs),
             (side, facts) -> {

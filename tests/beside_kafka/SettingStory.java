@@ -81,6 +81,9 @@ final class SettingStory extends Story {
         if (name.equals("compression.type")) {
             return dice.among("gzip", "snappy", "lz4", "zstd", "uncompressed", "none", "GZIP");
         }
+        if (name.equals("min.insync.replicas")) { // with a blank, it breaks Kafka's controller
+            return dice.among("0", "1", "2", "3", "9");
+        }
         switch (key.type) {
         case BOOLEAN:
             return dice.among("true", "false", "TRUE", " false", "1");
@@ -114,7 +117,8 @@ final class SettingStory extends Story {
                     List.of(definition), new CreateTopicsOptions().validateOnly(isDry));
                 var shown = result.config(topic).get();
                 facts.put("count", shown.entries().size());
-                definition.configs().keySet().forEach(name -> facts.put(name, shown.get(name)));
+                definition.configs().keySet().forEach(
+                    name -> facts.put(name, shown.get(name).source()));
             });
         describe(judge, resource(topic));
     }

@@ -180,7 +180,8 @@ final class TopicStory extends Story {
             var copies = disks.stream()
                              .map(each -> each.replicaInfos().get(partition))
                              .filter(Objects::nonNull);
-            facts.put("have records", copies.map(each -> each.size() > 0).toList());
+            // Their number differs: see Accepted.COPIES.
+            facts.put("have records", copies.map(each -> each.size() > 0).distinct().toList());
         });
     }
 }

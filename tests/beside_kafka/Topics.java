@@ -87,8 +87,7 @@ final class Topics {
     }
 
     void delete(String topic) throws Exception {
-        change("delete " + topic, topic,
-            (side, facts) -> side.admin.deleteTopics(List.of(topic)).all().get());
+        change("delete " + topic, topic, (side, facts) -> side.delete(topic));
     }
 
     void deleteAny() throws Exception {
