@@ -285,7 +285,7 @@ bool outcomes_turn(struct outcomes *self, const struct mirror *mirror, struct sp
         *self = (struct outcomes){.goal = turn.goal};
     }
     if (turn.source_table.size != 0 && turn.is_unsure) {
-        result = ERR_AGAIN;
+        result = error_note(ERR_NO_QUORUM, "a frozen stream has no leader at the source");
     } else if (turn.source_table.size != 0 && turn.has_copy && !self->is_over) {
         result = go_on(self, &turn, until_us);
         self->is_over = result == 0 || result == ERR_DENIED;

@@ -19,11 +19,12 @@
 #include "adminctl/base/parallel.h"
 #include "adminctl/spec/ensure.h"
 
-enum { POLL_MS = 100, NOTE_MS = 5000, COPIER_RETRY_MS = 6000 };
+enum { POLL_MS = 100, NOTE_MS = 5000, COPIER_RETRY_MS = 6000, TIMEOUT_MS = 60000 };
+#define NOT_GIVEN (UINT64_MAX - 1)
 
 static Railgun__MirrorSpec given = RAILGUN__MIRROR_SPEC__INIT;
 static const char *given_secret_file;
-static uint64_t given_timeout_ms = 60000;
+static uint64_t given_timeout_ms = NOT_GIVEN;
 static bool given_accepts_loss;
 #define TIMEOUT_OPTION                                                                             \
     {                                                                                              \
@@ -42,6 +43,7 @@ struct survey {
     uint64_t retried_ms;       /* until then, a copier may report a problem that is over */
     struct hash64 *began;      /* see is_fresh */
     unsigned equal_looks;      /* in a row, at which all copies were equal to their sources */
+    bool copies_outcomes;      /* nothing else lacks, and the copier is at work */
 };
 
 static void survey_release(struct survey *self)
@@ -119,6 +121,7 @@ typedef bool check_fn(struct survey *self, struct buf *why);
 /* Look until nothing is missing, or the time is over. Returns an exit code. */
 static int wait_for(struct ctl *ctl, struct survey *self, check_fn *check, const char *remedy)
 {
+    uint64_t timeout_ms = given_timeout_ms != NOT_GIVEN ? given_timeout_ms : TIMEOUT_MS;
     uint64_t began_ms = ctl_now_ms();
     for (uint64_t noted_ms = began_ms;; (void) poll(NULL, 0, POLL_MS)) {
         LOCAL_BUF(why);
@@ -127,7 +130,10 @@ static int wait_for(struct ctl *ctl, struct survey *self, check_fn *check, const
         if (why.size == 0) {
             return result;
         }
-        if (!may_come || ctl_now_ms() - began_ms >= given_timeout_ms) {
+        if (given_timeout_ms == NOT_GIVEN && self->copies_outcomes) {
+            began_ms = ctl_now_ms(); /* there may be millions */
+        }
+        if (!may_come || ctl_now_ms() - began_ms >= timeout_ms) {
             return ctl_refuse(may_come ? ERR_TIMEOUT : ERR_IO, "cannot %s: %s\n%s", ctl->what,
                               buf_text(&why), remedy);
         }
@@ -357,15 +363,16 @@ static bool check_equal(struct survey *self, struct buf *why)
     }
     bool has_come = self->equal_looks >= 2 && is_fresh(self, &item, report.state_us);
     bool is_complete = has_come && is_fresh(self, &item, report.complete_us);
+    bool is_silent = report.now_us > report.state_us + UINT64_C(1000) * COPIER_RETRY_MS;
     if (report.problem.size != 0 &&
         (self->wants_all || span_begins_with(report.problem, span_of(MIRROR_LACKS_OUTCOMES)))) {
         buf_set(why, report.problem);
     } else if (why->size == 0 && !(report.problem.size != 0 ? has_come : is_complete)) {
         buf_set(why, span_of(has_come ? MIRROR_LACKS_OUTCOMES : NO_REPORT));
-    } else if (why->size != 0 && report.problem.size == 0 &&
-               report.now_us > report.state_us + UINT64_C(1000) * COPIER_RETRY_MS) {
+    } else if (why->size != 0 && report.problem.size == 0 && is_silent) {
         buf_set(why, span_of(NO_REPORT));
     }
+    self->copies_outcomes = has_come && !is_silent && span_is(buf_span(why), MIRROR_LACKS_OUTCOMES);
     return true;
 }
 

@@ -168,11 +168,16 @@ static bool origins_is_full(const struct origins *self)
     return hash64_count(self->producers) > PRODUCERS_MAX || self->stored > STORED_TOTAL_MAX;
 }
 
-static void origins_end_a_rest(struct origins *self, uint64_t silent_us)
+bool origins_has_resting(const struct origins *self)
+{
+    return self->resting_count != 0;
+}
+
+void origins_end_a_rest(struct origins *self, uint64_t silent_us)
 {
     struct producer *oldest = self->resting_count != 0 ? producer_of(self->resting.next) : NULL;
-    if (oldest != NULL && (self->resting_count > RESTING_MAX || origins_is_full(self) ||
-                           oldest->ts_us + (ORIGINS_REST_US - ORIGINS_SILENT_US) < silent_us)) {
+    if (oldest != NULL &&
+        (self->resting_count > RESTING_MAX || origins_is_full(self) || oldest->ts_us < silent_us)) {
         producer_drop(self, oldest);
     }
 }
@@ -191,7 +196,7 @@ void origins_touch(struct origins *self, uint64_t id, uint64_t ts_us, uint64_t s
     struct producer *producer = producer_get(self, id);
     producer->ts_us = ts_us;
     producer_place(self, producer, false);
-    origins_end_a_rest(self, silent_us);
+    origins_end_a_rest(self, 0);
     struct producer *oldest = producer_of(self->by_age.next);
     bool is_full = origins_is_full(self);
     while (oldest != producer && (is_full || oldest->ts_us < silent_us)) {

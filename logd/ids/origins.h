@@ -31,6 +31,11 @@ void origins_apply(struct origins *self, const struct origin *origin,
 /* The same for another entry of the producer. */
 void origins_touch(struct origins *self, uint64_t id, uint64_t ts_us, uint64_t silent_us);
 
+bool origins_has_resting(const struct origins *self);
+/* Forget the oldest resting producer if there are too many, or if its last entry was stored before
+ * `silent_us`, the time ORIGINS_REST_US ago. */
+void origins_end_a_rest(struct origins *self, uint64_t silent_us);
+
 /* What is known about a producer's transactions (stream/producer_txns.h). */
 struct origins_txn {
     struct producer_txn *open; /* borrowed, and not saved; NULL: none */

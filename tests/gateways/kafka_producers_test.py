@@ -140,6 +140,7 @@ def test_expired_rows_leave_the_disk_but_an_open_one_stays(_: Node) -> None:
         assert kept.produce("kept", b"a") == 0
         later = begin(node, "later")
         wait_for(lambda: later.describe() == 105 and table(node)["first_offset"] > 1)
+        assert begin(node, "later").id != later.id
         assert (kept.end(), read(node, "kept")) == (0, (1, 1, b"a"))
         wait_for(lambda: table(node)["records"] == 0)
 

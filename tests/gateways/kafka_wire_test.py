@@ -139,10 +139,10 @@ def test_a_repeated_batch_is_stored_once_and_only_a_gap_is_out_of_order(node: No
     assert Client(node).ask_records(0, once=19).records() == [(0, 19, [])]
 
 
-def test_a_producer_goes_on_after_an_hour_of_silence(_: Node) -> None:
-    later = "unshare --map-root-user --time --fork --monotonic 4000 --boottime 4000".split()
+def test_a_producer_goes_on_after_a_day_of_silence(_: Node) -> None:
+    later = "unshare --map-root-user --time --fork --monotonic 90000 --boottime 90000".split()
     if subprocess.run([*later, "true"], check=False).returncode != 0:
-        print("skipped an_hour_of_silence: no time namespaces")
+        print("skipped a_day_of_silence: no time namespaces")
         return
     with Node("--kafka-port", "0") as node:
         node.adminctl("stream", "ensure", "t")

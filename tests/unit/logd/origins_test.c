@@ -319,6 +319,7 @@ TEST(a_kafka_producer_is_listed_for_a_day_and_others_never)
     for (uint64_t hour = 1; hour <= 25; hour++) {
         LOCAL_BUF(all);
         apply(self, UINT64_MAX - hour, 1, 1, DAY_US + hour * DAY_US / 24);
+        origins_end_a_rest(self, hour * DAY_US / 24);
         origins_list_writers(self, 0, &all);
         ck_assert_uint_eq(all.size / sizeof(struct origins_writer), hour <= 24);
     }
