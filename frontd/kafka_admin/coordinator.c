@@ -391,9 +391,7 @@ int coordinator_check_commit(struct coordinator *self, const struct group_caller
     const struct kafka_group *group = coordinator_find(self, who->group);
     struct kafka_member *member = member_find(group, who);
     if (group != NULL && group->is_incremental) {
-        return member != NULL && coordinator_is_classic(member)
-                   ? member_touch(self, who, now_ms, &member)
-                   : 0;
+        return member != NULL && coordinator_is_classic(member) ? identity_error(member, who) : 0;
     }
     if (group == NULL && who->generation < 0) {
         return 0;

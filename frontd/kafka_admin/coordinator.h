@@ -24,7 +24,7 @@ struct topic_finder;
 /* What the first protocols of a member's group_join hold if its group is incremental. Those of a
  * classic member follow. */
 enum {
-    JOIN_TOPICS, /* the name of its assignor, or ""; the topics that exist: a classic subscription */
+    JOIN_TOPICS, /* its assignor, or ""; the topics that exist: a classic subscription */
     JOIN_SIZES,  /* its rack; for each of these topics the UUID, and the partitions as an I32 */
     JOIN_WANTED, /* its pattern; the array of topic names, as it has sent it */
     JOIN_PARTS,
@@ -81,8 +81,8 @@ struct kafka_member {
     struct group_waiter *waiter;
     uint64_t expires_ms; /* unless it waits */
     bool knows_id;
-    /* These two belong to the consumer protocol. In a group that has become classic, the epoch is the
-     * member's generation until the rebalance ends. */
+    /* These two belong to the consumer protocol. In a group that has become classic, the epoch is
+     * the member's generation until the rebalance ends. */
     int32_t epoch;
     int32_t previous_epoch;
     /* also of that protocol, but not stored; see incremental.h */

@@ -15,7 +15,6 @@
 #define NAMESPACE_ROSTER "_sys" /* no group has this name */
 
 enum {
-    RECENT_MS = 10 * 60 * 1000, /* Kafka looks so often for groups that it can remove */
     KEEP_MS = 24 * 3600 * 1000,
     CROWDED_BYTES = 8 << 20, /* of all rosters: then none is kept without need */
     SWEEP_WRITES = 256,
@@ -53,7 +52,7 @@ struct empty_group empty_find(const struct frontd *frontd, struct span namespace
         .type = is_known ? roster.protocol_type : span_of("consumer"),
         .is_incremental = is_known && roster.kind == KIND_CONSUMER,
         .is_known = is_known,
-        .is_recent = is_known && !is_empty_for(frontd, &roster, RECENT_MS),
+        .is_recent = is_known && !is_empty_for(frontd, &roster, EMPTY_RECENT_MS),
     };
 }
 

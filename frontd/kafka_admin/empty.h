@@ -2,7 +2,7 @@
  *
  * Its roster stays, with the kind and the last generation, so that the next members begin above
  * that. Even DeleteGroups leaves the generation. A roster is removed when its group has no offsets
- * and has long been empty. Before that, the namespace's own roster must have reached its generation.
+ * and has long been empty. Before that, the namespace's own roster must reach its generation.
  * Groups without a roster begin above that one. */
 #ifndef FRONTD_KAFKA_ADMIN_EMPTY_H
 #define FRONTD_KAFKA_ADMIN_EMPTY_H
@@ -11,6 +11,8 @@
 
 struct frontd;
 struct roster;
+
+enum { EMPTY_RECENT_MS = 10 * 60 * 1000 }; /* Kafka looks so often for groups that it can remove */
 
 struct empty_group {
     int32_t generation; /* the last member's leave has begun it */

@@ -68,7 +68,7 @@ void handover_hurry(struct handover *self, struct span group);
  * `fail` gets the old state. */
 void handover_reply(struct handover *self, struct span group, struct kafka_call *call, size_t begin,
                     handover_fail_fn *fail);
-/* Wait in the same way, but do not reply: `done` is called in any case, and only calls kafka_then. */
+/* Wait in the same way, but do not reply: `done` is always called, and only calls kafka_then. */
 void handover_await(struct handover *self, struct span group, struct kafka_call *call,
                     handover_fail_fn *done);
 

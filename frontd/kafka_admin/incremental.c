@@ -340,8 +340,9 @@ int incremental_check(struct coordinator *self, const struct group_caller *who, 
     }
     const struct group_caller by_id = {.member = who->member};
     const struct kafka_member *member = member_find(group, &by_id);
+    bool is_classic = member != NULL && coordinator_is_classic(member);
     if (member == NULL || member->epoch <= EPOCH_JOINS) {
-        return KAFKA_UNKNOWN_MEMBER_ID;
+        return is_classic ? KAFKA_ILLEGAL_GENERATION : KAFKA_UNKNOWN_MEMBER_ID;
     }
     if (who->generation == member->epoch) {
         return 0;
@@ -351,5 +352,6 @@ int incremental_check(struct coordinator *self, const struct group_caller *who, 
     return share != NULL && share->owner == member && share->since <= who->generation &&
                    who->generation < member->epoch
                ? 0
-               : KAFKA_STALE_MEMBER_EPOCH;
+           : is_classic ? KAFKA_ILLEGAL_GENERATION
+                        : KAFKA_STALE_MEMBER_EPOCH;
 }

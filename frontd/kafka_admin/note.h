@@ -1,7 +1,7 @@
 /* note: what a commit keeps in the note of a native group, and how it reads back.
  *
- * The note is the commit's metadata. It may end with the byte 255 and "epoch": the commit had one of
- * our leader epochs. Another system's epoch follows that as a number.
+ * The note is the commit's metadata. It may end with the byte 255 and "epoch": the commit had one
+ * of our leader epochs. Another system's epoch follows that as a number.
  *
  * An offset may be beyond the end, and kafkajs commits -1 for "latest" and -2 for "earliest". Then
  * the floor stays, and the note begins with the offset and that floor, such as "-2 17 text".

@@ -57,7 +57,7 @@ static struct group_position *position_of(struct kafka_call *call, struct span g
     return position;
 }
 
-/* Note that the members use the position. Returns whether they have rebalanced since the last time. */
+/* Note that the members use the position. Have they rebalanced since the last time? */
 static bool position_use(struct kafka_call *call, struct span group,
                          struct group_position *position)
 {
@@ -66,8 +66,8 @@ static bool position_use(struct kafka_call *call, struct span group,
     return position->generation != before;
 }
 
-/* The stream is REPLACED. Was the offset of this commit read in the new one? An offset of the old one
- * would make the group skip records. */
+/* The stream is REPLACED. Was the offset of this commit read in the new one? An offset of the old
+ * one would make the group skip records. */
 static bool is_read_anew(const struct kafka_call *call, const struct partition *partition,
                          const struct group_position *known)
 {
@@ -385,7 +385,8 @@ static void commit_marked(struct kafka_call *call, int error)
     kafka_then(call, commit_reply);
 }
 
-/* Has the commit made a group that never had members? */
+/* Has the commit made a group that never had members? One whose offsets expire soon needs no
+ * roster, which would outlast them. */
 static bool has_made_group(struct kafka_call *call)
 {
     const struct commit *self = call->state;
@@ -393,7 +394,8 @@ static bool has_made_group(struct kafka_call *call)
     while (stored != NULL && stored->error != 0) {
         stored = stored->next;
     }
-    return stored != NULL && self->who.member.size == 0 && handover_is_level_5(call->frontd) &&
+    return stored != NULL && (self->keep_ms <= 0 || self->keep_ms >= EMPTY_RECENT_MS) &&
+           self->who.member.size == 0 && handover_is_level_5(call->frontd) &&
            !empty_find(call->frontd, call->session->namespace_, stored->group).is_known;
 }
 

@@ -90,7 +90,7 @@ static int control_move(struct groups *self, struct hosted *hosted, const struct
     if (has_floor) {
         pb_append_varint(&note, GROUP_NOTE__FLOOR, control->to.offset - 1);
     }
-    /* A Kafka commit may have its offset in the text. Version 0.3.0 would look for it in the floor. */
+    /* A Kafka commit may have its offset in the text. Version 0.3.0 would look in the floor. */
     if (has_floor || (control->ask.keep_ms != 0 &&
                       logd_has_level(stream_logd(self->stream), CLUSTER_LEVEL_SIZES))) {
         struct group_numbers numbers = group_numbers(hosted->group);

@@ -17,6 +17,8 @@
 #include "frontd/kafka/producers.h"
 #include "frontd/kafka/replicas.h"
 #include "frontd/kafka_admin/kafka_admin.h"
+#include "frontd/kafka_admin/mixed.h"
+#include "frontd/kafka_admin/note.h"
 #include "frontd/kafka_admin/private.h"
 #include "frontd/kafka_admin/saved.h"
 #include "frontd/kafka_admin/share_session.h"
@@ -482,6 +484,48 @@ static void call_end(struct fake_call *self)
     buf_release(&self->open.call.out.bytes);
 }
 
+static int64_t find_topic(void *ud, struct span name, struct uuid *ret_id)
+{
+    (void) ud;
+    *ret_id = (struct uuid){{(uint8_t) name.size}};
+    return (int64_t) name.size % 4;
+}
+
+static void waited(struct group_waiter *waiter, int error, const struct kafka_member *member)
+{
+    LOCAL_BUF(assignment);
+    (void) waiter;
+    if (error == 0) {
+        mixed_put_assignment(member, &assignment);
+    }
+}
+
+/* The input as the subscription and the assignment of a member whose group changes its protocol,
+ * and as the note of a commit. */
+static void check_embedded(struct span bytes)
+{
+    const struct topic_finder topics = {.find = find_topic};
+    const struct group_join join = {.type = span_of("consumer"),
+                                    .session_ms = 9000,
+                                    .protocol_count = 1,
+                                    .protocols = {{span_of("sticky"), bytes}}};
+    struct coordinator *groups = coordinator_new();
+    struct group_waiter waiter = {.done = waited, .topics = &topics};
+    struct group_caller who = {.group = span_of("g"), .generation = 1};
+    LOCAL_BUF(id);
+    coordinator_join(groups, &who, &join, &waiter, 0);
+    (void) coordinator_tick(groups, 1000);
+    buf_append_text(&id, coordinator_leader(coordinator_find(groups, who.group))->id);
+    who.member = buf_span(&id);
+    coordinator_sync(groups, &who, &(struct named_bytes){who.member, bytes}, 1, &waiter, 1000);
+    mixed_upgrade(groups, who.group, &topics, 1000);
+    coordinator_join(groups, &who, &join, &waiter, 1000);
+    (void) coordinator_tick(groups, 1000);
+    coordinator_destroy(&groups);
+    (void) note_read(&(struct group_info_view){.note = bytes, .note_holds = true}, 1);
+    (void) note_read(&(struct group_info_view){.note = bytes, .has_note_floor = true}, 1);
+}
+
 /* Each group must load from its roster as it was. And the input is loaded as a saved state. */
 static void group_move(const struct coordinator *from, struct span state)
 {
@@ -605,6 +649,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     buf_release(&kafka.scratch);
     buf_release(&kafka.plain);
     metrics_destroy(&metrics);
+    check_embedded(span_make(data, size));
     kafka_admin_free(part->state); /* answers the joins that wait */
     for (size_t i = 0; i < count; i++) {
         call_end(&calls[i]);

@@ -94,9 +94,12 @@ def test_a_partition_has_one_owner_while_the_protocol_changes_and_changes_back(n
     old.client, new.client = Client(node), Client(node)
     assert new.partitions() == [] and old.beat() == 27
     assert old.join(1) == [1] and new.partitions() == [0] and old.beat() == 0
+    generations[old.id] = 1  # in which it still had partition 0
+    assert old.commit() == 22
+    generations[old.id] = old.generation
     epoch = new.epoch
     assert new.beat(-1) == 0 and old.beat() == 27
-    wait_for(lambda: old.commit() == 0)
+    assert old.commit() == 0
     assert old.join(1) == [0, 1] and old.leads and old.generation > epoch
     assert new.beat(epoch) == 25
 
