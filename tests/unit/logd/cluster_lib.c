@@ -19,6 +19,7 @@
 #include "tests/lib/pb_find.h"
 #include "tests/lib/ports.h"
 #include "tests/lib/test.h"
+#include "tests/unit/logd/pauses.h"
 
 enum { READ_RATE_MS = 1 };
 
@@ -42,6 +43,13 @@ static int on_rename(void *ud, int dir_fd, const char *from, const char *to)
 {
     struct trio_node *self = ud;
     return atomic_load(&self->writes_left) <= 0 ? 0 : renameat(dir_fd, from, dir_fd, to);
+}
+
+/* Released files are renamed or deleted. If only one kind went on, the journal would get a gap. */
+static int on_unlink(void *ud, int dir_fd, const char *name)
+{
+    struct trio_node *self = ud;
+    return atomic_load(&self->writes_left) <= 0 ? 0 : unlinkat(dir_fd, name, 0);
 }
 
 /* The journal writes <seq>.begun without `ops`, so this file may name writes that were dropped. */
@@ -309,6 +317,7 @@ void trio_start(struct trio *self, unsigned number)
     atomic_store(&own->writes_left, INT64_MAX);
     own->ops.pwritev = on_pwritev; /* `pread` stays as the test has set it */
     own->ops.renameat = on_rename;
+    own->ops.unlinkat = on_unlink;
     own->ops.ud = own;
     own->node.options.journal.ops = &own->ops;
     ck_assert_int_eq(node_open(&own->node), 0);
@@ -333,6 +342,7 @@ void trio_init(struct trio *self)
 {
     memset(self, 0, sizeof(*self));
     self->replicas.members_max = TRIO_MEMBERS_MAX;
+    pauses_hide(true);
     static char folders[TRIO][400];
     for (unsigned i = 0; i < TRIO; i++) {
         struct trio_node *own = &self->nodes[i];
@@ -413,6 +423,7 @@ void trio_end(struct trio *self)
         }
         node_release(&self->nodes[i].node);
     }
+    pauses_hide(false);
 }
 
 /* --- the stream --- */
@@ -539,6 +550,7 @@ void trio_restart(struct trio *trio, unsigned number)
 {
     trio_kill(trio, number, 0);
     trio_start(trio, number);
+    trio->nodes[number].node.revision--; /* a new revision would outdate the other nodes */
     trio_tell(trio, number);
     node_run_until(&trio->nodes[number].node, node_is_ready, &trio->nodes[number].node);
 }
