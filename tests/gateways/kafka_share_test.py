@@ -12,6 +12,7 @@ from kafka_consumer_test import Member, create
 from kafka_groups_test import administrator
 from kafka_share_client import ACCEPT, REJECT, RELEASE, RENEW, Worker, ask, configure
 from kafka_wire_test import Client, batch
+from mirror_sites import Site
 
 NOT_LOCKED, NOT_FOUND, NOT_EMPTY = 121, 69, 68
 
@@ -105,6 +106,12 @@ def test_partitions_share_a_reply_and_one_record_ends_the_wait(node: Node) -> No
     publish(node, "wide._p4", 1)
     assert worker.beat() == 0 and worker.partitions == [0, 1, 2, 3, 4]
     assert worker.fetch(acks={4: []}) == [(4, 0, 1)]
+
+
+def test_a_large_record_comes_while_another_is_locked(node: Node) -> None:
+    worker = start(node, "large", 0, partitions=8)
+    node.adminctl("pub", "large", stdin=("x" * 900_000 + "\n") * 2)
+    assert worker.take(1) + worker.take(1) == [(0, 0, 1), (0, 1, 1)]
 
 
 def test_a_group_starts_where_its_settings_say(node: Node) -> None:
@@ -254,6 +261,22 @@ def test_a_restored_stream_keeps_its_share_group(node: Node) -> None:
     node.adminctl("stream", "restore", str(node.dir / "saved.tar"))
     worker = Worker(Client(node), "saved").join("saved")
     assert worker.take(1) == [(0, 1, 1)] and worker.lock_ms == 3_600_000
+
+
+def test_workers_go_on_at_a_promoted_mirror(node: Node) -> None:
+    worker = start(node, "moved", 3)
+    first, second, third = worker.take(3)
+    assert worker.acknowledge(ACCEPT, first, third) == worker.acknowledge(RELEASE, second) == []
+    with Node("--kafka-port", "0") as other:
+        source, target = Site(node, "default"), Site(other, "default")
+        words = f"mirror ensure m --from {source.url} --secret-file -"
+        target.do(f"{words} --streams moved,__group_settings", source.secret)
+        source.do("stream freeze moved,__group_settings")
+        target.do("mirror promote m")
+        source.do("stream freeze moved,__group_settings --undo")
+        assert configure(Client(other), "moved", share_delivery_count_limit=9) == 0
+        worker = Worker(Client(other), "moved").join("moved")
+        assert worker.take(1) == [(0, 1, 2)] and worker.lock_ms == 3_600_000
 
 
 def test_a_restart_keeps_acknowledgements_and_counts(_: Node) -> None:
