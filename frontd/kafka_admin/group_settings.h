@@ -1,5 +1,5 @@
-/* group_settings: the settings of Kafka's groups (common/gateways/kafka_share.h). `stored` are lines
- * as a GroupSpec has them, and `settings` are lines of the form name=value. */
+/* group_settings: the settings of Kafka's groups (common/gateways/kafka_share.h). `stored` are
+ * lines as a GroupSpec has them, and `settings` are lines of the form name=value. */
 #ifndef FRONTD_KAFKA_ADMIN_GROUP_SETTINGS_H
 #define FRONTD_KAFKA_ADMIN_GROUP_SETTINGS_H
 

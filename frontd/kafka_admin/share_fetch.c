@@ -1,5 +1,6 @@
 /* share_fetch: ShareFetch and ShareAcknowledge. The steps are: ensure the native groups,
- * acknowledge, open consumers, pull, reply. Must never reply before the acknowledgements are durable. */
+ * acknowledge, open consumers, pull, reply. Must never reply before the acknowledgements are
+ * durable. */
 #include "frontd/kafka_admin/share_session.h"
 
 #include "common/base/minmax.h"
@@ -304,8 +305,8 @@ static void put_ack(struct buf *ack, struct buf *extend, uint8_t type, uint64_t 
     pb_end(out, item);
 }
 
-/* Read a partition's batches into an Ack and an Extend. Returns false if they make no sense. A batch
- * has one type for all its offsets, or one for each. */
+/* Read a partition's batches into an Ack and an Extend. Returns false if they make no sense.
+ * A batch has one type for all its offsets, or one for each. */
 static bool acks_read(struct kafka_in *in, struct buf *ack, struct buf *extend)
 {
     bool is_valid = true;

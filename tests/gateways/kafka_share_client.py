@@ -125,7 +125,7 @@ class Worker:
         for index, error, _, ack_error, _, _, content, ranges in topics[0][1] if topics else []:
             errors += [error, ack_error]
             locked = [(index, at, n) for first, last, n in ranges for at in range(first, last + 1)]
-            batches = iter(memory_records.MemoryRecords(content).next_batch, None)
+            batches: Any = iter(memory_records.MemoryRecords(content).next_batch, None)
             records = [record for batch in batches for record in batch]
             assert [each.offset for each in records] == sorted(at for _, at, _ in locked)
             jobs += locked
