@@ -16,11 +16,10 @@ int publish_meta_read(struct span meta, struct publish_meta *ret_meta)
     ret_meta->origin =
         (struct origin){ask->number != 0 ? ask->producer : 0, ask->number, ask->oldest};
     ret_meta->chained = (struct origins_chained){.is_set = ask->has_after,
+                                                 .is_kafka = ask->large,
                                                  .number = ask->number,
                                                  .after = (uint32_t) ask->after,
                                                  .oldest = (uint32_t) ask->oldest};
-    /* Only the Kafka gateway sets `large`. Its sequence 0 follows the highest number. */
-    ret_meta->chained.is_inside_epoch = ask->large && ask->after <= INT32_MAX;
     uint32_t low = (uint32_t) ask->number;
     bool may_chain = ask->producer != 0 && low != 0 && low != ret_meta->chained.after;
     return ask->has_after && !may_chain ? ERR_PROTOCOL : error;

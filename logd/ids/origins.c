@@ -14,8 +14,8 @@
 #include "common/wire/hot.h"
 #include "common/wire/log.view.h"
 
-/* Set in the numbers of publishes with `after`. Other numbers never get so high. */
-#define CHAINED_BIT (UINT64_C(1) << (HOT_EPOCH_SHIFT - 1))
+/* Set in the numbers of Kafka's publishes, because an entry has no other sign of them. */
+#define KAFKA_BIT (UINT64_C(1) << (HOT_EPOCH_SHIFT - 1))
 
 enum {
     RESTING_MAX = 4096,
@@ -70,7 +70,8 @@ static struct producer *producer_of(struct list *node)
 
 static bool producer_is_writer(const struct producer *self)
 {
-    bool is_kafka = self->newest >= CHAINED_BIT || self->txn.ended != 0 || self->txn.open != NULL;
+    bool is_kafka =
+        (self->newest & KAFKA_BIT) != 0 || self->txn.ended != 0 || self->txn.open != NULL;
     return self->newest != 0 ? is_kafka : self->txn.ended == KAFKA_TXN_ELSEWHERE;
 }
 
@@ -285,10 +286,10 @@ int origins_unwrap(const struct origins *self, const struct origins_chained *cha
         return ERR_FENCED;
     }
     if (newest == 0 || epoch > newest >> HOT_EPOCH_SHIFT) {
-        origin->number = origin->oldest = chained->number | CHAINED_BIT;
-        return low == chained->oldest && (newest == 0 || !chained->is_inside_epoch)
-                   ? 0
-                   : ERR_WRONG_OFFSET;
+        /* Kafka's epochs begin with sequence 0, which follows the highest number. */
+        bool has_gap = newest != 0 && chained->is_kafka && chained->after <= INT32_MAX;
+        origin->number = origin->oldest = chained->number | (chained->is_kafka ? KAFKA_BIT : 0);
+        return low == chained->oldest && !has_gap ? 0 : ERR_WRONG_OFFSET;
     }
     if (chained->after != (uint32_t) newest) {
         struct origins_stored stored = {.count = count};

@@ -71,7 +71,7 @@ struct origins_chained {
     uint64_t number; /* with the epoch */
     uint32_t after;
     uint32_t oldest;
-    bool is_inside_epoch; /* it cannot be the first one of its epoch */
+    bool is_kafka;
 };
 /* Such numbers may wrap. Set the number and `oldest` of `origin` to ones that rise, which have the
  * same epoch and lower 32 bits. Returns 0; ERR_FENCED if the producer has a higher epoch; or

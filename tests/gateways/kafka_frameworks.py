@@ -15,6 +15,7 @@ from collections import Counter
 from contextlib import ExitStack, suppress
 from http.client import HTTPConnection
 from pathlib import Path
+from typing import Any
 
 from confluent_kafka import Consumer, Producer, TopicPartition  # type: ignore[import]
 from confluent_kafka.admin import AdminClient, NewTopic  # type: ignore[import]
@@ -39,7 +40,7 @@ class Program:
     def __init__(self, brokers: str, folder: Path) -> None:
         self.brokers, self.folder, self.given = brokers, folder, 0
         self.seen: Counter[int] = Counter()
-        settings = {"bootstrap.servers": brokers, "log_level": 0}
+        settings: dict[str, Any] = {"bootstrap.servers": brokers, "log_level": 0}
         admin = AdminClient(settings)
         topics = [NewTopic(self.name + end, PARTITIONS, 3) for end in ("", "-in")]
         for created in admin.create_topics(topics).values():

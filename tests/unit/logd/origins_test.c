@@ -314,7 +314,9 @@ TEST(a_kafka_producer_is_listed_for_a_day_and_others_never)
     struct origins *self = origins_new();
     struct origin kafka = {.producer = PRODUCER};
     ck_assert_int_eq(
-        origins_unwrap(self, &(struct origins_chained){.number = 1, .oldest = 1}, 1, &kafka), 0);
+        origins_unwrap(self, &(struct origins_chained){.number = 1, .oldest = 1, .is_kafka = true},
+                       1, &kafka),
+        0);
     apply(self, PRODUCER, kafka.number, kafka.oldest, DAY_US);
     for (uint64_t hour = 1; hour <= 25; hour++) {
         LOCAL_BUF(all);
