@@ -253,7 +253,7 @@ static kafka_answer_fn commit_tried;
 
 static void commit_try(struct kafka_call *call, struct partition *partition, uint64_t floor)
 {
-    if (partition->number >= 0) {
+    if (partition->number >= 0 && partition->number < INT64_MAX) {
         const struct committed commit = committed_of(call, partition, true);
         LOCAL_BUF(note);
         note_write(&note, &commit);

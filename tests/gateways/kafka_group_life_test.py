@@ -159,7 +159,7 @@ def test_any_text_is_a_name(node: Node) -> None:
 
 
 def test_offsets_outlive_the_removal_of_records_also_in_a_backup(node: Node) -> None:
-    offsets = {"behind": 2, "ahead": 15, "earliest": -2, "long" * 99: 8}
+    offsets = {"behind": 2, "ahead": 15, "earliest": -2, "highest": 2**63 - 1, "long" * 99: 8}
     create(node, cut=1)
     fill(node, "cut", 10)
     for name, offset in offsets.items():
