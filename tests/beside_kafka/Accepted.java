@@ -30,13 +30,17 @@ enum Accepted {
         "try-create .*Factor=4.* Kafka InvalidReplicationFactorException, Railgun .*",
         "try-(create|grow) .*\\[9].* Kafka InvalidReplicaAssignmentException, Railgun nothing",
         "try-.*segment.bytes=(.17| 0100|60000).* Kafka I.*, Railgun (ok|nothing|NONE)",
+        "try-many .*cleanup.policy=delete,: Kafka Invalid.*, Railgun ok",
         "ListOffsets .* times 2 .* Kafka INVALID_REQUEST, .*"),
     PRODUCERS("Produce .*logStartOffset: Kafka \\d+, Railgun -1",
         "transaction .* __consumer_offsets-0: Kafka listed, Railgun nothing"),
+    LOST_GROUPS("ConsumerGroupHeartbeat .* Kafka GROUP_ID_NOT_FOUND, Railgun UNKNOWN_MEMBER_ID"),
+    GROUP_RIGHTS("DescribeGroups 3 .*authorizedOperations: Kafka -2147483648, .*"),
+    SHARE_GROUPS,
     MISSING_REQUESTS("requests .*(RaftVoter|Quorum|Unregister|UpdateFeatures|ShareGroupState).*",
         "requests .*(DelegationToken|Telemetry|StreamsGroup|CreateAcls|DeleteAcls).*",
         "requests Alter(UserScramCredentials|ClientQuotas|ReplicaLogDirs).*",
-        "cluster right CLUSTER_ACTION: .*");
+        "requests DescribeTopicPartitions: .*", "cluster right CLUSTER_ACTION: .*");
 
     private static final Path MANUAL = Path.of("docs/reference/kafka-differences.md");
     private final List<Pattern> patterns;

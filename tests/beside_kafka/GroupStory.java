@@ -21,7 +21,8 @@ final class GroupStory extends Story {
                            names.size() < 3 ? this::join : this::leave)
                        .run());
         addChange(1, topics::growAny);
-        addChange(1, topics::deleteAny);
+        // With a pattern, Kafka's client can hang after a deletion, also on Kafka.
+        addChange(pattern == null ? 1 : 0, topics::deleteAny);
         addChange(3, this::consume);
         addChange(2, this::administer);
     }

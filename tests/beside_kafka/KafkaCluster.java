@@ -55,6 +55,9 @@ final class KafkaCluster extends Cluster {
     @Override
     void restartNodes(List<Integer> chosen, boolean kills) throws Exception {
         Main.together(chosen, node -> servers.get(node).shutdown());
+        // Otherwise the controller would refuse the brokers until their old sessions expire.
+        servers.get(CONTROLLER).shutdown();
+        startNode(CONTROLLER);
         Main.together(chosen, this::startNode);
     }
 

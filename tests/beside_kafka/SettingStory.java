@@ -18,10 +18,11 @@ final class SettingStory extends Story {
     private final List<String> waiting = new ArrayList<>();
 
     SettingStory(Round round) {
-        super(round, "settings", 70);
+        super(round, "settings", 45);
         add(3, this::create);
         add(12, this::alter);
         add(1, this::replace);
+        add(2, this::tryMany);
     }
 
     @Override
@@ -75,8 +76,7 @@ final class SettingStory extends Story {
             return ConfigDef.convertToString(key.defaultValue, key.type);
         }
         if (name.equals("cleanup.policy")) {
-            return dice.among("compact", "delete", "compact,delete", "delete, compact", "Compact",
-                "delete,delete");
+            return dice.among("compact", "delete", "compact,delete", "delete,compact", "Compact");
         }
         if (name.equals("compression.type")) {
             return dice.among("gzip", "snappy", "lz4", "zstd", "uncompressed", "none", "GZIP");
@@ -90,7 +90,7 @@ final class SettingStory extends Story {
         case DOUBLE:
             return dice.among("0", "0.01", "0.50", "1", ".3", "1e-4");
         case LIST:
-            return dice.among("*", "0:1", "0:1,1:2", "0:1, 1:1", "0");
+            return dice.among("*", "0:1", "0:1,1:2", "0");
         case STRING:
             return dice.among("CreateTime", "LogAppendTime", "createtime");
         default:
@@ -123,15 +123,37 @@ final class SettingStory extends Story {
         describe(judge, resource(topic));
     }
 
+    /** One dry run checks many values. */
+    private void tryMany() throws Exception {
+        Map<String, NewTopic> all = new TreeMap<>();
+        for (int i = 0; i < 100; i++) {
+            String name = nextName();
+            boolean isUntidy = name.equals("cleanup.policy") && dice.oneIn(2);
+            String value = isUntidy ? dice.among("delete, compact", "delete,delete", "delete,")
+                                    : anyValue(name);
+            all.put(name + "=" + value,
+                new NewTopic(prefix + i, 1, (short) 1).configs(Map.of(name, value)));
+        }
+        judge.look("try-many", (side, facts) -> {
+            var results =
+                side.admin.createTopics(all.values(), new CreateTopicsOptions().validateOnly(true))
+                    .values();
+            for (var each : all.entrySet()) {
+                facts.attempt(each.getKey(), results.get(each.getValue().name())::get);
+            }
+        });
+    }
+
     private void alter() throws Exception {
         String topic = topics.any();
         String name = nextName();
         boolean isList = LogConfig.configType(name).orElse(null) == ConfigDef.Type.LIST;
         var how = isList || dice.oneIn(5) ? dice.among(AlterConfigOp.OpType.values())
                                           : AlterConfigOp.OpType.SET;
-        var change = new AlterConfigOp(new ConfigEntry(name, anyValue(name)), how);
-        topics.tryChange(
-            "alter " + topic + " " + how + " " + name + "=" + change.configEntry().value(), topic,
+        String value = anyValue(name);
+        var change = new AlterConfigOp(
+            new ConfigEntry(name, value), value.isEmpty() ? AlterConfigOp.OpType.SET : how);
+        topics.tryChange("alter " + topic + " " + change.opType() + " " + name + "=" + value, topic,
             isDry -> (side, facts) -> {
                 var options = new AlterConfigsOptions().validateOnly(isDry);
                 facts.attempt(name,

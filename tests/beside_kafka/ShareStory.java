@@ -18,7 +18,10 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
-/** Workers of a share group accept, release and reject records, and an admin moves the group. */
+/**
+ * A worker of a share group accepts, releases and rejects records, and an admin moves the group.
+ * One worker runs at a time, without transactions: see Accepted.SHARE_GROUPS.
+ */
 final class ShareStory extends Story {
     private static final int DELIVERIES_MAX = 5;
     private final String group = prefix + dice.among("g", "g ü");

@@ -12,9 +12,10 @@ fi
 
 folder=$(mktemp -d -t rg-XXXXXX)
 trap 'rm -rf "$folder"' EXIT
-# Where namespaces are allowed, each seed has its own network, and a disk in memory.
+# Where namespaces are allowed, each seed has its own network, and a disk in memory. Linux shares
+# the processors among sessions, so Java gets one of its own, as each node does.
 apart=(unshare --map-root-user --net --mount-proc --pid --kill-child sh -c
-    'PATH=$PATH:/usr/sbin; ip link set lo up && mount -t tmpfs -o mode=0700 none "$0" && "$@"; exit $?' "$folder")
+    'PATH=$PATH:/usr/sbin; ip link set lo up && mount -t tmpfs -o mode=0700 none "$0" && setsid -w "$@"; exit $?' "$folder")
 "${apart[@]}" true 2> /dev/null || apart=()
 
 passed=0 failed=0
