@@ -288,15 +288,18 @@ bool outcomes_turn(struct outcomes *self, const struct mirror *mirror, struct sp
         result = error_note(ERR_NO_QUORUM, "a frozen stream has no leader at the source");
     } else if (turn.source_table.size != 0 && turn.has_copy && !self->is_over) {
         result = go_on(self, &turn, until_us);
-        self->is_over = result == 0 || result == ERR_DENIED;
+        self->is_over = result == 0;
     }
     hash_destroy(&turn.equal);
     hash_destroy(&turn.unequal);
-    if (result == ERR_DENIED) {
+    if (result == ERR_DENIED && !self->was_denied) {
         log_warn("the outcomes of Kafka's transactions are not copied",
                  "reason=\"it needs level 5 here, and the right to read %s at the source\" "
                  "action=\"the switch goes on\"",
                  KAFKA_TXN_TABLE);
+    }
+    self->was_denied = result == ERR_DENIED;
+    if (self->was_denied) { /* the next turn tries again */
         return true;
     }
     self->failures = result != 0 && result != ERR_AGAIN ? self->failures + 1 : 0;

@@ -13,6 +13,7 @@ struct outcomes {
     uint64_t next;     /* the offset in the source's table; UINT64_MAX: all rows are here */
     size_t told;       /* so many equal streams know their producers */
     unsigned failures; /* turns in a row */
+    bool was_denied;
     bool is_over;
 };
 
