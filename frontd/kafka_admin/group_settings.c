@@ -260,7 +260,14 @@ static void store(struct kafka_call *call, struct span name, struct span stored,
 {
     LOCAL_BUF(spec);
     LOCAL_BUF(body);
-    group_settings_put(name, stored, &spec);
+    LOCAL_BUF(lines);
+    struct span old = group_settings_of(call, groups_native_name(call, name));
+    buf_append(&lines, stored);
+    if (group_setting_given(old, SHARE_DEAD_TOPIC).size != 0 ||
+        group_setting_given(old, SHARE_HAD_DEAD).size != 0) {
+        label_append(&lines, KAFKA_GROUP_PREFIX, span_of(SHARE_HAD_DEAD), span_of("true"));
+    }
+    group_settings_put(name, buf_span(&lines), &spec);
     VIEW_WRITE(&body, ensure, .kind = RAILGUN__KIND__KIND_GROUP,
                .name = span_of(KAFKA_GROUP_SETTINGS), .group = groups_native_name(call, name),
                .version = version + 1, .group_spec = buf_span(&spec));

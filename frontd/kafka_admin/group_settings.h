@@ -10,6 +10,7 @@
 
 #define CONSUMER_HEARTBEAT_MS "consumer.heartbeat.interval.ms"
 #define CONSUMER_SESSION_MS   "consumer.session.timeout.ms"
+#define SHARE_HAD_DEAD        "had_dead_topic" /* no setting: a note that the next one was given */
 #define SHARE_DEAD_TOPIC      "errors.deadletterqueue.topic.name"
 #define SHARE_DELIVERIES      "share.delivery.count.limit"
 #define SHARE_HEARTBEAT_MS    "share.heartbeat.interval.ms"

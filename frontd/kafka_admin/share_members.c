@@ -273,9 +273,10 @@ static int leave(const struct kafka_call *call, const struct heartbeat *self, st
     return 0;
 }
 
+/* The reply has no member ID, which the client has chosen itself. librdkafka would read the ID up
+ * to the next zero byte, and so append a large epoch to it. */
 static void heartbeat_reply(struct kafka_call *call)
 {
-    const struct span nothing = {0};
     struct heartbeat *self = call->state;
     int error = self->error;
     if (error == 0) {
@@ -286,8 +287,7 @@ static void heartbeat_reply(struct kafka_call *call)
     uint64_t interval_ms =
         group_setting_number(group_settings_of(call, self->native), SHARE_HEARTBEAT_MS);
     KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, error), PUT_BYTES(NULLABLE, share_problem(error)),
-                PUT_BYTES(NULLABLE, error == 0 ? self->who.member : nothing),
-                PUT(I32, error == 0 ? self->who.generation : 0),
+                PUT(NULLABLE, 0), PUT(I32, error == 0 ? self->who.generation : 0),
                 PUT(I32, error == 0 ? (int64_t) interval_ms : 0),
                 PUT(I8, self->assignment.size != 0 ? 1 : -1));
     buf_append(&call->out.bytes, self->assignment);

@@ -142,9 +142,11 @@ static void put_limits(struct span old_spec, struct span wanted, struct buf *out
         pb_append_varint(&dlq, DLQ_SPEC__MAX_FAILED,
                          group_setting_number(wanted, SHARE_DELIVERIES));
     }
-    if (differs(old.gateway, wanted, SHARE_DEAD_TOPIC)) {
+    /* A group that was restored or mirrored without its settings must not begin to discard. */
+    struct span topic = group_setting(wanted, SHARE_DEAD_TOPIC);
+    if (differs(old.gateway, wanted, SHARE_DEAD_TOPIC) &&
+        (topic.size != 0 || group_setting_given(wanted, SHARE_HAD_DEAD).size != 0)) {
         char room[NAME_SIZE_MAX];
-        struct span topic = group_setting(wanted, SHARE_DEAD_TOPIC);
         pb_append_bytes(&dlq, DLQ_SPEC__STREAM,
                         topic.size != 0 ? kafka_partition_name(topic, 0, room) : topic);
     }

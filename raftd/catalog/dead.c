@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/gateways/kafka_share.h"
+#include "common/gateways/kafka_topic.h"
 #include "raftd/spec/mirror.h"
 
 /* Within 30 days, moving a dead letter again makes no second copy. */
@@ -109,9 +110,24 @@ bool catalog_dead_is_named(const struct ensure_decision *decision)
     return dlq_name(&decision->effective).size != 0;
 }
 
-static void create(struct catalog *self, const struct ensure_request *request,
-                   const struct catalog_new *fresh, struct span name)
+/* A stream whose name is the mapped form of a Kafka topic's name must note the original. */
+static void note_topic(struct catalog_stream *stream, const struct spec *group)
 {
+    char room[NAME_SIZE_MAX];
+    struct span topic = label_of(span_of(spec_text(group, SPEC_GROUP_GATEWAY)),
+                                 KAFKA_GROUP_PREFIX "errors.deadletterqueue.topic.name");
+    if (kafka_topic_problem(topic) == NULL && kafka_is_mapped(topic, 0) &&
+        span_is(kafka_partition_name(topic, 0, room), stream->name)) {
+        LOCAL_BUF(line);
+        label_append(&line, KAFKA_SETTING_PREFIX, span_of(KAFKA_NOTE_NAME), topic);
+        spec_set_text(&stream->spec, SPEC_STREAM_GATEWAY, buf_text(&line));
+    }
+}
+
+static void create(struct catalog *self, const struct ensure_request *request,
+                   const struct catalog_new *fresh, const struct spec *group)
+{
+    struct span name = dlq_name(group);
     if (name.size == 0 || catalog_stream_of(self, request->namespace_, name) != NULL) {
         return;
     }
@@ -124,6 +140,9 @@ static void create(struct catalog *self, const struct ensure_request *request,
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_MODE, RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL);
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_WINDOW, DEAD_WINDOW_MS);
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_SHRINK_WHEN_FULL, 1);
+    if (self->mode.level >= CLUSTER_LEVEL_SIZES) {
+        note_topic(stream, group);
+    }
     spec_fill(&stream->spec);
     catalog_stream_set_founders(stream, fresh);
     catalog_add_stream(self, stream);
@@ -136,7 +155,7 @@ void catalog_dead_create(struct catalog *self, const struct ensure_request *requ
     /* For a copied group, the new stream would take the name of a copy. */
     if (request->kind == SPEC_GROUP && decision->action != ENSURE_DO_NOTHING &&
         !spec_is_copied(&decision->effective)) {
-        create(self, request, fresh, dlq_name(&decision->effective));
+        create(self, request, fresh, &decision->effective);
     }
 }
 
@@ -151,7 +170,7 @@ void catalog_dead_create_missing(struct catalog *self, const struct ensure_reque
         }
         if (spec_is_copied(&group->spec) &&
             hash64_count(self->streams_by_group) < CATALOG_STREAMS_MAX) {
-            create(self, request, &own, dlq_name(&group->spec));
+            create(self, request, &own, &group->spec);
         }
     }
 }

@@ -1,4 +1,4 @@
-"""The requests of share groups. Only Java has a library for them."""
+"""The requests of share groups. The libraries of the other tests lack them."""
 
 import io
 import struct
@@ -102,7 +102,8 @@ class Worker:
 
     def beat(self, *topics: str) -> int:
         who = self.group, self.id, self.epoch
-        error, _, _, epoch, _, told = ask(self.client, "heartbeat", *who, None, topics or None)
+        error, _, name, epoch, _, told = ask(self.client, "heartbeat", *who, None, topics or None)
+        assert not name or epoch < 1 << 24, "librdkafka needs a zero byte after the ID"
         self.epoch = self.epoch if error else epoch
         if told and told[0]:
             self.topic, self.partitions = told[0][0]

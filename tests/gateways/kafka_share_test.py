@@ -263,6 +263,21 @@ def test_a_restored_stream_keeps_its_share_group(node: Node) -> None:
     assert worker.take(1) == [(0, 1, 1)] and worker.lock_ms == 3_600_000
 
 
+def test_dead_letters_end_only_when_their_setting_is_deleted(node: Node) -> None:
+    def dead_after(**settings: object) -> int:
+        assert configure(Client(node), "wary", **settings) == 0
+        publish(node, "wary", 1)
+        assert worker.acknowledge(REJECT, *worker.take(1)) == []
+        wait_for(lambda: not info(node, "wary")["dying"])
+        return len(Client(node).ask_records(0, **{"wary..dead": 0}).records()[0][2])
+
+    worker = start(node, "wary", 0, errors_deadletterqueue_topic_name="wary..dead")
+    node.adminctl("group", "delete", "__group_settings", "wary", "--yes", "wary")
+    assert dead_after(share_record_lock_duration_ms=600_000) == 1
+    assert dead_after(errors_deadletterqueue_topic_name="wary..dead") == 2
+    assert dead_after(errors_deadletterqueue_topic_name=None) == 2
+
+
 def test_workers_go_on_at_a_promoted_mirror(node: Node) -> None:
     worker = start(node, "moved", 3)
     first, second, third = worker.take(3)
