@@ -3,6 +3,7 @@
  * can be repeated. Must not give the records of an earlier topic to a new one. */
 #include "frontd/kafka_admin/private.h"
 
+#include "common/access/users.h"
 #include "common/wire/fields.h"
 
 #include "frontd/kafka_admin/group_settings.h"
@@ -353,11 +354,56 @@ static void changes_read(struct kafka_call *call, change_read_fn *read, change_w
     }
 }
 
+/* How many more streams the namespace's quota allows. Deleted ones count. */
+static uint64_t streams_left(const struct kafka_call *call, uint64_t quota)
+{
+    const struct catalog *catalog = call->frontd->catalog;
+    uint64_t used = 0;
+    WALK_EACH (const struct catalog_stream, stream, catalog_walk_streams, catalog) {
+        used += span_equal(stream->namespace_, call->session->namespace_);
+    }
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_deleted, catalog) {
+        used += span_equal(stream->namespace_, call->session->namespace_);
+    }
+    return quota > used ? quota - used : 0;
+}
+
+/* raftd enforces the quota for each stream. But a part of a topic would use it up, and Kafka
+ * clients could neither see nor delete that part. */
+static void changes_check_quota(struct kafka_call *call)
+{
+    const struct changes *all = call->state;
+    const Railgun__Quota *quota =
+        users_quota(catalog_users(call->frontd->catalog), call->session->namespace_);
+    if (quota == NULL || quota->streams == 0) {
+        return;
+    }
+    uint64_t left = streams_left(call, quota->streams);
+    for (int64_t i = 0; i < all->count; i++) {
+        struct change *change = &all->items[i];
+        uint64_t needed = 0;
+        for (int64_t j = change->version != 0 ? change->old_count : 0;
+             j < change->count && change->error == 0 && change->resource == 0; j++) {
+            char room[NAME_SIZE_MAX];
+            needed += stream_named(call, kafka_partition_name(change->name, j, room)) == NULL;
+        }
+        if (needed <= left) {
+            left -= needed;
+        } else {
+            change_fail(
+                change, KAFKA_POLICY_VIOLATION,
+                "the namespace's quota of streams has no room for these partitions. Deleted ones "
+                "count; to free one: adminctl stream delete NAME --now --yes NAME");
+        }
+    }
+}
+
 static void changes_ensure(struct kafka_call *call, int64_t only_validates)
 {
     if (call->in.is_bad) {
         kafka_reply(call);
     } else {
+        changes_check_quota(call);
         changes_step(call, false, leftover_look, only_validates ? changes_reply : ensure_others);
     }
 }

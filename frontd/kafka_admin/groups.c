@@ -12,6 +12,7 @@
 #include "frontd/kafka_admin/share.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/pushes.h"
+#include "frontd/session/auth.h"
 
 enum { LOOKS_MAX = 1000000 }; /* then a user with rules sees groups only after their first commit */
 
@@ -574,6 +575,19 @@ static void deletions_apply(struct kafka_call *call)
     kafka_then(call, deletions_store);
 }
 
+static bool is_in_unseen_stream(const struct kafka_call *call, struct span native)
+{
+    const struct catalog_group **all =
+        catalog_find_groups(call->frontd->catalog, call->session->namespace_, native);
+    bool is_in = false;
+    for (size_t i = 0; all[i] != NULL && !is_in; i++) {
+        is_in = !span_is(all[i]->stream, KAFKA_GROUP_SETTINGS) &&
+                !auth_sees(call->session, all[i]->stream);
+    }
+    mem_free(all);
+    return is_in;
+}
+
 void admin_delete_groups(struct kafka_call *call)
 {
     struct deletions *all = call->state = KAFKA_NEW(call, 1, struct deletions);
@@ -593,7 +607,8 @@ void admin_delete_groups(struct kafka_call *call)
                    (deletion->group->members != NULL || share_has_members(call, deletion->name))) {
             deletion->error = KAFKA_NON_EMPTY_GROUP;
         } else if (deletion->error == 0 && deletion->group->positions.first == NULL &&
-                   !may_somewhere(call, ACCESS_MANAGE, native, &known.looks)) {
+                   (!may_somewhere(call, ACCESS_MANAGE, native, &known.looks) ||
+                    is_in_unseen_stream(call, native))) {
             deletion->error = KAFKA_GROUP_AUTHORIZATION_FAILED;
         }
     }

@@ -108,6 +108,8 @@ static struct deadletter_origin origin_of(const struct groups *groups, struct ho
         .group = span_of(group_replicated(hosted->group)->name),
         .stream_id = span_of(room->id),
         .is_share = group_replicated(hosted->group)->limits.is_share,
+        .stream_spec = entry_config_view(buf_span(&groups->stream->config)).spec,
+        .group_spec = buf_span(&group_replicated(hosted->group)->spec),
     };
 }
 

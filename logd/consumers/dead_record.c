@@ -4,9 +4,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/base/foreign_name.h"
 #include "common/base/invariant.h"
 #include "common/base/str.h"
+#include "common/gateways/kafka_group.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/wire/batch.h"
 #include "common/wire/log.pb-c.h"
@@ -77,8 +77,8 @@ static void put_for_kafka(struct buf *headers, const struct deadletter_origin *o
 {
     LOCAL_BUF(group);
     struct span topic;
-    int64_t partition = kafka_partition_of(origin->stream, &topic);
-    foreign_name_decode(&group, origin->group);
+    int64_t partition = kafka_partition_in(origin->stream, origin->stream_spec, &topic);
+    kafka_group_name(&group, origin->group, origin->group_spec);
     put_text(headers, KAFKA_PREFIX "topic", topic);
     put_number(headers, KAFKA_PREFIX "partition", (uint64_t) partition);
     put_number(headers, KAFKA_PREFIX "offset", offset - 1);
@@ -150,8 +150,12 @@ bool deadletter_is_copy(const struct deadletter_origin *origin, uint64_t offset,
     struct span stream;
     struct span group;
     if (batch_next(&record, &read) != 1 || !find_header(read.raw, "rg-dlq-stream", &stream) ||
-        !find_header(read.raw, "rg-dlq-group", &group) || !span_equal(stream, origin->stream) ||
-        !span_equal(group, origin->group) || find_number(read.raw, "rg-dlq-offset") != offset) {
+        !find_header(read.raw, "rg-dlq-group", &group) || !span_equal(group, origin->group) ||
+        find_number(read.raw, "rg-dlq-offset") != offset) {
+        return false;
+    }
+    /* The stream may have been undeleted under a new name. */
+    if (!span_equal(stream, origin->stream) && !span_begins_with(read.id, origin->stream_id)) {
         return false;
     }
     *ret_ts_us = find_number(read.raw, "rg-dlq-ts");

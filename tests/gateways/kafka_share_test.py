@@ -154,6 +154,26 @@ def test_dead_letters_go_to_a_topic_and_can_be_replayed(node: Node) -> None:
     assert worker.take(2) == [(0, 0, 2), (0, 1, 3)]
 
 
+def test_dead_letters_name_their_topic_and_outlast_its_name(node: Node) -> None:
+    create(node, **{"lost..jobs": 1, "tombs": 1})
+    (stream,) = (each for each in node.adminctl("stream", "ls").split() if each[:5] == "lost.")
+    assert configure(Client(node), "found", errors_deadletterqueue_topic_name="tombs") == 0
+    worker = Worker(Client(node), "found").join("lost..jobs")
+    reader = Worker(Client(node), "tombs").join("tombs")
+    assert worker.fetch() == reader.fetch() == []
+    publish(node, stream, 1)
+    assert worker.acknowledge(REJECT, *worker.take(1)) == [] and reader.take(1)
+    assert ("__dlq.errors.topic", b"lost..jobs") in reader.records[0].headers
+    wait_for(lambda: " dead " in node.adminctl("dlq", "ls", stream, "found"))
+    worker.close()
+    node.adminctl("stream", "delete", stream, "--yes", stream)
+    node.adminctl("stream", "undelete", stream, "--as", "found")
+    assert "job 0" in node.adminctl("dlq", "show", "found", "found", "1")
+    node.adminctl("stream", "purge", "found", "--yes", "found")
+    node.adminctl("dlq", "replay", "found", "found", "--all")
+    assert Worker(Client(node), "found").join("found").take(1) == [(0, 0, 2)]
+
+
 def test_an_operators_group_keeps_its_settings(node: Node) -> None:
     create(node, made=1)
     node.adminctl("group", "ensure", "made", "made", "--dlq", "made.dead", "--ack-wait", "10m")
@@ -243,6 +263,9 @@ def test_a_consumer_may_only_consume(node: Node) -> None:
     assert worker.fetch() == [] and worker.errors == []
     worker.close()
     assert ask(client, "seek", "rights", [("rights", [(0, 0)])])[0] == 30
+    other = node.adminctl("user", "add", "other", "--rule", "allow consume,manage stream:other")
+    create(node, other=1)
+    assert ask(Client(node).log_in(other), "delete", ["rights"]) == ([("rights", 30)],)
     node.adminctl("group", "ensure", "rights", "native")
     worker = Worker(client, "native").join("rights")
     assert worker.fetch() == [] and worker.errors == [29]

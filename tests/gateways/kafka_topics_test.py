@@ -161,6 +161,20 @@ def test_every_legal_name_is_a_topic_of_its_own(node: Node) -> None:
     assert {create(node, name) for name in ("", ".", "..", "a b", "t" * 250)} == {BAD_NAME}
 
 
+def test_a_refused_topic_uses_none_of_the_quota(node: Node) -> None:
+    def errors(**counts: int) -> list[int]:
+        wanted: list[Any] = [(name, count, 1, [], []) for name, count in counts.items()]
+        reply = client.send(admin.CreateTopicsRequest[0](wanted, 60000)).receive()
+        return [each[1] for each in reply.topic_errors]
+
+    node.adminctl("quota", "set", "small", "--streams", "4")
+    user = node.adminctl("user", "add", "small", "--role", "admin", "--namespace", "small")
+    client = Client(node).log_in(user)
+    assert errors(large=5) == [44] and errors(first=3, second=3) == [0, 44]
+    client.send(admin.DeleteTopicsRequest[0](["first"], 60000)).receive()
+    assert errors(second=2) == [44] and errors(third=1) == [0]
+
+
 def test_rules_cover_mapped_names(node: Node) -> None:
     assert create(node, "shop..orders") == create(node, "bank..orders") == 0
     user = node.adminctl("user", "add", "shop", "--rule", "allow pub stream:shop.#")
