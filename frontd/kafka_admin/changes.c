@@ -7,6 +7,7 @@
 #include "common/wire/fields.h"
 
 #include "frontd/kafka_admin/group_settings.h"
+#include "frontd/session/audit.h"
 
 enum { SETTINGS_MAX = 100, ROUNDS_MAX = 20 };
 
@@ -389,7 +390,9 @@ static void changes_check_quota(struct kafka_call *call)
         }
         if (needed <= left) {
             left -= needed;
-        } else {
+        } else if (needed > 1) {
+            const struct rules_wish about = {ACCESS_ENSURE, RULES_STREAM, change->name, {0}};
+            audit_refusal(call->session, "change refused", &about, "QUOTA: too many partitions");
             change_fail(
                 change, KAFKA_POLICY_VIOLATION,
                 "the namespace's quota of streams has no room for these partitions. Deleted ones "

@@ -1,7 +1,7 @@
 /* catalog_dead: the dead-letter stream of a group. It is created together with the group if it does
- * not exist. A dead-letter stream cannot have dead letters itself. Commands of older versions have
- * no ID for a dead-letter stream. This file is not used for them, so that replaying them gives the
- * same result as before. */
+ * not exist. A dead-letter stream cannot have dead letters itself, except as may_chain says.
+ * Commands of older versions have no ID for a dead-letter stream. This file is not used for them,
+ * so that replaying them gives the same result as before. */
 #include "raftd/catalog/private.h"
 
 #include "common/base/err.h"
@@ -17,27 +17,38 @@ static struct span dlq_name(const struct spec *spec)
     return span_of(spec_text(spec, SPEC_GROUP_DLQ_STREAM));
 }
 
+/* Kafka's share groups may pass records on from topic to topic. Each step needs a worker, so no
+ * record can go round by itself. */
+static bool may_chain(const struct catalog *self, const struct spec *group)
+{
+    return self->mode.level >= CLUSTER_LEVEL_SIZES &&
+           kafka_is_share_group(span_of(spec_text(group, SPEC_GROUP_GATEWAY))) &&
+           group->numbers[SPEC_GROUP_DLQ_MAX_AGE] == 0 &&
+           group->numbers[SPEC_GROUP_DLQ_MAX_DISTANCE] == 0;
+}
+
 /* Do groups of other streams send their dead letters to this stream? Such groups are always in the
  * same namespace. */
 static bool is_dead_letter_stream(const struct catalog *self, struct span namespace_,
-                                  struct span name)
+                                  struct span name, bool ignores_chains)
 {
     const struct catalog_group *group;
     bool may_be = hints_may_take_dead_letters(self, namespace_, name);
     for (size_t cursor = 0; may_be && (group = catalog_next_group(self, &cursor)) != NULL;) {
         if (group->stream->deleted_us == 0 && span_equal(dlq_name(&group->spec), name) &&
-            span_equal(catalog_stream_namespace(group->stream), namespace_)) {
+            span_equal(catalog_stream_namespace(group->stream), namespace_) &&
+            !(ignores_chains && may_chain(self, &group->spec))) {
             return true;
         }
     }
     return false;
 }
 
-/* Do groups of this stream have dead letters? */
-static bool has_dead_letters(const struct catalog_stream *stream)
+/* Do groups of this stream have dead letters, other than those that may chain? */
+static bool has_dead_letters(const struct catalog *self, const struct catalog_stream *stream)
 {
     LIST_EACH (const struct catalog_group, group, &stream->groups, link) {
-        if (dlq_name(&group->spec).size > 0) {
+        if (dlq_name(&group->spec).size > 0 && !may_chain(self, &group->spec)) {
             return true;
         }
     }
@@ -52,10 +63,11 @@ static const char *dead_problem(const struct catalog *self, const struct ensure_
     if (span_equal(name, request->name)) {
         return "dlq.stream: a stream cannot hold its own dead letters";
     }
-    if (is_dead_letter_stream(self, request->namespace_, request->name)) {
+    bool chains = may_chain(self, group);
+    if (!chains && is_dead_letter_stream(self, request->namespace_, request->name, true)) {
         return "dlq.stream: groups of a dead-letter stream cannot have dead letters";
     }
-    if (target != NULL && has_dead_letters(target)) {
+    if (!chains && target != NULL && has_dead_letters(self, target)) {
         return "dlq.stream: groups of that stream have dead letters, so it cannot be a dead-letter "
                "stream";
     }
@@ -73,7 +85,7 @@ void catalog_dead_decide(const struct catalog *self, const struct ensure_request
                          struct ensure_decision *decision)
 {
     if (spec_removes_by_key(&request->wanted) && decision->result != ENSURE_UNCHANGED &&
-        is_dead_letter_stream(self, request->namespace_, request->name)) {
+        is_dead_letter_stream(self, request->namespace_, request->name, false)) {
         ensure_decision_release(decision);
         ensure_decide_error(ERR_BAD_CONFIG, "table and per_key: not for a dead-letter stream",
                             decision);

@@ -174,6 +174,20 @@ def test_dead_letters_name_their_topic_and_outlast_its_name(node: Node) -> None:
     assert Worker(Client(node), "found").join("found").take(1) == [(0, 0, 2)]
 
 
+def test_a_dead_letter_topic_can_have_one_of_its_own(node: Node) -> None:
+    create(node, step1=1, step2=1, step3=1, step4=1)
+    workers = {}
+    for i in 2, 1, 3:
+        name, following = f"step{i}", f"step{i + 1}"
+        assert configure(Client(node), name, errors_deadletterqueue_topic_name=following) == 0
+        workers[i] = Worker(Client(node), name).join(name)
+        assert workers[i].fetch() == [] and workers[i].errors == []
+    publish(node, "step1", 1)
+    for _, worker in sorted(workers.items()):
+        assert worker.acknowledge(REJECT, *worker.take(1)) == []
+    wait_for(lambda: "job 0" in node.adminctl("read", "step4"))
+
+
 def test_an_operators_group_keeps_its_settings(node: Node) -> None:
     create(node, made=1)
     node.adminctl("group", "ensure", "made", "made", "--dlq", "made.dead", "--ack-wait", "10m")
