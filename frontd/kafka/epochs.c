@@ -28,9 +28,16 @@ int64_t kafka_epoch(const struct kafka_call *call, const struct catalog_stream *
                : -1;
 }
 
+/* This node may not have heard of the last repair yet. Higher epochs never come: they were those of
+ * a younger stream, whose name an undeleted one has taken back. */
+static bool is_next_epoch(const struct kafka_partition *partition, int64_t epoch)
+{
+    return partition->epoch >= 0 && epoch == partition->epoch + 1;
+}
+
 bool kafka_check_epoch(struct kafka_partition *partition)
 {
-    if (partition->epoch >= 0 && partition->client_epoch > partition->epoch) {
+    if (is_next_epoch(partition, partition->client_epoch)) {
         partition->error = KAFKA_UNKNOWN_LEADER_EPOCH;
     }
     return partition->error == KAFKA_OK;
@@ -96,7 +103,7 @@ void kafka_offset_for_epoch(struct kafka_call *call)
         const struct catalog_stream *stream = kafka_partition_begin(partitions, call, partition);
         if (stream != NULL && kafka_check_epoch(partition)) {
             int64_t wanted = partition->wanted_epoch;
-            bool is_unknown = wanted < 0 || (partition->epoch >= 0 && wanted > partition->epoch);
+            bool is_unknown = wanted < 0 || is_next_epoch(partition, wanted);
             partition->offset = is_unknown ? -1 : kafka_epoch_end(call, stream, wanted);
             kafka_partition_ask(call, partition, AT(LAST_N), 0, 1, on_end_known);
         }

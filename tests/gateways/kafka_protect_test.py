@@ -110,6 +110,8 @@ def test_after_a_restore_a_consumer_is_told_and_skips_nothing(node: Node) -> Non
     assert (fetch(old, 10), end_of(old)) == (0, (0, 0, old, 10))
     assert fetch(old + 1, 10) == UNKNOWN_EPOCH
     assert end_of(old + 1) == end_of(-1) == (0, 0, -1, -1)
+    later = old + 60  # of a successor that was deleted, so that this topic could be undeleted
+    assert (fetch(later, 10), end_of(later)) == (0, (0, 0, later, 10))
     assert end_of(7) == (0, 0, 7, 10)  # an epoch of Kafka, in an offset that was moved here
     stays, trusts = Client(node), Client(node)
     assert fetch(old, 10, trusts) == 0
