@@ -237,7 +237,8 @@ static struct hash *keys_read(struct kafka_in *in)
     return keys;
 }
 
-static void describe_resource(struct kafka_call *call, int64_t wants_synonyms)
+/* All resources of a request share `looks`: see groups_may_use. */
+static void describe_resource(struct kafka_call *call, int64_t wants_synonyms, size_t *looks)
 {
     const struct catalog_stream *first = NULL;
     struct listing listing = {.out = &call->out, .wants_synonyms = wants_synonyms};
@@ -252,7 +253,9 @@ static void describe_resource(struct kafka_call *call, int64_t wants_synonyms)
     } else if (type == RESOURCE_TOPIC) {
         error = kafka_find_partition(call, name, 0, &first);
     } else if (type == RESOURCE_GROUP) {
-        error = group_settings_check(call, name, false);
+        error = groups_may_use(call, groups_native_name(call, name), looks)
+                    ? group_settings_check(call, name, false)
+                    : KAFKA_GROUP_AUTHORIZATION_FAILED;
     } else if (type != RESOURCE_BROKER) {
         message = span_of("this kind of resource has no settings in Railgun");
     } else if (!settings_is_broker(name)) {
@@ -280,6 +283,7 @@ static void describe_resources(struct kafka_call *call)
 {
     int64_t count = 0;
     int64_t wants_synonyms = 0;
+    size_t looks = 0;
     KAFKA_READ(&call->in, GET(ARRAY, &count));
     struct kafka_in ahead = call->in;
     for (int64_t i = 0; i < count && !ahead.is_bad; i++) {
@@ -290,7 +294,7 @@ static void describe_resources(struct kafka_call *call)
     KAFKA_READ(&ahead, GET(I8, &wants_synonyms, .since = 1));
     KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(ARRAY, count));
     for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
-        describe_resource(call, wants_synonyms);
+        describe_resource(call, wants_synonyms, &looks);
     }
     kafka_reply(call);
 }

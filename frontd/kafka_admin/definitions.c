@@ -6,6 +6,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "common/base/hash.h"
 #include "common/base/str.h"
 #include "common/wire/pb.h"
 
@@ -212,24 +213,36 @@ static bool check_items(const struct definition *self, struct buf *out)
     return true;
 }
 
-/* Append the items that are neither there yet, nor in `except`. */
-static void put_items(struct span list, struct span except, struct buf *out)
+/* Add the items to the set `seen`, and append those that it lacked. */
+static void put_new_items(struct span list, struct hash *seen, struct buf *out)
 {
     while (list.size != 0) {
         struct span item = str_trim(str_take(&list, ','));
-        if (item.size != 0 && !definition_list_has(buf_span(out), item) &&
-            !definition_list_has(except, item)) {
+        if (item.size != 0 && hash_put(seen, item, seen) == NULL) {
             buf_append_text(out, out->size != 0 ? "," : "");
             buf_append(out, item);
         }
     }
 }
 
+static void put_list(struct span old, int64_t operation, struct span value, struct buf *out)
+{
+    struct hash *seen = hash_new();
+    LOCAL_BUF(removed);
+    if (operation == SETTING_SUBTRACT) {
+        put_new_items(value, seen, &removed);
+    }
+    if (operation != SETTING_SET) {
+        put_new_items(old, seen, out);
+    }
+    put_new_items(value, seen, out);
+    hash_destroy(&seen);
+}
+
 bool definition_apply(const struct definition *self, struct span old, int64_t operation,
                       struct span value, struct buf *out)
 {
     enum { VALUE_SIZE_MAX = 4096 };
-    const struct span none = span_of("");
     if (value.data == NULL || value.size > VALUE_SIZE_MAX || !pb_is_text(value) ||
         memchr(value.data, '\n', value.size) != NULL) {
         return refuse(out, "the value must be one line of text, of at most 4 KiB");
@@ -240,9 +253,7 @@ bool definition_apply(const struct definition *self, struct span old, int64_t op
     value = str_trim(value);
     switch (self->type) {
     case SETTING_LIST:
-        put_items(operation != SETTING_SET ? old : none,
-                  operation == SETTING_SUBTRACT ? value : none, out);
-        put_items(operation != SETTING_SUBTRACT ? value : none, none, out);
+        put_list(old, operation, value, out);
         return check_items(self, out);
     case SETTING_DOUBLE:
         return put_fraction(self, value, out);

@@ -12,7 +12,7 @@ from kafka_protect_test import find, stamped
 from kafka_settings_test import text
 from kafka_wire_test import Client, batch
 
-TOPIC, BROKER = 2, 4
+TOPIC, BROKER, GROUP = 2, 4, 32
 SET, DELETE, APPEND, SUBTRACT = range(4)
 OWN, OF_ALL, DEFAULT = 1, 3, 5
 BAD_NAME, BAD_FACTOR, BAD_CONFIG, BAD_REQUEST = 17, 38, 40, 42
@@ -89,6 +89,7 @@ def test_values_are_checked_and_read_back_as_in_kafka(node: Node) -> None:
         ("min.cleanable.dirty.ratio", "1", "1.0"),
         ("min.cleanable.dirty.ratio", "0.0001", "1.0E-4"),
         ("leader.replication.throttled.replicas", "0:1, 1:1", "0:1,1:1"),
+        ("follower.replication.throttled.replicas", "1:1,0:1,, 1:1", "1:1,0:1"),
         ("max.compaction.lag.ms", "5", "5"),
     ):
         assert change(node, "values", f"{name}={value}") == 0
@@ -182,6 +183,17 @@ def test_rules_cover_mapped_names(node: Node) -> None:
     client = Client(node).log_in(user)
     errors = [client.produce(f"{each}..orders", batch(b"x"))[0] for each in ("shop", "bank")]
     assert errors == [0, 29]
+
+
+def test_one_request_searches_a_limited_number_of_streams_for_rights(node: Node) -> None:
+    def error_after(others: int) -> int:
+        asked = [(GROUP, name, None) for name in ["theirs"] * others + ["mine"]]
+        return int(client.send(admin.DescribeConfigsRequest[0](asked)).receive().resources[-1][0])
+
+    Client(node).send(admin.CreateTopicsRequest[0]([("wide", 50, 1, [], [])], 60000)).receive()
+    user = node.adminctl("user", "add", "narrow", "--rule", "allow consume stream:wide@mine")
+    client = Client(node).log_in(user)
+    assert [error_after(10), error_after(11_000)] == [0, 30]
 
 
 def test_timestamps_stay_when_their_type_is_changed(node: Node) -> None:
