@@ -54,6 +54,9 @@ static struct group_position *position_of(struct kafka_call *call, struct span g
         position->floor = position->identity != 0 ? REPLACED : UNREAD;
         position->identity = identity;
     }
+    if (position->floor != REPLACED) {
+        position->epoch = (int32_t) kafka_epoch(call, stream);
+    }
     return position;
 }
 
@@ -72,8 +75,10 @@ static bool is_read_anew(const struct kafka_call *call, const struct partition *
                          const struct group_position *known)
 {
     const struct catalog_stream *stream = stream_of(call, partition);
-    if (partition->number > 0 && partition->epoch >= KAFKA_EPOCH_OWN_MIN) {
-        return partition->epoch == kafka_epoch(call, stream);
+    bool is_present = partition->epoch == kafka_epoch(call, stream);
+    bool is_of_both = is_present && partition->epoch == known->epoch; /* created in one second */
+    if (partition->number > 0 && partition->epoch >= KAFKA_EPOCH_OWN_MIN && !is_of_both) {
+        return is_present;
     }
     bool is_lower = known->settled < UNKNOWN && (uint64_t) partition->number < known->settled;
     return kafka_continued_at(stream) < 0 &&

@@ -13,6 +13,7 @@ from kafka_broker import array as old_array
 from kafka_broker import text as old_text
 from kafka_consumer_test import Member, Reply, array, create, describe, i32, text
 from kafka_groups_test import administrator
+from kafka_protect_test import find
 from kafka_wire_test import Client, generations
 
 
@@ -206,6 +207,23 @@ def test_only_what_was_read_in_a_topic_that_is_created_again_is_committed(node: 
         assert member.client.position(name, name)[0] == -1
         assert member.commit(offset) == error, name
         assert member.client.position(name, name)[0] == (-1 if error else offset)
+
+
+def test_an_old_offset_is_refused_even_if_both_topics_have_one_epoch(node: Node) -> None:
+    for name in "quick", "quicker", "quickest":  # epochs count seconds, so most rounds have one
+        member = Classic(node, name)
+        member.join()
+        client = member.client
+        creation = admin.CreateTopicsRequest[0]([(name, 1, 1, [], [])], 60000)
+        client.send(creation).receive()
+        assert client.position(name, name)[0] == -1
+        stale = struct.pack(">iqi", 0, 5, find(client, name, -1)[3]) + text("")
+        client.send(admin.DeleteTopicsRequest[0]([name], 60000)).receive()
+        client.send(creation).receive()
+        topics = array([text(name) + array([stale + b"\0"]) + b"\0"])
+        who = text(name), i32(member.generation), text(member.id), text(None)
+        assert Reply(client, 8, 8, *who, topics).read()[-4] == 25
+        assert client.position(name, name)[0] == -1
 
 
 if __name__ == "__main__":
