@@ -34,7 +34,7 @@ enum Accepted {
         "ListOffsets .* times 2 .* Kafka INVALID_REQUEST, .*"),
     PRODUCERS("Produce .*logStartOffset: Kafka \\d+, Railgun -1",
         "transaction .* __consumer_offsets-0: Kafka listed, Railgun nothing"),
-    LOST_GROUPS("ConsumerGroupHeartbeat .* Kafka GROUP_ID_NOT_FOUND, Railgun UNKNOWN_MEMBER_ID"),
+    UNKNOWN_GROUPS("ConsumerGroupHeartbeat .* Kafka GROUP_ID_NOT_FOUND, Railgun UNKNOWN_MEMBER_ID"),
     GROUP_RIGHTS("DescribeGroups 3 .*authorizedOperations: Kafka -2147483648, .*"),
     SHARE_GROUPS,
     MISSING_REQUESTS("requests .*(RaftVoter|Quorum|Unregister|UpdateFeatures|ShareGroupState).*",

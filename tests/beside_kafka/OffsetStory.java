@@ -4,6 +4,7 @@ import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 
 /** Committed offsets of groups without members, while records and topics come and go. */
 final class OffsetStory extends Story {
+    private static final int NOTE_MAX = 4096;
     private final List<String> groups =
         List.of(prefix + "g", prefix + dice.among("a b/ü", "*", "..", "x".repeat(300)));
 
@@ -32,7 +33,10 @@ final class OffsetStory extends Story {
         var partition = topics.anyPartition();
         long offset =
             dice.oneIn(6) ? dice.among(0L, 150L, Long.MAX_VALUE) : topics.anyOffset(partition);
-        String note = dice.among("", "", "note", "ü\n", "x".repeat(4096 + dice.below(2)));
+        String note = dice.among("", "", "note", "ü\n", "x".repeat(NOTE_MAX + dice.below(2)));
+        if (note.length() > NOTE_MAX) { // the group must exist: see Accepted.UNKNOWN_GROUPS
+            Groups.commit(judge, group, partition, new OffsetAndMetadata(0));
+        }
         Groups.commit(judge, group, partition,
             new OffsetAndMetadata(offset, Optional.ofNullable(dice.among(null, null, 0)), note));
         Groups.offsets(judge, group, true);
