@@ -13,6 +13,7 @@ import java.util.stream.Stream;
 enum Accepted {
     MARKERS,
     ABORTED_RECORDS,
+    RIVAL_COMMITS,
     DEFAULTS("settings .* retention.ms: Kafka 604800000, Railgun -1",
         "settings .* message.timestamp.after.max.ms: Kafka 3600000, Railgun " + Long.MAX_VALUE,
         "settings .* min.insync.replicas: Kafka 1, Railgun 2",
@@ -24,7 +25,7 @@ enum Accepted {
     COPIES,
     GAPS("sequences .* Kafka OUT_OF_ORDER_SEQUENCE_NUMBER -1, Railgun NOT_ENOUGH_REPLICAS -1"),
     LARGE_BATCHES,
-    FEWER_REFUSALS("try-create .*-[ab][._]+[a-z].* Kafka InvalidTopicException, Railgun .*",
+    FEWER_REFUSALS("try-create .*(-a[._]b|=[._]t).* Kafka InvalidTopicException, Railgun .*",
         "try-.*remote.storage.enable=(?i:true).* Kafka I.*, Railgun (ok|nothing|NONE)",
         "describe \\S{250,255} error: Kafka InvalidTopicException, .*",
         "try-create .*Factor=4.* Kafka InvalidReplicationFactorException, Railgun .*",

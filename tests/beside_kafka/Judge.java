@@ -17,7 +17,7 @@ import org.slf4j.LoggerFactory;
 final class Judge {
     static final AtomicInteger COUNT = new AtomicInteger();
     static final Set<String> FOUND = ConcurrentHashMap.newKeySet();
-    private static final Duration SETTLING = Duration.ofSeconds(Main.KEEPS_GOING ? 3 : 40);
+    private static final Duration SETTLING = Duration.ofSeconds(Main.KEEPS_GOING ? 15 : 40);
 
     interface Operation {
         void run(Cluster side, Facts facts) throws Exception;

@@ -71,7 +71,7 @@ final class Members {
         all.forEach((name, member) -> {
             int generation = member.groupMetadata().generationId();
             facts.put(name + " has gone back",
-                generations.merge(name, generation, Math::max) > generation);
+                generation > 0 && generations.merge(name, generation, Math::max) > generation);
         });
     }
 

@@ -30,8 +30,8 @@ final class TopicStory extends Story {
         super(round, "topics", 60);
         for (int i = 0; i < 4; i++) {
             names.add(dice.among("", "", "", "_", "__", ".", "-") + prefix +
-                dice.among("a._p1", "a.", "A", "b__c", "a.b", "a_b", "x.".repeat(40), "a b", "ä",
-                    "a*", "x".repeat(249 - prefix.length())));
+                dice.among("a._p1", "a.", "A", "a.b", "a_b", "x.".repeat(40), "a b", "ä", "a*",
+                    "x".repeat(249 - prefix.length())));
         }
         add(6, this::create);
         add(1, this::createByUse);

@@ -25,6 +25,8 @@ final class TransactionStory extends Story {
         Map.of(round.kafka(), new HashMap<>(), round.railgun(), new HashMap<>());
     /** The values in each open transaction. */
     private final Map<String, List<String>> open = new TreeMap<>();
+    /** The ID that has last sent an offset of each partition. */
+    private final Map<TopicPartition, String> committers = new HashMap<>();
     private final Set<String> aborted = new HashSet<>();
 
     TransactionStory(Round round) {
@@ -78,8 +80,13 @@ final class TransactionStory extends Story {
 
     private void commitOffset() throws Exception {
         String id = dice.of(ids);
-        var offsets = Map.of(
-            topics.anyPartition(), new OffsetAndMetadata(dice.below(20), dice.among("", "note")));
+        var partition = topics.anyPartition();
+        String rival = committers.put(partition, id);
+        if (rival != null && !rival.equals(id) && open.containsKey(rival)) {
+            finish(rival, true); // see Accepted.RIVAL_COMMITS
+        }
+        var offsets =
+            Map.of(partition, new OffsetAndMetadata(dice.below(20), dice.among("", "note")));
         judge.change("send-offset " + id + " " + offsets, (side, facts) -> {
             try (var consumer = side.consumer("group.id=" + group)) {
                 inTransaction(side, id).sendOffsetsToTransaction(offsets, consumer.groupMetadata());
