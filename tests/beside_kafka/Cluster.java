@@ -65,16 +65,21 @@ abstract class Cluster {
         until("the topic " + topic, () -> hasSpread(topic) && isWhole(topic));
     }
 
-    /** null: all topics. */
+    /** null: all topics. Throws what is missing, so that `until` can tell it. */
     private boolean isWhole(String topic) throws IOException {
         for (int node : nodes) {
             var metadata = wire.metadata(node, topic);
-            var partitions = metadata.topics().stream().flatMap(each -> each.partitions().stream());
-            if (metadata.brokers().size() != nodes.size() ||
-                partitions.anyMatch(each
-                    -> each.leaderId() < 0 ||
-                        each.isrNodes().size() < each.replicaNodes().size())) {
-                return false;
+            if (metadata.brokers().size() != nodes.size()) {
+                throw new IOException("node " + node + " knows only " + metadata.brokers());
+            }
+            for (var shown : metadata.topics()) {
+                for (var each : shown.partitions()) {
+                    if (each.leaderId() < 0 ||
+                        each.isrNodes().size() < each.replicaNodes().size()) {
+                        throw new IOException(
+                            "node " + node + " shows " + shown.name() + " " + each);
+                    }
+                }
             }
         }
         return true;
