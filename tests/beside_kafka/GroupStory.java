@@ -15,6 +15,8 @@ final class GroupStory extends Story {
 
     GroupStory(Round round) {
         super(round, "groups", 12);
+        // Kafka resolves a pattern late, and then rebalances a group that was stable.
+        judge.beforeRetry = side -> members.get(side).settle(topics.partitions(), new Facts());
         addChange(5,
             ()
                 -> dice.<Step>among(this::join, names.isEmpty() ? this::join : this::leave,

@@ -26,6 +26,8 @@ final class Judge {
     /** The sides may have different states now, so the story cannot go on. */
     static final class Parted extends Exception { private static final long serialVersionUID = 1; }
 
+    /** What the clients must do, so that a side can settle. */
+    Main.Job<Cluster> beforeRetry = side -> {};
     private final Round round;
     private final String story;
     private final List<String> history = new ArrayList<>();
@@ -59,6 +61,7 @@ final class Judge {
         Outcome outcome = compare(what, operation);
         for (long pauseMs = 20; outcome.hasNews() && Instant.now().isBefore(end); pauseMs *= 2) {
             Thread.sleep(Math.min(pauseMs, 2000));
+            Main.together(List.of(round.kafka(), round.railgun()), beforeRetry);
             outcome = compare(what, operation);
         }
         conclude(outcome);
