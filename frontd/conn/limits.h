@@ -1,5 +1,4 @@
-/* limits: the maximum number of connections, in total and per address. A connection from
- * another machine counts for its address only until it has logged in.
+/* limits: the maximum number of connections, in total and per address.
  *
  * A *viewer* is an HTTP connection that waits for messages. Viewers may take three quarters of all
  * connections, and those of an address are counted apart from its other connections. A trusted
@@ -16,8 +15,7 @@ struct limits;
 /* An address without its port. IPv4 is stored as IPv4-mapped IPv6. */
 struct limits_address {
     uint8_t bytes[16];
-    int refusal;  /* not 0: the connection is a surplus one, and limits_enter has returned this */
-    bool is_free; /* the connection no longer counts for its address */
+    int refusal; /* not 0: the connection is a surplus one, and limits_enter has returned this */
 };
 struct limits_address limits_address_of(const struct sockaddr *address);
 bool limits_address_is_loopback(const struct limits_address *address);
@@ -54,8 +52,5 @@ struct limits_use {
 /* Count a request. Returns as limits_enter, and sets *ret_use only on success. */
 int limits_begin_use(struct limits *self, struct limits_use wanted, struct limits_use *ret_use);
 void limits_end_use(struct limits *self, struct limits_use *use);
-
-/* The connection has logged in, during this request. */
-void limits_log_in(struct limits *self, struct limits_address *address, struct limits_use *use);
 
 #endif
