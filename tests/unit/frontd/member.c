@@ -78,7 +78,8 @@ static bool knows_quota(struct client *owner, const Railgun__Quota *wanted)
     bool is_known = wanted == NULL || known == NULL
                         ? wanted == known
                         : wanted->connections == known->connections &&
-                              wanted->publish_rate == known->publish_rate;
+                              wanted->publish_rate == known->publish_rate &&
+                              wanted->bytes == known->bytes;
     SCAN_FREE(&frame);
     return is_known;
 }
