@@ -199,7 +199,7 @@ clean: ## remove everything built
 	rm -rf build
 
 format: ## let clang-format have its way
-	clang-format -i $$(git ls-files -co --exclude-standard '*.c' '*.h')
+	clang-format -i $$(git ls-files -co --exclude-standard '*.c' '*.h' '*.java')
 
 fields: ## write the tables of docs/reference/fields.md from common/wire/settings.txt
 	@mkdir -p build

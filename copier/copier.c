@@ -15,7 +15,7 @@
 #include "common/run/log.h"
 #include "common/wire/mirror.h"
 #include "common/wire/scan.h"
-#include "copier/copy.h"
+#include "copier/outcomes.h"
 
 enum {
     ROUND_US = 250000,
@@ -49,6 +49,7 @@ struct source_list {
     const Railgun__MirrorSpec *spec;
     struct hash *entries; /* by name */
     struct buf problem;   /* of the last round */
+    struct outcomes outcomes;
     pthread_mutex_t lock;
     pthread_cond_t has_work;
     struct list queue;
@@ -159,6 +160,7 @@ struct round {
     struct list_item_view own; /* the mirror's stream, if this node leads it */
     uint64_t since_us;
     bool has_source;
+    bool lacks_outcomes;
     bool is_hung;
     size_t streams; /* at home */
     unsigned jobs;
@@ -272,7 +274,7 @@ static bool list_home(struct source_list *self, struct round *round, struct buf 
     return has_work;
 }
 
-/* The mirror is complete when each stream of the source has a copy. */
+/* The mirror is complete when each stream of the source has a copy, and no outcomes lack. */
 static void report(struct source_list *self, struct round *round)
 {
     LOCAL_BUF(body);
@@ -289,7 +291,7 @@ static void report(struct source_list *self, struct round *round)
         uint64_t stamp_us = copy_info_view(round->own.copy).now_us;
         VIEW_WRITE(&body, copy, .stream = round->own.name, .stream_id = round->own.stream_id,
                    WITH(problem, buf_span(&round->why)),
-                   .complete_us = round->why.size == 0 ? stamp_us : 0);
+                   .complete_us = round->why.size == 0 && !round->lacks_outcomes ? stamp_us : 0);
         (void) SITE_ASK(self->mirror.home, COPY, &body); /* the next round tries again */
     }
 }
@@ -317,6 +319,12 @@ static void round_run(struct source_list *self, struct round *round)
     while (self->threads < min_u64(round->jobs, mirror->type->threads) &&
            thread_start_masked(&thread, work, self) == 0) {
         self->threads++;
+    }
+    if (round->has_source && round->own.has_name && mirror->type->is_railgun) {
+        uint64_t until_us =
+            client_now_us() + min_u64(max_u64(ROUND_US, round->streams * STREAM_US), RETRY_US_MAX);
+        round->lacks_outcomes =
+            !outcomes_turn(&self->outcomes, mirror, buf_span(&listed), until_us, &round->why);
     }
     report(self, round);
     buf_release(&round->why);

@@ -3,6 +3,7 @@
 
 #include "client/conn/call.h"
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
 
@@ -20,6 +21,40 @@ int site_ask(struct rg_client *client, uint32_t field, uint32_t ok_field, struct
     *body = (struct buf){0};
     buf_append(body, call.ret_body.bytes);
     call_release(&call);
+    return result;
+}
+
+static void wake_asker(struct call *call)
+{
+    (void) pthread_cond_signal(call->ud);
+}
+
+int site_ask_all(struct rg_client *client, uint32_t field, struct buf *bodies, size_t count)
+{
+    struct call *calls = mem_new_array(count + 1, sizeof(*calls));
+    pthread_cond_t answered;
+    int result = 0;
+    cond_init(&answered);
+    client_lock(client);
+    for (size_t i = 0; i < count; i++) {
+        calls[i] = (struct call){
+            .field = field, .body = bodies[i], .on_done = wake_asker, .ud = &answered};
+        call_start(client, &calls[i], client_request_deadline(client, client_now_us()));
+    }
+    for (size_t i = 0; i < count; i++) {
+        while (calls[i].is_open) {
+            (void) pthread_cond_wait(&answered, &client->lock);
+        }
+        if (result == 0 && calls[i].result != 0) {
+            result = error_note_body(calls[i].result, calls[i].ret_body.bytes);
+        }
+        bodies[i] = (struct buf){0};
+        buf_append(&bodies[i], calls[i].ret_body.bytes);
+        call_release(&calls[i]);
+    }
+    client_unlock(client);
+    (void) pthread_cond_destroy(&answered);
+    mem_free(calls);
     return result;
 }
 

@@ -12,6 +12,9 @@ int site_ask(struct rg_client *client, uint32_t field, uint32_t ok_field, struct
 #define SITE_ASK(client, NAME, body)                                                               \
     site_ask((client), RAILGUN__FRAME__BODY_##NAME, RAILGUN__FRAME__BODY_##NAME##_OK, (body))
 
+/* The same for many requests at once. Returns the first error. */
+int site_ask_all(struct rg_client *client, uint32_t field, struct buf *bodies, size_t count);
+
 /* Append a ListOk with all groups of the stream. Without a stream: all streams, with counts. */
 int site_list(struct rg_client *client, struct span stream, struct buf *out);
 

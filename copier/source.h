@@ -69,6 +69,8 @@ struct source_state {
     uint64_t epochs_above; /* the same */
 };
 
+struct rg_client;
+
 struct source_type {
     /* Only Railgun: it can be frozen, and while it stays connected, its ID proves its history. */
     bool is_railgun;
@@ -81,6 +83,8 @@ struct source_type {
     /* List the streams, about three times a second; the names may be 10 s old. It must fail if the
      * system cannot be reached, but not because of one stream. */
     int (*list)(struct source *source, struct source_list *list, struct buf *why);
+    /* Only Railgun: the connection of the last `list`, and its whole ListOk. */
+    struct rg_client *(*listed)(struct source *source, struct span *ret_list);
 
     /* There may be thousands of readers, so one that is not read must cost next to nothing. */
     int (*open)(struct source *source, const char *name, struct reader **ret_reader,

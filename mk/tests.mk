@@ -1,6 +1,6 @@
 # How the tests are built and run. HACKING.md says when to use which target.
 .PHONY: test-bins replay-bins sim-bins runner-bins check check-all check-long test quick unit system replay unsanitized storms sim search life mesh plan mutants \
-        laws kills damage partitions kafka-storms kafka-txn-storms jetstream-storms jetstream-compare planted store caches fuzz fuzz-bins docs compat lint
+        laws beside-kafka kills damage partitions kafka-storms kafka-txn-storms jetstream-storms jetstream-compare planted store caches fuzz fuzz-bins docs compat lint
 
 UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
 UNIT_BINS := $(UNIT_DIRS:%=$(B)/%/test)
@@ -172,6 +172,9 @@ laws: ## check five laws with drawn settings on real daemons; MINUTES=n: with ne
 	@PYTHONPATH=tests /usr/bin/python3 -Bm laws $(or $(BIN),$(B)/bin) $(B)/tests/machine.so \
 	    --seed=$(if $(MINUTES)$(SEED),$(FIRST),1) --minutes=$(or $(MINUTES),0) --round=$(ROUND) --stream=$(STREAM) \
 	    $(TEST_JOBS:%=--jobs=%) $(if $(TRACE),--trace) $(if $(KEEP_GOING),--keep-going)
+beside-kafka: ## give the same drawn operations to Apache Kafka and to Railgun; MINUTES=n: with new seeds; also NODES, ROUND, STORY, TRACE=1, KEEP_GOING=1, BIN=folder
+	@$(if $(BIN),,sh tests/lib/deps.sh check && $(BUILD_NOW) all)
+	@bash tests/beside_kafka/run.sh $(or $(BIN),$(B)/bin) $(if $(MINUTES)$(SEED),$(FIRST),1) $(or $(MINUTES),0)
 kills: ## kill the leader of a stream with three replicas KILLS (1000) times while it is used, and show how long programs wait
 	@$(BUILD_NOW) all $(SYSTEM_BIN)
 	@: > $(B)/kills.log
@@ -198,6 +201,10 @@ kafka-txn-storms: ## let nodes and workers fail, and requests come late, under K
 	@$(BUILD_NOW) all
 	@$(call for_seeds,3) /usr/bin/python3 -B tests/gateways/kafka_txn_storm_test.py $(B) \
 	        $(or $(FAULTS),18) $(done)
+kafka-frameworks: ## kill nodes, Kafka Streams, Connect and Flink, and check their results (needs Java): SEEDS (1) times FAULTS (12) kills
+	@$(BUILD_NOW) all
+	@$(call for_seeds,1) /usr/bin/python3 -B tests/gateways/kafka_frameworks.py $(B) \
+	        $(or $(FAULTS),12) $(done)
 jetstream-compare: ## do the same random operations on nats-server and on a node: SEEDS (300)
 	@$(BUILD_NOW) all
 	@echo SEED=$(FIRST); SEED=$(FIRST) JETSTREAM_RUNS=$(or $(SEEDS),300) \

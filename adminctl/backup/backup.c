@@ -65,6 +65,7 @@ static int describe_group(struct writing *self, const char *name)
     group->has_note = answer->group->has_note;
     group->has_note_floor = answer->group->has_note_floor;
     group->note_floor = answer->group->note_floor;
+    group->note_holds = answer->group->note_holds != 0;
     buf_append(&group->note, bytes_of(answer->group->note));
     group->spec = answer->group->spec;
     answer->group->spec = NULL;

@@ -56,6 +56,9 @@ static void put_note(struct output *out, const struct backup_group *group)
     if (group->has_note_floor) {
         output_number(out, "note_floor", group->note_floor);
     }
+    if (group->note_holds) {
+        output_number(out, "note_holds", 1);
+    }
 }
 
 void backup_write(const struct backup *self, struct buf *json)
@@ -181,6 +184,8 @@ static void take_group(struct reading *self, struct backup_group *group)
         } else if (is(field, "note_floor")) {
             group->has_note_floor = true;
             group->note_floor = take_number(parser);
+        } else if (is(field, "note_holds")) {
+            group->note_holds = take_number(parser) != 0;
         } else if (is(field, "paused")) {
             char *value = take_value(parser);
             group->paused = strcmp(value, "true") == 0;

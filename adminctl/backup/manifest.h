@@ -28,6 +28,7 @@ struct backup_group {
     bool has_note;    /* its floor was set: see GroupInfo */
     uint64_t keep_ms; /* as in GroupControl; only the object store has it */
     bool has_note_floor;
+    bool note_holds; /* as in GroupInfo */
     uint64_t note_floor;
     struct buf note;
     Railgun__GroupSpec *spec;

@@ -146,8 +146,14 @@ int rebuild_open(struct ctl *ctl, const char *stream, const struct backup *backu
 /* Returns 0 or an rg_err. A note about an earlier position is left out. */
 static int put_note(struct ctl *ctl, const char *stream, const struct backup_group *group)
 {
-    if (!group->has_note || (group->has_note_floor && group->note_floor != group->position)) {
+    bool is_overtaken = group->note_holds && group->note_floor < group->position; /* by removals */
+    if (!group->has_note ||
+        (group->has_note_floor && group->note_floor != group->position && !is_overtaken)) {
         return 0;
+    }
+    uint64_t keep_ms = group->keep_ms;
+    if (!group->has_note_floor) { /* such a note holds only if it has a time */
+        keep_ms = !group->note_holds ? 0 : keep_ms != 0 ? keep_ms : UINT64_MAX;
     }
     Railgun__GroupControl request = {
         MESSAGE(group_control),
@@ -158,8 +164,8 @@ static int put_note(struct ctl *ctl, const char *stream, const struct backup_gro
         .note = {group->note.size, group->note.data},
         .has_floor = group->has_note_floor,
         .floor = group->note_floor,
-        .has_keep_ms = group->keep_ms != 0,
-        .keep_ms = group->keep_ms,
+        .has_keep_ms = keep_ms != 0,
+        .keep_ms = keep_ms,
     };
     int error = ASK_QUIETLY(ctl, &request, NULL, NULL);
     if (error == ERR_UNSUPPORTED || error == ERR_DENIED || error == ERR_OUT_OF_RANGE ||

@@ -171,6 +171,7 @@ static int read_group(struct span bytes, struct lost_stream *stream)
     }
     group->has_note_floor = note.has_floor;
     group->note_floor = note.floor;
+    group->note_holds = note.has_settled && note.settled == state.floor - state.gap_records;
     VIEW_EACH (dead, dying, state.dying) {
         if (dying.first != 0 && group->position >= dying.first) {
             group->position = dying.first - 1;

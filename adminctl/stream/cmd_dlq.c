@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/base/uuid.h"
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/command.h"
@@ -50,13 +51,24 @@ static bool has_header(const struct rg_record *record, const char *name, const c
     return false;
 }
 
+/* The stream may have been undeleted under a new name. The ID of a copy begins with its ID. */
+static bool is_from(struct ctl *ctl, const struct rg_record *record, const char *stream)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    struct uuid id;
+    return has_header(record, "rg-dlq-stream", stream) ||
+           (ask_describe(ctl, stream, NULL, NULL, &answer) == 0 &&
+            uuid_from_bytes(bytes_of(answer->stream->stream_id), &id) == 0 &&
+            span_begins_with(span_make(record->id.data, record->id.size), span_of(UUID_TEXT(&id))));
+}
+
 /* After a repair, the dead-letter stream has used its offsets again. */
-static bool is_copy(const struct rg_record *record, const char *stream, const char *group,
-                    uint64_t offset)
+static bool is_copy(struct ctl *ctl, const struct rg_record *record, const char *stream,
+                    const char *group, uint64_t offset)
 {
     const char *number = STR_FORMAT(24, "%" PRIu64, offset); /* it fits */
-    return has_header(record, "rg-dlq-stream", stream) &&
-           has_header(record, "rg-dlq-group", group) && has_header(record, "rg-dlq-offset", number);
+    return is_from(ctl, record, stream) && has_header(record, "rg-dlq-group", group) &&
+           has_header(record, "rg-dlq-offset", number);
 }
 
 static int show_record(struct ctl *ctl, const char *stream, const char *group,
@@ -78,7 +90,7 @@ static int show_record(struct ctl *ctl, const char *stream, const char *group,
         return CTL_FAIL_CALL(ctl, result, "cannot read record %" PRIu64 " of stream '%s'",
                              dlq_offset, dlq_stream);
     }
-    if (is_removed || !is_copy(&record, stream, group, letter->offset)) {
+    if (is_removed || !is_copy(ctl, &record, stream, group, letter->offset)) {
         rg_reader_close(&reader);
         return ctl_refuse(ERR_NOT_FOUND,
                           "the copy of offset %" PRIu64 " is gone: '%s' %s. "

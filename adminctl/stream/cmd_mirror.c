@@ -19,11 +19,12 @@
 #include "adminctl/base/parallel.h"
 #include "adminctl/spec/ensure.h"
 
-enum { POLL_MS = 100, NOTE_MS = 5000, COPIER_RETRY_MS = 6000 };
+enum { POLL_MS = 100, NOTE_MS = 5000, COPIER_RETRY_MS = 6000, TIMEOUT_MS = 60000 };
+#define NOT_GIVEN (UINT64_MAX - 1)
 
 static Railgun__MirrorSpec given = RAILGUN__MIRROR_SPEC__INIT;
 static const char *given_secret_file;
-static uint64_t given_timeout_ms = 60000;
+static uint64_t given_timeout_ms = NOT_GIVEN;
 static bool given_accepts_loss;
 #define TIMEOUT_OPTION                                                                             \
     {                                                                                              \
@@ -41,6 +42,8 @@ struct survey {
     struct buf copies;         /* a ListOk, with the promoted ones */
     uint64_t retried_ms;       /* until then, a copier may report a problem that is over */
     struct hash64 *began;      /* see is_fresh */
+    unsigned equal_looks;      /* in a row, at which all copies were equal to their sources */
+    bool copies_outcomes;      /* nothing else lacks, and the copier is at work */
 };
 
 static void survey_release(struct survey *self)
@@ -105,12 +108,20 @@ static bool is_fresh(struct survey *self, const struct list_item_view *item, uin
     return time_us > (uintptr_t) hash64_get(self->began, key);
 }
 
+static void forget_first_look(struct survey *self, const struct list_item_view *item)
+{
+    if (self->began != NULL) {
+        (void) hash64_remove(self->began, hash_bytes(item->stream_id, item->leader)); /* a number */
+    }
+}
+
 /* Put into `why` what is still missing. Returns false if waiting cannot help. */
 typedef bool check_fn(struct survey *self, struct buf *why);
 
 /* Look until nothing is missing, or the time is over. Returns an exit code. */
 static int wait_for(struct ctl *ctl, struct survey *self, check_fn *check, const char *remedy)
 {
+    uint64_t timeout_ms = given_timeout_ms != NOT_GIVEN ? given_timeout_ms : TIMEOUT_MS;
     uint64_t began_ms = ctl_now_ms();
     for (uint64_t noted_ms = began_ms;; (void) poll(NULL, 0, POLL_MS)) {
         LOCAL_BUF(why);
@@ -119,7 +130,10 @@ static int wait_for(struct ctl *ctl, struct survey *self, check_fn *check, const
         if (why.size == 0) {
             return result;
         }
-        if (!may_come || ctl_now_ms() - began_ms >= given_timeout_ms) {
+        if (given_timeout_ms == NOT_GIVEN && self->copies_outcomes) {
+            began_ms = ctl_now_ms(); /* there may be millions */
+        }
+        if (!may_come || ctl_now_ms() - began_ms >= timeout_ms) {
             return ctl_refuse(may_come ? ERR_TIMEOUT : ERR_IO, "cannot %s: %s\n%s", ctl->what,
                               buf_text(&why), remedy);
         }
@@ -338,14 +352,27 @@ static bool check_equal(struct survey *self, struct buf *why)
             return false;
         }
     }
-    /* The source may have streams without a copy. */
+    /* The source may have streams without a copy, and outcomes follow the last record. */
     struct list_item_view item = list_item_view(buf_span(&self->mirror));
     struct copy_info_view report = copy_info_view(item.copy);
-    bool is_complete = is_fresh(self, &item, report.complete_us) && report.problem.size == 0;
-    bool is_silent = why->size == 0 || report.lag_ms > COPIER_RETRY_MS;
-    if (!is_complete && (report.problem.size != 0 ? self->wants_all : is_silent)) {
-        buf_set(why, report.problem.size != 0 ? report.problem : span_of(NO_REPORT));
+    if (why->size != 0) {
+        self->equal_looks = 0;
+        forget_first_look(self, &item);
+    } else {
+        self->equal_looks++; /* the first one has listed the mirror before the copies */
     }
+    bool has_come = self->equal_looks >= 2 && is_fresh(self, &item, report.state_us);
+    bool is_complete = has_come && is_fresh(self, &item, report.complete_us);
+    bool is_silent = report.now_us > report.state_us + UINT64_C(1000) * COPIER_RETRY_MS;
+    if (report.problem.size != 0 &&
+        (self->wants_all || span_begins_with(report.problem, span_of(MIRROR_LACKS_OUTCOMES)))) {
+        buf_set(why, report.problem);
+    } else if (why->size == 0 && !(report.problem.size != 0 ? has_come : is_complete)) {
+        buf_set(why, span_of(has_come ? MIRROR_LACKS_OUTCOMES : NO_REPORT));
+    } else if (why->size != 0 && report.problem.size == 0 && is_silent) {
+        buf_set(why, span_of(NO_REPORT));
+    }
+    self->copies_outcomes = has_come && !is_silent && span_is(buf_span(why), MIRROR_LACKS_OUTCOMES);
     return true;
 }
 
@@ -382,6 +409,20 @@ static int promote_copy(struct ctl *ctl, const struct list_item_view *item, void
     return item->copy_of.size != 0 && item->has_copy ? ASK(ctl, &request, ctl->what, NULL) : 0;
 }
 
+static void warn_of_savepoints(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    if (ask_describe(ctl, own_stream(ctl), NULL, NULL, &answer) == 0 &&
+        answer->stream->spec->mirror != NULL &&
+        span_begins_with(span_of(or_empty(answer->stream->spec->mirror->from)),
+                         span_of("kafka://"))) {
+        ctl_note(
+            "the outcomes of Kafka's transactions are not copied. Resume an exactly-once Flink "
+            "job with a new uid for its sink and with --allowNonRestoredState. That is safe "
+            "only if the job was stopped with a savepoint before this promotion");
+    }
+}
+
 static const struct option_spec promote_specs[] = {
     {"accept-loss", 0, OPTION_FLAG, &given_accepts_loss, NULL, "give up what was not copied"},
     TIMEOUT_OPTION,
@@ -412,6 +453,9 @@ static int mirror_promote(struct ctl *ctl)
         result != 0 ? result : parallel_each(ctl, buf_span(&survey.copies), promote_copy, NULL);
     remedy = "Other streams may be open. See `adminctl cluster status`, and run this again.";
     result = result != 0 ? result : wait_for(ctl, &survey, check_open, remedy);
+    if (result == 0) {
+        warn_of_savepoints(ctl);
+    }
     if (result == 0 && given_accepts_loss) {
         ctl_note("promoted. The source's records from lost_from on are not here");
     }

@@ -203,9 +203,28 @@ static int stream_delete(struct ctl *ctl)
     return result == 0 ? show_deleted(ctl, ctl->arguments[0], answer, given_shred) : result;
 }
 
+static const char *given_as;
 static const struct option_spec stream_undelete_specs[] = {
+    {"as", 0, OPTION_TEXT, &given_as, "NAME", "restore it under this name"},
     {"id", 0, OPTION_TEXT, &given_id, "ID",
      "which one, if several with that name were deleted (see `stream ls --deleted`)"}};
+
+/* An earlier release ignores the new name. Returns 0 or an exit code. */
+static int check_new_name(struct ctl *ctl, const Railgun__UndeleteOk *answer)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, found);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                                 .name = borrowed(given_as)};
+    int error = ASK_QUIETLY(ctl, &request, &found, &refusal);
+    if (error == ERR_NOT_FOUND || (error == 0 && !span_equal(bytes_of(found->stream->stream_id),
+                                                             bytes_of(answer->stream_id)))) {
+        return ctl_refuse(ERR_UNSUPPORTED,
+                          "the server is too old for --as: the stream is back as '%s'",
+                          ctl->arguments[0]);
+    }
+    return error != 0 ? ask_explain(ctl, error, refusal, "describe the undeleted stream") : 0;
+}
 
 static int stream_undelete(struct ctl *ctl)
 {
@@ -217,14 +236,15 @@ static int stream_undelete(struct ctl *ctl)
         return result;
     }
     Railgun__Undelete request = {MESSAGE(undelete), .name = borrowed(ctl->arguments[0]),
-                                 .has_stream_id = given_id != NULL,
+                                 .new_name = borrowed(given_as), .has_stream_id = given_id != NULL,
                                  .stream_id = {sizeof(id.bytes), id.bytes}};
     result = ASK(ctl, &request, ctl->what, &answer);
+    result = result == 0 && given_as != NULL ? check_new_name(ctl, answer) : result;
     if (result != 0) {
         return result;
     }
     struct output *out = report_object(ctl);
-    output_text(out, "stream", span_of(ctl->arguments[0]));
+    output_text(out, "stream", span_of(given_as != NULL ? given_as : ctl->arguments[0]));
     output_text(out, "result", span_of("undeleted"));
     ensure_put_stream_id(out, answer->stream_id);
     return report_end(&out);
@@ -239,10 +259,10 @@ const struct command delete_commands[] = {
      OPTIONS(stream_delete_specs),
      .what = "delete stream '$1'",
      .run = stream_delete},
-    {.usage = "adminctl stream undelete NAME [--id ID]",
+    {.usage = "adminctl stream undelete NAME [--as NAME] [--id ID]",
      .summary = "restore a deleted stream",
      .help = "Restore a deleted stream with its records, groups and their positions.\nExit code 4 "
-             "if another stream has got the name meanwhile.",
+             "if another stream has got the name meanwhile: then use --as.",
      OPTIONS(stream_undelete_specs),
      .what = "undelete stream '$1'",
      .run = stream_undelete},

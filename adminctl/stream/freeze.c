@@ -8,6 +8,7 @@
 #include "adminctl/base/parallel.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/gateways/kafka_topic.h"
 #include "common/gateways/kafka_txn.h"
 #include "common/wire/mirror.h"
 
@@ -85,6 +86,7 @@ static int look(void *ud, const Railgun__ListItem *item)
 {
     struct round *self = ud;
     if (item->copy_of == NULL && strcmp(item->name, KAFKA_TXN_TABLE) != 0 &&
+        strcmp(item->name, KAFKA_BROKER_STREAM) != 0 &&
         mirror_matches(self->filter, span_of(item->name))) {
         look_at_named(self, item);
     } else if (!given_undo) {

@@ -12,8 +12,7 @@
 #include "common/base/str.h"
 
 enum {
-    ITERATIONS = 4096, /* the fewest that clients accept */
-    SALT_SIZE = 18,    /* its base64 has no padding */
+    SALT_SIZE = 18, /* its base64 has no padding */
     MESSAGE_SIZE_MAX = 2048,
 };
 
@@ -64,7 +63,7 @@ void scram_make_verifiers(struct span user, struct span token,
         hash(each, user, salt);
         int is_done =
             PKCS5_PBKDF2_HMAC((const char *) token.data, (int) token.size, salt, SALT_SIZE,
-                              ITERATIONS, each->digest(), (int) each->size, salted);
+                              SCRAM_ITERATIONS, each->digest(), (int) each->size, salted);
         INVARIANT(is_done == 1);
         sign(each, salted, span_of("Client Key"), client_key);
         hash(each, span_make(client_key, each->size), ret_verifiers + each->at);
@@ -107,7 +106,7 @@ static bool take_first(struct scram *self, struct span message, struct buf *answ
     buf_append(answer, buf_span(&self->nonce));
     buf_append_text(answer, ",s=");
     json_base64(answer, span_make(bytes, SALT_SIZE));
-    buf_printf(answer, ",i=%d", ITERATIONS);
+    buf_printf(answer, ",i=%d", SCRAM_ITERATIONS);
     buf_append(&self->said, bare);
     buf_append_byte(&self->said, ',');
     buf_append(&self->said, buf_span(answer));

@@ -15,6 +15,7 @@
 
 /* StoredKey and ServerKey for SHA-256, then for SHA-512. */
 enum { SCRAM_VERIFIERS_SIZE = 2 * 32 + 2 * 64 };
+enum { SCRAM_ITERATIONS = 4096 }; /* the fewest that clients accept */
 
 /* Takes some milliseconds: not for the loop of a daemon. */
 void scram_make_verifiers(struct span user, struct span token,

@@ -7,6 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/base/label.h"
 #include "common/base/minmax.h"
+#include "common/gateways/kafka_share.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -27,8 +28,10 @@ static enum line_type type_of(enum gateway_kind kind, struct span line)
     if (kind == GATEWAY_STREAM && span_is(name, PARTITIONS_LABEL)) {
         return LINE_PARTITIONS;
     }
-    bool is_setting = kind == GATEWAY_STREAM ? span_begins_with(name, span_of(KAFKA_SETTING_PREFIX))
-                                             : span_is(name, JET_SETTING_UNTIL);
+    bool is_setting = kind == GATEWAY_STREAM
+                          ? span_begins_with(name, span_of(KAFKA_SETTING_PREFIX))
+                          : span_is(name, JET_SETTING_UNTIL) ||
+                                span_begins_with(name, span_of(KAFKA_GROUP_PREFIX));
     return is_setting || span_is(name, JET_SETTING_CONFIG) ? LINE_SETTING : LINE_OF_USER;
 }
 

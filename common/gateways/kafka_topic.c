@@ -5,17 +5,21 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include <openssl/sha.h>
+
+#include "common/base/invariant.h"
 #include "common/base/label.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/mirror.h"
 
 enum { HOUR_MS = 3600 * 1000, DAY_MS = 24 * HOUR_MS };
 
 static const struct limit {
     const char *name;
     uint32_t field;
-    uint64_t most; /* a higher value is no limit */
+    uint64_t most; /* that the field can hold */
 } LIMITS[] = {
     {"retention.ms", STREAM_SPEC__MAX_AGE_MS, UINT64_C(100) * 365 * 24 * 3600 * 1000},
     {"retention.bytes", STREAM_SPEC__MAX_BYTES, UINT64_C(1) << 50},
@@ -23,19 +27,67 @@ static const struct limit {
 };
 enum { LIMIT_COUNT = sizeof(LIMITS) / sizeof(LIMITS[0]) };
 
+/* --- names --- */
+
+bool kafka_is_mapped(struct span topic, int64_t partition)
+{
+    struct span first;
+    size_t words = 1;
+    for (size_t i = 0; partition != 0 && i < topic.size; i++) {
+        words += topic.data[i] == '.';
+    }
+    size_t end = partition == 0 ? 0 : strlen("._p1") + (partition > 9) + (partition > 99);
+    return name_check(topic) != NULL || kafka_partition_of(topic, &first) != 0 ||
+           words == NAME_WORDS_MAX || topic.size + end > NAME_SIZE_MAX ||
+           span_begins_with(topic, span_of(MIRROR_PREFIX)) ||
+           (partition != 0 && span_is(topic, "_mirror"));
+}
+
+/* The first words stay, so that access rules such as "orders.#" cover the topic. Returns the size.
+ * Stored names depend on this function: it must never change. */
+static size_t map_name(struct span topic, char room[NAME_SIZE_MAX])
+{
+    enum { KEPT_BYTES = 200, HASH_BYTES = 12 };
+    uint8_t hash[SHA256_DIGEST_LENGTH];
+    LOCAL_BUF(name);
+    struct span rest = span_make(topic.data, min_u64(topic.size, KEPT_BYTES));
+    if (span_begins_with(topic, span_of("_sys")) || span_begins_with(topic, span_of("_mirror"))) {
+        buf_append_byte(&name, '_');
+    }
+    for (int words = 0; words < NAME_WORDS_MAX - 2 && rest.size != 0; words++) {
+        struct span word = str_take(&rest, '.');
+        buf_append(&name, word.size != 0 ? word : span_of("_"));
+        buf_append_byte(&name, '.');
+    }
+    buf_append_text(&name, "_t");
+    (void) SHA256(topic.data, topic.size, hash); /* returns `hash` */
+    for (size_t i = 0; i < HASH_BYTES; i++) {
+        buf_printf(&name, "%02x", hash[i]);
+    }
+    size_t size = name.size;
+    INVARIANT(size <= KAFKA_NAME_SIZE_MAX);
+    memcpy(room, name.data, size);
+    return size;
+}
+
 struct span kafka_partition_name(struct span topic, int64_t partition, char room[NAME_SIZE_MAX])
 {
-    char end[32];
-    if (partition == 0) {
+    char end[32] = "";
+    size_t size = topic.size;
+    if (kafka_is_mapped(topic, partition)) {
+        size = map_name(topic, room);
+    } else if (partition == 0) {
         return topic;
+    } else {
+        memcpy(room, topic.data, size);
     }
-    size_t size = (size_t) snprintf(end, sizeof(end), "._p%" PRId64, partition);
-    if (topic.size == 0 || topic.size + size > NAME_SIZE_MAX) {
+    size_t more =
+        partition == 0 ? 0 : (size_t) snprintf(end, sizeof(end), "._p%" PRId64, partition);
+    if (size + more > NAME_SIZE_MAX) { /* no topic has such a partition */
         return span_of("");
     }
-    memcpy(room, topic.data, topic.size);
-    memcpy(room + topic.size, end, size);
-    return span_make(room, topic.size + size);
+    memcpy(room + size, end, more);
+    return span_make(room, size + more);
 }
 
 int64_t kafka_partition_of(struct span stream, struct span *ret_topic)
@@ -53,17 +105,41 @@ int64_t kafka_partition_of(struct span stream, struct span *ret_topic)
     return (int64_t) partition;
 }
 
+int64_t kafka_partition_in(struct span stream, struct span spec, struct span *ret_topic)
+{
+    int64_t partition = kafka_partition_of(stream, ret_topic);
+    if (memmem(stream.data, stream.size, "._t", strlen("._t")) != NULL) {
+        char room[NAME_SIZE_MAX];
+        struct span noted =
+            gateway_setting(GATEWAY_STREAM, spec, KAFKA_SETTING_PREFIX KAFKA_NOTE_NAME);
+        /* The stream may have been restored under another name. */
+        if (kafka_topic_problem(noted) == NULL &&
+            span_equal(kafka_partition_name(noted, partition, room), stream)) {
+            *ret_topic = noted;
+        }
+    }
+    return partition;
+}
+
 const char *kafka_topic_problem(struct span topic)
 {
-    struct span first;
-    return kafka_partition_of(topic, &first) != 0 ? "this is the name of a partition"
-                                                  : name_check(topic);
+    for (size_t i = 0; i < topic.size; i++) {
+        if (topic.data[i] != '.' && !name_byte_is_allowed(topic.data[i])) {
+            return "character not allowed: use letters, digits, '_', '-' and '.'";
+        }
+    }
+    if (topic.size == 0 || span_is(topic, ".") || span_is(topic, "..")) {
+        return "a name cannot be empty, '.' or '..'";
+    }
+    return topic.size > NAME_SIZE_MAX ? "the name is too long" : NULL;
 }
 
 bool kafka_is_internal(struct span topic)
 {
     return span_is(topic, "__consumer_offsets") || span_is(topic, "__transaction_state");
 }
+
+/* --- settings --- */
 
 static const struct limit *limit_named(struct span name)
 {
@@ -73,11 +149,6 @@ static const struct limit *limit_named(struct span name)
         }
     }
     return NULL;
-}
-
-bool kafka_is_limit(struct span name)
-{
-    return limit_named(name) != NULL;
 }
 
 unsigned kafka_policy_bits(struct span list)
@@ -102,29 +173,38 @@ static uint64_t limit_value(struct span settings, const struct limit *limit)
 {
     struct span text;
     uint64_t value = 0;
-    bool applies =
-        limit->field == STREAM_SPEC__RECORD_MAX_BYTES || (kafka_policy_of(settings) & 2) != 0;
-    return applies && label_find(settings, span_of(limit->name), &text) &&
-                   str_to_u64(text, &value) == 0 && value <= limit->most
-               ? max_u64(value, 1)
-               : 0;
+    if (!label_find(settings, span_of(limit->name), &text) || str_to_u64(text, &value) != 0) {
+        return 0;
+    }
+    if (limit->field == STREAM_SPEC__RECORD_MAX_BYTES) {
+        return min_u64(max_u64(value, 1), limit->most);
+    }
+    return (kafka_policy_of(settings) & 2) != 0 && value <= limit->most ? max_u64(value, 1) : 0;
 }
 
-void kafka_settings_of(struct span stream_spec, struct buf *out)
+void kafka_lines_of(struct span stream_spec, struct buf *out)
 {
     const struct span prefix = span_of(KAFKA_SETTING_PREFIX);
-    struct stream_spec_view spec = stream_spec_view(stream_spec);
-    const uint64_t values[LIMIT_COUNT] = {spec.max_age_ms, spec.max_bytes, spec.record_max_bytes};
     struct span lines = gateway_state_of(GATEWAY_STREAM, stream_spec).settings;
     for (struct span name, value; label_next(&lines, &name, &value);) {
         if (span_begins_with(name, prefix)) {
             label_append(out, "", span_after(name, prefix.size), value);
         }
     }
+}
+
+void kafka_settings_of(struct span stream_spec, struct buf *out)
+{
+    struct stream_spec_view spec = stream_spec_view(stream_spec);
+    const uint64_t values[LIMIT_COUNT] = {spec.max_age_ms, spec.max_bytes, spec.record_max_bytes};
+    kafka_lines_of(stream_spec, out);
     for (size_t i = 0; i < LIMIT_COUNT; i++) {
         uint64_t value = values[i]; /* in the order of LIMITS */
+        if (value == limit_value(buf_span(out), &LIMITS[i])) {
+            continue; /* the line, if any, says it as the client did */
+        }
+        label_replace(out, span_of(LIMITS[i].name), NULL);
         if (value != 0) {
-            label_replace(out, span_of(LIMITS[i].name), NULL);
             buf_printf(out, "%s=%" PRIu64 "\n", LIMITS[i].name, value);
         }
     }
@@ -161,11 +241,32 @@ void kafka_settings_to_first(struct span settings, struct span old_spec, int64_t
     LOCAL_BUF(lines);
     for (struct span rest = settings, name, value; label_next(&rest, &name, &value);) {
         const struct limit *limit = limit_named(name);
-        if (limit == NULL || limit_value(settings, limit) == 0) {
-            label_append(&lines, KAFKA_SETTING_PREFIX, name, value);
+        uint64_t number = 0;
+        if (limit == NULL || str_to_u64(value, &number) != 0 || number == 0 ||
+            limit_value(settings, limit) != number) {
+            label_append(&lines, "", name, value);
         }
     }
     VIEW_WRITE(spec, stream_spec, WITH(partitions, count > 1 ? (uint32_t) count : 0));
-    gateway_settings_replace(GATEWAY_STREAM, old_spec, KAFKA_SETTING_PREFIX, buf_span(&lines),
+    kafka_lines_to_spec(buf_span(&lines), old_spec, spec);
+}
+
+void kafka_notes_add(struct buf *lines, struct span topic, int64_t partition, int64_t factor,
+                     struct span brokers)
+{
+    struct span number = span_of(STR_FORMAT(24, "%" PRId64, factor));
+    label_replace(lines, span_of(KAFKA_NOTE_NAME),
+                  kafka_is_mapped(topic, partition) ? &topic : NULL);
+    label_replace(lines, span_of(KAFKA_NOTE_FACTOR), factor > 0 ? &number : NULL);
+    label_replace(lines, span_of(KAFKA_NOTE_BROKERS), brokers.size != 0 ? &brokers : NULL);
+}
+
+void kafka_lines_to_spec(struct span lines, struct span old_spec, struct buf *spec)
+{
+    LOCAL_BUF(stored);
+    for (struct span name, value; label_next(&lines, &name, &value);) {
+        label_append(&stored, KAFKA_SETTING_PREFIX, name, value);
+    }
+    gateway_settings_replace(GATEWAY_STREAM, old_spec, KAFKA_SETTING_PREFIX, buf_span(&stored),
                              spec);
 }

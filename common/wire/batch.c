@@ -187,6 +187,9 @@ static inline void record_read_extra(const struct pb_field *field, struct batch_
         record->has_ttl_ms = true;
     } else if (field->type == PB_VARINT && field->number == RECORD__SIZE) {
         record->has_size = true;
+    } else if (field->type == PB_VARINT && field->number == RECORD__SHOWS_STORED_TIME) {
+        record->has_shows_stored_time = true;
+        record->shows_stored_time = field->value != 0;
     }
 }
 

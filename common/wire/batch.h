@@ -35,6 +35,8 @@ struct batch_record {
     bool is_null;
     bool replaces;
     bool has_size;
+    bool has_shows_stored_time;
+    bool shows_stored_time;
     struct span raw; /* the Record's bytes */
 };
 

@@ -16,6 +16,9 @@
 /* The detail of the error READ_ONLY. */
 #define STREAM_IS_COPY "the stream is a mirror's copy: write to its source, or promote it"
 
+/* A mirror's problem begins with this if no planned promotion may ignore it. */
+#define MIRROR_LACKS_OUTCOMES "the outcomes of Kafka's transactions are not copied yet"
+
 /* A copier writes a byte to its standard output at least every MIRROR_BEAT_MS, unless a part of it
  * hangs. pushd replaces a copier that is silent for MIRROR_SILENCE_MS. */
 enum { MIRROR_BEAT_MS = 20000, MIRROR_SILENCE_MS = 60000 };

@@ -13,7 +13,7 @@ struct roster {
     struct buf message;
     struct span key; /* the group's path, see name_path */
     uint64_t version;
-    uint32_t node;
+    uint32_t node;     /* 0: the group is empty */
     uint64_t snapshot; /* the last one that contained it */
 };
 
@@ -21,6 +21,11 @@ struct rosters {
     struct hash *by_key; /* others may read it */
     size_t bytes;
 };
+
+static inline bool roster_has_members(const struct roster *roster)
+{
+    return roster != NULL && roster->node != 0;
+}
 
 void rosters_release(struct rosters *self);
 /* Does this change replace the present version of its roster? */

@@ -2,11 +2,11 @@
  * know these requests has neither. Must never leave out a group because of a failure. */
 #include <stdlib.h>
 
-#include "common/base/foreign_name.h"
 #include "common/base/label.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.view.h"
+#include "common/gateways/kafka_group.h"
 #include "common/gateways/kafka_topic.h"
 #include "copier/kafka/private.h"
 
@@ -82,8 +82,13 @@ static void position_add(struct source *self, struct span group,
         buf_append(&known->stream, stream);
         (void) hash_put(self->positions, buf_span(&known->stream), known);
     }
+    LOCAL_BUF(native);
+    LOCAL_BUF(line);
+    kafka_group_native(&native, group);
+    kafka_group_line(&line, group);
     VIEW_WRITE(&known->groups, source_state,
-               WITH_MESSAGE(groups, source_group, .name = group, .has_spec = true,
+               WITH_MESSAGE(groups, source_group, .name = buf_span(&native),
+                            WITH_MESSAGE(spec, group_spec, .labels = buf_span(&line)),
                             WITH(floor, (uint64_t) position->offset),
                             WITH(note, span_make(position->metadata, position->metadata_size))));
 }
@@ -95,12 +100,10 @@ static rd_kafka_resp_err_t positions_take(struct source *self, const rd_kafka_ev
         *rd_kafka_ListConsumerGroupOffsets_result_groups(answer, &count);
     const rd_kafka_topic_partition_list_t *list = rd_kafka_group_result_partitions(group);
     rd_kafka_resp_err_t error = rd_kafka_error_code(rd_kafka_group_result_error(group));
-    LOCAL_BUF(name);
-    foreign_name_encode(&name, span_of(rd_kafka_group_result_name(group)));
     for (int i = 0; error == 0 && list != NULL && i < list->cnt; i++) {
         error = list->elems[i].err;
         if (list->elems[i].offset >= 0) {
-            position_add(self, buf_span(&name), &list->elems[i]);
+            position_add(self, span_of(rd_kafka_group_result_name(group)), &list->elems[i]);
         }
     }
     return error;

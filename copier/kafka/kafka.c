@@ -112,7 +112,8 @@ static int topic_list(const rd_kafka_metadata_topic_t *topic, struct source_list
                       rd_kafka_topic_partition_list_t *ends, struct buf *why)
 {
     LOCAL_BUF(name);
-    if (kafka_is_internal(span_of(topic->topic)) || !source_list_wants(list, topic->topic)) {
+    if (kafka_is_internal(span_of(topic->topic)) ||
+        !source_list_wants(list, stream_name(topic->topic, 0, &name))) {
         return 0;
     }
     const char *problem = topic->partition_cnt > KAFKA_PARTITIONS_MAX
@@ -165,7 +166,18 @@ static int reader_open(struct source *source, const char *name, struct reader **
     self->source = source;
     self->partition = (int32_t) kafka_partition_of(span_of(name), &topic);
     self->stream = mem_strdup(name);
+    LOCAL_BUF(other);
+    lock_take(&source->topics_lock);
+    for (int i = 0; source->topics != NULL && i < source->topics->topic_cnt; i++) {
+        const char *listed = source->topics->topics[i].topic;
+        if (strcmp(stream_name(listed, self->partition, &other), name) ==
+            0) { /* it may be mapped */
+            topic = span_of(listed);
+            break;
+        }
+    }
     self->topic = mem_text(topic.data, topic.size);
+    lock_give(&source->topics_lock);
     return 0;
 }
 
@@ -179,6 +191,7 @@ static void reader_close(struct reader *self)
 struct listed {
     int partitions; /* of the topic; 0: the partition is gone */
     int32_t leader;
+    int factor;
 };
 
 static struct listed reader_find(const struct reader *self)
@@ -189,7 +202,8 @@ static struct listed reader_find(const struct reader *self)
         const rd_kafka_metadata_topic_t *topic = &self->source->topics->topics[i];
         for (int k = strcmp(topic->topic, self->topic) == 0 ? topic->partition_cnt : 0; k-- > 0;) {
             if (topic->partitions[k].id == self->partition) {
-                found = (struct listed){topic->partition_cnt, topic->partitions[k].leader};
+                found = (struct listed){topic->partition_cnt, topic->partitions[k].leader,
+                                        topic->partitions[k].replica_cnt};
             }
         }
     }
@@ -224,9 +238,15 @@ static int reader_describe(struct reader *self, struct source_info *ret_info, st
         kafka_settings_to_compaction(settings, 1, &ret_info->spec);
         ret_info->lag_max_ms = stream_spec_view(buf_span(&ret_info->spec)).tombstone_ms;
     }
+    struct listed listed = reader_find(self);
+    if (self->partition != 0) {
+        buf_reset(&lines);
+    }
+    kafka_notes_add(&lines, span_of(self->topic), self->partition, listed.factor, span_of(""));
     if (self->partition == 0) {
-        kafka_settings_to_first(settings, span_of(""), reader_find(self).partitions,
-                                &ret_info->spec);
+        kafka_settings_to_first(buf_span(&lines), span_of(""), listed.partitions, &ret_info->spec);
+    } else {
+        kafka_lines_to_spec(buf_span(&lines), span_of(""), &ret_info->spec);
     }
     return result;
 }

@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/text.h"
+#include "common/gateways/kafka_topic.h"
 #include "common/gateways/kafka_txn.h"
 #include "common/wire/mirror.h"
 #include "copier/site.h"
@@ -34,6 +35,7 @@ struct link {
 /* Many reads that are slow or hang delay all others on their connection. */
 struct source {
     struct rg_client *lister;
+    struct buf list; /* its last answer */
     struct link usual;
     struct link bulk; /* for the fetches of readers that are far behind */
 };
@@ -120,12 +122,12 @@ static int railgun_connect(const char *from, const char *secret, struct source *
 
 static int railgun_list(struct source *self, struct source_list *list, struct buf *why)
 {
-    LOCAL_BUF(all);
-    int result = site_list(self->lister, span_of(""), &all);
-    VIEW_EACH (list_item, item, list_ok_view(buf_span(&all)).items) {
+    buf_reset(&self->list);
+    int result = site_list(self->lister, span_of(""), &self->list);
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->list)).items) {
         char *name = mem_text(item.name.data, item.name.size);
         if (item.copy_of.size == 0 && mirror_name(item.name).size == 0 &&
-            strcmp(name, KAFKA_TXN_TABLE) != 0) {
+            strcmp(name, KAFKA_TXN_TABLE) != 0 && strcmp(name, KAFKA_BROKER_STREAM) != 0) {
             uint64_t change = hash_bytes(item.stream_id, item.version) +
                               (item.waits_for.size == 0 ? item.frozen : 0);
             source_list_add(list, &(struct source_item){name, item.next_offset, change});
@@ -133,6 +135,12 @@ static int railgun_list(struct source *self, struct source_list *list, struct bu
         mem_free(name);
     }
     return explain(result, why);
+}
+
+static struct rg_client *railgun_listed(struct source *self, struct span *ret_list)
+{
+    *ret_list = buf_span(&self->list);
+    return self->lister;
 }
 
 /* --- fetches; the lock is held --- */
@@ -389,6 +397,7 @@ int main(int argc, char **argv)
                                             .threads = 192,
                                             .connect = railgun_connect,
                                             .list = railgun_list,
+                                            .listed = railgun_listed,
                                             .open = railgun_open,
                                             .close = railgun_close,
                                             .connection = railgun_connection,

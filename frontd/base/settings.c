@@ -76,7 +76,7 @@ static const struct conf_key keys[] = {
     {"limits.connections", CONF_NUMBER, AT(connections_max), "10000", 1, 1000000, true,
      "Maximum number of connections."},
     {"limits.connections_per_address", CONF_NUMBER, AT(address_connections_max), "100", 1, 1000000,
-     true, "Maximum number of connections from one address."},
+     true, "Maximum number of connections from one address that have not logged in."},
     {"limits.loopback_connections", CONF_NUMBER, AT(loopback_connections_max), "10000", 1, 1000000,
      true, "Maximum number of connections from one loopback address."},
     {"limits.channels", CONF_NUMBER, AT(channels_max), "50000", 1, 65535, false,

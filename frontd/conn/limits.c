@@ -156,7 +156,9 @@ void limits_leave(struct limits *self, const struct limits_address *address)
     if (address->refusal != 0) {
         self->surplus--;
     } else if (!is_unix_socket(address)) {
-        address_add(self, address, -1, 0);
+        if (!address->is_free) {
+            address_add(self, address, -1, 0);
+        }
         self->count--;
     }
 }
@@ -182,6 +184,12 @@ int limits_admit(struct limits *self, struct limits_address *address)
 
 /* --- requests --- */
 
+/* Is the client counted only during this request? */
+static int counts_alone(const struct limits_use *use)
+{
+    return use->is_forwarded || use->client.is_free;
+}
+
 int limits_begin_use(struct limits *self, struct limits_use wanted, struct limits_use *ret_use)
 {
     if (is_unix_socket(&wanted.client) || (!wanted.is_forwarded && !wanted.is_viewer)) {
@@ -194,7 +202,7 @@ int limits_begin_use(struct limits *self, struct limits_use wanted, struct limit
         self->viewers >= min_u64(self->total_max, descriptors_for_clients()) * 3 / 4) {
         return ERR_OVERLOADED;
     }
-    address_add(self, &wanted.client, wanted.is_forwarded, wanted.is_viewer);
+    address_add(self, &wanted.client, counts_alone(&wanted), wanted.is_viewer);
     *ret_use = wanted;
     return 0;
 }
@@ -202,9 +210,23 @@ int limits_begin_use(struct limits *self, struct limits_use wanted, struct limit
 void limits_end_use(struct limits *self, struct limits_use *use)
 {
     if (use->is_forwarded || use->is_viewer) {
-        address_add(self, &use->client, -use->is_forwarded, -use->is_viewer);
+        address_add(self, &use->client, -counts_alone(use), -use->is_viewer);
     }
     *use = (struct limits_use){0};
+}
+
+void limits_log_in(struct limits *self, struct limits_address *address, struct limits_use *use)
+{
+    if (address->is_free || address->refusal != 0 || is_unix_socket(address) ||
+        limits_address_is_loopback(address)) {
+        return;
+    }
+    address->is_free = true;
+    if (use->is_viewer && !use->is_forwarded) {
+        use->client.is_free = true; /* it counts as a viewer until the request ends */
+    } else {
+        address_add(self, address, -1, 0);
+    }
 }
 
 uint64_t limits_count(const struct limits *self)

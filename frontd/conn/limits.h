@@ -1,4 +1,5 @@
-/* limits: the maximum number of connections, in total and per address.
+/* limits: the maximum number of connections, in total and per address. A connection from
+ * another machine counts for its address only until it has logged in.
  *
  * A *viewer* is an HTTP connection that waits for messages. Viewers may take three quarters of all
  * connections, and those of an address are counted apart from its other connections. A trusted
@@ -15,7 +16,8 @@ struct limits;
 /* An address without its port. IPv4 is stored as IPv4-mapped IPv6. */
 struct limits_address {
     uint8_t bytes[16];
-    int refusal; /* not 0: the connection is a surplus one, and limits_enter has returned this */
+    int refusal;  /* not 0: the connection is a surplus one, and limits_enter has returned this */
+    bool is_free; /* the connection no longer counts for its address */
 };
 struct limits_address limits_address_of(const struct sockaddr *address);
 bool limits_address_is_loopback(const struct limits_address *address);
@@ -52,5 +54,8 @@ struct limits_use {
 /* Count a request. Returns as limits_enter, and sets *ret_use only on success. */
 int limits_begin_use(struct limits *self, struct limits_use wanted, struct limits_use *ret_use);
 void limits_end_use(struct limits *self, struct limits_use *use);
+
+/* The connection has logged in, during this request. */
+void limits_log_in(struct limits *self, struct limits_address *address, struct limits_use *use);
 
 #endif

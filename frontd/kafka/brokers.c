@@ -27,9 +27,10 @@ static struct kafka_broker broker_at(struct kafka_call *call, int64_t id, const 
 {
     struct advertised parsed = {0};
     (void) advertise_parse(address, &parsed); /* a listener has written it */
-    return (struct kafka_broker){id,          kafka_keep(call, span_of(parsed.host)),
-                                 parsed.port, id == own_id(call->frontd),
-                                 false,       false};
+    return (struct kafka_broker){.id = id,
+                                 .host = kafka_keep(call, span_of(parsed.host)),
+                                 .port = parsed.port,
+                                 .is_self = id == own_id(call->frontd)};
 }
 
 /* Unless an address is set, the client gets the one at which it has reached this broker, because
@@ -128,7 +129,8 @@ static int compare_brokers(const void *a, const void *b)
     return (int) (((const struct kafka_broker *) a)->id - ((const struct kafka_broker *) b)->id);
 }
 
-static const struct kafka_broker *list_brokers(struct kafka_call *call, size_t *ret_count)
+static const struct kafka_broker *list_brokers(struct kafka_call *call, bool lists_all,
+                                               size_t *ret_count)
 {
     const struct frontd *frontd = call->frontd;
     struct view_list nodes = kafka_nodes(frontd);
@@ -139,16 +141,20 @@ static const struct kafka_broker *list_brokers(struct kafka_call *call, size_t *
      * use a loopback address. */
     bool is_known = conn_state(call->session->conn) != CONN_CONNECTED;
     bool is_local = limits_address_is_loopback(&call->session->address);
-    bool lists_all = to_logd_is_cut_off(frontd->logd);
     VIEW_EACH (cluster_node, node, is_known ? nodes : (struct view_list){0}) {
         uint32_t id = node.node;
         bool is_drained = node.drained != 0;
         char address[CLUSTER_CLIENT_SIZE];
-        brokers[0].is_drained |= is_drained && id == own_id(frontd);
+        struct span rack = node.zone.size != 0 ? kafka_keep(call, node.zone) : (struct span){0};
+        if (id == own_id(frontd)) {
+            brokers[0].is_drained = is_drained;
+            brokers[0].rack = rack;
+        }
         if (str_copy(address, sizeof(address), node.kafka) == 0 && address[0] != '\0' &&
             id != own_id(frontd) && (lists_all || kafka_is_live(frontd, id)) &&
             (is_local || !client_address_is_loopback(address))) {
             brokers[count] = broker_at(call, id, address);
+            brokers[count].rack = rack;
             brokers[count].is_drained = is_drained;
             brokers[count++].is_out_of_reach = !kafka_is_live(frontd, id);
         }
@@ -162,10 +168,16 @@ const struct kafka_broker *kafka_brokers(struct kafka_call *call, size_t *ret_co
 {
     struct open_call *self = open_call_of(call);
     if (self->brokers == NULL) {
-        self->brokers = list_brokers(call, &self->broker_count);
+        self->brokers =
+            list_brokers(call, to_logd_is_cut_off(call->frontd->logd), &self->broker_count);
     }
     *ret_count = self->broker_count;
     return self->brokers;
+}
+
+const struct kafka_broker *kafka_all_brokers(struct kafka_call *call, size_t *ret_count)
+{
+    return list_brokers(call, true, ret_count);
 }
 
 /* One of the brokers that are out of reach, or NULL. They take turns, because some may be down. */

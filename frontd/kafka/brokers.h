@@ -13,12 +13,15 @@ struct kafka_broker {
     bool is_self;
     bool is_out_of_reach;
     bool is_drained;
+    struct span rack; /* its cluster.zone; null: it has none */
 };
 
 /* The live brokers in the order of their numbers. This one is always among them. They are freed
  * with the call. A node that is cut off from most others also lists the brokers that are out of its
  * reach: clients should turn to those. */
 const struct kafka_broker *kafka_brokers(struct kafka_call *call, size_t *ret_count);
+/* The same with those that are down. They are out of reach. */
+const struct kafka_broker *kafka_all_brokers(struct kafka_call *call, size_t *ret_count);
 /* Is the broker of this other node live? */
 bool kafka_is_live(const struct frontd *frontd, uint32_t node);
 bool kafka_is_in_cluster(const struct frontd *frontd);

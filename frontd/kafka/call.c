@@ -49,6 +49,23 @@ void kafka_ask_as_server(struct kafka_call *call, uint32_t type, struct span bod
     ask(call, SESSION_CORR_OWN, type, body, answer, ud);
 }
 
+void kafka_ask_on(struct kafka_call *call, uint32_t channel, const struct uuid *stream,
+                  uint32_t type, struct span body, kafka_answer_fn *answer, void *ud)
+{
+    struct open_call *self = open_call_of(call);
+    struct note *note = mem_copy(&(struct note){answer, ud, .call = self}, sizeof(*note));
+    gateway_ask(&self->inner, channel, 0, type, body)->note = note;
+    if (kafka_is_in_cluster(call->frontd)) {
+        note->stream = *stream;
+        loop_timer_ensure(call->frontd->loop, &self->timer, LOOK_MS);
+    }
+}
+
+struct kafka_consumers **kafka_consumers_of(const struct kafka_call *call)
+{
+    return &open_call_of(call)->client->consumers;
+}
+
 static void on_answer(struct gateway_call *inner, void *ud, const struct gateway_answer *answer)
 {
     const struct note *note = ud;
@@ -218,6 +235,12 @@ void kafka_call_count(struct kafka_call *call, size_t bytes)
 {
     call->kept_bytes += bytes;
     open_call_of(call)->client->kept_bytes += bytes;
+}
+
+void kafka_call_uncount(struct kafka_call *call, size_t bytes)
+{
+    call->kept_bytes -= bytes;
+    open_call_of(call)->client->kept_bytes -= bytes;
 }
 
 bool kafka_has_room_for_large(const struct kafka_call *call)

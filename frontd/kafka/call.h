@@ -90,6 +90,19 @@ void kafka_refresh_catalog(struct kafka_call *call, kafka_step_fn *next);
 /* call->out is complete. The call is freed later in this turn: do not keep it. */
 void kafka_reply(struct kafka_call *call);
 
+/* The owner of a connection's native consumers. */
+struct kafka_consumers {
+    /* Gets each frame that answers no call, such as a delivery. */
+    void (*on_frame)(struct kafka_consumers *self, const struct gateway_answer *frame);
+    /* The connection has closed, and its calls have ended. */
+    void (*on_closed)(struct kafka_consumers *self);
+};
+/* Where the connection keeps it; NULL at first. */
+struct kafka_consumers **kafka_consumers_of(const struct kafka_call *call);
+/* Like kafka_ask, on a consumer's channel. The frame fails early if `stream` has no leader. */
+void kafka_ask_on(struct kafka_call *call, uint32_t channel, const struct uuid *stream,
+                  uint32_t type, struct span body, kafka_answer_fn *answer, void *ud);
+
 /* Zeroed memory that is freed with the call. A negative count is taken as 0. */
 void *kafka_new_array(struct kafka_call *call, int64_t count, size_t size);
 #define KAFKA_NEW(call, count, type) ((type *) kafka_new_array((call), (count), sizeof(type)))

@@ -255,6 +255,9 @@ static void client_wake(void *ud)
 static void client_frame(void *ud, const struct gateway_answer *frame)
 {
     struct kafka_client *self = ud;
+    if (self->consumers != NULL) {
+        self->consumers->on_frame(self->consumers, frame);
+    }
     self->is_leaving |= frame->type == BODY(GO_AWAY);
     if (frame->type == BODY(GO_AWAY) || frame->type == BODY(HELLO_OK)) {
         gateway_wake(&self->gateway);
@@ -288,6 +291,9 @@ static void client_closed(void *ud)
     }
     wheel_cancel(loop_wheel(self->kafka->frontd->loop), &self->timer);
     self->kafka->connections--;
+    if (self->consumers != NULL) {
+        self->consumers->on_closed(self->consumers);
+    }
     kafka_producers_free(self);
     hash64_destroy(&self->beyond);
     hash64_destroy(&self->seen);

@@ -70,6 +70,12 @@ static int64_t take_length(struct kafka_in *in, enum kafka_kind kind)
     return in->is_bad ? 0 : length;
 }
 
+struct span kafka_take_numbers(struct kafka_in *in, size_t size)
+{
+    int64_t count = take_length(in, KAFKA_BYTES);
+    return kafka_take(in, count > 0 ? (uint64_t) count * size : 0);
+}
+
 static void skip_tags(struct kafka_in *in)
 {
     for (uint64_t left = take_unsigned(in); left != 0 && !in->is_bad; left--) {

@@ -28,6 +28,21 @@ int64_t kafka_epoch(const struct kafka_call *call, const struct catalog_stream *
                : -1;
 }
 
+/* This node may not have heard of the last repair yet. Higher epochs never come: they were those of
+ * a younger stream, whose name an undeleted one has taken back. */
+static bool is_next_epoch(const struct kafka_partition *partition, int64_t epoch)
+{
+    return partition->epoch >= 0 && epoch == partition->epoch + 1;
+}
+
+bool kafka_check_epoch(struct kafka_partition *partition)
+{
+    if (is_next_epoch(partition, partition->client_epoch)) {
+        partition->error = KAFKA_UNKNOWN_LEADER_EPOCH;
+    }
+    return partition->error == KAFKA_OK;
+}
+
 int64_t kafka_continued_at(const struct catalog_stream *stream)
 {
     struct catalog_repair_view repair = repair_of(stream);
@@ -40,7 +55,7 @@ int64_t kafka_epoch_end(const struct kafka_call *call, const struct catalog_stre
 {
     int64_t repairs = (int64_t) repair_of(stream).count;
     int64_t present = kafka_epoch(call, stream);
-    if (epoch <= 0 || epoch >= present) { /* some clients send 0 for none */
+    if ((epoch < KAFKA_EPOCH_OWN_MIN && epoch < first_epoch(stream)) || epoch >= present) {
         return INT64_MAX;
     }
     bool is_previous = repairs == 0 || epoch == present - 1;
@@ -61,7 +76,7 @@ static void on_end_known(struct kafka_call *call, void *ud, const struct gateway
 static void write_end(struct kafka_call *call, struct kafka_partition *partition)
 {
     KAFKA_WRITE(&call->out,
-                PUT(I32, partition->offset >= 0 ? partition->client_epoch : -1, .since = 1),
+                PUT(I32, partition->offset >= 0 ? partition->wanted_epoch : -1, .since = 1),
                 PUT(I64, partition->offset));
 }
 
@@ -74,7 +89,8 @@ static void ends_reply(struct kafka_call *call)
 
 static void read_epoch(struct kafka_call *call, struct kafka_partition *partition)
 {
-    KAFKA_READ(&call->in, SKIP(I32, .since = 2), GET(I32, &partition->client_epoch));
+    KAFKA_READ(&call->in, GET(I32, &partition->client_epoch, .since = 2),
+               GET(I32, &partition->wanted_epoch));
 }
 
 void kafka_offset_for_epoch(struct kafka_call *call)
@@ -85,8 +101,10 @@ void kafka_offset_for_epoch(struct kafka_call *call)
     for (size_t i = 0; i < partitions->count && !call->in.is_bad; i++) {
         struct kafka_partition *partition = &partitions->all[i];
         const struct catalog_stream *stream = kafka_partition_begin(partitions, call, partition);
-        if (stream != NULL) {
-            partition->offset = kafka_epoch_end(call, stream, partition->client_epoch);
+        if (stream != NULL && kafka_check_epoch(partition)) {
+            int64_t wanted = partition->wanted_epoch;
+            bool is_unknown = wanted < 0 || is_next_epoch(partition, wanted);
+            partition->offset = is_unknown ? -1 : kafka_epoch_end(call, stream, wanted);
             kafka_partition_ask(call, partition, AT(LAST_N), 0, 1, on_end_known);
         }
     }

@@ -1,6 +1,8 @@
 /* fetch: the request, its rounds and its reply. See the header. */
 #include "frontd/kafka/fetch.h"
 
+#include "common/base/invariant.h"
+
 #include "frontd/kafka/records.h"
 
 static void fetch_end(struct kafka_call *call)
@@ -39,16 +41,18 @@ static void write_page(struct kafka_call *call, struct kafka_partition *partitio
             stable = stable < end ? stable : end;
         }
     }
-    KAFKA_WRITE(&call->out, PUT(I16, kafka_error_for(partition->error, call->in.version < 6)),
-                PUT(I64, end), PUT(I64, stable, .since = 4),
-                PUT(I64, partition->first_offset, .since = 5), PUT(ARRAY, 0, .since = 4),
-                PUT(I32, -1, .since = 11));
+    KAFKA_WRITE(
+        &call->out, PUT(I16, kafka_error_for(partition->error, call->in.version < 6)),
+        PUT(I64, end), PUT(I64, stable, .since = 4), PUT(I64, partition->first_offset, .since = 5),
+        PUT(ARRAY, partition->is_committed ? 0 : -1, .since = 4), PUT(I32, -1, .since = 11));
+    *call->kafka->fetched += (uint64_t) partition->page_records;
     kafka_write_owned(call, &partition->page);
 }
 
 static void fetch_reply(struct kafka_call *call, enum kafka_error error)
 {
     const struct fetch *self = call->state;
+    INVARIANT(self->counted_bytes == 0);
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(I16, error, .since = 7),
                 PUT(I32, 0, .since = 7));
     kafka_partitions_write(&self->partitions, call, write_page);
@@ -60,14 +64,20 @@ static void fetch_decide(struct kafka_call *call)
 {
     struct fetch *self = call->state;
     struct loop *loop = call->frontd->loop;
-    bool may_wait = self->bytes == 0 && loop_now_ms(loop) < self->until_ms &&
+    bool may_wait = !fetch_has_enough(self) && loop_now_ms(loop) < self->until_ms &&
                     conn_state(call->session->conn) == CONN_READY;
-    if (may_wait && self->lacks_room) { /* or the client would ask again at once */
-        self->until_ms = 0;
-        loop_timer_start(loop, &self->claim.timer, RETRY_MS);
-    } else if (may_wait && !self->has_news) {
+    bool waits = may_wait && !self->has_news && !self->lacks_room;
+    if (waits || self->counted_bytes != 0) {
+        if (!waits) {
+            fetch_end_counting(self);
+        } else if (self->bytes != 0) {
+            fetch_begin_counting(call);
+        }
         self->is_waiting = true;
         wheel_add(loop_wheel(loop), &self->claim.timer, self->wake_ms);
+    } else if (may_wait && self->lacks_room) { /* or the client would ask again at once */
+        self->until_ms = 0;
+        loop_timer_start(loop, &self->claim.timer, RETRY_MS);
     } else {
         fetch_reply(call, KAFKA_OK);
     }
@@ -222,6 +232,7 @@ static void read_position(struct kafka_call *call, struct kafka_partition *parti
     KAFKA_READ(&call->in, GET(I32, &partition->client_epoch, .since = 9),
                GET(I64, &partition->offset), SKIP(I32, .since = 12), SKIP(I64, .since = 5),
                GET(I32, &partition->bytes_max));
+    partition->client_offset = partition->offset;
 }
 
 void kafka_fetch(struct kafka_call *call)
@@ -242,6 +253,7 @@ void kafka_fetch(struct kafka_call *call)
     kafka_partitions_read(&self->partitions, call, read_position);
     call->in.is_bad |= self->partitions.count > 1 && kafka_partitions_repeat(&self->partitions);
     self->bytes_max = min_u64((uint64_t) bytes_max, call->frontd->settings->outbound_bytes_max / 2);
+    self->bytes_min = max_u64(min_u64((uint64_t) bytes_min, self->bytes_max), 1);
     self->until_ms = loop_now_ms(call->frontd->loop) +
                      (wait_ms > 0 && bytes_min > 0 ? min_u64((uint64_t) wait_ms, WAIT_MS_MAX) : 0);
     self->wake_ms = self->until_ms;

@@ -23,6 +23,7 @@ enum {
     MARKERS_SINCE = 11, /* some clients of older versions show a marker as a record */
     WAIT_MS_MAX = 60000,
     RETRY_MS = 100, /* after the waiting has failed, or a large page has found no room */
+    COUNT_MS = 5,   /* between the rounds of a Fetch that only counts records */
     FRESH_MS = 500, /* so long, a partition that is left out is reported with its earlier offsets */
     SLOW_MS = 250,  /* a round that takes longer is the last one, and gives its budget to others */
 };
@@ -47,8 +48,10 @@ struct fetch {
     struct list unprobed; /* partitions, by the links of their waiters */
     struct list unread;
     struct list woken;
-    size_t unread_count; /* when they were sorted; 0: not yet */
-    uint64_t bytes;      /* of all pages */
+    size_t unread_count;    /* when they were sorted; 0: not yet */
+    uint64_t bytes;         /* of all pages */
+    uint64_t counted_bytes; /* of the pages that it has dropped to wait for more */
+    uint64_t bytes_min;
     uint64_t bytes_max;
     uint64_t until_ms;
     uint64_t wake_ms; /* when to read the woken partitions, or to reply */
@@ -69,6 +72,8 @@ struct fetch {
 /* --- fetch_known.c --- */
 /* Has the client all kept records that it may get? */
 bool fetch_is_at_end(const struct kafka_partition *partition);
+/* If so, and if the end has not moved, begin to wait. */
+bool fetch_waits_at_end(const struct kafka_call *call, struct kafka_partition *partition);
 void fetch_wake(struct end_waiter *waiter, bool has_moved);
 /* Use the offsets of an earlier Read, if the partition is idle, or if its records must wait for the
  * next Fetch anyway. */
@@ -77,6 +82,14 @@ bool fetch_needs_no_read(struct kafka_call *call, struct kafka_partition *partit
 bool fetch_begin_read(struct kafka_call *call, struct kafka_partition *partition);
 void fetch_note_offsets(struct kafka_call *call, struct kafka_partition *partition,
                         const struct gateway_answer *answer);
+
+/* --- fetch_minimum.c --- */
+bool fetch_has_enough(const struct fetch *self);
+/* Count and drop all pages. Later ones go to fetch_count_page. */
+void fetch_begin_counting(struct kafka_call *call);
+void fetch_count_page(struct kafka_call *call, struct kafka_partition *partition);
+/* Wake the partitions whose pages were dropped, at the client's offsets. */
+void fetch_end_counting(struct fetch *self);
 
 /* --- fetch_page.c --- */
 /* Without the offsets, nothing says whether its page will be empty or large. */

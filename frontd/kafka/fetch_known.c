@@ -3,6 +3,7 @@
 #include "frontd/kafka/fetch.h"
 
 #include "frontd/kafka/epochs.h"
+#include "frontd/kafka/rewinds.h"
 #include "frontd/session/auth.h"
 
 void kafka_fetched_free(struct kafka_client *client)
@@ -68,8 +69,9 @@ void fetch_wake(struct end_waiter *waiter, bool has_moved)
     struct kafka_call *call = waiter->ud;
     struct fetch *self = call->state;
     struct loop *loop = call->frontd->loop;
+    uint64_t pause_ms = self->counted_bytes != 0 ? COUNT_MS : 0;
     list_push_back(&self->woken, &waiter->link);
-    self->wake_ms = min_u64(self->wake_ms, loop_now_ms(loop) + (has_moved ? 0 : RETRY_MS));
+    self->wake_ms = min_u64(self->wake_ms, loop_now_ms(loop) + (has_moved ? pause_ms : RETRY_MS));
     if (self->is_waiting) {
         wheel_add(loop_wheel(loop), &self->claim.timer, self->wake_ms);
     }
@@ -89,7 +91,7 @@ static struct end_offsets offsets_of(const struct fetched *known)
                                 (uint64_t) known->true_end + 1};
 }
 
-static bool waits_at_end(const struct kafka_call *call, struct kafka_partition *partition)
+bool fetch_waits_at_end(const struct kafka_call *call, struct kafka_partition *partition)
 {
     const struct fetched *known = partition->known;
     return fetch_is_at_end(partition) &&
@@ -101,14 +103,14 @@ bool fetch_needs_no_read(struct kafka_call *call, struct kafka_partition *partit
     struct fetch *self = call->state;
     const struct fetched *known = partition->known;
     if (known == NULL || known->revision != catalog_revision(call->frontd->catalog) ||
-        (partition->client_epoch > 0 && partition->client_epoch < known->epoch)) {
+        (partition->client_epoch > 0 && partition->client_epoch != known->epoch)) {
         return false;
     }
     bool is_behind =
         known->first_offset <= partition->offset && partition->offset < known->end_offset;
     bool is_fresh = loop_now_ms(call->frontd->loop) < known->read_ms + FRESH_MS;
     if (is_behind ? !self->is_full || !is_fresh
-                  : !self->skips_idle || !waits_at_end(call, partition)) {
+                  : !self->skips_idle || !fetch_waits_at_end(call, partition)) {
         return false;
     }
     partition->first_offset = known->first_offset;
@@ -122,7 +124,7 @@ bool fetch_begin_read(struct kafka_call *call, struct kafka_partition *partition
 {
     const struct fetch *self = call->state;
     const struct catalog_stream *stream = kafka_partition_begin(&self->partitions, call, partition);
-    if (stream == NULL) {
+    if (stream == NULL || !kafka_check_epoch(partition)) {
         return false;
     }
     if (partition->known == NULL) {
@@ -142,6 +144,10 @@ bool fetch_begin_read(struct kafka_call *call, struct kafka_partition *partition
                                   .stable_offset = -1,       .true_end = -1};
     }
     known->revision = catalog_revision(call->frontd->catalog);
+    if (partition->offset == 0 && known->end_offset < 0 &&
+        hash64_get(open_call_of(call)->client->seen, known->seen_key) != NULL) {
+        kafka_note_rewind(call, stream);
+    }
     if (partition->offset > kafka_epoch_end(call, stream, partition->client_epoch)) {
         partition->error = KAFKA_FENCED_LEADER_EPOCH;
     } else if (is_reused(call, partition, stream)) {
@@ -180,7 +186,7 @@ void fetch_note_offsets(struct kafka_call *call, struct kafka_partition *partiti
     if (stream != NULL && (page.count != 0 ? page.next_offset == page.end_offset : is_at_end)) {
         ends_watch(call->frontd, stream, offsets_of(known));
     }
-    if (is_at_end && !waits_at_end(call, partition)) {
+    if (is_at_end && !fetch_waits_at_end(call, partition)) {
         fetch_wake(&partition->waiter, false);
     }
 }

@@ -49,9 +49,9 @@ static void on_page(struct kafka_call *call, void *ud, const struct gateway_answ
         partition->removed_end = next > partition->offset ? next : 0;
     }
     fetch_note_offsets(call, partition, answer);
-    self->has_news |= !fetch_is_at_end(partition) ||
-                      (partition->removed_end != 0 && call->in.version >= MARKERS_SINCE);
     if (size == 0) {
+        bool has_marker = partition->removed_end != 0 && call->in.version >= MARKERS_SINCE;
+        self->has_news |= !fetch_is_at_end(partition) || (has_marker && self->bytes_min == 1);
         return;
     }
     partition->known->record_bytes = open_call_of(call)->client->record_bytes =
@@ -71,11 +71,19 @@ static void on_page(struct kafka_call *call, void *ud, const struct gateway_answ
         kafka_page_make(answer->body, answer->batch, partition->has_append_time);
     page.epoch = partition->epoch;
     (void) buf_reserve(&partition->page, size + size / 16 + 256); /* so that it seldom moves */
-    int64_t count = call->in.version >= 4
-                        ? kafka_records_write(page, &partition->page)
-                        : kafka_old_records_write(page, call->in.version >= 2,
-                                                  (size_t) partition->bytes_max, &partition->page);
-    *call->kafka->fetched += (uint64_t) count;
+    partition->page_records =
+        call->in.version >= 4
+            ? kafka_records_write(page, &partition->page)
+            : kafka_old_records_write(page, call->in.version >= 2, (size_t) partition->bytes_max,
+                                      &partition->page);
+    partition->page_end = kafka_offset_in(answer, read_ok_view(answer->body).next_offset);
+    /* A client that is more than a page behind would only fall further back by waiting. */
+    self->has_news |=
+        partition->page_end < partition->end_offset && 2 * (int64_t) size > partition->bytes_max;
+    if (self->counted_bytes != 0) {
+        fetch_count_page(call, partition);
+        return;
+    }
     partition->known->page_number = ++open_call_of(call)->client->page_count;
     self->bytes += partition->page.size;
     kafka_call_count(call, partition->page.size);

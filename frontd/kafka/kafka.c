@@ -7,17 +7,39 @@ enum { NEVER = INT16_MAX, PARTS = 2, TICK_MS = 1000 };
 
 static void api_versions(struct kafka_call *call);
 
-/* Each request has all versions of Kafka 3.9. */
+/* Each request has at least the versions of Kafka 3.9. */
 static const struct kafka_api apis[] = {
     {KEY_PRODUCE, 0, 11, 9, kafka_produce},
-    {KEY_FETCH, 0, 17, 12, kafka_fetch},
-    {KEY_LIST_OFFSETS, 0, 9, 6, kafka_list_offsets},
+    {KEY_FETCH, 0, 18, 12, kafka_fetch},
+    {KEY_LIST_OFFSETS, 0, 11, 6, kafka_list_offsets},
     {KEY_METADATA, 0, 12, 9, kafka_metadata},
     {KEY_SASL_HANDSHAKE, 0, 1, NEVER, kafka_sasl_handshake},
     {KEY_API_VERSIONS, 0, 4, 3, api_versions},
     {KEY_OFFSET_FOR_LEADER_EPOCH, 0, 4, 4, kafka_offset_for_epoch},
     {KEY_SASL_AUTHENTICATE, 0, 2, 2, kafka_sasl_authenticate},
 };
+
+/* The tagged fields with the features that are supported and enabled. All have the level 1. */
+static void features_write(struct kafka_out *out)
+{
+    enum { SUPPORTED, EPOCH, ENABLED, MIGRATES, TAGS, FEATURES = 3 };
+    static const char *const names[FEATURES] = {"group.version", "share.version",
+                                                "transaction.version"};
+    struct kafka_out list = {.is_flexible = true};
+    KAFKA_WRITE(&list, PUT(ARRAY, FEATURES));
+    for (size_t i = 0; i < FEATURES; i++) {
+        KAFKA_WRITE(&list, PUT_BYTES(STRING, span_of(names[i])), PUT(I16, 1), PUT(I16, 1),
+                    PUT_TAGS());
+    }
+    int64_t size = (int64_t) list.bytes.size; /* below 128, so its varint is one byte */
+    KAFKA_WRITE(out, PUT(I8, TAGS), PUT(I8, SUPPORTED), PUT(I8, size));
+    buf_append(&out->bytes, buf_span(&list.bytes));
+    KAFKA_WRITE(out, PUT(I8, EPOCH), PUT(I8, sizeof(int64_t)), PUT(I64, 0), PUT(I8, ENABLED),
+                PUT(I8, size));
+    buf_append(&out->bytes, buf_span(&list.bytes));
+    KAFKA_WRITE(out, PUT(I8, MIGRATES), PUT(I8, 1)); /* false: the 0 with which kafka_reply ends */
+    buf_release(&list.bytes);
+}
 
 /* A client that asks in a newer version gets an error and the list, in version 0. */
 static void api_versions(struct kafka_call *call)
@@ -35,6 +57,9 @@ static void api_versions(struct kafka_call *call)
         }
     }
     KAFKA_WRITE(out, PUT(I32, 0, .since = 1));
+    if (out->version >= 3) {
+        features_write(out);
+    }
     kafka_reply(call);
 }
 

@@ -3,9 +3,10 @@
 #include "frontd/kafka/limits.h"
 
 #include "common/base/clock.h"
-#include "common/base/str.h"
+#include "common/base/label.h"
 #include "common/wire/large.h"
 
+#include "frontd/kafka/records.h"
 #include "frontd/kafka/topics.h"
 
 enum {
@@ -37,6 +38,11 @@ uint64_t kafka_message_bytes(const struct frontd *frontd, const struct catalog_s
                     : frontd->settings->record_bytes_max;
 }
 
+uint64_t kafka_message_bytes_default(const struct frontd *frontd)
+{
+    return kafka_message_bytes(frontd, NULL) + LOG_OVERHEAD;
+}
+
 static bool is_small_as_sent(const struct frontd *frontd, const struct catalog_stream *stream,
                              const struct kafka_partition *partition)
 {
@@ -65,38 +71,48 @@ static bool fits_native_limits(const struct frontd *frontd, const struct catalog
 }
 
 /* The value of a setting message.timestamp.*.max.ms, or of the older one for both directions. */
-static uint64_t distance_ms_max(const struct catalog_stream *first, const char *name)
+static uint64_t distance_ms_max(struct span settings, const char *name)
 {
     static const char both[] = "kafka.config.message.timestamp.difference.max.ms";
     uint64_t ms = INT64_MAX;
-    bool has_own = str_to_u64(kafka_setting(first, name), &ms) == 0 && ms < INT64_MAX;
-    return has_own || str_to_u64(kafka_setting(first, both), &ms) == 0 ? min_u64(ms, INT64_MAX)
-                                                                       : INT64_MAX;
+    bool has_own = str_to_u64(label_of(settings, name), &ms) == 0 && ms < INT64_MAX;
+    return has_own || str_to_u64(label_of(settings, both), &ms) == 0 ? min_u64(ms, INT64_MAX)
+                                                                     : INT64_MAX;
 }
 
-static bool has_near_times(const struct catalog_stream *first, struct span batch)
+struct kafka_times kafka_allowed_times(const struct kafka_partition *partition)
 {
-    uint64_t before_ms = distance_ms_max(first, "kafka.config.message.timestamp.before.max.ms");
-    uint64_t after_ms = distance_ms_max(first, "kafka.config.message.timestamp.after.max.ms");
-    struct batch_record record;
-    if (before_ms == INT64_MAX && after_ms == INT64_MAX) {
-        return true;
+    uint64_t before_ms =
+        distance_ms_max(partition->settings, "kafka.config.message.timestamp.before.max.ms");
+    uint64_t after_ms =
+        distance_ms_max(partition->settings, "kafka.config.message.timestamp.after.max.ms");
+    if (partition->gives_append_time || (before_ms == INT64_MAX && after_ms == INT64_MAX)) {
+        return (struct kafka_times){0, UINT64_MAX};
     }
     uint64_t now_ms = timesource_real_us(timesource_system()) / 1000;
-    while (batch_next(&batch, &record) == 1) {
-        if (record.has_event_ms &&
-            (record.event_ms + before_ms < now_ms || record.event_ms > now_ms + after_ms)) {
-            return false;
+    return (struct kafka_times){now_ms - min_u64(before_ms, now_ms), now_ms + after_ms};
+}
+
+static bool unpacks_too_much(const struct kafka_partition *partition, struct span batch)
+{
+    struct span limit =
+        label_of(partition->settings, "kafka.config.max.decompressed.message.bytes");
+    uint64_t most = 0;
+    if (str_to_u64(limit, &most) != 0 || batch.size <= most ||
+        kafka_records_codec(partition->records) == 0) {
+        return false;
+    }
+    for (struct batch_record record; batch_next(&batch, &record) == 1;) {
+        if (record.raw.size > most) {
+            return true;
         }
     }
-    return true;
+    return false;
 }
 
 bool kafka_takes_batch(const struct frontd *frontd, const struct catalog_stream *stream,
                        struct kafka_partition *partition, struct span batch)
 {
-    const struct catalog_stream *first =
-        catalog_find_stream(frontd->catalog, stream->namespace_, partition->topic);
     if (!is_small_as_sent(frontd, stream, partition) &&
         !fits_native_limits(frontd, stream, batch)) {
         partition->error = KAFKA_MESSAGE_TOO_LARGE;
@@ -104,9 +120,9 @@ bool kafka_takes_batch(const struct frontd *frontd, const struct catalog_stream 
             span_of(has_large_limits(frontd)
                         ? "the batch is larger than the topic's max.message.bytes"
                         : "larger records and more headers need `adminctl cluster upgrade`");
-    } else if (!partition->has_append_time && !has_near_times(first, batch)) {
-        partition->error = KAFKA_INVALID_TIMESTAMP;
-        partition->problem = span_of("a timestamp is beyond the topic's message.timestamp limits");
+    } else if (unpacks_too_much(partition, batch)) {
+        partition->error = KAFKA_INVALID_RECORD;
+        partition->problem = span_of("a record is larger than max.decompressed.message.bytes");
     }
     return partition->error == KAFKA_OK;
 }

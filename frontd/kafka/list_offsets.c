@@ -14,6 +14,7 @@ enum {
     TIME_HIGHEST = -3,
     TIME_FIRST_LOCAL = -4,
     TIME_LAST_TIERED = -5,
+    TIME_FIRST_TO_UPLOAD = -6,
 };
 
 static kafka_answer_fn on_searched;
@@ -26,7 +27,9 @@ static void search(struct kafka_call *call, struct kafka_partition *partition, u
     if (kafka_partition_begin(call->state, call, partition) == NULL) {
         return;
     }
-    if (partition->has_append_time && at == AT(FIRST)) {
+    /* If a topic began with LogAppendTime and has changed, neither search of logd fits all its
+     * records, so they are read. */
+    if (partition->has_append_time && !partition->has_mixed_times && at == AT(FIRST)) {
         at = is_highest ? AT(LAST_N) : AT(TIMESTAMP);
         from = is_highest ? 1 : min_u64((uint64_t) partition->wanted_ms, INT64_MAX / 1000) * 1000;
     } else if (!partition->has_append_time) {
@@ -61,7 +64,8 @@ static void on_searched(struct kafka_call *call, void *ud, const struct gateway_
         }
     }
     uint64_t next = ok.next_offset;
-    if (is_highest && partition->has_append_time && page.count != 0) {
+    if (is_highest && partition->has_append_time && !partition->has_mixed_times &&
+        page.count != 0) {
         partition->wanted_ms = partition->time_ms; /* earlier records may have this time, too */
         search(call, partition, AT(FIRST), 0);
     } else if ((int64_t) next <= partition->end_offset) {
@@ -118,11 +122,15 @@ static void offsets_reply(struct kafka_call *call)
 
 static void read_time(struct kafka_call *call, struct kafka_partition *partition)
 {
-    KAFKA_READ(&call->in, SKIP(I32, .since = 4), GET(I64, &partition->wanted_ms),
-               GET(I32, &partition->offsets_max, .before = 1));
-    /* Clients see no tiers: all records are local. */
-    if (partition->wanted_ms == TIME_FIRST_LOCAL && call->in.version >= 8) {
-        partition->wanted_ms = TIME_FIRST;
+    KAFKA_READ(&call->in, GET(I32, &partition->client_epoch, .since = 4),
+               GET(I64, &partition->wanted_ms), GET(I32, &partition->offsets_max, .before = 1));
+    int version = call->in.version;
+    int64_t lowest = version >= 11  ? TIME_FIRST_TO_UPLOAD
+                     : version >= 9 ? TIME_LAST_TIERED
+                     : version == 8 ? TIME_FIRST_LOCAL
+                                    : TIME_HIGHEST;
+    if (partition->wanted_ms < lowest) {
+        partition->error = KAFKA_UNSUPPORTED_VERSION;
     }
 }
 
@@ -134,13 +142,14 @@ void kafka_list_offsets(struct kafka_call *call)
     for (size_t i = 0; i < partitions->count && !call->in.is_bad; i++) {
         struct kafka_partition *partition = &partitions->all[i];
         partition->is_committed = isolation != 0;
-        if (partition->wanted_ms == TIME_LAST_TIERED && call->in.version >= 9) {
-            (void) kafka_partition_begin(partitions, call, partition); /* sets the error */
-        } else if (partition->wanted_ms < TIME_HIGHEST) {
-            partition->error = KAFKA_UNSUPPORTED_VERSION;
-        } else if (partition->wanted_ms != TIME_END && partition->wanted_ms != TIME_FIRST) {
+        if (partition->error != KAFKA_OK ||
+            kafka_partition_begin(partitions, call, partition) == NULL ||
+            !kafka_check_epoch(partition)) {
+            continue;
+        }
+        if (partition->wanted_ms >= 0 || partition->wanted_ms == TIME_HIGHEST) {
             search(call, partition, AT(FIRST), 0);
-        } else if (kafka_partition_begin(partitions, call, partition) != NULL) {
+        } else if (partition->wanted_ms >= TIME_FIRST_LOCAL) { /* to clients, all is local */
             kafka_partition_ask(call, partition, AT(LAST_N), 0, 1, on_offsets);
         }
     }

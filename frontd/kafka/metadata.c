@@ -26,7 +26,9 @@ struct metadata {
 
 static bool may(const struct kafka_call *call, enum access_verb verb, struct span topic)
 {
-    return auth_may(call->session, &(struct rules_wish){verb, RULES_STREAM, topic, {0}});
+    char room[NAME_SIZE_MAX];
+    struct span stream = kafka_partition_name(topic, 0, room);
+    return auth_may(call->session, &(struct rules_wish){verb, RULES_STREAM, stream, {0}});
 }
 
 static int64_t topic_rights(const struct kafka_call *call, struct span topic)
@@ -45,8 +47,8 @@ static void write_topic(struct kafka_call *call, const struct kafka_wanted *want
     struct span id = wanted->id;
     enum kafka_error error = KAFKA_UNKNOWN_TOPIC_ID;
     int64_t count = 0;
-    if (name.size == 0 && (first = kafka_find_topic_id(call, id)) != NULL) {
-        name = first->name;
+    if (name.data == NULL && (first = kafka_find_topic_id(call, id)) != NULL) {
+        name = kafka_topic_name(first);
     }
     if (name.data != NULL) {
         error = kafka_find_partition(call, name, 0, &first);
@@ -81,7 +83,8 @@ static void metadata_reply(struct kafka_call *call)
     for (size_t i = 0; i < broker_count; i++) {
         const struct kafka_broker *broker = &brokers[i];
         KAFKA_WRITE(out, PUT(I32, broker->id), PUT_BYTES(STRING, broker->host),
-                    PUT(I32, broker->port), PUT(NULLABLE, 0, .since = 1), PUT_TAGS());
+                    PUT(I32, broker->port), PUT_BYTES(NULLABLE, broker->rack, .since = 1),
+                    PUT_TAGS());
     }
     KAFKA_WRITE(out, PUT_BYTES(NULLABLE, kafka_cluster_id(call), .since = 2),
                 PUT(I32, kafka_controller(call->frontd, brokers, broker_count), .since = 1));
@@ -97,7 +100,7 @@ static void metadata_reply(struct kafka_call *call)
     struct span after = span_of("");
     for (; self->count < 0 && (stream = kafka_next_topic(call, after)) != NULL; count++) {
         after = stream->name;
-        write_topic(call, &(struct kafka_wanted){.name = after});
+        write_topic(call, &(struct kafka_wanted){.name = kafka_topic_name(stream)});
     }
     hash64_destroy(&self->nodes);
     kafka_end_array(out, begin, count);
@@ -117,20 +120,15 @@ static void on_answer(struct kafka_call *call, void *ud, const struct gateway_an
     wanted->error = is_final ? error : KAFKA_LEADER_NOT_AVAILABLE;
 }
 
-/* Create an unknown topic, or ask about it: it may just have been created through another node, and
- * the session answers only when it knows. */
+/* An unknown topic may just have been created through another node. The session answers only when
+ * it knows. */
 static void ask_for(struct kafka_call *call, struct kafka_wanted *wanted)
 {
-    bool creates = wanted->is_to_create;
-    struct buf *body = &call->kafka->scratch;
-    buf_reset(body);
-    pb_append_varint(body, creates ? ENSURE__KIND : DESCRIBE__KIND, RAILGUN__KIND__KIND_STREAM);
-    pb_append_bytes(body, creates ? ENSURE__NAME : DESCRIBE__NAME, wanted->name);
-    if (creates) {
-        VIEW_WRITE(body, ensure, WITH(mode, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY),
-                   WITH(stream, span_of("")));
-    }
-    kafka_ask(call, creates ? BODY(ENSURE) : BODY(DESCRIBE), buf_span(body), on_answer, wanted);
+    char room[NAME_SIZE_MAX];
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, describe, WITH(kind, RAILGUN__KIND__KIND_STREAM),
+               WITH(name, kafka_partition_name(wanted->name, 0, room)));
+    kafka_ask(call, BODY(DESCRIBE), buf_span(&body), on_answer, wanted);
 }
 
 /* Is the topic just being created, or was only its first stream deleted? A new topic with one
@@ -148,13 +146,20 @@ void kafka_metadata(struct kafka_call *call)
     struct kafka_in *in = &call->in;
     const struct settings *settings = call->frontd->settings;
     int64_t creates = 1;
-    bool has_partitions = false; /* some new topic has several */
+    bool has_new = false;
+    bool lacks_id = false;
     KAFKA_READ(in, GET(ARRAY, &self->count));
     self->count = in->version == 0 && self->count == 0 ? -1 : self->count;
     self->topics = KAFKA_NEW(call, self->count, struct kafka_wanted);
     for (int64_t i = 0; i < self->count; i++) {
         KAFKA_READ(in, GET_BYTES(UUID, &self->topics[i].id, .since = 10),
                    GET_BYTES(NULLABLE, &self->topics[i].name), SKIP(TAGS));
+        struct uuid id;
+        if (uuid_from_bytes(self->topics[i].id, &id) == 0 && !uuid_is_nil(&id) &&
+            (in->version >= 12 || self->topics[i].name.size == 0)) {
+            self->topics[i].name = (struct span){0}; /* the ID decides */
+            lacks_id |= kafka_find_topic_id(call, self->topics[i].id) == NULL;
+        }
     }
     KAFKA_READ(in, GET(I8, &creates, .since = 4),
                GET(I8, &self->wants_cluster_rights, .since = 8, .before = 11),
@@ -164,20 +169,22 @@ void kafka_metadata(struct kafka_call *call)
         struct kafka_wanted *wanted = &self->topics[i];
         const struct catalog_stream *stream = NULL;
         if (kafka_find_partition(call, wanted->name, 0, &stream) !=
-            KAFKA_UNKNOWN_TOPIC_OR_PARTITION) {
+                KAFKA_UNKNOWN_TOPIC_OR_PARTITION ||
+            kafka_is_reserved(wanted->name)) {
             continue;
         }
-        wanted->is_to_create = creates != 0 && !kafka_is_internal(wanted->name) &&
-                               may(call, ACCESS_ENSURE, wanted->name);
-        if (wanted->is_to_create && settings->kafka_partitions > 1) {
-            has_partitions = true;
-        } else {
-            wanted->is_to_create &= !has_second_partition(call, wanted->name);
+        wanted->is_to_create =
+            creates != 0 && may(call, ACCESS_ENSURE, wanted->name) &&
+            (settings->kafka_partitions > 1 || !has_second_partition(call, wanted->name));
+        has_new |= wanted->is_to_create;
+        if (!wanted->is_to_create) {
             ask_for(call, wanted);
         }
     }
-    if (has_partitions) {
+    if (has_new) {
         call->kafka->parts[1].create(call, self->topics, self->count, metadata_reply);
+    } else if (lacks_id) {
+        kafka_refresh_catalog(call, metadata_reply);
     } else {
         kafka_then(call, metadata_reply);
     }

@@ -155,7 +155,7 @@ int64_t kafka_old_records_write(struct kafka_page page, int format, size_t size_
     for (int64_t time_ms = 0; kafka_page_next(&page, &record, &time_ms); count++) {
         size_t begin = all.bytes.size;
         KAFKA_WRITE(&all, PUT(I64, page.offset), PUT(I32, 0), PUT(I32, 0), PUT(I8, format),
-                    PUT(I8, format != 0 && page.has_append_time ? APPEND_TIME_BIT : KAFKA_PLAIN),
+                    PUT(I8, format != 0 && page.is_append_time ? APPEND_TIME_BIT : KAFKA_PLAIN),
                     PUT(I64, time_ms, .since = 1));
         write_bytes(&all, record.key, record.key.data == NULL);
         write_bytes(&all, record.payload, record.is_null);

@@ -3,6 +3,8 @@
 
 #include <assert.h>
 
+#include "common/base/label.h"
+
 #include "frontd/kafka/epochs.h"
 #include "frontd/kafka/topics.h"
 
@@ -79,6 +81,19 @@ void kafka_partitions_write(const struct kafka_partitions *self, struct kafka_ca
     }
 }
 
+static void take_settings(struct kafka_partition *partition, const struct catalog_stream *first)
+{
+    struct span lines = partition->settings =
+        gateway_state_of(GATEWAY_STREAM, first->spec).settings;
+    struct span type = label_of(lines, "kafka.config.message.timestamp.type");
+    struct span first_type = label_of(lines, KAFKA_SETTING_PREFIX KAFKA_NOTE_TIME_TYPE);
+    partition->has_mixed_times = first_type.size != 0;
+    partition->has_append_time = span_is(first_type.size != 0 ? first_type : type, "LogAppendTime");
+    partition->gives_append_time = span_is(type, "LogAppendTime");
+    partition->is_compacted =
+        (kafka_policy_bits(label_of(lines, "kafka.config.cleanup.policy")) & 1) != 0;
+}
+
 static_assert(PUBLISH__STREAM == READ__STREAM, "kafka_partition_begin writes both");
 
 const struct catalog_stream *kafka_partition_begin(const struct kafka_partitions *self,
@@ -93,18 +108,13 @@ const struct catalog_stream *kafka_partition_begin(const struct kafka_partitions
             partition->error = KAFKA_UNKNOWN_TOPIC_ID;
             return NULL;
         }
-        topic = stream->name;
+        topic = kafka_topic_name(stream);
     }
     partition->error = kafka_find_partition(call, topic, partition->index, &stream);
     if (partition->error != KAFKA_OK) {
         return NULL;
     }
-    const struct catalog_stream *first =
-        partition->index == 0
-            ? stream
-            : catalog_find_stream(call->frontd->catalog, stream->namespace_, topic);
-    partition->has_append_time = kafka_has_append_time(first);
-    partition->is_compacted = kafka_is_compacted(first);
+    take_settings(partition, partition->index == 0 ? stream : kafka_first_stream(call, topic));
     partition->epoch = kafka_epoch(call, stream);
     buf_reset(&call->kafka->scratch);
     pb_append_bytes(&call->kafka->scratch, READ__STREAM, stream->name);

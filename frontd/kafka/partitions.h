@@ -17,8 +17,11 @@ struct kafka_partition {
     int64_t bytes_max;
     struct span records;
     enum kafka_error error;
-    struct span problem;  /* for people */
-    bool has_append_time; /* see kafka_has_append_time */
+    struct span problem;    /* for people */
+    struct span settings;   /* the topic's `gateway`; valid in the turn of kafka_partition_begin */
+    bool has_append_time;   /* records without Record.shows_stored_time are of that type */
+    bool gives_append_time; /* new records are */
+    bool has_mixed_times;   /* the topic's type was changed */
     bool is_compacted;
     bool is_committed;    /* read_committed: the partition ends at its stable offset */
     int64_t epoch;        /* see kafka_epoch */
@@ -29,12 +32,17 @@ struct kafka_partition {
     /* ListOffsets */
     int64_t wanted_ms;
     int64_t offsets_max; /* in version 0 */
+    /* OffsetForLeaderEpoch */
+    int64_t wanted_epoch;
     /* Fetch */
+    int64_t client_offset; /* `offset` is ahead of it while the Fetch only counts records */
     int64_t first_offset;
     int64_t end_offset;
     int64_t removed_end;   /* all records from `offset` to before it are removed; 0: none */
     struct fetched *known; /* NULL: the connection has not fetched it yet */
     struct buf page;       /* its records for the reply */
+    int64_t page_end;
+    int64_t page_records;
     struct end_waiter waiter;
 };
 

@@ -27,6 +27,8 @@ enum kafka_key {
     KEY_SASL_AUTHENTICATE = 36,
 };
 
+enum { REWINDS_MAX = 4096 };
+
 struct kafka {
     struct frontd *frontd;
     struct kafka_part parts[2];
@@ -44,6 +46,8 @@ struct kafka {
     uint64_t *produced;
     uint64_t *fetched;
     uint64_t *refused;
+    uint64_t rewinds[REWINDS_MAX]; /* see rewinds.h */
+    uint64_t rewind_count;
 };
 
 enum login {
@@ -57,6 +61,7 @@ enum login {
 struct kafka_client {
     struct gateway_client gateway; /* `partial` has the next request, with its length */
     struct kafka *kafka;
+    struct kafka_consumers *consumers;
     enum login login;
     uint64_t connection; /* as in its calls */
     int64_t last_key;    /* of its newest call */
@@ -118,6 +123,7 @@ struct open_call *kafka_call_new(struct kafka_client *client);
 void kafka_call_free(struct open_call *self);
 /* The call holds so much more memory until it ends. It counts in limits.inbound_total. */
 void kafka_call_count(struct kafka_call *call, size_t bytes);
+void kafka_call_uncount(struct kafka_call *call, size_t bytes);
 /* A short request may unpack to, or fetch, 30 MiB. So calls take turns with such sizes. */
 enum { KAFKA_LARGE_BYTES = 2 << 20 };
 bool kafka_has_room_for_large(const struct kafka_call *call);

@@ -3,6 +3,7 @@
  * never report an offset for a batch that failed. */
 #include "frontd/kafka/private.h"
 
+#include "common/base/label.h"
 #include "common/gateways/kafka_size.h"
 #include "common/wire/mirror.h"
 #include "common/wire/record_size.h"
@@ -11,6 +12,7 @@
 #include "frontd/kafka/old_records.h"
 #include "frontd/kafka/partitions.h"
 #include "frontd/kafka/records.h"
+#include "frontd/kafka/replicas.h"
 #include "frontd/kafka/topics.h"
 #include "frontd/session/quotas.h"
 
@@ -25,7 +27,7 @@ struct produce {
     struct kafka_partitions partitions;
     size_t next;
     int64_t acks;
-    uint64_t keyless;
+    uint64_t bad_records;
     bool must_close;
     bool waits; /* the next batch is large, and has found no room */
     struct wheel_timer timer;
@@ -89,28 +91,41 @@ static void on_published(struct kafka_call *call, void *ud, const struct gateway
         partition->offset = (int64_t) ok.base_offset - 1;
         *call->kafka->produced += ok.count;
     }
-    if (answer->error == 0 && partition->has_append_time) {
+    if (answer->error == 0 && partition->gives_append_time) {
         partition->time_ms = ok.ts_us != 0 ? (int64_t) (ok.ts_us / 1000) : -1;
     }
 }
 
-/* Refuse a batch if a record has no key. The reply names such records, up to a limit. */
-static bool has_keys(struct kafka_call *call, struct kafka_partition *partition, struct span batch)
+/* Refuse a batch if a record lacks a key or a timestamp that the topic needs. The reply names such
+ * records, up to a limit. */
+static bool has_valid_records(struct kafka_call *call, struct kafka_partition *partition,
+                              struct span batch)
 {
     enum { NAMED_MAX = 1000 }; /* in one reply */
     struct produce *self = call->state;
+    struct kafka_times times = kafka_allowed_times(partition);
+    if (!partition->is_compacted && times.last_ms == UINT64_MAX) {
+        return true;
+    }
     struct kafka_out list = {.version = call->out.version, .is_flexible = call->out.is_flexible};
     size_t begin = kafka_begin_array(&list);
     struct batch_record record;
     int64_t count = 0;
     for (int64_t i = 0; batch_next(&batch, &record) == 1; i++) {
-        if (record.key.data == NULL) {
-            partition->error = KAFKA_INVALID_RECORD;
-            partition->problem = span_of("with cleanup.policy=compact, each record needs a key");
-            if (self->keyless++ < NAMED_MAX) {
-                KAFKA_WRITE(&list, PUT(I32, i), PUT(NULLABLE, 0), PUT_TAGS());
-                count++;
-            }
+        bool lacks_key = partition->is_compacted && record.key.data == NULL;
+        if (!lacks_key && (!record.has_event_ms || (record.event_ms >= times.first_ms &&
+                                                    record.event_ms <= times.last_ms))) {
+            continue;
+        }
+        if (partition->error != KAFKA_INVALID_TIMESTAMP) {
+            partition->error = lacks_key ? KAFKA_INVALID_RECORD : KAFKA_INVALID_TIMESTAMP;
+            partition->problem =
+                span_of(lacks_key ? "with cleanup.policy=compact, each record needs a key"
+                                  : "a timestamp is beyond the topic's message.timestamp limits");
+        }
+        if (self->bad_records++ < NAMED_MAX) {
+            KAFKA_WRITE(&list, PUT(I32, i), PUT(NULLABLE, 0), PUT_TAGS());
+            count++;
         }
     }
     kafka_end_array(&list, begin, count);
@@ -121,8 +136,24 @@ static bool has_keys(struct kafka_call *call, struct kafka_partition *partition,
     return partition->error == KAFKA_OK;
 }
 
+/* Every write waits for a majority. A topic may ask for more replicas that are in sync. */
+static bool has_replicas(struct kafka_call *call, const struct catalog_stream *stream,
+                         struct kafka_partition *partition)
+{
+    const struct produce *self = call->state;
+    uint64_t least = 0;
+    if (self->acks == -1 && stream->is_replicated &&
+        str_to_u64(label_of(partition->settings, "kafka.config.min.insync.replicas"), &least) ==
+            0 &&
+        least > 2 && kafka_lacks_replicas(call, stream, least)) {
+        partition->error = KAFKA_NOT_ENOUGH_REPLICAS;
+        partition->problem = span_of("fewer replicas are in sync than min.insync.replicas");
+    }
+    return partition->error == KAFKA_OK;
+}
+
 /* What Kafka would count for these records; UINT64_MAX: nobody compresses them. */
-static uint64_t compressed_size(const struct kafka_call *call, const struct catalog_stream *stream,
+static uint64_t compressed_size(const struct kafka_call *call,
                                 const struct kafka_partition *partition, struct span records)
 {
     const struct catalog *catalog = call->frontd->catalog;
@@ -130,9 +161,7 @@ static uint64_t compressed_size(const struct kafka_call *call, const struct cata
     if (catalog_mode(catalog)->level < CLUSTER_LEVEL_SIZES) {
         return UINT64_MAX;
     }
-    const struct catalog_stream *first =
-        catalog_find_stream(catalog, stream->namespace_, partition->topic);
-    return kafka_compresses_anew(first, kafka_records_codec(partition->records))
+    return kafka_compresses_anew(partition->settings, kafka_records_codec(partition->records))
                ? min_u64(sent, kafka_size_estimate(records))
                : sent;
 }
@@ -180,6 +209,7 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
     }
     buf_reset(&kafka->plain);
     size_t begin = kafka_begin_sized(body, PUBLISH__BATCH, partition->records.size);
+    size_t records_begin = body->size;
     bool is_old = call->in.version < 3 && kafka_records_are_old(partition->records);
     enum kafka_error error = (is_old ? kafka_old_records_read : kafka_records_read)(
         partition->records, is_short ? KAFKA_LARGE_BYTES : size_max, &kafka->plain, body, &batch);
@@ -194,15 +224,18 @@ static size_t publish(struct kafka_call *call, struct kafka_partition *partition
         partition->problem = span_of(batch.problem);
         return size_max;
     }
+    if (partition->gives_append_time != partition->has_append_time) {
+        kafka_records_mark(body, records_begin, partition->gives_append_time);
+    }
     kafka_end_sized(body, begin, partition->records.size);
     if (is_idempotent) {
         append_numbers(body, &batch, is_oldest);
     }
     struct span records = publish_view(buf_span(body)).batch;
-    if (exists && !self->must_close &&
+    if (exists && !self->must_close && has_replicas(call, stream, partition) &&
         kafka_takes_batch(call->frontd, stream, partition, records) &&
-        (!partition->is_compacted || has_keys(call, partition, records))) {
-        uint64_t size = compressed_size(call, stream, partition, records);
+        has_valid_records(call, partition, records)) {
+        uint64_t size = compressed_size(call, partition, records);
         kafka_ask(call, BODY(PUBLISH), with_sizes(kafka, begin, records, size, size_max),
                   on_published, partition);
     }

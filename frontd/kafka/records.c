@@ -161,6 +161,25 @@ enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct b
                              : refuse(ret_batch, KAFKA_INVALID_RECORD, "bytes follow the records");
 }
 
+void kafka_records_mark(struct buf *out, size_t begin, bool shows_stored_time)
+{
+    LOCAL_BUF(old);
+    struct batch_record record;
+    struct pb_field field;
+    buf_append(&old, span_after(buf_span(out), begin));
+    out->size = begin;
+    for (struct span batch = buf_span(&old); batch_next(&batch, &record) == 1;) {
+        size_t at = kafka_begin_sized(out, RECORD_BATCH__RECORDS, record.raw.size);
+        for (struct span from = record.raw, rest = from; pb_next(&rest, &field) == 1; from = rest) {
+            if (!shows_stored_time || field.number != RECORD__EVENT_MS) { /* logd searches by it */
+                buf_append(out, span_make(from.data, from.size - rest.size));
+            }
+        }
+        pb_append_varint(out, RECORD__SHOWS_STORED_TIME, shows_stored_time);
+        kafka_end_sized(out, at, record.raw.size);
+    }
+}
+
 unsigned kafka_records_codec(struct span bytes)
 {
     bool is_new = bytes.size >= HEADER_SIZE && bytes.data[AT_CHECKSUM - 1] == FORMAT;
@@ -243,54 +262,79 @@ bool kafka_page_next(struct kafka_page *self, struct batch_record *ret_record, i
         self->stored_ms = (int64_t) (self->next.ts_us / 1000);
         self->next = next_time(&self->times);
     }
-    *ret_ms = ret_record->has_event_ms && !self->has_append_time
+    self->is_append_time =
+        ret_record->has_shows_stored_time ? ret_record->shows_stored_time : self->has_append_time;
+    *ret_ms = ret_record->has_event_ms && !self->is_append_time
                   ? (int64_t) (ret_record->event_ms & INT64_MAX)
                   : self->stored_ms;
     return true;
 }
 
-/* A batch with the time of storing has one time for all its records, so it ends at the next.
- * The offsets of a batch differ by less than 2^31. */
-static void write_batch(struct kafka_page *page, struct buf *out)
+/* A batch that is being written. */
+struct open_batch {
+    size_t begin;
+    int64_t first_offset;
+    int64_t last_offset;
+    int64_t first_ms;
+    int64_t max_ms;
+    int64_t count;
+    bool is_append_time;
+};
+
+static struct open_batch begin_batch(int64_t offset, int64_t time_ms, struct buf *out)
 {
-    int64_t base = page->next_offset;
-    struct batch_record record;
-    size_t begin = out->size;
-    int64_t time_ms = 0;
-    int64_t first_ms = -1;
-    int64_t max_ms = -1;
-    int64_t count = 0;
+    struct open_batch self = {
+        .begin = out->size, .first_offset = offset, .first_ms = time_ms, .max_ms = time_ms};
     memset(buf_reserve(out, HEADER_SIZE), 0xff, HEADER_SIZE); /* no producer */
     buf_advance(out, HEADER_SIZE);
-    for (; !(page->has_append_time && count != 0 && page->count == page->next.after) &&
-           page->next_offset - base < INT32_MAX && kafka_page_next(page, &record, &time_ms);
-         count++) {
-        first_ms = count == 0 ? time_ms : first_ms;
-        max_ms = time_ms > max_ms ? time_ms : max_ms;
-        write_record(&record, page->offset - base, time_ms - first_ms, out);
-    }
-    uint8_t *at = out->data + begin;
-    size_t size = out->size - begin;
-    kafka_put_number(at, 8, base);
+    return self;
+}
+
+static void end_batch(const struct open_batch *self, const struct kafka_page *page, struct buf *out)
+{
+    uint8_t *at = out->data + self->begin;
+    size_t size = out->size - self->begin;
+    kafka_put_number(at, 8, self->first_offset);
     kafka_put_number(at + AT_LENGTH, 4, (int64_t) size - AT_LENGTH - 4);
     kafka_put_number(at + AT_LENGTH + 4, 4, page->epoch);
     at[AT_CHECKSUM - 1] = FORMAT;
     kafka_put_number(at + AT_ATTRIBUTES, 2,
-                     page->is_marker         ? TRANSACTION_BIT | MARKER_BIT
-                     : page->has_append_time ? APPEND_TIME_BIT
-                                             : KAFKA_PLAIN);
-    kafka_put_number(at + AT_LAST_DELTA, 4, page->offset - base);
-    kafka_put_number(at + AT_FIRST_MS, 8, first_ms);
-    kafka_put_number(at + AT_MAX_MS, 8, max_ms);
-    kafka_put_number(at + AT_COUNT, 4, count);
+                     page->is_marker        ? TRANSACTION_BIT | MARKER_BIT
+                     : self->is_append_time ? APPEND_TIME_BIT
+                                            : KAFKA_PLAIN);
+    kafka_put_number(at + AT_LAST_DELTA, 4, self->last_offset - self->first_offset);
+    kafka_put_number(at + AT_FIRST_MS, 8, self->first_ms);
+    kafka_put_number(at + AT_MAX_MS, 8, self->max_ms);
+    kafka_put_number(at + AT_COUNT, 4, self->count);
     kafka_put_number(at + AT_CHECKSUM, 4,
                      crc32c_extend(0, span_make(at + AT_ATTRIBUTES, size - AT_ATTRIBUTES)));
 }
 
+/* A batch has one type of timestamps. With the time of storing, it also has only one time. Its
+ * offsets differ by less than 2^31. */
+static bool fits_batch(const struct open_batch *self, const struct kafka_page *page,
+                       int64_t time_ms)
+{
+    return page->is_append_time == self->is_append_time &&
+           (!self->is_append_time || time_ms == self->first_ms) &&
+           page->offset - self->first_offset < INT32_MAX;
+}
+
 int64_t kafka_records_write(struct kafka_page page, struct buf *out)
 {
-    while (page.batch.size != 0) {
-        write_batch(&page, out);
+    struct batch_record record;
+    int64_t time_ms = 0;
+    for (bool has_more = kafka_page_next(&page, &record, &time_ms); has_more;) {
+        struct open_batch batch = begin_batch(page.offset, time_ms, out);
+        batch.is_append_time = page.is_append_time;
+        do {
+            write_record(&record, page.offset - batch.first_offset, time_ms - batch.first_ms, out);
+            batch.max_ms = time_ms > batch.max_ms ? time_ms : batch.max_ms;
+            batch.last_offset = page.offset;
+            batch.count++;
+            has_more = kafka_page_next(&page, &record, &time_ms);
+        } while (has_more && fits_batch(&batch, &page, time_ms));
+        end_batch(&batch, &page, out);
     }
     return page.count;
 }
@@ -299,15 +343,18 @@ void kafka_records_write_gap(int64_t first, int64_t end, int64_t epoch, bool has
                              struct buf *out)
 {
     LOCAL_BUF(marker);
-    struct kafka_page page = {.next_offset = end - first > INT32_MAX ? end - INT32_MAX : first,
-                              .offset = end - 1,
-                              .epoch = epoch};
+    struct kafka_page page = {.epoch = epoch};
     if (has_marker) { /* that of a commit, which clients only pass */
         batch_append(&marker, span_make("\0\0\0\0\0\0", 6), span_of(""), span_make("\0\0\0\1", 4),
                      span_of(""));
         page.batch = buf_span(&marker);
         page.next_offset = end - 1;
         page.is_marker = true;
+        (void) kafka_records_write(page, out); /* it is one */
+    } else {
+        struct open_batch batch =
+            begin_batch(end - first > INT32_MAX ? end - INT32_MAX : first, -1, out);
+        batch.last_offset = end - 1;
+        end_batch(&batch, &page, out);
     }
-    write_batch(&page, out);
 }

@@ -21,6 +21,9 @@ struct kafka_batch {
 enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct buf *plain,
                                     struct buf *out, struct kafka_batch *ret_batch);
 
+/* Give Record.shows_stored_time to the records in `out` that follow its first `begin` bytes. */
+void kafka_records_mark(struct buf *out, size_t begin, bool shows_stored_time);
+
 /* The number of a batch's compression; 0: it has none, or an older format. */
 unsigned kafka_records_codec(struct span bytes);
 
@@ -29,7 +32,8 @@ struct kafka_page {
     struct view_list times;
     struct view_list skips;
     struct span batch;
-    bool has_append_time; /* all records show the time of storing */
+    bool has_append_time; /* records show the time of storing, unless they say otherwise */
+    bool is_append_time;  /* the record that was taken last shows it */
     bool is_marker;
     int64_t offset; /* Kafka's offset of the record that was taken last */
     int64_t next_offset;

@@ -2,11 +2,14 @@
  * have caught up. Must never ask another daemon: clients need Metadata most while one hangs. */
 #include "frontd/kafka/replicas.h"
 
+#include "common/base/minmax.h"
+#include "common/base/str.h"
 #include "common/raft/members.h"
 #include "common/wire/catalog.view.h"
 
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/epochs.h"
+#include "frontd/kafka/topics.h"
 #include "frontd/stream/leaders.h"
 #include "frontd/stream/to_logd.h"
 
@@ -18,9 +21,11 @@ enum {
     IS_SHOWN = 1 << 3,
     IS_IN_SYNC = 1 << 4,
     IS_OFFLINE = 1 << 5,
+    COMES = 1 << 6,
+    GOES = 1 << 7,
 };
 
-enum { NODES_MAX = 2 * RAFT_MEMBERS_MAX }; /* during a move, the old and the new ones */
+enum { NODES_MAX = 2 * RAFT_MEMBERS_MAX + KAFKA_FACTOR_MAX }; /* old, new and missing ones */
 
 struct replicas {
     int64_t nodes[NODES_MAX];
@@ -114,6 +119,52 @@ static unsigned flags_of(unsigned state, bool is_behind)
     return is_healthy && (state & HAS_NO_GATEWAY) != 0 ? 0 : IS_SHOWN | IS_OFFLINE;
 }
 
+/* Show the brokers that a client has assigned, if they all have replicas, and one is in sync. The
+ * first such one leads: every broker serves every stream. Returns it, or -1. */
+static int64_t replicas_assign(struct replicas *self, const struct catalog_stream *stream)
+{
+    struct span list = kafka_setting(stream, KAFKA_SETTING_PREFIX KAFKA_NOTE_BROKERS);
+    struct replicas chosen = {0};
+    int64_t leader = -1;
+    for (uint64_t node = 0;
+         chosen.count < self->count && str_to_u64(str_take(&list, ','), &node) == 0;) {
+        size_t at = replicas_find(self, (int64_t) node);
+        if (at == self->count) {
+            return -1;
+        }
+        leader = leader < 0 && (self->flags[at] & IS_IN_SYNC) != 0 ? self->nodes[at] : leader;
+        chosen.nodes[chosen.count] = self->nodes[at];
+        chosen.flags[chosen.count++] = self->flags[at];
+    }
+    if (leader >= 0) {
+        *self = chosen;
+    }
+    return leader;
+}
+
+/* Show no more replicas than the factor, or than a move will leave. Those in sync are preferred. */
+static void replicas_cut(struct replicas *self, const struct catalog_stream *stream)
+{
+    static const unsigned ranks[] = {IS_SHOWN | IS_IN_SYNC, IS_SHOWN, IS_SHOWN | IS_OFFLINE};
+    int64_t given = kafka_factor(stream);
+    int64_t shown = 0;
+    int64_t factor =
+        given != 0 ? given : (int64_t) catalog_stream_view(stream->message).placement.count;
+    for (size_t rank = 0; factor != 0 && rank < sizeof(ranks) / sizeof(*ranks); rank++) {
+        for (size_t i = 0; i < self->count; i++) {
+            if (self->flags[i] == ranks[rank] && ++shown > factor) {
+                self->flags[i] = 0;
+            }
+        }
+    }
+    /* Tools replace a topic whose factor differs. So the first broker stands in for replicas that
+     * are missing, which are not in sync, and for those on nodes without a gateway. */
+    for (size_t real = self->count; shown < given && self->count < NODES_MAX; shown++) {
+        self->nodes[self->count] = self->nodes[0];
+        self->flags[self->count++] = IS_SHOWN | ((size_t) shown < real ? self->flags[0] : 0U);
+    }
+}
+
 static void write_nodes(struct kafka_out *out, const struct replicas *self, unsigned flag)
 {
     size_t begin = kafka_begin_array(out);
@@ -151,8 +202,17 @@ void kafka_replicas_write(struct kafka_call *call, const struct hash64 *states, 
             self.nodes[i] == leader
                 ? IS_SHOWN | IS_IN_SYNC
                 : flags_of(state, leaders_is_behind(frontd->leaders, stream->log_group, node));
-        /* clients of version 0 look up each replica among the brokers */
-        if (out->version == 0 && (state & IS_BROKER) == 0 && self.flags[i] != 0) {
+    }
+    if (stream != NULL) {
+        int64_t assigned = leader >= 0 && to_logd_reaches(frontd->logd, stream)
+                               ? replicas_assign(&self, stream)
+                               : -1;
+        leader = assigned >= 0 ? assigned : leader;
+        replicas_cut(&self, stream);
+    }
+    /* clients of version 0 look up each replica among the brokers */
+    for (size_t i = 0; out->version == 0 && i < self.count; i++) {
+        if ((state_of(states, (uint64_t) self.nodes[i]) & IS_BROKER) == 0 && self.flags[i] != 0) {
             self.flags[i] = 0;
             error = error == KAFKA_OK ? KAFKA_REPLICA_NOT_AVAILABLE : error;
         }
@@ -165,4 +225,52 @@ void kafka_replicas_write(struct kafka_call *call, const struct hash64 *states, 
         write_nodes(out, &self, IS_OFFLINE);
     }
     KAFKA_WRITE(out, PUT_TAGS());
+}
+
+bool kafka_lacks_replicas(struct kafka_call *call, const struct catalog_stream *stream,
+                          uint64_t least)
+{
+    struct hash64 *states = kafka_node_states(call);
+    struct replicas self = {0};
+    uint64_t factor = (uint64_t) kafka_factor(stream);
+    uint64_t in_sync = 0;
+    replicas_read(&self, stream);
+    for (size_t i = 0; i < self.count; i++) {
+        uint32_t node = (uint32_t) self.nodes[i];
+        in_sync += (state_of(states, node) & LOGD_IS_DOWN) == 0 &&
+                   !leaders_is_behind(call->frontd->leaders, stream->log_group, node);
+    }
+    hash64_destroy(&states);
+    return in_sync < min_u64(least, self.count) && (factor == 0 || in_sync < factor);
+}
+
+bool kafka_has_replica(const struct catalog_stream *stream, int64_t node)
+{
+    struct replicas self = {0};
+    replicas_read(&self, stream);
+    return replicas_find(&self, node) < self.count;
+}
+
+bool kafka_is_moving(const struct catalog_stream *stream)
+{
+    struct catalog_stream_view stored = catalog_stream_view(stream->message);
+    return stored.placement.count != 0 && !stored.settled;
+}
+
+void kafka_move_write(struct kafka_out *out, const struct catalog_stream *stream)
+{
+    struct catalog_stream_view stored = catalog_stream_view(stream->message);
+    struct replicas all = {0};
+    struct replicas old = {0};
+    struct replicas wanted = {0};
+    replicas_read(&all, stream);
+    replicas_add(&old, stored.members.count != 0 ? stored.members : stored.founders);
+    replicas_add(&wanted, stored.placement);
+    for (size_t i = 0; i < all.count; i++) {
+        all.flags[i] = IS_SHOWN | (replicas_find(&old, all.nodes[i]) == old.count ? COMES : 0U) |
+                       (replicas_find(&wanted, all.nodes[i]) == wanted.count ? GOES : 0U);
+    }
+    write_nodes(out, &all, IS_SHOWN);
+    write_nodes(out, &all, COMES);
+    write_nodes(out, &all, GOES);
 }

@@ -84,7 +84,7 @@ static void visit(struct kafka_room *self, const struct catalog_stream *stream,
     if (hash64_get(self->visited, hash_bytes(path, 0)) != NULL ||
         hash64_get(self->visited_next, hash_bytes(path, 0)) != NULL) {
         says = RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS;
-    } else if (hash_get(catalog_rosters(frontd->catalog)->by_key, path) != NULL) {
+    } else if (roster_has_members(hash_get(catalog_rosters(frontd->catalog)->by_key, path))) {
         says = self->names_all ? RAILGUN__LOG_GROUP_CONTROL__KAFKA__HAS_MEMBERS : 0;
     } else if (lacks_room(self, stream) && is_plain(group)) {
         says = RAILGUN__LOG_GROUP_CONTROL__KAFKA__MAY_GO;

@@ -1,7 +1,9 @@
 /* topics: see the header. Only reads the catalogue. */
 #include "frontd/kafka/topics.h"
 
+#include "common/base/label.h"
 #include "common/wire/client.view.h"
+#include "common/gateways/kafka_share.h"
 #include "common/gateways/kafka_txn.h"
 
 #include "frontd/session/auth.h"
@@ -17,15 +19,17 @@ int64_t kafka_partition_count(const struct catalog_stream *first)
     return count != 0 ? count : 1;
 }
 
-bool kafka_has_append_time(const struct catalog_stream *first)
+int64_t kafka_factor(const struct catalog_stream *stream)
 {
-    return span_is(kafka_setting(first, "kafka.config.message.timestamp.type"), "LogAppendTime");
+    uint64_t factor = 0;
+    struct span text = kafka_setting(stream, KAFKA_SETTING_PREFIX KAFKA_NOTE_FACTOR);
+    return str_to_u64(text, &factor) == 0 && factor <= KAFKA_FACTOR_MAX ? (int64_t) factor : 0;
 }
 
-bool kafka_compresses_anew(const struct catalog_stream *first, unsigned codec)
+bool kafka_compresses_anew(struct span settings, unsigned codec)
 {
     static const char *const names[] = {"gzip", "snappy", "lz4", "zstd"};
-    struct span type = kafka_setting(first, "kafka.config.compression.type");
+    struct span type = label_of(settings, "kafka.config.compression.type");
     for (unsigned i = 0; i < sizeof(names) / sizeof(*names); i++) {
         if (span_is(type, names[i])) {
             return codec != i + 1;
@@ -42,7 +46,38 @@ bool kafka_is_compacted(const struct catalog_stream *first)
 
 bool kafka_keeps_all(const struct catalog_stream *first)
 {
-    return span_is(kafka_setting(first, "kafka.config.cleanup.policy"), "compact");
+    return kafka_policy_bits(kafka_setting(first, "kafka.config.cleanup.policy")) == 1;
+}
+
+int64_t kafka_topic_of(const struct catalog_stream *stream, struct span *ret_topic)
+{
+    return kafka_partition_in(stream->name, stream->spec, ret_topic);
+}
+
+struct span kafka_topic_name(const struct catalog_stream *first)
+{
+    struct span topic;
+    (void) kafka_topic_of(first, &topic); /* it is partition 0 */
+    return topic;
+}
+
+const struct catalog_stream *kafka_first_stream(const struct kafka_call *call, struct span topic)
+{
+    char room[NAME_SIZE_MAX];
+    return catalog_find_stream(call->frontd->catalog, call->session->namespace_,
+                               kafka_partition_name(topic, 0, room));
+}
+
+/* The gateway keeps its own state in these streams. */
+static bool is_hidden(struct span stream)
+{
+    return span_is(stream, KAFKA_TXN_TABLE) || span_is(stream, KAFKA_BROKER_STREAM) ||
+           span_is(stream, KAFKA_GROUP_SETTINGS);
+}
+
+bool kafka_is_reserved(struct span topic)
+{
+    return kafka_is_internal(topic) || is_hidden(topic);
 }
 
 static bool sees(const struct session *session, struct span stream)
@@ -59,11 +94,15 @@ enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span
     if (kafka_topic_problem(topic) != NULL) {
         return KAFKA_INVALID_TOPIC;
     }
-    if (!sees(call->session, topic)) {
+    struct span name = kafka_partition_name(topic, 0, room);
+    if (!sees(call->session, name)) {
         return KAFKA_TOPIC_AUTHORIZATION_FAILED;
     }
     const struct catalog_stream *stream =
-        span_is(topic, KAFKA_TXN_TABLE) ? NULL : catalog_find_stream(catalog, namespace_, topic);
+        is_hidden(name) ? NULL : catalog_find_stream(catalog, namespace_, name);
+    if (stream != NULL && !span_equal(kafka_topic_name(stream), topic)) {
+        return KAFKA_INVALID_TOPIC; /* one of the two names is the mapped form of the other */
+    }
     if (stream != NULL && partition != 0) {
         stream = partition > 0 && partition < kafka_partition_count(stream)
                      ? catalog_find_stream(catalog, namespace_,
@@ -76,8 +115,8 @@ enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span
 
 static bool is_topic(const struct session *session, const struct catalog_stream *stream)
 {
-    return kafka_topic_problem(stream->name) == NULL && !span_is(stream->name, KAFKA_TXN_TABLE) &&
-           !stream->is_mirror && sees(session, stream->name);
+    return !kafka_is_mapped(stream->name, 0) && !is_hidden(stream->name) && !stream->is_mirror &&
+           sees(session, stream->name);
 }
 
 const struct catalog_stream *kafka_find_topic_id(const struct kafka_call *call, struct span id)

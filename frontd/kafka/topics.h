@@ -10,13 +10,23 @@
 struct span kafka_setting(const struct catalog_stream *first, const char *name);
 int64_t kafka_partition_count(const struct catalog_stream *first);
 /* Would Kafka compress a batch that comes with this codec, because the topic wants another? */
-bool kafka_compresses_anew(const struct catalog_stream *first, unsigned codec);
-/* Do the topic's records show the time of storing, whatever their producer has said? */
-bool kafka_has_append_time(const struct catalog_stream *first);
+bool kafka_compresses_anew(struct span settings, unsigned codec);
+enum { KAFKA_FACTOR_MAX = 32 };
+/* The replication factor that a client gave for this partition; 0: none. */
+int64_t kafka_factor(const struct catalog_stream *stream);
 /* Then each record needs a key. */
 bool kafka_is_compacted(const struct catalog_stream *first);
 /* Is it only compacted? Then it may be the only copy of a program's state. */
 bool kafka_keeps_all(const struct catalog_stream *first);
+
+/* The name of a topic may differ from that of its first stream. It is valid like the stream. */
+struct span kafka_topic_name(const struct catalog_stream *first);
+/* Returns the stream's partition. */
+int64_t kafka_topic_of(const struct catalog_stream *stream, struct span *ret_topic);
+/* NULL: there is none. It does not check the user's rights. */
+const struct catalog_stream *kafka_first_stream(const struct kafka_call *call, struct span topic);
+/* Is the name kept from new topics? */
+bool kafka_is_reserved(struct span topic);
 
 /* Find the stream of a partition. Returns KAFKA_OK, KAFKA_INVALID_TOPIC,
  * KAFKA_TOPIC_AUTHORIZATION_FAILED if the user may not see it, or
@@ -26,7 +36,7 @@ enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span
 /* The first stream of the topic with this ID, or NULL. */
 const struct catalog_stream *kafka_find_topic_id(const struct kafka_call *call, struct span id);
 /* The first stream of the next topic that the user may see, in order of name; or NULL. Begin with
- * an empty `after`. */
+ * an empty `after`, and go on with the stream's name. */
 const struct catalog_stream *kafka_next_topic(const struct kafka_call *call, struct span after);
 
 #endif

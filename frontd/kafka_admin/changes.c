@@ -3,11 +3,15 @@
  * can be repeated. Must not give the records of an earlier topic to a new one. */
 #include "frontd/kafka_admin/private.h"
 
+#include "common/access/users.h"
 #include "common/wire/fields.h"
 
-enum { RESOURCE_TOPIC = 2, SETTINGS_MAX = 100 };
+#include "frontd/kafka_admin/group_settings.h"
+#include "frontd/session/audit.h"
 
-/* What a request does to one topic. */
+enum { SETTINGS_MAX = 100, ROUNDS_MAX = 20 };
+
+/* What a request does to one topic, or to the settings of a broker. */
 struct change {
     struct span name;
     struct span id;
@@ -15,20 +19,28 @@ struct change {
     uint64_t version;  /* of the first stream, when the request came; 0: the topic is new */
     int64_t old_count; /* of partitions */
     int64_t count;
+    int64_t factor;       /* of new partitions; 0: none was given */
+    struct span *brokers; /* of each partition; NULL: none were assigned */
     struct span settings;
+    bool is_overtaken; /* by another change of one of its streams */
     int error;
     struct span message;
 };
 
 typedef void change_read_fn(struct kafka_call *call, struct change *change);
 typedef void change_write_fn(struct kafka_call *call, const struct change *change);
-typedef void partition_step_fn(struct kafka_call *call, struct change *change, struct span stream);
+typedef void partition_step_fn(struct kafka_call *call, struct change *change, int64_t index,
+                               struct span stream);
 
 struct changes {
     struct change *items;
     int64_t count;
     change_write_fn *write;
     kafka_step_fn *end;
+    /* for changes of settings, which begin again if they are overtaken */
+    struct kafka_in request;
+    change_read_fn *read;
+    int rounds;
     /* for Metadata: its topics, its state, and its next step */
     struct kafka_wanted *wanted;
     void *state;
@@ -86,8 +98,9 @@ static void change_check(struct kafka_call *call, struct change *change, enum ac
     for (int64_t i = 0; i < change->count && change->error == 0; i++) {
         char room[NAME_SIZE_MAX];
         struct span stream = kafka_partition_name(change->name, i, room);
-        if (name_check(stream) != NULL) {
-            change_fail(change, KAFKA_INVALID_TOPIC, "the name is too long for several partitions");
+        if (i >= (change->version != 0 ? change->old_count : 0) &&
+            kafka_is_mapped(change->name, i) && !settings_have_notes(call->frontd)) {
+            change_refuse(call, change, KAFKA_INVALID_TOPIC, change->name, span_of(NEEDS_NOTES));
         } else if (!admin_allows(call, verb, stream, span_of(""))) {
             change_refuse(call, change, KAFKA_TOPIC_AUTHORIZATION_FAILED, stream,
                           span_of("no role or rule allows this change"));
@@ -101,13 +114,16 @@ static void change_check(struct kafka_call *call, struct change *change, enum ac
 static void change_find(struct kafka_call *call, struct change *change)
 {
     const struct catalog_stream *first = NULL;
-    change_fail(change, kafka_find_partition(call, change->name, 0, &first), NULL);
+    int error = kafka_find_partition(call, change->name, 0, &first);
+    bool is_unknown = error == KAFKA_INVALID_TOPIC && change->resource == 0; /* as in Kafka */
+    change_fail(change, is_unknown ? KAFKA_UNKNOWN_TOPIC_OR_PARTITION : error, NULL);
     if (change->error == 0) {
         LOCAL_BUF(settings);
         kafka_settings_of(first->spec, &settings);
         change->settings = kafka_keep(call, buf_span(&settings));
         change->id = kafka_keep(call, uuid_span(&first->id));
         change->version = first->version;
+        change->factor = kafka_factor(first);
         change->count = change->old_count = kafka_partition_count(first);
     }
 }
@@ -137,7 +153,7 @@ static void changes_step(struct kafka_call *call, bool is_for_first, partition_s
         int64_t from = change->old_count < change->count ? change->old_count : 1;
         for (int64_t j = is_for_first ? 0 : from; j < end && change->error == 0; j++) {
             char room[NAME_SIZE_MAX];
-            step(call, change, kafka_partition_name(change->name, j, room));
+            step(call, change, j, kafka_partition_name(change->name, j, room));
         }
     }
     kafka_then(call, next);
@@ -147,6 +163,11 @@ static void ensure_answer(struct kafka_call *call, void *ud, const struct gatewa
 {
     struct ensure_ok_view ok = ensure_ok_view(answer->body);
     struct change *change = ud;
+    if (answer->error == ERR_VERSION_CONFLICT ||
+        (answer->error == 0 && ok.result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION)) {
+        change->is_overtaken = true;
+        change_fail(change, KAFKA_REQUEST_TIMED_OUT, "it was changed meanwhile: try again");
+    }
     change_answer(call, ud, answer);
     VIEW_EACH (diff, diff, ok.diff) {
         if (answer->error == 0 && span_is(diff.effect, "locked")) {
@@ -154,9 +175,15 @@ static void ensure_answer(struct kafka_call *call, void *ud, const struct gatewa
                           span_of("an operator has locked this field"));
         }
     }
-    if (ok.result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
-        change_fail(change, KAFKA_REQUEST_TIMED_OUT, "the topic was changed meanwhile: try again");
-    }
+}
+
+int changes_outcome(struct kafka_call *call, const struct gateway_answer *answer,
+                    struct span *ret_message)
+{
+    struct change change = {0};
+    ensure_answer(call, &change, answer);
+    *ret_message = change.message;
+    return change.error;
 }
 
 static void created_answer(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
@@ -170,11 +197,66 @@ static void created_answer(struct kafka_call *call, void *ud, const struct gatew
     }
 }
 
-static void ensure_stream(struct kafka_call *call, struct change *change, struct span name)
+static void ensure_broker(struct kafka_call *call, struct change *change)
 {
+    LOCAL_BUF(old);
+    LOCAL_BUF(body);
+    settings_of_broker(call, change->name, &old);
+    if (span_equal(buf_span(&old), change->settings)) {
+        return;
+    }
+    if (!settings_have_notes(call->frontd)) {
+        change_fail(change, KAFKA_INVALID_REQUEST, NEEDS_NOTES);
+        return;
+    }
+    VIEW_WRITE(&body, ensure, WITH(kind, RAILGUN__KIND__KIND_STREAM),
+               WITH(name, span_of(KAFKA_BROKER_STREAM)), WITH(version, change->version + 1));
+    size_t spec = pb_begin(&body, ENSURE__STREAM);
+    settings_to_broker(call, change->name, change->settings, &body);
+    pb_end(&body, spec);
+    kafka_ask(call, BODY(ENSURE), buf_span(&body), ensure_answer, change);
+}
+
+/* Append the fields of a partition's StreamSpec. `stream` may be NULL. */
+static void spec_write(const struct kafka_call *call, const struct change *change, int64_t index,
+                       const struct catalog_stream *stream, struct buf *spec)
+{
+    bool is_new = stream == NULL || index >= change->old_count;
+    struct span old_spec = stream != NULL ? stream->spec : span_of("");
+    LOCAL_BUF(lines);
+    buf_append(&lines, index == 0 ? change->settings : span_of(""));
+    if (is_new || change->count == change->old_count) {
+        kafka_settings_to_limits(change->settings, spec);
+        settings_to_compaction(call->frontd, change->settings,
+                               kafka_first_stream(call, change->name), stream, spec);
+    }
+    if (is_new && settings_have_notes(call->frontd)) {
+        factor_to_spec(call->frontd, stream, change->factor, spec);
+        kafka_notes_add(&lines, change->name, index, change->factor,
+                        change->brokers != NULL ? change->brokers[index] : span_of(""));
+    }
+    if (index == 0) {
+        kafka_settings_to_first(buf_span(&lines), old_spec, change->count, spec);
+    } else if (is_new && settings_have_notes(call->frontd)) {
+        kafka_lines_to_spec(buf_span(&lines), old_spec, spec);
+    }
+}
+
+static void ensure_stream(struct kafka_call *call, struct change *change, int64_t index,
+                          struct span name)
+{
+    if (change->resource == RESOURCE_GROUP) {
+        group_settings_store(call, change->name, change->settings, change->version, ensure_answer,
+                             change);
+        return;
+    }
+    if (change->resource == RESOURCE_BROKER) {
+        ensure_broker(call, change);
+        return;
+    }
     const struct catalog_stream *stream = stream_named(call, name);
-    bool is_first = name.size == change->name.size;
-    if (change->version == 0 && stream_named(call, change->name) != NULL) {
+    bool is_first = index == 0;
+    if (change->version == 0 && kafka_first_stream(call, change->name) != NULL) {
         change_fail(change, KAFKA_TOPIC_ALREADY_EXISTS, "the topic exists already");
         return;
     }
@@ -187,15 +269,7 @@ static void ensure_stream(struct kafka_call *call, struct change *change, struct
                                        : RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY),
                WITH(allow_data_loss, version != 0));
     size_t spec = pb_begin(&body, ENSURE__STREAM);
-    if (!is_first || version == 0 || change->count == change->old_count) {
-        kafka_settings_to_limits(change->settings, &body);
-        settings_to_compaction(call->frontd, change->settings, stream_named(call, change->name),
-                               stream, &body);
-    }
-    if (is_first) {
-        kafka_settings_to_first(change->settings, stream != NULL ? stream->spec : span_of(""),
-                                change->count, &body);
-    }
+    spec_write(call, change, index, stream, &body);
     pb_end(&body, spec);
     kafka_ask(call, BODY(ENSURE), buf_span(&body),
               is_first && version == 0 ? created_answer : ensure_answer, change);
@@ -213,9 +287,10 @@ static void leftover_answer(struct kafka_call *call, void *ud, const struct gate
 }
 
 /* The stream of a new partition may exist already, but only unused. */
-static void leftover_look(struct kafka_call *call, struct change *change, struct span name)
+static void leftover_look(struct kafka_call *call, struct change *change, int64_t index,
+                          struct span name)
 {
-    if (change->old_count < change->count && stream_named(call, name) != NULL) {
+    if (index >= change->old_count && stream_named(call, name) != NULL) {
         admin_ask_about(call, BODY(DESCRIBE), name, span_of(""), leftover_answer, change);
     }
 }
@@ -229,6 +304,22 @@ static void ensure_first(struct kafka_call *call)
 static void ensure_others(struct kafka_call *call)
 {
     changes_step(call, false, ensure_stream, ensure_first);
+}
+
+/* As in Kafka, nothing is done for a name that the request has twice. */
+static void changes_refuse_repeats(const struct changes *all)
+{
+    struct hash *seen = hash_new();
+    for (int64_t i = 0; i < all->count; i++) {
+        struct change *change = &all->items[i];
+        struct change *other =
+            change->name.data != NULL ? hash_put(seen, change->name, change) : NULL;
+        if (other != NULL && other->resource == change->resource) {
+            change_fail(other, KAFKA_INVALID_REQUEST, "the request has this name twice");
+            change_fail(change, KAFKA_INVALID_REQUEST, "the request has this name twice");
+        }
+    }
+    hash_destroy(&seen);
 }
 
 /* Read the array of a request, and check the rights. */
@@ -255,7 +346,58 @@ static void changes_read(struct kafka_call *call, change_read_fn *read, change_w
             change_fail(change, KAFKA_INVALID_PARTITIONS, "a topic has 1 to 1,000 partitions");
         }
         room -= change->error == 0 ? change->count : 1;
-        change_check(call, change, verb);
+        if (change->resource != RESOURCE_BROKER && change->resource != RESOURCE_GROUP) {
+            change_check(call, change, verb);
+        }
+    }
+    if (verb == ACCESS_ENSURE) {
+        changes_refuse_repeats(all);
+    }
+}
+
+/* How many more streams the namespace's quota allows. Deleted ones count. */
+static uint64_t streams_left(const struct kafka_call *call, uint64_t quota)
+{
+    const struct catalog *catalog = call->frontd->catalog;
+    uint64_t used = 0;
+    WALK_EACH (const struct catalog_stream, stream, catalog_walk_streams, catalog) {
+        used += span_equal(stream->namespace_, call->session->namespace_);
+    }
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_deleted, catalog) {
+        used += span_equal(stream->namespace_, call->session->namespace_);
+    }
+    return quota > used ? quota - used : 0;
+}
+
+/* raftd enforces the quota for each stream. But a part of a topic would use it up, and Kafka
+ * clients could neither see nor delete that part. */
+static void changes_check_quota(struct kafka_call *call)
+{
+    const struct changes *all = call->state;
+    const Railgun__Quota *quota =
+        users_quota(catalog_users(call->frontd->catalog), call->session->namespace_);
+    if (quota == NULL || quota->streams == 0) {
+        return;
+    }
+    uint64_t left = streams_left(call, quota->streams);
+    for (int64_t i = 0; i < all->count; i++) {
+        struct change *change = &all->items[i];
+        uint64_t needed = 0;
+        for (int64_t j = change->version != 0 ? change->old_count : 0;
+             j < change->count && change->error == 0 && change->resource == 0; j++) {
+            char room[NAME_SIZE_MAX];
+            needed += stream_named(call, kafka_partition_name(change->name, j, room)) == NULL;
+        }
+        if (needed <= left) {
+            left -= needed;
+        } else if (needed > 1) {
+            const struct rules_wish about = {ACCESS_ENSURE, RULES_STREAM, change->name, {0}};
+            audit_refusal(call->session, "change refused", &about, "QUOTA: too many partitions");
+            change_fail(
+                change, KAFKA_POLICY_VIOLATION,
+                "the namespace's quota of streams has no room for these partitions. Deleted ones "
+                "count; to free one: adminctl stream delete NAME --now --yes NAME");
+        }
     }
 }
 
@@ -264,59 +406,123 @@ static void changes_ensure(struct kafka_call *call, int64_t only_validates)
     if (call->in.is_bad) {
         kafka_reply(call);
     } else {
+        changes_check_quota(call);
         changes_step(call, false, leftover_look, only_validates ? changes_reply : ensure_others);
     }
 }
 
 /* --- CreateTopics and CreatePartitions --- */
 
+static void setting_apply(struct kafka_call *call, struct change *change,
+                          const struct setting_wish *wish, struct buf *settings)
+{
+    LOCAL_BUF(why);
+    bool lacks_value = wish->value.data == NULL && wish->operation != SETTING_DELETE;
+    if (wish->operation < SETTING_SET || wish->operation > SETTING_SUBTRACT ||
+        (lacks_value && change->resource != 0)) {
+        change_refuse(call, change, KAFKA_INVALID_REQUEST, wish->name,
+                      span_of("the value is null, or the operation is unknown"));
+    } else if (!settings_change(call->frontd, settings, wish, &why)) {
+        change_refuse(call, change,
+                      wish->is_of_broker ? KAFKA_INVALID_REQUEST : KAFKA_INVALID_CONFIG, wish->name,
+                      buf_span(&why));
+    }
+}
+
 static void settings_read(struct kafka_call *call, struct change *change, bool has_operations)
 {
+    bool is_of_broker = change->resource == RESOURCE_BROKER;
+    struct hash *seen = hash_new();
     LOCAL_BUF(settings);
     int64_t count = 0;
     KAFKA_READ(&call->in, GET(ARRAY, &count));
     if (count > SETTINGS_MAX) {
         change_fail(change, KAFKA_INVALID_CONFIG, "at most 100 settings can be given");
     }
-    buf_append(&settings, has_operations ? change->settings : span_of(""));
+    settings_own(has_operations ? change->settings : span_of(""), &settings);
     for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
-        struct span name = {0};
-        struct span value = {0};
-        int64_t operation = 0;
-        KAFKA_READ(&call->in, GET_BYTES(STRING, &name),
-                   GET(I8, &operation, .since = has_operations ? 0 : INT16_MAX),
-                   GET_BYTES(NULLABLE, &value), SKIP(TAGS));
-        const char *problem = change->error == 0
-                                  ? settings_change(call->frontd, &settings, name, operation, value)
-                                  : NULL;
-        if (problem != NULL) {
-            change_refuse(call, change, KAFKA_INVALID_CONFIG, name, span_of(problem));
+        struct setting_wish wish = {.is_of_broker = is_of_broker,
+                                    .is_of_group = change->resource == RESOURCE_GROUP};
+        KAFKA_READ(&call->in, GET_BYTES(STRING, &wish.name),
+                   GET(I8, &wish.operation, .since = has_operations ? 0 : INT16_MAX),
+                   GET_BYTES(NULLABLE, &wish.value), SKIP(TAGS));
+        if (change->resource != 0 && hash_put(seen, wish.name, change) != NULL) {
+            change_fail(change, KAFKA_INVALID_REQUEST, "a setting is named twice");
+        }
+        if (change->error == 0) {
+            setting_apply(call, change, &wish, &settings);
         }
     }
     KAFKA_READ(&call->in, SKIP(TAGS));
+    hash_destroy(&seen);
+    const char *conflict = settings_conflict(buf_span(&settings), is_of_broker);
+    change_fail(change, conflict != NULL ? KAFKA_INVALID_CONFIG : 0, conflict);
+    if (change->error == 0 && change->resource == RESOURCE_GROUP) {
+        const char *problem = group_settings_problem(call, change->name, buf_span(&settings));
+        change_fail(change, problem != NULL ? KAFKA_INVALID_CONFIG : 0, problem);
+    } else if (change->error == 0 && !is_of_broker) {
+        settings_complete(call, change->version != 0 ? &change->settings : NULL, &settings);
+    }
     change->settings = kafka_keep(call, buf_span(&settings));
 }
 
-/* Returns the number of partitions that get replicas by hand. */
-static int64_t assignments_skip(struct kafka_in *in, bool has_index)
+/* Read the brokers of the partitions from `from` on, and return the number of these. Without notes,
+ * assignments have no effect, so any will do. */
+static int64_t assignments_read(struct kafka_call *call, struct change *change, int64_t from,
+                                bool has_index)
 {
     int64_t count = 0;
-    KAFKA_READ(in, GET(ARRAY, &count));
-    for (int64_t i = 0; i < count && !in->is_bad; i++) {
-        int64_t brokers = 0;
-        KAFKA_READ(in, SKIP(I32, .since = has_index ? 0 : INT16_MAX), GET(ARRAY, &brokers));
-        (void) kafka_take(in, brokers > 0 ? (uint64_t) brokers * sizeof(int32_t) : 0);
-        KAFKA_READ(in, SKIP(TAGS));
+    KAFKA_READ(&call->in, GET(ARRAY, &count));
+    bool is_kept = count > 0 && change->error == 0 && settings_have_notes(call->frontd);
+    change->brokers = is_kept ? KAFKA_NEW(call, from + count, struct span) : NULL;
+    for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
+        int64_t index = i;
+        int64_t factor = 0;
+        struct span brokers;
+        KAFKA_READ(&call->in, GET(I32, &index, .since = has_index ? 0 : INT16_MAX));
+        const char *problem = factor_read_brokers(call, false, &factor, &brokers);
+        if (!is_kept) {
+            continue;
+        }
+        if (index < 0 || index >= count || change->brokers[from + index].size != 0) {
+            problem = "the partitions must be numbered from 0, without gaps";
+        } else if (change->factor != 0 && factor != change->factor) {
+            problem = "all partitions must have the same number of replicas";
+        } else {
+            change->brokers[from + index] = brokers;
+            change->factor = factor;
+        }
+        change_fail(change, problem != NULL ? KAFKA_INVALID_REPLICA_ASSIGNMENT : 0, problem);
     }
     return count;
 }
 
+/* May a new topic have this name? */
+static void change_check_name(struct change *change)
+{
+    const char *problem = kafka_topic_problem(change->name);
+    if (change->name.size > KAFKA_NAME_SIZE_MAX) {
+        problem = "a name has at most 249 characters";
+    } else if (kafka_is_reserved(change->name)) {
+        problem = "internal topics cannot be created";
+    }
+    change_fail(change, problem != NULL ? KAFKA_INVALID_TOPIC : 0, problem);
+}
+
 static void create_read(struct kafka_call *call, struct change *change)
 {
-    int64_t replicas = 0;
+    int64_t factor = 0;
     KAFKA_READ(&call->in, GET_BYTES(STRING, &change->name), GET(I32, &change->count),
-               GET(I16, &replicas));
-    int64_t assigned = assignments_skip(&call->in, true);
+               GET(I16, &factor));
+    change_check_name(change);
+    const struct catalog_stream *first =
+        change->error == 0 ? kafka_first_stream(call, change->name) : NULL;
+    if (first != NULL && admin_may(call, ACCESS_ENSURE, first->name, span_of(""))) {
+        change_refuse(call, change, KAFKA_TOPIC_ALREADY_EXISTS, change->name,
+                      span_of("this topic already exists"));
+    }
+    int64_t assigned = assignments_read(call, change, 0, true);
+    settings_read(call, change, false);
     if (change->count == -1) {
         change->count =
             assigned > 0 ? assigned : (int64_t) call->frontd->settings->kafka_partitions;
@@ -324,44 +530,42 @@ static void create_read(struct kafka_call *call, struct change *change)
         change_fail(change, KAFKA_INVALID_REQUEST, "give a number of partitions or assignments");
     }
     change->old_count = 1;
-    const char *problem = kafka_topic_problem(change->name);
-    if (problem != NULL) {
-        change_fail(change, KAFKA_INVALID_TOPIC, problem);
-    } else if (kafka_is_internal(change->name)) {
-        change_fail(change, KAFKA_INVALID_TOPIC, "Kafka's internal topics cannot be created");
-    } else if (replicas == 0 || replicas < -1) {
+    if (factor == 0 || factor < -1) {
         change_fail(change, KAFKA_INVALID_REPLICATION_FACTOR, "the factor must be above 0, or -1");
-    } else if (stream_named(call, change->name) != NULL &&
-               admin_may(call, ACCESS_ENSURE, change->name, span_of(""))) {
-        change_fail(change, KAFKA_TOPIC_ALREADY_EXISTS, "the topic exists already");
+    } else if (factor > 0 && assigned <= 0 && settings_have_notes(call->frontd)) {
+        change->factor = factor < KAFKA_FACTOR_MAX ? factor : KAFKA_FACTOR_MAX;
     }
-    settings_read(call, change, false);
 }
 
 static void create_write(struct kafka_call *call, const struct change *change)
 {
-    const struct catalog_stream *first =
-        change->error == 0 ? stream_named(call, change->name) : NULL;
-    int64_t replicas = first != NULL ? (int64_t) stream_spec_view(first->spec).replicas : -1;
+    int64_t factor = change->error == 0 ? change->factor : -1;
+    factor =
+        factor != 0 ? factor : factor_shown(call->frontd, kafka_first_stream(call, change->name));
     KAFKA_WRITE(&call->out, PUT_BYTES(STRING, change->name),
                 PUT_BYTES(UUID, change->id, .since = 7), PUT(I16, change->error),
                 PUT_BYTES(NULLABLE, change->message, .since = 1),
                 PUT(I32, change->error == 0 ? change->count : -1, .since = 5),
-                PUT(I16, replicas, .since = 5));
-    if (change->error != 0) {
-        KAFKA_WRITE(&call->out, PUT(ARRAY, 0, .since = 5));
+                PUT(I16, factor, .since = 5));
+    if (change->error != 0 || call->out.bytes.size > ADMIN_REPLY_BYTES) {
+        KAFKA_WRITE(&call->out, PUT(ARRAY, change->error != 0 ? 0 : -1, .since = 5));
     } else if (call->out.version >= 5) {
-        settings_write_created(call, first, change->settings);
+        configs_write_created(call, change->settings, factor);
     }
 }
 
-void admin_create_topics(struct kafka_call *call)
+static void create_begin(struct kafka_call *call)
 {
     int64_t only_validates = 0;
     changes_read(call, create_read, create_write, ACCESS_ENSURE);
     KAFKA_READ(&call->in, SKIP(I32), GET(I8, &only_validates, .since = 1));
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 2));
     changes_ensure(call, only_validates);
+}
+
+void admin_create_topics(struct kafka_call *call)
+{
+    kafka_refresh_catalog(call, create_begin);
 }
 
 static void wanted_end(struct kafka_call *call)
@@ -391,13 +595,18 @@ void admin_create_wanted(struct kafka_call *call, struct kafka_wanted *topics, i
         .count = count, .end = wanted_end, .wanted = topics, .state = call->state, .next = next};
     all->items = KAFKA_NEW(call, count, struct change);
     call->state = all;
+    LOCAL_BUF(defaults);
+    settings_complete(call, NULL, &defaults);
+    struct span settings = kafka_keep(call, buf_span(&defaults));
     for (int64_t i = 0; i < count; i++) {
         struct change *change = &all->items[i];
-        *change = (struct change){.name = topics[i].name, .old_count = 1, .count = partitions};
+        *change = (struct change){
+            .name = topics[i].name, .old_count = 1, .count = partitions, .settings = settings};
         room -= topics[i].is_to_create ? partitions : 0;
         if (!topics[i].is_to_create || room < 0) { /* the client asks again */
             change_fail(change, KAFKA_LEADER_NOT_AVAILABLE, NULL);
         }
+        change_check_name(change);
         change_check(call, change, ACCESS_ENSURE);
     }
     changes_ensure(call, false);
@@ -408,11 +617,12 @@ static void grow_read(struct kafka_call *call, struct change *change)
     KAFKA_READ(&call->in, GET_BYTES(STRING, &change->name));
     change_find(call, change);
     KAFKA_READ(&call->in, GET(I32, &change->count));
-    int64_t assigned = assignments_skip(&call->in, false);
-    KAFKA_READ(&call->in, SKIP(TAGS));
     if (change->count <= change->old_count) {
         change_fail(change, KAFKA_INVALID_PARTITIONS, "the number of partitions can only rise");
-    } else if (assigned > 0 && assigned != change->count - change->old_count) {
+    }
+    int64_t assigned = assignments_read(call, change, change->old_count, false);
+    KAFKA_READ(&call->in, SKIP(TAGS));
+    if (assigned > 0 && assigned != change->count - change->old_count) {
         change_fail(change, KAFKA_INVALID_REPLICA_ASSIGNMENT, "each new partition needs one");
     }
 }
@@ -423,7 +633,7 @@ static void grow_write(struct kafka_call *call, const struct change *change)
                 PUT_BYTES(NULLABLE, change->message));
 }
 
-void admin_create_partitions(struct kafka_call *call)
+static void grow_begin(struct kafka_call *call)
 {
     int64_t only_validates = 0;
     changes_read(call, grow_read, grow_write, ACCESS_ENSURE);
@@ -432,15 +642,52 @@ void admin_create_partitions(struct kafka_call *call)
     changes_ensure(call, only_validates);
 }
 
+void admin_create_partitions(struct kafka_call *call)
+{
+    kafka_refresh_catalog(call, grow_begin);
+}
+
 /* --- AlterConfigs and IncrementalAlterConfigs --- */
+
+static void broker_find(struct kafka_call *call, struct change *change)
+{
+    const struct catalog_stream *stream = settings_broker_stream(call);
+    change->count = change->old_count = 1;
+    change->version = stream != NULL ? stream->version : 0;
+    if (!settings_is_broker(change->name)) {
+        change_fail(change, KAFKA_INVALID_REQUEST, "the name must be a broker's number, or empty");
+    } else if (!admin_allows(call, ACCESS_ENSURE, span_of("#"), span_of(""))) {
+        change_fail(change, KAFKA_CLUSTER_AUTHORIZATION_FAILED,
+                    "this needs the right to change all topics");
+    } else if (change->error == 0) {
+        LOCAL_BUF(settings);
+        settings_of_broker(call, change->name, &settings);
+        change->settings = kafka_keep(call, buf_span(&settings));
+    }
+}
+
+static void group_find(struct kafka_call *call, struct change *change)
+{
+    LOCAL_BUF(settings);
+    change->count = change->old_count = 1;
+    change_fail(change, group_settings_check(call, change->name, true), NULL);
+    change->version = change->error == 0 ? group_settings_read(call, change->name, &settings) : 0;
+    change->settings = kafka_keep(call, buf_span(&settings));
+}
 
 static void resource_read(struct kafka_call *call, struct change *change)
 {
     KAFKA_READ(&call->in, GET(I8, &change->resource), GET_BYTES(STRING, &change->name));
-    if (change->resource != RESOURCE_TOPIC) {
-        change_fail(change, KAFKA_INVALID_REQUEST, "only the settings of topics can be changed");
+    if (change->resource == RESOURCE_TOPIC) {
+        change_find(call, change);
+    } else if (change->resource == RESOURCE_BROKER) {
+        broker_find(call, change);
+    } else if (change->resource == RESOURCE_GROUP) {
+        group_find(call, change);
+    } else {
+        change_fail(change, KAFKA_INVALID_REQUEST,
+                    "this kind of resource has no settings in Railgun");
     }
-    change_find(call, change);
 }
 
 static void replace_read(struct kafka_call *call, struct change *change)
@@ -461,13 +708,42 @@ static void alter_write(struct kafka_call *call, const struct change *change)
                 PUT(I8, change->resource), PUT_BYTES(STRING, change->name));
 }
 
+static kafka_step_fn alter_begin;
+
+/* All operations on settings can be repeated. */
+static void alter_end(struct kafka_call *call)
+{
+    const struct changes *all = call->state;
+    for (int64_t i = 0; i < all->count && all->rounds < ROUNDS_MAX; i++) {
+        if (all->items[i].is_overtaken) {
+            kafka_refresh_catalog(call, alter_begin);
+            return;
+        }
+    }
+    changes_reply(call);
+}
+
+static void alter_begin(struct kafka_call *call)
+{
+    const struct changes *last = call->state;
+    int64_t only_validates = 0;
+    call->in = last->request;
+    changes_read(call, last->read, alter_write, ACCESS_ENSURE);
+    KAFKA_READ(&call->in, GET(I8, &only_validates));
+    struct changes *all = call->state;
+    all->request = last->request;
+    all->read = last->read;
+    all->rounds = last->rounds + 1;
+    all->end = alter_end;
+    changes_ensure(call, only_validates);
+}
+
 static void alter(struct kafka_call *call, change_read_fn *read)
 {
-    int64_t only_validates = 0;
-    changes_read(call, read, alter_write, ACCESS_ENSURE);
-    KAFKA_READ(&call->in, GET(I8, &only_validates));
+    struct changes *none = call->state = KAFKA_NEW(call, 1, struct changes);
+    *none = (struct changes){.request = call->in, .read = read};
     KAFKA_WRITE(&call->out, PUT(I32, 0));
-    changes_ensure(call, only_validates);
+    kafka_refresh_catalog(call, alter_begin);
 }
 
 void admin_alter_configs(struct kafka_call *call)
@@ -489,7 +765,7 @@ static void delete_read(struct kafka_call *call, struct change *change)
     if (change->name.data == NULL && change->id.size != 0 && change->error == 0) {
         const struct catalog_stream *first = kafka_find_topic_id(call, change->id);
         if (first != NULL) {
-            change->name = kafka_keep(call, first->name);
+            change->name = kafka_keep(call, kafka_topic_name(first));
         } else {
             change_fail(change, KAFKA_UNKNOWN_TOPIC_ID, NULL);
         }
@@ -511,8 +787,10 @@ static void delete_answer(struct kafka_call *call, void *ud, const struct gatewa
     }
 }
 
-static void delete_stream(struct kafka_call *call, struct change *change, struct span name)
+static void delete_stream(struct kafka_call *call, struct change *change, int64_t index,
+                          struct span name)
 {
+    (void) index;
     admin_ask_about(call, BODY(DELETE), name, span_of(""), delete_answer, change);
 }
 
@@ -521,7 +799,7 @@ static void delete_first(struct kafka_call *call)
     changes_step(call, true, delete_stream, changes_reply);
 }
 
-void admin_delete_topics(struct kafka_call *call)
+static void delete_begin(struct kafka_call *call)
 {
     changes_read(call, delete_read, delete_write, ACCESS_MANAGE);
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1));
@@ -530,4 +808,9 @@ void admin_delete_topics(struct kafka_call *call)
     } else {
         changes_step(call, false, delete_stream, delete_first);
     }
+}
+
+void admin_delete_topics(struct kafka_call *call)
+{
+    kafka_refresh_catalog(call, delete_begin);
 }

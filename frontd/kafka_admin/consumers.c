@@ -4,7 +4,8 @@
 
 #include "common/base/minmax.h"
 
-#include "frontd/kafka_admin/incremental.h"
+#include "frontd/kafka_admin/group_settings.h"
+#include "frontd/kafka_admin/mixed.h"
 #include "frontd/kafka_admin/pattern.h"
 
 enum {
@@ -40,6 +41,8 @@ static int heartbeat_read(struct kafka_call *call, struct heartbeat *self)
     KAFKA_READ(in, GET_BYTES(STRING, &who->group), GET_BYTES(STRING, &who->member),
                GET(I32, &who->generation), GET_BYTES(NULLABLE, &who->instance),
                GET_BYTES(NULLABLE, &parts[JOIN_SIZES].name), GET(I32, &self->join.rebalance_ms));
+    self->join.session_ms =
+        group_setting_or(call, who->group, CONSUMER_SESSION_MS, self->join.session_ms);
     struct span list = in->rest;
     KAFKA_READ(in, GET(ARRAY, &names));
     for (int64_t i = 0; i < names; i++) {
@@ -87,7 +90,7 @@ static int heartbeat_read(struct kafka_call *call, struct heartbeat *self)
 static void topic_add(struct heartbeat *self, const struct catalog_stream *first)
 {
     if (hash_put(self->found, first->name, self) == NULL) {
-        KAFKA_WRITE(&self->names, PUT_BYTES(STRING, first->name));
+        KAFKA_WRITE(&self->names, PUT_BYTES(STRING, kafka_topic_name(first)));
         KAFKA_WRITE(&self->sizes, PUT_BYTES(UUID, uuid_span(&first->id)),
                     PUT(I32, kafka_partition_count(first)));
     }
@@ -122,7 +125,7 @@ static int topics_find(struct kafka_call *call, struct heartbeat *self, bool is_
         }
         for (first = kafka_next_topic(call, span_of("")); first != NULL && work <= PATTERN_WORK_MAX;
              first = kafka_next_topic(call, first->name)) {
-            if (pattern_matches(pattern, first->name, &work)) {
+            if (pattern_matches(pattern, kafka_topic_name(first), &work)) {
                 topic_add(self, first);
             }
         }
@@ -137,22 +140,53 @@ static int topics_find(struct kafka_call *call, struct heartbeat *self, bool is_
                                              "the pattern takes too long for so many topics");
 }
 
+/* The classic members may own topics that this user does not see. */
+static int64_t find_any(void *call, struct span name, struct uuid *ret_id)
+{
+    const struct catalog_stream *first = kafka_first_stream(call, name);
+    if (first == NULL) {
+        return 0;
+    }
+    *ret_id = first->id;
+    return kafka_partition_count(first);
+}
+
+/* Like incremental_find, after all checks. A member that joins makes its group incremental. */
+static int sender_find(struct kafka_call *call, struct heartbeat *self,
+                       struct kafka_member **ret_member)
+{
+    struct coordinator *coordinator = admin_coordinator(call);
+    bool may_mix = handover_is_level_5(call->frontd);
+    struct span native;
+    int error = groups_check_caller(call, &self->who, &native);
+    error = error != 0 ? error : incremental_find(coordinator, &self->who, ret_member);
+    int denial = error != 0 ? groups_check_member(call, &self->who) : 0;
+    if (denial != 0) {
+        return denial;
+    }
+    if (error == KAFKA_GROUP_ID_NOT_FOUND && may_mix) {
+        mixed_upgrade(coordinator, self->who.group, &(struct topic_finder){find_any, call},
+                      loop_now_ms(call->frontd->loop));
+        error = incremental_find(coordinator, &self->who, ret_member);
+    }
+    if (error == KAFKA_GROUP_ID_NOT_FOUND) {
+        self->problem = may_mix ? "the classic members of the group need their own assignor"
+                                : "the group has classic members, and mixing needs cluster level 5";
+    } else if (error == 0 && *ret_member == NULL) {
+        self->join.empty_generation = handover_begin(admin_handover(call), self->who.group);
+    }
+    return error;
+}
+
 static int heartbeat_apply(struct kafka_call *call, struct heartbeat *self,
                            struct kafka_member **ret_member)
 {
     struct coordinator *coordinator = admin_coordinator(call);
     struct group_join *join = &self->join;
     struct kafka_member *known = NULL;
-    struct span native;
-    int error = groups_check_caller(call, &self->who, &native);
-    error = error != 0 ? error : incremental_find(coordinator, &self->who, &known);
+    int error = sender_find(call, self, &known);
     if (error != 0) {
-        int denial = groups_check_member(call, &self->who);
-        error = denial != 0 ? denial : error;
-        return refuse(self, error,
-                      error == KAFKA_GROUP_ID_NOT_FOUND
-                          ? "the group has members with the classic protocol"
-                          : NULL);
+        return error;
     }
     bool has_names = join->protocols[JOIN_WANTED].bytes.data != NULL;
     const struct catalog *catalog = call->frontd->catalog;
@@ -204,11 +238,13 @@ static void heartbeat_begin(struct kafka_call *call)
         return;
     }
     bool assigns = member != NULL && (self->has_owned || !member->is_confirmed);
-    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, 0), PUT(NULLABLE, 0),
-                PUT_BYTES(STRING, self->who.member),
-                PUT(I32, member != NULL ? member->epoch : self->who.generation),
-                PUT(I32, (int64_t) min_u64(INTERVAL_MS, (uint64_t) self->join.session_ms / 4)),
-                PUT(I8, assigns ? 1 : -1));
+    KAFKA_WRITE(
+        &call->out, PUT(I32, 0), PUT(I16, 0), PUT(NULLABLE, 0), PUT_BYTES(STRING, self->who.member),
+        PUT(I32, member != NULL ? member->epoch : self->who.generation),
+        PUT(I32,
+            group_setting_or(call, self->who.group, CONSUMER_HEARTBEAT_MS,
+                             (int64_t) min_u64(INTERVAL_MS, (uint64_t) self->join.session_ms / 4))),
+        PUT(I8, assigns ? 1 : -1));
     if (assigns) {
         incremental_write(&call->out, member, WITH_IDS);
         KAFKA_WRITE(&call->out, PUT_TAGS());
@@ -253,35 +289,42 @@ static void member_write(struct kafka_out *out, const struct kafka_member *membe
                 PUT_BYTES(NULLABLE, null_if_empty(join->instance)),
                 PUT_BYTES(NULLABLE, null_if_empty(join->protocols[JOIN_SIZES].name)),
                 PUT(I32, member->epoch), PUT_BYTES(STRING, join->client),
-                PUT_BYTES(STRING, join->host));
+                PUT_BYTES(STRING, GROUPS_HOST(join)));
     buf_append(&out->bytes, wanted->bytes);
     KAFKA_WRITE(out, PUT_BYTES(NULLABLE, null_if_empty(wanted->name)));
     incremental_write(out, member, WITH_IDS | WITH_NAMES);
     KAFKA_WRITE(out, PUT_TAGS());
     incremental_write(out, member, WITH_IDS | WITH_NAMES | OF_TARGETS);
-    KAFKA_WRITE(out, PUT_TAGS(), PUT(I8, 1, .since = 1), PUT_TAGS());
+    KAFKA_WRITE(out, PUT_TAGS(), PUT(I8, !coordinator_is_classic(member), .since = 1), PUT_TAGS());
 }
 
-void consumers_describe(struct kafka_call *call, struct span name, const struct kafka_group *group,
+void consumers_describe(struct kafka_call *call, struct span name, const struct known_group *known,
                         int error)
 {
-    static const struct kafka_group none = {0};
-    error =
-        error == 0 && (group == NULL || !group->is_incremental) ? KAFKA_GROUP_ID_NOT_FOUND : error;
+    error = error == 0 && name.size == 0 ? KAFKA_INVALID_GROUP_ID : error;
+    error = error == 0 && !groups_is_incremental(known) ? KAFKA_GROUP_ID_NOT_FOUND : error;
+    KAFKA_WRITE(&call->out, PUT(I16, error),
+                PUT_BYTES(NULLABLE, groups_problem(call, name, known, error)),
+                PUT_BYTES(STRING, name));
     if (error != 0) {
-        group = &none;
-    } else {
-        incremental_plan(admin_coordinator(call), name);
+        KAFKA_WRITE(&call->out, PUT(STRING, 0), PUT(I32, 0), PUT(I32, 0), PUT(STRING, 0),
+                    PUT(ARRAY, 0));
+        return;
     }
-    KAFKA_WRITE(&call->out, PUT(I16, error), PUT(NULLABLE, 0), PUT_BYTES(STRING, name),
-                PUT_BYTES(STRING, span_of(error == 0 ? consumers_state(group) : "")),
+    const struct kafka_group *group = known->members;
+    if (group == NULL) {
+        KAFKA_WRITE(&call->out, PUT_BYTES(STRING, span_of("Empty")),
+                    PUT(I32, known->past.generation), PUT(I32, known->past.generation),
+                    PUT_BYTES(STRING, span_of("uniform")), PUT(ARRAY, 0));
+        return;
+    }
+    incremental_plan(admin_coordinator(call), name);
+    KAFKA_WRITE(&call->out, PUT_BYTES(STRING, span_of(consumers_state(group))),
                 PUT(I32, group->generation), PUT(I32, group->generation),
                 PUT_BYTES(STRING, buf_span(&group->protocol)),
                 PUT(ARRAY, (int64_t) group->member_count));
-    if (error == 0) {
-        LIST_EACH (struct kafka_member, each, &group->members, link) {
-            member_write(&call->out, each);
-        }
+    LIST_EACH (struct kafka_member, each, &group->members, link) {
+        member_write(&call->out, each);
     }
 }
 

@@ -8,6 +8,7 @@
 
 #include "frontd/kafka/errors.h"
 #include "frontd/kafka_admin/member.h"
+#include "frontd/kafka_admin/mixed.h"
 
 /* An ID with which a client may join. */
 struct offer {
@@ -25,9 +26,10 @@ static void member_wait(struct kafka_member *member, struct group_waiter *waiter
     waiter->member = member;
 }
 
-static const struct named_bytes *protocol_find(const struct group_join *join, struct span name)
+static const struct named_bytes *protocol_find(const struct group_join *join, size_t first,
+                                               struct span name)
 {
-    for (size_t i = 0; i < join->protocol_count; i++) {
+    for (size_t i = first; i < join->protocol_count; i++) {
         if (span_equal(join->protocols[i].name, name)) {
             return &join->protocols[i];
         }
@@ -47,23 +49,58 @@ static bool has_same_protocols(const struct group_join *a, const struct group_jo
 
 /* --- groups --- */
 
-/* The first protocol of `join` that all members but `except` have, too; or NULL. */
-static const struct named_bytes *shared_protocol(const struct kafka_group *group,
-                                                 const struct group_join *join,
-                                                 const struct kafka_member *except)
+/* Do all classic members but `except` have this protocol? */
+static bool is_shared(const struct kafka_group *group, struct span type, struct span name,
+                      const struct kafka_member *except)
 {
-    for (size_t i = 0; i < join->protocol_count; i++) {
-        bool is_shared = true;
-        LIST_EACH (const struct kafka_member, member, &group->members, link) {
-            is_shared &=
-                member == except || (span_equal(member->join.type, join->type) &&
-                                     protocol_find(&member->join, join->protocols[i].name) != NULL);
-        }
-        if (is_shared) {
-            return &join->protocols[i];
+    size_t first = group->is_incremental ? JOIN_PARTS : 0;
+    LIST_EACH (const struct kafka_member, member, &group->members, link) {
+        if (member != except && coordinator_is_classic(member) &&
+            (!span_equal(member->join.type, type) ||
+             protocol_find(&member->join, first, name) == NULL)) {
+            return false;
         }
     }
-    return NULL;
+    return true;
+}
+
+static bool shares_protocol(const struct kafka_group *group, const struct group_join *join,
+                            const struct kafka_member *except)
+{
+    bool shares = false;
+    for (size_t i = 0; !shares && i < join->protocol_count; i++) {
+        shares = is_shared(group, join->type, join->protocols[i].name, except);
+    }
+    return shares;
+}
+
+/* Each member votes for its first protocol that all have. There is one, because each join was
+ * checked against all other members. */
+static void group_choose_protocol(struct kafka_group *group)
+{
+    const struct group_join *leader = &coordinator_leader(group)->join;
+    struct group_join shared = {0};
+    size_t votes[JOIN_PARTS + COORDINATOR_PROTOCOLS_MAX] = {0};
+    size_t best = 0;
+    for (size_t i = 0; i < leader->protocol_count; i++) {
+        if (is_shared(group, leader->type, leader->protocols[i].name, NULL)) {
+            shared.protocols[shared.protocol_count++] = leader->protocols[i];
+        }
+    }
+    LIST_EACH (const struct kafka_member, member, &group->members, link) {
+        for (size_t i = 0; i < member->join.protocol_count; i++) {
+            const struct named_bytes *vote =
+                protocol_find(&shared, 0, member->join.protocols[i].name);
+            if (vote != NULL) {
+                votes[vote - shared.protocols]++;
+                break;
+            }
+        }
+    }
+    for (size_t i = 1; i < shared.protocol_count; i++) {
+        best = votes[i] > votes[best] ? i : best;
+    }
+    buf_set(&group->protocol, shared.protocols[best].name);
 }
 
 static void group_remove(struct kafka_group *group)
@@ -110,6 +147,10 @@ static void group_advance(struct kafka_group *group, uint64_t now_ms)
         group_remove(group);
         return;
     }
+    if (mixed_downgrade(group)) {
+        group_choose_protocol(group);
+        group_enter(group, GROUP_PREPARING, 0, now_ms);
+    }
     bool is_ready = group->state == GROUP_PREPARING && now_ms >= group->gather_until_ms;
     LIST_EACH (struct kafka_member, each, &group->members, link) {
         is_ready &= each->waiter != NULL;
@@ -117,14 +158,11 @@ static void group_advance(struct kafka_group *group, uint64_t now_ms)
     if (!is_ready) {
         return;
     }
-    /* there is one, because each join was checked against all other members */
-    const struct named_bytes *protocol =
-        shared_protocol(group, &coordinator_leader(group)->join, NULL);
-    buf_release(&group->protocol);
-    buf_append(&group->protocol, protocol->name);
+    group_choose_protocol(group);
     group->generation = group->generation % INT32_MAX + 1;
     LIST_EACH (struct kafka_member, each, &group->members, link) {
         member_assign(each, span_of(""));
+        each->epoch = 0;
     }
     group_enter(group, GROUP_COMPLETING, 0, now_ms);
 }
@@ -151,13 +189,14 @@ static int member_touch(struct coordinator *self, const struct group_caller *who
 {
     struct kafka_member *member = member_find(coordinator_find(self, who->group), who);
     int error = identity_error(member, who);
-    if (error != 0 || member->group->is_incremental) {
+    if (error != 0 || !coordinator_is_classic(member)) {
         return error != 0 ? error : KAFKA_UNKNOWN_MEMBER_ID;
     }
-    if (who->generation != member->group->generation) {
+    if (who->generation != coordinator_generation(member)) {
         return KAFKA_ILLEGAL_GENERATION;
     }
-    member->expires_ms = now_ms + (uint64_t) member->join.session_ms;
+    member->expires_ms =
+        min_u64(now_ms + (uint64_t) member->join.session_ms, member->revoke_until_ms - 1);
     *ret_member = member;
     return 0;
 }
@@ -194,7 +233,8 @@ static void offers_expire(struct coordinator *self, uint64_t now_ms)
 }
 
 static int join_error(const struct coordinator *self, const struct group_caller *who,
-                      const struct group_join *join, const struct kafka_member *member)
+                      const struct group_join *join, const struct kafka_member *member,
+                      bool may_mix)
 {
     const struct kafka_group *group = coordinator_find(self, who->group);
     if (who->group.size == 0) {
@@ -206,8 +246,8 @@ static int join_error(const struct coordinator *self, const struct group_caller 
     }
     if (join->type.size == 0 || join->protocol_count == 0 ||
         join->protocol_count > COORDINATOR_PROTOCOLS_MAX ||
-        (group != NULL &&
-         (group->is_incremental || shared_protocol(group, join, member) == NULL))) {
+        (group != NULL && (!shares_protocol(group, join, member) ||
+                           (group->is_incremental && !(may_mix && mixed_takes(join)))))) {
         return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
     }
     size_t bytes = self->bytes + join_size(join);
@@ -224,7 +264,7 @@ static bool keeps_generation(const struct kafka_member *member, const struct gro
     const struct kafka_group *group = member->group;
     if (is_replaced) {
         return group->state == GROUP_STABLE && span_equal(join->type, member->join.type) &&
-               protocol_find(join, buf_span(&group->protocol)) != NULL;
+               protocol_find(join, 0, buf_span(&group->protocol)) != NULL;
     }
     /* the leader joins again when it wants new assignments */
     return has_same_protocols(&member->join, join) &&
@@ -235,19 +275,27 @@ static bool keeps_generation(const struct kafka_member *member, const struct gro
 void coordinator_join(struct coordinator *self, const struct group_caller *who,
                       const struct group_join *join, struct group_waiter *waiter, uint64_t now_ms)
 {
-    struct kafka_member *member = member_find(coordinator_find(self, who->group), who);
+    const struct kafka_group *group = coordinator_find(self, who->group);
+    struct kafka_member *member = member_find(group, who);
     struct group_join wanted = *join;
     wanted.instance = member != NULL ? member->join.instance : who->instance;
     wanted.rebalance_ms = join->rebalance_ms > 0 ? join->rebalance_ms : join->session_ms;
     bool is_new = who->member.size == 0 || (member == NULL && offer_remove(self, who->member));
-    int error = is_new ? 0 : identity_error(member, who);
-    error = error != 0 ? error : join_error(self, who, &wanted, member);
+    int error = join_error(self, who, &wanted, member, waiter->topics != NULL);
+    if (!is_new && error != KAFKA_INVALID_SESSION_TIMEOUT && identity_error(member, who) != 0) {
+        error = identity_error(member, who);
+    }
     if (error == 0 && join->takes_id_first && who->member.size == 0 && who->instance.size == 0) {
         waiter->new_id = offer_add(self, &wanted, now_ms);
         error = KAFKA_MEMBER_ID_REQUIRED;
     }
     if (error != 0) {
         waiter->done(waiter, error, NULL);
+        return;
+    }
+    if (group != NULL && group->is_incremental) {
+        error = mixed_join(self, who, &wanted, waiter->topics, now_ms, &member);
+        waiter->done(waiter, error, member);
         return;
     }
     bool is_replaced = member != NULL && who->member.size == 0;
@@ -308,7 +356,7 @@ void coordinator_sync(struct coordinator *self, const struct group_caller *who,
     }
     struct kafka_group *group = member->group;
     member_wait(member, waiter, now_ms);
-    if (group->state == GROUP_STABLE) {
+    if (group->state == GROUP_STABLE || group->is_incremental) {
         member_answer(member, 0, now_ms);
     } else if (member == coordinator_leader(group)) {
         error = group_assign(group, assignments, count);
@@ -320,6 +368,9 @@ int coordinator_heartbeat(struct coordinator *self, const struct group_caller *w
 {
     struct kafka_member *member = NULL;
     int error = member_touch(self, who, now_ms, &member);
+    if (error == 0 && member->group->is_incremental) {
+        return mixed_heartbeat(member, now_ms);
+    }
     return error == 0 && member->group->state == GROUP_PREPARING ? KAFKA_REBALANCE_IN_PROGRESS
                                                                  : error;
 }
@@ -337,9 +388,12 @@ int coordinator_leave(struct coordinator *self, const struct group_caller *who, 
 int coordinator_check_commit(struct coordinator *self, const struct group_caller *who,
                              uint64_t now_ms)
 {
-    struct kafka_member *member = NULL;
     const struct kafka_group *group = coordinator_find(self, who->group);
-    if (group != NULL ? group->is_incremental : who->generation < 0) {
+    struct kafka_member *member = member_find(group, who);
+    if (group != NULL && group->is_incremental) {
+        return member != NULL && coordinator_is_classic(member) ? identity_error(member, who) : 0;
+    }
+    if (group == NULL && who->generation < 0) {
         return 0;
     }
     int error = member_touch(self, who, now_ms, &member);
@@ -438,11 +492,28 @@ const struct kafka_member *coordinator_leader(const struct kafka_group *group)
     return MEMBER_OF(group->members.next);
 }
 
+bool coordinator_is_classic(const struct kafka_member *member)
+{
+    return !member->group->is_incremental || member->join.protocol_count > JOIN_PARTS;
+}
+
+int32_t coordinator_generation(const struct kafka_member *member)
+{
+    return member->group->is_incremental || member->epoch != 0 ? member->epoch
+                                                               : member->group->generation;
+}
+
+struct span coordinator_protocol(const struct kafka_member *member)
+{
+    return member->group->is_incremental ? member->join.protocols[JOIN_PARTS].name
+                                         : buf_span(&member->group->protocol);
+}
+
 struct span coordinator_metadata(const struct kafka_member *member)
 {
     const struct named_bytes *protocol =
         member->group->is_incremental
             ? member->join.protocols
-            : protocol_find(&member->join, buf_span(&member->group->protocol));
+            : protocol_find(&member->join, 0, buf_span(&member->group->protocol));
     return protocol != NULL ? protocol->bytes : span_of("");
 }

@@ -19,6 +19,16 @@ enum {
 
 struct kafka_group;
 struct kafka_member;
+struct topic_finder;
+
+/* What the first protocols of a member's group_join hold if its group is incremental. Those of a
+ * classic member follow. */
+enum {
+    JOIN_TOPICS, /* its assignor, or ""; the topics that exist: a classic subscription */
+    JOIN_SIZES,  /* its rack; for each of these topics the UUID, and the partitions as an I32 */
+    JOIN_WANTED, /* its pattern; the array of topic names, as it has sent it */
+    JOIN_PARTS,
+};
 
 /* A join or sync that waits. `done` is called once, maybe at once; it must not call the
  * coordinator. `member` is NULL after an error, and otherwise valid during the call. */
@@ -28,7 +38,8 @@ struct group_waiter {
     /* Set for a join: the member is the leader, but must not be told, because the assignments
      * stay. */
     bool hides_leader;
-    const char *new_id; /* with MEMBER_ID_REQUIRED; valid during the call */
+    const char *new_id;                /* with MEMBER_ID_REQUIRED; valid during the call */
+    const struct topic_finder *topics; /* of a join; NULL: protocols may not be mixed (mixed.h) */
 };
 
 struct named_bytes {
@@ -51,11 +62,12 @@ struct group_join {
     struct span type; /* "consumer" */
     int64_t session_ms;
     int64_t rebalance_ms;
+    int32_t empty_generation; /* that of the group, if it has no members */
     /* A new member first gets only its ID, and joins again with it. So a client that gives up its
      * first join leaves no member behind, for which the others would wait. */
     bool takes_id_first;
     size_t protocol_count;
-    struct named_bytes protocols[COORDINATOR_PROTOCOLS_MAX]; /* with their metadata */
+    struct named_bytes protocols[JOIN_PARTS + COORDINATOR_PROTOCOLS_MAX]; /* with their metadata */
 };
 
 /* Others may read the next two structs. */
@@ -69,7 +81,9 @@ struct kafka_member {
     struct group_waiter *waiter;
     uint64_t expires_ms; /* unless it waits */
     bool knows_id;
-    int32_t epoch; /* these two belong to the consumer protocol */
+    /* These two belong to the consumer protocol. In a group that has become classic, the epoch is
+     * the member's generation until the rebalance ends. */
+    int32_t epoch;
     int32_t previous_epoch;
     /* also of that protocol, but not stored; see incremental.h */
     bool knows_epoch;
@@ -85,13 +99,15 @@ struct group_position {
     uint64_t floor;
     uint64_t settled; /* the floor without removed records, when they read it */
     uint64_t key;
+    int32_t generation; /* of the group when this was last used; not stored */
+    int32_t epoch;      /* of the stream in which they have read; not stored */
 };
 #define POSITION_UNKNOWN ((uint64_t) 1 << 63) /* this floor and higher ones are no offsets */
 
 /* These numbers are stored. */
 enum group_state { GROUP_PREPARING, GROUP_COMPLETING, GROUP_STABLE };
 
-/* A group exists while it has members. */
+/* A group is here while it has members. See empty.h for the others. */
 struct kafka_group {
     struct coordinator *coordinator;
     struct buf name;
@@ -142,6 +158,11 @@ const struct kafka_group *coordinator_find(const struct coordinator *self, struc
 /* Start with *cursor = 0; NULL at the end. */
 const struct kafka_group *coordinator_walk(const struct coordinator *self, size_t *cursor);
 const struct kafka_member *coordinator_leader(const struct kafka_group *group);
+/* Does the member use the classic protocol, in a group of either kind? */
+bool coordinator_is_classic(const struct kafka_member *member);
+/* The generation and the protocol that a classic member is told. */
+int32_t coordinator_generation(const struct kafka_member *member);
+struct span coordinator_protocol(const struct kafka_member *member);
 /* The member's metadata for the protocol of its group. */
 struct span coordinator_metadata(const struct kafka_member *member);
 

@@ -5,10 +5,14 @@
 #include <strings.h>
 
 #include "common/base/str.h"
+#include "common/gateways/kafka_group.h"
 
 #include "frontd/kafka/brokers.h"
+#include "frontd/kafka_admin/group_settings.h"
+#include "frontd/kafka_admin/share.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/pushes.h"
+#include "frontd/session/auth.h"
 
 enum { LOOKS_MAX = 1000000 }; /* then a user with rules sees groups only after their first commit */
 
@@ -45,17 +49,17 @@ bool groups_is_coordinator(struct kafka_call *call, struct span key)
     return coordinator_of(call, key)->is_self;
 }
 
-static struct span native_name(struct kafka_call *call, struct span group)
+struct span groups_native_name(struct kafka_call *call, struct span group)
 {
     LOCAL_BUF(name);
-    foreign_name_encode(&name, group);
+    kafka_group_native(&name, group);
     return kafka_keep(call, buf_span(&name));
 }
 
 int groups_check(struct kafka_call *call, struct span group, struct span *ret_native)
 {
-    *ret_native = native_name(call, group);
-    if (call->in.is_bad || group.size == 0 || ret_native->size > NAME_SIZE_MAX) {
+    *ret_native = groups_native_name(call, group);
+    if (call->in.is_bad || group.data == NULL || group.size > INT16_MAX) {
         return KAFKA_INVALID_GROUP_ID;
     }
     if (!admin_has_rights(call)) {
@@ -63,6 +67,9 @@ int groups_check(struct kafka_call *call, struct span group, struct span *ret_na
     }
     if (!catalog_is_known(call->frontd->catalog)) {
         return KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+    }
+    if (!handover_is_level_5(call->frontd) && kafka_group_is_long(group)) {
+        return KAFKA_INVALID_GROUP_ID;
     }
     if (!coordinator_of(call, group)->is_self) {
         handover_drop(admin_handover(call), group);
@@ -90,6 +97,11 @@ int groups_check_caller(struct kafka_call *call, const struct group_caller *who,
                         struct span *ret_native)
 {
     int error = groups_check(call, who->group, ret_native);
+    if ((error == 0 || error == KAFKA_NOT_COORDINATOR) &&
+        coordinator_find(admin_coordinator(call), who->group) == NULL &&
+        share_exists(call, who->group, *ret_native)) {
+        return KAFKA_GROUP_ID_NOT_FOUND;
+    }
     /* Java's heartbeats fail on COORDINATOR_LOAD_IN_PROGRESS */
     return error == 0 && !call->is_catalog_confirmed && is_in_doubt(call, who)
                ? KAFKA_COORDINATOR_NOT_AVAILABLE
@@ -124,14 +136,26 @@ static bool may_somewhere(const struct kafka_call *call, enum access_verb verb, 
 int groups_check_member(struct kafka_call *call, const struct group_caller *who)
 {
     struct span native;
+    int error =
+        who->group.size != 0 ? groups_check_caller(call, who, &native) : KAFKA_INVALID_GROUP_ID;
+    return error == 0 ? groups_check_right(call, native) : error;
+}
+
+int groups_check_right(struct kafka_call *call, struct span native)
+{
     size_t looks = 0;
-    int error = groups_check_caller(call, who, &native);
-    if (error == 0 && !may_somewhere(call, ACCESS_CONSUME, native, &looks)) {
+    if (!may_somewhere(call, ACCESS_CONSUME, native, &looks)) {
         const struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, span_of("#"), native};
         audit_denial(call->session, &wish, "the user may consume no stream in this group");
         return KAFKA_GROUP_AUTHORIZATION_FAILED;
     }
-    return error;
+    return 0;
+}
+
+bool groups_may_use(const struct kafka_call *call, struct span native, size_t *looks)
+{
+    return may_somewhere(call, ACCESS_CONSUME, native, looks) ||
+           may_somewhere(call, ACCESS_MANAGE, native, looks);
 }
 
 int groups_error_of(int error)
@@ -177,8 +201,9 @@ static void positions_find(struct kafka_call *call, struct known_group *self, bo
         catalog_find_groups(call->frontd->catalog, call->session->namespace_, self->name);
     for (size_t i = 0; all[i] != NULL && !(needs_one && self->positions.first != NULL); i++) {
         struct span topic;
-        const struct catalog_stream *stream = NULL;
-        int64_t index = kafka_partition_of(all[i]->stream, &topic);
+        const struct catalog_stream *stream =
+            catalog_find_stream(call->frontd->catalog, call->session->namespace_, all[i]->stream);
+        int64_t index = kafka_topic_of(stream, &topic);
         if (!pushes_is_in_spec(all[i]->spec) &&
             (admin_may(call, ACCESS_CONSUME, all[i]->stream, self->name) ||
              admin_may(call, ACCESS_MANAGE, all[i]->stream, self->name)) &&
@@ -198,12 +223,14 @@ static struct known_group *known_find(struct kafka_call *call, struct known_grou
     if (group == NULL) {
         group = KAFKA_NEW(call, 1, struct known_group);
         group->name = native;
+        group->foreign = kafka_keep(call, name);
+        group->past = empty_find(call->frontd, call->session->namespace_, native);
         (void) hash_put(known->by_native, native, group);
         positions_find(call, group, known->needs_one_position);
-        group->is_usable =
-            group->positions.first != NULL ||
-            (members != NULL && (may_somewhere(call, ACCESS_CONSUME, native, &known->looks) ||
-                                 may_somewhere(call, ACCESS_MANAGE, native, &known->looks)));
+        group->is_share = members == NULL && share_exists(call, name, native);
+        group->is_usable = group->positions.first != NULL ||
+                           ((members != NULL || group->past.is_recent || group->is_share) &&
+                            groups_may_use(call, native, &known->looks));
     }
     group->members = members;
     return group->is_usable ? group : NULL;
@@ -219,9 +246,9 @@ const struct known_group *groups_take(struct kafka_call *call, struct known_grou
     return group;
 }
 
-/* Load the groups of this broker whose members have not come here yet, and forget those whose
- * roster is gone. */
-static void rosters_take(struct kafka_call *call)
+/* Find the groups that have a roster. Load those of this broker whose members have not come here
+ * yet, and forget those that are lost. */
+static void rosters_take(struct kafka_call *call, struct known_groups *known)
 {
     const struct hash *rosters = catalog_rosters(call->frontd->catalog)->by_key;
     WALK_EACH (const struct kafka_group, group, coordinator_walk, admin_coordinator(call)) {
@@ -229,10 +256,12 @@ static void rosters_take(struct kafka_call *call)
     }
     HASH_EACH (const struct roster, each, rosters) {
         LOCAL_BUF(name);
-        foreign_name_decode(&name, name_path_name(each->key));
-        if (span_equal(name_path_namespace(each->key), call->session->namespace_) &&
-            coordinator_of(call, buf_span(&name))->is_self) {
-            handover_take(admin_handover(call), buf_span(&name));
+        handover_name(each, &name);
+        if (span_equal(name_path_namespace(each->key), call->session->namespace_)) {
+            if (roster_has_members(each) && coordinator_of(call, buf_span(&name))->is_self) {
+                handover_take(admin_handover(call), buf_span(&name));
+            }
+            (void) known_find(call, known, buf_span(&name), name_path_name(each->key));
         }
     }
 }
@@ -243,19 +272,42 @@ static struct hash *known_find_all(struct kafka_call *call)
     struct known_groups known = {.by_native = hash_new(), .needs_one_position = true};
     const struct catalog_group *stored = NULL;
     const struct catalog_stream *stream = NULL;
-    rosters_take(call);
+    rosters_take(call, &known);
     WALK_EACH (const struct kafka_group, live, coordinator_walk, admin_coordinator(call)) {
         struct span name = buf_span(&live->name);
-        (void) known_find(call, &known, name, native_name(call, name));
+        (void) known_find(call, &known, name, groups_native_name(call, name));
+    }
+    WALK_EACH (const struct buf, name, share_members_walk, admin_share_members(call)) {
+        (void) known_find(call, &known, buf_span(name), groups_native_name(call, buf_span(name)));
     }
     for (size_t at = 0;
          (stored = catalog_walk_groups(call->frontd->catalog, &at, &stream)) != NULL;) {
         if (span_equal(stream->namespace_, call->session->namespace_) &&
             hash_get(known.by_native, stored->name) == NULL) {
-            (void) known_find(call, &known, span_of(""), stored->name);
+            LOCAL_BUF(name);
+            kafka_group_name(&name, stored->name, stored->spec);
+            (void) known_find(call, &known, buf_span(&name), stored->name);
         }
     }
     return known.by_native;
+}
+
+bool groups_is_incremental(const struct known_group *group)
+{
+    return group != NULL &&
+           (group->members != NULL ? group->members->is_incremental : group->past.is_incremental);
+}
+
+struct span groups_problem(struct kafka_call *call, struct span name,
+                           const struct known_group *group, int error)
+{
+    LOCAL_BUF(text);
+    if (error != KAFKA_GROUP_ID_NOT_FOUND) {
+        return (struct span){0};
+    }
+    buf_printf(&text, "Group %s %s.", STR_ESCAPE(256, name),
+               group == NULL ? "not found" : "is of another type");
+    return kafka_keep(call, buf_span(&text));
 }
 
 static const char *state_of(const struct known_group *group)
@@ -271,8 +323,11 @@ static const char *state_of(const struct known_group *group)
 
 static struct span type_of(const struct known_group *group)
 {
-    return group != NULL && group->members != NULL ? coordinator_leader(group->members)->join.type
-                                                   : span_of(group != NULL ? "consumer" : "");
+    if (group == NULL || group->is_share) {
+        return span_of(group != NULL ? "share" : "");
+    }
+    return group->members != NULL ? coordinator_leader(group->members)->join.type
+                                  : group->past.type;
 }
 
 /* Read an array of words. Is it empty, or is `word` among them? */
@@ -302,12 +357,15 @@ static void list_groups(struct kafka_call *call)
     size_t begin = kafka_begin_array(&call->out);
     int64_t count = 0;
     HASH_EACH (const struct known_group, group, known) {
-        LOCAL_BUF(foreign);
-        foreign_name_decode(&foreign, group->name);
-        struct span name = buf_span(&foreign);
-        bool is_classic = group->members == NULL || !group->members->is_incremental;
-        const char *state = is_classic ? state_of(group) : consumers_state(group->members);
+        struct span name = group->foreign;
+        bool is_classic = !groups_is_incremental(group);
+        const char *state = is_classic || group->members == NULL ? state_of(group)
+                                                                 : consumers_state(group->members);
         const char *type = is_classic ? "classic" : "consumer";
+        if (group->is_share) {
+            state = share_has_members(call, name) ? "Stable" : "Empty";
+            type = "share";
+        }
         struct kafka_in filter = filters;
         if (group->is_usable && filter_has(&filter, 4, state) && filter_has(&filter, 5, type) &&
             coordinator_of(call, name)->is_self) {
@@ -341,15 +399,30 @@ static void members_write(struct kafka_out *out, const struct kafka_group *group
         KAFKA_WRITE(
             out, PUT_BYTES(STRING, span_of(member->id)),
             PUT_BYTES(NULLABLE, join->instance.size != 0 ? join->instance : nothing, .since = 4),
-            PUT_BYTES(STRING, join->client), PUT_BYTES(STRING, join->host),
+            PUT_BYTES(STRING, join->client), PUT_BYTES(STRING, GROUPS_HOST(join)),
             PUT_BYTES(BYTES, is_stable ? coordinator_metadata(member) : nothing),
             PUT_BYTES(BYTES, is_stable ? buf_span(&member->assignment) : nothing), PUT_TAGS());
     }
 }
 
+/* Before version 6, clients may have no other request for groups with the consumer protocol. */
+static void classic_write(struct kafka_call *call, struct span name,
+                          const struct known_group *group, int error)
+{
+    if (error == 0 && call->in.version >= 6 && (group == NULL || groups_is_incremental(group))) {
+        error = KAFKA_GROUP_ID_NOT_FOUND;
+    }
+    const struct known_group *shown = error == 0 ? group : NULL;
+    KAFKA_WRITE(&call->out, PUT(I16, error),
+                PUT_BYTES(NULLABLE, groups_problem(call, name, group, error), .since = 6),
+                PUT_BYTES(STRING, name), PUT_BYTES(STRING, span_of(state_of(shown))),
+                PUT_BYTES(STRING, type_of(shown)));
+    members_write(&call->out, shown != NULL ? shown->members : NULL);
+}
+
 static void describe(struct kafka_call *call, bool is_classic)
 {
-    enum { READ_AND_DESCRIBE = 1 << 3 | 1 << 8, DELETE = 1 << 6 };
+    enum { READ_AND_DESCRIBE = 1 << 3 | 1 << 8 | 1 << 10, DELETE_AND_ALTER = 1 << 6 | 1 << 11 };
     int64_t count = 0;
     int64_t wants_operations = 0;
     KAFKA_READ(&call->in, GET(ARRAY, &count));
@@ -369,18 +442,16 @@ static void describe(struct kafka_call *call, bool is_classic)
         const struct known_group *group = error != 0   ? NULL
                                           : is_classic ? known_find(call, &known, name, native)
                                                        : groups_take(call, &known, name, native);
+        group = group != NULL && group->is_share ? NULL : group;
         bool may_delete = error == 0 && admin_may(call, ACCESS_MANAGE, span_of("#"), native);
         if (is_classic) {
-            KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(STRING, name),
-                        PUT_BYTES(STRING, span_of(state_of(group))),
-                        PUT_BYTES(STRING, type_of(group)));
-            members_write(&call->out, group != NULL ? group->members : NULL);
+            classic_write(call, name, group, error);
         } else {
-            consumers_describe(call, name, group != NULL ? group->members : NULL, error);
+            consumers_describe(call, name, group, error);
         }
         /* version 3 always has them: kafka-python fails on OPERATIONS_NOT_ASKED */
         int64_t operations = wants_operations || call->in.version == 3
-                                 ? READ_AND_DESCRIBE | (may_delete ? DELETE : 0)
+                                 ? READ_AND_DESCRIBE | (may_delete ? DELETE_AND_ALTER : 0)
                                  : OPERATIONS_NOT_ASKED;
         KAFKA_WRITE(&call->out, PUT(I32, operations, .since = is_classic ? 3 : 0), PUT_TAGS());
     }
@@ -419,6 +490,7 @@ struct deletion {
 struct deletions {
     struct deletion *items;
     int64_t count;
+    int64_t stored; /* so many need nothing more */
 };
 
 /* The answer to a Describe or a Delete. */
@@ -436,7 +508,9 @@ static void deletion_look(struct kafka_call *call, void *ud, const struct gatewa
     struct deletion *deletion = ud;
     struct span info = describe_ok_view(answer->body).group;
     deletion_answer(call, ud, answer);
-    if (answer->error == 0 && group_info_view(info).members.count != 0) {
+    if (answer->error == 0 &&
+        (deletion->group->is_share ? share_is_at_work(answer->body)
+                                   : group_info_view(info).members.count != 0)) {
         deletion->error = KAFKA_NON_EMPTY_GROUP;
     }
 }
@@ -465,10 +539,53 @@ static void deletions_reply(struct kafka_call *call)
     kafka_reply(call);
 }
 
+static kafka_step_fn deletions_store;
+
+static void deletion_stored(struct kafka_call *call, int error)
+{
+    struct deletions *all = call->state;
+    all->items[all->stored++].error = error;
+    kafka_then(call, deletions_store);
+}
+
+/* The offsets are gone. Now mark the rosters, one after the other. */
+static void deletions_store(struct kafka_call *call)
+{
+    struct deletions *all = call->state;
+    for (; all->stored < all->count && !call->in.is_bad; all->stored++) {
+        const struct deletion *deletion = &all->items[all->stored];
+        if (deletion->error == 0 && deletion->group->past.is_known) {
+            handover_set_exists(admin_handover(call), deletion->name, false);
+            handover_await(admin_handover(call), deletion->name, call, deletion_stored);
+            return;
+        }
+    }
+    deletions_reply(call);
+}
+
 static void deletions_apply(struct kafka_call *call)
 {
+    const struct deletions *all = call->state;
+    for (int64_t i = 0; i < all->count && !call->in.is_bad; i++) {
+        if (all->items[i].error == 0) {
+            group_settings_mark_share(call, all->items[i].name, false, &all->items[i].error);
+        }
+    }
     deletions_ask(call, BODY(DELETE), deletion_answer);
-    kafka_then(call, deletions_reply);
+    kafka_then(call, deletions_store);
+}
+
+static bool is_in_unseen_stream(const struct kafka_call *call, struct span native)
+{
+    const struct catalog_group **all =
+        catalog_find_groups(call->frontd->catalog, call->session->namespace_, native);
+    bool is_in = false;
+    for (size_t i = 0; all[i] != NULL && !is_in; i++) {
+        is_in = !span_is(all[i]->stream, KAFKA_GROUP_SETTINGS) &&
+                !auth_sees(call->session, all[i]->stream);
+    }
+    mem_free(all);
+    return is_in;
 }
 
 void admin_delete_groups(struct kafka_call *call)
@@ -486,8 +603,13 @@ void admin_delete_groups(struct kafka_call *call)
             deletion->error == 0 ? groups_take(call, &known, deletion->name, native) : NULL;
         if (deletion->error == 0 && deletion->group == NULL) {
             deletion->error = KAFKA_GROUP_ID_NOT_FOUND;
-        } else if (deletion->error == 0 && deletion->group->members != NULL) {
+        } else if (deletion->error == 0 &&
+                   (deletion->group->members != NULL || share_has_members(call, deletion->name))) {
             deletion->error = KAFKA_NON_EMPTY_GROUP;
+        } else if (deletion->error == 0 && deletion->group->positions.first == NULL &&
+                   (!may_somewhere(call, ACCESS_MANAGE, native, &known.looks) ||
+                    is_in_unseen_stream(call, native))) {
+            deletion->error = KAFKA_GROUP_AUTHORIZATION_FAILED;
         }
     }
     hash_destroy(&known.by_native);
@@ -497,13 +619,12 @@ void admin_delete_groups(struct kafka_call *call)
 
 /* --- OffsetDelete --- */
 
-/* Refuse the partitions of topics that members use. Those of the type "consumer" begin their
- * metadata with a version and their topics. Others may use any topic. */
+/* Refuse the partitions of topics that members use. Their metadata begin with a version and their
+ * topics. */
 static void refuse_subscribed(const struct kafka_group *group, struct partitions *list)
 {
     struct hash *unused = hash_new();
-    bool is_consumer = span_is(coordinator_leader(group)->join.type, "consumer");
-    for (struct partition *each = list->first; each != NULL && is_consumer; each = each->next) {
+    for (struct partition *each = list->first; each != NULL; each = each->next) {
         (void) hash_put(unused, each->topic, each); /* a topic may come again */
     }
     LIST_EACH (const struct kafka_member, member, &group->members, link) {
@@ -561,7 +682,10 @@ void admin_offset_delete(struct kafka_call *call)
     struct known_groups known = {.by_native = hash_new(), .needs_one_position = true};
     const struct known_group *group = error == 0 ? groups_take(call, &known, name, native) : NULL;
     hash_destroy(&known.by_native);
-    error = error == 0 && group == NULL ? KAFKA_GROUP_ID_NOT_FOUND : error;
+    error = error == 0 && (group == NULL || group->is_share) ? KAFKA_GROUP_ID_NOT_FOUND : error;
+    if (error == 0 && group->members != NULL && !span_is(type_of(group), "consumer")) {
+        error = KAFKA_NON_EMPTY_GROUP; /* its members may use any topic */
+    }
     KAFKA_WRITE(&call->out, PUT(I16, error), PUT(I32, 0));
     list->first = error == 0 ? list->first : NULL;
     if (error == 0 && group->members != NULL) {

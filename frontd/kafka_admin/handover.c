@@ -2,13 +2,17 @@
  * wait for them. Finds changes by comparing, so that the coordinator need not report them. */
 #include "frontd/kafka_admin/handover.h"
 
+#include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/base/rand.h"
+#include "common/base/clock.h"
+#include "common/gateways/kafka_group.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/kafka/room.h"
+#include "frontd/kafka_admin/empty.h"
 #include "frontd/kafka_admin/saved.h"
 
 enum {
@@ -39,8 +43,9 @@ struct held {
     uint64_t write_ms;
     uint64_t look_ms;
     bool is_claimed;
-    struct list covered; /* replies that wait for `write` */
-    struct list later;   /* replies that wait for the next one */
+    enum { MARK_NONE, MARK_EXISTS, MARK_DELETED } mark; /* for the next write, if it is empty */
+    struct list covered;                                /* replies that wait for `write` */
+    struct list later;                                  /* replies that wait for the next one */
 };
 
 struct held_reply {
@@ -50,13 +55,14 @@ struct held_reply {
     void *state;
     size_t begin;
     handover_fail_fn *fail;
+    bool only_waits; /* see handover_await */
 };
 
 static void key_make(struct buf *out, struct span namespace_, struct span group)
 {
     uint8_t room[NAME_PATH_SIZE_MAX];
     LOCAL_BUF(native);
-    foreign_name_encode(&native, group);
+    kafka_group_native(&native, group);
     buf_append(out, name_path(namespace_, buf_span(&native), room));
 }
 
@@ -68,6 +74,21 @@ static const struct roster *roster_of(const struct frontd *frontd, const struct 
 bool handover_is_on(const struct frontd *frontd)
 {
     return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_JOBS;
+}
+
+bool handover_is_level_5(const struct frontd *frontd)
+{
+    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_SIZES;
+}
+
+void handover_name(const struct roster *roster, struct buf *out)
+{
+    struct span name = catalog_roster_view(buf_span(&roster->message)).name;
+    if (name.size != 0) {
+        buf_append(out, name);
+    } else {
+        foreign_name_decode(out, name_path_name(roster->key));
+    }
 }
 
 uint32_t handover_node(const struct frontd *frontd, struct span namespace_, struct span group)
@@ -85,7 +106,7 @@ static void replies_end(struct list *replies, int error)
     LIST_POP_EACH (const struct held_reply, reply, replies, link) {
         reply->call->on_end = NULL;
         reply->call->state = reply->state;
-        if (error == 0) {
+        if (error == 0 && !reply->only_waits) {
             kafka_reply(reply->call);
         } else {
             reply->call->out.bytes.size = reply->begin;
@@ -94,12 +115,19 @@ static void replies_end(struct list *replies, int error)
     }
 }
 
-static struct held *held_new(struct handover *self, struct span group)
+/* Find or make it. A new one begins with the roster, if that has no members to load. */
+static struct held *held_of(struct handover *self, struct span group)
 {
-    struct held *held = MEM_NEW(struct held);
+    struct held *held = hash_get(self->held, group);
+    if (held != NULL) {
+        return held;
+    }
+    held = MEM_NEW(struct held);
     held->handover = self;
     buf_append(&held->name, group);
     key_make(&held->key, self->namespace_, group);
+    const struct roster *roster = roster_of(self->frontd, &held->key);
+    held->version = roster != NULL && !roster_has_members(roster) ? roster->version : 0;
     list_init(&held->covered);
     list_init(&held->later);
     (void) hash_put(self->held, buf_span(&held->name), held); /* the key is new */
@@ -133,7 +161,7 @@ static bool held_check(struct held *held)
     uint64_t found = roster != NULL ? roster->version : 0;
     if (held->write.size != 0 && found == catalog_roster_view(buf_span(&held->write)).version) {
         held->version = found;
-        held->is_claimed = found != 0;
+        held->is_claimed = roster_has_members(roster);
         buf_release(&held->write);
         replies_end(&held->covered, 0);
     } else if (found != held->version) {
@@ -143,31 +171,78 @@ static bool held_check(struct held *held)
     return true;
 }
 
+/* The fields of a roster that stay without its members. */
+static struct catalog_roster_view summary_of(struct span roster)
+{
+    struct catalog_roster_view all = catalog_roster_view(roster);
+    return (struct catalog_roster_view){
+        .kind = all.kind, .generation = all.generation, .protocol_type = all.protocol_type};
+}
+
+/* Append the group's members, if they fit. Returns false if it has none. */
+static bool members_write(const struct held *held, const struct roster *old, struct buf *out)
+{
+    size_t others = catalog_rosters(held->handover->frontd->catalog)->bytes -
+                    (old != NULL ? old->message.size : 0);
+    LOCAL_BUF(all);
+    bool has_members = coordinator_save(held->handover->coordinator, buf_span(&held->name), &all);
+    size_t room = all.size <= SMALL_BYTES ? ROSTERS_BYTES_MAX : ROSTERS_BYTES_MAX / 2;
+    if (all.size > ROSTER_BYTES_MAX || others + all.size > room) {
+        const struct catalog_roster_view summary = summary_of(buf_span(&all));
+        catalog_roster_view_write(out, &summary);
+    } else {
+        buf_append(out, buf_span(&all));
+    }
+    return has_members;
+}
+
+static void empty_write(const struct held *held, const struct roster *old, struct buf *out)
+{
+    const struct frontd *frontd = held->handover->frontd;
+    struct catalog_roster_view empty =
+        summary_of(old != NULL ? buf_span(&old->message) : span_of(""));
+    if (held->mark == MARK_DELETED) {
+        empty = (struct catalog_roster_view){.generation = empty.generation};
+    } else if (empty.kind == KIND_DELETED) {
+        empty.kind = KIND_CLASSIC;
+    }
+    empty.version = entropy_u64();
+    empty.emptied_ms = timesource_real_us(timesource_system()) / 1000;
+    if (handover_is_level_5(frontd)) { /* else the roster is removed */
+        catalog_roster_view_write(out, &empty);
+    }
+}
+
 /* Make the next write, if the group has changed. */
 static void held_prepare(struct held *held)
 {
     const struct frontd *frontd = held->handover->frontd;
     const struct roster *old = roster_of(frontd, &held->key);
-    size_t others = catalog_rosters(frontd->catalog)->bytes - (old != NULL ? old->message.size : 0);
+    struct span name = buf_span(&held->name);
     struct buf *out = &held->write;
-    bool has_members = coordinator_save(held->handover->coordinator, buf_span(&held->name), out);
-    size_t room = out->size <= SMALL_BYTES ? ROSTERS_BYTES_MAX : ROSTERS_BYTES_MAX / 2;
-    if (out->size > ROSTER_BYTES_MAX || others + out->size > room) {
-        buf_release(out);
-    }
+    bool has_members = members_write(held, old, out);
     uint64_t content = has_members ? hash_bytes(buf_span(out), 0) | 1 : 0;
     list_take_all(&held->covered, &held->later);
-    if (content == held->content && (held->is_claimed || held->version == 0)) {
+    if (content == held->content && held->mark == MARK_NONE &&
+        (held->is_claimed || !roster_has_members(old))) {
         buf_release(out);
         replies_end(&held->covered, 0);
         return;
     }
-    kafka_room_note_members(frontd, buf_span(&held->key));
+    if (has_members || roster_has_members(old)) {
+        kafka_room_note_members(frontd, buf_span(&held->key));
+    }
+    if (has_members) {
+        VIEW_WRITE(out, catalog_roster, WITH(version, entropy_u64()),
+                   WITH(node, (uint32_t) frontd->node));
+    } else {
+        empty_write(held, old, out);
+    }
     held->content = content;
+    held->mark = MARK_NONE;
     held->write_ms = loop_now_ms(frontd->loop);
-    VIEW_WRITE(out, catalog_roster, WITH(key, buf_span(&held->key)),
-               WITH(version, has_members ? entropy_u64() : 0), WITH(after, held->version),
-               WITH(node, (uint32_t) frontd->node));
+    VIEW_WRITE(out, catalog_roster, WITH(key, buf_span(&held->key)), WITH(after, held->version),
+               .name = kafka_group_is_long(name) ? name : span_of(""));
 }
 
 static void held_look(struct held *held);
@@ -211,7 +286,8 @@ static void held_look(struct held *held)
     bool is_needed =
         !held->is_claimed || !list_is_empty(&held->covered) || !list_is_empty(&held->later);
     held->look_ms = now_ms + (is_writing ? RETRY_MS : LOOK_MS);
-    if (!is_writing && held->version == 0) {
+    if (!is_writing &&
+        coordinator_find(held->handover->coordinator, buf_span(&held->name)) == NULL) {
         held_free(held);
     } else if (is_writing && is_needed && now_ms >= held->write_ms + GIVE_UP_MS) {
         held_drop(held);
@@ -231,9 +307,9 @@ void handover_take(struct handover *self, struct span group)
     if (held != NULL && held_check(held)) {
         return;
     }
-    held = held_new(self, group);
+    held = held_of(self, group);
     const struct roster *roster = roster_of(self->frontd, &held->key);
-    if (roster != NULL) {
+    if (roster_has_members(roster)) {
         held->version = roster->version;
         coordinator_drop(self->coordinator, group);
         coordinator_load(self->coordinator, group, buf_span(&roster->message),
@@ -243,6 +319,28 @@ void handover_take(struct handover *self, struct span group)
         held_look(held); /* also for a group that is older than level 4 */
     } else {
         held_free(held);
+    }
+}
+
+int32_t handover_begin(struct handover *self, struct span group)
+{
+    if (!handover_is_on(self->frontd)) {
+        return 0;
+    }
+    const struct held *held = held_of(self, group);
+    int32_t stored =
+        empty_find(self->frontd, self->namespace_, name_path_name(buf_span(&held->key))).generation;
+    return (int32_t) max_u64((uint64_t) stored,
+                             catalog_roster_view(buf_span(&held->write)).generation);
+}
+
+void handover_set_exists(struct handover *self, struct span group, bool exists)
+{
+    bool has_room = catalog_rosters(self->frontd->catalog)->bytes < ROSTERS_BYTES_MAX / 2;
+    if (handover_is_level_5(self->frontd) && (has_room || !exists)) {
+        struct held *held = held_of(self, group);
+        held->mark = exists ? MARK_EXISTS : MARK_DELETED;
+        held_look(held);
     }
 }
 
@@ -294,22 +392,35 @@ static void reply_cancel(struct kafka_call *call)
     list_remove(&((struct held_reply *) call->state)->link);
 }
 
-void handover_reply(struct handover *self, struct span group, struct kafka_call *call, size_t begin,
-                    handover_fail_fn *fail)
+static void reply_add(struct handover *self, struct span group, struct held_reply wanted)
 {
-    if (!handover_is_on(self->frontd)) {
-        kafka_reply(call);
-        return;
-    }
-    struct held *held = hash_get(self->held, group);
+    struct kafka_call *call = wanted.call;
     struct held_reply *reply = KAFKA_NEW(call, 1, struct held_reply);
-    held = held != NULL ? held : held_new(self, group);
-    *reply = (struct held_reply){
-        .held = held, .call = call, .state = call->state, .begin = begin, .fail = fail};
-    list_push_back(&held->later, &reply->link);
+    *reply = wanted;
+    reply->held = held_of(self, group);
+    reply->state = call->state;
+    list_push_back(&reply->held->later, &reply->link);
     call->state = reply;
     call->on_end = reply_cancel;
     kafka_then(call, reply_look); /* the coordinator may be in the middle of a change */
+}
+
+void handover_reply(struct handover *self, struct span group, struct kafka_call *call, size_t begin,
+                    handover_fail_fn *fail)
+{
+    if (handover_is_on(self->frontd)) {
+        reply_add(self, group, (struct held_reply){.call = call, .begin = begin, .fail = fail});
+    } else {
+        kafka_reply(call);
+    }
+}
+
+void handover_await(struct handover *self, struct span group, struct kafka_call *call,
+                    handover_fail_fn *done)
+{
+    reply_add(self, group,
+              (struct held_reply){
+                  .call = call, .begin = call->out.bytes.size, .fail = done, .only_waits = true});
 }
 
 /* --- the whole --- */

@@ -19,8 +19,8 @@
  * 7. Any broker takes the commit of a member that the roster has, always with the checks of rule 6.
  *    It writes no roster. So a client loses no commit before it has found its new coordinator.
  *
- * A roster that is too large has only the node: its members join again after a move. Below level 4
- * there are no rosters. */
+ * A roster that is too large lacks the members: they join again after a move. Below level 4 there
+ * are no rosters. From level 5 on, a roster outlives the members (empty.h). */
 #ifndef FRONTD_KAFKA_ADMIN_HANDOVER_H
 #define FRONTD_KAFKA_ADMIN_HANDOVER_H
 
@@ -41,11 +41,19 @@ void handover_destroy(struct handover **self);
 bool handover_tick(struct handover *self);
 
 bool handover_is_on(const struct frontd *frontd);
+/* Do all nodes understand empty and mixed groups, long names and stored leader epochs? */
+bool handover_is_level_5(const struct frontd *frontd);
+/* Append Kafka's name of the roster's group. */
+void handover_name(const struct roster *roster, struct buf *out);
 /* The node that has last coordinated the group; 0: it has no members. */
 uint32_t handover_node(const struct frontd *frontd, struct span namespace_, struct span group);
 
 /* This node coordinates the group: load its newest roster, unless the coordinator has that. */
 void handover_take(struct handover *self, struct span group);
+/* A member is about to join, after handover_take. Returns group_join.empty_generation. */
+int32_t handover_begin(struct handover *self, struct span group);
+/* Store that a group without members exists, or that it is deleted. */
+void handover_set_exists(struct handover *self, struct span group, bool exists);
 /* Another node coordinates the group: forget it. */
 void handover_drop(struct handover *self, struct span group);
 /* Another node coordinates the group: load its roster only to look at it, until handover_drop.
@@ -60,5 +68,8 @@ void handover_hurry(struct handover *self, struct span group);
  * `fail` gets the old state. */
 void handover_reply(struct handover *self, struct span group, struct kafka_call *call, size_t begin,
                     handover_fail_fn *fail);
+/* Wait in the same way, but do not reply: `done` is always called, and only calls kafka_then. */
+void handover_await(struct handover *self, struct span group, struct kafka_call *call,
+                    handover_fail_fn *done);
 
 #endif

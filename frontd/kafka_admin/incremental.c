@@ -36,6 +36,11 @@ static struct share *share_find(const struct kafka_group *group, size_t count, s
                : bsearch(&key, group->shares, count, sizeof(key), share_compare);
 }
 
+struct share *incremental_share(const struct kafka_group *group, struct span topic, int64_t index)
+{
+    return share_find(group, group->share_count, topic, index);
+}
+
 void incremental_write(struct kafka_out *out, const struct kafka_member *member, int form)
 {
     const struct kafka_group *group = member->group;
@@ -68,7 +73,7 @@ void incremental_write(struct kafka_out *out, const struct kafka_member *member,
     kafka_end_array(out, topics_at, topics);
 }
 
-static void owner_save(struct kafka_member *member)
+void incremental_save(struct kafka_member *member)
 {
     struct kafka_out out = {0};
     KAFKA_WRITE(&out, PUT(I16, 0));
@@ -150,7 +155,7 @@ static bool owned_read(struct kafka_member *member, struct kafka_in in)
     for (KAFKA_READ(&in, GET(ARRAY, &topics)); topics > 0; topics--) {
         for (KAFKA_READ(&in, GET_BYTES(UUID, &topic), GET(ARRAY, &count)); count > 0; count--) {
             KAFKA_READ(&in, GET(I32, &index));
-            struct share *share = share_find(group, group->share_count, topic, index);
+            struct share *share = incremental_share(group, topic, index);
             owns_all &= share != NULL && share->owner == member;
             if (share != NULL) {
                 share->is_reported = true;
@@ -202,7 +207,7 @@ static void reconcile(struct kafka_member *member, bool has_reported, uint64_t n
         int32_t epoch = each->epoch;
         is_stable &= epoch == group->generation || epoch == EPOCH_AWAY;
     }
-    owner_save(member);
+    incremental_save(member);
     member->is_confirmed = has_reported ? is_confirmed : member->is_confirmed && !is_changed;
     group->state = is_stable ? GROUP_STABLE : GROUP_COMPLETING;
 }
@@ -215,13 +220,15 @@ int incremental_find(struct coordinator *self, const struct group_caller *who,
         member_find(group, &(struct group_caller){.member = who->member});
     struct kafka_member *member = *ret_member = member_find(group, who);
     if (group != NULL && !group->is_incremental) {
-        return KAFKA_GROUP_ID_NOT_FOUND;
+        return who->generation == EPOCH_JOINS ? KAFKA_GROUP_ID_NOT_FOUND : KAFKA_UNKNOWN_MEMBER_ID;
     }
     if (who->generation != EPOCH_JOINS && member == NULL) {
         return KAFKA_UNKNOWN_MEMBER_ID;
     }
     if (who->generation == EPOCH_JOINS && named == NULL && member != NULL) {
-        return member->epoch == EPOCH_AWAY ? 0 : KAFKA_UNRELEASED_INSTANCE_ID;
+        return member->epoch == EPOCH_AWAY || coordinator_is_classic(member)
+                   ? 0
+                   : KAFKA_UNRELEASED_INSTANCE_ID;
     }
     return member == named ? 0 : KAFKA_FENCED_INSTANCE_ID;
 }
@@ -241,7 +248,7 @@ static int member_put(struct coordinator *self, const struct group_caller *who,
     bool needs_targets =
         old == NULL || !is_same(old, join, JOIN_TOPICS) || !is_same(old, join, JOIN_SIZES);
     if (!needs_targets && who->generation != EPOCH_JOINS && is_same(old, join, JOIN_WANTED) &&
-        old->rebalance_ms == join->rebalance_ms) {
+        old->rebalance_ms == join->rebalance_ms && join->protocol_count == JOIN_PARTS) {
         return 0;
     }
     size_t bytes = self->bytes + join_size(join) - (old != NULL ? join_size(old) : 0);
@@ -249,7 +256,7 @@ static int member_put(struct coordinator *self, const struct group_caller *who,
     for (int64_t count = 0; needs_targets && !sizes.is_bad;) {
         struct span topic = {0};
         KAFKA_READ(&sizes, GET_BYTES(UUID, &topic), GET(I32, &count));
-        bool is_known = group != NULL && share_find(group, group->share_count, topic, count - 1);
+        bool is_known = group != NULL && incremental_share(group, topic, count - 1);
         bytes += is_known ? 0 : (size_t) count * SHARE_COST;
     }
     if ((bytes > COORDINATOR_BYTES_MAX && (old == NULL || bytes > self->bytes)) ||
@@ -333,16 +340,18 @@ int incremental_check(struct coordinator *self, const struct group_caller *who, 
     }
     const struct group_caller by_id = {.member = who->member};
     const struct kafka_member *member = member_find(group, &by_id);
+    bool is_classic = member != NULL && coordinator_is_classic(member);
     if (member == NULL || member->epoch <= EPOCH_JOINS) {
-        return KAFKA_UNKNOWN_MEMBER_ID;
+        return is_classic ? KAFKA_ILLEGAL_GENERATION : KAFKA_UNKNOWN_MEMBER_ID;
     }
     if (who->generation == member->epoch) {
         return 0;
     }
     incremental_plan(self, who->group);
-    const struct share *share = share_find(group, group->share_count, topic, index);
+    const struct share *share = incremental_share(group, topic, index);
     return share != NULL && share->owner == member && share->since <= who->generation &&
                    who->generation < member->epoch
                ? 0
-               : KAFKA_STALE_MEMBER_EPOCH;
+           : is_classic ? KAFKA_ILLEGAL_GENERATION
+                        : KAFKA_STALE_MEMBER_EPOCH;
 }

@@ -15,14 +15,6 @@
 
 enum { EPOCH_JOINS = 0, EPOCH_LEAVES = -1, EPOCH_AWAY = -2 /* a static member will be back */ };
 
-/* What the protocols of a member's group_join hold. */
-enum {
-    JOIN_TOPICS, /* the name of its assignor, or ""; the topics that exist: a classic subscription */
-    JOIN_SIZES,  /* its rack; for each of these topics the UUID, and the partitions as an I32 */
-    JOIN_WANTED, /* its pattern; the array of topic names, as it has sent it */
-    JOIN_PARTS,
-};
-
 /* A partition in a group. */
 struct share {
     struct uuid topic;
@@ -53,6 +45,10 @@ int incremental_check(struct coordinator *self, const struct group_caller *who, 
 void incremental_restart(struct coordinator *self, struct span group);
 /* Compute the shares, the targets and the assignor if they are outdated. */
 void incremental_plan(struct coordinator *self, struct span group);
+/* A partition of a planned group, by its topic's ID; or NULL. */
+struct share *incremental_share(const struct kafka_group *group, struct span topic, int64_t index);
+/* Write the shares that the member owns to its assignment. */
+void incremental_save(struct kafka_member *member);
 
 enum { WITH_IDS = 1, WITH_NAMES = 2, OF_TARGETS = 4 };
 /* Write the array of topics with the member's partitions. The group must be planned. */

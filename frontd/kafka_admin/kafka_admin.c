@@ -3,7 +3,7 @@
 #include "frontd/kafka_admin/kafka_admin.h"
 
 #include "frontd/kafka/brokers.h"
-#include "frontd/kafka_admin/private.h"
+#include "frontd/kafka_admin/share.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/to_logd.h"
@@ -29,6 +29,7 @@ struct namespace_groups {
     struct buf name;
     struct coordinator *coordinator;
     struct handover *handover;
+    struct share_members *shares;
 };
 
 /* --- coordinators --- */
@@ -36,6 +37,7 @@ struct namespace_groups {
 static void namespace_remove(struct kafka_admin *self, struct namespace_groups *groups)
 {
     (void) hash_remove(self->namespaces, buf_span(&groups->name));
+    share_members_destroy(&groups->shares);
     handover_destroy(&groups->handover);
     coordinator_destroy(&groups->coordinator);
     buf_release(&groups->name);
@@ -55,7 +57,8 @@ static void tick(struct wheel_timer *timer, void *ud)
         bool has_members =
             !was_away && coordinator_tick(each->coordinator, loop_now_ms(self->loop));
         bool has_rosters = !was_away && handover_tick(each->handover);
-        if (!has_members && !has_rosters) {
+        bool has_shares = !was_away && share_members_tick(each->shares, loop_now_ms(self->loop));
+        if (!has_members && !has_rosters && !has_shares) {
             namespace_remove(self, each);
         }
     }
@@ -70,6 +73,7 @@ static struct namespace_groups *namespace_of(struct kafka_admin *self, struct sp
     if (groups == NULL) {
         groups = MEM_NEW(struct namespace_groups);
         groups->coordinator = coordinator_new();
+        groups->shares = share_members_new();
         buf_append(&groups->name, name);
         groups->handover = handover_new(self->frontd, buf_span(&groups->name), groups->coordinator);
         (void) hash_put(self->namespaces, buf_span(&groups->name), groups);
@@ -88,6 +92,11 @@ struct handover *admin_handover(const struct kafka_call *call)
     return namespace_of(call->part, call->session->namespace_)->handover;
 }
 
+struct share_members *admin_share_members(const struct kafka_call *call)
+{
+    return namespace_of(call->part, call->session->namespace_)->shares;
+}
+
 struct txn_tables *admin_txn_tables(const struct kafka_call *call)
 {
     return ((const struct kafka_admin *) call->part)->txn_tables;
@@ -102,12 +111,16 @@ static void adopt(struct wheel_timer *timer, void *ud)
     bool may = !frontd->is_draining && !to_logd_is_cut_off(frontd->logd);
     size_t cursor = 0;
     for (const struct roster *each; may && (each = hash_next(rosters, &cursor)) != NULL;) {
-        if (each->node == frontd->node || !kafka_is_live(frontd, each->node)) {
+        if (roster_has_members(each) &&
+            (each->node == frontd->node || !kafka_is_live(frontd, each->node))) {
             LOCAL_BUF(name);
-            foreign_name_decode(&name, name_path_name(each->key));
+            handover_name(each, &name);
             handover_take(namespace_of(self, name_path_namespace(each->key))->handover,
                           buf_span(&name));
         }
+    }
+    if (may && catalog_is_known(frontd->catalog)) {
+        empty_sweep(self->frontd);
     }
     loop_timer_start(self->loop, timer, ADOPT_MS);
 }
@@ -117,6 +130,7 @@ static uint64_t read_members(void *ud)
     const struct kafka_admin *self = ud;
     uint64_t count = 0;
     HASH_EACH (struct namespace_groups, each, self->namespaces) {
+        count += share_members_count(each->shares);
         WALK_EACH (const struct kafka_group, group, coordinator_walk, each->coordinator) {
             count += group->member_count;
         }
@@ -167,41 +181,6 @@ void admin_ask_about(struct kafka_call *call, uint32_t type, struct span stream,
     kafka_ask(call, type, buf_span(&body), answer, ud);
 }
 
-/* --- the cluster --- */
-
-static void describe_cluster(struct kafka_call *call)
-{
-    enum { CREATE = 1 << 5, DESCRIBE = 1 << 8 | 1 << 10, IDEMPOTENT_WRITE = 1 << 12 };
-    enum { BROKERS = 1 }; /* the only type of endpoint here */
-    const struct span nothing = {0};
-    int64_t wants_operations = 0;
-    int64_t type = BROKERS;
-    size_t count = 0;
-    KAFKA_READ(&call->in, GET(I8, &wants_operations), GET(I8, &type, .since = 1));
-    const struct kafka_broker *brokers = kafka_brokers(call, &count);
-    KAFKA_WRITE(
-        &call->out, PUT(I32, 0), PUT(I16, type == BROKERS ? 0 : KAFKA_MISMATCHED_ENDPOINT_TYPE),
-        PUT_BYTES(NULLABLE, nothing), PUT(I8, BROKERS, .since = 1),
-        PUT_BYTES(STRING, kafka_cluster_id(call)),
-        PUT(I32, kafka_controller(call->frontd, brokers, count)), PUT(ARRAY, (int64_t) count));
-    for (size_t i = 0; i < count; i++) {
-        KAFKA_WRITE(&call->out, PUT(I32, brokers[i].id), PUT_BYTES(STRING, brokers[i].host),
-                    PUT(I32, brokers[i].port), PUT_BYTES(NULLABLE, nothing), PUT_TAGS());
-    }
-    int64_t operations = (admin_has_rights(call) ? DESCRIBE | IDEMPOTENT_WRITE : 0) |
-                         (admin_may(call, ACCESS_ENSURE, span_of("#"), nothing) ? CREATE : 0);
-    KAFKA_WRITE(&call->out, PUT(I32, wants_operations ? operations : OPERATIONS_NOT_ASKED));
-    kafka_reply(call);
-}
-
-static void describe_acls(struct kafka_call *call)
-{
-    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, KAFKA_SECURITY_DISABLED),
-                PUT_BYTES(NULLABLE, span_of("Railgun has roles and rules instead of ACLs")),
-                PUT(ARRAY, 0));
-    kafka_reply(call);
-}
-
 static const struct kafka_api APIS[] = {
     {8, 0, 9, 8, admin_offset_commit},
     {9, 0, 9, 6, admin_offset_fetch},
@@ -210,12 +189,12 @@ static const struct kafka_api APIS[] = {
     {12, 0, 4, 4, admin_heartbeat},
     {13, 0, 5, 4, admin_leave_group},
     {14, 0, 5, 4, admin_sync_group},
-    {15, 0, 5, 5, admin_describe_groups},
+    {15, 0, 6, 5, admin_describe_groups},
     {16, 0, 5, 3, admin_list_groups},
     {19, 0, 7, 5, admin_create_topics},
     {20, 0, 6, 4, admin_delete_topics},
     {21, 0, 2, 2, admin_delete_records},
-    {29, 0, 3, 2, describe_acls},
+    {29, 0, 3, 2, admin_describe_acls},
     {32, 0, 4, 4, admin_describe_configs},
     {33, 0, 2, 2, admin_alter_configs},
     {35, 0, 4, 2, admin_describe_log_dirs},
@@ -223,7 +202,7 @@ static const struct kafka_api APIS[] = {
     {42, 0, 2, 2, admin_delete_groups},
     {44, 0, 1, 1, admin_change_configs},
     {47, 0, 0, 1, admin_offset_delete},
-    {60, 0, 1, 0, describe_cluster},
+    {60, 0, 2, 0, admin_describe_cluster},
     {68, 0, 1, 0, admin_consumer_heartbeat},
     {69, 0, 1, 0, admin_describe_consumers},
     /* Later versions of 24 to 28 are for brokers, or for transaction.version 2. */
@@ -231,10 +210,24 @@ static const struct kafka_api APIS[] = {
     {24, 0, 3, 3, admin_add_partitions},
     {25, 0, 3, 3, admin_add_offsets},
     {26, 0, 3, 3, admin_end_txn},
+    {27, 1, 1, 1, admin_write_txn_markers},
     {28, 0, 3, 3, admin_txn_offset_commit},
     {61, 0, 0, 0, admin_describe_producers},
     {65, 0, 0, 0, admin_describe_transactions},
-    {66, 0, 1, 0, admin_list_transactions},
+    {66, 0, 2, 0, admin_list_transactions},
+    {43, 0, 2, 2, admin_elect_leaders},
+    {45, 0, 1, 0, admin_reassign},
+    {46, 0, 0, 0, admin_list_reassignments},
+    {48, 0, 1, 1, admin_describe_quotas},
+    {50, 0, 0, 0, admin_describe_scram_users},
+    {74, 0, 1, 0, admin_list_config_resources},
+    {76, 1, 1, 0, share_heartbeat},
+    {77, 1, 1, 0, share_describe},
+    {78, 1, 2, 0, share_fetch},
+    {79, 1, 2, 0, share_acknowledge},
+    {90, 0, 1, 0, share_describe_offsets},
+    {91, 0, 0, 0, share_alter_offsets},
+    {92, 0, 0, 0, share_delete_offsets},
 };
 
 static void put_metrics(void *ud, const struct metrics_out *out)

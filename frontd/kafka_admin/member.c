@@ -21,13 +21,14 @@ struct kafka_member *member_add(struct coordinator *self, struct span name,
     if (group == NULL) {
         group = MEM_NEW(struct kafka_group);
         group->coordinator = self;
+        group->generation = join->empty_generation;
         group->positions = hash64_new();
         group->deadline_ms = now_ms + (uint64_t) join->rebalance_ms;
         buf_append(&group->name, name);
         list_init(&group->members);
         (void) hash_put(self->groups, buf_span(&group->name), group);
     }
-    if (group->generation == 0) {
+    if (group->protocol.size == 0) { /* it has not been chosen yet */
         group->gather_until_ms = min_u64(now_ms + COORDINATOR_GATHER_MS, group->deadline_ms);
     }
     struct kafka_member *member = MEM_NEW(struct kafka_member);
@@ -131,6 +132,7 @@ struct group_position *position_add(struct kafka_group *group, uint64_t key)
     if (position == NULL && group->coordinator->bytes < COORDINATOR_BYTES_MAX / 2) {
         position = MEM_NEW(struct group_position);
         position->key = key;
+        position->generation = group->generation;
         (void) hash64_put(group->positions, key, position); /* the key is new */
         group->coordinator->bytes += POSITION_COST;
     }

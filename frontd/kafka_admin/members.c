@@ -2,16 +2,30 @@
  * member's ID is its credential: only who may join or describe the group learns it. */
 #include "frontd/kafka_admin/private.h"
 
+#include "frontd/kafka_admin/member.h"
+#include "frontd/kafka_admin/mixed.h"
+
 struct waiting_call {
     struct group_waiter waiter; /* must come first */
     struct kafka_call *call;
     struct span member;
+    struct topic_finder topics;
     size_t begin; /* of the reply's body */
 };
 
 static uint64_t now_of(const struct kafka_call *call)
 {
     return loop_now_ms(call->frontd->loop);
+}
+
+static int64_t find_visible(void *call, struct span name, struct uuid *ret_id)
+{
+    const struct catalog_stream *first = NULL;
+    if (kafka_find_partition(call, name, 0, &first) != KAFKA_OK) {
+        return 0;
+    }
+    *ret_id = first->id;
+    return kafka_partition_count(first);
 }
 
 static void waiting_end(struct kafka_call *call)
@@ -24,6 +38,8 @@ static struct group_waiter *waiter_new(struct kafka_call *call, const struct gro
     struct waiting_call *waiting = KAFKA_NEW(call, 1, struct waiting_call);
     waiting->call = call;
     waiting->member = who->member;
+    waiting->topics = (struct topic_finder){find_visible, call};
+    waiting->waiter.topics = handover_is_level_5(call->frontd) ? &waiting->topics : NULL;
     waiting->begin = call->out.bytes.size;
     call->state = &waiting->waiter;
     call->on_end = waiting_end;
@@ -67,10 +83,14 @@ static void join_done(struct group_waiter *waiter, int error, const struct kafka
     /* Only the leader watches for new partitions. Since version 9, it can be told that it leads
      * and must not assign (KIP-814). */
     const struct kafka_member *leader =
-        waiter->hides_leader && out->version < 9 ? NULL : coordinator_leader(group);
-    KAFKA_WRITE(out, PUT(I32, group->generation), PUT_BYTES(STRING, member->join.type, .since = 7),
-                PUT_BYTES(STRING, buf_span(&group->protocol)),
-                PUT_BYTES(STRING, span_of(leader != NULL ? leader->id : "replaced")),
+        group->is_incremental || (waiter->hides_leader && out->version < 9)
+            ? NULL
+            : coordinator_leader(group);
+    const char *nobody = group->is_incremental ? "" : "replaced";
+    KAFKA_WRITE(out, PUT(I32, coordinator_generation(member)),
+                PUT_BYTES(STRING, member->join.type, .since = 7),
+                PUT_BYTES(STRING, coordinator_protocol(member)),
+                PUT_BYTES(STRING, span_of(leader != NULL ? leader->id : nobody)),
                 PUT(I8, waiter->hides_leader, .since = 9), PUT_BYTES(STRING, span_of(member->id)),
                 PUT(ARRAY, member == leader ? (int64_t) group->member_count : 0));
     if (member == leader) {
@@ -104,9 +124,11 @@ static void join_begin(struct kafka_call *call)
     waiter->done = join_done;
     int error = count > COORDINATOR_PROTOCOLS_MAX ? KAFKA_INCONSISTENT_GROUP_PROTOCOL
                                                   : groups_check_member(call, &who);
+    error = error == KAFKA_GROUP_ID_NOT_FOUND ? KAFKA_INCONSISTENT_GROUP_PROTOCOL : error;
     if (error != 0) {
         join_done(waiter, error, NULL);
     } else {
+        join.empty_generation = handover_begin(admin_handover(call), who.group);
         coordinator_join(admin_coordinator(call), &who, &join, waiter, now_of(call));
     }
 }
@@ -125,15 +147,15 @@ static void sync_done(struct group_waiter *waiter, int error, const struct kafka
     struct kafka_call *call = ((struct waiting_call *) waiter)->call;
     struct span type = {0};
     struct span protocol = {0};
-    struct span assignment = {0};
+    LOCAL_BUF(assignment);
     if (member != NULL) {
         type = member->join.type;
-        protocol = buf_span(&member->group->protocol);
-        assignment = buf_span(&member->assignment);
+        protocol = coordinator_protocol(member);
+        mixed_put_assignment(member, &assignment);
     }
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(I16, error),
                 PUT_BYTES(NULLABLE, type, .since = 5), PUT_BYTES(NULLABLE, protocol, .since = 5),
-                PUT_BYTES(BYTES, assignment));
+                PUT_BYTES(BYTES, buf_span(&assignment)));
     waiting_reply(waiter, member);
 }
 
@@ -149,16 +171,31 @@ static struct group_caller caller_read(struct kafka_in *in)
 static int caller_check(struct kafka_call *call, const struct group_caller *who)
 {
     struct span native;
-    int error = groups_check_caller(call, who, &native);
+    int error =
+        who->group.size != 0 ? groups_check_caller(call, who, &native) : KAFKA_INVALID_GROUP_ID;
     return error == KAFKA_COORDINATOR_LOAD_IN_PROGRESS ? KAFKA_COORDINATOR_NOT_AVAILABLE : error;
+}
+
+/* The type and the protocol of a SyncGroup may be null. */
+static bool names_other_protocol(struct kafka_call *call, const struct group_caller *who,
+                                 struct span type, struct span protocol)
+{
+    const struct kafka_member *member =
+        member_find(coordinator_find(admin_coordinator(call), who->group), who);
+    return member != NULL && !member->group->is_incremental && member->epoch == 0 &&
+           who->generation == coordinator_generation(member) &&
+           ((type.data != NULL && !span_equal(type, member->join.type)) ||
+            (protocol.data != NULL && !span_equal(protocol, coordinator_protocol(member))));
 }
 
 static void sync_begin(struct kafka_call *call)
 {
     struct group_caller who = caller_read(&call->in);
     int64_t count = 0;
-    KAFKA_READ(&call->in, SKIP(NULLABLE, .since = 5), SKIP(NULLABLE, .since = 5),
-               GET(ARRAY, &count));
+    struct span type = {0};
+    struct span protocol = {0};
+    KAFKA_READ(&call->in, GET_BYTES(NULLABLE, &type, .since = 5),
+               GET_BYTES(NULLABLE, &protocol, .since = 5), GET(ARRAY, &count));
     struct named_bytes *assignments = KAFKA_NEW(call, count, struct named_bytes);
     for (int64_t i = 0; i < count; i++) {
         KAFKA_READ(&call->in, GET_BYTES(STRING, &assignments[i].name),
@@ -167,6 +204,9 @@ static void sync_begin(struct kafka_call *call)
     struct group_waiter *waiter = waiter_new(call, &who);
     waiter->done = sync_done;
     int error = caller_check(call, &who);
+    if (error == 0 && names_other_protocol(call, &who, type, protocol)) {
+        error = KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+    }
     if (error != 0) {
         sync_done(waiter, error, NULL);
     } else {
@@ -188,6 +228,10 @@ static void heartbeat_begin(struct kafka_call *call)
     int error = caller_check(call, &who);
     if (error == 0) {
         error = coordinator_heartbeat(admin_coordinator(call), &who, now_of(call));
+    }
+    const struct topic_finder topics = {find_visible, call};
+    if (error == 0 && mixed_has_new_topics(admin_coordinator(call), &who, &topics)) {
+        error = KAFKA_REBALANCE_IN_PROGRESS;
     }
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(I16, error));
     kafka_reply(call);

@@ -3,47 +3,86 @@
  * failure: the consumer would skip or repeat everything. */
 #include "frontd/kafka_admin/private.h"
 
-#include "common/base/str.h"
+#include "common/gateways/kafka_group.h"
+#include "common/gateways/kafka_share.h"
 #include "common/wire/fields.h"
 
 #include "frontd/kafka/epochs.h"
+#include "frontd/kafka/rewinds.h"
 #include "frontd/kafka_admin/incremental.h"
+#include "frontd/kafka_admin/note.h"
 
 #define KEEP_FLOOR UINT64_MAX
 /* in a group_position */
 #define UNKNOWN  POSITION_UNKNOWN
 #define UNREAD   (UNKNOWN + 1) /* the members have not asked for it */
-#define REPLACED (UNKNOWN + 2) /* they know it of a deleted stream */
-
-/* Ends the note of a transaction's offset that came with a leader epoch. It is not UTF-8. */
-#define HAD_EPOCH "\377epoch"
+#define REPLACED (UNKNOWN + 2) /* they know it of a deleted stream; `settled` is that floor */
 
 enum { METADATA_SIZE_MAX = 4096, TRIES_MAX = 4, KEEP_MS = 7 * 86400000 };
 
 /* --- what the members know --- */
 
+static const struct catalog_stream *stream_of(const struct kafka_call *call,
+                                              const struct partition *partition)
+{
+    return catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->stream);
+}
+
+static bool is_in_catalog(const struct kafka_call *call, const struct partition *partition)
+{
+    const struct catalog_stream *stream = stream_of(call, partition);
+    return stream != NULL &&
+           catalog_find_group(call->frontd->catalog, stream, partition->group) != NULL;
+}
+
 /* Members read their position only when they join. If a seek has moved it since, or the stream is a
  * new one of the same name, they must not commit, but join again. Returns NULL without members. */
-static struct group_position *position_of(struct kafka_call *call,
+static struct group_position *position_of(struct kafka_call *call, struct span group,
                                           const struct partition *partition)
 {
-    const struct catalog_stream *stream =
-        catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->stream);
-    if (stream == NULL) {
+    const struct catalog_stream *stream = stream_of(call, partition);
+    struct group_position *position =
+        stream != NULL ? coordinator_position(admin_coordinator(call), group, partition->stream)
+                       : NULL;
+    if (position == NULL) {
         return NULL;
     }
-    LOCAL_BUF(name);
-    foreign_name_decode(&name, partition->group);
-    struct group_position *position =
-        coordinator_position(admin_coordinator(call), buf_span(&name), partition->stream);
     /* A repair keeps the log group, and a restored cluster may use it again. */
     uint64_t identity = hash_bytes(uuid_span(&stream->id), 0) | 1;
-    if (position != NULL && position->identity == 0) {
-        *position = (struct group_position){identity, UNREAD, UNKNOWN, position->key};
-    } else if (position != NULL && position->identity != identity) {
-        position->floor = REPLACED;
+    if (position->identity != identity) {
+        position->settled = position->identity != 0 ? position->floor : UNKNOWN;
+        position->floor = position->identity != 0 ? REPLACED : UNREAD;
+        position->identity = identity;
+    }
+    if (position->floor != REPLACED) {
+        position->epoch = (int32_t) kafka_epoch(call, stream);
     }
     return position;
+}
+
+/* Note that the members use the position. Have they rebalanced since the last time? */
+static bool position_use(struct kafka_call *call, struct span group,
+                         struct group_position *position)
+{
+    int32_t before = position->generation;
+    position->generation = coordinator_find(admin_coordinator(call), group)->generation;
+    return position->generation != before;
+}
+
+/* The stream is REPLACED. Was the offset of this commit read in the new one? An offset of the old
+ * one would make the group skip records. */
+static bool is_read_anew(const struct kafka_call *call, const struct partition *partition,
+                         const struct group_position *known)
+{
+    const struct catalog_stream *stream = stream_of(call, partition);
+    bool is_present = partition->epoch == kafka_epoch(call, stream);
+    bool is_of_both = is_present && partition->epoch == known->epoch; /* created in one second */
+    if (partition->number > 0 && partition->epoch >= KAFKA_EPOCH_OWN_MIN && !is_of_both) {
+        return is_present;
+    }
+    bool is_lower = known->settled < UNKNOWN && (uint64_t) partition->number < known->settled;
+    return kafka_continued_at(stream) < 0 &&
+           (partition->number == 0 || is_lower || kafka_has_rewound(call, stream));
 }
 
 /* From the answer to a Describe; empty after an error. */
@@ -68,6 +107,7 @@ struct commit {
     int64_t keep_ms; /* Kafka's retention time */
     struct recheck *rechecks;
     bool is_borrowed; /* another broker coordinates the group: see handover.h, rule 7 */
+    bool is_first;    /* it creates a native group */
 };
 
 /* A member's commit of a partition whose floor was found to be this one. See handover.h, rule 6. */
@@ -82,6 +122,11 @@ static bool is_in_txn(const struct kafka_call *call)
     return ((const struct txn_change *) call->state)->decide != NULL;
 }
 
+static struct span group_of(const struct kafka_call *call)
+{
+    return ((const struct commit *) call->state)->who.group;
+}
+
 static void commit_read_note(struct kafka_in *in, struct partition *partition)
 {
     KAFKA_READ(in, GET_BYTES(NULLABLE, &partition->note), SKIP(TAGS));
@@ -92,9 +137,20 @@ static void commit_read_note(struct kafka_in *in, struct partition *partition)
 
 static void commit_read(struct kafka_in *in, struct partition *partition)
 {
+    partition->epoch = -1;
     KAFKA_READ(in, GET(I64, &partition->number), SKIP(I64, .since = 1, .before = 2),
-               SKIP(I32, .since = 6));
+               GET(I32, &partition->epoch, .since = 6));
     commit_read_note(in, partition);
+}
+
+/* Version 0.3.0 reads only our own epochs, and only with a floor. */
+static struct committed committed_of(const struct kafka_call *call,
+                                     const struct partition *partition, bool has_floor)
+{
+    bool keeps_epoch = handover_is_level_5(call->frontd) ||
+                       (has_floor && is_in_txn(call) && partition->epoch >= KAFKA_EPOCH_OWN_MIN);
+    return (struct committed){partition->number, keeps_epoch ? partition->epoch : -1,
+                              partition->note};
 }
 
 /* The floor is only set if it is `floor` now. UNKNOWN: if that does not lower it. A transaction
@@ -121,10 +177,7 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
                        range, offset_range, WITH(first, floor == UNKNOWN ? 1 : floor + 1),
                        WITH(last, (floor == UNKNOWN ? (uint64_t) partition->number : floor) + 1)));
     }
-    size_t begin = pb_begin(&body, GROUP_CONTROL__NOTE);
-    buf_append(&body, note);
-    buf_append_text(&body, partition->epoch > 0 && floor != KEEP_FLOOR ? HAD_EPOCH : "");
-    pb_end(&body, begin);
+    pb_append_bytes(&body, GROUP_CONTROL__NOTE, note);
     int64_t keep_ms = ((const struct commit *) call->state)->keep_ms;
     keep_ms = keep_ms > 0 ? keep_ms : (int64_t) call->frontd->settings->kafka_offsets_ms;
     pb_append_varint(&body, GROUP_CONTROL__KEEP_MS, keep_ms > 0 ? (uint64_t) keep_ms : KEEP_MS);
@@ -140,7 +193,7 @@ static int commit_error_of(const struct kafka_call *call, int error)
 static void commit_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
-    struct group_position *position = position_of(call, partition);
+    struct group_position *position = position_of(call, group_of(call), partition);
     partition->error = commit_error_of(call, answer->error);
     if (partition->error == 0 && position != NULL && position->floor != REPLACED &&
         !is_in_txn(call)) {
@@ -149,20 +202,28 @@ static void commit_done(struct kafka_call *call, void *ud, const struct gateway_
     }
 }
 
-/* An offset may be beyond the end, and kafkajs commits -1 for "latest" and -2 for "earliest". The
- * floor stays, and the note has the number, that floor and the metadata, such as "-2 17 text": the
- * number holds until a native consumer moves on. */
-static void commit_outside(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
+static void outside_ask(struct kafka_call *call, struct partition *partition, uint64_t floor,
+                        kafka_answer_fn *answer)
+{
+    const struct committed commit = committed_of(call, partition, false);
+    LOCAL_BUF(note);
+    note_write_outside(&note, &commit, floor);
+    commit_ask(call, partition, buf_span(&note), KEEP_FLOOR, answer);
+}
+
+static void outside_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
     partition->error = commit_error_of(call, answer->error);
     if (partition->error == 0) {
-        LOCAL_BUF(note);
-        buf_printf(&note, "%" PRId64 " %" PRIu64 " ", partition->number,
-                   group_control_ok_view(answer->body).floor);
-        buf_append(&note, partition->note);
-        commit_ask(call, partition, buf_span(&note), KEEP_FLOOR, commit_done);
+        outside_ask(call, partition, group_control_ok_view(answer->body).floor, commit_done);
     }
+}
+
+/* The offset cannot be the floor: see note.h. The answer to a first note tells the floor. */
+static void commit_outside(struct kafka_call *call, struct partition *partition)
+{
+    outside_ask(call, partition, UNKNOWN, outside_done);
 }
 
 static int commit_check(struct kafka_call *call, struct span *ret_native)
@@ -186,8 +247,7 @@ static int commit_check(struct kafka_call *call, struct span *ret_native)
 static int commit_check_epoch(struct kafka_call *call, const struct partition *partition)
 {
     const struct commit *self = call->state;
-    const struct catalog_stream *first =
-        catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->topic);
+    const struct catalog_stream *first = kafka_first_stream(call, partition->topic);
     int refusal =
         incremental_check(admin_coordinator(call), &self->who,
                           first != NULL ? uuid_span(&first->id) : span_of(""), partition->index);
@@ -198,10 +258,13 @@ static kafka_answer_fn commit_tried;
 
 static void commit_try(struct kafka_call *call, struct partition *partition, uint64_t floor)
 {
-    if (partition->number >= 0) {
-        commit_ask(call, partition, partition->note, floor, commit_tried);
+    if (partition->number >= 0 && partition->number < INT64_MAX) {
+        const struct committed commit = committed_of(call, partition, true);
+        LOCAL_BUF(note);
+        note_write(&note, &commit);
+        commit_ask(call, partition, buf_span(&note), floor, commit_tried);
     } else {
-        commit_ask(call, partition, span_of(""), KEEP_FLOOR, commit_outside);
+        commit_outside(call, partition);
     }
 }
 
@@ -224,10 +287,13 @@ static void commit_described(struct kafka_call *call, void *ud, const struct gat
     if (partition->error != 0 || (partition->error = commit_check_epoch(call, partition)) != 0) {
         return;
     }
-    struct group_position *known = position_of(call, partition);
+    struct group_position *known = position_of(call, group_of(call), partition);
     struct group_position now;
     struct group_info_view info = info_of(answer);
     position_read(&info, &now);
+    if (known != NULL && known->floor == REPLACED && is_read_anew(call, partition, known)) {
+        position_read(&info, known);
+    }
     /* see commit_outside */
     bool is_committed = info.note_holds || (!info.has_note_floor && info.note.size != 0);
     if (known != NULL && known->floor != UNREAD &&
@@ -262,10 +328,9 @@ static void commit_describe(struct kafka_call *call, struct partition *partition
  * group would later skip the records that get these offsets. */
 static void commit_beyond(struct kafka_call *call, struct partition *partition)
 {
-    const struct catalog_stream *stream =
-        catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->stream);
+    const struct catalog_stream *stream = stream_of(call, partition);
     if (stream == NULL || kafka_continued_at(stream) < 0) {
-        commit_ask(call, partition, span_of(""), KEEP_FLOOR, commit_outside);
+        commit_outside(call, partition);
     } else {
         partition->error = KAFKA_OFFSET_OUT_OF_RANGE;
     }
@@ -285,7 +350,10 @@ static void commit_tried(struct kafka_call *call, void *ud, const struct gateway
 
 static void commit_begin(struct kafka_call *call, struct partition *partition)
 {
-    const struct group_position *known = position_of(call, partition);
+    struct group_position *known = position_of(call, group_of(call), partition);
+    if (known != NULL) {
+        (void) position_use(call, group_of(call), known);
+    }
     if (((const struct commit *) call->state)->who.member.size == 0) {
         commit_try(call, partition, UNKNOWN);
     } else if (known != NULL && known->floor < UNKNOWN && partition->number >= 0) {
@@ -316,11 +384,37 @@ static void commit_recheck(struct kafka_call *call)
     kafka_then(call, commit_reply);
 }
 
-static void commit_reply(struct kafka_call *call)
+static void commit_marked(struct kafka_call *call, int error)
+{
+    (void) error; /* the offsets are stored, and show the group anyway */
+    kafka_then(call, commit_reply);
+}
+
+/* Has the commit made a group that never had members? One whose offsets expire soon needs no
+ * roster, which would outlast them. */
+static bool has_made_group(struct kafka_call *call)
 {
     const struct commit *self = call->state;
+    const struct partition *stored = self->txn.list.first;
+    while (stored != NULL && stored->error != 0) {
+        stored = stored->next;
+    }
+    return stored != NULL && (self->keep_ms <= 0 || self->keep_ms >= EMPTY_RECENT_MS) &&
+           self->who.member.size == 0 && handover_is_level_5(call->frontd) &&
+           !empty_find(call->frontd, call->session->namespace_, stored->group).is_known;
+}
+
+static void commit_reply(struct kafka_call *call)
+{
+    struct commit *self = call->state;
     if (self->rechecks != NULL) {
         kafka_confirm_catalog(call, commit_recheck);
+        return;
+    }
+    if (self->is_first && has_made_group(call)) {
+        self->is_first = false;
+        handover_set_exists(admin_handover(call), self->who.group, true);
+        handover_await(admin_handover(call), self->who.group, call, commit_marked);
         return;
     }
     if (self->is_borrowed) {
@@ -349,6 +443,46 @@ static void commit_all(struct kafka_call *call)
     kafka_then(call, commit_reply);
 }
 
+static void group_created(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
+{
+    struct partition *partition = ud;
+    partition->error = commit_error_of(call, answer->error);
+}
+
+/* Setting a floor creates a missing native group, but without the line for a long name. */
+static void commit_create(struct kafka_call *call, kafka_step_fn *next)
+{
+    struct commit *self = call->state;
+    struct span native = {0};
+    LOCAL_BUF(line);
+    int error = groups_check(call, self->who.group, &native);
+    kafka_group_line(&line, self->who.group);
+    for (struct partition *each = self->txn.list.first; each != NULL; each = each->next) {
+        each->group = native;
+        bool is_new = (error == 0 || error == KAFKA_NOT_COORDINATOR) && each->error == 0 &&
+                      !is_in_catalog(call, each);
+        self->is_first |= is_new;
+        if (is_new && line.size != 0 && admin_may(call, ACCESS_CONSUME, each->stream, native)) {
+            LOCAL_BUF(body);
+            VIEW_WRITE(&body, ensure, .kind = RAILGUN__KIND__KIND_GROUP, .name = each->stream,
+                       .group = native, .version = 1,
+                       .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY,
+                       WITH_MESSAGE(group_spec, group_spec, .gateway = buf_span(&line)));
+            kafka_ask_as_server(call, BODY(ENSURE), buf_span(&body), group_created, each);
+        }
+    }
+    if (line.size != 0) {
+        kafka_then(call, next);
+    } else {
+        next(call);
+    }
+}
+
+static void commit_prepare(struct kafka_call *call)
+{
+    commit_create(call, commit_all);
+}
+
 void admin_offset_commit(struct kafka_call *call)
 {
     struct commit *self = call->state = KAFKA_NEW(call, 1, struct commit);
@@ -359,7 +493,7 @@ void admin_offset_commit(struct kafka_call *call)
                GET_BYTES(NULLABLE, &who->instance, .since = 7),
                GET(I64, &self->keep_ms, .since = 2, .before = 5));
     (void) partitions_read(call, &self->txn.list, commit_read);
-    groups_await(call, who, commit_all);
+    groups_await(call, who, commit_prepare);
 }
 
 /* --- TxnOffsetCommit --- */
@@ -433,8 +567,14 @@ static void txn_commit_begin(struct kafka_call *call)
     txn_add_positions(call, txn_commit_store);
 }
 
+static void txn_commit_prepare(struct kafka_call *call)
+{
+    commit_create(call, txn_commit_begin);
+}
+
 static void txn_commit_read(struct kafka_in *in, struct partition *partition)
 {
+    partition->epoch = -1;
     KAFKA_READ(in, GET(I64, &partition->number), GET(I32, &partition->epoch, .since = 2));
     commit_read_note(in, partition);
 }
@@ -449,7 +589,7 @@ void admin_txn_offset_commit(struct kafka_call *call)
                GET(I32, &who->generation, .since = 3), GET_BYTES(STRING, &who->member, .since = 3),
                GET_BYTES(NULLABLE, &who->instance, .since = 3));
     (void) partitions_read(call, &self->txn.list, txn_commit_read);
-    groups_await(call, who, txn_commit_begin);
+    groups_await(call, who, txn_commit_prepare);
 }
 
 /* --- OffsetFetch --- */
@@ -459,33 +599,35 @@ struct fetched_group {
     struct span name;
     struct partitions list;
     int error;
+    bool wants_all;
     int64_t needs_stable; /* of the request; only in its first group */
 };
 
-static bool is_in_catalog(const struct kafka_call *call, const struct partition *partition)
-{
-    const struct catalog *catalog = call->frontd->catalog;
-    const struct catalog_stream *stream =
-        catalog_find_stream(catalog, call->session->namespace_, partition->stream);
-    return stream != NULL && catalog_find_group(catalog, stream, partition->group) != NULL;
-}
+struct fetched_partition {
+    struct span group; /* Kafka's name */
+    struct partition *partition;
+    bool is_listed; /* with all others, which no member does */
+};
 
 static void fetch_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
-    struct partition *partition = ud;
+    const struct fetched_partition *asked = ud;
+    struct partition *partition = asked->partition;
     struct group_info_view info = info_of(answer);
-    struct span note = info.note;
-    uint64_t noted = info.has_note_floor ? info.note_floor : UINT64_MAX;
-    uint64_t next = info.next_offset; /* 0 if the group has never been used */
-    struct group_position *known = position_of(call, partition);
+    struct group_position *known = position_of(call, asked->group, partition);
+    if (kafka_is_share_group(gateway_state_of(GATEWAY_GROUP, info.spec).settings)) {
+        return;
+    }
     if (info.position_pending && ((const struct fetched_group *) call->state)->needs_stable != 0) {
         partition->error = KAFKA_UNSTABLE_OFFSET_COMMIT;
         return;
     }
     /* Only the first answer counts: a later one may go to a console, not to a member. */
-    if (known != NULL && known->floor == UNREAD &&
-        (answer->error == 0 || answer->error == ERR_NOT_FOUND)) {
-        position_read(&info, known);
+    if (known != NULL && (answer->error == 0 || answer->error == ERR_NOT_FOUND)) {
+        bool has_rebalanced = !asked->is_listed && position_use(call, asked->group, known);
+        if (known->floor == UNREAD || (known->floor == REPLACED && has_rebalanced)) {
+            position_read(&info, known);
+        }
     }
     if (answer->error == ERR_NOT_FOUND) {
         partition->error = is_in_catalog(call, partition) ? KAFKA_COORDINATOR_LOAD_IN_PROGRESS : 0;
@@ -497,31 +639,29 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct gateway_a
         return;
     }
     /* if records are lost, the client learns it from its Fetch */
-    uint64_t floor = info.note_holds ? noted : info.floor;
-    partition->number = floor != 0 || noted != UINT64_MAX || next != 0 ? (int64_t) floor : -1;
-    if (noted == floor) {
-        const struct catalog_stream *stream =
-            catalog_find_stream_id(call->frontd->catalog, uuid_span(&partition->id));
-        size_t rest = note.size - strlen(HAD_EPOCH);
-        if (rest < note.size && span_is(span_make(note.data + rest, note.size - rest), HAD_EPOCH)) {
-            note.size = rest;
-            partition->epoch = stream != NULL ? kafka_epoch(call, stream) : -1;
-        }
-        partition->note = kafka_keep(call, note);
-    } else if (noted == UINT64_MAX) {
-        struct span number = str_take(&note, ' ');
-        if (str_to_u64(str_take(&note, ' '), &noted) == 0 && noted == floor) {
-            int64_t word = span_is(number, "-2") ? -2 : -1;
-            partition->number = str_to_u64(number, &noted) == 0 ? (int64_t) noted : word;
-            partition->note = kafka_keep(call, note);
+    const struct catalog_stream *stream = stream_of(call, partition);
+    const struct committed commit =
+        note_read(&info, stream != NULL ? kafka_epoch(call, stream) : -1);
+    partition->number = commit.offset;
+    partition->epoch = commit.epoch;
+    partition->note = kafka_keep(call, commit.metadata);
+}
+
+/* A native group may exist without an offset, for example after an aborted transaction. */
+static void drop_uncommitted(struct partitions *list)
+{
+    for (struct partition **link = &list->first; *link != NULL;) {
+        if ((*link)->error == 0 && (*link)->number == -1 && (*link)->note.data == NULL) {
+            *link = (*link)->next;
+        } else {
+            link = &(*link)->next;
         }
     }
 }
 
 static void fetch_write(struct kafka_out *out, const struct partition *partition)
 {
-    KAFKA_WRITE(out, PUT(I64, partition->number),
-                PUT(I32, partition->epoch > 0 ? partition->epoch : -1, .since = 5),
+    KAFKA_WRITE(out, PUT(I64, partition->number), PUT(I32, partition->epoch, .since = 5),
                 PUT_BYTES(STRING, partition->note), PUT(I16, partition->error));
 }
 
@@ -543,6 +683,9 @@ static void fetch_reply(struct kafka_call *call)
                 group->error = each->error;
             }
         }
+        if (group->wants_all) {
+            drop_uncommitted(&group->list);
+        }
         KAFKA_WRITE(&call->out, PUT_BYTES(STRING, group->name, .since = 8));
         partitions_write(&call->out, &group->list, fetch_write);
         KAFKA_WRITE(&call->out, PUT(I16, group->error, .since = 2), PUT_TAGS(.since = 8));
@@ -555,6 +698,7 @@ static void fetch_ask(struct kafka_call *call, struct fetched_group *group, stru
                       size_t *room)
 {
     for (struct partition *each = group->list.first; each != NULL; each = each->next) {
+        each->epoch = -1;
         if (group->error != 0) {
             each->error = group->error;
         } else if (each->error == KAFKA_UNKNOWN_TOPIC_OR_PARTITION) {
@@ -569,7 +713,9 @@ static void fetch_ask(struct kafka_call *call, struct fetched_group *group, stru
         } else {
             --*room;
             each->group = native;
-            admin_ask_about(call, BODY(DESCRIBE), each->stream, native, fetch_done, each);
+            struct fetched_partition *asked = KAFKA_NEW(call, 1, struct fetched_partition);
+            *asked = (struct fetched_partition){group->name, each, group->wants_all};
+            admin_ask_about(call, BODY(DESCRIBE), each->stream, native, fetch_done, asked);
         }
     }
 }
@@ -591,17 +737,17 @@ static void fetch_begin(struct kafka_call *call)
                    GET_BYTES(NULLABLE, &who.member, .since = 9),
                    GET(I32, &who.generation, .since = 9));
         who.group = group->name;
-        bool wants_all = !partitions_read(call, &group->list, NULL);
+        group->wants_all = !partitions_read(call, &group->list, NULL);
         KAFKA_READ(&call->in, SKIP(TAGS, .since = 8));
         group->error = groups_check(call, group->name, &native);
         if (group->error == 0 && who.generation >= 0 && call->is_catalog_confirmed) {
             group->error = incremental_check(admin_coordinator(call), &who, span_of(""), 0);
         }
-        if (wants_all && group->error == 0 && !call->is_catalog_confirmed) {
+        if (group->wants_all && group->error == 0 && !call->is_catalog_confirmed) {
             group->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
-        } else if (wants_all && group->error == 0) {
+        } else if (group->wants_all && group->error == 0) {
             const struct known_group *found = groups_take(call, &known, group->name, native);
-            group->list = found != NULL ? found->positions : group->list;
+            group->list = found != NULL && !found->is_share ? found->positions : group->list;
         }
         fetch_ask(call, group, native, &room);
     }

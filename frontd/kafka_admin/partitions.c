@@ -2,6 +2,10 @@
  * purge a stream for an offset beyond its end, nor one of a topic that is only compacted. */
 #include "frontd/kafka_admin/private.h"
 
+#include <sys/statvfs.h>
+
+#include "frontd/kafka/replicas.h"
+
 struct partition *partitions_add(struct kafka_call *call, struct partitions *self,
                                  struct span topic, int64_t index)
 {
@@ -16,6 +20,17 @@ struct partition *partitions_add(struct kafka_call *call, struct partitions *sel
     *(self->last != NULL ? &self->last->next : &self->first) = partition;
     self->last = partition;
     return partition;
+}
+
+void partitions_add_all(struct kafka_call *call, struct partitions *self)
+{
+    for (const struct catalog_stream *first = kafka_next_topic(call, span_of("")); first != NULL;
+         first = kafka_next_topic(call, first->name)) {
+        struct span topic = kafka_keep(call, kafka_topic_name(first));
+        for (int64_t i = 0, count = kafka_partition_count(first); i < count; i++) {
+            (void) partitions_add(call, self, topic, i);
+        }
+    }
 }
 
 bool partitions_read(struct kafka_call *call, struct partitions *self, partition_read_fn *read)
@@ -106,8 +121,7 @@ static void purge_begin(struct kafka_call *call, void *ud, const struct gateway_
     struct stream_info_view info = stream_info_view(describe_ok_view(answer->body).stream);
     uint64_t end = info.next_offset;
     uint64_t before = partition->number == -1 ? end : (uint64_t) partition->number + 1;
-    const struct catalog_stream *first =
-        catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->topic);
+    const struct catalog_stream *first = kafka_first_stream(call, partition->topic);
     partition->error = kafka_error_of(answer->error);
     if (partition->error == 0 && first != NULL && kafka_keeps_all(first)) {
         partition->error = KAFKA_POLICY_VIOLATION;
@@ -138,14 +152,12 @@ void admin_delete_records(struct kafka_call *call)
 
 /* --- DescribeLogDirs --- */
 
-/* The size stays -1 unless this node has a replica. */
 static void size_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
-    struct stream_info_view info = stream_info_view(describe_ok_view(answer->body).stream);
-    if (answer->error == 0 && view_has_number(info.nodes, call->frontd->node)) {
-        partition->number = (int64_t) info.bytes;
-    }
+    (void) call;
+    partition->error = kafka_error_of(answer->error);
+    partition->number = (int64_t) stream_info_view(describe_ok_view(answer->body).stream).bytes;
 }
 
 static void size_write(struct kafka_out *out, const struct partition *partition)
@@ -153,11 +165,27 @@ static void size_write(struct kafka_out *out, const struct partition *partition)
     KAFKA_WRITE(out, PUT(I64, partition->number), PUT(I64, 0), PUT(I8, false));
 }
 
+static void disk_write(struct kafka_call *call)
+{
+    const char *dir = call->frontd->settings->daemon.data_dir;
+    struct statvfs disk;
+    bool is_known = dir != NULL && statvfs(dir, &disk) == 0;
+    KAFKA_WRITE(&call->out,
+                PUT(I64, is_known ? (int64_t) (disk.f_blocks * disk.f_frsize) : -1, .since = 4),
+                PUT(I64, is_known ? (int64_t) (disk.f_bavail * disk.f_frsize) : -1, .since = 4),
+                PUT_TAGS());
+}
+
+/* If a size is not known, the directory has an error: the others must not look like all. */
 static void sizes_reply(struct kafka_call *call)
 {
     struct partitions *list = call->state;
+    int error = 0;
     for (struct partition **link = &list->first; *link != NULL;) {
-        if ((*link)->number < 0) {
+        if ((*link)->error != 0) {
+            bool is_gone = (*link)->error == KAFKA_UNKNOWN_TOPIC_OR_PARTITION ||
+                           (*link)->error == KAFKA_TOPIC_AUTHORIZATION_FAILED;
+            error = is_gone ? error : KAFKA_LEADER_NOT_AVAILABLE;
             *link = (*link)->next;
         } else {
             link = &(*link)->next;
@@ -168,23 +196,24 @@ static void sizes_reply(struct kafka_call *call)
                 PUT(I16, may ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED, .since = 3),
                 PUT(ARRAY, may));
     if (may) {
-        KAFKA_WRITE(&call->out, PUT(I16, 0), PUT_BYTES(STRING, span_of("/railgun")));
+        KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(STRING, span_of(ADMIN_LOG_DIR)));
         partitions_write(&call->out, list, size_write);
-        KAFKA_WRITE(&call->out, PUT(I64, -1, .since = 4), PUT(I64, -1, .since = 4), PUT_TAGS());
+        disk_write(call);
     }
     kafka_reply(call);
 }
 
 void admin_describe_log_dirs(struct kafka_call *call)
 {
-    call->state = KAFKA_NEW(call, 1, struct partitions);
-    if (!partitions_read(call, call->state, NULL)) {
-        for (const struct catalog_stream *first = kafka_next_topic(call, span_of(""));
-             first != NULL; first = kafka_next_topic(call, first->name)) {
-            struct span topic = kafka_keep(call, first->name);
-            for (int64_t i = 0, count = kafka_partition_count(first); i < count; i++) {
-                (void) partitions_add(call, call->state, topic, i);
-            }
+    struct partitions *list = call->state = KAFKA_NEW(call, 1, struct partitions);
+    if (!partitions_read(call, list, NULL)) {
+        partitions_add_all(call, list);
+    }
+    for (struct partition *each = list->first; each != NULL; each = each->next) {
+        const struct catalog_stream *stream =
+            catalog_find_stream_id(call->frontd->catalog, uuid_span(&each->id));
+        if (stream == NULL || !kafka_has_replica(stream, (int64_t) call->frontd->node)) {
+            each->error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
         }
     }
     describe_all(call, size_done, sizes_reply);

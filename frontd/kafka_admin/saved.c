@@ -13,8 +13,6 @@
 #include "frontd/kafka/codec.h"
 #include "frontd/kafka_admin/member.h"
 
-enum { KIND_CLASSIC = 1, KIND_CONSUMER = 2 };
-
 /* For adminctl. The assignments of consumers begin with a version and their partitions. */
 static void member_show(const struct kafka_member *member, struct buf *out)
 {
@@ -61,7 +59,7 @@ static void member_write(const struct kafka_member *member, struct kafka_out *ou
 
 /* Returns NULL if the bytes are malformed. */
 static struct kafka_member *member_read(struct coordinator *self, struct span group,
-                                        struct kafka_in *in, uint64_t now_ms)
+                                        struct kafka_in *in, int64_t protocols_max, uint64_t now_ms)
 {
     struct group_join join = {0};
     struct span id = {0};
@@ -74,7 +72,7 @@ static struct kafka_member *member_read(struct coordinator *self, struct span gr
                GET_BYTES(BYTES, &join.type), GET(I32, &join.session_ms),
                GET(I32, &join.rebalance_ms), GET(I32, &epoch), GET(I32, &previous_epoch),
                GET_BYTES(BYTES, &assignment), GET(I8, &count));
-    in->is_bad |= count < 1 || count > COORDINATOR_PROTOCOLS_MAX || id.size >= COORDINATOR_ID_SIZE;
+    in->is_bad |= count < 1 || count > protocols_max || id.size >= COORDINATOR_ID_SIZE;
     for (; (int64_t) join.protocol_count < count && !in->is_bad; join.protocol_count++) {
         struct named_bytes *protocol = &join.protocols[join.protocol_count];
         KAFKA_READ(in, GET_BYTES(BYTES, &protocol->name), GET_BYTES(BYTES, &protocol->bytes));
@@ -123,6 +121,8 @@ bool coordinator_save(const struct coordinator *self, struct span name, struct b
     if (count != 0) {
         VIEW_WRITE(roster, catalog_roster,
                    WITH(kind, group->is_incremental ? KIND_CONSUMER : KIND_CLASSIC),
+                   WITH(generation, (uint32_t) group->generation),
+                   .protocol_type = coordinator_leader(group)->join.type,
                    WITH(state, buf_span(&out.bytes)));
     }
     buf_release(&out.bytes);
@@ -143,7 +143,9 @@ void coordinator_load(struct coordinator *self, struct span name, struct span ro
                GET(ARRAY, &count));
     in.is_bad |= kind > KIND_CONSUMER || state < GROUP_PREPARING || state > GROUP_STABLE;
     for (; count > 0 && !in.is_bad; count--) {
-        member = member_read(self, name, &in, now_ms);
+        member = member_read(self, name, &in,
+                             COORDINATOR_PROTOCOLS_MAX + (kind == KIND_CONSUMER ? JOIN_PARTS : 0),
+                             now_ms);
     }
     if (member == NULL) {
         coordinator_drop(self, name);

@@ -4,6 +4,8 @@
 
 #include "frontd/kafka_admin/coordinator.h"
 
+enum { KIND_DELETED, KIND_CLASSIC, KIND_CONSUMER }; /* CatalogRoster.kind */
+
 /* The same group gives the same bytes. Members that were never told their ID are left out. Returns
  * false, and appends nothing, if no member is left. */
 bool coordinator_save(const struct coordinator *self, struct span group, struct buf *roster);

@@ -16,10 +16,9 @@
 #include "frontd/session/audit.h"
 #include "frontd/stream/to_logd.h"
 
-#define PRODUCER_BIT (UINT64_C(1) << 63)
-
 enum {
     STREAMS_MAX = 50000,    /* so that a row fits into a record */
+    CONSUMED_MAX = 10000,   /* the same; further ones are described as written */
     LAST_EPOCH = INT16_MAX, /* no client gets it: it only fences the one before */
 };
 
@@ -65,25 +64,38 @@ static void change_row(struct kafka_call *call)
     change->next(call);
 }
 
+/* Create the table, or move the keys of an older one to the disk. */
+static void ensure_table(struct kafka_call *call, bool is_on_disk)
+{
+    const struct catalog_stream *table = txn_find_table(call);
+    LOCAL_BUF(body);
+    if (table == NULL) {
+        kafka_txn_put_ensure(&body, is_on_disk);
+        kafka_ask_as_server(call, BODY(ENSURE), buf_span(&body), table_ensured, call->state);
+    } else if (is_on_disk && stream_spec_view(table->spec).table) {
+        VIEW_WRITE(&body, ensure, .kind = RAILGUN__KIND__KIND_STREAM, .name = table->name,
+                   .mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY, .version = table->version + 1,
+                   WITH_MESSAGE(stream, stream_spec, WITH(table, false)));
+        kafka_ask_as_server(call, BODY(ENSURE), buf_span(&body), NULL, NULL);
+    }
+}
+
 /* After an earlier error, it only calls `next`. */
 static void txn_begin(struct kafka_call *call, txn_decide_fn *decide, kafka_step_fn *next)
 {
     struct txn_change *change = call->state;
     int refusal = txn_check_rights(call, ACCESS_PUB);
+    bool is_on_disk = catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_SIZES;
+    LOCAL_BUF(key);
+    change->key = kafka_keep(call, kafka_txn_key(change->id, &key));
     change->decide = decide;
     change->next = next;
-    if (call->in.is_bad || change->id.size == 0 || change->id.size > TXN_ID_SIZE_MAX) {
+    if (call->in.is_bad || change->id.size == 0 || (key.size != 0 && !is_on_disk)) {
         change->error = KAFKA_INVALID_REQUEST;
     } else if (refusal != 0 || to_logd_is_cut_off(call->frontd->logd)) {
         change->error = refusal != 0 ? refusal : KAFKA_NOT_COORDINATOR;
-    } else if (change->error == 0 && txn_find_table(call) == NULL) {
-        LOCAL_BUF(body);
-        VIEW_WRITE(&body, ensure, .kind = RAILGUN__KIND__KIND_STREAM,
-                   .name = span_of(KAFKA_TXN_TABLE),
-                   .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY,
-                   WITH_MESSAGE(stream, stream_spec, .table = true, .per_key = 1,
-                                .description = span_of("The state of Kafka's transactions")));
-        kafka_ask_as_server(call, BODY(ENSURE), buf_span(&body), table_ensured, change);
+    } else if (change->error == 0) {
+        ensure_table(call, is_on_disk);
     }
     kafka_then(call, change_row);
 }
@@ -146,6 +158,7 @@ static int init_decide(struct kafka_call *call, struct kafka_txn_view *row)
         }
         row->producer = entropy_u64() | PRODUCER_BIT;
         row->epoch = 0;
+        row->id = span_equal(self->change.id, self->change.key) ? span_of("") : self->change.id;
     }
     return 0;
 }
@@ -167,7 +180,12 @@ void admin_init_producer_id(struct kafka_call *call)
     self->knows_fenced = call->in.version >= 4;
     KAFKA_READ(&call->in, GET_BYTES(NULLABLE, &self->change.id), GET(I32, &self->timeout_ms),
                GET(I64, &self->producer, .since = 3), GET(I16, &self->epoch, .since = 3));
-    if (self->change.id.size == 0) { /* it is only idempotent */
+    if ((self->producer == -1) != (self->epoch == -1)) {
+        self->change.error = KAFKA_INVALID_REQUEST;
+        init_reply(call);
+        return;
+    }
+    if (self->change.id.data == NULL) { /* it is only idempotent */
         self->change.error = admin_has_rights(call) ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
         self->change.row.producer = entropy_u64();
         init_reply(call);
@@ -187,13 +205,19 @@ static int compare_ids(const void *a, const void *b)
     return memcmp(a, b, UUID_SIZE);
 }
 
-/* Let the row name the request's partitions that have no error. */
-static int add_streams(struct kafka_call *call, struct kafka_txn_view *row)
+static bool ids_have(struct span ids, const uint8_t *id)
+{
+    return ids.size != 0 &&
+           bsearch(id, ids.data, ids.size / UUID_SIZE, UUID_SIZE, compare_ids) != NULL;
+}
+
+/* Join these IDs with those of the request's partitions that have no error. */
+static struct span join_streams(struct kafka_call *call, struct span old)
 {
     const struct txn_request *self = call->state;
     size_t size = 0;
     LOCAL_BUF(ids);
-    buf_append(&ids, row->streams);
+    buf_append(&ids, old);
     for (const struct partition *each = self->list.first; each != NULL; each = each->next) {
         buf_append(&ids, each->error == 0 ? uuid_span(&each->id) : span_of(""));
     }
@@ -204,13 +228,38 @@ static int add_streams(struct kafka_call *call, struct kafka_txn_view *row)
             size += UUID_SIZE;
         }
     }
-    if (size / UUID_SIZE > STREAMS_MAX) {
+    return kafka_keep(call, span_make(ids.data, size));
+}
+
+/* The members of `ids` that `others` lacks. */
+static struct span ids_without(struct kafka_call *call, struct span ids, struct span others)
+{
+    LOCAL_BUF(rest);
+    for (size_t at = 0; at + UUID_SIZE <= ids.size; at += UUID_SIZE) {
+        buf_append(&rest,
+                   span_make(ids.data + at, ids_have(others, ids.data + at) ? 0 : UUID_SIZE));
+    }
+    return kafka_keep(call, buf_span(&rest));
+}
+
+struct span txn_written(struct kafka_call *call, const struct kafka_txn_view *row)
+{
+    return ids_without(call, row->streams, row->consumed);
+}
+
+static int add_streams(struct kafka_call *call, struct kafka_txn_view *row, bool writes)
+{
+    struct span all = join_streams(call, row->streams);
+    struct span written = txn_written(call, row);
+    if (all.size / UUID_SIZE > STREAMS_MAX) {
         return KAFKA_POLICY_VIOLATION;
     }
-    if (size != row->streams.size) {
-        row->streams = kafka_keep(call, span_make(ids.data, size));
+    if (all.size != row->streams.size) {
+        row->streams = all;
         row->revision = max_u64(row->revision, catalog_revision(call->frontd->catalog));
     }
+    row->consumed = ids_without(call, all, writes ? join_streams(call, written) : written);
+    row->consumed.size = min_u64(row->consumed.size, (size_t) CONSUMED_MAX * UUID_SIZE);
     return 0;
 }
 
@@ -224,10 +273,10 @@ static int add_decide(struct kafka_call *call, struct kafka_txn_view *row)
         row->state = KAFKA_TXN(OPEN);
         row->number = ((const struct txn_change *) call->state)->number;
         row->revision = 0;
-        row->began_ms = timesource_real_us(timesource_system()) / 1000;
+        row->began_ms = max_u64(clock_real_us() / 1000, row->began_ms + 1); /* a new version */
     }
     row->ender = call->connection;
-    return add_streams(call, row);
+    return add_streams(call, row, true);
 }
 
 struct transaction_view txn_for_stream(const struct txn_change *change)
@@ -235,7 +284,7 @@ struct transaction_view txn_for_stream(const struct txn_change *change)
     return (struct transaction_view){.producer = change->row.producer,
                                      .epoch = change->row.epoch,
                                      .number = change->row.number,
-                                     .id = change->id,
+                                     .id = change->key,
                                      .timeout_ms = change->row.timeout_ms};
 }
 
@@ -301,7 +350,7 @@ static int positions_decide(struct kafka_call *call, struct kafka_txn_view *row)
         return error != 0 ? KAFKA_INVALID_PRODUCER_EPOCH : KAFKA_INVALID_TXN_STATE;
     }
     row->committer = call->connection;
-    return is_confirmed ? add_streams(call, row) : KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
+    return is_confirmed ? add_streams(call, row, false) : KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
 }
 
 void txn_add_positions(struct kafka_call *call, kafka_step_fn *next)
@@ -311,11 +360,27 @@ void txn_add_positions(struct kafka_call *call, kafka_step_fn *next)
 
 /* --- EndTxn --- */
 
+/* May the request be about a transaction at a lost site? Flink takes "fenced" and "invalid state"
+ * for a commit that has succeeded earlier, and would not notice that records are missing. */
+static bool is_unknown_commit(const struct txn_request *self, const struct kafka_txn_view *row)
+{
+    return self->commits != 0 &&
+           (self->epoch > row->epoch || (self->epoch == row->epoch &&
+                                         row->state == KAFKA_TXN(EMPTY) && kafka_txn_is_copy(row)));
+}
+
 static int end_decide(struct kafka_call *call, struct kafka_txn_view *row)
 {
     const struct txn_request *self = call->state;
     uint32_t wanted = self->commits != 0 ? KAFKA_TXN(COMMIT) : KAFKA_TXN(ABORT);
     int error = check_producer(self, row);
+    if (error != 0 && row->guest_producer == ((uint64_t) self->producer | PRODUCER_BIT) &&
+        row->guest_epoch == self->epoch && row->guest_state == wanted) {
+        return 0;
+    }
+    if (is_unknown_commit(self, row)) {
+        return KAFKA_INVALID_PRODUCER_ID_MAPPING;
+    }
     if (error != 0) { /* after a timeout, Java aborts before it asks for the new epoch */
         return is_previous(self, row) && self->commits == 0 && row->state == wanted ? 0 : error;
     }

@@ -3,25 +3,29 @@
 #include "frontd/kafka_admin/private.h"
 
 #include "common/base/clock.h"
+#include "common/base/minmax.h"
 #include "common/wire/batch.h"
 
+#include "frontd/kafka_admin/pattern.h"
 #include "frontd/session/auth.h"
-
-enum { PRODUCERS_MAX = 1000 }; /* in a filter */
 
 /* Kafka's names: two for each KafkaTxn.State, without and with streams; and one that we lack. */
 static const char *const STATES[] = {"Empty",         "PrepareEpochFence", "Ongoing",
                                      "Ongoing",       "CompleteCommit",    "PrepareCommit",
                                      "CompleteAbort", "PrepareAbort",      "Dead"};
 
+/* The bits of those that a row below the settled offset can have. */
+enum { FINISHED_STATES = 1 << 0 | 1 << 4 | 1 << 6 };
+
 struct query {
     int error;
     int64_t count;
     struct span id; /* that is being described */
     /* ListTransactions */
-    uint32_t states; /* a bit for each of STATES */
-    int64_t *producers;
-    int64_t producer_count;
+    uint32_t states;          /* a bit for each of STATES */
+    struct hash64 *producers; /* empty: all */
+    struct pattern *pattern;  /* NULL: all IDs */
+    uint64_t work;            /* of the pattern, in this page */
     int64_t duration_ms;
     uint64_t offset;
     struct hash64 *listed; /* a row that changes between two pages is read twice */
@@ -30,15 +34,17 @@ struct query {
 };
 
 /* A row from before a restore or repair is like none: it has no producer. */
-static struct kafka_txn_view row_of(const struct kafka_call *call, struct span id,
+static struct kafka_txn_view row_of(const struct kafka_call *call, struct span key,
                                     const struct gateway_answer *answer, struct span payload)
 {
     struct kafka_txn_view row = kafka_txn_view(payload);
     if (!span_equal(row.table_id, read_ok_view(answer->body).stream_id) ||
-        row.state > KAFKA_TXN(ABORT) || id.size > TXN_ID_SIZE_MAX) {
+        row.state > KAFKA_TXN(ABORT) || max_u64(key.size, row.id.size) > INT16_MAX ||
+        txn_row_has_expired(call->frontd, &row)) {
         return (struct kafka_txn_view){0};
     }
-    if (txn_tables_has_ended(admin_txn_tables(call), id, &row)) {
+    row.id = row.id.size != 0 ? row.id : key;
+    if (txn_tables_has_ended(admin_txn_tables(call), key, &row)) {
         row.streams.size = 0;
     }
     return row;
@@ -47,6 +53,11 @@ static struct kafka_txn_view row_of(const struct kafka_call *call, struct span i
 static uint32_t state_of(const struct kafka_txn_view *row)
 {
     return 2 * row->state + (row->streams.size != 0);
+}
+
+static int64_t start_ms_of(const struct kafka_txn_view *row)
+{
+    return state_of(row) != 0 ? (int64_t) (row->began_ms & INT64_MAX) : -1;
 }
 
 /* Returns false if there is nothing to read, or after an error. */
@@ -58,7 +69,8 @@ static bool query_read(struct kafka_call *call, kafka_answer_fn *answer)
     if (call->in.is_bad || call->out.bytes.size > ADMIN_REPLY_BYTES) {
         self->error = KAFKA_INVALID_REQUEST;
     } else if (self->error == 0 && table != NULL) {
-        txn_table_put_read(&read, table, self->id, self->offset);
+        LOCAL_BUF(key);
+        txn_table_put_read(&read, table, kafka_txn_key(self->id, &key), self->offset);
         kafka_ask_as_server(call, BODY(READ), buf_span(&read), answer, self);
     } else if (self->error == 0 && !call->is_catalog_confirmed) {
         self->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
@@ -95,7 +107,7 @@ static void describe_streams(struct kafka_call *call, struct span ids)
         const struct catalog_stream *stream =
             catalog_find_stream_id(call->frontd->catalog, span_make(ids.data + at, UUID_SIZE));
         if (stream != NULL && auth_sees(call->session, stream->name)) {
-            all[count].index = kafka_partition_of(stream->name, &all[count].topic);
+            all[count].index = kafka_topic_of(stream, &all[count].topic);
             count++;
         }
     }
@@ -119,15 +131,15 @@ static void describe_row(struct kafka_call *call, void *ud, const struct gateway
     struct span batch = answer->batch;
     struct batch_record record = {0};
     (void) batch_next(&batch, &record); /* without a record, the payload stays empty */
-    struct kafka_txn_view row = row_of(call, self->id, answer, record.payload);
+    struct kafka_txn_view row = row_of(call, record.key, answer, record.payload);
     self->error = answer->error != 0 ? KAFKA_COORDINATOR_LOAD_IN_PROGRESS : self->error;
-    bool is_missing = self->error == 0 && row.producer == 0;
-    KAFKA_WRITE(&call->out, PUT(I16, is_missing ? KAFKA_TRANSACTIONAL_ID_NOT_FOUND : self->error),
-                PUT_BYTES(STRING, self->id), PUT_BYTES(STRING, span_of(STATES[state_of(&row)])),
-                PUT(I32, (int64_t) row.timeout_ms),
-                PUT(I64, row.state != KAFKA_TXN(EMPTY) ? (int64_t) row.began_ms : -1),
+    int missing = self->id.size != 0 ? KAFKA_TRANSACTIONAL_ID_NOT_FOUND : KAFKA_INVALID_REQUEST;
+    int error = self->error == 0 && row.producer == 0 ? missing : self->error;
+    KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(STRING, self->id),
+                PUT_BYTES(STRING, span_of(error == 0 ? STATES[state_of(&row)] : "")),
+                PUT(I32, (int64_t) row.timeout_ms), PUT(I64, start_ms_of(&row)),
                 PUT(I64, (int64_t) (row.producer & INT64_MAX)), PUT(I16, row.epoch));
-    describe_streams(call, row.streams);
+    describe_streams(call, txn_written(call, &row));
     KAFKA_WRITE(&call->out, PUT_TAGS());
 }
 
@@ -139,7 +151,7 @@ static void describe_next(struct kafka_call *call)
         return;
     }
     KAFKA_READ(&call->in, GET_BYTES(STRING, &self->id));
-    if (self->id.size == 0 || self->id.size > TXN_ID_SIZE_MAX || !query_read(call, describe_row)) {
+    if (self->id.size == 0 || !query_read(call, describe_row)) {
         describe_row(call, self, &(struct gateway_answer){0});
     }
     kafka_then(call, describe_next);
@@ -152,33 +164,19 @@ void admin_describe_transactions(struct kafka_call *call)
     kafka_confirm_catalog(call, describe_next);
 }
 
-static void producers_write(struct kafka_out *out, const struct partition *partition)
-{
-    const struct span nothing = {0};
-    KAFKA_WRITE(out, PUT(I16, partition->error), PUT_BYTES(NULLABLE, nothing), PUT(ARRAY, 0));
-}
-
-/* Flink filters its ListTransactions by these producers. With none, it gets all transactions. */
-void admin_describe_producers(struct kafka_call *call)
-{
-    struct partitions list = {0};
-    (void) partitions_read(call, &list, NULL); /* null is like empty */
-    KAFKA_WRITE(&call->out, PUT(I32, 0));
-    partitions_write(&call->out, &list, producers_write);
-    kafka_reply(call);
-}
-
 /* --- ListTransactions --- */
 
-static bool list_wants(const struct query *self, const struct kafka_txn_view *row)
+static bool list_wants(struct query *self, const struct kafka_txn_view *row)
 {
-    uint64_t now_ms = timesource_real_us(timesource_system()) / 1000;
-    bool has_producer = self->producer_count <= 0;
-    for (int64_t i = 0; i < self->producer_count; i++) {
-        has_producer |= self->producers[i] == (int64_t) (row->producer & INT64_MAX);
-    }
-    return row->producer != 0 && has_producer && (self->states >> state_of(row) & 1) != 0 &&
-           (self->duration_ms < 0 || (int64_t) (now_ms - row->began_ms) > self->duration_ms);
+    int64_t now_ms = (int64_t) (clock_real_us() / 1000);
+    bool wants = self->error == 0 && row->producer != 0 &&
+                 (self->states >> state_of(row) & 1) != 0 &&
+                 (hash64_count(self->producers) == 0 ||
+                  hash64_get(self->producers, row->producer) != NULL) &&
+                 (self->duration_ms < 0 || now_ms - start_ms_of(row) > self->duration_ms) &&
+                 (self->pattern == NULL || pattern_matches(self->pattern, row->id, &self->work));
+    self->error = self->work > PATTERN_WORK_MAX ? KAFKA_INVALID_REGULAR_EXPRESSION : self->error;
+    return wants;
 }
 
 /* Clients join the lists of all brokers, so each lists only the IDs that it coordinates. */
@@ -186,16 +184,22 @@ static void list_page(struct kafka_call *call, void *ud, const struct gateway_an
 {
     struct query *self = ud;
     struct span batch = answer->batch;
+    if (answer->error == ERR_OUT_OF_RANGE && self->offset != 0) { /* these rows have expired */
+        self->offset = 0;
+        (void) query_read(call, list_page); /* the reply waits for it */
+        return;
+    }
+    self->work = 0;
     for (struct batch_record record; batch_next(&batch, &record) == 1;) {
         struct kafka_txn_view row = row_of(call, record.key, answer, record.payload);
-        if (list_wants(self, &row) && groups_is_coordinator(call, record.key) &&
+        if (list_wants(self, &row) && groups_is_coordinator(call, row.id) &&
             hash64_put(self->listed, row.producer, self) == NULL) {
-            KAFKA_WRITE(&call->out, PUT_BYTES(STRING, record.key),
+            KAFKA_WRITE(&call->out, PUT_BYTES(STRING, row.id),
                         PUT(I64, (int64_t) (row.producer & INT64_MAX)),
                         PUT_BYTES(STRING, span_of(STATES[state_of(&row)])), PUT_TAGS());
         }
     }
-    self->error = answer->error != 0 ? KAFKA_COORDINATOR_LOAD_IN_PROGRESS : 0;
+    self->error = answer->error != 0 ? KAFKA_COORDINATOR_LOAD_IN_PROGRESS : self->error;
     self->offset = read_ok_view(answer->body).next_offset;
     if (self->offset < read_ok_view(answer->body).end_offset) {
         (void) query_read(call, list_page); /* the reply waits for it */
@@ -212,13 +216,34 @@ static void list_reply(struct kafka_call *call)
 
 static void list_begin(struct kafka_call *call)
 {
+    struct query *self = call->state;
+    const struct catalog_stream *table = txn_find_table(call);
+    if (table != NULL && (self->states & FINISHED_STATES) == 0) {
+        self->offset = txn_tables_settled(admin_txn_tables(call), table);
+    }
     (void) query_read(call, list_page); /* without a table, the list is empty */
     kafka_then(call, list_reply);
 }
 
 static void list_end(struct kafka_call *call)
 {
-    hash64_destroy(&((struct query *) call->state)->listed);
+    struct query *self = call->state;
+    hash64_destroy(&self->listed);
+    hash64_destroy(&self->producers);
+    pattern_destroy(&self->pattern);
+}
+
+/* Flink names each producer once for each partition, so there may be more than KAFKA_ITEMS_MAX. */
+static void list_read_producers(struct kafka_call *call)
+{
+    struct query *self = call->state;
+    struct kafka_in ids = {.rest = kafka_take_numbers(&call->in, sizeof(int64_t))};
+    self->producers = hash64_new();
+    for (int64_t id = 0; ids.rest.size != 0 && self->error == 0;) {
+        KAFKA_READ(&ids, GET(I64, &id));
+        /* a negative ID matches no row; each may come again */
+        (void) hash64_put(self->producers, id >= 0 ? (uint64_t) id | PRODUCER_BIT : 1, self);
+    }
 }
 
 void admin_list_transactions(struct kafka_call *call)
@@ -243,13 +268,14 @@ void admin_list_transactions(struct kafka_call *call)
         }
     }
     kafka_end_array(&call->out, begin, unknown);
-    KAFKA_READ(&call->in, GET(ARRAY, &self->producer_count));
-    self->error = self->producer_count > PRODUCERS_MAX ? KAFKA_INVALID_REQUEST : self->error;
-    self->producers = KAFKA_NEW(call, self->producer_count, int64_t);
-    for (int64_t i = 0; i < self->producer_count; i++) {
-        KAFKA_READ(&call->in, GET(I64, &self->producers[i]));
+    list_read_producers(call);
+    struct span pattern = {0};
+    KAFKA_READ(&call->in, GET(I64, &self->duration_ms, .since = 1),
+               GET_BYTES(NULLABLE, &pattern, .since = 2));
+    if (pattern.size != 0 && self->error == 0) {
+        self->pattern = pattern_new(pattern);
+        self->error = self->pattern == NULL ? KAFKA_INVALID_REGULAR_EXPRESSION : 0;
     }
-    KAFKA_READ(&call->in, GET(I64, &self->duration_ms, .since = 1));
     self->begin = kafka_begin_array(&call->out);
     self->listed = hash64_new();
     call->on_end = list_end;

@@ -20,6 +20,8 @@ enum {
     PAGE_BYTES = 256 << 10,
     JOBS_MAX = 1024, /* of a table; with more, its due rows wait */
     TRIES_MAX = 8,
+    SETTLE_OFFSETS = 2000, /* the settled offset is stored when it has risen so much */
+    PURGE_MS = 600000,
 };
 
 struct txn_tables {
@@ -39,7 +41,9 @@ struct table {
     struct uuid id;
     size_t users; /* `tables`, the watch and the jobs */
     struct hash *unfinished;
-    uint64_t watched; /* the next offset to read; 0: the first one */
+    uint64_t watched;  /* the next offset to read; 0: the first one */
+    uint64_t settled;  /* as it is stored; 0: that was not read yet */
+    uint64_t purge_ms; /* when to look for expired rows */
     struct end_waiter waiter;
     bool is_watching; /* it reads, or waits for a change */
     bool has_caught_up;
@@ -49,6 +53,7 @@ struct table {
 struct unfinished {
     struct buf id;
     uint64_t offset; /* the table had the row when this was its last offset */
+    uint64_t stored_at;
     uint64_t number;
     uint64_t due_ms;
     /* This number has ended in all streams. A busy producer's next transaction drops them from the
@@ -131,7 +136,7 @@ static const struct catalog_stream *table_stream(const struct table *self)
 /* A timeout counts from the first sight of its transaction, so that the clocks of the nodes may
  * differ. Only a gateway that has just started must trust the row's time. */
 static void table_note(struct table *self, struct span id, const struct kafka_txn_view *row,
-                       uint64_t offset, uint64_t delay_ms)
+                       uint64_t stored_at, uint64_t offset, uint64_t delay_ms)
 {
     struct unfinished *entry = hash_get(self->unfinished, id);
     bool is_open = row->state == KAFKA_TXN(OPEN);
@@ -144,10 +149,11 @@ static void table_note(struct table *self, struct span id, const struct kafka_tx
         return;
     }
     entry->offset = offset;
-    if (!is_open && row->streams.size == 0) {
+    entry->stored_at = stored_at;
+    if (kafka_txn_is_finished(row)) {
         unfinished_remove(self, entry);
     } else if (entry->number != row->number || entry->is_open != is_open) {
-        uint64_t real_ms = self->has_caught_up ? 0 : timesource_real_us(timesource_system()) / 1000;
+        uint64_t real_ms = self->has_caught_up ? 0 : clock_real_us() / 1000;
         uint64_t used_ms = min_u64(real_ms - min_u64(real_ms, row->began_ms), row->timeout_ms);
         entry->due_ms = loop_now_ms(self->frontd->loop) + delay_ms +
                         (is_open ? row->timeout_ms - used_ms : TICK_MS);
@@ -156,12 +162,40 @@ static void table_note(struct table *self, struct span id, const struct kafka_tx
     }
 }
 
-bool txn_tables_has_ended(const struct txn_tables *self, struct span id,
+bool txn_tables_has_ended(const struct txn_tables *self, struct span key,
                           const struct kafka_txn_view *row)
 {
     const struct table *table = hash_get(self->by_id, row->table_id);
-    const struct unfinished *entry = table != NULL ? hash_get(table->unfinished, id) : NULL;
+    const struct unfinished *entry = table != NULL ? hash_get(table->unfinished, key) : NULL;
     return entry != NULL && entry->ended == row->number;
+}
+
+bool txn_row_has_expired(const struct frontd *frontd, const struct kafka_txn_view *row)
+{
+    return kafka_txn_is_finished(row) && row->changed_ms != 0 &&
+           row->changed_ms + frontd->settings->kafka_transactional_id_ms <= clock_real_us() / 1000;
+}
+
+static uint64_t table_settled(const struct table *self)
+{
+    uint64_t offset = self->watched;
+    HASH_EACH (const struct unfinished, each, self->unfinished) {
+        offset = min_u64(offset, each->stored_at);
+    }
+    return offset;
+}
+
+uint64_t txn_tables_settled(const struct txn_tables *self, const struct catalog_stream *table)
+{
+    const struct table *known = hash_get(self->by_id, uuid_span(&table->id));
+    return known != NULL ? table_settled(known) : 0;
+}
+
+static bool is_on_disk(const struct table *self)
+{
+    const struct stream_spec_view spec = stream_spec_view(table_stream(self)->spec);
+    return !spec.table &&
+           spec.per_key == 1; /* else it may be a user's stream from before level 4 */
 }
 
 static struct request *request_for(const struct table *table, request_done_fn *done, void *ud)
@@ -179,14 +213,37 @@ static int error_of(const struct table *table, enum bus_outcome outcome,
                                        : ERR_NO_QUORUM;
 }
 
-void txn_table_put_read(struct buf *out, const struct catalog_stream *table, struct span id,
-                        uint64_t offset)
+static void put_read(struct buf *out, const struct catalog_stream *table, struct span key,
+                     uint64_t offset, bool last_per_key)
 {
-    VIEW_WRITE(out, read, .stream = table->name, .stream_id = uuid_span(&table->id), .key = id,
-               .last_per_key = id.size != 0, .takes_skips = true, .max_bytes = PAGE_BYTES);
+    VIEW_WRITE(out, read, .stream = table->name, .stream_id = uuid_span(&table->id), .key = key,
+               .last_per_key = last_per_key, .takes_skips = true, .max_bytes = PAGE_BYTES);
     gateway_put_start(out, READ__START,
                       offset != 0 ? RAILGUN__START__AT__AT_OFFSET : RAILGUN__START__AT__AT_FIRST,
                       offset);
+}
+
+void txn_table_put_read(struct buf *out, const struct catalog_stream *table, struct span key,
+                        uint64_t offset)
+{
+    put_read(out, table, key, offset, true);
+}
+
+/* Returns false if there is no memory. Then `done` is not called. */
+static bool table_publish(struct table *self, struct record_view *record,
+                          const struct publish_view *publish, request_done_fn *done, void *ud)
+{
+    LOCAL_BUF(batch);
+    VIEW_WRITE(&batch, record_batch, .records_view = record);
+    struct payload *copy = payload_copy(buf_span(&batch));
+    if (copy == NULL) {
+        return false;
+    }
+    struct slice body = {copy, payload_span(copy)};
+    to_logd_publish(self->frontd->logd, request_for(self, done, ud), table_stream(self), publish,
+                    &body);
+    slice_release(&body);
+    return true;
 }
 
 /* --- one change of a row --- */
@@ -233,26 +290,23 @@ static void job_set_row(struct txn_job *self, struct span bytes)
 
 static void job_write(struct txn_job *self)
 {
-    const struct frontd *frontd = self->table->frontd;
-    bool is_finished = self->row.state != KAFKA_TXN(OPEN) && self->row.streams.size == 0;
-    struct buf batch = {0};
+    struct record_view record = {.key = buf_span(&self->id)};
     LOCAL_BUF(expect);
-    VIEW_WRITE(
-        &batch, record_batch,
-        WITH_MESSAGE(records, record, .payload = buf_span(&self->bytes), .key = buf_span(&self->id),
-                     WITH(ttl_ms, is_finished ? frontd->settings->kafka_transactional_id_ms : 0)));
-    pb_append_varint(&expect, EXPECT__KEY_OFFSET, self->offset);
-    struct slice body = {payload_wrap(batch.data, batch.size, mem_free, batch.data),
-                         buf_span(&batch)};
-    if (body.owner == NULL) {
-        buf_release(&batch);
-        job_end(self, ERR_OVERLOADED);
-        return;
+    if (is_on_disk(self->table)) {
+        LOCAL_BUF(stamped);
+        self->row.changed_ms = clock_real_us() / 1000;
+        job_set_row(self, kafka_txn_view_write(&stamped, &self->row));
+    } else if (kafka_txn_is_finished(&self->row)) {
+        record.ttl_ms = self->table->frontd->settings->kafka_transactional_id_ms;
+    } else {
+        record.has_ttl_ms = true; /* it never expires */
     }
+    record.payload = buf_span(&self->bytes);
+    pb_append_varint(&expect, EXPECT__KEY_OFFSET, self->offset);
     const struct publish_view publish = {WITH(expect, buf_span(&expect)), .atomic = true};
-    to_logd_publish(frontd->logd, request_for(self->table, job_on_written, self),
-                    table_stream(self->table), &publish, &body);
-    slice_release(&body);
+    if (!table_publish(self->table, &record, &publish, job_on_written, self)) {
+        job_end(self, ERR_OVERLOADED);
+    }
 }
 
 /* A row from before a restore or repair may be outdated: streams would refuse its numbers. */
@@ -268,10 +322,11 @@ static void job_decide(struct txn_job *self)
                       (is_restored(self) || (!self->was_open && row->streams.size != 0));
     LOCAL_BUF(before);
     LOCAL_BUF(after);
-    if (is_restored(self)) {
+    if (is_restored(self) || txn_row_has_expired(self->table->frontd, row)) {
         *row = (struct kafka_txn_view){.table_id = uuid_span(&self->table->id)};
-    } else if (!self->was_open) {
-        row->streams.size = 0;
+    } else if (!self->was_open && row->streams.size != 0) {
+        row->last_streams = row->state == KAFKA_TXN(COMMIT) ? row->streams : span_of("");
+        row->streams.size = row->consumed.size = 0;
     }
     (void) kafka_txn_view_write(&before, row); /* returns `before` */
     if (self->call != NULL) {
@@ -280,6 +335,9 @@ static void job_decide(struct txn_job *self)
         self->verdict = change->decide(self->call, row);
     } else if (self->was_open && row->number == self->due_number) {
         kafka_txn_fence(row);
+    }
+    if (row->state != KAFKA_TXN(COMMIT)) {
+        row->last_streams.size = 0;
     }
     job_set_row(self, kafka_txn_view_write(&after, row));
     if (must_clear || !span_equal(buf_span(&before), buf_span(&after))) {
@@ -371,7 +429,7 @@ static void job_on_row(struct request *request, enum bus_outcome outcome,
         self->row.revision = 0; /* it may be that of another catalogue */
     }
     self->was_open = self->row.state == KAFKA_TXN(OPEN);
-    table_note(self->table, buf_span(&self->id), &self->row, page.end_offset - 1, 0);
+    table_note(self->table, buf_span(&self->id), &self->row, self->offset, page.end_offset - 1, 0);
     job_end_streams(self);
 }
 
@@ -390,9 +448,9 @@ static void job_on_written(struct request *request, enum bus_outcome outcome,
             ++*(self->row.state == KAFKA_TXN(COMMIT) ? tables->commits : tables->aborts);
             *tables->timeouts += self->due_number != 0;
         }
+        uint64_t offset = publish_ok_view(reply->meta).base_offset;
         self->is_written = true;
-        table_note(self->table, buf_span(&self->id), &self->row,
-                   publish_ok_view(reply->meta).base_offset, 0);
+        table_note(self->table, buf_span(&self->id), &self->row, offset, offset, 0);
         job_end_streams(self);
     }
 }
@@ -416,27 +474,107 @@ void txn_tables_change(struct txn_tables *self, const struct catalog_stream *tab
                        struct kafka_call *call)
 {
     struct txn_change *change = call->state;
-    change->job = job_begin(table_of(self, table), change->id);
+    change->job = job_begin(table_of(self, table), change->key);
     change->job->call = call;
     call->on_end = job_lose_call;
 }
 
+/* --- expiry --- */
+
+/* `done` must release the table. */
+static void table_ask(struct table *self, uint16_t type, const struct buf *meta,
+                      request_done_fn *done)
+{
+    self->users++;
+    to_logd_ask(self->frontd->logd, request_for(self, done, self), type, table_stream(self),
+                buf_span(meta), 0);
+}
+
+/* After a failure, a later round does the work. */
+static void tidy_on_done(struct request *request, enum bus_outcome outcome,
+                         const struct bus_message *reply)
+{
+    (void) outcome;
+    (void) reply;
+    table_release(request->ud);
+}
+
+/* The page begins with the first row that is too young to expire. */
+static void tidy_on_page(struct request *request, enum bus_outcome outcome,
+                         const struct bus_message *reply)
+{
+    struct table *self = request->ud;
+    if (error_of(self, outcome, reply) == 0) {
+        struct read_ok_view page = read_ok_view(reply->meta);
+        uint64_t before =
+            min_u64(page.count != 0 ? page.base_offset : page.next_offset, table_settled(self));
+        LOCAL_BUF(purge);
+        VIEW_WRITE(&purge, purge, .before = before, .stream_id = uuid_span(&self->id));
+        if (before > page.first_offset) {
+            table_ask(self, RAILGUN__BUS_TYPE__BUS_LOG_PURGE, &purge, tidy_on_done);
+        }
+    }
+    table_release(self);
+}
+
+static void tidy(struct table *self, uint64_t now_ms)
+{
+    uint64_t expiry_ms = self->frontd->settings->kafka_transactional_id_ms;
+    uint64_t settled = table_settled(self);
+    if (settled >= self->settled + SETTLE_OFFSETS) {
+        LOCAL_BUF(row);
+        VIEW_WRITE(&row, kafka_txn, .table_id = uuid_span(&self->id), .settled = settled);
+        struct record_view record = {.key = span_of(KAFKA_TXN_SETTLED), .payload = buf_span(&row)};
+        self->settled = settled;
+        self->users += table_publish(self, &record, &(struct publish_view){.atomic = true},
+                                     tidy_on_done, self);
+    }
+    if (now_ms >= self->purge_ms) {
+        uint64_t real_us = clock_real_us();
+        LOCAL_BUF(read);
+        VIEW_WRITE(&read, read, .stream_id = uuid_span(&self->id), .max_records = 1,
+                   .takes_skips = true);
+        gateway_put_start(&read, READ__START, RAILGUN__START__AT__AT_TIMESTAMP,
+                          real_us - min_u64(real_us, expiry_ms * 1000));
+        self->purge_ms = now_ms + min_u64(expiry_ms / 4, PURGE_MS);
+        table_ask(self, RAILGUN__BUS_TYPE__BUS_LOG_READ, &read, tidy_on_page);
+    }
+}
+
 /* --- watching --- */
 
-static request_done_fn watch_on_page;
+static request_done_fn watch_on_settled, watch_on_page;
 
 static void watch(struct table *self)
 {
+    bool begins = self->settled == 0;
     LOCAL_BUF(read);
-    txn_table_put_read(&read, table_stream(self), span_of(""), self->watched);
-    self->users++;
+    put_read(&read, table_stream(self), span_of(begins ? KAFKA_TXN_SETTLED : ""), self->watched,
+             begins);
     self->is_watching = true;
-    to_logd_ask(self->frontd->logd, request_for(self, watch_on_page, self),
-                RAILGUN__BUS_TYPE__BUS_LOG_READ, table_stream(self), buf_span(&read), 0);
+    table_ask(self, RAILGUN__BUS_TYPE__BUS_LOG_READ, &read,
+              begins ? watch_on_settled : watch_on_page);
 }
 
-/* At the end of the table, only the next tick reads on. So most rows of a busy producer are
- * displaced unread. */
+static void watch_on_settled(struct request *request, enum bus_outcome outcome,
+                             const struct bus_message *reply)
+{
+    struct table *self = request->ud;
+    int error = error_of(self, outcome, reply);
+    self->is_watching = false;
+    if (error == 0 || error == ERR_CORRUPT) {
+        struct span batch = reply->body.bytes;
+        struct batch_record record = {0};
+        (void) batch_next(&batch, &record); /* without a record, the payload stays empty */
+        struct kafka_txn_view row = kafka_txn_view(record.payload);
+        self->watched = span_equal(row.table_id, uuid_span(&self->id)) ? row.settled : 0;
+        self->settled = max_u64(self->watched, 1);
+        watch(self);
+    }
+    table_release(self);
+}
+
+/* At the end of the table, only the next tick reads on. */
 static void watch_on_page(struct request *request, enum bus_outcome outcome,
                           const struct bus_message *reply)
 {
@@ -452,8 +590,9 @@ static void watch_on_page(struct request *request, enum bus_outcome outcome,
         uint64_t delay_ms = OTHERS_MS + entropy_u64() % OTHERS_MS;
         for (int64_t time_ms = 0; kafka_page_next(&page, &record, &time_ms);) {
             struct kafka_txn_view row = kafka_txn_view(record.payload);
+            uint64_t offset = (uint64_t) page.offset + 1;
             if (record.key.size != 0) {
-                table_note(self, record.key, &row, (uint64_t) page.offset + 1, delay_ms);
+                table_note(self, record.key, &row, offset, offset, delay_ms);
             }
         }
         self->watched = ok.next_offset;
@@ -476,6 +615,9 @@ static void table_tick(struct table *self)
     if (!self->is_watching) {
         watch(self);
     }
+    if (self->has_caught_up && is_on_disk(self)) {
+        tidy(self, now_ms);
+    }
     HASH_EACH (struct unfinished, each, self->unfinished) {
         if (now_ms >= each->due_ms && self->users < JOBS_MAX) {
             each->due_ms = now_ms + self->frontd->settings->request_timeout_ms; /* if it fails */
@@ -492,7 +634,7 @@ static void tick(struct wheel_timer *timer, void *ud)
     bool has_changed = self->streams_serial != catalog_streams_serial(catalog);
     self->streams_serial = catalog_streams_serial(catalog);
     for (size_t at = 0; has_changed && (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
-        if (span_is(stream->name, KAFKA_TXN_TABLE) && stream_spec_view(stream->spec).table) {
+        if (span_is(stream->name, KAFKA_TXN_TABLE) && stream_spec_view(stream->spec).per_key == 1) {
             (void) table_of(self, stream); /* the next loop uses it */
         }
     }

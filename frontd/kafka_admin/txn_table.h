@@ -6,7 +6,11 @@
  *        '------------------------------------------------' it is not
  *
  * Each gateway also watches all tables. It aborts expired transactions, and finishes decided ones.
- * The gateway that has last used a row does so first. */
+ * The gateway that has last used a row does so first.
+ *
+ * From level 5 on, the table is a compacted stream, so that its rows cost no memory. It has no age
+ * limit, which would also remove unfinished rows. Instead, the gateways purge it below the
+ * *settled* offset, where all rows are finished. A gateway that starts reads from there on. */
 #ifndef FRONTD_KAFKA_ADMIN_TXN_TABLE_H
 #define FRONTD_KAFKA_ADMIN_TXN_TABLE_H
 
@@ -24,6 +28,7 @@ typedef int txn_decide_fn(struct kafka_call *call, struct kafka_txn_view *row);
 /* The first member of call->state. */
 struct txn_change {
     struct span id;
+    struct span key; /* kafka_txn_key */
     txn_decide_fn *decide;
     kafka_step_fn *next;
     struct txn_job *job;
@@ -40,11 +45,15 @@ void txn_tables_free(struct txn_tables *self);
 void txn_tables_change(struct txn_tables *self, const struct catalog_stream *table,
                        struct kafka_call *call);
 /* Does this gateway know that all streams of the row have ended? */
-bool txn_tables_has_ended(const struct txn_tables *self, struct span id,
+bool txn_tables_has_ended(const struct txn_tables *self, struct span key,
                           const struct kafka_txn_view *row);
-/* Append a Read for the row of this ID. With an empty ID: for all rows from this offset on, or from
- * the first one if the offset is 0. */
-void txn_table_put_read(struct buf *out, const struct catalog_stream *table, struct span id,
+/* Is the row finished, and unused for kafka.transactional_id_expiry? It is then like none. */
+bool txn_row_has_expired(const struct frontd *frontd, const struct kafka_txn_view *row);
+/* The table's settled offset; 0: it is not known. */
+uint64_t txn_tables_settled(const struct txn_tables *self, const struct catalog_stream *table);
+/* Append a Read for the row with this key. With an empty key: for all rows from this offset on, or
+ * from the first one if the offset is 0. */
+void txn_table_put_read(struct buf *out, const struct catalog_stream *table, struct span key,
                         uint64_t offset);
 
 #endif

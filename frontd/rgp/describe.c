@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/name.h"
+#include "common/gateways/kafka_topic.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
@@ -161,16 +162,16 @@ uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespa
         hash_get(catalog_rosters(frontd->catalog)->by_key, name_path(namespace_, group, room));
     struct span message = roster != NULL ? buf_span(&roster->message) : span_of("");
     uint64_t number = 0;
+    struct span first;
+    int64_t partition = kafka_partition_of(stream, &first);
     VIEW_EACH (roster_member, member, catalog_roster_view(message).members) {
         number++;
         struct span partitions = span_of("");
         bool is_idle = true;
         VIEW_EACH (roster_topic, topic, member.topics) {
-            struct span name = topic.name;
+            char name[NAME_SIZE_MAX];
             is_idle &= topic.partitions.size == 0;
-            if (span_begins_with(stream, name) &&
-                (name.size == stream.size ||
-                 span_begins_with(span_after(stream, name.size), span_of("._p")))) {
+            if (span_equal(kafka_partition_name(topic.name, partition, name), stream)) {
                 partitions = topic.partitions;
             }
         }

@@ -151,6 +151,30 @@ int handle_delete(struct session *self, const struct frame_view *view, const Rai
     return pass_to_raftd(self, view, &DELETE, effect_answer, guarded);
 }
 
+/* Other rules apply to a new name, so only a user who may read the records can give one. */
+int handle_undelete(struct session *self, const struct frame_view *view,
+                    const Railgun__Frame *frame)
+{
+    static const struct pass pass = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_UNDELETE,
+                                     .answer = RAILGUN__FRAME__BODY_UNDELETE_OK};
+    if (frame->undelete->new_name != NULL) {
+        struct undelete_view names = undelete_view(view->body);
+        const struct rules_wish reads = {ACCESS_SUB, RULES_STREAM, names.name, {0}};
+        const struct rules_wish creates = {ACCESS_ENSURE, RULES_STREAM, names.new_name, {0}};
+        if (!auth_allows_wish(self, view, &reads) || !auth_allows_wish(self, view, &creates)) {
+            return 0;
+        }
+        if (!catalog_is_known(self->frontd->catalog)) {
+            return session_refuse(self, view, ERR_NO_QUORUM, "this node is starting");
+        }
+        int result = session_need_level_of(self, view, CLUSTER_LEVEL_SIZES, "a new name");
+        if (result != 0) {
+            return result > 0 ? 0 : result;
+        }
+    }
+    return pass_to_raftd(self, view, &pass, effect_answer, NULL);
+}
+
 void ensure_group(struct session *self, struct request *request, struct span stream,
                   struct span group, struct span spec, bool for_transactions)
 {

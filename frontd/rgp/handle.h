@@ -25,6 +25,7 @@ request_handler_fn handle_watch;
 request_handler_fn handle_consume;
 request_handler_fn handle_ensure;
 request_handler_fn handle_delete;
+request_handler_fn handle_undelete;
 request_handler_fn handle_verify;
 request_handler_fn handle_cancel;
 request_handler_fn handle_describe;

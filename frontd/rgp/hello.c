@@ -138,6 +138,7 @@ int handle_hello(struct session *self, const struct frame_view *view, struct pay
     uint32_t reached = cut_off_count_reached(self, hello->streams, hello->n_streams);
     self->mirror =
         name_check(span_of_field(hello->mirror)) == NULL ? mem_strdup(hello->mirror) : NULL;
+    limits_log_in(self->frontd->limits, &self->address, &self->use);
     conn_greeted(self->conn, heartbeat_ms);
     hello_answer(self, view, heartbeat_ms, reached);
     if (self->frontd->is_draining) {

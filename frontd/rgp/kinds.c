@@ -80,8 +80,7 @@ static const struct frame_kind kinds[] = {
     [BODY(ENSURE)] = {ACCESS_ENSURE, ABOUT_KIND, .handle = handle_ensure,
                       .is_logged = ensure_is_logged},
     [BODY(DELETE)] = {ACCESS_MANAGE, ABOUT_KIND, .handle = handle_delete},
-    [BODY(UNDELETE)] = {ACCESS_MANAGE, ABOUT_STREAM,
-                        .raftd = {BUS(CATALOG_UNDELETE), .answer = BODY(UNDELETE_OK)}},
+    [BODY(UNDELETE)] = {ACCESS_MANAGE, ABOUT_STREAM, .handle = handle_undelete},
     [BODY(LOCK)] = {ACCESS_MANAGE, ABOUT_KIND,
                     .raftd = {BUS(CATALOG_LOCK), .answer = BODY(LOCK_OK)},
                     .is_logged = lock_is_logged},
@@ -139,9 +138,12 @@ const struct frame_kind *frame_kind_of(const struct frame_view *view)
     static const struct frame_kind set_floor = {ACCESS_CONSUME, ABOUT_STREAM_GROUP,
                                                 .handle = handle_set_floor, .writes = true};
     static const struct frame_kind open = {ACCESS_PUB, ABOUT_STREAM, .handle = handle_transact};
-    if (view->field == BODY(TRANSACT) &&
-        transact_view(view->body).op == RAILGUN__TRANSACT__OP__OPEN) {
-        return &open;
+    static const struct frame_kind list = {ACCESS_SUB, ABOUT_STREAM,
+                                           .logd = {BUS(LOG_TRANSACT), BODY(TRANSACT_OK),
+                                                    .level = CLUSTER_LEVEL_JOBS, .is_safe = true}};
+    uint32_t op = view->field == BODY(TRANSACT) ? transact_view(view->body).op : 0;
+    if (op == RAILGUN__TRANSACT__OP__OPEN || op == RAILGUN__TRANSACT__OP__LIST) {
+        return op == RAILGUN__TRANSACT__OP__OPEN ? &open : &list;
     }
     bool sets_floor = view->field == BODY(GROUP_CONTROL) &&
                       group_control_view(view->body).op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR;

@@ -10,6 +10,7 @@
 #include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/daemon/freshness.h"
+#include "common/gateways/kafka_share.h"
 #include "common/gateways/kafka_txn.h"
 
 #include "frontd/catalog/kept_users.h"
@@ -292,6 +293,11 @@ static const char *wish_problem(const struct session *session, const struct rule
         (wish->verb & (ACCESS_PUB | ACCESS_ENSURE | ACCESS_MANAGE)) != 0 &&
         (session->who.verbs & ACCESS_OPERATE) == 0) {
         return "only operators may change the state of Kafka's transactions";
+    }
+    if (wish->kind == RULES_STREAM && span_is(wish->name, KAFKA_GROUP_SETTINGS) &&
+        (wish->verb & (ACCESS_PUB | ACCESS_CONSUME | ACCESS_ENSURE | ACCESS_MANAGE)) != 0 &&
+        (session->who.verbs & ACCESS_OPERATE) == 0) {
+        return "only operators may change the stored settings of Kafka's groups";
     }
     if (rules_allow(session->who.rules, session->who.verbs, wish, &reason)) {
         return NULL;

@@ -2,6 +2,7 @@
 #include "frontd/session/mirrors.h"
 
 #include "common/base/err.h"
+#include "common/gateways/kafka_txn.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -64,6 +65,28 @@ static bool is_own_change(const struct session *session, const struct frame_view
            head.kind == RAILGUN__KIND__KIND_GROUP && span_is(owner, session->mirror);
 }
 
+/* Is this a change with which the copier brings the outcomes of Kafka's transactions? */
+static bool brings_outcomes(const struct session *session, const struct frame_view *view)
+{
+    if (catalog_mode(session->frontd->catalog)->level < CLUSTER_LEVEL_SIZES) {
+        return false;
+    }
+    if (view->field == FRAME__TRANSACT) {
+        struct transact_view ask = transact_view(view->body);
+        return ask.op == RAILGUN__TRANSACT__OP__COMMIT && ask.stream.size != 0 &&
+               transaction_view(ask.transaction).number == KAFKA_TXN_ELSEWHERE;
+    }
+    if (view->field == FRAME__ENSURE) {
+        LOCAL_BUF(create);
+        kafka_txn_put_ensure(&create, true);
+        return span_equal(view->body, buf_span(&create));
+    }
+    const struct catalog_stream *table = session_stream(session, span_of(KAFKA_TXN_TABLE));
+    return view->field == FRAME__PUBLISH && table != NULL &&
+           stream_spec_view(table->spec).per_key == 1 &&
+           span_is(publish_view(view->body).stream, KAFKA_TXN_TABLE);
+}
+
 /* A promotion would then lack the position, and a consumer could take the name. */
 static bool deletes_copied_group(const struct session *session, const struct frame_view *view,
                                  const struct catalog_stream *stream)
@@ -95,7 +118,7 @@ bool mirrors_allow_frame(struct session *session, const struct frame_view *view)
     if (!is_current) {
         return session_refuse(session, view, ERR_FENCED, "the mirror was changed or deleted") != 0;
     }
-    return is_own_change(session, view) ||
+    return is_own_change(session, view) || brings_outcomes(session, view) ||
            auth_deny(session, view, NULL, "a copier changes only its own copies");
 }
 

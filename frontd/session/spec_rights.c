@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/key_filter.h"
 #include "common/base/topic.h"
+#include "common/gateways/kafka_share.h"
 #include "common/wire/client.view.h"
 
 #include "frontd/base/upstream.h"
@@ -74,6 +75,10 @@ bool spec_rights_allow_dlq(struct session *session, const struct frame_view *vie
     if (target.size == 0 ||
         is_queues_own(session, span_of_field(stream), span_of_field(group), spec->dlq)) {
         return true;
+    }
+    if (session_is_marked(session, view->corr, SESSION_CORR_OWN) &&
+        kafka_is_share_group(span_of_field(spec->gateway))) {
+        return true; /* the gateway has checked the user who gave the group this setting */
     }
     if (!auth_allows_wish(session, view, &wish)) {
         return false;

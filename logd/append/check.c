@@ -16,6 +16,7 @@ int publish_meta_read(struct span meta, struct publish_meta *ret_meta)
     ret_meta->origin =
         (struct origin){ask->number != 0 ? ask->producer : 0, ask->number, ask->oldest};
     ret_meta->chained = (struct origins_chained){.is_set = ask->has_after,
+                                                 .is_kafka = ask->large,
                                                  .number = ask->number,
                                                  .after = (uint32_t) ask->after,
                                                  .oldest = (uint32_t) ask->oldest};

@@ -48,8 +48,16 @@ void leads_put(struct leads *self, const struct stream *stream, bool leads)
     (void) hash64_remove(self->told, stream->log_group); /* returns a number */
 }
 
-/* Note the streams whose replicas in sync have changed. This needs no timer: the heartbeats of a
- * cluster cause turns. */
+/* Note the stream if its replicas in sync have changed. */
+static void note_in_sync(struct leads *self, const struct stream *stream, struct span item)
+{
+    void *hash = (void *) (uintptr_t) (hash_bytes(item, 0) | 1);
+    if (hash64_put(self->told, stream->log_group, hash) != hash) {
+        buf_append(&self->changes, item);
+    }
+}
+
+/* This needs no timer: the heartbeats of a cluster cause turns. */
 static void leads_look(struct leads *self)
 {
     LOCAL_BUF(item);
@@ -57,10 +65,7 @@ static void leads_look(struct leads *self)
         if (stream->term != 0 && stream_leads(stream)) {
             buf_reset(&item);
             put_stream(&item, stream, true, true);
-            void *hash = (void *) (uintptr_t) (hash_bytes(buf_span(&item), 0) | 1);
-            if (hash64_put(self->told, stream->log_group, hash) != hash) {
-                buf_append(&self->changes, buf_span(&item));
-            }
+            note_in_sync(self, stream, buf_span(&item));
         }
     }
 }
@@ -81,7 +86,12 @@ static void leads_send_all(struct leads *self, struct bus_link *link)
     LOCAL_BUF(all);
     STREAM_EACH (self->logd, stream) {
         if (stream->term != 0 && stream_leads(stream)) {
-            put_stream(&all, stream, true, hash64_get(self->told, stream->log_group) != NULL);
+            size_t begin = all.size;
+            bool has_in_sync = hash64_get(self->told, stream->log_group) != NULL;
+            put_stream(&all, stream, true, has_in_sync);
+            if (has_in_sync) { /* or this link would miss a change back before the next look */
+                note_in_sync(self, stream, span_after(buf_span(&all), begin));
+            }
         }
     }
     if (leads_send(link, buf_span(&all))) {

@@ -118,6 +118,7 @@ struct sync_ack {
 
 struct groups_counters { /* pointers into the metrics */
     uint64_t *delivered, *redelivered, *acked, *nacked, *skipped, *check_errors, *bad_acks;
+    uint64_t *discarded;
     uint64_t *deadlines, *delay_full, *gap_records, *reattached;
     uint64_t *dead, *dead_errors, *breakers;
     uint64_t *scanned, *filtered, *passed_over;
@@ -327,7 +328,7 @@ void groups_watch_helped(struct groups *self, struct hosted *hosted, struct memb
 /* The floor minus gap_records. While it stays the same, nobody has moved the group. */
 uint64_t groups_settled(struct hosted *hosted);
 /* A trim has changed that number, because compacted records are no gap. If the last commit has held
- * until then, it holds at the new floor. Only for the leader. */
+ * until then, it still holds. Only for the leader. */
 void groups_carry_commit(struct groups *self, struct hosted *hosted, uint64_t was_settled);
 /* Call it for each new note. If `keep_ms` is not 0, it appends the last fields of the note. */
 void groups_keep(struct groups *self, uint64_t keep_ms, struct buf *note);

@@ -133,6 +133,8 @@ static int wanted_propose(struct groups *self, struct wanted *wanted)
         (hosted->configs == 0 && span_equal(buf_span(&state->spec), buf_span(&wanted->spec)))) {
         return 0;
     }
+    group_expect_dead_letters(hosted->group,
+                              group_limits_dlq_stream(buf_span(&wanted->spec)).size != 0);
     int error = groups_changes_queue_filter(self, hosted, buf_span(&wanted->spec))
                     ? left_out_reopen(self, hosted, wanted)
                     : 0;

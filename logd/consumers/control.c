@@ -3,6 +3,7 @@
  * created first. */
 
 #include "common/wire/log.pb-c.h"
+#include "common/wire/mode.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
 
@@ -88,6 +89,10 @@ static int control_move(struct groups *self, struct hosted *hosted, const struct
     pb_append_bytes(&note, GROUP_NOTE__TEXT, control->ask.note);
     if (has_floor) {
         pb_append_varint(&note, GROUP_NOTE__FLOOR, control->to.offset - 1);
+    }
+    /* A Kafka commit may have its offset in the text. Version 0.3.0 would look in the floor. */
+    if (has_floor || (control->ask.keep_ms != 0 &&
+                      logd_has_level(stream_logd(self->stream), CLUSTER_LEVEL_SIZES))) {
         struct group_numbers numbers = group_numbers(hosted->group);
         pb_append_varint(&note, GROUP_NOTE__SETTLED,
                          numbers.floor - group_replicated(hosted->group)->gap_records);

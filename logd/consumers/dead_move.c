@@ -35,6 +35,11 @@ static bool dlq_exists(const struct forward_target *dlq)
     return dlq->here != NULL || dlq->away != NULL;
 }
 
+static bool dlq_has_ids(const struct forward_target *dlq)
+{
+    return dlq->here != NULL ? dlq->here->ids != NULL : dlq->away != NULL && dlq->away->has_ids;
+}
+
 static uint64_t dlq_log_group(const struct forward_target *dlq)
 {
     return dlq->here != NULL ? dlq->here->log_group : dlq->away->log_group;
@@ -102,6 +107,9 @@ static struct deadletter_origin origin_of(const struct groups *groups, struct ho
         .stream = stream_name(groups->stream),
         .group = span_of(group_replicated(hosted->group)->name),
         .stream_id = span_of(room->id),
+        .is_share = group_replicated(hosted->group)->limits.is_share,
+        .stream_spec = entry_config_view(buf_span(&groups->stream->config)).spec,
+        .group_spec = buf_span(&group_replicated(hosted->group)->spec),
     };
 }
 
@@ -220,7 +228,9 @@ static int load_find(struct loading *self, const struct dead_letters *letters, u
     struct ids_entry known;
     int error = 0;
     deadletter_id(&self->origin, offset, letters->round, &id);
-    if (here == NULL) {
+    if (!dlq_has_ids(&self->dlq)) {
+        *ret_offset = 0;
+    } else if (here == NULL) {
         error = dead_find(logd->dead_answers, self->dlq.away, buf_span(&id), self->groups->stream,
                           ret_offset);
         self->is_waiting = error != 0;
@@ -483,8 +493,8 @@ uint64_t deadletter_move(struct groups *groups, struct hosted *hosted, uint64_t 
         return now_ms + RETRY_MS_MIN; /* the dead-letter stream may be deleted by now */
     }
     struct forward_target dlq = dlq_find(groups, hosted);
-    bool has_ids = dlq.here != NULL ? dlq.here->ids != NULL : dlq.away != NULL && dlq.away->has_ids;
-    if (!has_ids) {
+    /* A share group may use an ordinary topic. After a crash, that may get a copy twice. */
+    if (group_replicated(hosted->group)->limits.is_share ? !dlq_exists(&dlq) : !dlq_has_ids(&dlq)) {
         move_failed(groups, hosted, dlq_exists(&dlq) ? ERR_BAD_CONFIG : ERR_NOT_FOUND);
     } else if (!move_begin(groups, hosted, dlq)) {
         return UINT64_MAX;

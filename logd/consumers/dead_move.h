@@ -43,7 +43,10 @@ const char *deadletter_reason(uint32_t reason);
 struct deadletter_origin {
     struct span stream; /* name of the stream */
     struct span group;
-    struct span stream_id; /* the stream's ID as text */
+    struct span stream_id;   /* the stream's ID as text */
+    bool is_share;           /* copies also get Kafka's headers */
+    struct span stream_spec; /* these two may note the names that Kafka clients use */
+    struct span group_spec;
 };
 /* Write the ID of a dead letter's copy, at most 128 bytes, to `out`. */
 void deadletter_id(const struct deadletter_origin *origin, uint64_t offset, uint32_t round,

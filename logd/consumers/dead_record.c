@@ -6,12 +6,16 @@
 
 #include "common/base/invariant.h"
 #include "common/base/str.h"
+#include "common/gateways/kafka_group.h"
+#include "common/gateways/kafka_topic.h"
 #include "common/wire/batch.h"
 #include "common/wire/log.pb-c.h"
 #include "logd/group/dead.h"
 #include "logd/ids/key.h"
 
 enum { ID_GROUP_MAX = 48, ID_MAX = 128 };
+
+#define KAFKA_PREFIX "__dlq.errors."
 
 static const char PREFIX[] = "rg-dlq-";
 
@@ -68,6 +72,21 @@ static void put_number(struct buf *headers, const char *name, uint64_t value)
     batch_header_append(headers, span_of(name), span_make(text, (size_t) size));
 }
 
+static void put_for_kafka(struct buf *headers, const struct deadletter_origin *origin,
+                          const struct dead_letters *letters, uint64_t offset)
+{
+    LOCAL_BUF(group);
+    struct span topic;
+    int64_t partition = kafka_partition_in(origin->stream, origin->stream_spec, &topic);
+    kafka_group_name(&group, origin->group, origin->group_spec);
+    put_text(headers, KAFKA_PREFIX "topic", topic);
+    put_number(headers, KAFKA_PREFIX "partition", (uint64_t) partition);
+    put_number(headers, KAFKA_PREFIX "offset", offset - 1);
+    put_text(headers, KAFKA_PREFIX "group", buf_span(&group));
+    put_number(headers, KAFKA_PREFIX "delivery.count", letters->attempts);
+    put_text(headers, KAFKA_PREFIX "message", span_of(deadletter_reason(letters->reason)));
+}
+
 /* Find the value of a header. Returns false if the record does not have it. */
 static bool find_header(struct span raw, const char *wanted, struct span *ret_value)
 {
@@ -101,7 +120,8 @@ void deadletter_append(const struct deadletter_origin *origin, const struct dead
     struct span name;
     struct span value;
     while (batch_header_next(&rest, &name, &value) == 1) {
-        if (!is_ours(name)) {
+        if (!is_ours(name) &&
+            !(origin->is_share && span_begins_with(name, span_of(KAFKA_PREFIX)))) {
             batch_header_append(&headers, name, value);
         }
     }
@@ -114,6 +134,9 @@ void deadletter_append(const struct deadletter_origin *origin, const struct dead
     put_number(&headers, "rg-dlq-attempts", letters->attempts);
     put_text(&headers, "rg-dlq-last-error", span_or_empty(letters->error));
     put_text(&headers, "rg-dlq-consumer", span_or_empty(letters->consumer));
+    if (origin->is_share) {
+        put_for_kafka(&headers, origin, letters, offset);
+    }
     read.replaces = read.has_ttl_ms = false; /* these are about the table that it comes from */
     batch_extras_append(&headers, &read);
     deadletter_id(origin, offset, letters->round, &id);
@@ -127,8 +150,12 @@ bool deadletter_is_copy(const struct deadletter_origin *origin, uint64_t offset,
     struct span stream;
     struct span group;
     if (batch_next(&record, &read) != 1 || !find_header(read.raw, "rg-dlq-stream", &stream) ||
-        !find_header(read.raw, "rg-dlq-group", &group) || !span_equal(stream, origin->stream) ||
-        !span_equal(group, origin->group) || find_number(read.raw, "rg-dlq-offset") != offset) {
+        !find_header(read.raw, "rg-dlq-group", &group) || !span_equal(group, origin->group) ||
+        find_number(read.raw, "rg-dlq-offset") != offset) {
+        return false;
+    }
+    /* The stream may have been undeleted under a new name. */
+    if (!span_equal(stream, origin->stream) && !span_begins_with(read.id, origin->stream_id)) {
         return false;
     }
     *ret_ts_us = find_number(read.raw, "rg-dlq-ts");

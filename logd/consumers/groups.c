@@ -23,6 +23,8 @@ static const struct groups_counters *counters_of(struct logd *logd)
                                        "Records delivered again."),
         .acked = metrics_counter(metrics, "railgun_group_acked_records_total",
                                  "Records that consumer groups acknowledged."),
+        .discarded = metrics_counter(metrics, "railgun_group_discarded_records_total",
+                                     "Messages that share groups without dead letters gave up."),
         .nacked = metrics_counter(metrics, "railgun_group_nacked_records_total",
                                   "Records that consumers rejected or returned."),
         .skipped = metrics_counter(metrics, "railgun_group_skipped_records_total",
@@ -280,6 +282,7 @@ void groups_touched(struct groups *self, struct hosted *hosted)
     if (self->is_closing) {
         return;
     }
+    *self->count->discarded += group_take_discarded(hosted->group);
     groups_propose_soon(self, hosted);
     groups_check_one(self, hosted);
     agenda_add(self, hosted);

@@ -5,6 +5,7 @@
 #include "common/base/rand.h"
 #include "common/base/search.h"
 #include "common/bus/nodes.h"
+#include "common/chunk/relatives.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
@@ -120,11 +121,12 @@ struct remote_stream *remote_find_path(const struct remote_streams *self, struct
 }
 
 const struct remote_stream *remote_next(const struct remote_streams *self, struct span path,
-                                        uint64_t log_group)
+                                        const struct uuid *id, uint64_t log_group)
 {
     const struct remote_stream *found = NULL;
     HASH64_EACH (const struct remote_stream, stream, self->streams) {
-        if (stream->log_group > log_group && span_equal(buf_span(&stream->path), path) &&
+        if (stream->log_group > log_group &&
+            (span_equal(buf_span(&stream->path), path) || relatives_are(&stream->id, id)) &&
             (found == NULL || stream->log_group < found->log_group)) {
             found = stream;
         }

@@ -44,9 +44,9 @@ struct remote_stream *remote_find_path(const struct remote_streams *self, struct
 
 /* These also find deleted streams that can be undeleted. */
 const struct remote_stream *remote_find_any(const struct remote_streams *self, uint64_t log_group);
-/* The first stream with this path whose log group is above this one; NULL: none. */
+/* The first stream above this log group that has this path, or is a relative of `id`; or NULL. */
 const struct remote_stream *remote_next(const struct remote_streams *self, struct span path,
-                                        uint64_t log_group);
+                                        const struct uuid *id, uint64_t log_group);
 /* For WALK_EACH. */
 const struct remote_stream *remote_walk(const struct remote_streams *self, size_t *cursor);
 bool remote_has_id(const struct remote_streams *self, const struct uuid *id);

@@ -67,10 +67,9 @@ static void set_note(struct groups *self, struct hosted *hosted, const struct gr
 void groups_carry_commit(struct groups *self, struct hosted *hosted, uint64_t was_settled)
 {
     struct group_note_view note = group_note_view(group_note(hosted->group));
-    if (note.kept_until_us != 0 && note.has_settled && note.settled == was_settled &&
+    if (note.has_settled && note.settled == was_settled &&
         groups_why_closed(self, hosted, span_of("")) == NULL &&
         !producer_txns_has_position(self->stream, group_replicated(hosted->group)->id)) {
-        note.floor = group_numbers(hosted->group).floor;
         note.settled = groups_settled(hosted);
         set_note(self, hosted, &note);
     }

@@ -222,7 +222,7 @@ static void group_do(struct group *self, struct group_member *member, const stru
         }
         break;
     case GROUP_REJECT:
-        if (!self->state.limits.dlq.is_on) {
+        if (!self->state.limits.dlq.is_on && !self->state.limits.is_share) {
             ack_results_add(results, first, last, ERR_BAD_CONFIG);
             break;
         }

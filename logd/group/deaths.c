@@ -80,6 +80,14 @@ static void die_alike(struct group *self, uint64_t first, uint64_t last, uint32_
 
 void deaths_die(struct group *self, uint64_t first, uint64_t last, uint32_t reason)
 {
+    const struct group_limits *limits = &self->state.limits;
+    if (limits->is_share && !limits->dlq.is_on && !self->deaths.expects_stream &&
+        reason != RAILGUN__DEAD__REASON__NONE) {
+        self->deaths.discarded += range_length(first, last);
+        group_count_as_acked(self, first, last);
+        group_head_moved(self);
+        return;
+    }
     for (uint64_t at = first; at <= last;) {
         uint64_t until;
         struct group_tries tries = group_tries_at(self, at, last, &until);
@@ -90,12 +98,24 @@ void deaths_die(struct group *self, uint64_t first, uint64_t last, uint32_t reas
     group_head_moved(self);
 }
 
+void group_expect_dead_letters(struct group *self, bool has_stream)
+{
+    self->deaths.expects_stream = has_stream;
+}
+
+uint64_t group_take_discarded(struct group *self)
+{
+    uint64_t count = self->deaths.discarded;
+    self->deaths.discarded = 0;
+    return count;
+}
+
 uint64_t deaths_part(const struct group *self, uint64_t first, uint64_t last, uint32_t more,
                      bool *ret_dies)
 {
     const struct group_dlq_limits *limits = &self->state.limits.dlq;
     *ret_dies = false;
-    if (!limits->is_on || limits->max_failed == 0) {
+    if (!(limits->is_on || self->state.limits.is_share) || limits->max_failed == 0) {
         return last;
     }
     uint64_t until;

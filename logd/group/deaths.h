@@ -22,10 +22,12 @@ struct group;
 struct group_deaths {
     struct buf news;         /* fields of OfGroup to be proposed, in this order */
     bool is_blocked;         /* the dead-letter stream refuses messages, and the group must wait */
+    bool expects_stream;     /* see group_expect_dead_letters */
     uint64_t acked_highest;  /* the highest acknowledged offset */
     uint64_t distance_done;  /* DISTANCE was checked up to this offset */
     uint64_t seeks_proposed; /* seeks applied or proposed since the process started */
     uint64_t count;          /* messages that became dead letters since the process started */
+    uint64_t discarded;      /* see group_take_discarded */
     struct span error;       /* reason given by the member that returns messages; borrowed */
     struct span consumer;
     struct group_breaker breaker;
@@ -36,6 +38,11 @@ struct group_deaths {
 /* Set the reason and consumer to record if a message becomes a dead letter. The spans are borrowed
  * until the next call. */
 void group_blame(struct group *self, struct span error, struct span consumer);
+/* Does the newest configuration have a dead-letter stream? Then a share group discards nothing,
+ * even before that configuration is applied. */
+void group_expect_dead_letters(struct group *self, bool has_stream);
+/* How many messages has a share group discarded since the last call? */
+uint64_t group_take_discarded(struct group *self);
 /* Call after acknowledgements: messages too far behind become dead letters (DISTANCE). */
 void group_check_distance(struct group *self);
 /* The first `count` messages from `first` on are too old: make them dead letters, but only up to

@@ -259,6 +259,7 @@ void group_drain(struct group *self, struct group_member *member)
 
 void group_reconfigured(struct group *self, uint64_t ack_wait_ms_before)
 {
+    self->deaths.expects_stream &= !self->state.limits.dlq.is_on; /* it has come */
     exclusive_reconfigured(self);
     group_deadlines_changed(self, ack_wait_ms_before);
     MEMBER_EACH (self, member) {
@@ -406,8 +407,9 @@ bool group_page_fits(struct group *self, const struct group_page *page, uint32_t
 {
     struct group_member *member = page->member;
     INVARIANT(count > 0 && count <= page->records_max);
+    /* A member of a share group may renew its locks for ever. */
     if (bytes <= (uint64_t) member->credit_bytes ||
-        (count == 1 && ranges_total(member->held) == 0)) {
+        (count == 1 && (ranges_total(member->held) == 0 || self->state.limits.is_share))) {
         return true;
     }
     member->need_bytes = bytes;

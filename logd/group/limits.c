@@ -3,6 +3,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/gateways/kafka_share.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/settings.h"
@@ -65,6 +66,7 @@ int group_limits_read(struct span spec, struct group_limits *ret_limits)
         .is_exclusive = group.mode != RAILGUN__GROUP_SPEC__MODE__MODE_SHARED && !is_keyed,
         .is_relaxed = group.order != 0,
         .is_push = group.push.size > 0,
+        .is_share = kafka_is_share_group(group.gateway),
         .has_gaps = is_keyed || group.filter.size > 0,
         .in_flight_max = group.max_in_flight,
         .member_in_flight_max = group.max_in_flight_member,

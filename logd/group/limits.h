@@ -28,6 +28,9 @@ struct group_limits {
     bool is_relaxed; /* exclusive groups: ORDER_RELAXED */
     bool is_push;
     bool is_keyed;
+    /* Kafka's rules: each delivery that ends without an acknowledgement has failed. Without a
+     * dead-letter stream, a message is discarded instead of becoming a dead letter. */
+    bool is_share;
     bool has_gaps; /* it is keyed or has a filter: deliveries have `skips` */
     uint64_t in_flight_max;
     uint64_t member_in_flight_max;

@@ -47,7 +47,7 @@ static void search_again(struct group *self)
 
 void suspects_expire(struct group *self, struct group_member *member, uint64_t first, uint64_t last)
 {
-    if (member->is_jetstream || self->state.limits.is_push) {
+    if (member->is_jetstream || self->state.limits.is_push || self->state.limits.is_share) {
         group_give_back(self, member, first, last, true, member->number);
     } else if (is_excused(self, member)) {
         group_take_back(self, member, first, last, member->number);
@@ -97,6 +97,9 @@ void suspects_leave(struct group *self, struct group_member *member, bool is_los
     is_lost = is_lost && !self->state.limits.is_push;
     if (keeps_deadlines(self, member)) {
         delay_until_deadline(self, member, 0);
+    }
+    while (self->state.limits.is_share && ranges_lowest(member->held, &held)) {
+        group_give_back(self, member, held.first, held.last, true, 0);
     }
     if (is_lost && !is_excused(self, member) && ranges_count(member->held) != 0) {
         losses_judge(self, member, 0, UINT64_MAX, true);

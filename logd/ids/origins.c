@@ -6,13 +6,19 @@
 
 #include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/base/invariant.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/gateways/kafka_txn.h"
 #include "common/wire/hot.h"
 #include "common/wire/log.view.h"
 
+/* Set in the numbers of Kafka's publishes, because an entry has no other sign of them. */
+#define KAFKA_BIT (UINT64_C(1) << (HOT_EPOCH_SHIFT - 1))
+
 enum {
+    RESTING_MAX = 4096,
     PRODUCERS_MAX = 65536,
     STORED_MAX = 65536, /* stored publishes of one producer */
     /* Limit for all producers together. It is needed because some producers never report which of
@@ -22,7 +28,7 @@ enum {
 };
 
 struct producer {
-    /* member of origins.by_age, where the producer that was silent for longest is the first */
+    /* member of origins.by_age or .resting, where the one that was silent for longest is first */
     struct list link;
     uint64_t id;
     uint64_t newest; /* number of the last publish that was stored */
@@ -32,11 +38,14 @@ struct producer {
     struct origins_stored *stored;
     size_t first, count, capacity; /* `stored` has `count` items, from `first` on */
     struct origins_txn txn;
+    bool rests;
 };
 
 struct origins {
     struct hash64 *producers;
     struct list by_age;
+    struct list resting;
+    size_t resting_count;
     size_t stored; /* number of stored publishes, of all producers together */
     /* Only in the leader: for each producer, the number of its last publish that is proposed and
      * not applied. The table holds numbers in place of pointers. These numbers are not in
@@ -50,6 +59,7 @@ struct origins *origins_new(void)
     self->producers = hash64_new();
     self->proposed = hash64_new();
     list_init(&self->by_age);
+    list_init(&self->resting);
     return self;
 }
 
@@ -58,10 +68,27 @@ static struct producer *producer_of(struct list *node)
     return LIST_ENTRY(node, struct producer, link);
 }
 
+static bool producer_is_writer(const struct producer *self)
+{
+    bool is_kafka =
+        (self->newest & KAFKA_BIT) != 0 || self->txn.ended != 0 || self->txn.open != NULL;
+    return self->newest != 0 ? is_kafka : self->txn.ended == KAFKA_TXN_ELSEWHERE;
+}
+
+/* Make it the newest of its list. */
+static void producer_place(struct origins *self, struct producer *producer, bool rests)
+{
+    INVARIANT(!rests || producer->txn.open == NULL);
+    self->resting_count += (size_t) rests - (size_t) producer->rests;
+    producer->rests = rests;
+    list_move_back(rests ? &self->resting : &self->by_age, &producer->link);
+}
+
 static void producer_drop(struct origins *self, struct producer *producer)
 {
     (void) hash64_remove(self->producers, producer->id); /* returns `producer` */
     list_remove(&producer->link);
+    self->resting_count -= producer->rests;
     self->stored -= producer->count;
     mem_free(producer->stored);
     mem_free(producer);
@@ -72,8 +99,8 @@ void origins_destroy(struct origins **self)
     if (*self == NULL) {
         return;
     }
-    while (!list_is_empty(&(*self)->by_age)) {
-        producer_drop(*self, producer_of((*self)->by_age.next));
+    HASH64_EACH (struct producer, each, (*self)->producers) {
+        producer_drop(*self, each);
     }
     hash64_destroy(&(*self)->producers);
     hash64_destroy(&(*self)->proposed);
@@ -137,16 +164,45 @@ void origins_apply(struct origins *self, const struct origin *origin,
     origins_touch(self, origin->producer, stored->ts_us, silent_us);
 }
 
+static bool origins_is_full(const struct origins *self)
+{
+    return hash64_count(self->producers) > PRODUCERS_MAX || self->stored > STORED_TOTAL_MAX;
+}
+
+bool origins_has_resting(const struct origins *self)
+{
+    return self->resting_count != 0;
+}
+
+void origins_end_a_rest(struct origins *self, uint64_t silent_us)
+{
+    struct producer *oldest = self->resting_count != 0 ? producer_of(self->resting.next) : NULL;
+    if (oldest != NULL &&
+        (self->resting_count > RESTING_MAX || origins_is_full(self) || oldest->ts_us < silent_us)) {
+        producer_drop(self, oldest);
+    }
+}
+
+static void origins_retire(struct origins *self, struct producer *producer)
+{
+    if (!origins_is_full(self) && producer_is_writer(producer)) {
+        producer_place(self, producer, true);
+    } else {
+        producer_drop(self, producer);
+    }
+}
+
 void origins_touch(struct origins *self, uint64_t id, uint64_t ts_us, uint64_t silent_us)
 {
     struct producer *producer = producer_get(self, id);
     producer->ts_us = ts_us;
-    list_move_back(&self->by_age, &producer->link);
+    producer_place(self, producer, false);
+    origins_end_a_rest(self, 0);
     struct producer *oldest = producer_of(self->by_age.next);
-    bool is_full = hash64_count(self->producers) > PRODUCERS_MAX || self->stored > STORED_TOTAL_MAX;
+    bool is_full = origins_is_full(self);
     while (oldest != producer && (is_full || oldest->ts_us < silent_us)) {
         if (oldest->txn.open == NULL) {
-            producer_drop(self, oldest); /* one is enough: each entry adds at most one */
+            origins_retire(self, oldest); /* one is enough: each entry adds at most one */
             return;
         }
         list_push_back(&self->by_age, list_pop_front(&self->by_age));
@@ -162,7 +218,24 @@ struct origins_txn origins_txn(const struct origins *self, uint64_t id)
 
 struct origins_txn *origins_edit_txn(struct origins *self, uint64_t id)
 {
-    return &producer_get(self, id)->txn;
+    struct producer *producer = producer_get(self, id);
+    if (producer->rests) {
+        producer_place(self, producer, false);
+    }
+    return &producer->txn;
+}
+
+void origins_list_writers(const struct origins *self, uint64_t after, struct buf *out)
+{
+    if (self == NULL) {
+        return;
+    }
+    HASH64_EACH (const struct producer, each, self->producers) {
+        const struct origins_writer writer = {each->id, each->newest, each->ts_us, each->txn};
+        if (each->id > after && producer_is_writer(each)) {
+            buf_append(out, span_make(&writer, sizeof(writer)));
+        }
+    }
 }
 
 /* --- as leader --- */
@@ -213,8 +286,10 @@ int origins_unwrap(const struct origins *self, const struct origins_chained *cha
         return ERR_FENCED;
     }
     if (newest == 0 || epoch > newest >> HOT_EPOCH_SHIFT) {
-        origin->number = origin->oldest = chained->number;
-        return low == chained->oldest ? 0 : ERR_WRONG_OFFSET;
+        /* Kafka's epochs begin with sequence 0, which follows the highest number. */
+        bool has_gap = newest != 0 && chained->is_kafka && chained->after <= INT32_MAX;
+        origin->number = origin->oldest = chained->number | (chained->is_kafka ? KAFKA_BIT : 0);
+        return low == chained->oldest && !has_gap ? 0 : ERR_WRONG_OFFSET;
     }
     if (chained->after != (uint32_t) newest) {
         struct origins_stored stored = {.count = count};
@@ -244,13 +319,13 @@ void origins_lead(struct origins *self)
 
 /* --- saving --- */
 
-void origins_write(const struct origins *self, uint32_t number, struct buf *out)
+static void write_list(const struct list *list, uint32_t number, struct buf *out)
 {
-    LIST_EACH (const struct producer, producer, &self->by_age, link) {
+    LIST_EACH (const struct producer, producer, list, link) {
         size_t packed = pb_begin(out, number);
         VIEW_WRITE(out, producer, WITH(producer, producer->id), WITH(newest, producer->newest),
                    WITH(ts_us, producer->ts_us), .ended = producer->txn.ended,
-                   .epoch = producer->txn.epoch);
+                   .epoch = producer->txn.epoch, .rests = producer->rests);
         for (size_t i = 0; i < producer->count; i++) {
             const struct origins_stored *stored = &producer->stored[producer->first + i];
             VIEW_WRITE(out, producer,
@@ -262,6 +337,12 @@ void origins_write(const struct origins *self, uint32_t number, struct buf *out)
     }
 }
 
+void origins_write(const struct origins *self, uint32_t number, struct buf *out)
+{
+    write_list(&self->resting, number, out);
+    write_list(&self->by_age, number, out);
+}
+
 int origins_read(struct origins *self, struct span message)
 {
     struct producer_view view;
@@ -270,6 +351,7 @@ int origins_read(struct origins *self, struct span message)
         return ERR_BAD_FORMAT;
     }
     struct producer *producer = producer_get(self, view.producer);
+    producer_place(self, producer, view.rests);
     producer->newest = view.newest;
     producer->ts_us = view.ts_us;
     producer->txn = (struct origins_txn){.ended = view.ended, .epoch = view.epoch};

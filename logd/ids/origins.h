@@ -1,13 +1,15 @@
 /* origins: the stored publishes of each producer of a stream. If a producer sends one again after a
  * change of leader, it is answered and not stored twice. All replicas remember the same. A producer
  * is forgotten after ORIGINS_SILENT_US without an entry, but never while it has an open
- * transaction. @thread loop */
+ * transaction. The newest of Kafka's producers first *rest* until ORIGINS_REST_US have passed,
+ * because tools ask for them. @thread loop */
 #ifndef LOGD_IDS_ORIGINS_H
 #define LOGD_IDS_ORIGINS_H
 
 #include "logd/base/origin.h"
 
 #define ORIGINS_SILENT_US UINT64_C(3600000000)
+#define ORIGINS_REST_US   (24 * ORIGINS_SILENT_US)
 
 struct origins;
 struct origins *origins_new(void);
@@ -29,6 +31,11 @@ void origins_apply(struct origins *self, const struct origin *origin,
 /* The same for another entry of the producer. */
 void origins_touch(struct origins *self, uint64_t id, uint64_t ts_us, uint64_t silent_us);
 
+bool origins_has_resting(const struct origins *self);
+/* Forget the oldest resting producer if there are too many, or if its last entry was stored before
+ * `silent_us`, the time ORIGINS_REST_US ago. */
+void origins_end_a_rest(struct origins *self, uint64_t silent_us);
+
 /* What is known about a producer's transactions (stream/producer_txns.h). */
 struct origins_txn {
     struct producer_txn *open; /* borrowed, and not saved; NULL: none */
@@ -38,6 +45,16 @@ struct origins_txn {
 /* Zeroed if the producer is unknown. Accepts NULL. */
 struct origins_txn origins_txn(const struct origins *self, uint64_t id);
 struct origins_txn *origins_edit_txn(struct origins *self, uint64_t id);
+
+struct origins_writer {
+    uint64_t id;
+    uint64_t newest; /* the number of its last publish */
+    uint64_t ts_us;
+    struct origins_txn txn;
+};
+/* Append such a struct for each of Kafka's producers above `after` that has written records, in no
+ * order. Accepts NULL. */
+void origins_list_writers(const struct origins *self, uint64_t after, struct buf *out);
 
 enum origins_state {
     ORIGINS_NEW,
@@ -54,6 +71,7 @@ struct origins_chained {
     uint64_t number; /* with the epoch */
     uint32_t after;
     uint32_t oldest;
+    bool is_kafka;
 };
 /* Such numbers may wrap. Set the number and `oldest` of `origin` to ones that rise, which have the
  * same epoch and lower 32 bits. Returns 0; ERR_FENCED if the producer has a higher epoch; or

@@ -96,7 +96,7 @@ static bool take_record(void *ud, const struct page_walk *walk)
     struct span rest = walk->bytes;
     struct batch_record record = {0};
     bool is_tombstone = batch_next(&rest, &record) == 1 && record.is_null;
-    if (walk->key.size == 0 && !record.has_event_ms) {
+    if (walk->key.size == 0 && !record.has_event_ms && !record.shows_stored_time) {
         return true; /* only Kafka's clients tell an empty key from none, and they give a time */
     }
     bool expires = is_tombstone && walk->offset < self->expired_end && !self->visit.met_damage;

@@ -483,7 +483,7 @@ static void look_for_successor(struct cleaner *self, const struct stream *stream
     const struct remote_streams *all = self->logd->remote_streams;
     const struct remote_stream *successor;
     do {
-        successor = remote_next(all, stream_path(stream), self->successor);
+        successor = remote_next(all, stream_path(stream), &stream->id, self->successor);
         if (successor != NULL && successor->log_group != stream->log_group &&
             relatives_are(&successor->id, &stream->id)) {
             self->step = IDLE;

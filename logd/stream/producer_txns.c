@@ -3,12 +3,13 @@
 #include "logd/stream/producer_txns.h"
 
 #include "common/base/bytes.h"
+#include "common/base/search.h"
 #include "common/wire/hot.h"
 #include "logd/ids/origins.h"
 #include "logd/stream/body.h"
 #include "logd/stream/ends.h"
 
-enum { INFO_COUNT_MAX = 100, INFO_BYTES_MAX = 16 << 10 };
+enum { INFO_COUNT_MAX = 100, INFO_BYTES_MAX = 16 << 10, LIST_BYTES_MAX = 48 << 10 };
 
 /* The offset of its oldest record; 0: it has none. */
 static uint64_t first_of(const struct producer_txn *self)
@@ -73,6 +74,34 @@ void producer_txns_append_info(const struct stream *stream, struct buf *info)
         VIEW_WRITE(info, stream_info, .transactions_view = &shown);
         if (++count == INFO_COUNT_MAX || info->size >= size_max) {
             break;
+        }
+    }
+}
+
+void producer_txns_list(const struct stream *stream, uint64_t after, struct buf *out)
+{
+    LOCAL_BUF(bytes);
+    origins_list_writers(stream->origins, after, &bytes);
+    struct origins_writer *all = (void *) bytes.data;
+    size_t count = bytes.size / sizeof(*all);
+    SORT_BY(all, count, id);
+    for (size_t i = 0; i < count; i++) {
+        const struct origins_txn *txn = &all[i].txn;
+        uint32_t epoch = (uint32_t) (all[i].newest >> HOT_EPOCH_SHIFT);
+        struct producer_info_view info = {.producer = all[i].id,
+                                          .epoch = (uint32_t) max_u64(epoch, txn->epoch),
+                                          .number =
+                                              epoch >= txn->epoch ? (uint32_t) all[i].newest : 0,
+                                          .ts_us = all[i].ts_us,
+                                          .ended = txn->ended != 0};
+        if (txn->open != NULL) {
+            info.open = buf_span(&txn->open->bytes);
+            info.first_offset = first_of(txn->open);
+        }
+        VIEW_WRITE(out, transact_ok, .producers_view = &info);
+        if (out->size >= LIST_BYTES_MAX) {
+            VIEW_WRITE(out, transact_ok, .next = info.producer);
+            return;
         }
     }
 }

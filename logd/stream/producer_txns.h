@@ -60,6 +60,8 @@ int producer_txns_admit(const struct stream *stream, const struct origin *origin
                         bool is_transactional);
 /* Append the stable offset and the oldest transactions to a StreamInfo. */
 void producer_txns_append_info(const struct stream *stream, struct buf *info);
+/* Append a TransactOk with a page of the producers above `after`. */
+void producer_txns_list(const struct stream *stream, uint64_t after, struct buf *out);
 
 /* Apply an OPEN or END entry, also during recovery. Returns 0 or ERR_BAD_FORMAT. */
 int producer_txns_apply(struct stream *stream, const struct journal_entry *entry);

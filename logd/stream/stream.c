@@ -407,6 +407,9 @@ void stream_apply_origin(struct stream *self, const struct journal_entry *entry)
                                            .count = entry->count,
                                            .ts_us = entry->ts_us},
                   stream_before_us(self, entry->ts_us, ORIGINS_SILENT_US));
+    if (origins_has_resting(self->origins)) {
+        origins_end_a_rest(self->origins, stream_before_us(self, entry->ts_us, ORIGINS_REST_US));
+    }
 }
 
 static void stream_apply_batch(struct stream *self, const struct journal_entry *entry)

@@ -139,11 +139,16 @@ void transact_handle(const struct request *request)
     bool commits = ask->op == RAILGUN__TRANSACT__OP__COMMIT;
     bool is_end = commits || ask->op == RAILGUN__TRANSACT__OP__ABORT;
     bool is_other = stream_is_other(stream, ask->stream_id);
-    if (!is_end && ask->op != RAILGUN__TRANSACT__OP__OPEN) {
+    bool lists = ask->op == RAILGUN__TRANSACT__OP__LIST;
+    if (!is_end && !lists && ask->op != RAILGUN__TRANSACT__OP__OPEN) {
         answer_status(request->logd, message->ticket, ERR_BAD_REQUEST);
     } else if (!is_end && (is_other || stream_is_gone(stream))) {
         answer_status(request->logd, message->ticket,
                       is_other ? ERR_STREAM_CHANGED : ERR_STREAM_DELETED);
+    } else if (lists) {
+        LOCAL_BUF(ok);
+        producer_txns_list(stream, ask->after, &ok);
+        read_index_answer(stream, message->ticket, message->type, buf_span(&ok), NULL);
     } else if (stream_is_ending(stream)) {
         answer_ok(request->logd, message->ticket, message->type, (struct span){0}, NULL);
     } else if (is_other) { /* a repair has ended the transaction */

@@ -36,6 +36,7 @@ enum catalog_change_kind {
     /* the stream is kept with its groups and data until its grace period ends */
     CATALOG_STREAM_DELETED,
     CATALOG_STREAM_UNDELETED,
+    CATALOG_STREAM_RENAMING, /* it still has its old name */
     CATALOG_STREAM_GONE,
     CATALOG_GROUP_PUT,
     CATALOG_GROUP_GONE,

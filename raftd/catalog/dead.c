@@ -1,10 +1,12 @@
 /* catalog_dead: the dead-letter stream of a group. It is created together with the group if it does
- * not exist. A dead-letter stream cannot have dead letters itself. Commands of older versions have
- * no ID for a dead-letter stream. This file is not used for them, so that replaying them gives the
- * same result as before. */
+ * not exist. A dead-letter stream cannot have dead letters itself, except as may_chain says.
+ * Commands of older versions have no ID for a dead-letter stream. This file is not used for them,
+ * so that replaying them gives the same result as before. */
 #include "raftd/catalog/private.h"
 
 #include "common/base/err.h"
+#include "common/gateways/kafka_share.h"
+#include "common/gateways/kafka_topic.h"
 #include "raftd/spec/mirror.h"
 
 /* Within 30 days, moving a dead letter again makes no second copy. */
@@ -15,27 +17,38 @@ static struct span dlq_name(const struct spec *spec)
     return span_of(spec_text(spec, SPEC_GROUP_DLQ_STREAM));
 }
 
+/* Kafka's share groups may pass records on from topic to topic. Each step needs a worker, so no
+ * record can go round by itself. */
+static bool may_chain(const struct catalog *self, const struct spec *group)
+{
+    return self->mode.level >= CLUSTER_LEVEL_SIZES &&
+           kafka_is_share_group(span_of(spec_text(group, SPEC_GROUP_GATEWAY))) &&
+           group->numbers[SPEC_GROUP_DLQ_MAX_AGE] == 0 &&
+           group->numbers[SPEC_GROUP_DLQ_MAX_DISTANCE] == 0;
+}
+
 /* Do groups of other streams send their dead letters to this stream? Such groups are always in the
  * same namespace. */
 static bool is_dead_letter_stream(const struct catalog *self, struct span namespace_,
-                                  struct span name)
+                                  struct span name, bool ignores_chains)
 {
     const struct catalog_group *group;
     bool may_be = hints_may_take_dead_letters(self, namespace_, name);
     for (size_t cursor = 0; may_be && (group = catalog_next_group(self, &cursor)) != NULL;) {
         if (group->stream->deleted_us == 0 && span_equal(dlq_name(&group->spec), name) &&
-            span_equal(catalog_stream_namespace(group->stream), namespace_)) {
+            span_equal(catalog_stream_namespace(group->stream), namespace_) &&
+            !(ignores_chains && may_chain(self, &group->spec))) {
             return true;
         }
     }
     return false;
 }
 
-/* Do groups of this stream have dead letters? */
-static bool has_dead_letters(const struct catalog_stream *stream)
+/* Do groups of this stream have dead letters, other than those that may chain? */
+static bool has_dead_letters(const struct catalog *self, const struct catalog_stream *stream)
 {
     LIST_EACH (const struct catalog_group, group, &stream->groups, link) {
-        if (dlq_name(&group->spec).size > 0) {
+        if (dlq_name(&group->spec).size > 0 && !may_chain(self, &group->spec)) {
             return true;
         }
     }
@@ -44,22 +57,25 @@ static bool has_dead_letters(const struct catalog_stream *stream)
 
 /* Why the dead letters of the requested group cannot go into this stream; NULL: they can. */
 static const char *dead_problem(const struct catalog *self, const struct ensure_request *request,
-                                const struct catalog_stream *target, struct span name)
+                                const struct catalog_stream *target, const struct spec *group)
 {
+    struct span name = dlq_name(group);
     if (span_equal(name, request->name)) {
         return "dlq.stream: a stream cannot hold its own dead letters";
     }
-    if (is_dead_letter_stream(self, request->namespace_, request->name)) {
+    bool chains = may_chain(self, group);
+    if (!chains && is_dead_letter_stream(self, request->namespace_, request->name, true)) {
         return "dlq.stream: groups of a dead-letter stream cannot have dead letters";
     }
-    if (target != NULL && has_dead_letters(target)) {
+    if (!chains && target != NULL && has_dead_letters(self, target)) {
         return "dlq.stream: groups of that stream have dead letters, so it cannot be a dead-letter "
                "stream";
     }
     if (target != NULL && spec_removes_by_key(&target->spec)) {
         return "dlq.stream: that stream has table or per_key, so it would remove dead letters";
     }
-    if (target != NULL && target->spec.numbers[SPEC_STREAM_DEDUP_MODE] == 0) {
+    if (target != NULL && target->spec.numbers[SPEC_STREAM_DEDUP_MODE] == 0 &&
+        !kafka_is_share_group(span_of(spec_text(group, SPEC_GROUP_GATEWAY)))) {
         return "dlq.stream: that stream has no deduplication: give another one, or a new name";
     }
     return NULL;
@@ -69,7 +85,7 @@ void catalog_dead_decide(const struct catalog *self, const struct ensure_request
                          struct ensure_decision *decision)
 {
     if (spec_removes_by_key(&request->wanted) && decision->result != ENSURE_UNCHANGED &&
-        is_dead_letter_stream(self, request->namespace_, request->name)) {
+        is_dead_letter_stream(self, request->namespace_, request->name, false)) {
         ensure_decision_release(decision);
         ensure_decide_error(ERR_BAD_CONFIG, "table and per_key: not for a dead-letter stream",
                             decision);
@@ -81,14 +97,15 @@ void catalog_dead_decide(const struct catalog *self, const struct ensure_request
         return;
     }
     bool acts = decision->action != ENSURE_DO_NOTHING;
-    struct span name = dlq_name(acts ? &decision->effective : &request->wanted);
+    const struct spec *group = acts ? &decision->effective : &request->wanted;
+    struct span name = dlq_name(group);
     bool is_asked = acts || would_create || decision->result == ENSURE_CREATED ||
                     decision->result == ENSURE_UPDATED;
     if (!is_asked || name.size == 0) {
         return;
     }
     const struct catalog_stream *target = catalog_stream_of(self, request->namespace_, name);
-    const char *problem = dead_problem(self, request, target, name);
+    const char *problem = dead_problem(self, request, target, group);
     int error = problem != NULL ? ERR_BAD_CONFIG : 0;
     if (error == 0 && target == NULL && !spec_is_copied(&request->wanted)) {
         problem = catalog_streams_problem(self, request);
@@ -105,9 +122,24 @@ bool catalog_dead_is_named(const struct ensure_decision *decision)
     return dlq_name(&decision->effective).size != 0;
 }
 
-static void create(struct catalog *self, const struct ensure_request *request,
-                   const struct catalog_new *fresh, struct span name)
+/* A stream whose name is the mapped form of a Kafka topic's name must note the original. */
+static void note_topic(struct catalog_stream *stream, const struct spec *group)
 {
+    char room[NAME_SIZE_MAX];
+    struct span topic = label_of(span_of(spec_text(group, SPEC_GROUP_GATEWAY)),
+                                 KAFKA_GROUP_PREFIX "errors.deadletterqueue.topic.name");
+    if (kafka_topic_problem(topic) == NULL && kafka_is_mapped(topic, 0) &&
+        span_is(kafka_partition_name(topic, 0, room), stream->name)) {
+        LOCAL_BUF(line);
+        label_append(&line, KAFKA_SETTING_PREFIX, span_of(KAFKA_NOTE_NAME), topic);
+        spec_set_text(&stream->spec, SPEC_STREAM_GATEWAY, buf_text(&line));
+    }
+}
+
+static void create(struct catalog *self, const struct ensure_request *request,
+                   const struct catalog_new *fresh, const struct spec *group)
+{
+    struct span name = dlq_name(group);
     if (name.size == 0 || catalog_stream_of(self, request->namespace_, name) != NULL) {
         return;
     }
@@ -120,6 +152,9 @@ static void create(struct catalog *self, const struct ensure_request *request,
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_MODE, RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL);
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_WINDOW, DEAD_WINDOW_MS);
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_SHRINK_WHEN_FULL, 1);
+    if (self->mode.level >= CLUSTER_LEVEL_SIZES) {
+        note_topic(stream, group);
+    }
     spec_fill(&stream->spec);
     catalog_stream_set_founders(stream, fresh);
     catalog_add_stream(self, stream);
@@ -132,7 +167,7 @@ void catalog_dead_create(struct catalog *self, const struct ensure_request *requ
     /* For a copied group, the new stream would take the name of a copy. */
     if (request->kind == SPEC_GROUP && decision->action != ENSURE_DO_NOTHING &&
         !spec_is_copied(&decision->effective)) {
-        create(self, request, fresh, dlq_name(&decision->effective));
+        create(self, request, fresh, &decision->effective);
     }
 }
 
@@ -147,7 +182,7 @@ void catalog_dead_create_missing(struct catalog *self, const struct ensure_reque
         }
         if (spec_is_copied(&group->spec) &&
             hash64_count(self->streams_by_group) < CATALOG_STREAMS_MAX) {
-            create(self, request, &own, dlq_name(&group->spec));
+            create(self, request, &own, &group->spec);
         }
     }
 }

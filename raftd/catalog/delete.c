@@ -6,9 +6,11 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/message.h"
+#include "common/wire/mirror.h"
 #include "raftd/spec/mirror.h"
 
-static const char DELETE_IN_USE[] = "the name is in use by another stream: delete that one first";
+static const char DELETE_IN_USE[] =
+    "the name is in use by another stream: delete that one first, or give a new name (--as)";
 static const char DELETE_SEVERAL[] =
     "several streams with that name were deleted: give the ID of one (stream ls --deleted)";
 static const char DELETE_NONE[] = "no deleted stream with that name; its grace period may be over";
@@ -246,6 +248,30 @@ int catalog_apply_delete(struct catalog *self, const Railgun__CatalogDelete *mes
     return 0;
 }
 
+/* Returns NULL if the deleted stream has got the name, else the reason. */
+static const char *catalog_rename(struct catalog *self, struct span namespace_,
+                                  struct catalog_stream *stream, const char *name)
+{
+    if (span_begins_with(span_of(stream->name), span_of(MIRROR_PREFIX)) ||
+        span_begins_with(span_of(name), span_of(MIRROR_PREFIX)) ||
+        *spec_text(&stream->spec, SPEC_STREAM_COPY_OF) != '\0' ||
+        stream->spec.numbers[SPEC_STREAM_RESTORING] != 0) {
+        return "a mirror, its copies, and a stream that is being restored must keep their names";
+    }
+    LIST_EACH (const struct catalog_group, group, &stream->groups, link) {
+        if (strcmp(spec_text(&group->spec, SPEC_GROUP_DLQ_STREAM), name) == 0) {
+            return "one of its groups sends dead letters to a stream of that name";
+        }
+    }
+    catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_RENAMING, .stream = stream});
+    catalog_stream_rename(stream, span_of(name));
+    stream->version++; /* the name is a part of the configuration in its log */
+    if (catalog_subjects_problem(self, namespace_, stream, &stream->spec) != NULL) {
+        spec_set_text(&stream->spec, SPEC_STREAM_SUBJECTS, ""); /* its successor keeps them */
+    }
+    return NULL;
+}
+
 int catalog_apply_undelete(struct catalog *self, const Railgun__CatalogUndelete *message,
                            struct catalog_outcome *outcome)
 {
@@ -256,14 +282,17 @@ int catalog_apply_undelete(struct catalog *self, const Railgun__CatalogUndelete 
     struct uuid id;
     bool has_id = catalog_read_id(what->has_stream_id, what->stream_id, &id);
     struct catalog_stream *deleted = NULL;
+    struct span namespace_ = span_of(message->namespace_);
+    bool renames = self->mode.level >= CLUSTER_LEVEL_SIZES && what->new_name != NULL &&
+                   strcmp(what->new_name, what->name) != 0;
     struct catalog_stream *living =
-        catalog_stream_of(self, span_of(message->namespace_), span_of(what->name));
+        catalog_stream_of(self, namespace_, span_of(renames ? what->new_name : what->name));
     LOCAL_BUF(key);
     name_join(&key, span_of(message->namespace_), span_of(what->name));
     outcome->error = catalog_choose_deleted(self, buf_span(&key), has_id ? &id : NULL, &deleted,
                                             &outcome->detail);
     if (living != NULL &&
-        (has_id ? uuid_equal(&id, catalog_stream_sender(living)) : deleted == NULL)) {
+        (has_id ? uuid_equal(&id, catalog_stream_sender(living)) : deleted == NULL && !renames)) {
         outcome->error = 0; /* the stream exists: it was never deleted, or already undeleted */
         outcome->stream_id = *catalog_stream_sender(living);
     } else if (living != NULL && deleted != NULL) {
@@ -272,8 +301,9 @@ int catalog_apply_undelete(struct catalog *self, const Railgun__CatalogUndelete 
     } else if (outcome->error == 0) {
         INVARIANT(deleted != NULL); /* the stream was found above */
         outcome->stream_id = *catalog_stream_sender(deleted);
-        outcome->detail =
-            catalog_subjects_problem(self, span_of(message->namespace_), deleted, &deleted->spec);
+        outcome->detail = renames
+                              ? catalog_rename(self, namespace_, deleted, what->new_name)
+                              : catalog_subjects_problem(self, namespace_, deleted, &deleted->spec);
         if (outcome->detail != NULL) {
             outcome->error = ERR_BAD_CONFIG;
         } else {

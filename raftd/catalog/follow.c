@@ -58,6 +58,18 @@ static int follow_known_stream(struct catalog *self, struct catalog_stream *stre
     return 0;
 }
 
+/* Free the stream's name by deleting it, until the snapshot says what has become of it. If it were
+ * removed, logd would remove its records. */
+static void follow_set_aside(struct catalog *self, struct catalog_stream *stream)
+{
+    if (stream->deleted_us == 0) {
+        catalog_free_names(self, stream);
+        stream->deleted_us = 1;
+        catalog_tell(self,
+                     &(struct catalog_change){.kind = CATALOG_STREAM_DELETED, .stream = stream});
+    }
+}
+
 static int follow_stream(struct catalog *self, struct span bytes)
 {
     LOCAL_MESSAGE(Railgun__CatalogStream, message);
@@ -76,7 +88,17 @@ static int follow_stream(struct catalog *self, struct span bytes)
             ? NULL
             : catalog_stream_of(self, span_of(message->namespace_), span_of(message->name));
     if (message->deleted_us == 0 && namesake != NULL && namesake != stream) {
-        catalog_drop_stream(self, namesake); /* the name belongs to a new stream now */
+        if (namesake->snapshot != self->snapshot) {
+            follow_set_aside(self, namesake);
+        } else {
+            catalog_drop_stream(self, namesake); /* the name belongs to a new stream now */
+        }
+    }
+    if (stream != NULL && message->name != NULL && strcmp(stream->name, message->name) != 0) {
+        follow_set_aside(self, stream);
+        catalog_tell(self,
+                     &(struct catalog_change){.kind = CATALOG_STREAM_RENAMING, .stream = stream});
+        catalog_stream_rename(stream, span_of(message->name));
     }
     int error = 0;
     if (stream != NULL) {
@@ -102,7 +124,7 @@ static int follow_group(struct catalog *self, struct span bytes)
         return ERR_BAD_FORMAT; /* a stream always comes before its groups */
     }
     struct catalog_group *namesake = catalog_group_of(self, stream, given.name);
-    if (namesake != NULL && namesake->id != id) {
+    if (namesake != NULL && namesake->stream == stream && namesake->id != id) {
         catalog_drop_group(self, namesake); /* the name belongs to a new group now */
     }
     struct catalog_group *group = hash64_get(self->groups_by_id, id);

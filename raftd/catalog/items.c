@@ -32,6 +32,24 @@ struct catalog_stream *catalog_stream_new(struct span namespace_, struct span na
     return self;
 }
 
+/* Returns the name in the new key. Both spans may point into the old one. */
+static const char *key_replace(char **key, struct span outer, struct span name)
+{
+    LOCAL_BUF(joined);
+    name_join(&joined, outer, name);
+    mem_free(*key);
+    *key = mem_strdup(buf_text(&joined));
+    return *key + outer.size + 1;
+}
+
+void catalog_stream_rename(struct catalog_stream *self, struct span name)
+{
+    self->name = key_replace(&self->key, name_path_namespace(span_of(self->key)), name);
+    LIST_EACH (struct catalog_group, group, &self->groups, link) {
+        group->name = key_replace(&group->key, span_of(self->key), span_of(group->name));
+    }
+}
+
 struct catalog_group *catalog_group_new(struct catalog_stream *stream, struct span name)
 {
     struct catalog_group *self = MEM_NEW(struct catalog_group);

@@ -130,6 +130,8 @@ unsigned catalog_stream_replicas_due(const struct catalog_stream *self);
 
 /* Create an object with only key and name set. */
 struct catalog_stream *catalog_stream_new(struct span namespace_, struct span name);
+/* Changes its key and those of its groups, so none of them may be in a table by name. */
+void catalog_stream_rename(struct catalog_stream *self, struct span name);
 struct catalog_group *catalog_group_new(struct catalog_stream *stream, struct span name);
 struct catalog_exchange *catalog_exchange_new(struct span namespace_, struct span name);
 struct catalog_endpoint *catalog_endpoint_new(uint64_t node, const char *daemon,

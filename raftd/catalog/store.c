@@ -242,6 +242,16 @@ static int catalog_store_remove_group(struct catalog_store *self, const struct c
                       catalog_store_key(self, group->key, group->stream->log_group, deleted));
 }
 
+/* Remove the rows of a deleted stream that is about to come back under another name. */
+static int catalog_store_unname(struct catalog_store *self, const struct catalog_stream *stream)
+{
+    int error = catalog_store_remove_stream(self, stream, true);
+    LIST_EACH (const struct catalog_group, group, &stream->groups, link) {
+        error = error != 0 ? error : catalog_store_remove_group(self, group, true);
+    }
+    return error;
+}
+
 /* A stream was deleted or undeleted: store it and its groups under their new keys. */
 static int catalog_store_move(struct catalog_store *self, const struct catalog_stream *stream)
 {
@@ -285,6 +295,8 @@ static int catalog_store_write(struct catalog_store *self, const struct catalog_
     case CATALOG_STREAM_DELETED:
     case CATALOG_STREAM_UNDELETED:
         return catalog_store_move(self, change->stream);
+    case CATALOG_STREAM_RENAMING:
+        return catalog_store_unname(self, change->stream);
     case CATALOG_STREAM_GONE:
         return catalog_store_remove_stream(self, change->stream, change->stream->deleted_us != 0);
     case CATALOG_GROUP_PUT:

@@ -164,6 +164,8 @@ void watch_put(struct watch *self, const struct catalog_change *change)
         pb_append_bytes(&to->content, CATALOG_CHANGES__STREAMS, buf_span(&self->item));
         watch_put_groups(self, change->stream);
         break;
+    case CATALOG_STREAM_RENAMING: /* watchers know a stream by its log group */
+        break;
     case CATALOG_STREAM_GONE:
         pb_append_varint(&to->content, CATALOG_CHANGES__STREAMS_DELETED, change->stream->log_group);
         to->deletes = true;

@@ -107,6 +107,12 @@ int handle_undelete(struct raftd *self, struct call *call)
     if (what == NULL || ensure_name_problem(what->name) != NULL) {
         return call_refuse(call, ERR_BAD_REQUEST, "name: not a valid name");
     }
+    if (what->new_name != NULL && ensure_name_problem(what->new_name) != NULL) {
+        return call_refuse(call, ERR_BAD_REQUEST, "new_name: not a valid name");
+    }
+    if (what->new_name != NULL && catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_SIZES) {
+        return call_refuse(call, ERR_UNSUPPORTED, "a new name needs `adminctl cluster upgrade`");
+    }
     if (what->has_stream_id && what->stream_id.len != sizeof(struct uuid)) {
         return call_refuse(call, ERR_BAD_REQUEST, "stream_id: must have 16 bytes");
     }
@@ -114,7 +120,8 @@ int handle_undelete(struct raftd *self, struct call *call)
         return call_refuse(call, ERR_BAD_REQUEST, problem);
     }
     LOCAL_BUF(key);
-    name_join(&key, span_of(namespace_), span_of(what->name));
+    name_join(&key, span_of(namespace_),
+              span_of(what->new_name != NULL ? what->new_name : what->name));
     Railgun__CatalogUndelete command = {MESSAGE(catalog_undelete),
                                         .namespace_ = borrowed(namespace_), .undelete = what};
     raftd_propose(self, RAFTD_COMMAND(.undelete = &command), call->ticket, buf_span(&key));

@@ -17,12 +17,16 @@
 #include "frontd/kafka/producers.h"
 #include "frontd/kafka/replicas.h"
 #include "frontd/kafka_admin/kafka_admin.h"
+#include "frontd/kafka_admin/mixed.h"
+#include "frontd/kafka_admin/note.h"
 #include "frontd/kafka_admin/private.h"
 #include "frontd/kafka_admin/saved.h"
+#include "frontd/kafka_admin/share_session.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
 #include "frontd/session/quotas.h"
+#include "frontd/stream/channel.h"
 #include "frontd/stream/ends.h"
 #include "frontd/stream/to_logd.h"
 
@@ -35,6 +39,7 @@ struct ask {
     void *ud;
     bool is_read;
     bool is_row;
+    uint32_t pulls; /* on this channel */
 };
 
 struct fake_call {
@@ -62,7 +67,7 @@ void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_a
                void *ud)
 {
     const struct ask ask = {answer, ud, type == RAILGUN__FRAME__BODY_READ,
-                            span_is(read_view(body).stream, KAFKA_TXN_TABLE)};
+                            span_is(read_view(body).stream, KAFKA_TXN_TABLE), 0};
     INVARIANT(type != 0 && body.size != 0 && !call->in.is_bad);
     buf_append(&FAKE(call)->asks, span_make(&ask, sizeof(ask)));
 }
@@ -71,6 +76,38 @@ void kafka_ask_as_server(struct kafka_call *call, uint32_t type, struct span bod
                          kafka_answer_fn *answer, void *ud)
 {
     kafka_ask(call, type, body, answer, ud);
+}
+
+void kafka_ask_on(struct kafka_call *call, uint32_t channel, const struct uuid *stream,
+                  uint32_t type, struct span body, kafka_answer_fn *answer, void *ud)
+{
+    const struct ask ask = {answer, ud, .pulls = type == BODY(PULL) ? channel : 0};
+    struct ack_view ack;
+    INVARIANT(channel != 0 && !uuid_is_nil(stream) && !call->in.is_bad);
+    INVARIANT(type != BODY(ACK) || (ack_view_check(body, &ack) == 0 && ack.sync));
+    buf_append(&FAKE(call)->asks, span_make(&ask, sizeof(ask)));
+}
+
+struct kafka_consumers **kafka_consumers_of(const struct kafka_call *call)
+{
+    return &open_call_of(call)->client->consumers;
+}
+
+void gateway_send(struct gateway_client *self, uint32_t channel, uint64_t corr, uint32_t type,
+                  struct span body)
+{
+    INVARIANT(self != NULL && channel != 0 && (type == BODY(CANCEL) ? corr : body.size) != 0);
+}
+
+struct channel *session_find_channel(const struct session *session, uint32_t number)
+{
+    INVARIANT(session != NULL && number != 0);
+    return NULL;
+}
+
+void pull_end_now(struct channel *channel)
+{
+    INVARIANT(channel == NULL);
 }
 
 void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,
@@ -118,6 +155,11 @@ void kafka_call_end(struct kafka_call *call, enum reply reply)
 void kafka_call_count(struct kafka_call *call, size_t bytes)
 {
     call->kept_bytes += bytes;
+}
+
+void kafka_call_uncount(struct kafka_call *call, size_t bytes)
+{
+    call->kept_bytes -= bytes;
 }
 
 uint64_t kafka_count_pauses(struct kafka *self)
@@ -196,6 +238,43 @@ int64_t kafka_controller(const struct frontd *frontd, const struct kafka_broker 
     return frontd != NULL ? brokers[count - 1].id : -1;
 }
 
+const struct kafka_broker *kafka_all_brokers(struct kafka_call *call, size_t *ret_count)
+{
+    return kafka_brokers(call, ret_count);
+}
+
+struct view_list kafka_nodes(const struct frontd *frontd)
+{
+    (void) frontd;
+    return (struct view_list){0};
+}
+
+bool kafka_misses_leader(const struct kafka_call *call, const struct catalog_stream *stream)
+{
+    return call->in.rest.size == stream->name.size;
+}
+
+bool kafka_lacks_replicas(struct kafka_call *call, const struct catalog_stream *stream,
+                          uint64_t least)
+{
+    return kafka_misses_leader(call, stream) && least > 1;
+}
+
+bool kafka_has_replica(const struct catalog_stream *stream, int64_t node)
+{
+    return stream->log_group % 2 != (uint64_t) node;
+}
+
+bool kafka_is_moving(const struct catalog_stream *stream)
+{
+    return stream->log_group % 2 != 0;
+}
+
+void kafka_move_write(struct kafka_out *out, const struct catalog_stream *stream)
+{
+    KAFKA_WRITE(out, PUT(ARRAY, 1), PUT(I32, stream->home), PUT(ARRAY, 0), PUT(ARRAY, 0));
+}
+
 bool kafka_has_room_for_large(const struct kafka_call *call)
 {
     return call != NULL;
@@ -216,7 +295,7 @@ bool kafka_is_live(const struct frontd *frontd, uint32_t node)
     return frontd->node == node;
 }
 
-/* The catalogue here has no level for rosters. */
+/* So no roster is ever stored. */
 bool to_raftd_has_room(struct to_raftd *self)
 {
     return self != NULL;
@@ -270,17 +349,20 @@ void audit_denial(const struct session *session, const struct rules_wish *about,
 
 bool pushes_is_in_spec(struct span spec)
 {
-    return spec.size != 0;
+    return group_spec_view(spec).has_push;
 }
 
-/* The topic "t" has two partitions, and the group "g" has a position in both. The third stream is
- * the table of transactions. */
-static struct catalog *catalog_make(void)
+/* The topic "t" has two partitions, and the group "g" and the share group "s" use both. The
+ * third stream is the table of transactions. */
+static struct catalog *catalog_make(uint32_t level)
 {
     struct catalog *catalog = catalog_new();
     struct buf changes = {0};
     pb_append_varint(&changes, CATALOG_CHANGES__REVISION, 1);
     pb_append_varint(&changes, CATALOG_CHANGES__RESET, 1);
+    size_t mode = pb_begin(&changes, CATALOG_CHANGES__MODE);
+    pb_append_varint(&changes, CATALOG_MODE__LEVEL, level);
+    pb_end(&changes, mode);
     for (uint8_t i = 1; i <= 3; i++) {
         const struct uuid id = {{i}};
         size_t item = pb_begin(&changes, CATALOG_CHANGES__STREAMS);
@@ -303,11 +385,57 @@ static struct catalog *catalog_make(void)
         pb_append_varint(&changes, CATALOG_GROUP__LOG_GROUP, 1024U + i);
         pb_append_bytes(&changes, CATALOG_GROUP__NAME, span_of("g"));
         pb_end(&changes, item);
+        item = pb_begin(&changes, CATALOG_CHANGES__GROUPS);
+        pb_append_varint(&changes, CATALOG_GROUP__GROUP_ID, 3U + i);
+        pb_append_varint(&changes, CATALOG_GROUP__LOG_GROUP, 1024U + i);
+        pb_append_bytes(&changes, CATALOG_GROUP__NAME, span_of("s"));
+        spec = pb_begin(&changes, CATALOG_GROUP__SPEC);
+        pb_append_bytes(&changes, GROUP_SPEC__GATEWAY, span_of("kafka.group.type=share"));
+        pb_end(&changes, spec);
+        pb_end(&changes, item);
     }
     catalog_watched(catalog, 1);
     INVARIANT(catalog_apply(catalog, buf_span(&changes)) == 0 && catalog_is_known(catalog));
     buf_release(&changes);
     return catalog;
+}
+
+/* A bit in the first version chooses the level. */
+static struct catalog *catalog_for(struct span input)
+{
+    static struct catalog *catalogs[2];
+    bool is_new = input.size > 1 && (input.data[1] & 32) != 0;
+    if (catalogs[is_new] == NULL) {
+        catalogs[is_new] = catalog_make(is_new ? CLUSTER_LEVEL_SIZES : 2);
+    }
+    return catalogs[is_new];
+}
+
+static void deliver(struct kafka_consumers *consumers, uint32_t channel)
+{
+    static const uint8_t payload[100000];
+    LOCAL_BUF(meta);
+    LOCAL_BUF(batch);
+    batch_append(&batch, span_make(payload, sizeof(payload)), span_of(""), span_of(""),
+                 span_of(""));
+    buf_append(&batch, buf_span(&row));
+    VIEW_WRITE(&meta, deliver, .base_offset = 1, .count = 2);
+    consumers->on_frame(consumers, &(struct gateway_answer){.channel = channel,
+                                                            .type = BODY(DELIVER),
+                                                            .body = buf_span(&meta),
+                                                            .batch = buf_span(&batch)});
+}
+
+/* A share session has one request at a time. Its wait for records ends at once. */
+static void share_end(struct fake_call *self)
+{
+    struct kafka_call *call = &self->open.call;
+    struct share_request *request = call->state;
+    if (request->is_resting) {
+        request->next(call);
+    }
+    call->on_end(call);
+    call->on_end = NULL;
 }
 
 static void call_run(struct fake_call *self, kafka_step_fn *step, int error)
@@ -332,6 +460,9 @@ static void call_run(struct fake_call *self, kafka_step_fn *step, int error)
             const struct gateway_answer answer = {
                 .error = error, .body = span_make(offsets, ask.is_read ? sizeof(offsets) : 0)};
             const struct gateway_answer rows = {.body = meta, .batch = buf_span(&row)};
+            if (ask.pulls != 0) {
+                deliver(self->open.client->consumers, ask.pulls);
+            }
             ask.answer(&self->open.call, ask.ud, ask.is_row && error == 0 ? &rows : &answer);
         }
         buf_release(&self->asks);
@@ -351,6 +482,48 @@ static void call_end(struct fake_call *self)
     }
     buf_release(&self->memory);
     buf_release(&self->open.call.out.bytes);
+}
+
+static int64_t find_topic(void *ud, struct span name, struct uuid *ret_id)
+{
+    (void) ud;
+    *ret_id = (struct uuid){{(uint8_t) name.size}};
+    return (int64_t) name.size % 4;
+}
+
+static void waited(struct group_waiter *waiter, int error, const struct kafka_member *member)
+{
+    LOCAL_BUF(assignment);
+    (void) waiter;
+    if (error == 0) {
+        mixed_put_assignment(member, &assignment);
+    }
+}
+
+/* The input as the subscription and the assignment of a member whose group changes its protocol,
+ * and as the note of a commit. */
+static void check_embedded(struct span bytes)
+{
+    const struct topic_finder topics = {.find = find_topic};
+    const struct group_join join = {.type = span_of("consumer"),
+                                    .session_ms = 9000,
+                                    .protocol_count = 1,
+                                    .protocols = {{span_of("sticky"), bytes}}};
+    struct coordinator *groups = coordinator_new();
+    struct group_waiter waiter = {.done = waited, .topics = &topics};
+    struct group_caller who = {.group = span_of("g"), .generation = 1};
+    LOCAL_BUF(id);
+    coordinator_join(groups, &who, &join, &waiter, 0);
+    (void) coordinator_tick(groups, 1000);
+    buf_append_text(&id, coordinator_leader(coordinator_find(groups, who.group))->id);
+    who.member = buf_span(&id);
+    coordinator_sync(groups, &who, &(struct named_bytes){who.member, bytes}, 1, &waiter, 1000);
+    mixed_upgrade(groups, who.group, &topics, 1000);
+    coordinator_join(groups, &who, &join, &waiter, 1000);
+    (void) coordinator_tick(groups, 1000);
+    coordinator_destroy(&groups);
+    (void) note_read(&(struct group_info_view){.note = bytes, .note_holds = true}, 1);
+    (void) note_read(&(struct group_info_view){.note = bytes, .has_note_floor = true}, 1);
 }
 
 /* Each group must load from its roster as it was. And the input is loaded as a saved state. */
@@ -398,6 +571,16 @@ static void logd_reset(void)
     list_init(&for_logd);
 }
 
+static void client_release(struct kafka_client *client)
+{
+    if (client->consumers != NULL) {
+        client->consumers->on_closed(client->consumers);
+    }
+    kafka_producers_free(client);
+    kafka_fetched_free(client);
+    hash64_destroy(&client->seen);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct settings settings = {.kafka_partitions = 2,
@@ -409,9 +592,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct frontd frontd = {.settings = &settings};
     if (frontd.loop == NULL) {
         frontd.loop = loop_new();
-        frontd.catalog = catalog_make();
         frontd.requests = request_pool_new();
     }
+    frontd.catalog = catalog_for(span_make(data, size));
     struct session session = {.namespace_ = span_of("default"),
                               .who.verbs = ACCESS_CONSUME | ACCESS_PUB};
     struct fake_call calls[CALLS_MAX] = {0};
@@ -430,6 +613,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                   .seen = hash64_new(),
                                   .fetched = hash64_new()};
     list_init(&kafka.fetches.queue);
+    session.outlet_ud = &client.gateway;
     struct kafka_in input = {.rest = span_make(data, size)};
     size_t count = 0;
     for (; count < CALLS_MAX && input.rest.size >= 3; count++) {
@@ -454,16 +638,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         size_t body = head[2] < input.rest.size ? head[2] : input.rest.size;
         call->in.rest = kafka_keep(call, kafka_take(&input, body));
         call_run(&calls[count], api->handle, head[1] >= 128 ? ERR_NO_QUORUM : 0);
+        if (api->handle == share_fetch || api->handle == share_acknowledge) {
+            share_end(&calls[count]);
+        }
     }
     if (count != 0) {
         group_move(admin_coordinator(&calls[0].open.call), span_make(data, size));
     }
-    kafka_producers_free(&client);
-    kafka_fetched_free(&client);
-    hash64_destroy(&client.seen);
+    client_release(&client);
     buf_release(&kafka.scratch);
     buf_release(&kafka.plain);
     metrics_destroy(&metrics);
+    check_embedded(span_make(data, size));
     kafka_admin_free(part->state); /* answers the joins that wait */
     for (size_t i = 0; i < count; i++) {
         call_end(&calls[i]);

@@ -91,3 +91,21 @@ stop(first)
 produce("real-1", 6, 6)
 stop(second)
 assert len(seen) == len(set(seen)) == 28, seen
+
+
+def settle(*shares: int) -> None:
+    work_until(*shares)  # a classic member cannot commit during a rebalance
+    produce("real-1", 6, *shares)
+
+
+# a rolling deploy, and back
+for strategy in "range", "cooperative-sticky":
+    classic = {"group_protocol": "classic", "partition_assignment_strategy": strategy}
+    first = start("real-1", heartbeat_interval_ms="100", **classic)
+    settle(6)
+    second = start("real-1")
+    settle(3, 3)
+    stop(second)
+    settle(6)
+    stop(first)
+assert len(seen) == len(set(seen)) == 64, seen

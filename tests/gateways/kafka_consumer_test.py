@@ -175,7 +175,7 @@ def test_a_static_member_comes_back_to_its_partitions(node: Node) -> None:
     assert leave.read()[-4:-2] == b"\0\0" and new.beat() == 25
 
 
-def test_a_group_changes_its_protocol_only_while_it_is_empty(node: Node) -> None:
+def test_members_that_are_no_consumers_do_not_mix_with_the_new_protocol(node: Node) -> None:
     create(node, used=1, unused=1)
     client = Client(node)
     member = Member(client, "change", "a")
@@ -261,7 +261,7 @@ def test_members_outlive_the_gateway_and_a_silent_one_expires(_: Node) -> None:
         node.up()
         silent = Member(Client(node), "silent", "a")
         wait_for(lambda: silent.beat(topics=["lasting"]) == 0)
-        wait_for(lambda: describe(silent.client, "silent") == 69)
+        wait_for(lambda: describe(silent.client, "silent")[0] == "Empty")
 
 
 def test_large_groups_leave_room_in_the_catalogue_for_small_ones(_: Node) -> None:

@@ -45,9 +45,9 @@ def create(node: Node, topic: str, partitions: int, *batches: bytes) -> Client:
 
 
 def ask(client: Client, topic: str, offsets: list[int], wait_ms: int = 0, most: int = MIB,
-        total: int = 50 * MIB) -> None:
+        total: int = 50 * MIB, least: int = 1) -> None:
     wanted = [(partition, offset, most) for partition, offset in enumerate(offsets)]
-    client.send(fetch.FetchRequest[4](-1, wait_ms, 1, total, 0, [(topic, wanted)]))
+    client.send(fetch.FetchRequest[4](-1, wait_ms, least, total, 0, [(topic, wanted)]))
 
 
 def advance(client: Client, offsets: list[int]) -> list[int]:
@@ -82,6 +82,25 @@ def test_idle_partitions_need_no_reads_and_wake_their_consumer(node: Node) -> No
 
     ask(client, "idle", offsets, 60_000)
     producer.send(admin.DeleteTopicsRequest[0](["idle"], 60_000)).receive()
+    assert any(each[1] != 0 for each in client.receive().topics[0][1])
+
+
+def test_a_fetch_waits_for_its_minimum_from_all_partitions(node: Node) -> None:
+    records = batch(b"x" * 1000)
+    producer, client, offsets = create(node, "least", 3, records), Client(node), [0] * 3
+    for added in [0, 2, 0], [1] * 6:
+        ask(client, "least", offsets, 60_000, least=6000)
+        for partition in added:
+            store(producer, "least", partition, records)
+        assert advance(client, offsets) == offsets
+    assert offsets == [3, 7, 2]
+
+    offsets = [1, 7, 0]  # when its time is over, it brings what there is
+    ask(client, "least", offsets, 200, least=MIB)
+    assert advance(client, offsets) == offsets == [3, 7, 2]
+
+    ask(client, "least", [0, 0, 0], 60_000, least=MIB)
+    producer.send(admin.DeleteTopicsRequest[0](["least"], 60_000)).receive()
     assert any(each[1] != 0 for each in client.receive().topics[0][1])
 
 

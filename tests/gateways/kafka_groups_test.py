@@ -99,7 +99,7 @@ def test_groups_of_any_name_are_listed_described_and_deleted(node: Node) -> None
     assert "_b64-YmlsbGluZyBhcHA6ZXU" in node.adminctl("group", "ls", "bills")
     with administrator(node) as client:
         assert offsets(client, name) == {"bills": (0, "note")}
-        assert (name, "consumer") in client.list_consumer_groups()
+        assert (name, "") in client.list_consumer_groups()
         assert client.describe_consumer_groups([name])[0].state == "Empty"
         assert client.delete_consumer_groups([name]) == [(name, errors.NoError)]
         assert client.delete_consumer_groups([name]) == [(name, errors.GroupIdNotFoundError)]
@@ -140,7 +140,7 @@ def test_settings_reach_all_partitions_and_compaction_suspends_retention(node: N
         assert spec(node, "set._p2")["max_age_ms"] == 60000
         assert alter({"retention.ms": "soon"}) == errors.InvalidConfigurationError.errno
         assert alter({"retention.ms": "5", "cleanup.policy": "compact"}) == 0
-        assert settings()["retention.ms"] == "5" and "segment.ms" not in settings()
+        assert settings()["retention.ms"] == "5" and settings()["segment.ms"] == "604800000"
         assert [spec(node, name)["max_age_ms"] for name in ("set", "set._p1")] == [0, 0]
         client.delete_topics(["set"])
         assert "set._p" not in node.adminctl("stream", "ls") and "set" not in client.list_topics()
@@ -156,7 +156,7 @@ def test_wrong_topics_are_refused_with_a_reason(node: Node) -> None:
         create("once", 1)()
         refused(errors.TopicAlreadyExistsError, create("once", 2))
         refused(errors.InvalidPartitionsError, create("many", 1001))
-        refused(errors.InvalidTopicError, create("once._p1", 1))
+        refused(errors.InvalidTopicError, create("once more", 1))
         assert "has had records" in refused(errors.PolicyViolationError, create("old", 2))
         refused(errors.UnknownTopicOrPartitionError, lambda: client.delete_topics(["old"]))
 
@@ -184,14 +184,14 @@ def test_rights_and_namespaces_apply(node: Node) -> None:
     with consumer(node, "mine", ruled) as member, administrator(node, gamer) as other:
         member.subscribe(["pay"])
         assert next(member).value == b"m0"
-        assert other.list_consumer_groups() == [("theirs", "consumer")]
+        assert other.list_consumer_groups() == [("theirs", "")]
         assert offsets(other, "theirs") == {"pay": (1, "note")}
         assert other.delete_consumer_groups(["theirs"]) == [("theirs", denied)]
         topic_denied = errors.TopicAuthorizationFailedError
         refused(topic_denied, lambda: other.delete_topics(["pay"]))
         refused(topic_denied, lambda: other.create_topics([admin.NewTopic("new", 2, 1)]))
     with administrator(node, ruled) as limited, administrator(node) as owner:
-        assert ("theirs", "consumer") not in limited.list_consumer_groups()
+        assert ("theirs", "") not in limited.list_consumer_groups()
         assert offsets(limited, "theirs") == {} and offsets(owner, "theirs") == {"pay": (2, "note")}
 
 

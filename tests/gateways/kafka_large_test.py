@@ -150,7 +150,7 @@ def test_a_record_that_no_frame_holds_is_an_error_for_its_readers(_: Node) -> No
         assert "limits.frame" in fails(node, "consume", "t", "-g", "g", "-n", "1")
         wait_for(lambda: Client(node).produce("t", batch(b"small"))[0] == 0)
         assert Client(node).produce("t", zeros(9 * MIB)) == (10, -1)
-        assert int(shown(node, "t")["max.message.bytes"]) < 8 * MIB
+        assert int(shown(node, "t")["max.message.bytes"]) == 10 * MIB
 
 
 def test_large_batches_and_scram_wait_for_level_4(_: Node) -> None:
@@ -172,12 +172,8 @@ def test_large_batches_and_scram_wait_for_level_4(_: Node) -> None:
 
 def test_settings_that_cannot_take_effect_are_refused(node: Node) -> None:
     wrong = {
-        "max.message.bytes": str(31 * MIB),
         "max.compaction.lag.ms": "soon",
-        "min.insync.replicas": "3",
-        "unclean.leader.election.enable": "true",
         "confluent.value.schema.validation": "true",
-        "local.retention.ms": "1000",
         "segment.ms": "soon",
         "segment.colour": "1",
     }
@@ -197,7 +193,7 @@ def test_settings_that_cannot_take_effect_are_refused(node: Node) -> None:
             action = partial(client.create_topics, topics)
             assert name in refused(errors.InvalidConfigurationError, action)
     create(node, "usual", 1, {**usual, "min.insync.replicas": "2"})
-    assert {**usual, "min.insync.replicas": "1"}.items() <= shown(node, "usual").items()
+    assert {**usual, "min.insync.replicas": "2"}.items() <= shown(node, "usual").items()
 
 
 def test_timestamps_beyond_the_limits_of_a_topic_are_refused(node: Node) -> None:

@@ -14,7 +14,7 @@ from kafka.protocol import admin, commit, metadata  # type: ignore[import]
 from kafka.record import default_records  # type: ignore[import]
 from kafka_wire_test import Client, batch
 
-OUT_OF_RANGE, UNKNOWN_MEMBER, POLICY_VIOLATION, FENCED_EPOCH = 1, 25, 44, 74
+OUT_OF_RANGE, UNKNOWN_MEMBER, POLICY_VIOLATION, FENCED_EPOCH, UNKNOWN_EPOCH = 1, 25, 44, 74, 75
 
 
 def partition_of(topic: str) -> bytes:
@@ -108,6 +108,11 @@ def test_after_a_restore_a_consumer_is_told_and_skips_nothing(node: Node) -> Non
     assert client.produce("back", batch(*[b"lost"] * 5)) == (0, 5)
     old = find(client, "back", -1)[3]
     assert (fetch(old, 10), end_of(old)) == (0, (0, 0, old, 10))
+    assert fetch(old + 1, 10) == UNKNOWN_EPOCH
+    assert end_of(old + 1) == end_of(-1) == (0, 0, -1, -1)
+    later = old + 60  # of a successor that was deleted, so that this topic could be undeleted
+    assert (fetch(later, 10), end_of(later)) == (0, (0, 0, later, 10))
+    assert end_of(7) == (0, 0, 7, 10)  # an epoch of Kafka, in an offset that was moved here
     stays, trusts = Client(node), Client(node)
     assert fetch(old, 10, trusts) == 0
     assert stays.ask_records(0, back=10).records() == [(0, 10, [])]
@@ -190,10 +195,6 @@ def test_abandoned_groups_expire_although_there_is_room(_: Node) -> None:
 def test_a_commit_holds_when_compaction_overtakes_it(node: Node) -> None:
     """Otherwise its group would never expire."""
 
-    def has_moved() -> bool:
-        request = commit.OffsetFetchRequest[1]("slow", [("squeezed", [0])])
-        return bool(client.send(request).receive().topics[0][1][0][1:3] == (2, "mine"))
-
     client = Client(node)
     node.adminctl("stream", "ensure", "squeezed", "--per-key", "1")
     node.adminctl("put", "squeezed", "key", "old")
@@ -202,7 +203,7 @@ def test_a_commit_holds_when_compaction_overtakes_it(node: Node) -> None:
     node.adminctl("pub", "squeezed", "--key", "other", stdin="a\nb\n")
     node.adminctl("stream", "remove", "squeezed", "--offsets", "1-2", "--yes", "squeezed")
     node.adminctl("stream", "purge", "squeezed", "--before", "3", "--yes", "squeezed")
-    wait_for(has_moved)
+    assert client.position("slow", "squeezed") == (0, "mine", 0)
 
 
 def test_a_group_that_was_just_deleted_is_not_listed(node: Node) -> None:

@@ -5,7 +5,8 @@ from typing import Any
 
 from gateway_node import Node, wait_for
 from kafka.protocol import admin, metadata  # type: ignore[import]
-from kafka_wire_test import Client
+from kafka_topics_test import create, reassign, spec
+from kafka_wire_test import Client, batch
 
 # A journal that is soon full.
 SIZES = "JOURNAL_FILE_SIZE=2M JOURNAL_RESERVE=2M LIMITS_BATCH_SIZE=512K LIMITS_RECORD_SIZE=64K"
@@ -18,6 +19,22 @@ def shown(node: Node, version: int = 5) -> Any:
     error, _, leader, *lists = client.receive().topics[0][-1][0]
     assert leader == -1 or lists[0][0] == lists[1][0] == leader
     return [error, *("".join(map(str, sorted(each))) for each in lists)]
+
+
+def replicas(node: Node, topic: str) -> list[list[int]]:
+    (found,) = Client(node).send(metadata.MetadataRequest[5]([topic], False)).receive().topics
+    return [each[3] for each in found[-1]]
+
+
+def check_factors(node: Node) -> None:
+    for factor in 1, 2, 3, 4:
+        assert create(node, f"f{factor}", "min.insync.replicas=3", factor=factor) == 0
+        assert [len(each) for each in replicas(node, f"f{factor}")] == [factor] * 2
+    assert reassign(node, "f1", 3, 1, 2) == 0
+    wait_for(lambda: replicas(node, "f1")[0] == [3, 1, 2])
+    assert reassign(node, "f1", 3) == 0
+    wait_for(lambda: replicas(node, "f1")[0] == [3])
+    assert spec(node, "f1")["replicas"] == 3
 
 
 def restart(node: Node, *options: str) -> None:
@@ -40,8 +57,12 @@ def main() -> None:
         asked = [(2, "t", ["min.insync.replicas"]), (4, "1", ["default.replication.factor"])]
         found = Client(first).send(admin.DescribeConfigsRequest[0](asked)).receive().resources
         assert [each[-1][0][1] for each in found] == ["2", "3"]
+        check_factors(first)
 
         third.adminctl("down")
+        wait_for(lambda: replicas(first, "f1")[0] in ([1], [2]))
+        wait_for(lambda: Client(first).produce("f3", batch(b"x"))[0] == 19)
+        wait_for(lambda: Client(first).produce("f2", batch(b"x"))[0] == 0)
         wait_for(lambda: shown(first) == [0, "123", "12", "3"])
         wait_for(lambda: shown(first, 0) == [9, "12", "12"])
 

@@ -103,12 +103,12 @@ func readInGroup(client sarama.Client, topic string) {
 func administer(client sarama.Client, group string) {
 	admin := must(sarama.NewClusterAdmin(brokers, client.Config()))
 	day := "86400000"
-	detail := sarama.TopicDetail{NumPartitions: 2, ReplicationFactor: 1}
+	detail := sarama.TopicDetail{NumPartitions: 2, ReplicationFactor: 3}
 	detail.ConfigEntries = map[string]*string{"retention.ms": &day}
 	check(admin.CreateTopic("made", &detail, false))
 	check(admin.CreatePartitions("made", 3, nil, false))
 	made := must(admin.ListTopics())["made"]
-	expect([]any{made.NumPartitions, made.ReplicationFactor}, []int{3, 1})
+	expect([]any{made.NumPartitions, made.ReplicationFactor}, []int{3, 3})
 	expect(*made.ConfigEntries["retention.ms"], day)
 	expect(must(admin.ListConsumerGroups())[group], "consumer")
 	expect(must(admin.DescribeConsumerGroups([]string{group}))[0].State, "Empty")

@@ -116,7 +116,7 @@ def test_groups_are_listed_by_state_and_type(node: Node) -> None:
         client = Client(node)
         filters = b"".join(bytes([2, len(word) + 1]) + word for word in (state, kind))
         client.send_bytes(16, 5, b"\0" + filters + b"\0")
-        return b"\7listed\11consumer\6Empty\10classic" in client.receive_bytes()
+        return b"\7listed\1\6Empty\10classic" in client.receive_bytes()
 
     fill(node, "listed", 1)
     commit(node, "listed", "listed", 1)

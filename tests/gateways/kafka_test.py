@@ -113,7 +113,7 @@ def test_clients_show_why_they_are_refused(node: Node) -> None:
     assert "Broker: Message size too large" in kcat_fails(
         node, "-P", "-t", "no", *large, stdin="x" * 1100000
     )
-    assert "Invalid topic" in kcat_fails(node, "-P", "-t", "two..dots")
+    assert "Invalid topic" in kcat_fails(node, "-P", "-t", "two words")
     assert "Unknown topic" in kcat_fails(node, "-C", "-t", "absent", "-e")
     assert "absent" not in node.adminctl("stream", "ls") and not stored(node, "no")
     other = [*login("x", mechanism="OAUTHBEARER"), "-Xenable.sasl.oauthbearer.unsecure.jwt=true"]

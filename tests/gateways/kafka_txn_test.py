@@ -106,7 +106,7 @@ def ask(client: Client, topic: str, isolation: int = 1, at: int = 0, wait_ms: in
 def page(client: Client) -> tuple[int, int, bytes]:
     """Return the stable offset, the end, and all values."""
     _, error, end, stable, aborted, records = client.receive().topics[0][1][0]
-    assert (error, aborted) == (0, [])
+    assert error == 0 and not aborted
     batches: Any = iter(memory_records.MemoryRecords(records).next_batch, None)
     return stable, end, b"".join(record.value for each in batches for record in each)
 
@@ -285,9 +285,11 @@ def test_a_member_that_leaves_while_its_position_is_stored_is_refused(node: Node
     producer, client = begin(node, "slip"), Client(node)
     member, watcher = client.join("slip"), producer.twin()
     assert (producer.add_offsets(), watcher.describe()) == (0, ("Ongoing",))
+    row = subprocess.check_output(node.command("get", TABLE, "slip"))
     with stopped(node, "raftd"):  # which must create the group
         producer.send_offset(0, member, 1)
-        wait_for(lambda: watcher.describe() == ("Ongoing", ("slip", 0)))
+        wait_for(lambda: subprocess.check_output(node.command("get", TABLE, "slip")) != row)
+        assert watcher.describe() == ("Ongoing",)  # it has written to no partition
         settle(client)
         assert client.send(group.LeaveGroupRequest[0]("slip", member)).receive().error_code == 0
     assert producer.client.receive_bytes()[-4] == 25
@@ -393,9 +395,6 @@ def test_transactions_are_described_and_listed(node: Node) -> None:
     assert {producer.add("many", 2), *map(producer.add, ("shown", "many", "many"))} == {0}
     assert producer.describe() == ("Ongoing", ("many", 0, 2), ("shown", 0))
     assert listed("Ongoing", "odd") == (["odd"], [("shown", producer.id, "Ongoing")])
-    producers = Reply(producer.client, 61, 0, array([text("many") + array([i32(2)]) + b"\0"]))
-    nobody = i32(2) + bytes(2) + text(None) + array([]) + b"\0"
-    assert producers.read() == array([text("many") + array([nobody]) + b"\0"]) + b"\0"
     assert listed("Empty") == listed(older_ms=10**9) == ([], [])
     assert (producer.end(), listed()) == (0, ([], [("shown", producer.id, "CompleteCommit")]))
 

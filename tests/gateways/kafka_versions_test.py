@@ -18,9 +18,9 @@ from kafka_test import LINES, kcat
 from kafka_wire_test import Client, batch
 
 # The highest version of each request in Kafka 3.9.
-NEWEST = {0: 11, 1: 17, 2: 9, 3: 12, 10: 6, 12: 4, 13: 5, 14: 5, 15: 5, 16: 5}
+NEWEST = {0: 11, 1: 18, 2: 11, 3: 12, 10: 6, 12: 4, 13: 5, 14: 5, 15: 6, 16: 5}
 NEWEST |= {17: 1, 18: 4, 19: 7, 20: 6, 21: 2, 22: 5, 29: 3, 32: 4, 33: 2, 35: 4, 36: 2, 37: 3}
-NEWEST |= {23: 4, 42: 2, 44: 1, 47: 0, 60: 1}
+NEWEST |= {23: 4, 42: 2, 44: 1, 47: 0, 60: 2, 43: 2, 45: 1, 46: 0, 48: 1, 50: 0, 74: 1}
 PAIRS = [(b"key", b"value"), (None, b""), (b"", None)]
 
 
@@ -62,7 +62,7 @@ def ask(client: Client, key: int, version: int, body: bytes) -> bytes:
 
 def test_each_request_has_all_versions_of_kafka_3(node: Node) -> None:
     listed = Client(node).send(admin.ApiVersionRequest[0]()).receive().api_versions
-    assert all(lowest == 0 for _, lowest, _ in listed)
+    assert all(lowest == 0 for key, lowest, _ in listed if key in NEWEST)
     assert NEWEST.items() <= {(key, highest) for key, _, highest in listed}
 
 
@@ -142,7 +142,7 @@ def test_the_newest_versions_are_understood(node: Node) -> None:
     reply = ask(client, 0, 11, b"\0\xff\xff\0\0\0\1\2\4new" + partition + b"\0")
     assert reply.startswith(b"\2\4new\2" + bytes(14))
     position = struct.pack(">biiqiqi", 2, 0, -1, 0, -1, -1, 1000) + b"\0\0\1\1"
-    for version, replica in (14, b"\xff" * 4), (15, b""), (17, b""):
+    for version, replica in (14, b"\xff" * 4), (15, b""), (18, b""):
         head = replica + struct.pack(">iiibii", 0, 1, 1000, 0, 0, -1)
         assert ask(client, 1, version, head + b"\2" + topic + position).endswith(b"\2v\0\0\0\0")
     for version, time, error, offset in (7, -4, 35, -1), (8, -4, 0, 0), (9, -5, 0, -1):

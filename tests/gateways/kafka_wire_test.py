@@ -22,6 +22,7 @@ from kafka.record import default_records, legacy_records  # type: ignore[import]
 from kafka.record import memory_records, util
 
 WRAP = 1 << 31
+generations: dict[str, int] = {}  # by member ID
 
 
 class Client:
@@ -58,12 +59,13 @@ class Client:
     def join(self, group: str) -> str:
         """Become the only member. Return its ID."""
         joined = self.send(JoinGroupRequest[0](group, 600_000, "", "c", [("p", b"")])).receive()
-        self.send(SyncGroupRequest[0](group, 1, joined.member_id, [])).receive()
+        generations[joined.member_id] = joined.generation_id
+        self.send(SyncGroupRequest[0](group, joined.generation_id, joined.member_id, [])).receive()
         return str(joined.member_id)
 
     def commit(self, group: str, topic: str, offset: int, member: str = "") -> "Client":
         topics = [(topic, [(0, offset, "note")])]
-        generation = 1 if member else -1
+        generation = generations.get(member, 1) if member else -1
         return self.send(commit.OffsetCommitRequest[2](group, generation, member, -1, topics))
 
     def error(self) -> int:
@@ -137,10 +139,10 @@ def test_a_repeated_batch_is_stored_once_and_only_a_gap_is_out_of_order(node: No
     assert Client(node).ask_records(0, once=19).records() == [(0, 19, [])]
 
 
-def test_a_producer_goes_on_after_an_hour_of_silence(_: Node) -> None:
-    later = "unshare --map-root-user --time --fork --monotonic 4000 --boottime 4000".split()
+def test_a_producer_goes_on_after_a_day_of_silence(_: Node) -> None:
+    later = "unshare --map-root-user --time --fork --monotonic 90000 --boottime 90000".split()
     if subprocess.run([*later, "true"], check=False).returncode != 0:
-        print("skipped an_hour_of_silence: no time namespaces")
+        print("skipped a_day_of_silence: no time namespaces")
         return
     with Node("--kafka-port", "0") as node:
         node.adminctl("stream", "ensure", "t")

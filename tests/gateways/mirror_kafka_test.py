@@ -55,7 +55,9 @@ def follow_the_manual(old: Node, new: Node) -> None:
     assert len(commands) == 4
     for command in commands:
         words = command.replace("kafka1:9092", old.address("kafka"))
-        new.adminctl(*shlex.split(words.replace("kafka.properties", str(new.dir / "secret"))))
+        words = words.replace("kafka.properties", str(new.dir / "secret"))
+        said = attempt(new, *shlex.split(words))
+        assert said.startswith("0 ") and ("Flink" in said) == ("promote" in command), said
 
 
 def test_a_group_continues_in_a_compacted_topic_with_aborts(old: Node) -> None:
@@ -88,6 +90,17 @@ def test_a_group_continues_in_a_compacted_topic_with_aborts(old: Node) -> None:
         reader.commit(asynchronous=False)
         reader.close()
         assert got == {(0, 6, b"b"), (1, 8, b"new")}, got
+
+
+def test_a_topic_whose_name_is_mapped_is_copied(old: Node) -> None:
+    client, name = admin.AdminClient(at(old)), "odd..name"
+    client.create_topics([admin.NewTopic(name, 2, 1)])[name].result()
+    run("kcat", "-P", "-b", old.address("kafka"), "-t", name, "-p1", stdin="kept")
+    with Node() as new:
+        source = f"kafka://{old.address('kafka')}"
+        new.adminctl("mirror", "ensure", "odd", "--from", source, "--streams", "odd.#")
+        wait_for(lambda: new.adminctl("stream", "ls").count("odd._.name._t") == 2)
+        wait_for(lambda: records(new.address("kafka"), name) == records(old.address("kafka"), name))
 
 
 def test_the_mock_cluster_is_copied_from_its_first_offset_on(new: Node) -> None:

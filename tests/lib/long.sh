@@ -20,11 +20,12 @@ step() { # step TARGET BUILD [VARIABLE=VALUE...]
 step check-all debug SEED="$FIRST"
 step check-all asan SEED="$FIRST"
 step unit tsan SEED="$FIRST"
-for target in sim search life mesh plan kills damage partitions jetstream-compare \
+for target in sim search life mesh plan kills damage partitions jetstream-compare kafka-frameworks \
     {kafka,kafka-txn,jetstream,worker,table,mirror}-storms; do
     step "$target" release SEED= FIRST="$FIRST" # with SEED, a simulator would make only one run
 done
 step laws release SEED="$FIRST" MINUTES=60 KEEP_GOING=1
+step beside-kafka release SEED="$FIRST" MINUTES=60 KEEP_GOING=1
 # With other seeds, a short test may miss its bug.
 step planted debug SEED=1
 step mutants debug SEED=1

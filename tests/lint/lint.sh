@@ -30,7 +30,7 @@ refuses() { # run a check on its bad sample: it must fail, and for the given rea
     fi
 }
 # The files in tests/compat stay as users of an earlier release have them, so they are not checked.
-sources=$(git ls-files '*.c' '*.h' | grep -Ev "^($here/bad|tests/compat)/")
+sources=$(git ls-files '*.c' '*.h' '*.java' | grep -Ev "^($here/bad|tests/compat)/")
 ours=$(git ls-files 'common/*.c' 'client/*.c' 'frontd/*.c' 'routerd/*.c' 'logd/*.c' 'raftd/*.c' 'tierd/*.c' 'pushd/*.c' 'copier/*.c' 'adminctl/*.c' 'examples/raft/*.c')
 python=$(git ls-files '*.py' '*.pyi' | grep -Ev "^(tests/compat|$here/bad)/")
 scripts=$(git ls-files '*.sh' | grep -Ev "^(tests/compat/.*/make|$here/bad)/")
@@ -73,7 +73,7 @@ if [ "${LINT_ONLY:-}" = changed ]; then
     run tidy sh $here/tidy.sh
     # shellcheck disable=SC2046 # lists of files
     {
-        [ -z "$(only '\.[ch]$')" ] || run clang-format clang-format --dry-run -Werror $(only '\.[ch]$')
+        [ -z "$(only '\.([ch]|java)$')" ] || run clang-format clang-format --dry-run -Werror $(only '\.([ch]|java)$')
         [ -z "$(only '\.sh$')" ] || run shellcheck shellcheck -S warning $(only '\.sh$')
         [ -z "$(only '\.pyi?$')" ] || run ruff node $here/ruff.mjs $(only '\.pyi?$')
         [ -z "$(only '\.mjs$')" ] || run eslint eslint $(only '\.mjs$')

@@ -157,6 +157,32 @@ TEST(limits_count_per_address_and_in_total)
     ck_assert_ptr_null(limits);
 }
 
+TEST(limits_count_a_connection_that_has_logged_in_only_in_total_and_as_a_viewer)
+{
+    struct limits *limits = limits_new(4, 1, 1);
+    struct limits_address all[4];
+    struct limits_use uses[4] = {0};
+    for (size_t i = 0; i < 4; i++) {
+        all[i] = address4("10.0.0.1");
+        ck_assert_int_eq(limits_enter(limits, &all[i]), 0);
+        ck_assert_int_eq(limits_enter(limits, &all[i]), i < 3 ? ERR_QUOTA : ERR_OVERLOADED);
+        struct limits_use viewer = {all[i], .is_viewer = true};
+        ck_assert_int_eq(limits_begin_use(limits, viewer, &uses[i]), i == 0 ? 0 : ERR_QUOTA);
+        limits_log_in(limits, &all[i], &uses[i]);
+    }
+    limits_end_use(limits, &uses[0]);
+    ck_assert_int_eq(
+        limits_begin_use(limits, (struct limits_use){all[1], .is_viewer = true}, &uses[1]), 0);
+    for (size_t i = 0; i < 4; i++) {
+        limits_end_use(limits, &uses[i]);
+        limits_leave(limits, &all[i]);
+    }
+    all[0] = address4("10.0.0.1");
+    ck_assert_int_eq(limits_enter(limits, &all[0]), 0);
+    ck_assert_int_eq(limits_enter(limits, &all[0]), ERR_QUOTA);
+    limits_destroy(&limits);
+}
+
 TEST(limits_know_loopback_in_both_families)
 {
     struct limits_address address = address4("127.3.4.5");

@@ -308,3 +308,22 @@ TEST(wraps_never_raise_the_epoch_and_a_saved_epoch_fences)
     ck_assert_int_eq(chain(loaded, 5, 1, 2), ERR_FENCED);
     ck_assert_int_eq(chain(loaded, 6, 1, 2), 0);
 }
+
+TEST(a_kafka_producer_is_listed_for_a_day_and_others_never)
+{
+    struct origins *self = origins_new();
+    struct origin kafka = {.producer = PRODUCER};
+    ck_assert_int_eq(
+        origins_unwrap(self, &(struct origins_chained){.number = 1, .oldest = 1, .is_kafka = true},
+                       1, &kafka),
+        0);
+    apply(self, PRODUCER, kafka.number, kafka.oldest, DAY_US);
+    for (uint64_t hour = 1; hour <= 25; hour++) {
+        LOCAL_BUF(all);
+        apply(self, UINT64_MAX - hour, 1, 1, DAY_US + hour * DAY_US / 24);
+        origins_end_a_rest(self, hour * DAY_US / 24);
+        origins_list_writers(self, 0, &all);
+        ck_assert_uint_eq(all.size / sizeof(struct origins_writer), hour <= 24);
+    }
+    origins_destroy(&self);
+}

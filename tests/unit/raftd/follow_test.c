@@ -8,6 +8,8 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/wire/catalog.pb-c.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -179,4 +181,53 @@ TEST(after_changes_that_cannot_be_read_only_a_snapshot_counts)
     ck_assert_int_eq(follow(catalog, 8, false, 0), 0);
     ck_assert_uint_eq(catalog_revision(catalog), 8);
     catalog_destroy(&catalog);
+}
+
+static void forbid_removal(void *ud, const struct catalog_change *change)
+{
+    (void) ud;
+    ck_assert(change->kind != CATALOG_STREAM_GONE && change->kind != CATALOG_GROUP_GONE);
+}
+
+static void undelete_as(struct catalog *catalog, const char *name, const char *new_name)
+{
+    LOCAL_BUF(command);
+    struct undelete_view what = {.name = span_of(name), .new_name = span_of(new_name)};
+    VIEW_WRITE(&command, catalog_command,
+               WITH_MESSAGE(undelete, catalog_undelete, .namespace_ = span_of("default"),
+                            .undelete_view = &what));
+    ck_assert_int_eq(apply(catalog, &command), 0);
+}
+
+TEST(a_copy_in_which_streams_have_swapped_their_names_removes_nothing)
+{
+    static const char *const names[] = {"a", "b"};
+    struct catalog *leader = catalog_bootstrapped();
+    struct catalog *behind = catalog_new(forbid_removal, NULL);
+    LOCAL_BUF(command);
+    VIEW_WRITE(&command, catalog_command,
+               WITH_MESSAGE(mode, catalog_mode_change, .level = CLUSTER_LEVEL_SIZES));
+    ck_assert_int_eq(apply_and_reset(leader, &command), 0);
+    for (uint8_t i = 0; i < 2; i++) {
+        command_ensure_stream(&command, names[i], 1, "", (uint8_t) (i + 1));
+        ck_assert_int_eq(apply_and_reset(leader, &command), 0);
+        command_ensure_group(&command, names[i], "g", 1, 5);
+        ck_assert_int_eq(apply_and_reset(leader, &command), 0);
+    }
+    for (unsigned round = 0; round < 2; round++) {
+        LOCAL_BUF(copy);
+        struct span base;
+        catalog_write_copy(leader, span_of(""), &copy);
+        ck_assert_int_eq(catalog_take_copy(behind, buf_span(&copy), &base), 0);
+        ck_assert_uint_eq(digest(behind), digest(leader));
+        ck_assert_uint_eq(find_group(behind, "a", "g")->stream->id.bytes[0], round + 1);
+        for (unsigned i = 0; i < 2; i++) {
+            command_delete_stream_at(&command, names[i], 1);
+            ck_assert_int_eq(apply_and_reset(leader, &command), 0);
+        }
+        undelete_as(leader, "a", "b");
+        undelete_as(leader, "b", "a");
+    }
+    catalog_destroy(&leader);
+    catalog_destroy(&behind);
 }

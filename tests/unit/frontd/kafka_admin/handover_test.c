@@ -9,6 +9,7 @@
 #include "common/base/rand.h"
 #include "common/run/loop.h"
 #include "common/run/metrics.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -539,7 +540,8 @@ static void world_begin(uint64_t seed)
     world.session.who.verbs = ACCESS_CONSUME;
     struct buf *first = log_add();
     size_t item = pb_begin(first, CATALOG_CHANGES__MODE);
-    pb_append_varint(first, CATALOG_MODE__LEVEL, CLUSTER_LEVEL_JOBS);
+    pb_append_varint(first, CATALOG_MODE__LEVEL,
+                     seed % 4 < 2 ? CLUSTER_LEVEL_SIZES : CLUSTER_LEVEL_JOBS);
     pb_end(first, item);
     item = pb_begin(first, CATALOG_CHANGES__STREAMS);
     pb_append_bytes(first, CATALOG_STREAM__NAMESPACE, world.session.namespace_);
@@ -760,6 +762,30 @@ TEST(the_roster_goes_when_its_members_are_silent_even_if_its_gateway_has_died)
         world_step();
     }
     ck_assert_uint_eq(world.rosters.bytes, 0);
+    world_end();
+}
+
+TEST(a_group_begins_above_the_generations_of_those_that_are_forgotten)
+{
+    const struct span key = span_of("default/old");
+    LOCAL_BUF(old);
+    world_begin(4);
+    world.lags = NULL;
+    VIEW_WRITE(&old, catalog_roster, .key = key, .version = 1, .kind = 1, .generation = 700);
+    rosters_put(&world.rosters, buf_span(&old), 0);
+    pb_append_bytes(log_add(), CATALOG_CHANGES__ROSTERS, buf_span(&old));
+    for (size_t i = 0; i < CLIENTS; i++) {
+        world.clients[i].is_silent = true;
+    }
+    while (world.now_ms < 5 * (uint64_t) SESSION_MS) {
+        world_step();
+    }
+    ck_assert_ptr_null(hash_get(world.rosters.by_key, key));
+    for (size_t i = 0; i < CLIENTS; i++) {
+        world.clients[i].is_silent = false;
+    }
+    world_settle();
+    ck_assert_int_gt(world.clients[0].generation, 700);
     world_end();
 }
 

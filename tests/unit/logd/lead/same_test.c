@@ -375,7 +375,8 @@ static void check_copies(uint64_t group, const struct dead_list *letters)
     char name[32];
     uuid_format(&rig_stream(0, RIG_STREAM)->id, id);
     (void) snprintf(name, sizeof(name), "group-%" PRIu64, group);
-    const struct deadletter_origin origin = {span_of("orders"), span_of(name), span_of(id)};
+    const struct deadletter_origin origin = {
+        .stream = span_of("orders"), .group = span_of(name), .stream_id = span_of(id)};
     for (size_t i = 0; i < letters->count; i++) {
         const struct dead_letters *range = &letters->items[i];
         for (uint64_t at = range->first; range->dlq_first != 0 && at <= range->last; at++) {

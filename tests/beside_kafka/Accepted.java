@@ -1,0 +1,70 @@
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Locale;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
+
+/**
+ * The differences that stay. Each is a row of the manual's table, which gives the reason. A pattern
+ * matches the operation and the reported line. Without one, a story names the row where it applies.
+ */
+enum Accepted {
+    MARKERS,
+    ABORTED_RECORDS,
+    RIVAL_COMMITS,
+    DEFAULTS("settings .* retention.ms: Kafka 604800000, Railgun -1",
+        "settings .* message.timestamp.after.max.ms: Kafka 3600000, Railgun " + Long.MAX_VALUE,
+        "settings .* min.insync.replicas: Kafka 1, Railgun 2",
+        "settings .* min.insync.replicas source: Kafka DYNAMIC_DEFAULT.*, Railgun DEFAULT_CONFIG",
+        "settings .*BROKER.* min.insync.replicas.*Railgun nothing",
+        "settings .* (min.insync.replicas|message.timestamp.after.max.ms) synonyms: .*",
+        "settings .* (log.)?(retention|flush|segment|segment.jitter).ms synonyms: .*"),
+    DELETED_RECORDS,
+    COPIES,
+    GAPS("sequences .* Kafka OUT_OF_ORDER_SEQUENCE_NUMBER -1, Railgun NOT_ENOUGH_REPLICAS -1"),
+    LARGE_BATCHES,
+    FEWER_REFUSALS("try-create .*(-a[._]b|=[._]t).* Kafka InvalidTopicException, Railgun .*",
+        "try-.*remote.storage.enable=(?i:true).* Kafka I.*, Railgun (ok|nothing|NONE)",
+        "describe \\S{250,255} error: Kafka InvalidTopicException, .*",
+        "try-create .*Factor=4.* Kafka InvalidReplicationFactorException, Railgun .*",
+        "try-create .*\\[9].* Kafka InvalidReplicaAssignmentException, Railgun nothing",
+        "try-.*segment.bytes=(.17| 0100|60000).* Kafka I.*, Railgun (ok|nothing|NONE)",
+        "try-many .*cleanup.policy=delete,: Kafka Invalid.*, Railgun ok",
+        "try-grow .* Kafka InvalidReplicaAssignmentException, Railgun nothing",
+        "ListOffsets .* times 2 .* Kafka INVALID_REQUEST, .*"),
+    PRODUCERS("Produce .*logStartOffset: Kafka \\d+, Railgun -1",
+        "transaction .* __consumer_offsets-0: Kafka listed, Railgun nothing"),
+    UNKNOWN_GROUPS("ConsumerGroupHeartbeat .* Kafka GROUP_ID_NOT_FOUND, Railgun UNKNOWN_MEMBER_ID"),
+    GROUP_RIGHTS("DescribeGroups 3 .*authorizedOperations: Kafka -2147483648, .*"),
+    SHARE_GROUPS,
+    MISSING_REQUESTS("requests .*(RaftVoter|Quorum|Unregister|UpdateFeatures|ShareGroupState).*",
+        "requests .*(DelegationToken|Telemetry|StreamsGroup|CreateAcls|DeleteAcls).*",
+        "requests Alter(UserScramCredentials|ClientQuotas|ReplicaLogDirs).*",
+        "requests DescribeTopicPartitions: .*", "cluster right CLUSTER_ACTION: .*");
+
+    private static final Path MANUAL = Path.of("docs/reference/kafka-differences.md");
+    private final List<Pattern> patterns;
+
+    Accepted(String... patterns) {
+        this.patterns = Stream.of(patterns).map(Pattern::compile).toList();
+    }
+
+    static boolean covers(String line) {
+        return Stream.of(values())
+            .flatMap(row -> row.patterns.stream())
+            .anyMatch(pattern -> pattern.matcher(line).matches());
+    }
+
+    static void checkManual() throws IOException {
+        var rows = Pattern.compile("(?m)^\\| (\\w[\\w ]*) \\|")
+                       .matcher(Files.readString(MANUAL))
+                       .results()
+                       .map(row -> row.group(1).toUpperCase(Locale.ROOT).replace(' ', '_'))
+                       .toList();
+        if (!rows.equals(Stream.of(values()).map(Accepted::name).toList())) {
+            throw new IllegalStateException(MANUAL + " and Accepted.java have different rows");
+        }
+    }
+}
