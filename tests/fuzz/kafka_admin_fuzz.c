@@ -347,6 +347,13 @@ void audit_denial(const struct session *session, const struct rules_wish *about,
     INVARIANT(session != NULL && about != NULL && detail != NULL);
 }
 
+void audit_refusal(const struct session *session, const char *event, const struct rules_wish *about,
+                   const char *detail)
+{
+    (void) about;
+    INVARIANT(session != NULL && event != NULL && detail != NULL);
+}
+
 bool pushes_is_in_spec(struct span spec)
 {
     return group_spec_view(spec).has_push;
