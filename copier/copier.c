@@ -292,6 +292,9 @@ static void report(struct source_list *self, struct round *round)
         VIEW_WRITE(&body, copy, .stream = round->own.name, .stream_id = round->own.stream_id,
                    WITH(problem, buf_span(&round->why)),
                    .complete_us = round->why.size == 0 && !round->lacks_outcomes ? stamp_us : 0);
+        if (self->outcomes.warning != NULL) {
+            VIEW_WRITE(&body, copy, WITH(warning, span_of(self->outcomes.warning)));
+        }
         (void) SITE_ASK(self->mirror.home, COPY, &body); /* the next round tries again */
     }
 }

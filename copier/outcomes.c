@@ -12,6 +12,15 @@
 #include "common/wire/mirror.h"
 
 enum { ROWS_MAX = 1000, ROWS_BYTES = 256 << 10, PRODUCERS_MAX = 256, FAILURES_QUIET = 20 };
+enum { RETRY_US_MAX = 60000000 };
+
+#define NEEDS_RIGHT                                                                                \
+    "At the source, give the mirror's user the rule 'allow sub stream:" KAFKA_TXN_TABLE "'"
+#define NEEDS_LEVEL "Raise this cluster's level to 5"
+#define WARNING(remedy)                                                                            \
+    "the outcomes of Kafka's transactions are not copied. If an exactly-once Flink job has "       \
+    "written to these streams, it cannot resume here yet. " remedy                                 \
+    ". Keep the source's streams frozen, and repeat `mirror promote` until this warning is gone"
 
 /* What the lists of one turn say. */
 struct turn {
@@ -23,8 +32,9 @@ struct turn {
     struct hash *equal;   /* the IDs of the source's frozen streams whose records are all here */
     struct hash *unequal; /* those of its other streams */
     uint64_t goal;
-    bool has_copy;  /* an equal stream may be about to be promoted */
-    bool is_unsure; /* the source of a frozen copy has no leader */
+    bool has_copy;   /* an equal stream may be about to be promoted */
+    bool was_denied; /* the mirror has a stored warning */
+    bool is_unsure;  /* the source of a frozen copy has no leader */
 };
 
 static void turn_compare(struct turn *self, struct span mirror, const struct list_item_view *home,
@@ -50,7 +60,10 @@ static void turn_begin(struct turn *self, const struct mirror *mirror, struct sp
     *self = (struct turn){.home = mirror->home, .equal = hash_new(), .unequal = hash_new()};
     self->source = mirror->type->listed(mirror->source, &self->source_list);
     for (struct span *each = all; view_next_bytes(&items, each); each++) {
-        (void) hash_put(by_name, list_item_view(*each).name, each); /* names are unique */
+        struct list_item_view item = list_item_view(*each);
+        (void) hash_put(by_name, item.name, each); /* names are unique */
+        self->was_denied |= span_equal(mirror_name(item.name), mirror->name) &&
+                            copy_info_view(item.copy).warning.size != 0;
     }
     VIEW_EACH (list_item, item, list_ok_view(self->source_list).items) {
         const struct span *found = hash_get(by_name, item.name);
@@ -59,6 +72,7 @@ static void turn_begin(struct turn *self, const struct mirror *mirror, struct sp
         if (span_is(item.name, KAFKA_TXN_TABLE)) {
             self->source_table = item.stream_id;
             self->home_table = home.stream_id;
+            self->goal += hash_bytes(item.stream_id, 0);
         }
     }
     hash_destroy(&by_name);
@@ -275,6 +289,40 @@ static int go_on(struct outcomes *self, const struct turn *turn, uint64_t until_
     return result;
 }
 
+/* A table that is not listed may be hidden from the mirror's user. */
+static int check_right(const struct turn *turn)
+{
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, read, .stream = span_of(KAFKA_TXN_TABLE), .key = span_of(KAFKA_TXN_SETTLED),
+               .last_per_key = true, .takes_skips = true);
+    int result = SITE_ASK(turn->source, READ, &body);
+    return result == ERR_NOT_FOUND || result == ERR_STREAM_DELETED ? 0 : result;
+}
+
+/* Like go_on, but a denial only leaves a warning. Each denial is audited, so retries get rarer. */
+static int try_pass(struct outcomes *self, const struct turn *turn, uint64_t until_us)
+{
+    bool is_listed = turn->source_table.size != 0;
+    int refusal = check_right(turn);
+    int result = refusal == 0 && is_listed ? go_on(self, turn, until_us) : refusal;
+    if (result != ERR_DENIED) {
+        self->is_over = result == 0;
+        self->warning = result == 0 ? "" : self->warning;
+        return result;
+    }
+    uint64_t now_us = client_now_us();
+    self->warning = refusal != 0 ? WARNING(NEEDS_RIGHT) : WARNING(NEEDS_LEVEL);
+    if (self->denied_us == 0) {
+        self->denied_us = now_us;
+        log_warn("the outcomes of Kafka's transactions are not copied",
+                 "remedy=\"%s\" action=\"the switch goes on\"",
+                 refusal != 0 ? NEEDS_RIGHT : NEEDS_LEVEL);
+    }
+    self->retry_us = now_us + min_u64((now_us - self->denied_us) / 4, RETRY_US_MAX);
+    self->is_over = !is_listed; /* the goal changes when it is */
+    return 0;
+}
+
 bool outcomes_turn(struct outcomes *self, const struct mirror *mirror, struct span home_list,
                    uint64_t until_us, struct buf *why)
 {
@@ -284,24 +332,14 @@ bool outcomes_turn(struct outcomes *self, const struct mirror *mirror, struct sp
     if (self->goal != turn.goal) {
         *self = (struct outcomes){.goal = turn.goal};
     }
+    bool is_due = turn.has_copy || (turn.was_denied && hash_count(turn.equal) != 0);
     if (turn.source_table.size != 0 && turn.is_unsure) {
         result = error_note(ERR_NO_QUORUM, "a frozen stream has no leader at the source");
-    } else if (turn.source_table.size != 0 && turn.has_copy && !self->is_over) {
-        result = go_on(self, &turn, until_us);
-        self->is_over = result == 0;
+    } else if (is_due && !self->is_over && client_now_us() >= self->retry_us) {
+        result = try_pass(self, &turn, until_us);
     }
     hash_destroy(&turn.equal);
     hash_destroy(&turn.unequal);
-    if (result == ERR_DENIED && !self->was_denied) {
-        log_warn("the outcomes of Kafka's transactions are not copied",
-                 "reason=\"it needs level 5 here, and the right to read %s at the source\" "
-                 "action=\"the switch goes on\"",
-                 KAFKA_TXN_TABLE);
-    }
-    self->was_denied = result == ERR_DENIED;
-    if (self->was_denied) { /* the next turn tries again */
-        return true;
-    }
     self->failures = result != 0 && result != ERR_AGAIN ? self->failures + 1 : 0;
     if (self->failures > FAILURES_QUIET) {
         buf_reset(why);

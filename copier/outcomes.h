@@ -1,7 +1,10 @@
 /* outcomes: a program may repeat its last Kafka commit after a planned switch, as Flink does with a
  * savepoint. So when copies have become equal to their frozen sources, a *pass* brings the decided
  * rows of the source's table of transactions into this site's table. It also tells these copies of
- * their producers. A pass can be repeated. */
+ * their producers. A pass can be repeated.
+ *
+ * Mirrors from release 0.3.0 may lack the right or the level for a pass. Their copies are promoted
+ * with a warning, and the pass follows when it is allowed. */
 #ifndef COPIER_OUTCOMES_H
 #define COPIER_OUTCOMES_H
 
@@ -9,11 +12,13 @@
 
 /* Zeroed at first. */
 struct outcomes {
-    uint64_t goal;     /* a hash of the equal streams of this pass */
-    uint64_t next;     /* the offset in the source's table; UINT64_MAX: all rows are here */
-    size_t told;       /* so many equal streams know their producers */
-    unsigned failures; /* turns in a row */
-    bool was_denied;
+    uint64_t goal;       /* a hash of this pass's table and equal streams */
+    uint64_t next;       /* the offset in the source's table; UINT64_MAX: all rows are here */
+    size_t told;         /* so many equal streams know their producers */
+    unsigned failures;   /* turns in a row */
+    const char *warning; /* for Copy.warning; NULL: the stored one stays */
+    uint64_t denied_us;  /* when the pass was first denied */
+    uint64_t retry_us;
     bool is_over;
 };
 

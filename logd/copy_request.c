@@ -29,7 +29,7 @@ static struct answer_error check(const struct stream *stream, const struct copy_
         return refuse(ERR_OVERLOADED, "the stream's settings are being changed");
     }
     if (changes > (stream->spec.has_mirror ? 0 : 1) || ask->source_id.size > TEXT_BYTES_MAX ||
-        ask->problem.size > TEXT_BYTES_MAX) {
+        ask->problem.size > TEXT_BYTES_MAX || ask->warning.size > TEXT_BYTES_MAX) {
         return refuse(ERR_BAD_REQUEST, "only one of page, state and skip; no text over 1 KiB");
     }
     if (!stream->is_copy) {
@@ -110,6 +110,7 @@ static int propose_report(struct stream *stream, const struct copy_view *ask)
     }
     info.agreed_us = ask->agreed_us != 0 ? ask->agreed_us : info.agreed_us;
     info.problem = ask->has_problem || ask->has_skip ? ask->problem : info.problem;
+    info.warning = ask->has_warning ? ask->warning : info.warning;
     info.diverged = ask->diverged;
     return copy_propose(stream, &info);
 }

@@ -40,6 +40,7 @@ struct survey {
     bool wants_all;            /* it has wildcards, so a stream without a copy would go unnoticed */
     struct buf mirror;         /* a ListItem; empty: the mirror does not exist */
     struct buf copies;         /* a ListOk, with the promoted ones */
+    struct buf warning;        /* of the mirror, when its copies were equal to their sources */
     uint64_t retried_ms;       /* until then, a copier may report a problem that is over */
     struct hash64 *began;      /* see is_fresh */
     unsigned equal_looks;      /* in a row, at which all copies were equal to their sources */
@@ -51,6 +52,7 @@ static void survey_release(struct survey *self)
     key_filter_destroy(&self->filter);
     buf_release(&self->mirror);
     buf_release(&self->copies);
+    buf_release(&self->warning);
     hash64_destroy(&self->began);
 }
 
@@ -372,6 +374,7 @@ static bool check_equal(struct survey *self, struct buf *why)
     } else if (why->size != 0 && report.problem.size == 0 && is_silent) {
         buf_set(why, span_of(NO_REPORT));
     }
+    buf_set(&self->warning, report.warning);
     self->copies_outcomes = has_come && !is_silent && span_is(buf_span(why), MIRROR_LACKS_OUTCOMES);
     return true;
 }
@@ -409,8 +412,11 @@ static int promote_copy(struct ctl *ctl, const struct list_item_view *item, void
     return item->copy_of.size != 0 && item->has_copy ? ASK(ctl, &request, ctl->what, NULL) : 0;
 }
 
-static void warn_of_savepoints(struct ctl *ctl)
+static void warn_of_savepoints(struct ctl *ctl, struct span warning)
 {
+    if (warning.size != 0) {
+        ctl_note("warning: %.*s", (int) warning.size, warning.data);
+    }
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     if (ask_describe(ctl, own_stream(ctl), NULL, NULL, &answer) == 0 &&
         answer->stream->spec->mirror != NULL &&
@@ -454,7 +460,7 @@ static int mirror_promote(struct ctl *ctl)
     remedy = "Other streams may be open. See `adminctl cluster status`, and run this again.";
     result = result != 0 ? result : wait_for(ctl, &survey, check_open, remedy);
     if (result == 0) {
-        warn_of_savepoints(ctl);
+        warn_of_savepoints(ctl, buf_span(&survey.warning));
     }
     if (result == 0 && given_accepts_loss) {
         ctl_note("promoted. The source's records from lost_from on are not here");
