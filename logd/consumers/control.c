@@ -6,6 +6,7 @@
 #include "common/wire/mode.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
+#include "logd/stream/producer_txns.h"
 
 /* A GroupControl, with what its nested messages mean. */
 struct control {
@@ -78,7 +79,21 @@ static void control_empty_note(struct hosted *hosted)
     }
 }
 
-static int control_move(struct groups *self, struct hosted *hosted, const struct control *control)
+static uint64_t rank_of(const struct hosted *hosted)
+{
+    return hosted != NULL ? group_note_view(group_note(hosted->group)).rank : 0;
+}
+
+uint64_t groups_next_rank(struct groups *self, uint64_t group_id)
+{
+    uint64_t pending = producer_txns_highest_rank(self->stream, group_id);
+    return logd_has_level(stream_logd(self->stream), CLUSTER_LEVEL_SIZES)
+               ? max_u64(pending, rank_of(groups_find(self, group_id))) + 1
+               : 0;
+}
+
+static int control_move(struct groups *self, struct hosted *hosted, const struct control *control,
+                        uint64_t rank)
 {
     bool has_floor = control->to.at == START_OFFSET;
     int error = has_floor ? control_seek(self, hosted, control) : 0;
@@ -98,6 +113,7 @@ static int control_move(struct groups *self, struct hosted *hosted, const struct
                          numbers.floor - group_replicated(hosted->group)->gap_records);
     }
     groups_keep(self, control->ask.keep_ms, &note);
+    VIEW_WRITE(&note, group_note, .rank = rank);
     group_set_note(hosted->group, buf_span(&note));
     inactive_use(self, group_replicated(hosted->group)->id);
     return 0;
@@ -118,7 +134,9 @@ static int control_set_floor(struct groups *self, struct hosted *hosted,
     struct group_numbers numbers = group_numbers(hosted->group);
     *ret_changed = numbers.floor + 1 >= control->range.first && numbers.floor < control->range.last;
     int error = floor_problem(hosted);
-    return error == 0 && *ret_changed ? control_move(self, hosted, control) : error;
+    uint64_t id = group_replicated(hosted->group)->id;
+    uint64_t rank = producer_txns_has_position(self->stream, id) ? groups_next_rank(self, id) : 0;
+    return error == 0 && *ret_changed ? control_move(self, hosted, control, rank) : error;
 }
 
 static bool control_resume(struct groups *self, struct hosted *hosted,
@@ -353,7 +371,10 @@ int groups_commit_position(struct groups *self, struct span position, uint64_t *
         return error != 0 ? error : ERR_AGAIN;
     }
     groups_tick(self, hosted);
-    (void) control_move(self, hosted, &control); /* the floor was checked */
+    uint64_t rank = log_group_control_view(position).rank;
+    if (rank == 0 || rank >= rank_of(hosted)) {
+        (void) control_move(self, hosted, &control, rank); /* the floor was checked */
+    }
     groups_end_members(self, hosted);
     groups_touched(self, hosted);
     return groups_propose_changes(self);

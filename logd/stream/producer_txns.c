@@ -41,6 +41,18 @@ bool producer_txns_has_position(const struct stream *stream, uint64_t group_id)
     return false;
 }
 
+uint64_t producer_txns_highest_rank(const struct stream *stream, uint64_t group_id)
+{
+    uint64_t rank = 0;
+    LIST_EACH (struct producer_txn, each, &stream->txns.open, node) {
+        struct entry_open_view all = entry_open_view(buf_span(&each->positions));
+        VIEW_EACH (log_group_control, position, all.positions) {
+            rank = max_u64(rank, position.group_id != group_id ? 0 : position.rank);
+        }
+    }
+    return rank;
+}
+
 int producer_txns_admit(const struct stream *stream, const struct origin *origin,
                         bool is_transactional)
 {

@@ -54,6 +54,8 @@ bool producer_txns_any(const struct stream *stream);
 struct producer_txn *producer_txns_find(const struct stream *stream, uint64_t producer);
 /* Would the commit of an open transaction move this group? */
 bool producer_txns_has_position(const struct stream *stream, uint64_t group_id);
+/* Among these positions; 0: none has a rank. */
+uint64_t producer_txns_highest_rank(const struct stream *stream, uint64_t group_id);
 /* May the batch be proposed? Returns 0, ERR_FENCED, ERR_STALE_DELIVERY, or ERR_AGAIN if that
  * depends on an entry in flight. */
 int producer_txns_admit(const struct stream *stream, const struct origin *origin,

@@ -170,6 +170,10 @@ void transact_handle_control(const struct request *request)
     }
     LOCAL_BUF(entry);
     VIEW_WRITE(&entry, entry_open, .transaction = control.transaction);
-    pb_append_bytes(&entry, ENTRY_OPEN__POSITIONS, request->message->meta);
+    size_t position = pb_begin(&entry, ENTRY_OPEN__POSITIONS);
+    buf_append(&entry, request->message->meta);
+    VIEW_WRITE(&entry, log_group_control,
+               .rank = groups_next_rank(request->groups, outer->group_id));
+    pb_end(&entry, position);
     submit(request, LOG_KIND_OPEN, buf_span(&entry));
 }

@@ -13,7 +13,6 @@ import java.util.stream.Stream;
 enum Accepted {
     MARKERS,
     ABORTED_RECORDS,
-    RIVAL_COMMITS,
     DEFAULTS("settings .* retention.ms: Kafka 604800000, Railgun -1",
         "settings .* message.timestamp.after.max.ms: Kafka 3600000, Railgun " + Long.MAX_VALUE,
         "settings .* min.insync.replicas: Kafka 1, Railgun 2",

@@ -26,7 +26,6 @@ final class TransactionStory extends Story {
     /** The values in each open transaction. */
     private final Map<String, List<String>> open = new TreeMap<>();
     /** The ID that has last sent an offset of each partition. */
-    private final Map<TopicPartition, String> committers = new HashMap<>();
     private final Set<String> aborted = new HashSet<>();
 
     TransactionStory(Round round) {
@@ -81,10 +80,6 @@ final class TransactionStory extends Story {
     private void commitOffset() throws Exception {
         String id = dice.of(ids);
         var partition = topics.anyPartition();
-        String rival = committers.put(partition, id);
-        if (rival != null && !rival.equals(id) && open.containsKey(rival)) {
-            finish(rival, true); // see Accepted.RIVAL_COMMITS
-        }
         var offsets =
             Map.of(partition, new OffsetAndMetadata(dice.below(20), dice.among("", "note")));
         judge.change("send-offset " + id + " " + offsets, (side, facts) -> {

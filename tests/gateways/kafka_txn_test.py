@@ -29,6 +29,7 @@ class Producer:
     def __init__(self, node: Node, name: str, client: Client | None = None) -> None:
         self.node, self.name, self.client = node, name, client or Client(node)
         self.id = self.epoch = -1
+        self.group = name
         self.sequences: dict[str, int] = {}
 
     def twin(self, node: Node | None = None) -> "Producer":
@@ -65,10 +66,11 @@ class Producer:
         return Reply(self.client, 25, 3, text(self.name), self.who(), text(self.name)).number(2)
 
     def send_offset(self, offset: int, member: str = "", generation: int = -1) -> None:
-        """The group and the topic have the producer's name."""
+        """The topic has the group's name."""
         partition = struct.pack(">iqi", 0, offset, -1) + text("note") + b"\0"
-        who = text(self.name) * 2 + self.who() + i32(generation) + text(member) + text(None)
-        topics = array([text(self.name) + array([partition]) + b"\0"])
+        who = text(self.name) + text(self.group) + self.who()
+        who += i32(generation) + text(member) + text(None)
+        topics = array([text(self.group) + array([partition]) + b"\0"])
         self.client.send_bytes(28, 3, b"\0" + who + topics + b"\0")
 
     def offset(self, offset: int, member: str = "", generation: int = -1) -> int:

@@ -268,6 +268,13 @@ uint64_t stream_stable_offset(const struct stream *self)
     return self->next;
 }
 
+uint64_t producer_txns_highest_rank(const struct stream *stream, uint64_t group_id)
+{
+    (void) stream;
+    (void) group_id;
+    return 0;
+}
+
 bool producer_txns_has_position(const struct stream *stream, uint64_t group_id)
 {
     (void) stream;
