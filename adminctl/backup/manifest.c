@@ -82,6 +82,9 @@ void backup_write(const struct backup *self, struct buf *json)
         output_text(out, "source_id_base64", buf_span(&text));
     }
     put_spec(out, &self->spec->base);
+    if (self->spec->epochs_above != 0) { /* it is not shown with the other settings */
+        output_number(out, "epochs_above", self->spec->epochs_above);
+    }
     output_list(out, "groups");
     for (size_t i = 0; i < self->group_count; i++) {
         const struct backup_group *group = &self->groups[i];
@@ -243,6 +246,8 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
         } else if (is(field, "spec") && self.spec == NULL) {
             self.spec =
                 (Railgun__StreamSpec *) take_spec(&reading, &railgun__stream_spec__descriptor);
+        } else if (is(field, "epochs_above") && self.spec != NULL) {
+            self.spec->epochs_above = take_number(parser);
         } else if (is(field, "groups") && self.groups == NULL) {
             take_groups(&reading, &self);
         } else {

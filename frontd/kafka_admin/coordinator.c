@@ -159,7 +159,7 @@ static void group_advance(struct kafka_group *group, uint64_t now_ms)
         return;
     }
     group_choose_protocol(group);
-    group->generation = group->generation % INT32_MAX + 1;
+    group_next_generation(group);
     LIST_EACH (struct kafka_member, each, &group->members, link) {
         member_assign(each, span_of(""));
         each->epoch = 0;
@@ -467,6 +467,11 @@ void coordinator_destroy(struct coordinator **self)
     hash_destroy(&(*self)->offers);
     hash_destroy(&(*self)->groups);
     MEM_FREE(*self);
+}
+
+void coordinator_skip_generations(struct coordinator *self, int32_t generation)
+{
+    self->skipped = generation > self->skipped ? generation : self->skipped;
 }
 
 void coordinator_drop(struct coordinator *self, struct span group)

@@ -100,7 +100,7 @@ struct group_position {
     uint64_t settled; /* the floor without removed records, when they read it */
     uint64_t key;
     int32_t generation; /* of the group when this was last used; not stored */
-    int32_t epoch;      /* of the stream in which they have read; not stored */
+    int32_t epoch;      /* of the stream in which they have read */
 };
 #define POSITION_UNKNOWN ((uint64_t) 1 << 63) /* this floor and higher ones are no offsets */
 
@@ -128,6 +128,9 @@ struct kafka_group {
 struct coordinator *coordinator_new(void);
 /* Those who wait get NOT_COORDINATOR. */
 void coordinator_destroy(struct coordinator **self);
+
+/* The next generation of each group will be higher than this one. */
+void coordinator_skip_generations(struct coordinator *self, int32_t generation);
 
 /* who->instance is used, and join->instance ignored. */
 void coordinator_join(struct coordinator *self, const struct group_caller *who,

@@ -9,6 +9,7 @@
 #include "common/gateways/kafka_group.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/kafka/room.h"
@@ -22,13 +23,16 @@ enum {
     ROSTER_BYTES_MAX = 1 << 20,
     ROSTERS_BYTES_MAX = 32 << 20, /* of the cluster */
     SMALL_BYTES = 16 << 10,       /* larger rosters leave half of that to the others */
+    YEAR_2020_S = 1577836800,
+    SKIPPED_MAX = 2000000000, /* a higher number is no time, and would leave too few generations */
 };
 
 struct handover {
     struct frontd *frontd;
     struct span namespace_;
     struct coordinator *coordinator;
-    struct hash *held; /* by name */
+    struct hash *held;       /* by name */
+    uint64_t streams_serial; /* when rule 8 was last applied */
 };
 
 /* A group that this node coordinates. */
@@ -322,8 +326,28 @@ void handover_take(struct handover *self, struct span group)
     }
 }
 
+/* Rule 8. */
+static void skip_lost_generations(struct handover *self)
+{
+    const struct catalog *catalog = self->frontd->catalog;
+    const struct catalog_stream *stream = NULL;
+    bool has_changed = self->streams_serial != catalog_streams_serial(catalog);
+    self->streams_serial = catalog_streams_serial(catalog);
+    for (size_t at = 0; has_changed && (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
+        if (!span_equal(stream->namespace_, self->namespace_)) {
+            continue;
+        }
+        int64_t seconds =
+            (int64_t) (stream_spec_view(stream->spec).epochs_above / 1000000) - YEAR_2020_S;
+        if (seconds <= SKIPPED_MAX) {
+            coordinator_skip_generations(self->coordinator, (int32_t) seconds);
+        }
+    }
+}
+
 int32_t handover_begin(struct handover *self, struct span group)
 {
+    skip_lost_generations(self);
     if (!handover_is_on(self->frontd)) {
         return 0;
     }
@@ -429,7 +453,7 @@ struct handover *handover_new(struct frontd *frontd, struct span namespace_,
                               struct coordinator *coordinator)
 {
     struct handover *self = MEM_NEW(struct handover);
-    *self = (struct handover){frontd, namespace_, coordinator, hash_new()};
+    *self = (struct handover){frontd, namespace_, coordinator, .held = hash_new()};
     return self;
 }
 

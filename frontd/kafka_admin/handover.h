@@ -18,6 +18,10 @@
  *    its successor never overwrites a position that a newer generation has moved.
  * 7. Any broker takes the commit of a member that the roster has, always with the checks of rule 6.
  *    It writes no roster. So a client loses no commit before it has found its new coordinator.
+ * 8. Mirrors and backups have no rosters, but their records may name generations, as those of
+ *    Kafka Connect do. So new generations are above the StreamSpec.epochs_above of the namespace's
+ *    streams, taken as seconds since 2020. Each promotion or restore raises that to the present
+ *    time, and by over an hour. This suffices for one generation a second, on average.
  *
  * A roster that is too large lacks the members: they join again after a move. Below level 4 there
  * are no rosters. From level 5 on, a roster outlives the members (empty.h). */

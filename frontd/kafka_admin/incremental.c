@@ -125,7 +125,7 @@ void incremental_plan(struct coordinator *self, struct span name)
 {
     struct kafka_group *group = hash_get(self->groups, name);
     if (group->state == GROUP_PREPARING) {
-        group->generation = group->generation % INT32_MAX + 1;
+        group_next_generation(group);
         group->state = GROUP_COMPLETING;
         group_forget_shares(group);
     }

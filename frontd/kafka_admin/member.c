@@ -139,6 +139,12 @@ struct group_position *position_add(struct kafka_group *group, uint64_t key)
     return position;
 }
 
+void group_next_generation(struct kafka_group *group)
+{
+    int32_t skipped = group->coordinator->skipped;
+    group->generation = (group->generation > skipped ? group->generation : skipped) % INT32_MAX + 1;
+}
+
 void group_forget_shares(struct kafka_group *group)
 {
     group->coordinator->bytes -= group->share_count * SHARE_COST;

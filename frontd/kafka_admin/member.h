@@ -12,6 +12,7 @@ struct coordinator {
     struct hash *groups;
     struct hash *offers; /* by ID */
     size_t bytes;
+    int32_t skipped; /* see coordinator_skip_generations */
 };
 
 #define MEMBER_OF(node) LIST_ENTRY(node, struct kafka_member, link)
@@ -34,6 +35,7 @@ size_t join_size(const struct group_join *join);
 void id_make(char text[COORDINATOR_ID_SIZE], const struct group_join *join);
 /* Find or make a position, like coordinator_position. */
 struct group_position *position_add(struct kafka_group *group, uint64_t key);
+void group_next_generation(struct kafka_group *group);
 void group_forget_shares(struct kafka_group *group);
 
 #endif

@@ -265,8 +265,7 @@ bool mixed_downgrade(struct kafka_group *group)
         member->knows_id = true;
     }
     group->is_incremental = false;
-    group->generation =
-        group->generation % INT32_MAX + 1; /* a member without an epoch stays fenced */
+    group_next_generation(group); /* a member without an epoch stays fenced */
     return true;
 }
 

@@ -97,6 +97,7 @@ bool coordinator_save(const struct coordinator *self, struct span name, struct b
 {
     const struct kafka_group *group = coordinator_find(self, name);
     struct kafka_out out = {0};
+    struct kafka_out epochs = {0};
     int64_t count = 0;
     if (group == NULL) {
         return false;
@@ -117,15 +118,17 @@ bool coordinator_save(const struct coordinator *self, struct span name, struct b
         KAFKA_WRITE(&out, PUT(I64, (int64_t) each->key), PUT(I64, (int64_t) each->identity),
                     PUT(I64, (int64_t) max_u64(each->floor, POSITION_UNKNOWN)),
                     PUT(I64, (int64_t) each->settled));
+        KAFKA_WRITE(&epochs, PUT(I32, each->epoch));
     }
     if (count != 0) {
         VIEW_WRITE(roster, catalog_roster,
                    WITH(kind, group->is_incremental ? KIND_CONSUMER : KIND_CLASSIC),
                    WITH(generation, (uint32_t) group->generation),
                    .protocol_type = coordinator_leader(group)->join.type,
-                   WITH(state, buf_span(&out.bytes)));
+                   WITH(state, buf_span(&out.bytes)), .epochs = buf_span(&epochs.bytes));
     }
     buf_release(&out.bytes);
+    buf_release(&epochs.bytes);
     return count != 0;
 }
 
@@ -157,13 +160,17 @@ void coordinator_load(struct coordinator *self, struct span name, struct span ro
     group->is_incremental = kind == KIND_CONSUMER;
     group->gather_until_ms = 0;
     buf_append(&group->protocol, protocol);
-    for (int64_t got[4] = {0}; in.rest.size != 0 && !in.is_bad;) {
+    struct kafka_in epochs = {.rest = catalog_roster_view(roster).epochs}; /* 0.3.0 has none */
+    for (int64_t got[5] = {0}; in.rest.size != 0 && !in.is_bad;) {
         KAFKA_READ(&in, GET(I64, &got[0]), GET(I64, &got[1]), GET(I64, &got[2]), GET(I64, &got[3]));
+        KAFKA_READ(&epochs, GET(I32, &got[4]));
         struct group_position *position = position_add(group, (uint64_t) got[0]);
         if (position != NULL && !in.is_bad) {
             position->identity = (uint64_t) got[1];
             position->floor = (uint64_t) got[2];
             position->settled = (uint64_t) got[3];
+            position->epoch = (int32_t) got[4];
+            position->generation = group->generation; /* a new coordinator is no rebalance */
         }
     }
 }

@@ -185,7 +185,7 @@ void admin_init_producer_id(struct kafka_call *call)
         init_reply(call);
         return;
     }
-    if (self->change.id.data == NULL) { /* it is only idempotent */
+    if (self->change.id.size == 0) { /* it is only idempotent; release 0.3.0 also takes "" */
         self->change.error = admin_has_rights(call) ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
         self->change.row.producer = entropy_u64();
         init_reply(call);

@@ -95,15 +95,16 @@ assert len(seen) == len(set(seen)) == 28, seen
 
 def settle(*shares: int) -> None:
     work_until(*shares)  # a classic member cannot commit during a rebalance
-    produce("real-1", 6, *shares)
+    produce("rolled", 6, *shares)
 
 
-# a rolling deploy, and back
+# A rolling deploy, and back. In the first group, the static member still holds all partitions.
+admin.create_topics([NewTopic("rolled", 6)])["rolled"].result()
 for strategy in "range", "cooperative-sticky":
     classic = {"group_protocol": "classic", "partition_assignment_strategy": strategy}
-    first = start("real-1", heartbeat_interval_ms="100", **classic)
+    first = start("rolled", group_id="rolled", heartbeat_interval_ms="100", **classic)
     settle(6)
-    second = start("real-1")
+    second = start("rolled", group_id="rolled")
     settle(3, 3)
     stop(second)
     settle(6)

@@ -8,13 +8,14 @@ from typing import Any
 
 from gateway_node import Node, main, wait_for
 from kafka.coordinator.protocol import ConsumerProtocolMemberAssignment  # type: ignore[import]
-from kafka.protocol import admin, fetch, group  # type: ignore[import]
+from kafka.protocol import admin, fetch, group, metadata  # type: ignore[import]
 from kafka_broker import array as old_array
 from kafka_broker import text as old_text
 from kafka_consumer_test import Member, Reply, array, create, describe, i32, text
 from kafka_groups_test import administrator
 from kafka_protect_test import find
-from kafka_wire_test import Client, generations
+from kafka_wire_test import Client, batch, generations
+from mirror_sites import Site
 
 
 class Classic:
@@ -60,9 +61,11 @@ def listed(node: Node) -> dict[str, str]:
 def crash(node: Node) -> None:
     def is_back() -> bool:
         with suppress(OSError, struct.error):
-            return bool(Client(node).position("any", "any")[2] == 0)
+            client = Client(node)  # the gateway must reach both raftd and logd
+            return bool(client.position("up", "up")[2] == client.produce("up", batch(b""))[0] == 0)
         return False
 
+    Client(node).send(metadata.MetadataRequest[1](["up"])).receive()
     node.kill("frontd-15")
     wait_for(is_back)
 
@@ -80,7 +83,7 @@ def delete(node: Node, name: str) -> Any:
 
 
 def fill(node: Node, topic: str, count: int) -> None:
-    node.adminctl("pub", topic, stdin="x\n" * count)
+    assert Client(node).produce(topic, batch(*[b"x"] * count))[0] == 0
 
 
 @on_own_node
@@ -130,6 +133,39 @@ def test_generations_never_go_back(node: Node) -> None:
         told += [old.generation, new.epoch]
         assert new.beat(-1) == 0 and not between()
     assert told == sorted(set(told)), told
+
+
+@on_own_node
+def test_generations_rise_over_a_switch_there_and_back_and_over_a_restore(east: Node) -> None:
+    def work(node: Node) -> None:
+        old, new = Classic(node, "old"), Member(Client(node), "new", "a")
+        assert old.client.position("old", "status")[2] == 0  # the gateway confirms its catalogue
+        for _ in range(10):  # faster than a clock counts seconds
+            old.join()
+            assert new.beat(0, topics=[]) == 0
+            told["old"].append(old.generation)
+            told["new"].append(new.epoch)
+            assert new.beat(-1) == 0
+        old.leave()
+
+    told: dict[str, list[int]] = {"old": [], "new": []}
+    create(east, status=1)
+    stays = Classic(east, "stays")
+    stays.join()
+    work(east)
+    with Node("--kafka-port", "0") as west:
+        sites = Site(east, "default"), Site(west, "default")
+        for source, target in sites, sites[::-1]:
+            target.mirror(source)
+            source.switch_to(target)
+            work(target.node)
+    stays.join()
+    assert stays.generation > told["old"][19]  # the last one at west
+    with Node("--kafka-port", "0") as other:
+        east.adminctl("stream", "backup", "status", f"{other.dir}/status.tar")
+        other.adminctl("stream", "restore", f"{other.dir}/status.tar")
+        work(other)
+    assert all(each == sorted(set(each)) for each in told.values()), told
 
 
 def test_an_empty_group_keeps_its_type_until_it_is_deleted(node: Node) -> None:
@@ -209,21 +245,35 @@ def test_only_what_was_read_in_a_topic_that_is_created_again_is_committed(node: 
         assert member.client.position(name, name)[0] == (-1 if error else offset)
 
 
+@on_own_node
 def test_an_old_offset_is_refused_even_if_both_topics_have_one_epoch(node: Node) -> None:
-    for name in "quick", "quicker", "quickest":  # epochs count seconds, so most rounds have one
+    def recreate(name: str) -> tuple[Classic, int]:
         member = Classic(node, name)
         member.join()
         client = member.client
         creation = admin.CreateTopicsRequest[0]([(name, 1, 1, [], [])], 60000)
         client.send(creation).receive()
         assert client.position(name, name)[0] == -1
-        stale = struct.pack(">iqi", 0, 5, find(client, name, -1)[3]) + text("")
+        epoch = find(client, name, -1)[3]
         client.send(admin.DeleteTopicsRequest[0]([name], 60000)).receive()
         client.send(creation).receive()
-        topics = array([text(name) + array([stale + b"\0"]) + b"\0"])
-        who = text(name), i32(member.generation), text(member.id), text(None)
-        assert Reply(client, 8, 8, *who, topics).read()[-4] == 25
-        assert client.position(name, name)[0] == -1
+        sync = group.SyncGroupRequest[0](name, member.generation, member.id, [])
+        assert client.send(sync).receive().error_code == 0  # now the roster is stored
+        return member, epoch
+
+    for crashes in False, True:
+        # epochs count seconds, so most of these have one
+        members = [recreate(f"quick-{crashes}-{i}") for i in range(3)]
+        if crashes:
+            crash(node)
+        for member, epoch in members:
+            client, name = Client(node), member.name
+            assert client.position(name, name)[0] == -1  # a console looks
+            stale = struct.pack(">iqi", 0, 5, epoch) + text("")
+            topics = array([text(name) + array([stale + b"\0"]) + b"\0"])
+            who = text(name), i32(member.generation), text(member.id), text(None)
+            assert Reply(client, 8, 8, *who, topics).read()[-4] == 25
+            assert client.position(name, name)[0] == -1
 
 
 if __name__ == "__main__":

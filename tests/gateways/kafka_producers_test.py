@@ -106,7 +106,43 @@ def test_every_id_that_kafka_accepts_has_its_own_row(node: Node) -> None:
             assert reply.number(2) == 0
             ids.add(reply.number(8))
             assert reply.number(2) == epoch
-    assert (listed(node, *ids), Producer(node, "").init()) == (names, 42)
+    assert listed(node, *ids) == names
+
+
+def test_a_producer_with_an_empty_id_is_only_idempotent(node: Node) -> None:
+    one, other = Producer(node, ""), Producer(node, "")
+    assert one.init() == other.init() == 0 and one.id != other.id and one.add_offsets() == 42
+
+
+def test_the_offset_that_was_sent_last_counts_whichever_transaction_ends_last(_: Node) -> None:
+    def send(producer: Producer, offset: int) -> None:
+        assert producer.add_offsets() == producer.offset(offset) == 0
+
+    def end(producer: Producer, commits: bool = True) -> Any:
+        twin = producer.twin()
+        wait_for(lambda: twin.end(commits) == 0)
+        return twin.client.position("a", "a")[0]
+
+    with Node("--kafka-port", "0") as node:
+        a, b = begin(node, "a"), begin(node, "b")
+        b.group = "a"
+        assert a.client.produce("a", batch(*[b""] * 9)) == (0, 0)
+        send(a, 2)
+        send(b, 1)
+        assert (end(b), end(a)) == (1, 1)
+        send(a, 3)
+        send(b, 4)
+        assert (end(b, False), end(a)) == (1, 3)
+        send(a, 5)
+        send(b, 6)
+        send(a, 99)  # beyond the end
+        assert (end(a), end(b)) == (99, 99)
+        send(a, 7)
+        assert a.client.commit("a", "a", 8).error() == 0
+        send(b, 9)
+        node.adminctl("down")
+        node.up()
+        assert (end(a), end(b)) == (8, 9)
 
 
 def test_rows_take_no_memory_and_a_new_gateway_finds_an_old_open_one(_: Node) -> None:
@@ -174,6 +210,31 @@ def test_a_planned_switch_brings_the_outcomes_there_and_back(_: Node) -> None:
         assert moved.twin(east).end() == forked.twin(east).end() == 0
         assert [committed(east, name).epoch for name in ("job", "no")] == [2, 4]
         assert read(east, "job") == (3, 3, b"aaa")
+
+
+def test_promote_warns_until_the_mirror_may_copy_the_outcomes(_: Node) -> None:
+    def promote() -> str:
+        command = west.command("mirror", "promote", "m")
+        return subprocess.run(command, capture_output=True, text=True, check=True).stderr
+
+    def allow(*rules: str) -> None:
+        rules += ("allow sub stream:job", "allow sub stream:job@#")
+        east.adminctl("user", "set", "narrow", *(f"--rule={each}" for each in rules))
+
+    with Node("--kafka-port", "0") as east, Node("--kafka-port", "0") as west:
+        job, needed = committed(east, "job"), f"allow sub stream:{TABLE}"
+        source = Site(east, "default")
+        source.secret = east.adminctl("user", "add", "narrow", "--role", "read")
+        allow()
+        Site(west, "default").mirror(source)
+        source.do("stream freeze job")
+        assert needed in promote() and job.twin(west).end() == 49
+        west.kill("pushd")
+        allow(f"allow pub stream:{TABLE}")  # now it is listed
+        assert needed in promote()
+        allow(needed, f"allow pub stream:{TABLE}")
+        wait_for(lambda: "warning" not in promote())
+        assert job.twin(west).end() == 0 and list(producers(west, "job")) == [job.id]
 
 
 if __name__ == "__main__":
