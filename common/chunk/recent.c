@@ -68,12 +68,20 @@ int recent_state_read(struct span content, struct recent_state *ret_state)
     return error != 0 || inner != 0 || stream.next_offset == 0 ? ERR_BAD_FORMAT : 0;
 }
 
+/* Is this a later state with the same records? */
+static bool follows(const struct recent_state *self, const struct recent_state *other)
+{
+    return self->end == other->end && self->applied_index >= other->applied_index &&
+           self->saved_us > other->saved_us && other->saved_us != 0;
+}
+
 bool recent_is_newer(const struct recent_state *self, const struct recent_state *other)
 {
     if (self->repairs != other->repairs) {
         return self->repairs > other->repairs;
     }
-    if (self->last_ts_us != other->last_ts_us) {
+    /* A replica that has restarted may know only an upper bound of the last record's time. */
+    if (self->last_ts_us != other->last_ts_us && !follows(self, other) && !follows(other, self)) {
         return self->last_ts_us > other->last_ts_us;
     }
     if (self->applied_index != other->applied_index) {

@@ -196,7 +196,6 @@ static void recovery_take_time(struct stream *stream)
     if (stream->extents.count != 0) {
         const struct extent *last = &stream->extents.items[stream->extents.count - 1];
         stream->ts_us = max_u64(stream->ts_us, last->last_ts_us);
-        stream->last_ts_us = stream->ts_us;
     }
 }
 
@@ -292,6 +291,7 @@ static int replay_visit(void *ud, const struct journal_entry *entry, uint64_t po
     }
     replay_reach(self, entry->index, entry->index);
     if (entry->count != 0) {
+        stream->last_ts_us = entry->ts_us;
         stream_apply_origin(stream, entry);
         removal_apply_blank(stream, entry);
         return 0;
@@ -336,7 +336,8 @@ static bool recovery_lacks_beginning(const struct stream *stream, uint64_t last_
 
 /* Apply the journal's entries after stream->applied_index. Batches are read, too, if they may have
  * origins. */
-static int recovery_replay(struct stream *stream, bool is_member, bool *ret_damaged)
+static int recovery_replay(struct stream *stream, bool is_member, uint64_t last_index,
+                           bool *ret_damaged)
 {
     struct replay replay = {.stream = stream, .next = stream->applied_index + 1};
     *ret_damaged = false;
@@ -348,6 +349,7 @@ static int recovery_replay(struct stream *stream, bool is_member, bool *ret_dama
         bool may_lack_open = replay.has_missed || extent.first_index > replay.next;
         if (!extent.has_control && !is_member && stream->origins == NULL && !may_lack_open) {
             replay_reach(&replay, extent.first_index, extent.last_index);
+            stream->last_ts_us = extent.records != 0 ? extent.last_ts_us : stream->last_ts_us;
             continue;
         }
         bool damaged = false;
@@ -366,6 +368,9 @@ static int recovery_replay(struct stream *stream, bool is_member, bool *ret_dama
                       "something\"",
                       stream->log_group, extent.first_index, extent.last_index);
         }
+    }
+    if (replay.has_missed || *ret_damaged || replay.next <= last_index) {
+        stream->last_ts_us = stream->ts_us; /* an entry that was not seen may have had records */
     }
     if (replay.has_missed && stream->groups != NULL) {
         groups_seek_back(stream->groups);
@@ -424,7 +429,7 @@ static int recovery_apply(struct stream *stream, bool is_member, uint64_t snapsh
     recovery_take_time(stream); /* a snapshot has an earlier one */
     bool lacks_beginning = is_member && !found && recovery_lacks_beginning(stream, last_index);
     *ret_applied = (struct applied){.known = stream->applied_index, .has_snapshot = found};
-    error = error == 0 ? recovery_replay(stream, is_member, &is_damaged) : error;
+    error = error == 0 ? recovery_replay(stream, is_member, last_index, &is_damaged) : error;
     ret_applied->is_damaged = is_damaged || lacks_beginning;
     if (!is_member) {
         recovery_add_chunks(stream);

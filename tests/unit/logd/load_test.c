@@ -179,13 +179,9 @@ TEST_WITHIN(a_loaded_copy_is_what_a_restart_would_make_of_it, 120)
     ck_assert_uint_eq(groups_count(third(&moving)->groups), 1);
     uint64_t loaded = digest(third(&moving));
     uint64_t index = third(&moving)->applied_index;
-    uint64_t last_ts_us = third(&moving)->last_ts_us;
     trio_kill(&moving.trio, 2, 0);
     trio_start(&moving.trio, 2);
     ck_assert_uint_eq(third(&moving)->applied_index, index);
-    /* A start takes the time of the newest entry, also if that is not applied yet. */
-    ck_assert_uint_ge(third(&moving)->last_ts_us, last_ts_us);
-    third(&moving)->last_ts_us = last_ts_us;
     ck_assert_uint_eq(digest(third(&moving)), loaded);
     check_third(&moving);
 }

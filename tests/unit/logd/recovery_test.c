@@ -76,6 +76,23 @@ static void check_corrupt(struct node *node, uint64_t log_group, uint64_t offset
 
 /* --- restart --- */
 
+TEST(a_restart_keeps_the_time_of_the_last_record_although_other_entries_follow)
+{
+    struct node node CLOSED_BY(node_release);
+    node_begin(&node);
+    ck_assert_uint_eq(node_publish(&node, NODE_STREAM, 1, 4, 100), 1);
+    uint64_t ts_us = node_stream(&node, NODE_STREAM)->last_ts_us;
+    node_purge(&node, NODE_STREAM, 2);
+    ck_assert_uint_gt(node_stream(&node, NODE_STREAM)->ts_us, ts_us);
+    node_stop(&node);
+    for (unsigned life = 0; life < 2; life++) {
+        node_start(&node);
+        ck_assert_uint_eq(node_stream(&node, NODE_STREAM)->last_ts_us, ts_us);
+        node_stop(&node);
+        node_remove_db(&node);
+    }
+}
+
 TEST(a_restart_keeps_records_and_offsets)
 {
     struct node node CLOSED_BY(node_release);

@@ -99,3 +99,13 @@ TEST(an_object_with_an_unknown_field_may_come_from_a_newer_release)
     ck_assert(recents_have_newer_format(recents));
     recents_destroy(&recents);
 }
+
+TEST(a_later_state_with_the_same_records_is_newer_although_a_replica_has_guessed_their_time)
+{
+    const struct recent_state guessed = {
+        .last_ts_us = 20, .applied_index = 5, .saved_us = 30, .end = 3};
+    struct recent_state later = {.last_ts_us = 10, .applied_index = 6, .saved_us = 40, .end = 3};
+    ck_assert(recent_is_newer(&later, &guessed) && !recent_is_newer(&guessed, &later));
+    later.end = 2; /* its data directory was set back */
+    ck_assert(!recent_is_newer(&later, &guessed) && recent_is_newer(&guessed, &later));
+}

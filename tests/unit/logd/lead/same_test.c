@@ -288,11 +288,7 @@ static void check_stream(unsigned node, uint64_t log_group)
 {
     struct buf states[2] = {0};
     for (unsigned i = 0; i < 2; i++) {
-        struct stream *stream = rig_stream(i == 0 ? 0 : node, log_group);
-        uint64_t last_ts_us = stream->last_ts_us;
-        stream->last_ts_us = 0; /* this value is not exact after a restart */
-        database_encode_stream(stream, &states[i]);
-        stream->last_ts_us = last_ts_us;
+        database_encode_stream(rig_stream(i == 0 ? 0 : node, log_group), &states[i]);
     }
     check_equal(&states[0], &states[1], node);
 }
