@@ -12,6 +12,7 @@
 #include "common/replica/private.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
+#include "logd/cluster/leads.h"
 #include "logd/stream/lead.h"
 #include "tests/lib/test.h"
 
@@ -637,4 +638,32 @@ TEST_WITH(trio, replicas_keep_little_in_memory_if_there_are_many)
         const struct replica *replica = node_stream(&trio->nodes[i].node, TRIO_STREAM)->replica;
         ck_assert_uint_lt(replica->core->trail_bytes, 1 << 20);
     }
+}
+
+/* Has the leader, whichever node that is now, told its frontd so? */
+static bool all_are_told_in_sync(void *ud)
+{
+    struct trio *trio = ud;
+    return trio->nodes[trio_leader(trio)].node.in_sync == TRIO;
+}
+
+static bool in_sync_has_fallen(void *ud)
+{
+    const struct node *node = ud;
+    return node->in_sync_falls != 0;
+}
+
+TEST_WITH(trio, a_frontd_that_connects_while_a_replica_is_briefly_behind_is_corrected)
+{
+    trio_run_until(trio, all_are_told_in_sync, trio);
+    struct node *node = &trio->nodes[trio_leader(trio)].node;
+    const struct replica *replica = node_stream(node, TRIO_STREAM)->replica;
+    node->in_sync_falls = 0;
+    replica->core->is_copying = true;
+    WALK_EACH (struct bus_link, link, bus_link_next, node->bus) {
+        leads_on_up(node->logd->leads, link);
+    }
+    replica->core->is_copying = false;
+    trio_run_until(trio, in_sync_has_fallen, node);
+    trio_run_until(trio, all_are_told_in_sync, trio);
 }

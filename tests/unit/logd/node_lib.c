@@ -184,9 +184,14 @@ static void front_on_down(void *ud, struct bus_link *link)
 
 static void front_on_message(void *ud, struct bus_link *link, struct bus_message *message)
 {
-    (void) ud;
+    struct node *node = ud;
     (void) link;
-    (void) message;
+    if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_LEADS) {
+        VIEW_EACH (log_lead, lead, log_leads_view(message->meta).streams) {
+            node->in_sync_falls += lead.in_sync.count < node->in_sync;
+            node->in_sync = lead.in_sync.count;
+        }
+    }
 }
 
 /* --- the process --- */

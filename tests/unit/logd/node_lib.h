@@ -43,6 +43,9 @@ struct node {
     /* callbacks that were called */
     bool ready, drained, failed;
     char reason[128];
+    /* how many replicas frontd was last told to be in sync, and how often that has fallen */
+    size_t in_sync;
+    unsigned in_sync_falls;
 };
 
 /* Call before node_start: sets small limits and creates a new folder. */
