@@ -264,6 +264,7 @@ static const char *catalog_rename(struct catalog *self, struct span namespace_,
         }
     }
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_RENAMING, .stream = stream});
+    buf_set(&stream->former_name, span_of(stream->name));
     catalog_stream_rename(stream, span_of(name));
     stream->version++; /* the name is a part of the configuration in its log */
     if (catalog_subjects_problem(self, namespace_, stream, &stream->spec) != NULL) {
@@ -291,8 +292,10 @@ int catalog_apply_undelete(struct catalog *self, const Railgun__CatalogUndelete 
     name_join(&key, span_of(message->namespace_), span_of(what->name));
     outcome->error = catalog_choose_deleted(self, buf_span(&key), has_id ? &id : NULL, &deleted,
                                             &outcome->detail);
+    bool had_name =
+        living != NULL && (!renames || span_is(buf_span(&living->former_name), what->name));
     if (living != NULL &&
-        (has_id ? uuid_equal(&id, catalog_stream_sender(living)) : deleted == NULL && !renames)) {
+        (has_id ? uuid_equal(&id, catalog_stream_sender(living)) : deleted == NULL && had_name)) {
         outcome->error = 0; /* the stream exists: it was never deleted, or already undeleted */
         outcome->stream_id = *catalog_stream_sender(living);
     } else if (living != NULL && deleted != NULL) {

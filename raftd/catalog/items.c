@@ -95,6 +95,7 @@ void catalog_stream_destroy(struct catalog_stream **self)
     }
     INVARIANT(list_is_empty(&(*self)->groups));
     spec_release(&(*self)->spec);
+    buf_release(&(*self)->former_name);
     mem_free((*self)->placement);
     mem_free((*self)->key);
     MEM_FREE(*self);
@@ -251,7 +252,8 @@ void catalog_stream_pack(const struct catalog_stream *self, struct buf *out)
         VIEW_WRITE(out, catalog_stream, WITH(deleted_steady_us, self->deleted_steady_us));
     }
     pack_replicas(out, CATALOG_STREAM__FOUNDERS, self->founders.items, self->founders.count);
-    VIEW_WRITE(out, catalog_stream, .grows = self->grows, .mirror_secret = secret);
+    VIEW_WRITE(out, catalog_stream, .grows = self->grows, .mirror_secret = secret,
+               .former_name = buf_span(&self->former_name));
     catalog_placement_pack(self->placement, out);
 }
 

@@ -51,6 +51,8 @@ int catalog_restore_stream(struct catalog *self, struct span bytes)
     stream->deleted_us = message->deleted_us;
     stream->deleted_steady_us =
         message->has_deleted_steady_us ? message->deleted_steady_us : message->deleted_us;
+    buf_set(&stream->former_name,
+            span_of(message->former_name != NULL ? message->former_name : ""));
     stream->locked = locked;
     stream->founders = founders;
     stream->grows = message->grows;
