@@ -23,6 +23,7 @@
 #include "frontd/catalog/peers.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/named_rules.h"
 #include "frontd/session/removal.h"
 #include "frontd/session/quotas.h"
 #include "frontd/stream/stored.h"
@@ -176,7 +177,10 @@ static int tell_whether(struct session *self, const struct frame_view *view,
     }
     struct rules *rules = user != NULL ? rules_new(user->rules, user->n_rules) : NULL;
     uint32_t verbs = user != NULL ? user_verbs(user) : self->who.verbs;
-    bool is_allowed = rules_allow(rules, verbs, &wish, &reason);
+    const struct named_rules named = {rules, self->frontd->catalog,
+                                      user != NULL ? span_of_field(user->namespace_)
+                                                   : self->namespace_};
+    bool is_allowed = named_rules_allow(named, verbs, &wish, &reason);
     LOCAL_BUF(text);
     if (reason == NULL && is_allowed) {
         const char *role = user != NULL ? role_of(user, wish.verb) : NULL;

@@ -177,7 +177,7 @@ int frame_admit(struct session *self, const struct frame_view *view, const struc
     }
     if (kind->verb != ACCESS_FREE && !session_is_marked(self, view->corr, SESSION_CORR_OWN) &&
         (self->who.rules != NULL || (self->who.verbs & kind->verb) == 0 ||
-         kind->verb == ACCESS_ENSURE || kind->verb == ACCESS_MANAGE)) {
+         (kind->verb & (ACCESS_CONSUME | ACCESS_ENSURE | ACCESS_MANAGE)) != 0)) {
         return frame_check(self, view, kind);
     }
     return 0;

@@ -11,12 +11,14 @@
 #include "common/base/topic.h"
 #include "common/daemon/freshness.h"
 #include "common/gateways/kafka_share.h"
+#include "common/gateways/kafka_topic.h"
 #include "common/gateways/kafka_txn.h"
 
 #include "frontd/catalog/kept_users.h"
 #include "frontd/conn/listener.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/away.h"
+#include "frontd/session/named_rules.h"
 
 enum {
     KEEP_AT_ONCE_BYTES = 64 << 10,
@@ -281,7 +283,7 @@ bool auth_allows(struct session *session, const struct frame_view *view, enum ac
 
 bool auth_may(const struct session *session, const struct rules_wish *wish)
 {
-    return rules_allow(session->who.rules, session->who.verbs, wish, NULL);
+    return named_rules_allow(named_rules_of(session), session->who.verbs, wish, NULL);
 }
 
 /* Why the client may not do this; NULL: it may. Valid until the next call. */
@@ -294,12 +296,13 @@ static const char *wish_problem(const struct session *session, const struct rule
         (session->who.verbs & ACCESS_OPERATE) == 0) {
         return "only operators may change the state of Kafka's transactions";
     }
-    if (wish->kind == RULES_STREAM && span_is(wish->name, KAFKA_GROUP_SETTINGS) &&
+    if (wish->kind == RULES_STREAM &&
+        (span_is(wish->name, KAFKA_GROUP_SETTINGS) || span_is(wish->name, KAFKA_BROKER_STREAM)) &&
         (wish->verb & (ACCESS_PUB | ACCESS_CONSUME | ACCESS_ENSURE | ACCESS_MANAGE)) != 0 &&
         (session->who.verbs & ACCESS_OPERATE) == 0) {
-        return "only operators may change the stored settings of Kafka's groups";
+        return "only operators may change the stored settings of Kafka's groups and brokers";
     }
-    if (rules_allow(session->who.rules, session->who.verbs, wish, &reason)) {
+    if (named_rules_allow(named_rules_of(session), session->who.verbs, wish, &reason)) {
         return NULL;
     }
     if (session->who.rules != NULL) {
@@ -338,7 +341,7 @@ bool auth_allows_topic(const struct session *session, enum access_verb verb, str
 bool auth_sees(const struct session *session, struct span stream)
 {
     return session->who.rules == NULL ||
-           rules_verbs(session->who.rules, session->who.verbs, stream) != 0;
+           named_rules_verbs(named_rules_of(session), session->who.verbs, stream) != 0;
 }
 
 bool auth_allows_look(struct session *session, const struct frame_view *view, struct span stream)

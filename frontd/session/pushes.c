@@ -15,6 +15,7 @@
 
 #include "frontd/catalog/peers.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/named_rules.h"
 #include "frontd/session/mirrors.h"
 
 #define PUSHES_UNSERVED "unserved" /* the state of a push that no pushd has ever joined */
@@ -39,12 +40,13 @@ bool pushes_posts_batches(const struct catalog_group *group)
 
 /* --- rights --- */
 
-static bool may_read(const struct rules *rules, uint32_t verbs, struct span stream,
+static bool may_read(struct named_rules rules, uint32_t verbs, struct span stream,
                      struct span group)
 {
     struct rules_wish sub = {ACCESS_SUB, RULES_STREAM, stream, {0}};
     struct rules_wish consume = {ACCESS_CONSUME, RULES_STREAM, stream, group};
-    return rules_allow(rules, verbs, &sub, NULL) || rules_allow(rules, verbs, &consume, NULL);
+    return named_rules_allow(rules, verbs, &sub, NULL) ||
+           named_rules_allow(rules, verbs, &consume, NULL);
 }
 
 static bool maker_may_read(const struct frontd *frontd, struct span namespace_,
@@ -61,7 +63,8 @@ static bool maker_may_read(const struct frontd *frontd, struct span namespace_,
     uint32_t verbs = user_verbs(user);
     struct rules *rules = rules_new(user->rules, user->n_rules);
     bool may = ((verbs & ACCESS_OPERATE) != 0 || span_is(namespace_, user->namespace_)) &&
-               may_read(rules, verbs, group->stream, group->name);
+               may_read((struct named_rules){rules, frontd->catalog, namespace_}, verbs,
+                        group->stream, group->name);
     rules_destroy(&rules);
     return may;
 }
@@ -121,7 +124,8 @@ bool pushes_allow_ensure(struct session *session, const struct frame_view *view,
         stream != NULL ? catalog_find_group(frontd->catalog, stream, wish.group) : NULL;
     /* A restore makes a push without a secret, which reads nothing. */
     bool is_inert = push->secret == NULL && ensure->mode == RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY;
-    if (!is_inert && !may_read(session->who.rules, session->who.verbs, wish.name, wish.group)) {
+    if (!is_inert &&
+        !may_read(named_rules_of(session), session->who.verbs, wish.name, wish.group)) {
         return auth_deny(session, view, &wish, "the maker of a push needs sub or consume for it");
     }
     wish.verb = ACCESS_MANAGE;
@@ -192,7 +196,7 @@ void pushes_finish_info(const struct session *session, struct span numbers, size
     struct group_info_view of_logd = group_info_view(numbers);
     bool is_unserved = pushes_is_in_spec(whole.spec) && whole.push_state.size == 0;
     if (of_logd.push_answer.size != 0 &&
-        may_read(session->who.rules, session->who.verbs, whole.stream, whole.name)) {
+        may_read(named_rules_of(session), session->who.verbs, whole.stream, whole.name)) {
         size_t error = pb_begin(out, GROUP_INFO__PUSH_ERROR); /* the last value of a field counts */
         buf_append(out, of_logd.push_error);
         buf_append_text(out, "; it said: ");

@@ -11,6 +11,7 @@
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/named_rules.h"
 #include "frontd/catalog/peers.h"
 
 static bool may(const struct session *session, enum access_verb verb, struct span stream,
@@ -88,7 +89,7 @@ bool spec_rights_allow_dlq(struct session *session, const struct frame_view *vie
         return true;
     }
     wish.verb = ACCESS_PUB;
-    if (!rules_allow(session->who.rules, ACCESS_PUB, &wish, NULL)) {
+    if (!named_rules_allow(named_rules_of(session), ACCESS_PUB, &wish, NULL)) {
         return auth_deny(session, view, &wish, "a rule denies pub for the dead-letter stream");
     }
     if (has_size_limit(session, target) && !may(session, ACCESS_PUB, target, none) &&
@@ -100,7 +101,7 @@ bool spec_rights_allow_dlq(struct session *session, const struct frame_view *vie
     wish = (struct rules_wish){ACCESS_CONSUME, RULES_STREAM, span_of_field(stream),
                                span_of_field(group)};
     uint32_t reading = ACCESS_SUB | ACCESS_CONSUME;
-    if ((rules_verbs(session->who.rules, session->who.verbs, target) & reading) != 0 &&
+    if ((named_rules_verbs(named_rules_of(session), session->who.verbs, target) & reading) != 0 &&
         !auth_may(session, &wish) && !may(session, ACCESS_SUB, wish.name, none)) {
         return auth_deny(session, view, &wish,
                          "the user may read the dead-letter stream, but not the group's stream");
@@ -131,6 +132,12 @@ static bool is_lowered(uint64_t current, uint64_t wanted)
     return wanted != 0 && (current == 0 || wanted < current);
 }
 
+static bool is_share(const Railgun__GroupSpec *spec)
+{
+    return kafka_is_share_group(
+        span_of_field(spec->gateway != NULL ? spec->gateway : spec->labels));
+}
+
 static const char *group_problem(const struct session *session, const struct catalog_group *group,
                                  const Railgun__GroupSpec *spec, uint64_t version)
 {
@@ -149,6 +156,12 @@ static const char *group_problem(const struct session *session, const struct cat
                               is_lowered(dlq.max_distance, spec->dlq->max_distance))) {
         return "a lower dlq.max_failed, dlq.max_age_ms or dlq.max_distance takes messages from the "
                "group: this needs manage";
+    }
+    bool clears_dlq = spec->dlq != NULL && spec->dlq->stream != NULL && target.size == 0;
+    if (kafka_is_share_group(gateway_state_of(GATEWAY_GROUP, group->spec).settings)
+            ? clears_dlq && dlq.stream.size != 0
+            : is_share(spec)) {
+        return "a share group without dlq.stream discards messages that fail: this needs manage";
     }
     struct span filter = span_of_field(spec->filter);
     if (filter.size != 0 && !span_equal(filter, current.filter)) {
@@ -204,6 +217,9 @@ bool spec_rights_allow_keys(struct session *session, const struct frame_view *vi
 {
     if (spec != NULL && key_filter_is_long(span_of_field(spec->filter))) {
         return spec_rights_allow_level(session, view, CLUSTER_LEVEL_SIZES, "such a long filter");
+    }
+    if (spec != NULL && !spec->copied && is_share(spec)) {
+        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_SIZES, "a share group");
     }
     if (spec != NULL && (spec->on_crash != 0 || spec->isolate_ms != 0)) {
         return spec_rights_allow_level(session, view, CLUSTER_LEVEL_SIZES, "on_crash or isolate");

@@ -102,6 +102,32 @@ TEST_WITHIN(hidden_streams_look_like_missing_ones_and_give_no_records, 180)
                 OK);
 }
 
+TEST_WITHIN(only_manage_makes_a_group_discard_messages, 180)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    node_expect(node,
+                SCRIPT
+                "share='--labels kafka.group.type=share'; $A stream ensure s; "
+                "$A group ensure s plain --dlq dead; $A group ensure s g --dlq dead $share; "
+                "user ann --rule 'allow ensure stream:#'; "
+                "denied as ann group set s g --dlq ''; "
+                "denied as ann group set s plain $share; "
+                "as ann group set s plain --dlq ''; as ann group set s g --dlq-max-failed 99; "
+                "$A group set s g --dlq ''",
+                OK);
+}
+
+TEST_WITHIN(only_operators_change_the_streams_with_the_settings_of_kafka, 180)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    node_expect(node,
+                SCRIPT "user ann --role admin; for s in __group_settings __broker_settings; do "
+                       "denied as ann stream ensure $s; $A stream ensure $s; $A pub $s x; "
+                       "denied as ann consume $s -g g -n 1; "
+                       "denied as ann stream delete $s --yes $s; done",
+                OK);
+}
+
 TEST_WITHIN(the_role_admin_restores_a_stream, 180)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();
