@@ -36,7 +36,9 @@ bool kafka_is_mapped(struct span topic, int64_t partition)
     for (size_t i = 0; partition != 0 && i < topic.size; i++) {
         words += topic.data[i] == '.';
     }
-    size_t end = partition == 0 ? 0 : strlen("._p1") + (partition > 9) + (partition > 99);
+    size_t end = partition == 0
+                     ? 0
+                     : strlen("._p1") + (partition > 9) + (partition > 99) + (partition > 999);
     return name_check(topic) != NULL || kafka_partition_of(topic, &first) != 0 ||
            words == NAME_WORDS_MAX || topic.size + end > NAME_SIZE_MAX ||
            span_begins_with(topic, span_of(MIRROR_PREFIX)) ||

@@ -11,6 +11,7 @@
 #include "common/wire/settings.h"
 
 enum { KAFKA_PARTITIONS_MAX = SPEC_STREAM_PARTITIONS_LIMIT, KAFKA_NAME_SIZE_MAX = 249 };
+enum { KAFKA_PARTITIONS_MAX_AT_LEVEL_4 = 1000 };
 
 /* Level 5. This stream has no records. Its settings are those of a namespace's brokers. */
 #define KAFKA_BROKER_STREAM "__broker_settings"

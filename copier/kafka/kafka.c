@@ -117,7 +117,7 @@ static int topic_list(const rd_kafka_metadata_topic_t *topic, struct source_list
         return 0;
     }
     const char *problem = topic->partition_cnt > KAFKA_PARTITIONS_MAX
-                              ? "it has more than 1,000 partitions"
+                              ? "it has more than 10,000 partitions"
                               : kafka_topic_problem(span_of(topic->topic));
     if (problem != NULL) {
         buf_printf(why, "leave the topic '%s' out with --streams: %s", topic->topic, problem);

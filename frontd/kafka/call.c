@@ -171,6 +171,7 @@ void kafka_call_free(struct open_call *self)
     if (self->call.on_end != NULL) {
         self->call.on_end(&self->call);
     }
+    kafka_end_turn(self);
     if (self->confirming != NULL) {
         self->confirming->ud = NULL;
     }

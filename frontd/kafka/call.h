@@ -30,9 +30,10 @@ struct kafka_api {
 
 /* A topic that Metadata asks about. */
 struct kafka_wanted {
-    struct span name; /* null: it is named by its ID */
+    struct span name; /* null or empty if `is_by_id` */
     struct span id;
     enum kafka_error error; /* the reason if it does not exist; 0: no special one */
+    bool is_by_id;
     bool is_to_create;
 };
 
@@ -87,6 +88,11 @@ void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next);
 /* The same for requests that only show the catalogue. It also asks on a single node, where another
  * daemon may have told the client of a change first. It does not wait for a raftd that is stuck. */
 void kafka_refresh_catalog(struct kafka_call *call, kafka_step_fn *next);
+/* Like kafka_then, but first wait for this gateway's calls that have taken one of these keys. The
+ * call holds its keys until it ends, and borrows them. After timeouts.request, it goes on without
+ * them. Use it only once for a call. */
+void kafka_take_turn(struct kafka_call *call, const uint64_t *keys, size_t count,
+                     kafka_step_fn *next);
 /* call->out is complete. The call is freed later in this turn: do not keep it. */
 void kafka_reply(struct kafka_call *call);
 

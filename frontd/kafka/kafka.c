@@ -17,6 +17,7 @@ static const struct kafka_api apis[] = {
     {KEY_API_VERSIONS, 0, 4, 3, api_versions},
     {KEY_OFFSET_FOR_LEADER_EPOCH, 0, 4, 4, kafka_offset_for_epoch},
     {KEY_SASL_AUTHENTICATE, 0, 2, 2, kafka_sasl_authenticate},
+    {KEY_DESCRIBE_PARTITIONS, 0, 0, 0, kafka_describe_partitions},
 };
 
 /* The tagged fields with the features that are supported and enabled. All have the level 1. */
@@ -146,6 +147,7 @@ struct kafka *kafka_new(struct frontd *frontd, struct owner *owner, const struct
     self->parts[1] = *more;
     list_init(&self->fetches.queue);
     self->missed = owner_hash64(owner, mem_free);
+    self->turns = owner_hash64(owner, NULL);
     kafka_room_start(frontd, owner);
     owner_timer(owner, &self->timer, tick, self);
     self->requests =

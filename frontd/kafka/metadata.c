@@ -1,5 +1,8 @@
-/* metadata: tells clients the brokers and the topics, and creates topics that they ask for. */
+/* metadata: Metadata and DescribeTopicPartitions tell clients the brokers and the topics. Only the
+ * first creates topics that they ask for. */
 #include "frontd/kafka/private.h"
+
+#include <stdlib.h>
 
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/replicas.h"
@@ -47,10 +50,10 @@ static void write_topic(struct kafka_call *call, const struct kafka_wanted *want
     struct span id = wanted->id;
     enum kafka_error error = KAFKA_UNKNOWN_TOPIC_ID;
     int64_t count = 0;
-    if (name.data == NULL && (first = kafka_find_topic_id(call, id)) != NULL) {
+    if (wanted->is_by_id && (first = kafka_find_topic_id(call, id)) != NULL) {
         name = kafka_topic_name(first);
     }
-    if (name.data != NULL) {
+    if (!wanted->is_by_id || first != NULL) {
         error = kafka_find_partition(call, name, 0, &first);
     }
     if (error == KAFKA_OK && first != NULL) {
@@ -65,7 +68,7 @@ static void write_topic(struct kafka_call *call, const struct kafka_wanted *want
     for (int64_t i = 0; i < count; i++) {
         const struct catalog_stream *stream = NULL;
         bool exists = kafka_find_partition(call, name, i, &stream) == KAFKA_OK;
-        kafka_replicas_write(call, self->nodes, i, exists ? stream : NULL);
+        kafka_replicas_write(call, self->nodes, i, exists ? stream : NULL, false);
     }
     int64_t rights = self->wants_topic_rights == 0 ? INT32_MIN
                      : count != 0                  ? topic_rights(call, name)
@@ -155,9 +158,13 @@ void kafka_metadata(struct kafka_call *call)
         KAFKA_READ(in, GET_BYTES(UUID, &self->topics[i].id, .since = 10),
                    GET_BYTES(NULLABLE, &self->topics[i].name), SKIP(TAGS));
         struct uuid id;
+        self->topics[i].is_by_id = self->topics[i].name.data == NULL;
         if (uuid_from_bytes(self->topics[i].id, &id) == 0 && !uuid_is_nil(&id) &&
             (in->version >= 12 || self->topics[i].name.size == 0)) {
-            self->topics[i].name = (struct span){0}; /* the ID decides */
+            /* For an unknown ID, librdkafka needs its null name back. Java sends an empty one, and
+             * its consumer never asks again after it has got null. */
+            self->topics[i].name.size = 0;
+            self->topics[i].is_by_id = true;
             lacks_id |= kafka_find_topic_id(call, self->topics[i].id) == NULL;
         }
     }
@@ -188,4 +195,113 @@ void kafka_metadata(struct kafka_call *call)
     } else {
         kafka_then(call, metadata_reply);
     }
+}
+
+/* --- DescribeTopicPartitions --- */
+
+struct page {
+    struct span *names;
+    size_t count;
+    size_t capacity;
+    struct span topic; /* with `partition`: the cursor */
+    int64_t partition;
+    int64_t room; /* for partitions */
+    struct hash64 *nodes;
+};
+
+static void page_add(struct page *self, struct span name)
+{
+    MEM_GROW(self->names, self->count, self->capacity, 16);
+    self->names[self->count++] = name;
+}
+
+static int compare_names(const void *one, const void *other)
+{
+    return span_compare(*(const struct span *) one, *(const struct span *) other);
+}
+
+/* Returns whether the cursor is valid. */
+static bool page_read(struct kafka_call *call, struct page *self)
+{
+    enum { PARTITIONS_MAX = 2000 }; /* as in Kafka */
+    int64_t asked = 0;
+    int64_t has_cursor = 0;
+    KAFKA_READ(&call->in, GET(ARRAY, &asked));
+    for (int64_t i = 0; i < asked && !call->in.is_bad; i++) {
+        struct span name = {0};
+        KAFKA_READ(&call->in, GET_BYTES(STRING, &name), SKIP(TAGS));
+        page_add(self, name);
+    }
+    KAFKA_READ(&call->in, GET(I32, &self->room), GET(I8, &has_cursor));
+    if (has_cursor >= 0) {
+        KAFKA_READ(&call->in, GET_BYTES(STRING, &self->topic), GET(I32, &self->partition));
+    }
+    self->room = self->room < 1 ? 1 : (int64_t) min_u64((uint64_t) self->room, PARTITIONS_MAX);
+    bool is_named = has_cursor < 0 || asked <= 0;
+    for (size_t i = 0; i < self->count; i++) {
+        is_named |= span_equal(self->names[i], self->topic);
+    }
+    const struct catalog_stream *first = asked <= 0 ? kafka_next_topic(call, span_of("")) : NULL;
+    for (; first != NULL; first = kafka_next_topic(call, first->name)) {
+        page_add(self, kafka_topic_name(first));
+    }
+    if (self->count != 0) {
+        qsort(self->names, self->count, sizeof(*self->names), compare_names);
+    }
+    return is_named && self->partition >= 0;
+}
+
+/* Write the topic at the cursor. Returns whether it has more partitions than there was room for. */
+static bool page_write_topic(struct kafka_call *call, struct page *self, enum kafka_error error)
+{
+    const struct catalog_stream *first = NULL;
+    error = error != KAFKA_OK ? error : kafka_find_partition(call, self->topic, 0, &first);
+    int64_t left = first != NULL ? kafka_partition_count(first) - self->partition : 0;
+    int64_t count = left <= 0 ? 0 : (int64_t) min_u64((uint64_t) left, (uint64_t) self->room);
+    struct span id = first != NULL ? uuid_span(&first->id) : (struct span){0};
+    KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(STRING, self->topic), PUT_BYTES(UUID, id),
+                PUT(I8, 0), PUT(ARRAY, count));
+    for (int64_t i = 0; i < count; i++, self->partition++, self->room--) {
+        const struct catalog_stream *stream = NULL;
+        bool exists = kafka_find_partition(call, self->topic, self->partition, &stream) == KAFKA_OK;
+        kafka_replicas_write(call, self->nodes, self->partition, exists ? stream : NULL, true);
+    }
+    bool has_rights = error != KAFKA_INVALID_REQUEST && error != KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    KAFKA_WRITE(&call->out, PUT(I32, has_rights ? topic_rights(call, self->topic) : INT32_MIN),
+                PUT_TAGS());
+    return left > count;
+}
+
+static void page_reply(struct kafka_call *call)
+{
+    struct page self = {.topic = span_of(""), .nodes = kafka_node_states(call)};
+    enum kafka_error error = page_read(call, &self) ? KAFKA_OK : KAFKA_INVALID_REQUEST;
+    bool has_more = false;
+    int64_t written = 0;
+    KAFKA_WRITE(&call->out, PUT(I32, 0));
+    size_t begin = kafka_begin_array(&call->out);
+    for (size_t i = 0; i < self.count && !has_more && !call->in.is_bad; i++) {
+        int order = span_compare(self.names[i], self.topic);
+        if ((order < 0 && error == KAFKA_OK) || (order == 0 && written != 0)) {
+            continue;
+        }
+        self.topic = self.names[i];
+        self.partition = order == 0 ? self.partition : 0;
+        written += self.room != 0;
+        has_more = self.room == 0 || page_write_topic(call, &self, error);
+    }
+    kafka_end_array(&call->out, begin, written);
+    KAFKA_WRITE(&call->out, PUT(I8, has_more ? 1 : -1));
+    if (has_more) {
+        KAFKA_WRITE(&call->out, PUT_BYTES(STRING, self.topic), PUT(I32, self.partition),
+                    PUT_TAGS());
+    }
+    hash64_destroy(&self.nodes);
+    mem_free(self.names);
+    kafka_reply(call);
+}
+
+void kafka_describe_partitions(struct kafka_call *call)
+{
+    kafka_refresh_catalog(call, page_reply);
 }

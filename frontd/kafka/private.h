@@ -25,6 +25,7 @@ enum kafka_key {
     KEY_END_TXN = 26,
     KEY_TXN_OFFSET_COMMIT = 28,
     KEY_SASL_AUTHENTICATE = 36,
+    KEY_DESCRIBE_PARTITIONS = 75,
 };
 
 enum { REWINDS_MAX = 4096 };
@@ -34,6 +35,7 @@ struct kafka {
     struct kafka_part parts[2];
     struct fetch_budget fetches;
     struct hash64 *missed;    /* by log group: since when; see kafka_misses_leader */
+    struct hash64 *turns;     /* by key: the struct kafka_turn that holds it */
     struct buf scratch;       /* for the body of a frame */
     struct buf plain;         /* for records after decompression */
     struct wheel_timer timer; /* runs while there are connections */
@@ -104,6 +106,7 @@ struct open_call {
     struct request *confirming;         /* see confirm.c; `next` waits for it */
     const struct kafka_broker *brokers; /* NULL until needed */
     size_t broker_count;
+    struct kafka_turn *turn;  /* see kafka_take_turn; or NULL */
     struct wheel_timer timer; /* runs while frames wait for leaders */
     size_t large_bytes;       /* see kafka_hold_large */
     enum reply reply;
@@ -136,6 +139,10 @@ void kafka_call_end(struct kafka_call *call, enum reply reply);
 /* Pass the first unsent frame to the session. Returns false if it must wait. */
 bool kafka_pass_frame(struct kafka_client *client);
 
+/* --- turns.c --- */
+
+void kafka_end_turn(struct open_call *call);
+
 /* --- kafka.c --- */
 
 /* Read the header of call->in, and start the handler. */
@@ -155,6 +162,7 @@ void kafka_take_password(struct kafka_call *call, struct span message);
 void kafka_sasl_handshake(struct kafka_call *call);
 void kafka_sasl_authenticate(struct kafka_call *call);
 void kafka_metadata(struct kafka_call *call);
+void kafka_describe_partitions(struct kafka_call *call);
 void kafka_produce(struct kafka_call *call);
 void kafka_fetch(struct kafka_call *call);
 /* If the call is a Fetch that waits for records, let it reply soon. */

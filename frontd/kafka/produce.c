@@ -89,6 +89,7 @@ static void on_published(struct kafka_call *call, void *ud, const struct gateway
     }
     if (answer->error == 0) {
         partition->offset = (int64_t) ok.base_offset - 1;
+        partition->first_offset = (int64_t) ok.first_offset - 1;
         *call->kafka->produced += ok.count;
     }
     if (answer->error == 0 && partition->gives_append_time) {
@@ -246,7 +247,7 @@ static void write_partition(struct kafka_call *call, struct kafka_partition *par
 {
     KAFKA_WRITE(&call->out, PUT(I16, kafka_error_for(partition->error, call->in.version < 4)),
                 PUT(I64, partition->offset), PUT(I64, partition->time_ms, .since = 2),
-                PUT(I64, -1, .since = 5));
+                PUT(I64, partition->first_offset, .since = 5));
     buf_append(&call->out.bytes, partition->bad_records);
     KAFKA_WRITE(&call->out,
                 PUT(ARRAY, 0, .since = partition->bad_records.size == 0 ? 8 : INT16_MAX),

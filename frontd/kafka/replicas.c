@@ -178,8 +178,34 @@ static void write_nodes(struct kafka_out *out, const struct replicas *self, unsi
     kafka_end_array(out, begin, count);
 }
 
+/* Clients of Metadata 0 look up each replica among the brokers. Returns whether one is missing. */
+static bool replicas_hide_dead(struct replicas *self, const struct hash64 *states)
+{
+    bool has_hidden = false;
+    for (size_t i = 0; i < self->count; i++) {
+        if ((state_of(states, (uint64_t) self->nodes[i]) & IS_BROKER) == 0 && self->flags[i] != 0) {
+            self->flags[i] = 0;
+            has_hidden = true;
+        }
+    }
+    return has_hidden;
+}
+
+static void write_lists(struct kafka_out *out, const struct replicas *self, bool is_for_page)
+{
+    write_nodes(out, self, IS_SHOWN);
+    write_nodes(out, self, IS_IN_SYNC);
+    if (is_for_page) { /* like a Kafka without the feature of eligible leader replicas */
+        KAFKA_WRITE(out, PUT(ARRAY, 0), PUT(ARRAY, 0));
+    }
+    if (is_for_page || out->version >= 5) {
+        write_nodes(out, self, IS_OFFLINE);
+    }
+    KAFKA_WRITE(out, PUT_TAGS());
+}
+
 void kafka_replicas_write(struct kafka_call *call, const struct hash64 *states, int64_t index,
-                          const struct catalog_stream *stream)
+                          const struct catalog_stream *stream, bool is_for_page)
 {
     const struct frontd *frontd = call->frontd;
     struct kafka_out *out = &call->out;
@@ -210,21 +236,14 @@ void kafka_replicas_write(struct kafka_call *call, const struct hash64 *states, 
         leader = assigned >= 0 ? assigned : leader;
         replicas_cut(&self, stream);
     }
-    /* clients of version 0 look up each replica among the brokers */
-    for (size_t i = 0; out->version == 0 && i < self.count; i++) {
-        if ((state_of(states, (uint64_t) self.nodes[i]) & IS_BROKER) == 0 && self.flags[i] != 0) {
-            self.flags[i] = 0;
-            error = error == KAFKA_OK ? KAFKA_REPLICA_NOT_AVAILABLE : error;
-        }
+    if (!is_for_page && out->version == 0 && replicas_hide_dead(&self, states) &&
+        error == KAFKA_OK) {
+        error = KAFKA_REPLICA_NOT_AVAILABLE;
     }
+    int64_t epoch = stream != NULL ? kafka_epoch(call, stream) : -1;
     KAFKA_WRITE(out, PUT(I16, error), PUT(I32, index), PUT(I32, leader),
-                PUT(I32, stream != NULL ? kafka_epoch(call, stream) : -1, .since = 7));
-    write_nodes(out, &self, IS_SHOWN);
-    write_nodes(out, &self, IS_IN_SYNC);
-    if (out->version >= 5) {
-        write_nodes(out, &self, IS_OFFLINE);
-    }
-    KAFKA_WRITE(out, PUT_TAGS());
+                PUT(I32, epoch, .since = is_for_page ? 0 : 7));
+    write_lists(out, &self, is_for_page);
 }
 
 bool kafka_lacks_replicas(struct kafka_call *call, const struct catalog_stream *stream,

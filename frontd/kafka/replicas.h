@@ -8,9 +8,10 @@
 
 /* What is known now about each node. Destroy the table in this turn. */
 struct hash64 *kafka_node_states(struct kafka_call *call);
-/* Write one partition of the reply. `stream` is NULL if it does not exist yet. */
+/* Write one partition of Metadata, or of a page of DescribeTopicPartitions. `stream` is NULL if it
+ * does not exist yet. */
 void kafka_replicas_write(struct kafka_call *call, const struct hash64 *states, int64_t index,
-                          const struct catalog_stream *stream);
+                          const struct catalog_stream *stream, bool is_for_page);
 /* Are fewer replicas in sync than `least`, and than the partition's factor? */
 bool kafka_lacks_replicas(struct kafka_call *call, const struct catalog_stream *stream,
                           uint64_t least);

@@ -191,7 +191,7 @@ static void created_answer(struct kafka_call *call, void *ud, const struct gatew
     struct change *change = ud;
     change_answer(call, ud, answer);
     if (ensure_ok_view(answer->body).result != RAILGUN__ENSURE_OK__RESULT__CREATED) {
-        change_fail(change, KAFKA_TOPIC_ALREADY_EXISTS, "the topic exists already");
+        change_fail(change, KAFKA_TOPIC_ALREADY_EXISTS, "this topic already exists");
     } else if (change->error == 0) {
         change->id = kafka_keep(call, ensure_ok_view(answer->body).stream_id);
     }
@@ -214,7 +214,7 @@ static void ensure_broker(struct kafka_call *call, struct change *change)
     size_t spec = pb_begin(&body, ENSURE__STREAM);
     settings_to_broker(call, change->name, change->settings, &body);
     pb_end(&body, spec);
-    kafka_ask(call, BODY(ENSURE), buf_span(&body), ensure_answer, change);
+    kafka_ask_as_server(call, BODY(ENSURE), buf_span(&body), ensure_answer, change);
 }
 
 /* Append the fields of a partition's StreamSpec. `stream` may be NULL. */
@@ -257,7 +257,7 @@ static void ensure_stream(struct kafka_call *call, struct change *change, int64_
     const struct catalog_stream *stream = stream_named(call, name);
     bool is_first = index == 0;
     if (change->version == 0 && kafka_first_stream(call, change->name) != NULL) {
-        change_fail(change, KAFKA_TOPIC_ALREADY_EXISTS, "the topic exists already");
+        change_fail(change, KAFKA_TOPIC_ALREADY_EXISTS, "this topic already exists");
         return;
     }
     uint64_t version = stream != NULL ? stream->version : 0;
@@ -343,7 +343,10 @@ static void changes_read(struct kafka_call *call, change_read_fn *read, change_w
         }
         read(call, change);
         if (change->count < 1 || change->count > KAFKA_PARTITIONS_MAX) {
-            change_fail(change, KAFKA_INVALID_PARTITIONS, "a topic has 1 to 1,000 partitions");
+            change_fail(change, KAFKA_INVALID_PARTITIONS, "a topic has 1 to 10,000 partitions");
+        } else if (change->count > KAFKA_PARTITIONS_MAX_AT_LEVEL_4 &&
+                   !settings_have_notes(call->frontd)) {
+            change_fail(change, KAFKA_INVALID_PARTITIONS, NEEDS_NOTES);
         }
         room -= change->error == 0 ? change->count : 1;
         if (change->resource != RESOURCE_BROKER && change->resource != RESOURCE_GROUP) {
@@ -369,17 +372,23 @@ static uint64_t streams_left(const struct kafka_call *call, uint64_t quota)
     return quota > used ? quota - used : 0;
 }
 
+/* 0: there is none. */
+static uint64_t streams_quota(const struct kafka_call *call)
+{
+    const Railgun__Quota *quota =
+        users_quota(catalog_users(call->frontd->catalog), call->session->namespace_);
+    return quota != NULL ? quota->streams : 0;
+}
+
 /* raftd enforces the quota for each stream. But a part of a topic would use it up, and Kafka
  * clients could neither see nor delete that part. */
 static void changes_check_quota(struct kafka_call *call)
 {
     const struct changes *all = call->state;
-    const Railgun__Quota *quota =
-        users_quota(catalog_users(call->frontd->catalog), call->session->namespace_);
-    if (quota == NULL || quota->streams == 0) {
+    if (streams_quota(call) == 0) {
         return;
     }
-    uint64_t left = streams_left(call, quota->streams);
+    uint64_t left = streams_left(call, streams_quota(call));
     for (int64_t i = 0; i < all->count; i++) {
         struct change *change = &all->items[i];
         uint64_t needed = 0;
@@ -413,6 +422,54 @@ static void changes_ensure(struct kafka_call *call, int64_t only_validates)
 
 /* --- CreateTopics and CreatePartitions --- */
 
+static void change_check_rise(struct change *change)
+{
+    if (change->count <= change->old_count) {
+        change_fail(change, KAFKA_INVALID_PARTITIONS, "the number of partitions can only rise");
+    }
+}
+
+/* The topics may have changed while the request waited. */
+static void add_in_turn(struct kafka_call *call)
+{
+    const struct changes *all = call->state;
+    for (int64_t i = 0; i < all->count; i++) {
+        struct change *change = &all->items[i];
+        if (change->error == 0 && change->version != 0) {
+            const struct change wanted = *change;
+            change_find(call, change);
+            change->count = wanted.count;
+            change->factor = wanted.factor;
+            change_check_rise(change);
+        } else if (change->error == 0 && kafka_first_stream(call, change->name) != NULL) {
+            change_fail(change, KAFKA_TOPIC_ALREADY_EXISTS, "this topic already exists");
+        }
+    }
+    changes_ensure(call, false);
+}
+
+/* Requests that add partitions to the same topic, or under the same quota, take turns. Otherwise the
+ * loser would leave partitions behind, or give its settings to those of the winner. */
+static void changes_add(struct kafka_call *call, int64_t only_validates)
+{
+    const struct changes *all = call->state;
+    if (call->in.is_bad || only_validates) {
+        changes_ensure(call, only_validates);
+        return;
+    }
+    uint64_t *keys = KAFKA_NEW(call, all->count, uint64_t);
+    uint64_t namespace_ = hash_bytes(call->session->namespace_, 0);
+    bool has_quota = streams_quota(call) != 0;
+    size_t count = 0;
+    for (int64_t i = 0; i < all->count; i++) {
+        if (all->items[i].error == 0) {
+            keys[count++] =
+                (has_quota ? namespace_ : hash_bytes(all->items[i].name, namespace_)) | 1;
+        }
+    }
+    kafka_take_turn(call, keys, count, add_in_turn);
+}
+
 static void setting_apply(struct kafka_call *call, struct change *change,
                           const struct setting_wish *wish, struct buf *settings)
 {
@@ -442,7 +499,8 @@ static void settings_read(struct kafka_call *call, struct change *change, bool h
     settings_own(has_operations ? change->settings : span_of(""), &settings);
     for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
         struct setting_wish wish = {.is_of_broker = is_of_broker,
-                                    .is_of_group = change->resource == RESOURCE_GROUP};
+                                    .is_of_group = change->resource == RESOURCE_GROUP,
+                                    .stored = change->settings};
         KAFKA_READ(&call->in, GET_BYTES(STRING, &wish.name),
                    GET(I8, &wish.operation, .since = has_operations ? 0 : INT16_MAX),
                    GET_BYTES(NULLABLE, &wish.value), SKIP(TAGS));
@@ -455,7 +513,7 @@ static void settings_read(struct kafka_call *call, struct change *change, bool h
     }
     KAFKA_READ(&call->in, SKIP(TAGS));
     hash_destroy(&seen);
-    const char *conflict = settings_conflict(buf_span(&settings), is_of_broker);
+    const char *conflict = settings_conflict(change->settings, buf_span(&settings), is_of_broker);
     change_fail(change, conflict != NULL ? KAFKA_INVALID_CONFIG : 0, conflict);
     if (change->error == 0 && change->resource == RESOURCE_GROUP) {
         const char *problem = group_settings_problem(call, change->name, buf_span(&settings));
@@ -501,7 +559,9 @@ static int64_t assignments_read(struct kafka_call *call, struct change *change, 
 static void change_check_name(struct change *change)
 {
     const char *problem = kafka_topic_problem(change->name);
-    if (change->name.size > KAFKA_NAME_SIZE_MAX) {
+    /* Earlier releases took every name that its streams can have. */
+    if (change->name.size > KAFKA_NAME_SIZE_MAX &&
+        kafka_is_mapped(change->name, change->count > 1 ? change->count - 1 : 0)) {
         problem = "a name has at most 249 characters";
     } else if (kafka_is_reserved(change->name)) {
         problem = "internal topics cannot be created";
@@ -560,7 +620,7 @@ static void create_begin(struct kafka_call *call)
     changes_read(call, create_read, create_write, ACCESS_ENSURE);
     KAFKA_READ(&call->in, SKIP(I32), GET(I8, &only_validates, .since = 1));
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 2));
-    changes_ensure(call, only_validates);
+    changes_add(call, only_validates);
 }
 
 void admin_create_topics(struct kafka_call *call)
@@ -609,7 +669,7 @@ void admin_create_wanted(struct kafka_call *call, struct kafka_wanted *topics, i
         change_check_name(change);
         change_check(call, change, ACCESS_ENSURE);
     }
-    changes_ensure(call, false);
+    changes_add(call, false);
 }
 
 static void grow_read(struct kafka_call *call, struct change *change)
@@ -617,9 +677,7 @@ static void grow_read(struct kafka_call *call, struct change *change)
     KAFKA_READ(&call->in, GET_BYTES(STRING, &change->name));
     change_find(call, change);
     KAFKA_READ(&call->in, GET(I32, &change->count));
-    if (change->count <= change->old_count) {
-        change_fail(change, KAFKA_INVALID_PARTITIONS, "the number of partitions can only rise");
-    }
+    change_check_rise(change);
     int64_t assigned = assignments_read(call, change, change->old_count, false);
     KAFKA_READ(&call->in, SKIP(TAGS));
     if (assigned > 0 && assigned != change->count - change->old_count) {
@@ -639,7 +697,7 @@ static void grow_begin(struct kafka_call *call)
     changes_read(call, grow_read, grow_write, ACCESS_ENSURE);
     KAFKA_READ(&call->in, SKIP(I32), GET(I8, &only_validates));
     KAFKA_WRITE(&call->out, PUT(I32, 0));
-    changes_ensure(call, only_validates);
+    changes_add(call, only_validates);
 }
 
 void admin_create_partitions(struct kafka_call *call)

@@ -6,6 +6,7 @@
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/limits.h"
 #include "frontd/kafka_admin/group_settings.h"
+#include "frontd/kafka_admin/long_list.h"
 
 /* Where a value comes from, with Kafka's numbers. The lowest one counts. */
 enum { FROM_TOPIC = 1, FROM_BROKER, FROM_ALL_BROKERS, FROM_FILE, FROM_DEFAULT, SOURCES };
@@ -116,7 +117,11 @@ static void topic_write(struct listing *self, const struct frontd *frontd, struc
     struct span inherited = label_of(settings, KAFKA_NOTE_INHERITED);
     for (struct span name, value; label_next(&settings, &name, &value);) {
         int source = definition_list_has(inherited, name) ? FROM_ALL_BROKERS : FROM_TOPIC;
-        label_append(&self->lines[source], "", name, value);
+        const struct definition *row = definition_find(TOPIC_DEFINITIONS, name);
+        LOCAL_BUF(room);
+        label_append(&self->lines[source], "", name,
+                     row != NULL && row->type == SETTING_LIST ? long_list_unpack(value, &room)
+                                                              : value);
     }
     for (const struct definition *row = TOPIC_DEFINITIONS; row->name != NULL; row++) {
         if (row->fallback != NULL) {

@@ -37,7 +37,7 @@ const struct definition TOPIC_DEFINITIONS[] = {
     {"max.compaction.lag.ms", SETTING_LONG, NEVER, "log.cleaner.max.compaction.lag.ms", .least = 1},
     {"max.decompressed.message.bytes", SETTING_INT, "2147483639", "max.decompressed.message.bytes",
      .least = 1, .most = 2147483639},
-    {"max.message.bytes", SETTING_INT, "1048588", "message.max.bytes", .least = 0},
+    {"max.message.bytes", SETTING_INT, "1048588", "message.max.bytes", .least = -1}, /* 0.3.0 */
     {"message.timestamp.after.max.ms", SETTING_LONG, NEVER, "log.message.timestamp.after.max.ms",
      .least = 0},
     {"message.timestamp.before.max.ms", SETTING_LONG, NEVER, "log.message.timestamp.before.max.ms",
@@ -242,10 +242,9 @@ static void put_list(struct span old, int64_t operation, struct span value, stru
 bool definition_apply(const struct definition *self, struct span old, int64_t operation,
                       struct span value, struct buf *out)
 {
-    enum { VALUE_SIZE_MAX = 4096 };
-    if (value.data == NULL || value.size > VALUE_SIZE_MAX || !pb_is_text(value) ||
+    if (value.data == NULL || value.size > SETTING_SIZE_MAX || !pb_is_text(value) ||
         memchr(value.data, '\n', value.size) != NULL) {
-        return refuse(out, "the value must be one line of text, of at most 4 KiB");
+        return refuse(out, "the value must be one line of text, of less than 32 KiB");
     }
     if (operation != SETTING_SET && self->type != SETTING_LIST) {
         return refuse(out, "this setting can only be set or deleted");
@@ -254,7 +253,8 @@ bool definition_apply(const struct definition *self, struct span old, int64_t op
     switch (self->type) {
     case SETTING_LIST:
         put_list(old, operation, value, out);
-        return check_items(self, out);
+        return out->size <= SETTING_SIZE_MAX ? check_items(self, out)
+                                             : refuse(out, "a list must have less than 32 KiB");
     case SETTING_DOUBLE:
         return put_fraction(self, value, out);
     case SETTING_INT:

@@ -18,6 +18,8 @@ enum setting_type {
 /* The numbers are those of IncrementalAlterConfigs. */
 enum { SETTING_SET, SETTING_DELETE, SETTING_APPEND, SETTING_SUBTRACT };
 
+enum { SETTING_SIZE_MAX = INT16_MAX }; /* of a value, as in Kafka */
+
 struct definition {
     const char *name; /* with a dot at the end: all that begin so */
     enum setting_type type;

@@ -163,6 +163,7 @@ enum { RESOURCE_TOPIC = 2, RESOURCE_BROKER = 4 };
 #define NEEDS_NOTES "this needs `adminctl cluster upgrade` to level 5"
 
 struct setting_wish {
+    struct span stored; /* all lines before the request */
     struct span name;
     struct span value;
     int64_t operation; /* that of IncrementalAlterConfigs */
@@ -175,8 +176,8 @@ bool settings_have_notes(const struct frontd *frontd);
 /* Change a line. If that is refused, returns false with the reason in the empty buffer `why`. */
 bool settings_change(const struct frontd *frontd, struct buf *settings,
                      const struct setting_wish *wish, struct buf *why);
-/* Returns NULL if the lines fit together, else the reason. */
-const char *settings_conflict(struct span settings, bool is_of_broker);
+/* Returns NULL if the lines fit together, else the reason. What `stored` has already may stay. */
+const char *settings_conflict(struct span stored, struct span settings, bool is_of_broker);
 /* A broker is named by its number. The empty name stands for all. */
 bool settings_is_broker(struct span name);
 /* NULL: nothing was ever set. */

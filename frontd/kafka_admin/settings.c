@@ -7,6 +7,7 @@
 
 #include "frontd/kafka/limits.h"
 #include "frontd/kafka_admin/group_settings.h"
+#include "frontd/kafka_admin/long_list.h"
 
 enum { SETTINGS_SIZE_MAX = 8192 };
 
@@ -30,6 +31,34 @@ static bool needs_level_4(const struct frontd *frontd, struct span name, struct 
             (span_is(name, "max.compaction.lag.ms") && number != INT64_MAX));
 }
 
+static bool has_line(struct span settings, struct span name, struct span value)
+{
+    struct span found;
+    return label_find(settings, name, &found) && span_equal(found, value);
+}
+
+/* Returns like definition_apply, with the value as it is stored. */
+static bool value_make(const struct frontd *frontd, const struct definition *row,
+                       struct span settings, const struct setting_wish *wish, struct buf *out)
+{
+    LOCAL_BUF(room);
+    struct span old = span_of(row->fallback != NULL ? row->fallback : "");
+    /* Tools send back what they have read, and earlier releases checked less. */
+    if (wish->operation == SETTING_SET && row->why == NULL &&
+        has_line(wish->stored, wish->name, wish->value)) {
+        buf_append(out, wish->value);
+        return true;
+    }
+    (void) label_find(settings, wish->name, &old); /* else the default */
+    if (!definition_apply(row, long_list_unpack(old, &room), wish->operation, wish->value, out)) {
+        return false;
+    }
+    if (row->type == SETTING_LIST && settings_have_notes(frontd)) {
+        long_list_pack(out);
+    }
+    return true;
+}
+
 bool settings_change(const struct frontd *frontd, struct buf *settings,
                      const struct setting_wish *wish, struct buf *why)
 {
@@ -48,32 +77,34 @@ bool settings_change(const struct frontd *frontd, struct buf *settings,
                                                 : "this is not the name of a setting");
         return false;
     }
-    struct span old = span_of(row->fallback != NULL ? row->fallback : "");
-    (void) label_find(buf_span(settings), wish->name, &old); /* else the default */
-    if (!definition_apply(row, old, wish->operation, wish->value, &value)) {
+    if (!value_make(frontd, row, buf_span(settings), wish, &value)) {
         buf_append(why, buf_span(&value));
     } else if (!can_compact(frontd) && needs_level_4(frontd, wish->name, buf_span(&value))) {
         buf_append_text(why, "this value needs `adminctl cluster upgrade` to level 4");
-    } else if (settings->size + wish->name.size + value.size > SETTINGS_SIZE_MAX) {
-        buf_append_text(why, "all settings together may have 8 KiB");
-    } else if (!label_find(buf_span(settings), wish->name, &old) ||
-               !span_equal(old, buf_span(&value))) {
+    } else if (!has_line(buf_span(settings), wish->name, buf_span(&value))) {
         struct span text = buf_span(&value);
         label_replace(settings, wish->name, &text);
+        if (settings->size > SETTINGS_SIZE_MAX) {
+            buf_append_text(why, "all settings together may have 8 KiB");
+        }
     }
     return why->size == 0;
 }
 
-const char *settings_conflict(struct span settings, bool is_of_broker)
+static uint64_t lag_of(struct span settings, bool is_of_broker, const char *end, uint64_t fallback)
 {
-    const char *prefix = is_of_broker ? "log.cleaner." : "";
-    uint64_t least = 0;
-    uint64_t most = 0;
-    return str_to_u64(label_of(settings, STR_FORMAT(64, "%smin.compaction.lag.ms", prefix)),
-                      &least) == 0 &&
-                   str_to_u64(label_of(settings, STR_FORMAT(64, "%smax.compaction.lag.ms", prefix)),
-                              &most) == 0 &&
-                   least > most
+    const char *name =
+        STR_FORMAT(64, "%s%s.compaction.lag.ms", is_of_broker ? "log.cleaner." : "", end);
+    uint64_t ms = 0;
+    return str_to_u64(label_of(settings, name), &ms) == 0 ? ms : fallback;
+}
+
+const char *settings_conflict(struct span stored, struct span settings, bool is_of_broker)
+{
+    uint64_t least = lag_of(settings, is_of_broker, "min", 0);
+    uint64_t most = lag_of(settings, is_of_broker, "max", UINT64_MAX);
+    return least > most && (least != lag_of(stored, is_of_broker, "min", 0) ||
+                            most != lag_of(stored, is_of_broker, "max", UINT64_MAX))
                ? "min.compaction.lag.ms must not be above max.compaction.lag.ms"
                : NULL;
 }

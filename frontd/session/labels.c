@@ -156,6 +156,10 @@ bool labels_fit_ensure(struct session *session, const struct frame_view *view, s
         return session_refuse(session, view, ERR_NO_QUORUM,
                               "this node does not have the current catalogue") != 0;
     }
+    if (merges && change.wanted.partitions > KAFKA_PARTITIONS_MAX_AT_LEVEL_4) {
+        return session_refuse(session, view, ERR_UNSUPPORTED,
+                              "more than 1,000 partitions need `adminctl cluster upgrade`") != 0;
+    }
     LOCAL_BUF(problem);
     bool is_gateway = session->has_marked_corrs;
     int error = is_gateway ? 0 : check_user(session, &change, &problem);

@@ -63,7 +63,8 @@ void publish_answer(struct append *self, struct publish *publish)
         struct buf *meta = &logd->scratch;
         buf_reset(meta);
         VIEW_WRITE(meta, publish_ok, WITH(base_offset, publish->base), WITH(count, publish->count),
-                   WITH(ts_us, publish->ts_us));
+                   WITH(ts_us, publish->ts_us),
+                   .first_offset = publish->is_large ? publish->stream->first_offset : 0);
         size_t count;
         const struct publish_exception *exceptions = publish_exceptions(publish, &count);
         for (size_t i = 0; i < count; i++) {

@@ -30,18 +30,20 @@ enum Accepted {
         "try-create .*Factor=4.* Kafka InvalidReplicationFactorException, Railgun .*",
         "try-create .*\\[9].* Kafka InvalidReplicaAssignmentException, Railgun nothing",
         "try-.*segment.bytes=(.17| 0100|60000).* Kafka I.*, Railgun (ok|nothing|NONE)",
+        "try-.*max.message.bytes=-1\\b.* Kafka I.*, Railgun (ok|nothing|NONE)",
+        "try-create .*=[^ ,]{250,255},.* Kafka InvalidTopicException, Railgun .*",
         "try-many .*cleanup.policy=delete,: Kafka Invalid.*, Railgun ok",
         "try-grow .* Kafka InvalidReplicaAssignmentException, Railgun nothing",
         "ListOffsets .* times 2 .* Kafka INVALID_REQUEST, .*"),
-    PRODUCERS("Produce .*logStartOffset: Kafka \\d+, Railgun -1",
-        "transaction .* __consumer_offsets-0: Kafka listed, Railgun nothing"),
+    PRODUCERS("transaction .* __consumer_offsets-0: Kafka listed, Railgun nothing"),
     UNKNOWN_GROUPS("ConsumerGroupHeartbeat .* Kafka GROUP_ID_NOT_FOUND, Railgun UNKNOWN_MEMBER_ID"),
+    UNKNOWN_IDS,
     GROUP_RIGHTS("DescribeGroups 3 .*authorizedOperations: Kafka -2147483648, .*"),
     SHARE_GROUPS,
     MISSING_REQUESTS("requests .*(RaftVoter|Quorum|Unregister|UpdateFeatures|ShareGroupState).*",
         "requests .*(DelegationToken|Telemetry|StreamsGroup|CreateAcls|DeleteAcls).*",
         "requests Alter(UserScramCredentials|ClientQuotas|ReplicaLogDirs).*",
-        "requests DescribeTopicPartitions: .*", "cluster right CLUSTER_ACTION: .*");
+        "cluster right CLUSTER_ACTION: .*");
 
     private static final Path MANUAL = Path.of("docs/reference/kafka-differences.md");
     private final List<Pattern> patterns;

@@ -136,6 +136,13 @@ void kafka_refresh_catalog(struct kafka_call *call, kafka_step_fn *next)
     next(call);
 }
 
+void kafka_take_turn(struct kafka_call *call, const uint64_t *keys, size_t count,
+                     kafka_step_fn *next)
+{
+    INVARIANT(count == 0 || keys[count - 1] != 0);
+    kafka_then(call, next);
+}
+
 void kafka_confirm_catalog(struct kafka_call *call, kafka_step_fn *next)
 {
     call->is_catalog_confirmed = call->in.rest.size % 4 != 0;
@@ -179,8 +186,9 @@ struct hash64 *kafka_node_states(struct kafka_call *call)
 }
 
 void kafka_replicas_write(struct kafka_call *call, const struct hash64 *states, int64_t index,
-                          const struct catalog_stream *stream)
+                          const struct catalog_stream *stream, bool is_for_page)
 {
+    (void) is_for_page;
     INVARIANT(call != NULL && states != NULL && index >= 0 && stream != NULL);
 }
 
@@ -564,6 +572,11 @@ static const struct kafka_api *api_of(const struct kafka_part *part, uint8_t kin
         {KEY_METADATA, 0, 12, 9, kafka_metadata},
         {22, 0, 5, 2, admin_init_producer_id},
     };
+    static const struct kafka_api page = {KEY_DESCRIBE_PARTITIONS, 0, 0, 0,
+                                          kafka_describe_partitions};
+    if (kind == UINT8_MAX) {
+        return &page;
+    }
     return kind >= 128 ? &own[kind % (sizeof(own) / sizeof(own[0]))]
                        : &part->apis[kind % part->api_count];
 }

@@ -10,6 +10,7 @@
 #include "frontd/kafka/codec.h"
 #include "frontd/kafka/old_records.h"
 #include "frontd/kafka/records.h"
+#include "frontd/kafka_admin/long_list.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -132,8 +133,25 @@ static void as_request(struct span input, bool is_flexible)
     buf_release(&out.bytes);
 }
 
+/* As a stored list of replicas, and as the brokers of a list that must read back. */
+static void as_list(struct span input)
+{
+    LOCAL_BUF(list);
+    LOCAL_BUF(stored);
+    LOCAL_BUF(room);
+    (void) long_list_unpack(input, &room); /* any result will do */
+    buf_reset(&room);
+    for (size_t i = 0; i < input.size && i < 3000; i++) {
+        buf_printf(&list, "%s%zu:%d", i != 0 ? "," : "", i / 3, input.data[i]);
+    }
+    buf_append(&stored, buf_span(&list));
+    long_list_pack(&stored);
+    INVARIANT(span_equal(long_list_unpack(buf_span(&stored), &room), buf_span(&list)));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    as_list(span_make(data, size));
     as_batch(span_make(data, size));
     as_old_batch(span_make(data, size));
     as_request(span_make(data, size), false);

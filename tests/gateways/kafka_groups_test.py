@@ -155,7 +155,7 @@ def test_wrong_topics_are_refused_with_a_reason(node: Node) -> None:
         create("once", 1, validate_only=True)()
         create("once", 1)()
         refused(errors.TopicAlreadyExistsError, create("once", 2))
-        refused(errors.InvalidPartitionsError, create("many", 1001))
+        refused(errors.InvalidPartitionsError, create("many", 10_001))
         refused(errors.InvalidTopicError, create("once more", 1))
         assert "has had records" in refused(errors.PolicyViolationError, create("old", 2))
         refused(errors.UnknownTopicOrPartitionError, lambda: client.delete_topics(["old"]))

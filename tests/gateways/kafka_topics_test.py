@@ -1,11 +1,12 @@
 """What Kafka's tools set for topics and brokers reads back, and takes effect."""
 
 import json
+import re
 import struct
 from typing import Any
 
 from gateway_node import Node, main, wait_for
-from kafka.protocol import admin, metadata  # type: ignore[import]
+from kafka.protocol import admin, metadata, produce  # type: ignore[import]
 from kafka.record import memory_records  # type: ignore[import]
 from kafka_large_test import fails, zeros
 from kafka_protect_test import find, stamped
@@ -106,6 +107,30 @@ def test_values_are_checked_and_read_back_as_in_kafka(node: Node) -> None:
     assert [Client(node).produce("packed", zeros(size))[0] for size in (900, 1100)] == [0, 87]
 
 
+def test_what_an_earlier_release_accepted_stays_usable(node: Node) -> None:
+    assert create(node, "n" * 251, "max.message.bytes=-1") == 0
+    assert Client(node).produce("n" * 251, batch(b"x")) == (0, 0)
+    old = {"min.compaction.lag.ms": "9", "max.compaction.lag.ms": "5", "flush.ms": "-1"}
+    labels = "\n".join(f"kafka.config.{name}={value}" for name, value in old.items())
+    node.adminctl("stream", "ensure", "older", "--labels", labels)
+    assert change(node, "older", "segment.ms=7") == 0
+    wanted = {**old, "segment.ms": "8"}
+    request = admin.AlterConfigsRequest[0]([(TOPIC, "older", list(wanted.items()))], False)
+    assert Client(node).send(request).receive().resources[0][0] == 0
+    assert {name: entries(node, "older")[name][0] for name in wanted} == wanted
+    for wrong in "flush.ms=-2", "min.compaction.lag.ms=10":
+        assert change(node, "older", wrong) == BAD_CONFIG
+
+
+def test_all_replicas_of_the_largest_topic_can_be_throttled(node: Node) -> None:
+    items = sorted(f"{i}:{(i * i + j) % 12 + 1}" for i in range(1000) for j in range(3))
+    names = [f"{side}.replication.throttled.replicas" for side in ("leader", "follower")]
+    assert create(node, "throttled", *(f"{name}={','.join(items)}" for name in names)) == 0
+    assert change(node, "throttled", f"{names[0]}={items[0]}", SUBTRACT) == 0
+    shown = entries(node, "throttled")
+    assert [shown[name][0].split(",") for name in names] == [items[1:], items]
+
+
 def test_new_topics_inherit_the_defaults_of_the_brokers(_: Node) -> None:
     with Node("--kafka-port", "0") as node:
         assert create(node, "old") == change(node, "", "log.retention.ms=90000", kind=BROKER) == 0
@@ -159,7 +184,7 @@ def test_every_legal_name_is_a_topic_of_its_own(node: Node) -> None:
     assert "a._.b._t" in node.adminctl("stream", "ls")
     client.send(admin.DeleteTopicsRequest[0](names, 60000)).receive()
     assert topics(node) == before and "._t" not in node.adminctl("stream", "ls")
-    assert {create(node, name) for name in ("", ".", "..", "a b", "t" * 250)} == {BAD_NAME}
+    assert {create(node, name) for name in ("", ".", "..", "a b", "." * 250, "t" * 252)} == {BAD_NAME}
 
 
 def test_a_refused_topic_uses_none_of_the_quota(node: Node) -> None:
@@ -175,6 +200,45 @@ def test_a_refused_topic_uses_none_of_the_quota(node: Node) -> None:
     client.send(admin.DeleteTopicsRequest[0](["first"], 60000)).receive()
     assert errors(second=2) == [44] and errors(third=1) == [0]
     wait_for(lambda: "QUOTA: too many partitions" in node.log())
+
+
+def test_the_loser_of_a_race_leaves_no_partitions(node: Node) -> None:
+    def race(*wanted: tuple[str, int]) -> list[int]:
+        clients = [Client(node).log_in(user) for _ in wanted]
+        with node.hang_gateway():  # so the requests arrive together
+            for client, each in zip(clients, wanted, strict=True):
+                client.send(admin.CreateTopicsRequest[0]([(*each, 1, [], [])], 60000))
+        return [each.receive().topic_errors[0][1] for each in clients]
+
+    def streams() -> int:
+        return node.adminctl("-N", "tight", "stream", "ls").count("raced")
+
+    user = node.adminctl("user", "add", "tight", "--role", "admin", "--namespace", "tight")
+    errors = race(("raced", 2), ("raced", 4))
+    count = 2 if errors[0] == 0 else 4
+    assert sorted(errors) == [0, 36]
+    wait_for(lambda: streams() == count)
+    node.adminctl("quota", "set", "tight", "--streams", str(count + 4))
+    assert sorted(race(("raced-a", 3), ("raced-b", 3))) == [0, 44]
+    wait_for(lambda: streams() == count + 3)
+
+
+def test_rules_about_a_name_apply_although_its_stream_has_another(node: Node) -> None:
+    def error(client: Client, topic: str) -> int:
+        client.send(produce.ProduceRequest[3](None, 1, 1000, [(topic, [(1, batch(b"x"))])]))
+        return int(client.receive().topics[0][1][0][1])
+
+    def user(name: str, how: str, *more: str) -> Client:
+        rules = [f"--rule={how} pub stream:{each}.#" for each in starts]
+        return Client(node).log_in(node.adminctl("user", "add", name, *rules, *more))
+
+    starts = ["_system", ".".join("r" * 15), "r" * 210]
+    names = [f"{starts[0]}.a", f"{starts[1]}.a", f"{starts[1]}.a.b", f"{starts[2]}..a"]
+    other = ".".join("r" * 14 + "sa")
+    assert {create(node, name) for name in (*names, other)} == {0}
+    barred, allowed = user("barred", "deny", "--role", "write"), user("allowed", "allow")
+    assert [error(barred, name) for name in (*names, other)] == [29, 29, 29, 29, 0]
+    assert [error(allowed, name) for name in (*names, other)] == [0, 0, 0, 0, 29]
 
 
 def test_rules_cover_mapped_names(node: Node) -> None:
@@ -222,7 +286,39 @@ def test_timestamps_stay_when_their_type_is_changed(node: Node) -> None:
 def test_an_unknown_id_is_unknown_whatever_name_is_beside_it(node: Node) -> None:
     for name in b"\0", b"\1", b"\7beside":
         reply = flexible(Client(node), 3, 12, b"\2" + b"i" * 16 + name + b"\0\1\0")
-        assert struct.pack(">hb", 100, 0) + b"i" * 16 in reply
+        assert struct.pack(">hb", 100, name != b"\0") + b"i" * 16 in reply
+
+
+def test_partitions_are_described_in_pages(node: Node) -> None:
+    def page(limit: int, cursor: bytes, names: str = "cbab") -> bytes:
+        asked = bytes([len(names) + 1]) + b"".join(f"\7page-{each}\0".encode() for each in names)
+        return flexible(Client(node), 75, 0, asked + struct.pack(">i", limit) + cursor)[:-1]
+
+    def at(name: bytes, partition: int) -> bytes:
+        return b"\1\7page-" + name + struct.pack(">ib", partition, 0)
+
+    def partitions(reply: bytes) -> bytes:
+        rest = struct.pack(">bibi", 2, 1, 2, 1) + b"\1\1\1\0"
+        return b"".join(re.findall(b"(?s)\0{5}(.)\0\0\0\1.{4}" + rest, reply))
+
+    none = b"\xff"
+    assert create(node, "page-a") == create(node, "page-b") == 0
+    assert page(2, none).endswith(at(b"b", 0))
+    first, last = page(3, none), page(3, at(b"b", 1))
+    assert partitions(first) == b"\0\1\0" and first.endswith(at(b"b", 1))
+    assert partitions(last) == b"\1" and b"\0\3\7page-c" in last and last.endswith(none)
+    assert page(1, at(b"b", 0), names="").endswith(at(b"b", 1))
+    assert page(3, at(b"x", 0))[2] == page(3, at(b"a", -1))[2] == BAD_REQUEST
+
+
+def test_a_producer_is_told_the_first_offset(node: Node) -> None:
+    def first() -> int:
+        request = produce.ProduceRequest[7](None, 1, 1000, [("begins", [(0, batch(b"a", b"b"))])])
+        return int(Client(node).send(request).receive().topics[0][1][0][-1])
+
+    assert create(node, "begins") == first() == 0
+    node.adminctl("stream", "purge", "begins", "--yes", "begins")
+    assert first() == 2
 
 
 def test_one_node_keeps_one_copy_and_needs_no_election(node: Node) -> None:
@@ -238,6 +334,20 @@ def test_one_node_keeps_one_copy_and_needs_no_election(node: Node) -> None:
     assert flexible(client, 18, 4, b"\2a\2b").count(b"group.version\0\1\0\1") == 2
     total, free = struct.unpack(">qq", flexible(client, 35, 4, b"\0")[-18:-2])
     assert total >= free > 0
+
+
+def test_a_topic_has_more_than_a_thousand_partitions(node: Node) -> None:
+    def exists() -> bool:  # a request that has timed out can be repeated
+        request = admin.CreateTopicsRequest[0]([(name, 1001, 1, [], [])], 60000)
+        error = Client(node).send(request).receive().topic_errors[0][1]
+        assert error in (0, 7, 36)
+        return bool(error != 7)
+
+    name, before = "m" * 249, topics(node)
+    wait_for(exists)
+    last = produce.ProduceRequest[3](None, 1, 1000, [(name, [(1000, batch(b"x"))])])
+    wait_for(lambda: Client(node).send(last).receive().topics[0][1][0][1] == 0)
+    assert topics(node) - before == {name}
 
 
 def test_a_topic_is_undeleted_beside_its_successor(_: Node) -> None:
@@ -261,6 +371,8 @@ def test_a_topic_is_undeleted_beside_its_successor(_: Node) -> None:
         check()
         node.adminctl("down")
         node.up()
+        node.adminctl("stream", "undelete", "t", "--as", "saved")  # as after a lost answer
+        assert "no deleted" in fails(node, "stream", "undelete", "other", "--as", "saved")
         check()
         assert "saved" in node.adminctl("stream", "info", "saved")
 

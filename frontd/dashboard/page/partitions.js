@@ -1,7 +1,7 @@
 // Finds the Kafka topic of a stream, by the rules of frontd/kafka/topics.h.
 import { get, Refusal } from "./api.js";
 
-const PARTITIONS_MAX = 1000;
+const PARTITIONS_MAX = 10000;
 const AT_ONCE = 4; // a browser has six connections to a node, and the view needs some
 
 /**
