@@ -213,7 +213,16 @@ static const char *dead_topic_problem(struct kafka_call *call, struct span name,
                (call->session->who.rules == NULL ||
                 (admin_allows(call, ACCESS_PUB, stream, span_of("")) &&
                  admin_allows(call, ACCESS_CONSUME, span_of("#"), groups_native_name(call, name))));
-    return may ? NULL : SHARE_DEAD_TOPIC ": the user may not send this group's records there";
+    if (!may) {
+        return SHARE_DEAD_TOPIC ": the user may not send this group's records there";
+    }
+    const struct catalog_stream *first = kafka_first_stream(call, topic);
+    struct stream_spec_view spec = stream_spec_view(first != NULL ? first->spec : span_of(""));
+    struct span old = group_settings_of(call, groups_native_name(call, name));
+    bool is_new = !span_equal(topic, group_setting(old, SHARE_DEAD_TOPIC));
+    return is_new && (spec.table || spec.per_key != 0) ? SHARE_DEAD_TOPIC
+               ": that topic is compacted, so it would remove dead letters"
+                                                       : NULL;
 }
 
 const char *group_settings_problem(struct kafka_call *call, struct span name, struct span settings)

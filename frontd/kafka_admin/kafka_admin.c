@@ -20,6 +20,7 @@ struct kafka_admin {
     struct loop *loop;
     struct hash *namespaces;
     struct txn_tables *txn_tables;
+    struct hash64 *share_starts;
     struct wheel_timer timer;
     struct wheel_timer adopt_timer;
     bool was_cut_off;
@@ -97,6 +98,11 @@ struct share_members *admin_share_members(const struct kafka_call *call)
     return namespace_of(call->part, call->session->namespace_)->shares;
 }
 
+struct hash64 *admin_share_starts(const struct kafka_call *call)
+{
+    return ((const struct kafka_admin *) call->part)->share_starts;
+}
+
 struct txn_tables *admin_txn_tables(const struct kafka_call *call)
 {
     return ((const struct kafka_admin *) call->part)->txn_tables;
@@ -122,6 +128,7 @@ static void adopt(struct wheel_timer *timer, void *ud)
     if (may && catalog_is_known(frontd->catalog)) {
         empty_sweep(self->frontd);
     }
+    share_starts_expire(self->share_starts);
     loop_timer_start(self->loop, timer, ADOPT_MS);
 }
 
@@ -244,6 +251,7 @@ struct kafka_part *kafka_admin_new(struct frontd *frontd)
     self->frontd = frontd;
     self->loop = frontd->loop;
     self->namespaces = hash_new();
+    self->share_starts = hash64_new();
     self->txn_tables = txn_tables_new(frontd);
     wheel_timer_init(&self->timer, tick, self);
     wheel_timer_init(&self->adopt_timer, adopt, self);
@@ -262,5 +270,6 @@ void kafka_admin_free(void *state)
     wheel_cancel(loop_wheel(admin->loop), &admin->adopt_timer);
     txn_tables_free(admin->txn_tables);
     hash_destroy(&admin->namespaces);
+    hash64_destroy_all(&admin->share_starts);
     mem_free(admin);
 }

@@ -2,6 +2,7 @@
  *
  *   share_members.c   heartbeats, which give each member all partitions of its topics
  *   share_native.c    creates the native groups, and gives them the group's settings
+ *   share_starts.c    remembers since when a native group should exist
  *   share_session.c   a connection's consumers of these groups
  *   share_fetch.c     ShareFetch and ShareAcknowledge
  *   share_pull.c      gathers the records of a ShareFetch
@@ -42,6 +43,7 @@ struct share_native {
     struct uuid stream;
     int error; /* ERR_... */
     struct span problem;
+    uint64_t asked_us; /* set by share_native_ensure */
     uint64_t since_ms; /* of the search for its first record */
 };
 
@@ -57,6 +59,18 @@ struct span share_problem(int error);
 /* Ask for what is needed so that the native group exists, and has the present settings. The caller
  * has checked the user's right to use the group. Go on with kafka_then. */
 void share_native_ensure(struct kafka_call *call, struct share_native *self);
+
+/* --- share_starts.c --- */
+
+/* The table of this gateway. Its values can be given to mem_free. */
+struct hash64 *admin_share_starts(const struct kafka_call *call);
+/* The group could not be created for a worker. */
+void share_start_note(struct hash64 *starts, const struct share_native *native);
+/* When that first happened; 0: never. */
+uint64_t share_start_us(const struct hash64 *starts, const struct share_native *native);
+void share_start_forget(struct hash64 *starts, const struct share_native *native);
+/* Forget the groups that no worker has asked for in a day. */
+void share_starts_expire(struct hash64 *starts);
 
 /* --- the handlers --- */
 

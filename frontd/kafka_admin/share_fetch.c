@@ -255,6 +255,11 @@ static void open_consumers(struct kafka_call *call)
             continue;
         }
         const struct catalog_group *group = group_of(self, part->consumer);
+        if (group == NULL) {
+            share_start_note(admin_share_starts(call), &part->native);
+        } else {
+            share_start_forget(admin_share_starts(call), &part->native);
+        }
         part->error = share_error_of(part->native.error);
         if (part->error == KAFKA_UNKNOWN_SERVER_ERROR) {
             log_refusal(self, part);
@@ -342,7 +347,8 @@ static void acks_send(struct share_request *self, struct share_part *part)
         part->ack_error = part->error != 0 ? part->error : KAFKA_INVALID_RECORD_STATE;
         return;
     }
-    if (part->native.error != 0) { /* it might discard what should become a dead letter */
+    /* With outdated settings, the group might discard what should become a dead letter. */
+    if (part->native.error != 0 && ack_view(part->ack).nacks.count != 0) {
         part->ack_error = share_error_of(part->native.error);
         return;
     }
@@ -371,13 +377,16 @@ static void on_cancelled(struct kafka_call *call, void *ud, const struct gateway
     share_consumer_close(self->session, ud);
 }
 
-/* The reply waits, so that the group can be deleted right after it. */
+/* The reply waits, so that the group can be deleted right after it. Unlike a server that stops,
+ * a worker that closes uses up an attempt of the records that it holds. */
 static void close_session(struct kafka_call *call)
 {
     const struct share_request *self = call->state;
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, cancel, .count_failed = true);
     LIST_EACH (struct share_consumer, consumer, &self->session->consumers, link) {
         if (consumer->channel != 0) {
-            kafka_ask_on(call, consumer->channel, &consumer->stream, BODY(CANCEL), span_of(""),
+            kafka_ask_on(call, consumer->channel, &consumer->stream, BODY(CANCEL), buf_span(&body),
                          on_cancelled, consumer);
         }
     }

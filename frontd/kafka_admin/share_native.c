@@ -149,6 +149,8 @@ static void put_limits(struct span old_spec, struct span wanted, struct buf *out
         char room[NAME_SIZE_MAX];
         pb_append_bytes(&dlq, DLQ_SPEC__STREAM,
                         topic.size != 0 ? kafka_partition_name(topic, 0, room) : topic);
+        /* As in Kafka, a topic that takes no dead letters does not stop the workers. */
+        pb_append_varint(&dlq, DLQ_SPEC__ON_ERROR, RAILGUN__DLQ_SPEC__ON_ERROR__PARK);
     }
     VIEW_WRITE(out, group_spec, .dlq = buf_span(&dlq));
 }
@@ -194,10 +196,10 @@ static void ensure(struct kafka_call *call, struct share_native *self,
 /* --- a new group --- */
 
 static void create(struct kafka_call *call, struct share_native *self,
-                   const struct catalog_stream *stream, uint32_t at, uint64_t offset)
+                   const struct catalog_stream *stream, uint32_t at, uint64_t value)
 {
     LOCAL_BUF(start);
-    gateway_put_start(&start, GROUP_SPEC__START, at, offset);
+    gateway_put_start(&start, GROUP_SPEC__START, at, value);
     ensure(call, self, stream, buf_span(&start));
 }
 
@@ -243,15 +245,16 @@ static void begin(struct kafka_call *call, struct share_native *self,
                   const struct catalog_stream *stream)
 {
     struct span reset = group_setting(group_settings_of(call, self->group), SHARE_RESET);
+    uint64_t due_us = share_start_us(admin_share_starts(call), self);
     uint64_t age_ms = 0;
     if (span_is(reset, "earliest") || is_added(call, self, stream)) {
         create(call, self, stream, START(FIRST), 0);
     } else if (group_setting_age(reset, &age_ms)) {
-        uint64_t now_ms = clock_real_us() / 1000;
-        self->since_ms = now_ms > age_ms ? now_ms - age_ms : 0;
+        uint64_t asked_ms = (due_us != 0 ? due_us : self->asked_us) / 1000;
+        self->since_ms = asked_ms > age_ms ? asked_ms - age_ms : 0;
         search(call, self, stream);
     } else {
-        create(call, self, stream, START(LATEST), 0);
+        create(call, self, stream, due_us != 0 ? START(TIMESTAMP) : START(LATEST), due_us);
     }
 }
 
@@ -285,6 +288,7 @@ static void adopt(struct kafka_call *call, struct share_native *self,
 void share_native_ensure(struct kafka_call *call, struct share_native *self)
 {
     const struct catalog_stream *stream = stream_of(call, self);
+    self->asked_us = clock_real_us();
     if (stream == NULL) {
         return;
     }

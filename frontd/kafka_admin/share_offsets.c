@@ -209,15 +209,20 @@ static void alter_reply(struct kafka_call *call)
     kafka_reply(call);
 }
 
+/* The offset -1 lets the group start by its settings again. */
 static void alter_seek(struct kafka_call *call)
 {
-    const struct offsets *self = call->state;
+    struct offsets *self = call->state;
+    bool deletes = false;
     const struct share_native *native = self->natives;
     for (struct partition *each = self->list.first; each != NULL; each = each->next, native++) {
         if (native->error != 0) {
             each->error = groups_error_of(native->error);
             each->note = native->problem;
-        } else if (each->error == 0) {
+        } else if (each->number == -1 && has_offset(call, each, self->native)) {
+            admin_ask_about(call, BODY(DELETE), each->stream, self->native, on_done, each);
+            deletes = true;
+        } else if (each->error == 0 && each->number != -1) {
             LOCAL_BUF(body);
             VIEW_WRITE(&body, group_control, .stream = each->stream, .group = self->native,
                        .op = RAILGUN__GROUP_CONTROL__OP__SEEK,
@@ -226,6 +231,9 @@ static void alter_seek(struct kafka_call *call)
                                     .offset = (uint64_t) each->number + 1, .allow_future = true));
             kafka_ask(call, BODY(GROUP_CONTROL), buf_span(&body), on_done, each);
         }
+    }
+    if (deletes) {
+        group_settings_mark_share(call, self->name, true, &self->error);
     }
     kafka_then(call, alter_reply);
 }
@@ -243,7 +251,7 @@ static void alter_ensure(struct kafka_call *call)
          each = each->next, native++) {
         *native =
             (struct share_native){.name = self->name, .group = self->native, .stream = each->id};
-        if (self->error == 0 && each->error == 0) {
+        if (self->error == 0 && each->error == 0 && each->number != -1) {
             share_native_ensure(call, native);
         }
     }
@@ -253,7 +261,7 @@ static void alter_ensure(struct kafka_call *call)
 static void alter_read(struct kafka_in *in, struct partition *partition)
 {
     KAFKA_READ(in, GET(I64, &partition->number), SKIP(TAGS));
-    if (partition->error == 0 && partition->number < 0) {
+    if (partition->error == 0 && partition->number < -1) {
         partition->error = KAFKA_INVALID_REQUEST;
     }
 }

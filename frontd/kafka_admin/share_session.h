@@ -101,7 +101,7 @@ void share_session_remove(struct share_session *self, struct share_consumer *con
 
 /* Give the consumer a channel, for a Consume. */
 void share_consumer_open(struct share_session *self, struct share_consumer *consumer);
-/* Its records go back to the group. */
+/* Its records go back to the group, and have not failed. */
 void share_consumer_close(struct share_session *self, struct share_consumer *consumer);
 /* Send a frame without waiting for an answer. */
 void share_session_send(const struct share_session *self, uint32_t channel, uint32_t type,

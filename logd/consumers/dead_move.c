@@ -494,7 +494,8 @@ uint64_t deadletter_move(struct groups *groups, struct hosted *hosted, uint64_t 
     }
     struct forward_target dlq = dlq_find(groups, hosted);
     /* A share group may use an ordinary topic. After a crash, that may get a copy twice. */
-    if (group_replicated(hosted->group)->limits.is_share ? !dlq_exists(&dlq) : !dlq_has_ids(&dlq)) {
+    bool is_share = group_replicated(hosted->group)->limits.is_share;
+    if (is_share ? !dlq_exists(&dlq) || dlq.here == groups->stream : !dlq_has_ids(&dlq)) {
         move_failed(groups, hosted, dlq_exists(&dlq) ? ERR_BAD_CONFIG : ERR_NOT_FOUND);
     } else if (!move_begin(groups, hosted, dlq)) {
         return UINT64_MAX;

@@ -148,7 +148,11 @@ static void flight_store(struct flight *self, struct stream *stream, struct span
     self->here = stream;
     loop_timer_start(logd->loop, &self->timer, PATIENCE_MS);
     if (error == 0 && self->type == RAILGUN__BUS_TYPE__BUS_LOG_BURY) {
-        append_own(logd->append, stream, batch, on_stored, self);
+        if (stream->spec.table || stream->spec.per_key != 0) { /* it would remove dead letters */
+            on_stored(self, ERR_BAD_CONFIG, NULL, 0);
+        } else {
+            append_own(logd->append, stream, batch, on_stored, self);
+        }
         return;
     }
     error = error == 0 ? forward_check(stream, forward.stream_id) : error;

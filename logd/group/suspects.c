@@ -98,7 +98,8 @@ void suspects_leave(struct group *self, struct group_member *member, bool is_los
     if (keeps_deadlines(self, member)) {
         delay_until_deadline(self, member, 0);
     }
-    while (self->state.limits.is_share && ranges_lowest(member->held, &held)) {
+    /* A share group has no suspects: all that a lost member held has failed. */
+    while (self->state.limits.is_share && is_lost && ranges_lowest(member->held, &held)) {
         group_give_back(self, member, held.first, held.last, true, 0);
     }
     if (is_lost && !is_excused(self, member) && ranges_count(member->held) != 0) {

@@ -27,6 +27,13 @@ static bool may_chain(const struct catalog *self, const struct spec *group)
            group->numbers[SPEC_GROUP_DLQ_MAX_DISTANCE] == 0;
 }
 
+/* A share group gets its settings while its workers run, so a refusal would stop them. Instead, its
+ * dead letters wait until a stream takes them. */
+static bool may_wait(const struct catalog *self, const struct spec *group)
+{
+    return may_chain(self, group) && group->numbers[SPEC_GROUP_DLQ_ON_ERROR] != 0;
+}
+
 /* Do groups of other streams send their dead letters to this stream? Such groups are always in the
  * same namespace. */
 static bool is_dead_letter_stream(const struct catalog *self, struct span namespace_,
@@ -101,7 +108,7 @@ void catalog_dead_decide(const struct catalog *self, const struct ensure_request
     struct span name = dlq_name(group);
     bool is_asked = acts || would_create || decision->result == ENSURE_CREATED ||
                     decision->result == ENSURE_UPDATED;
-    if (!is_asked || name.size == 0) {
+    if (!is_asked || name.size == 0 || may_wait(self, group)) {
         return;
     }
     const struct catalog_stream *target = catalog_stream_of(self, request->namespace_, name);
@@ -166,7 +173,8 @@ void catalog_dead_create(struct catalog *self, const struct ensure_request *requ
 {
     /* For a copied group, the new stream would take the name of a copy. */
     if (request->kind == SPEC_GROUP && decision->action != ENSURE_DO_NOTHING &&
-        !spec_is_copied(&decision->effective)) {
+        !spec_is_copied(&decision->effective) &&
+        (!may_wait(self, &decision->effective) || catalog_streams_problem(self, request) == NULL)) {
         create(self, request, fresh, &decision->effective);
     }
 }

@@ -1,4 +1,4 @@
-"""The requests of share groups. The libraries of the other tests lack them."""
+"""The requests of share groups, written by hand so that a test decides when each is sent."""
 
 import io
 import struct

@@ -188,6 +188,54 @@ def test_a_dead_letter_topic_can_have_one_of_its_own(node: Node) -> None:
     wait_for(lambda: "job 0" in node.adminctl("read", "step4"))
 
 
+def test_workers_go_on_while_dead_letters_cannot_be_stored(node: Node) -> None:
+    def send_to(name: str, topic: str) -> int:
+        return configure(Client(node), name, errors_deadletterqueue_topic_name=topic)
+
+    def refusals() -> int:
+        return (node.dir / "log/logd.log").read_text().count("does not take messages")
+
+    def reject_towards(name: str, topic: str) -> None:
+        worker, before = start(node, name, 2), refusals()
+        assert send_to(name, topic) == 0
+        if topic == "compacted":
+            node.adminctl("stream", "ensure", topic, "--per-key", "1")
+        assert worker.acknowledge(REJECT, *worker.take(1)) == []
+        wait_for(lambda: refusals() > before)
+        assert worker.acknowledge(ACCEPT, *worker.take(1)) == []
+        assert send_to(name, f"{name}.dead") == 0 and worker.fetch() == []
+        wait_for(lambda: info(node, name)["dead"] == 1)
+        assert "job 0" in node.adminctl("read", f"{name}.dead")
+
+    reject_towards("circle", "circle")
+    reject_towards("stuck", "compacted")
+    assert send_to("stuck", "compacted") == 40
+
+
+def test_quotas_cost_a_group_no_records(_: Node) -> None:
+    with Node("--kafka-port", "0") as node:
+        create(node, late=1)
+        publish(node, "late", 1)
+        settings = {
+            "errors_deadletterqueue_topic_name": "late.dead",
+            "share_record_lock_duration_ms": 3_600_000,
+        }
+        assert configure(Client(node), "late", **settings) == 0
+        node.adminctl("group", "ensure", "late", "other")
+        node.adminctl("quota", "set", "default", "--groups", "1", "--streams", "1")
+        worker = Worker(Client(node), "late").join("late")
+        assert worker.fetch() == [] and worker.errors == [-1]
+        worker.close()
+        publish(node, "late", 1)
+        node.adminctl("quota", "set", "default", "--groups", "9")
+        worker = Worker(Client(node), "late").join("late")
+        assert worker.take(1) == [(0, 1, 1)] and worker.acknowledge(REJECT, (0, 1, 1)) == []
+        assert "late.dead" not in node.adminctl("stream", "ls")
+        node.adminctl("quota", "set", "default", "--streams", "9")
+        node.adminctl("stream", "ensure", "late.dead")
+        wait_for(lambda: info(node, "late")["dead"] == 1)
+
+
 def test_an_operators_group_keeps_its_settings(node: Node) -> None:
     create(node, made=1)
     node.adminctl("group", "ensure", "made", "made", "--dlq", "made.dead", "--ack-wait", "10m")
@@ -210,6 +258,8 @@ def test_tools_change_only_an_empty_group(node: Node) -> None:
     worker.close()
     assert ask(client, *seek)[2][0][2] == [(0, 0, "")] and offsets(node, "tools") == [(1, 2)]
     assert ask(client, "seek", "unborn", seek[2])[0] == 0 and offsets(node, "unborn") == [(1, 2)]
+    assert ask(client, "seek", "unborn", [("tools", [(0, -1)])])[2][0][2] == [(0, 0, "")]
+    assert offsets(node, "unborn") == []
     assert ask(client, "forget", "tools", [("tools",)])[2][0][2] == 0
     assert offsets(node, "tools") == []
     for name in "tools", "unborn":
@@ -302,8 +352,8 @@ def test_a_restored_stream_keeps_its_share_group(node: Node) -> None:
 
 def test_dead_letters_end_only_when_their_setting_is_deleted(node: Node) -> None:
     def dead_after(**settings: object) -> int:
-        assert configure(Client(node), "wary", **settings) == 0
-        publish(node, "wary", 1)
+        assert configure(Client(node), "wary", **settings) == 0 and worker.fetch() == []
+        publish(node, "wary", 1)  # logd applies the settings before this
         assert worker.acknowledge(REJECT, *worker.take(1)) == []
         wait_for(lambda: not info(node, "wary")["dying"])
         return len(Client(node).ask_records(0, **{"wary..dead": 0}).records()[0][2])
@@ -333,16 +383,18 @@ def test_workers_go_on_at_a_promoted_mirror(node: Node) -> None:
 
 def test_a_restart_keeps_acknowledgements_and_counts(_: Node) -> None:
     with Node("--kafka-port", "0") as node:
-        worker = start(node, "kept", 3)
+        worker = start(node, "kept", 3, share_delivery_count_limit=3)
         assert len(worker.fetch()) == 3
         assert worker.fetch(0, acks={0: [(0, 2, [ACCEPT, RELEASE, REJECT])]}) == []
         node.kill("logd")
         assert worker.take(1) == [(0, 1, 2)] and worker.acknowledge(RELEASE, (0, 1, 2)) == []
-        worker.crash()
+        assert worker.take(1) == [(0, 1, 3)]  # the server's end must not use up this last attempt
         node.adminctl("down")
         node.up()
         worker.client, worker.session, epoch = Client(node), 0, worker.epoch
-        assert worker.join("kept").epoch > epoch and worker.take(1) == [(0, 1, 3)]
+        assert worker.join("kept").epoch > epoch and worker.take(1) in ([(0, 1, 3)], [(0, 1, 4)])
+        worker.close()
+        wait_for(lambda: offsets(node, "kept") == [(3, 0)])
 
 
 if __name__ == "__main__":
