@@ -254,8 +254,8 @@ void kafka_fetch(struct kafka_call *call)
     call->in.is_bad |= self->partitions.count > 1 && kafka_partitions_repeat(&self->partitions);
     self->bytes_max = min_u64((uint64_t) bytes_max, call->frontd->settings->outbound_bytes_max / 2);
     self->bytes_min = max_u64(min_u64((uint64_t) bytes_min, self->bytes_max), 1);
-    self->until_ms = loop_now_ms(call->frontd->loop) +
-                     (wait_ms > 0 && bytes_min > 0 ? min_u64((uint64_t) wait_ms, WAIT_MS_MAX) : 0);
+    self->until_ms =
+        loop_now_ms(call->frontd->loop) + (wait_ms > 0 && bytes_min > 0 ? (uint64_t) wait_ms : 0);
     self->wake_ms = self->until_ms;
     self->skips_idle =
         self->partitions.count >= MANY_PARTITIONS || (wait_ms >= RETRY_MS && bytes_min > 0);
