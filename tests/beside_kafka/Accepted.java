@@ -22,6 +22,11 @@ enum Accepted {
         "settings .* (log.)?(retention|flush|segment|segment.jitter).ms synonyms: .*"),
     DELETED_RECORDS,
     COPIES,
+    LEADER_EPOCHS(
+        ".* epoch ahead 2.* Kafka UNKNOWN_LEADER_EPOCH, Railgun (NONE|OFFSET_OUT_OF_RANGE)",
+        "(ListOffsets|OffsetForL).* epoch ahead -1.* Kafka FENCED_LEADER_EPOCH, Railgun NONE",
+        "Fetch .* epoch ahead -1 .nodeEndpoints.*, Railgun nothing",
+        "Fetch .* at (0|-1), epoch ahead -1.* Kafka FENCED_.*, Railgun (NONE|OFFSET_OUT_OF_RANGE)"),
     GAPS("sequences .* Kafka OUT_OF_ORDER_SEQUENCE_NUMBER -1, Railgun NOT_ENOUGH_REPLICAS -1"),
     LARGE_BATCHES,
     FEWER_REFUSALS("try-create .*(-a[._]b|=[._]t).* Kafka InvalidTopicException, Railgun .*",

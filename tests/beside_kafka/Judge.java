@@ -17,7 +17,8 @@ import org.slf4j.LoggerFactory;
 final class Judge {
     static final AtomicInteger COUNT = new AtomicInteger();
     static final Set<String> FOUND = ConcurrentHashMap.newKeySet();
-    private static final Duration SETTLING = Duration.ofSeconds(Main.KEEPS_GOING ? 15 : 40);
+    private static final Duration SETTLING = Duration.ofSeconds(40);
+    private static final int SLOW_SECONDS = 3;
 
     interface Operation {
         void run(Cluster side, Facts facts) throws Exception;
@@ -57,9 +58,10 @@ final class Judge {
      * until the sides agree. Returns whether they agree even without the accepted differences.
      */
     boolean look(String what, Operation operation) throws Exception {
-        Instant end = Instant.now().plus(SETTLING);
         Outcome outcome = compare(what, operation);
+        Instant end = Instant.now().plus(SETTLING);
         for (long pauseMs = 20; outcome.hasNews() && Instant.now().isBefore(end); pauseMs *= 2) {
+            trace("again: " + outcome.faults);
             Thread.sleep(Math.min(pauseMs, 2000));
             Main.together(List.of(round.kafka(), round.railgun()), beforeRetry);
             outcome = compare(what, operation);
@@ -95,11 +97,15 @@ final class Judge {
 
     private void conclude(Outcome outcome) {
         COUNT.incrementAndGet();
-        if (Main.TRACES) {
-            System.out.printf("%tT %s STORY=%s %s%n", System.currentTimeMillis(), round, story,
-                brief(outcome.what + " -> " + outcome.kafka.all));
-        }
+        trace(outcome.what + " -> " + outcome.kafka.all);
         report(outcome.what, outcome.faults);
+    }
+
+    private void trace(String text) {
+        if (Main.TRACES) {
+            System.out.printf(
+                "%tT %s STORY=%s %s%n", System.currentTimeMillis(), round, story, brief(text));
+        }
     }
 
     private Outcome compare(String what, Operation operation) throws Exception {
@@ -131,13 +137,18 @@ final class Judge {
         return new Outcome(what, kafka, kafka.all.equals(railgun.all), faults);
     }
 
-    private static Facts observe(Cluster side, Operation operation) throws Exception {
+    private Facts observe(Cluster side, Operation operation) throws Exception {
         var facts = new Facts();
+        Instant began = Instant.now();
         try {
             operation.run(side, facts);
         } catch (ExecutionException | KafkaException | IOException error) {
             LoggerFactory.getLogger(side.getClass()).warn(error.toString());
             facts.put("error", Facts.kindOf(error));
+        }
+        long seconds = Duration.between(began, Instant.now()).toSeconds();
+        if (seconds >= SLOW_SECONDS) {
+            trace("slow: " + side.getClass().getName() + " took " + seconds + " s");
         }
         return facts;
     }

@@ -2,9 +2,12 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
+import org.slf4j.LoggerFactory;
 
 /**
  * Plays one seed on one node and on three. In each round, one story of each kind runs beside the
@@ -15,10 +18,12 @@ final class Main {
     static final boolean TRACES = !option("TRACE").isEmpty();
     static final ExecutorService THREADS = Executors.newCachedThreadPool();
     private static final int ROUNDS = 2;
+    private static final int MINUTES_MAX = 15;
 
     public static void main(String[] arguments) {
         try {
             Accepted.checkManual();
+            CompletableFuture.delayedExecutor(MINUTES_MAX, TimeUnit.MINUTES).execute(Main::giveUp);
             together(Stream.of(1, 3).filter(nodes -> isWanted("NODES", nodes)).toList(), nodes -> {
                 Path folder = Path.of(arguments[2], nodes.toString());
                 try (var railgun = new RailgunCluster(
@@ -33,6 +38,15 @@ final class Main {
             error.printStackTrace();
             Runtime.getRuntime().halt(2);
         }
+    }
+
+    /** Starting and stopping a broker have no time limits of their own. */
+    private static void giveUp() {
+        Thread.getAllStackTraces().forEach(
+            (thread, stack)
+                -> LoggerFactory.getLogger(Main.class).error("{} {}", thread, List.of(stack)));
+        System.out.println("the test hangs: java.log has the stacks");
+        System.exit(2);
     }
 
     private static void play(Cluster kafka, Cluster railgun, long seed) throws Exception {

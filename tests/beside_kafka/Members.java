@@ -57,6 +57,8 @@ final class Members {
     }
 
     void leave(String name) {
+        // After a restart, it must first find its coordinator, or it would leave in silence.
+        all.get(name).committed(Set.of(new TopicPartition("any", 0)));
         all.remove(name).close(CloseOptions.groupMembershipOperation(
             CloseOptions.GroupMembershipOperation.LEAVE_GROUP));
     }

@@ -90,6 +90,12 @@ final class RequestStory extends Story {
             .sum();
     }
 
+    /** How far the client's leader epoch is ahead. Kafka's can be behind only once it has risen. */
+    private int anyEpochAhead(TopicPartition partition) throws IOException {
+        int ahead = dice.oneIn(4) ? dice.among(1, 1, 2, -1) : 0;
+        return Math.max(ahead, -epochOf(round.kafka(), partition));
+    }
+
     private SimpleRecord[] newRecords() {
         return topics.newValues()
             .stream()
@@ -149,10 +155,10 @@ final class RequestStory extends Story {
         var from = anyPartition();
         int version = 4 + dice.below(15);
         long offset = topics.partitions().contains(from) ? topics.anyOffset(from) - 1 : 0;
-        int ahead = dice.among(0, 0, 0, 0, 1);
+        int ahead = anyEpochAhead(from);
         int bytesMin = dice.among(0, 1, 100_000);
         byte isolation = (byte) dice.below(2);
-        judge.look("Fetch " + version + " " + from + " at " + offset + ", epoch +" + ahead,
+        judge.look("Fetch " + version + " " + from + " at " + offset + ", epoch ahead " + ahead,
             (side, facts) -> {
                 Uuid id = side.wire.metadata(1, from.topic()).topics().find(from.topic()).topicId();
                 var partition =
@@ -183,10 +189,10 @@ final class RequestStory extends Story {
         var of = anyPartition();
         int version = 1 + dice.below(11);
         long wanted = dice.among(-1L, -1L, -2L, -2L, -4L, -5L, -6L, -7L, 0L, Long.MAX_VALUE);
-        int ahead = dice.among(0, 0, 0, 0, 1);
+        int ahead = anyEpochAhead(of);
         int times = dice.oneIn(10) ? 2 : 1;
-        judge.look("ListOffsets " + version + " " + of + " for " + wanted + ", epoch +" + ahead +
-                ", times " + times,
+        judge.look("ListOffsets " + version + " " + of + " for " + wanted + ", epoch ahead " +
+                ahead + ", times " + times,
             (side, facts) -> {
                 var partition = new ListOffsetsPartition()
                                     .setPartitionIndex(of.partition())
@@ -204,10 +210,10 @@ final class RequestStory extends Story {
     private void endOfEpoch() throws Exception {
         var of = anyPartition();
         int version = 2 + dice.below(3);
-        int ahead = dice.among(0, 0, 0, 1);
+        int ahead = anyEpochAhead(of);
         Integer wanted = dice.among(0, 0, 1, null);
-        judge.look(
-            "OffsetForLeaderEpoch " + version + " " + of + " for +" + wanted + ", epoch +" + ahead,
+        judge.look("OffsetForLeaderEpoch " + version + " " + of + " for +" + wanted +
+                ", epoch ahead " + ahead,
             (side, facts) -> {
                 int epoch = epochOf(side, of);
                 var partition = new OffsetForLeaderPartition().setPartition(of.partition());

@@ -84,6 +84,9 @@ final class SettingStory extends Story {
         if (name.equals("min.insync.replicas")) { // with a blank, it breaks Kafka's controller
             return dice.among("0", "1", "2", "3", "9");
         }
+        if (name.equals("segment.index.bytes")) { // Kafka accepts 4 to 11, and then opens no log
+            return dice.among("-1", "3", "12", " 0100 ", "1048576", "2147483647", "2147483648");
+        }
         switch (key.type) {
         case BOOLEAN:
             return dice.among("true", "false", "TRUE", " false", "1");

@@ -38,7 +38,7 @@ final class TopicStory extends Story {
         add(2, () -> topics.delete(dice.of(names)));
         add(1, this::deleteById);
         add(3, this::grow);
-        add(2, this::reassign);
+        add(2, this::reassignAny);
         add(3, () -> describe(dice.of(names)));
         add(1, () -> topics.fill(topics.anyPartition()));
         add(1, this::describeDisks);
@@ -119,6 +119,11 @@ final class TopicStory extends Story {
         String topic = dice.of(names);
         int count = topics.sizes.getOrDefault(topic, 1) + dice.among(-1, 0, 1, 1, 2);
         var replicas = dice.oneIn(4) ? List.of(anyReplicas(dice.of(round.kafka().nodes))) : null;
+        var factors = round.kafka().wire.factors(1, topic);
+        if (Set.copyOf(factors).size() > 1) { // Kafka would copy any of them: see Accepted.COPIES
+            reassign(topic, topics.partitionsOf(topic),
+                round.kafka().nodes.subList(0, Collections.min(factors)));
+        }
         var wish = Map.of(topic, NewPartitions.increaseTo(count, replicas));
         topics.tryChange("grow " + wish, topic, isDry -> (side, facts) -> {
             side.admin.createPartitions(wish, new CreatePartitionsOptions().validateOnly(isDry))
@@ -127,11 +132,16 @@ final class TopicStory extends Story {
         });
     }
 
-    private void reassign() throws Exception {
+    private void reassignAny() throws Exception {
         String topic = topics.any();
         var replicas = dice.oneIn(8) ? null : anyReplicas(dice.of(round.kafka().nodes));
         var partitions = dice.oneIn(3) ? List.of(new TopicPartition(topic, dice.below(4)))
                                        : topics.partitionsOf(topic);
+        reassign(topic, partitions, replicas);
+    }
+
+    private void reassign(String topic, List<TopicPartition> partitions, List<Integer> replicas)
+        throws Exception {
         Map<TopicPartition, Optional<NewPartitionReassignment>> wish = new HashMap<>();
         partitions.forEach(each
             -> wish.put(each, Optional.ofNullable(replicas).map(NewPartitionReassignment::new)));

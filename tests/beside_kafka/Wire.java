@@ -76,6 +76,12 @@ final class Wire {
         return (MetadataResponseData) ask(node, request, 12).data();
     }
 
+    /** The number of replicas of each partition. */
+    List<Integer> factors(int node, String topic) throws IOException {
+        var shown = metadata(node, topic).topics().iterator().next();
+        return shown.partitions().stream().map(each -> each.replicaNodes().size()).toList();
+    }
+
     /** Any node answers for a partition that does not exist. */
     Callable<Integer> leader(TopicPartition partition) {
         return () -> {
