@@ -125,13 +125,17 @@ def test_a_group_that_needs_its_own_assignor_stays_classic(node: Node) -> None:
 @on_own_node
 def test_generations_never_go_back(node: Node) -> None:
     told = []
-    for between in lambda: 0, lambda: crash(node), lambda: delete(node, "rise"), lambda: 0:
+    for then in "", "crash", "delete", "":
         old, new = Classic(node, "rise"), Member(Client(node), "rise", "new")
         old.join()
         old.leave()
         assert new.beat(topics=[]) == 0
         told += [old.generation, new.epoch]
-        assert new.beat(-1) == 0 and not between()
+        assert new.beat(-1) == 0
+        if then == "crash":
+            crash(node)
+        elif then == "delete":
+            assert delete(node, "rise") == 0
     assert told == sorted(set(told)), told
 
 

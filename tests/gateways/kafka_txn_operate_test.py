@@ -9,6 +9,7 @@ from urllib.request import urlopen
 
 from gateway_node import Node, Skipped, main, wait_for
 from kafka_txn_test import TABLE, Producer, begin, change_row
+from kafka_wire_test import Client, generations
 
 
 def words(node: Node, *command: str) -> str:
@@ -88,6 +89,7 @@ def test_a_restore_and_a_repair_keep_only_committed_records(_: Node) -> None:
             wait_for(lambda each=producer: each.end(each.name == "s") == 0)  # type: ignore[misc]
         late.twin().write(b"late", "s")
         node.adminctl("pub", "s", "plain")
+        generation = generations[Client(node).join("workers")]
         node.adminctl("store", "take-over", "--yes")
         node.adminctl("store", "ship", "--wait")
         node.adminctl("down")
@@ -96,6 +98,7 @@ def test_a_restore_and_a_repair_keep_only_committed_records(_: Node) -> None:
         again = begin(other, "late")
         again.write(b"new", "s")
         assert (again.epoch, again.end(), words(other, "read", "s")) == (0, 0, "s plain new")
+        assert generations[Client(other).join("workers")] > generation
         # In the old copy, all three are open.
         shutil.rmtree(node.dir / "data")
         (node.dir / "old").rename(node.dir / "data")
