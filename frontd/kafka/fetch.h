@@ -21,8 +21,8 @@ enum {
     MANY_PARTITIONS = 8,
     ROUND_READS = 256,
     MARKERS_SINCE = 11, /* some clients of older versions show a marker as a record */
-    RETRY_MS = 100, /* after the waiting has failed, or a large page has found no room */
-    COUNT_MS = 5,   /* between the rounds of a Fetch that only counts records */
+    RETRY_MS = 100,     /* after the waiting has failed, or a large page has found no room */
+    COUNT_MS = 5,       /* between the rounds of a Fetch that only counts records */
     FRESH_MS = 500, /* so long, a partition that is left out is reported with its earlier offsets */
     SLOW_MS = 250,  /* a round that takes longer is the last one, and gives its budget to others */
 };
