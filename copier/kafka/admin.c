@@ -28,13 +28,34 @@ static rd_kafka_event_t *answer_from(rd_kafka_queue_t *queue)
     return answer;
 }
 
-/* Kafka's defaults are ours, except for retention.ms. A broker's own setting is no default. */
+/* Kafka's defaults are ours, except for retention.ms. A broker's own setting is no default.
+ * A long value lists replicas that the source is moving, and might not fit. */
 static bool is_copied(const rd_kafka_ConfigEntry_t *entry)
 {
+    enum { VALUE_SIZE_MAX = 2048 };
     const char *value = rd_kafka_ConfigEntry_value(entry);
-    return value != NULL && strchr(value, '\n') == NULL &&
+    return value != NULL && strlen(value) <= VALUE_SIZE_MAX && strchr(value, '\n') == NULL &&
            (rd_kafka_ConfigEntry_is_default(entry) != 1 ||
             (strcmp(rd_kafka_ConfigEntry_name(entry), "retention.ms") == 0 && *value != '-'));
+}
+
+/* Tools remove a topic's own settings if their files lack them. So note which are the brokers'. */
+static void settings_put(const rd_kafka_ConfigEntry_t **entries, size_t count, struct buf *out)
+{
+    LOCAL_BUF(inherited);
+    for (size_t i = 0; i < count; i++) {
+        const char *name = rd_kafka_ConfigEntry_name(entries[i]);
+        if (!is_copied(entries[i])) {
+            continue;
+        }
+        label_append(out, "", span_of(name), span_of(rd_kafka_ConfigEntry_value(entries[i])));
+        if (rd_kafka_ConfigEntry_source(entries[i]) > RD_KAFKA_CONFIG_SOURCE_DYNAMIC_TOPIC_CONFIG) {
+            buf_printf(&inherited, "%s,", name);
+        }
+    }
+    if (inherited.size != 0) {
+        label_append(out, "", span_of(KAFKA_NOTE_INHERITED), buf_span(&inherited));
+    }
 }
 
 int admin_settings(const struct reader *reader, int32_t leader, struct buf *settings,
@@ -58,12 +79,7 @@ int admin_settings(const struct reader *reader, int32_t leader, struct buf *sett
         error = count == 1 ? rd_kafka_ConfigResource_error(*found) : RD_KAFKA_RESP_ERR__BAD_MSG;
         const rd_kafka_ConfigEntry_t **entries =
             error == 0 ? rd_kafka_ConfigResource_configs(*found, &count) : NULL;
-        for (size_t i = 0; entries != NULL && i < count; i++) {
-            if (is_copied(entries[i])) {
-                label_append(settings, "", span_of(rd_kafka_ConfigEntry_name(entries[i])),
-                             span_of(rd_kafka_ConfigEntry_value(entries[i])));
-            }
-        }
+        settings_put(entries, entries != NULL ? count : 0, settings);
     }
     rd_kafka_event_destroy(answer);
     return error == RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE

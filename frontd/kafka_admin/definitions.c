@@ -72,12 +72,21 @@ const struct definition TOPIC_DEFINITIONS[] = {
     {"confluent.placement.constraints", SETTING_STRING, .words = ",",
      .why = "the cluster decides where replicas are"},
     {"confluent.", .type = SETTING_STRING},
+    {"remote.", SETTING_BOOLEAN, .words = "false,"}, /* as in 0.3.0 */
     {0},
 };
 
 const struct definition BROKER_DEFINITIONS[] = {
     {"background.threads", SETTING_INT, .least = 1},
+    {"follower.fetch.last.tiered.offset.enable", .type = SETTING_BOOLEAN},
     {"follower.replication.throttled.rate", SETTING_LONG, .least = 0},
+    {"group.consumer.assignment.interval.ms", SETTING_INT, .least = 0},
+    {"group.consumer.assignor.offload.enable", .type = SETTING_BOOLEAN},
+    {"group.coordinator.cached.buffer.max.bytes", SETTING_INT, .least = 1},
+    {"group.share.assignment.interval.ms", SETTING_INT, .least = 0},
+    {"group.share.assignor.offload.enable", .type = SETTING_BOOLEAN},
+    {"group.streams.assignment.interval.ms", SETTING_INT, .least = 0},
+    {"group.streams.assignor.offload.enable", .type = SETTING_BOOLEAN},
     {"leader.replication.throttled.rate", SETTING_LONG, .least = 0},
     {"log.cleaner.backoff.ms", SETTING_LONG, .least = 0},
     {"log.cleaner.dedupe.buffer.size", SETTING_LONG, .least = 0},
@@ -89,9 +98,14 @@ const struct definition BROKER_DEFINITIONS[] = {
     {"num.network.threads", SETTING_INT, .least = 1},
     {"num.recovery.threads.per.data.dir", SETTING_INT, .least = 1},
     {"num.replica.fetchers", SETTING_INT, .least = 1},
+    {"remote.fetch.max.wait.ms", SETTING_INT, .least = 1},
+    {"remote.list.offsets.request.timeout.ms", SETTING_LONG, .least = 1},
+    {"remote.log.index.file.cache.total.size.bytes", SETTING_LONG, .least = 1},
     {"remote.log.manager.", SETTING_LONG, .least = 1},
     {"remote.log.reader.threads", SETTING_INT, .least = 1},
     {"replica.alter.log.dirs.io.max.bytes.per.second", SETTING_LONG, .least = 0},
+    {"share.coordinator.cached.buffer.max.bytes", SETTING_INT, .least = 1},
+    {"transaction.partition.verification.enable", .type = SETTING_BOOLEAN},
     {0},
 };
 

@@ -111,6 +111,7 @@ def test_what_an_earlier_release_accepted_stays_usable(node: Node) -> None:
     assert create(node, "n" * 251, "max.message.bytes=-1") == 0
     assert Client(node).produce("n" * 251, batch(b"x")) == (0, 0)
     old = {"min.compaction.lag.ms": "9", "max.compaction.lag.ms": "5", "flush.ms": "-1"}
+    old["remote.other"] = "false"
     labels = "\n".join(f"kafka.config.{name}={value}" for name, value in old.items())
     node.adminctl("stream", "ensure", "older", "--labels", labels)
     assert change(node, "older", "segment.ms=7") == 0
@@ -160,7 +161,7 @@ def test_changes_at_the_same_time_are_all_kept(node: Node) -> None:
     assert create(node, "busy") == 0
     for name, kind, keys in (
         ("busy", TOPIC, "segment.ms flush.ms retention.ms retention.bytes"),
-        ("1", BROKER, "num.io.threads background.threads leader.replication.throttled.rate"),
+        ("1", BROKER, "num.io.threads remote.fetch.max.wait.ms leader.replication.throttled.rate"),
     ):
         clients = [ask_change(Client(node), name, f"{key}=8", SET, kind) for key in keys.split()]
         assert {each.receive_bytes()[9] for each in clients} == {0}

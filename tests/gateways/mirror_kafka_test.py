@@ -10,6 +10,7 @@ from confluent_kafka import admin
 from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
 from kafka_broker import IN_TRANSACTION, OFFSETS, Brokers, partition_of
 from kafka_test import token_of
+from kafka_topics_test import BROKER, DELETE, OF_ALL, OWN, change, create, entries
 
 
 def at(node: Node) -> dict[str, Any]:
@@ -90,6 +91,18 @@ def test_a_group_continues_in_a_compacted_topic_with_aborts(old: Node) -> None:
         reader.commit(asynchronous=False)
         reader.close()
         assert got == {(0, 6, b"b"), (1, 8, b"new")}, got
+
+
+def test_the_defaults_of_brokers_do_not_become_the_settings_of_a_topic(old: Node) -> None:
+    moving = "leader.replication.throttled.replicas=" + ",".join(f"{i}:1" for i in range(2000))
+    assert change(old, "", "log.retention.ms=9000000", kind=BROKER) == 0
+    assert create(old, "heir", "segment.ms=5", moving) == 0
+    assert change(old, "", "log.retention.ms", DELETE, BROKER) == 0
+    with Node() as new:
+        assert mirror(new, "heir", old.address("kafka")).startswith("0 ")
+        wait_for(lambda: entries(new, "heir"))
+        shown = entries(new, "heir")
+        assert shown["retention.ms"][:2] == ("9000000", OF_ALL) and shown["segment.ms"][1] == OWN
 
 
 def test_a_topic_whose_name_is_mapped_is_copied(old: Node) -> None:
