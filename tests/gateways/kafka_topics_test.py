@@ -264,7 +264,7 @@ def test_one_request_searches_a_limited_number_of_streams_for_rights(node: Node)
 def test_timestamps_stay_when_their_type_is_changed(node: Node) -> None:
     def read(topic: str) -> list[tuple[int, int]]:
         data = client.ask_records(0, **{topic: 0}).receive().topics[0][1][0][-1]
-        batches = iter(memory_records.MemoryRecords(data).next_batch, None)
+        batches: Any = iter(memory_records.MemoryRecords(data).next_batch, None)
         return [(each.timestamp_type, each.timestamp) for part in batches for each in part]
 
     client, types = Client(node), ["CreateTime", "LogAppendTime"]
