@@ -121,7 +121,8 @@ TEST_WITHIN(only_operators_change_the_streams_with_the_settings_of_kafka, 180)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();
     node_expect(node,
-                SCRIPT "user ann --role admin; for s in __group_settings __broker_settings; do "
+                SCRIPT "user ann --role admin,consume; "
+                       "for s in __group_settings __broker_settings; do "
                        "denied as ann stream ensure $s; $A stream ensure $s; $A pub $s x; "
                        "denied as ann consume $s -g g -n 1; "
                        "denied as ann stream delete $s --yes $s; done",
