@@ -24,7 +24,7 @@ final class GroupStory extends Story {
                        .run());
         addChange(1, topics::growAny);
         // With a pattern, Kafka's client can hang after a deletion, also on Kafka.
-        addChange(pattern == null ? 1 : 0, topics::deleteAny);
+        addChange(pattern == null ? 1 : 0, this::deleteTopic);
         addChange(3, this::consume);
         addChange(2, this::administer);
     }
@@ -52,6 +52,15 @@ final class GroupStory extends Story {
     private void settle() throws Exception {
         judge.change(
             "settle", (side, facts) -> members.get(side).settle(topics.partitions(), facts));
+    }
+
+    /**
+     * The client remembers the leader epochs of deleted partitions, and Kafka's begin at 0 again. So
+     * if the topic came back smaller and then grew, the client would ignore the added partitions.
+     */
+    private void deleteTopic() throws Exception {
+        topics.sizesMin.putAll(topics.sizes);
+        topics.deleteAny();
     }
 
     private void join() throws Exception {

@@ -1,3 +1,4 @@
+import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HashMap;
@@ -107,6 +108,7 @@ final class Members {
         }
     }
 
+    /** Throws what is missing, so that `until` can tell it. */
     private boolean isStable(List<TopicPartition> partitions) throws Exception {
         Map<String, Set<TopicPartition>> owned = new HashMap<>();
         all.forEach((name, member) -> {
@@ -115,14 +117,19 @@ final class Members {
         });
         var together = Facts.sorted(owned.values().stream().flatMap(Set::stream).toList());
         if (!all.isEmpty() && !together.equals(Facts.sorted(partitions))) {
-            return false;
+            throw new IOException("the members own " + owned);
         }
         try {
             var shown = side.admin.describeConsumerGroups(List.of(group)).all().get().get(group);
-            return shown.groupState() == (all.isEmpty() ? GroupState.EMPTY : GroupState.STABLE) &&
+            boolean agrees =
+                shown.groupState() == (all.isEmpty() ? GroupState.EMPTY : GroupState.STABLE) &&
                 shown.members().size() == all.size() &&
                 shown.members().stream().allMatch(
                     each -> each.assignment().topicPartitions().equals(owned.get(each.clientId())));
+            if (!agrees) {
+                throw new IOException("the members own " + owned + " in " + shown);
+            }
+            return true;
         } catch (ExecutionException error) {
             if (error.getCause() instanceof GroupIdNotFoundException) {
                 return all.isEmpty();

@@ -22,6 +22,8 @@ final class Topics {
     final Map<String, Integer> sizes = new TreeMap<>();
     /** The settings with which `any` creates them. */
     final Map<String, String> settings = new TreeMap<>();
+    /** The fewest partitions with which `any` creates each. */
+    final Map<String, Integer> sizesMin = new TreeMap<>();
     private final Round round;
     private final Judge judge;
     private final Dice dice;
@@ -44,9 +46,9 @@ final class Topics {
     String any() throws Exception {
         String topic = dice.of(names());
         if (!sizes.containsKey(topic)) {
-            var definition =
-                new NewTopic(topic, 1 + dice.below(3), dice.of(round.kafka().nodes).shortValue())
-                    .configs(settings);
+            int size = Math.max(1 + dice.below(3), sizesMin.getOrDefault(topic, 1));
+            var definition = new NewTopic(topic, size, dice.of(round.kafka().nodes).shortValue())
+                                 .configs(settings);
             change("create " + definition, topic,
                 (side, facts) -> side.admin.createTopics(List.of(definition)).all().get());
         }
