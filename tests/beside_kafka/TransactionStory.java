@@ -25,7 +25,6 @@ final class TransactionStory extends Story {
         Map.of(round.kafka(), new HashMap<>(), round.railgun(), new HashMap<>());
     /** The values in each open transaction. */
     private final Map<String, List<String>> open = new TreeMap<>();
-    /** The ID that has last sent an offset of each partition. */
     private final Set<String> aborted = new HashSet<>();
 
     TransactionStory(Round round) {
