@@ -25,8 +25,8 @@ void admin_describe_cluster(struct kafka_call *call)
     const struct kafka_broker *brokers = kafka_brokers(call, &count);
     int64_t controller = kafka_controller(call->frontd, brokers, count);
     brokers = wants_fenced ? kafka_all_brokers(call, &count) : brokers;
-    struct span message =
-        type == BROKERS ? (struct span){0} : span_of("Railgun has no KRaft controllers");
+    const struct span none = {0};
+    struct span message = type == BROKERS ? none : span_of("Railgun has no KRaft controllers");
     KAFKA_WRITE(&call->out, PUT(I32, 0),
                 PUT(I16, type == BROKERS ? 0 : KAFKA_MISMATCHED_ENDPOINT_TYPE),
                 PUT_BYTES(NULLABLE, message), PUT(I8, BROKERS, .since = 1),

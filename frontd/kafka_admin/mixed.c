@@ -110,9 +110,11 @@ static void wish_init(struct wish *self, const struct group_join *classic,
     hash_destroy(&found);
     self->join.protocol_count += JOIN_PARTS;
     for (size_t i = 0; i < self->join.protocol_count; i++) {
-        self->join.protocols[i] = i < JOIN_PARTS
-                                      ? (struct named_bytes){.bytes = buf_span(&parts[i].bytes)}
-                                      : classic->protocols[i - JOIN_PARTS];
+        if (i < JOIN_PARTS) {
+            self->join.protocols[i] = (struct named_bytes){.bytes = buf_span(&parts[i].bytes)};
+        } else {
+            self->join.protocols[i] = classic->protocols[i - JOIN_PARTS];
+        }
     }
     self->join.protocols[JOIN_SIZES].name = subscription.rack;
 }

@@ -263,7 +263,7 @@ static void open_consumers(struct kafka_call *call)
         part->error = share_error_of(part->native.error);
         if (part->error == KAFKA_UNKNOWN_SERVER_ERROR) {
             log_refusal(self, part);
-        } else if (part->error == 0 && !share_is_native(group)) {
+        } else if (part->error == 0 && (group == NULL || !share_is_native(group))) {
             part->error = KAFKA_NOT_LEADER_OR_FOLLOWER;
         } else if (part->error == 0) {
             part->max_failed = dlq_spec_view(group_spec_view(group->spec).dlq).max_failed;
