@@ -168,7 +168,7 @@ static void info_append(struct groups *self, struct hosted *hosted)
                                                                                      : "operator"));
     }
     VIEW_WRITE(meta, group_info, WITH(dead, state->dead.dead.total),
-               WITH(dying, state->dead.dying.total), WITH(gap_records, state->gap_records),
+               WITH(dying, group_dying_count(hosted->group)), WITH(gap_records, state->gap_records),
                WITH(reattached, hosted->reattached));
     if (state->limits.is_keyed) {
         groups_append_keys(self, hosted, numbers.keys_behind);

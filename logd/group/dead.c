@@ -14,6 +14,7 @@ void group_dead_release(struct group_dead *self)
     dead_list_release(&self->dead);
     dead_list_release(&self->reopened);
     ranges_destroy(&self->fresh);
+    ranges_destroy(&self->decided);
 }
 
 /* --- changes --- */
@@ -75,6 +76,9 @@ void group_state_die(struct group_state *self, const struct dead_letters *letter
 {
     struct range run;
     uint64_t at = letters->first;
+    if (self->dead.decided != NULL) {
+        ranges_clear_range(self->dead.decided, letters->first, letters->last);
+    }
     while (next_pending(self, at, letters->last, &run)) {
         die_run(self, letters, run.first, run.last);
         group_state_ack(self, run.first, run.last);

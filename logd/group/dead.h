@@ -72,8 +72,9 @@ struct group_dead {
     struct dead_list dead;
     struct dead_list reopened;
     /* not saved; only for the leader: */
-    struct ranges *fresh; /* reopened messages for group_take_reopened; NULL: none */
-    uint64_t seeks;       /* seeks applied since the process started */
+    struct ranges *fresh;   /* reopened messages for group_take_reopened; NULL: none */
+    struct ranges *decided; /* dying messages whose entry is not applied yet; NULL: none */
+    uint64_t seeks;         /* seeks applied since the process started */
 };
 
 void group_dead_release(struct group_dead *self);

@@ -25,6 +25,7 @@ void deaths_start(struct group *self)
 void deaths_release(struct group *self)
 {
     buf_release(&self->deaths.news);
+    ranges_destroy(&self->state.dead.decided);
 }
 
 void group_blame(struct group *self, struct span error, struct span consumer)
@@ -74,6 +75,10 @@ static void die_alike(struct group *self, uint64_t first, uint64_t last, uint32_
         letters.consumer = NULL;
     }
     dead_letters_append(&deaths->news, ENTRY_ACKS__OF_GROUP__DEAD, &letters);
+    if (self->state.dead.decided == NULL) {
+        self->state.dead.decided = ranges_new();
+    }
+    ranges_set(self->state.dead.decided, first, last, 0);
     deaths->count += count;
     group_breaker_note(&deaths->breaker, &self->state.limits.dlq, self->now_ms, count, count);
 }
@@ -96,6 +101,12 @@ void deaths_die(struct group *self, uint64_t first, uint64_t last, uint32_t reas
     }
     group_settle(self, first, last);
     group_head_moved(self);
+}
+
+uint64_t group_dying_count(const struct group *self)
+{
+    const struct group_dead *dead = &self->state.dead;
+    return dead->dying.total + (dead->decided != NULL ? ranges_total(dead->decided) : 0);
 }
 
 void group_expect_dead_letters(struct group *self, bool has_stream)
@@ -328,7 +339,7 @@ void deaths_seek(struct group *self)
 {
     struct buf kept = {0};
     pb_append_without(&kept, buf_span(&self->deaths.news), ENTRY_ACKS__OF_GROUP__DEAD);
-    buf_release(&self->deaths.news);
+    deaths_release(self);
     self->deaths.news = kept;
     self->deaths.acked_highest = self->floor;
     self->deaths.distance_done = 0;

@@ -38,6 +38,8 @@ struct group_deaths {
 /* Set the reason and consumer to record if a message becomes a dead letter. The spans are borrowed
  * until the next call. */
 void group_blame(struct group *self, struct span error, struct span consumer);
+/* How many messages count as settled, but are not in the dead-letter stream yet? */
+uint64_t group_dying_count(const struct group *self);
 /* Does the newest configuration have a dead-letter stream? Then a share group discards nothing,
  * even before that configuration is applied. */
 void group_expect_dead_letters(struct group *self, bool has_stream);

@@ -97,8 +97,11 @@ static int handle(struct group *group, struct group_member *member, enum group_v
 static void expect_dying(struct group *group, uint64_t first, uint64_t last, int reason,
                          uint32_t failed, uint32_t attempts)
 {
+    uint64_t counted = group_dying_count(group); /* before the log has them */
     commit(group);
     const struct dead_list *dying = &group_replicated(group)->dead.dying;
+    ck_assert_uint_eq(counted, dying->total);
+    ck_assert_uint_eq(group_dying_count(group), dying->total);
     ck_assert_uint_eq(dead_list_count_in(dying, first, last), last - first + 1);
     const struct dead_letters *letters = dead_list_find(dying, first);
     ck_assert_int_eq((int) letters->reason, reason);
