@@ -160,7 +160,7 @@ def find_in_system(bug: Bug, build_dir: Path, folder: Path, names: str) -> str:
 
 
 def find_in_tables(bug: Bug, build_dir: Path, folder: Path) -> str:
-    """Run the short storm of tables. Returns the key that its checker names, if any."""
+    """Run the short storm of tables. Returns what its checks of keys and leases say, if any."""
     build(bug, [build_dir / "logd/logd.o", build_dir / "lib/logd.a"], folder / "bin/logd")
     for other in (build_dir / "bin").iterdir():
         if other.name != "logd":
@@ -169,7 +169,7 @@ def find_in_tables(bug: Bug, build_dir: Path, folder: Path) -> str:
     python = (f"PYTHONPATH={build_dir}/sdk/python", "/usr/bin/python3", "-B")
     for seed in STORM_SEEDS:
         text = run(folder, "env", f"SEED={seed}", *python, storm, folder)[1]
-        if found := re.search(r"Error: (not linearizable: .*)", text):
+        if found := re.search(r"Error: (not linearizable: .*|a lease of .* has ended)", text):
             return found[1]
     return ""
 
