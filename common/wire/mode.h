@@ -37,13 +37,17 @@ enum {
     CLUSTER_REPAIR_AFTER_MS_MIN = 1000,
     CLUSTER_REPAIR_AFTER_MS_MAX = 72 * 3600 * 1000,
     CLUSTER_LEAVES = 16,
-    CLUSTER_LEAVES_MAX = 1000, /* the number is even, and at least 2 */
+    CLUSTER_LEAVES_MAX = 1000,    /* the number is even, and at least 2 */
+    CLUSTER_COPY_RATE = 64 << 20, /* bytes per second */
+    CLUSTER_COPY_RATE_MIN = 1 << 20,
 };
+#define CLUSTER_COPY_RATE_MAX (UINT64_C(16) << 30)
 
 /* What `adminctl cluster set` changes. All zero: the defaults. */
 struct cluster_settings {
     uint32_t repair_after_ms; /* read it with cluster_repair_after_ms */
     uint32_t leaves;          /* read it with cluster_leaves */
+    uint64_t copy_rate;       /* read it with cluster_copy_rate; 0 below CLUSTER_LEVEL_SIZES */
     bool is_balance_off;
 };
 
@@ -74,6 +78,10 @@ static inline uint32_t cluster_journal_version(uint32_t level)
 }
 uint32_t cluster_repair_after_ms(const struct cluster_settings *self);
 uint32_t cluster_leaves(const struct cluster_settings *self);
+static inline uint64_t cluster_copy_rate(const struct cluster_settings *self)
+{
+    return self->copy_rate != 0 ? self->copy_rate : CLUSTER_COPY_RATE;
+}
 /* In a large cluster, daemons connect only to the nodes that they need, not to all. */
 static inline bool cluster_is_large(const struct cluster_mode *self, size_t node_count)
 {
@@ -82,7 +90,8 @@ static inline bool cluster_is_large(const struct cluster_mode *self, size_t node
 /* Take the settings that are present in a ClusterSettings. Returns NULL; or a text for people that
  * says which value is not allowed, and then changes nothing. */
 const char *cluster_settings_change(struct cluster_settings *self, struct span message);
-/* Append a ClusterSettings with all values, as the field `number`. */
+/* Append a ClusterSettings with all values, as the field `number`. `copy_rate` is left out until
+ * it is set, so that older versions write the same bytes. */
 void cluster_settings_write(const struct cluster_settings *self, uint32_t number, struct buf *out);
 
 bool cluster_skipped_has(const struct cluster_skipped *self, uint64_t number);
