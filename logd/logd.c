@@ -1,6 +1,7 @@
 /* logd: the log daemon. It stores the persistent streams of a node, each with its own log group, in
  * one journal. This file has the main function: configuration, and callbacks for the daemon. */
 
+#include "common/run/workers.h"
 #include "logd/base/core.h"
 #include "logd/detailed.h"
 #include "logd/report.h"
@@ -23,6 +24,9 @@ static const struct conf_key logd_keys[] = {
     DAEMON_KEYS(struct logd_conf, "/var/lib/railgun/logd", "8471"),
     KEY("catalog", CONF_STRING, catalog, "raftd-0", 1, 64,
         "The raftd that keeps the catalogue of streams."),
+    KEY("workers", CONF_NUMBER, options.workers, "0", 0, WORKERS_MAX,
+        "Threads that compress older records, and as many that unpack them for readers; 0: one "
+        "for each core, at most 4."),
     KEY("journal.file_size", CONF_SIZE, options.journal.file_bytes, "64M", MIB(1), MIB(1024),
         "Size of a journal file. Files are prepared in advance and reused."),
     KEY("journal.queue_size", CONF_SIZE, options.journal.queue_bytes_max, "64M", MIB(1), MIB(1024),

@@ -7,7 +7,7 @@
 #include "pushd/answer.h"
 #include "pushd/clients.h"
 #include "pushd/target.h"
-#include "pushd/workers.h"
+#include "pushd/tasks.h"
 
 enum { MEMBER_BATCH_RECORDS_MAX = 1000, MEMBER_BATCH_BYTES = 256 << 10 };
 

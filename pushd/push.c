@@ -280,7 +280,7 @@ struct push *push_new(struct push_context *context, struct target *target)
     self->records_max = MEMBER_BATCH_RECORDS_MAX;
     self->bytes_max = memory_get(context->memory, target->entry->group_id);
     self->trust.is_foreign = target->has_predecessor;
-    task_init(&self->task, context->workers, step, self);
+    task_init(&self->task, context->tasks, step, self);
     self->task.key = hash_bytes(span_of(target->stream_id), 0);
     member_init(&self->member, target, &self->task);
     wheel_timer_init(&self->timer, on_timer, self);

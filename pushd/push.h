@@ -7,13 +7,13 @@
 #include "pushd/memory.h"
 #include "pushd/posts.h"
 #include "pushd/target.h"
-#include "pushd/workers.h"
+#include "pushd/tasks.h"
 
 /* What all pushes share. */
 struct push_context {
     struct loop *loop;
     const struct settings *settings;
-    struct workers *workers;
+    struct tasks *tasks;
     struct clients *clients;
     struct posts *posts;
     struct memory *memory;
@@ -32,7 +32,7 @@ struct push *push_new(struct push_context *context, struct target *target);
 void push_update(struct push *self, struct target *target);
 /* Leave the group; the push frees itself afterwards. Sets the pointer to NULL. */
 void push_close(struct push **self);
-/* Free all pushes, after the workers have finished and the clients are closed. */
+/* Free all pushes, after the tasks have finished and the clients are closed. */
 void push_free_all(struct push_context *context);
 
 /* How many pushes are posted by this pushd, and how many of these fail. */

@@ -114,13 +114,13 @@ static void pushd_stop(void *ud)
     }
     struct push_context *context = &self->context;
     wheel_cancel(loop_wheel(context->loop), &self->drain_timer);
-    workers_finish(context->workers);
+    tasks_finish(context->tasks);
     clients_destroy(&context->clients);
     roster_destroy(&self->roster);
     push_free_all(context);
     posts_destroy(&context->posts);
     memory_destroy(&context->memory);
-    workers_destroy(&context->workers);
+    tasks_destroy(&context->tasks);
     mem_free(self);
 }
 
@@ -129,8 +129,8 @@ static int pushd_start(struct daemon_context *daemon, void **ret_self)
     const struct settings *settings = daemon_values(daemon);
     struct loop *loop = daemon_loop(daemon);
     int error = bus_bind(daemon_bus(daemon)); /* only to be asked for its status */
-    struct workers *workers = error == 0 ? workers_new(loop) : NULL;
-    if (workers == NULL) {
+    struct tasks *tasks = error == 0 ? tasks_new(loop) : NULL;
+    if (tasks == NULL) {
         error = error != 0 ? error : ERR_IO;
         log_error("pushd cannot start", "error=%s reason=\"%s\"", err_name(error),
                   err_reason(error));
@@ -140,7 +140,7 @@ static int pushd_start(struct daemon_context *daemon, void **ret_self)
     self->daemon = daemon;
     self->context = (struct push_context){.loop = loop,
                                           .settings = settings,
-                                          .workers = workers,
+                                          .tasks = tasks,
                                           .clients = clients_new(settings->daemon.run_dir),
                                           .memory = memory_open(settings->daemon.data_dir),
                                           .posts = posts_new(loop, settings)};

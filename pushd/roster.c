@@ -147,7 +147,7 @@ struct roster *roster_new(struct push_context *context, roster_problem_fn *on_pr
     self->on_problem = on_problem;
     self->ud = ud;
     self->pushes = hash64_new();
-    task_init(&self->task, context->workers, on_asked, self);
+    task_init(&self->task, context->tasks, on_asked, self);
     wheel_timer_init(&self->timer, on_timer, self);
     loop_timer_start(context->loop, &self->timer, 0);
     return self;

@@ -10,7 +10,7 @@ struct roster;
 /* `problem` says why frontd cannot be asked; it is empty when that works again. */
 typedef void roster_problem_fn(void *ud, const char *problem);
 struct roster *roster_new(struct push_context *context, roster_problem_fn *on_problem, void *ud);
-/* Call it after the workers have finished. The pushes stay in the context. */
+/* Call it after the tasks have finished. The pushes stay in the context. */
 void roster_destroy(struct roster **self);
 
 #endif

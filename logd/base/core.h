@@ -53,6 +53,7 @@ struct logd_options {
     struct batch_limits limits;
     uint64_t tail_bytes;
     uint64_t cold_bytes;
+    uint64_t workers; /* see workers_count */
     uint64_t db_cache_bytes;
     uint64_t ids_bytes;         /* message IDs in memory, of all streams */
     uint64_t keys_bytes;        /* indexes of tables, and summaries of keys */

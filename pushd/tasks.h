@@ -1,16 +1,16 @@
-/* workers: threads for the calls of librailgun that block, and the way back to the loop. A thread
+/* tasks: threads for the calls of librailgun that block, and the way back to the loop. A thread
  * exists only while it has work. Calls about a stream that hangs do not hold up those of others. */
-#ifndef PUSHD_WORKERS_H
-#define PUSHD_WORKERS_H
+#ifndef PUSHD_TASKS_H
+#define PUSHD_TASKS_H
 
 #include "common/base/list.h"
 #include "common/run/loop.h"
 
-struct workers;
+struct tasks;
 
 /* Something on the loop's thread that others can wake. It is part of its owner. */
 struct task {
-    struct workers *workers;
+    struct tasks *tasks;
     loop_call_fn *step;
     void *ud;
     uint64_t key; /* only a few tasks with the same key work at the same time */
@@ -21,12 +21,12 @@ struct task {
 };
 
 /* Returns NULL if the system refuses. */
-struct workers *workers_new(struct loop *loop);
+struct tasks *tasks_new(struct loop *loop);
 /* Drop the work that has not begun, and wait for the rest. */
-void workers_finish(struct workers *self);
-void workers_destroy(struct workers **self);
+void tasks_finish(struct tasks *self);
+void tasks_destroy(struct tasks **self);
 
-void task_init(struct task *self, struct workers *workers, loop_call_fn *step, void *ud);
+void task_init(struct task *self, struct tasks *tasks, loop_call_fn *step, void *ud);
 /* Call it when the task is not working, and nobody can wake it any more. */
 void task_release(struct task *self);
 /* Call `step` soon, on the loop's thread. @thread any */

@@ -1,5 +1,5 @@
-/* workers: see the header. One mutex protects all lists. */
-#include "pushd/workers.h"
+/* tasks: see the header. One mutex protects all lists. */
+#include "pushd/tasks.h"
 
 #include <pthread.h>
 #include <sys/eventfd.h>
@@ -9,7 +9,7 @@
 
 enum { THREADS_MAX = 64, THREADS_OF_KEY_MAX = 4, AGAIN_MS = 1000 };
 
-struct workers {
+struct tasks {
     struct loop *loop;
     int event_fd; /* tasks were woken */
     struct loop_fd *watch;
@@ -23,19 +23,19 @@ struct workers {
     unsigned thread_count;
 };
 
-static void lock(struct workers *self)
+static void lock(struct tasks *self)
 {
     (void) pthread_mutex_lock(&self->mutex); /* cannot fail: the mutex is valid */
 }
 
-static void unlock(struct workers *self)
+static void unlock(struct tasks *self)
 {
     (void) pthread_mutex_unlock(&self->mutex);
 }
 
 static void wake_locked(struct task *task)
 {
-    struct workers *self = task->workers;
+    struct tasks *self = task->tasks;
     if (list_is_empty(&self->woken)) {
         (void) eventfd_write(self->event_fd, 1); /* cannot fail: the counter is small */
     }
@@ -44,7 +44,7 @@ static void wake_locked(struct task *task)
 
 static void on_woken(void *ud, unsigned events)
 {
-    struct workers *self = ud;
+    struct tasks *self = ud;
     struct list due;
     eventfd_t count = 0;
     (void) events;
@@ -61,7 +61,7 @@ static void on_woken(void *ud, unsigned events)
 
 /* --- threads; lock held --- */
 
-static bool may_begin(const struct workers *self, const struct task *task)
+static bool may_begin(const struct tasks *self, const struct task *task)
 {
     unsigned count = 0;
     LIST_EACH (struct task, each, &self->working, of_work) {
@@ -71,7 +71,7 @@ static bool may_begin(const struct workers *self, const struct task *task)
 }
 
 /* Move the oldest task that may begin to the working ones. */
-static struct task *take_next(struct workers *self)
+static struct task *take_next(struct tasks *self)
 {
     LIST_EACH (struct task, task, &self->waiting, of_work) {
         if (may_begin(self, task)) {
@@ -85,7 +85,7 @@ static struct task *take_next(struct workers *self)
 static void *thread_main(void *ud)
 {
     struct task *task = ud;
-    struct workers *self = task->workers;
+    struct tasks *self = task->tasks;
     while (task != NULL) {
         task->work(task->ud);
         lock(self);
@@ -99,7 +99,7 @@ static void *thread_main(void *ud)
     return NULL;
 }
 
-static void start_threads(struct workers *self)
+static void start_threads(struct tasks *self)
 {
     struct task *task = NULL;
     while (self->thread_count < THREADS_MAX && (task = take_next(self)) != NULL) {
@@ -125,13 +125,13 @@ static void on_again(struct wheel_timer *timer, void *ud)
     unlock(ud);
 }
 
-struct workers *workers_new(struct loop *loop)
+struct tasks *tasks_new(struct loop *loop)
 {
-    struct workers *self = MEM_NEW(struct workers);
-    *self = (struct workers){.loop = loop,
-                             .event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
-                             .mutex = PTHREAD_MUTEX_INITIALIZER,
-                             .ended = PTHREAD_COND_INITIALIZER};
+    struct tasks *self = MEM_NEW(struct tasks);
+    *self = (struct tasks){.loop = loop,
+                           .event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
+                           .mutex = PTHREAD_MUTEX_INITIALIZER,
+                           .ended = PTHREAD_COND_INITIALIZER};
     list_init(&self->woken);
     list_init(&self->waiting);
     list_init(&self->working);
@@ -140,12 +140,12 @@ struct workers *workers_new(struct loop *loop)
         self->watch = loop_fd_add(loop, self->event_fd, LOOP_READ, on_woken, self);
     }
     if (self->watch == NULL) {
-        workers_destroy(&self);
+        tasks_destroy(&self);
     }
     return self;
 }
 
-void workers_finish(struct workers *self)
+void tasks_finish(struct tasks *self)
 {
     lock(self);
     LIST_FOREACH (&self->waiting, node) {
@@ -157,7 +157,7 @@ void workers_finish(struct workers *self)
     unlock(self);
 }
 
-void workers_destroy(struct workers **self)
+void tasks_destroy(struct tasks **self)
 {
     wheel_cancel(loop_wheel((*self)->loop), &(*self)->again_timer);
     loop_fd_remove(&(*self)->watch);
@@ -165,40 +165,40 @@ void workers_destroy(struct workers **self)
     MEM_FREE(*self);
 }
 
-void task_init(struct task *self, struct workers *workers, loop_call_fn *step, void *ud)
+void task_init(struct task *self, struct tasks *tasks, loop_call_fn *step, void *ud)
 {
-    *self = (struct task){.workers = workers, .step = step, .ud = ud};
+    *self = (struct task){.tasks = tasks, .step = step, .ud = ud};
     list_init(&self->of_woken);
     list_init(&self->of_work);
 }
 
 void task_release(struct task *self)
 {
-    lock(self->workers);
+    lock(self->tasks);
     list_remove(&self->of_woken);
-    unlock(self->workers);
+    unlock(self->tasks);
 }
 
 void task_wake(struct task *self)
 {
-    lock(self->workers);
+    lock(self->tasks);
     wake_locked(self);
-    unlock(self->workers);
+    unlock(self->tasks);
 }
 
 void task_work(struct task *self, loop_call_fn *work)
 {
     self->work = work;
-    lock(self->workers);
-    list_push_back(&self->workers->waiting, &self->of_work);
-    start_threads(self->workers);
-    unlock(self->workers);
+    lock(self->tasks);
+    list_push_back(&self->tasks->waiting, &self->of_work);
+    start_threads(self->tasks);
+    unlock(self->tasks);
 }
 
 bool task_is_working(const struct task *self)
 {
-    lock(self->workers);
+    lock(self->tasks);
     bool is_working = list_is_linked(&self->of_work);
-    unlock(self->workers);
+    unlock(self->tasks);
     return is_working;
 }

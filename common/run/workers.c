@@ -1,0 +1,269 @@
+/* workers: see the header. Owns the threads. One mutex protects the lists and the state of each work.
+ * A thread must never touch a work after it has marked it as finished. */
+#include "common/run/workers.h"
+
+#include <limits.h>
+#include <sched.h>
+#include <sys/eventfd.h>
+#include <sys/resource.h>
+
+#include "common/base/invariant.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/base/thread.h"
+#include "common/run/loop.h"
+
+enum { DEFAULT_MAX = 4, BACKGROUND_NICE = 10, GROUP_BYTES = 1024 };
+
+struct workers {
+    struct workers_options options;
+    pthread_t threads[WORKERS_MAX];
+    unsigned started;
+    int event_fd; /* readable if `finished` may have work; -1 without a loop */
+    struct loop_fd *watch;
+    pthread_mutex_t mutex;
+    pthread_cond_t has_work;
+    pthread_cond_t has_finished;
+    struct list waiting;
+    struct list finished; /* work whose `done` is due */
+    bool is_ending;
+};
+
+/* --- how many --- */
+
+/* The first line of a file that begins with `prefix`, without its end. */
+static bool find_line(const char *path, const char *prefix, char ret_line[GROUP_BYTES])
+{
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return false;
+    }
+    bool is_found = false;
+    while (!is_found && fgets(ret_line, GROUP_BYTES, file) != NULL) {
+        ret_line[strcspn(ret_line, "\n")] = 0;
+        is_found = strncmp(ret_line, prefix, strlen(prefix)) == 0;
+    }
+    (void) fclose(file); /* it was only read */
+    return is_found;
+}
+
+/* The lowest quota of this process's cgroup and those above it, in cores, rounded up. */
+static uint64_t quota_cores(void)
+{
+    char own[GROUP_BYTES];
+    uint64_t cores = UINT64_MAX;
+    if (!find_line("/proc/self/cgroup", "0::", own)) {
+        return cores;
+    }
+    char *group = own + strlen("0::");
+    for (char *end = group + strlen(group); end != NULL; end = strrchr(group, '/')) {
+        char path[PATH_MAX];
+        char line[GROUP_BYTES];
+        *end = 0;
+        (void) snprintf(path, sizeof(path), "/sys/fs/cgroup%s/cpu.max", group);
+        char *rest = NULL;
+        uint64_t quota = find_line(path, "", line) ? strtoull(line, &rest, 10) : 0; /* "max": 0 */
+        uint64_t period = quota != 0 ? strtoull(rest, NULL, 10) : 0;
+        cores = period != 0 ? min_u64(cores, (quota - 1) / period + 1) : cores;
+    }
+    return cores;
+}
+
+unsigned workers_cores(void)
+{
+    cpu_set_t set;
+    long cores = sched_getaffinity(0, sizeof(set), &set) == 0 ? CPU_COUNT(&set)
+                                                              : sysconf(_SC_NPROCESSORS_ONLN);
+    return cores > 1 ? (unsigned) min_u64((uint64_t) cores, quota_cores()) : 1;
+}
+
+unsigned workers_count(uint64_t configured)
+{
+    return (unsigned) (configured != 0 ? min_u64(configured, WORKERS_MAX)
+                                       : min_u64(workers_cores(), DEFAULT_MAX));
+}
+
+/* --- the threads --- */
+
+static void lock(struct workers *self)
+{
+    (void) pthread_mutex_lock(&self->mutex); /* cannot fail with the default kind */
+}
+
+static void unlock(struct workers *self)
+{
+    (void) pthread_mutex_unlock(&self->mutex);
+}
+
+/* Wakes others only after it has unlocked: they may take this thread's core. */
+static void run_work(struct workers *self, struct work *work)
+{
+    work->run(work->ud);
+    lock(self);
+    INVARIANT(work->state == WORK_RUNNING);
+    work->state = WORK_FINISHED;
+    bool wakes = work->done != NULL && list_is_empty(&self->finished);
+    if (work->done != NULL) {
+        list_push_back(&self->finished, &work->link);
+    }
+    unlock(self);
+    (void) pthread_cond_broadcast(&self->has_finished);
+    if (wakes) {
+        (void) eventfd_write(self->event_fd, 1); /* fails only if it is readable already */
+    }
+}
+
+/* Wait for work. Returns NULL at the pool's end. */
+static struct work *take_work(struct workers *self)
+{
+    lock(self);
+    while (!self->is_ending && list_is_empty(&self->waiting)) {
+        (void) pthread_cond_wait(&self->has_work, &self->mutex);
+    }
+    struct work *work = self->is_ending ? NULL : LIST_POP(&self->waiting, struct work, link);
+    if (work != NULL) {
+        work->state = WORK_RUNNING;
+    }
+    unlock(self);
+    return work;
+}
+
+static void *thread_main(void *ud)
+{
+    struct workers *self = ud;
+    if (self->options.is_background) {
+        (void) setpriority(PRIO_PROCESS, 0, BACKGROUND_NICE); /* of this thread only */
+    }
+    for (struct work *work; (work = take_work(self)) != NULL;) {
+        run_work(self, work);
+    }
+    return NULL;
+}
+
+/* If the system refuses, the next work tries again. */
+static void start_thread(struct workers *self)
+{
+    pthread_t *thread = &self->threads[self->started];
+    if (thread_start_masked(thread, thread_main, self) == 0) {
+        char name[32];
+        (void) snprintf(name, sizeof(name), "%.12s-%u", self->options.name, ++self->started);
+        (void) pthread_setname_np(*thread, name); /* it is only for people */
+    }
+}
+
+/* --- the loop's side --- */
+
+static void on_finished(void *ud, unsigned events)
+{
+    struct workers *self = ud;
+    struct list due;
+    eventfd_t count;
+    (void) events;
+    (void) eventfd_read(self->event_fd, &count); /* fails only if it was not readable */
+    lock(self);
+    list_take_all(&due, &self->finished);
+    unlock(self);
+    LIST_POP_EACH (struct work, work, &due, link) {
+        work->state = WORK_IDLE;
+        work->done(work->ud);
+    }
+}
+
+struct workers *workers_new(const struct workers_options *options)
+{
+    INVARIANT(options->count <= WORKERS_MAX);
+    struct workers *self = MEM_NEW(struct workers);
+    self->options = *options;
+    (void) pthread_mutex_init(&self->mutex, NULL); /* these cannot fail without attributes */
+    (void) pthread_cond_init(&self->has_work, NULL);
+    (void) pthread_cond_init(&self->has_finished, NULL);
+    list_init(&self->waiting);
+    list_init(&self->finished);
+    self->event_fd = options->loop != NULL ? eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK) : -1;
+    if (self->event_fd >= 0) {
+        self->watch = loop_fd_add(options->loop, self->event_fd, LOOP_READ, on_finished, self);
+    }
+    if (options->loop != NULL && self->watch == NULL) {
+        workers_destroy(&self);
+    }
+    return self;
+}
+
+void workers_destroy(struct workers **self)
+{
+    struct workers *pool = *self;
+    if (pool == NULL) {
+        return;
+    }
+    lock(pool);
+    pool->is_ending = true;
+    unlock(pool);
+    (void) pthread_cond_broadcast(&pool->has_work);
+    for (unsigned i = 0; i < pool->started; i++) {
+        (void) pthread_join(pool->threads[i], NULL); /* cannot fail: it is joined once */
+    }
+    loop_fd_remove(&pool->watch);
+    if (pool->event_fd >= 0) {
+        (void) close(pool->event_fd); /* it has no data */
+    }
+    (void) pthread_cond_destroy(&pool->has_work);
+    (void) pthread_cond_destroy(&pool->has_finished);
+    (void) pthread_mutex_destroy(&pool->mutex);
+    MEM_FREE(*self);
+}
+
+void workers_add(struct workers *self, struct work *work)
+{
+    INVARIANT(work->state == WORK_IDLE);
+    INVARIANT(work->done == NULL || self->watch != NULL);
+    if (self->started < self->options.count) {
+        start_thread(self);
+    }
+    if (self->started == 0) {
+        list_init(&work->link);
+        work->state = WORK_RUNNING;
+        run_work(self, work);
+        return;
+    }
+    lock(self);
+    work->state = WORK_WAITING;
+    list_push_back(&self->waiting, &work->link);
+    unlock(self);
+    (void) pthread_cond_signal(&self->has_work);
+}
+
+bool workers_has_run(struct workers *self, const struct work *work)
+{
+    lock(self);
+    bool has_run = work->state == WORK_FINISHED;
+    unlock(self);
+    return has_run;
+}
+
+/* Returns true if the work was waiting. */
+static bool take_back(struct workers *self, struct work *work)
+{
+    lock(self);
+    while (work->state == WORK_RUNNING) {
+        (void) pthread_cond_wait(&self->has_finished, &self->mutex);
+    }
+    bool was_waiting = work->state == WORK_WAITING;
+    if (work->state != WORK_IDLE) {
+        list_remove(&work->link);
+    }
+    work->state = WORK_IDLE;
+    unlock(self);
+    return was_waiting;
+}
+
+void workers_finish(struct workers *self, struct work *work)
+{
+    if (take_back(self, work)) {
+        work->run(work->ud);
+    }
+}
+
+void workers_cancel(struct workers *self, struct work *work)
+{
+    (void) take_back(self, work);
+}
