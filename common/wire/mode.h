@@ -90,8 +90,7 @@ static inline bool cluster_is_large(const struct cluster_mode *self, size_t node
 /* Take the settings that are present in a ClusterSettings. Returns NULL; or a text for people that
  * says which value is not allowed, and then changes nothing. */
 const char *cluster_settings_change(struct cluster_settings *self, struct span message);
-/* Append a ClusterSettings with all values, as the field `number`. `copy_rate` is left out until
- * it is set, so that older versions write the same bytes. */
+/* Append a ClusterSettings with all values, as the field `number`. */
 void cluster_settings_write(const struct cluster_settings *self, uint32_t number, struct buf *out);
 
 bool cluster_skipped_has(const struct cluster_skipped *self, uint64_t number);
