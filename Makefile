@@ -47,7 +47,7 @@ LIBS_nats := -lnats
 lacks     = $(filter-out /%,$(foreach l,$(1:-l%=lib%.so),$(shell $(CC) -print-file-name=$(l) 2> /dev/null || echo $(l))))
 SOURCES  := $(foreach s,$(notdir $(patsubst %/.,%,$(wildcard copier/*/.))),$(if $(call lacks,$(LIBS_$(s))),,$(s)))
 copier    = $(patsubst %-railgun,%,$(1:%=railgun-copier-%))
-ARCHIVES := common/base common/wire common/access common/show common/gateways common/chunk common/store common/tls common/run common/http common/mesh common/bus common/replica common/daemon common/raft client copier examples/raft
+ARCHIVES := common/base common/wire common/access common/show common/gateways common/packed common/chunk common/store common/tls common/run common/http common/mesh common/bus common/replica common/daemon common/raft client copier examples/raft
 
 PROTOS := $(wildcard common/wire/*.proto)
 PB_SRC := $(PROTOS:%.proto=$(GEN)/%.pb-c.c)
@@ -59,7 +59,7 @@ objects  = $(patsubst %.c,$(B)/%.o,$(wildcard $(1)/*.c))
 modules  = $(if $(filter $(PROGRAMS) client,$(1)),$(call objects,$(1)/*))
 archive  = $(B)/lib/$(subst /,_,$(1)).a
 # In link order: an archive comes before those that it uses.
-DAEMON_LIBS := $(foreach a,common/daemon common/http common/replica common/bus common/mesh common/run common/raft common/tls common/chunk common/store common/gateways common/show common/access common/wire common/base,$(call archive,$(a)))
+DAEMON_LIBS := $(foreach a,common/daemon common/http common/replica common/bus common/mesh common/run common/raft common/tls common/chunk common/packed common/store common/gateways common/show common/access common/wire common/base,$(call archive,$(a)))
 COMMON_LIBS := $(call archive,client) $(DAEMON_LIBS)
 # The archives with which a folder is linked: only those that its layer may use.
 under_common/base  := common/base
@@ -67,7 +67,8 @@ under_common/wire  := common/wire common/base
 under_common/access := common/access common/wire common/base
 under_common/show  := common/show common/wire common/base
 under_common/gateways := common/gateways common/show common/wire common/base
-under_common/chunk := common/chunk common/store common/wire common/base
+under_common/packed := common/packed common/wire common/base
+under_common/chunk := common/chunk common/packed common/store common/wire common/base
 under_common/store := common/store common/base
 under_common/tls   := common/tls common/base
 under_common/raft  := examples/raft common/raft common/base
@@ -121,7 +122,7 @@ $(B)/%.o: %.c | $(PB_HDR)
 	$(Q)$(CC) $(CFLAGS_ALL) $(WARN) $(WARN_$(subst /,_,$(*D))) -MMD -MP -c $< -o $@
 
 # With sanitizers, optimising takes longer than it saves in the tests, except in these folders.
-BUSY := common/base common/wire common/store common/chunk common/raft common/mesh routerd/matcher frontd/switch logd/group tests/sim
+BUSY := common/base common/wire common/packed common/store common/chunk common/raft common/mesh routerd/matcher frontd/switch logd/group tests/sim
 $(foreach d,$(BUSY),build/asan/$(d)/%.o): private CFLAGS_ALL += -O1
 # These folders are large, and run little. The same checks compile faster as calls than inline.
 ASAN_CALLS := $(if $(findstring clang,$(CC)),,--param asan-instrumentation-with-call-threshold=0)

@@ -41,6 +41,7 @@
 #include "logd/stream/read_rate.h"
 #include "logd/stream/ends.h"
 #include "logd/readers/readers.h"
+#include "logd/records/unpacked.h"
 #include "logd/stream/rereader.h"
 #include "logd/recovery/release.h"
 #include "logd/recovery/seal.h"
@@ -320,6 +321,7 @@ static void logd_age_caches(struct logd *self)
     if (self->idle_seconds % TAIL_IDLE_SECONDS == 0) {
         tail_shrink(self->tail, self->options.tail_bytes / 8);
         cold_age(self->cold);
+        unpacked_age(self->unpacked);
         (void) malloc_trim(0); /* returns free memory to the system */
     }
 }
@@ -328,6 +330,7 @@ static bool logd_has_chores(const struct logd *self)
 {
     return database_is_dirty(self->database) || self->has_removed || self->has_damage ||
            sealer_waits(self->sealer) || cold_bytes(self->cold) != 0 ||
+           unpacked_bytes(self->unpacked) != 0 ||
            tail_bytes(self->tail) > self->options.tail_bytes / 8 || !list_is_empty(&self->configs);
 }
 
@@ -443,6 +446,12 @@ static void logd_make_counters(struct logd *self)
                                      "Reads of records that came from memory."),
         .cold_reads = metrics_counter(metrics, "railgun_read_cold_total",
                                       "Reads of records that came from disk."),
+        .packed =
+            metrics_counter(metrics, "railgun_packed_batches_total",
+                            "Batches that were stored here with their producer's compression."),
+        .unpacked =
+            metrics_counter(metrics, "railgun_unpacked_batches_total",
+                            "How often a packed batch was decompressed to read its records."),
         .corrupt_ranges =
             metrics_counter(metrics, "railgun_corrupt_ranges",
                             "Damaged ranges of records that were found since the start."),
@@ -673,6 +682,7 @@ static struct logd *logd_new(const struct logd_options *options)
     links_init(self);
     self->groups = hash64_new();
     self->tail = tail_new(options->tail_bytes);
+    self->unpacked = unpacked_new(options->tail_bytes / 4, self->count.unpacked);
     self->members = members_new();
     self->neighbours = neighbours_new(self);
     self->handover = handover_new(self);
@@ -784,6 +794,7 @@ void logd_close(struct logd **self)
     replica_set_destroy(&logd->replicas);
     owner_destroy(&logd->owner); /* its parts may still use the chunks and the database */
     cold_destroy(&logd->cold);
+    unpacked_destroy(&logd->unpacked);
     chunks_close(&logd->chunks);
     tail_destroy(&logd->tail);
     members_destroy(&logd->members);

@@ -9,6 +9,7 @@
 #include "common/base/minmax.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/packed_summary.h"
 #include "common/wire/pb.h"
 
 enum {
@@ -401,8 +402,19 @@ static __attribute__((noinline)) void record_measure(struct span raw, struct bat
     sum->has_untimed |= event_ms == UINT64_MAX;
 }
 
+static struct batch_measure packed_measure(struct span batch)
+{
+    struct packed_summary summary = {0};
+    (void) packed_read(batch, &summary); /* the batch was checked */
+    return (struct batch_measure){
+        .size = summary.size, .event_ms = summary.max_ms, .has_keys = summary.keys != 0};
+}
+
 struct batch_measure batch_measure(struct span batch)
 {
+    if (batch_is_packed(batch)) {
+        return packed_measure(batch);
+    }
     struct batch_measure sum = {0};
     uint64_t plain_size = 0;
     for (struct span raw; raw_next(&batch, &raw) == 1;) {

@@ -70,13 +70,13 @@ struct batch_measure {
     /* What the records count for max_bytes and quotas. A record counts its payload, its key and
      * the names and values of its headers, and at least 1 byte. That is less than Kafka and NATS
      * count without compression. Record.size lowers it. This rule must never count more in a later
-     * release, or the upgrade would remove records. */
+     * release, or the upgrade would remove records. Packed batches keep their own copy of it. */
     uint64_t size;
     uint64_t event_ms; /* the highest one */
     bool has_untimed;  /* a record has no event_ms */
     bool has_keys;
 };
-/* All that a stream must know of a checked batch to append it. */
+/* All that a stream must know of a checked batch to append it. The batch may be packed. */
 struct batch_measure batch_measure(struct span batch);
 
 /* Walk a record's headers: start with *rest = record->raw. Returns 1 for a header, 0 at the end, or

@@ -7,20 +7,31 @@
 
 enum { FRACTION_BITS = 24, ADDED_BYTES_MAX = 2 + 2 * PB_VARINT_SIZE_MAX };
 
+struct record_shares record_shares_make(uint64_t size, uint64_t batch_bytes)
+{
+    uint64_t per_byte = (min_u64(size, batch_bytes) << FRACTION_BITS) / max_u64(batch_bytes, 1);
+    return (struct record_shares){.per_byte = per_byte};
+}
+
+uint64_t record_shares_next(struct record_shares *self, uint64_t end)
+{
+    uint64_t share = (end * self->per_byte >> FRACTION_BITS) - self->given;
+    self->given += share;
+    return share;
+}
+
 void record_sizes_share(struct span batch, uint64_t size, struct buf *out)
 {
-    uint64_t per_byte = (min_u64(size, batch.size) << FRACTION_BITS) / max_u64(batch.size, 1);
-    uint64_t given = 0;
+    struct record_shares shares = record_shares_make(size, batch.size);
     struct span rest = batch;
     for (struct pb_field record; pb_next(&rest, &record) == 1;) {
-        uint64_t share = ((batch.size - rest.size) * per_byte >> FRACTION_BITS) - given;
+        uint64_t share = record_shares_next(&shares, batch.size - rest.size);
         uint8_t *start = buf_reserve(out, record.bytes.size + ADDED_BYTES_MAX);
         uint8_t *at = pb_put_varint(pb_put_tag(start, RECORD_BATCH__RECORDS, PB_BYTES),
                                     record.bytes.size + 1 + pb_varint_size(share));
         memcpy(at, record.bytes.data, record.bytes.size);
         at = pb_put_varint(pb_put_tag(at + record.bytes.size, RECORD__SIZE, PB_VARINT), share);
         buf_advance(out, (size_t) (at - start));
-        given += share;
     }
 }
 

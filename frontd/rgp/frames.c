@@ -11,6 +11,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/packed_summary.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -183,6 +184,13 @@ int frame_admit(struct session *self, const struct frame_view *view, const struc
     return 0;
 }
 
+/* What a frame counts for a quota does not depend on the form of its batch. */
+static size_t frame_plain_bytes(const struct frame_view *view)
+{
+    struct span batch = view->field == BODY(PUBLISH) ? publish_view(view->body).batch : span_of("");
+    return view->body.size - batch.size + batch_plain_bytes(batch);
+}
+
 int session_frame(void *ud, struct span frame, struct payload *owner)
 {
     struct session *self = ud;
@@ -223,7 +231,7 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
         frame_log(self, &view, kind);
     }
     if (result >= 0 && is_limited) {
-        quotas_published(self, view.body.size);
+        quotas_published(self, frame_plain_bytes(&view));
     }
     return result < 0 ? result : 0;
 }

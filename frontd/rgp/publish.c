@@ -8,6 +8,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 #include "common/gateways/kafka_txn.h"
+#include "common/wire/packed_summary.h"
 
 #include "frontd/session/auth.h"
 #include "frontd/stream/stored.h"
@@ -105,6 +106,9 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     if (publish_view_check(view->body, &publish) != 0) {
         return ERR_PROTOCOL;
     }
+    if (batch_is_packed(publish.batch) && !self->outlet->knows_packed) {
+        return ERR_PROTOCOL; /* logd trusts the summary */
+    }
     if (self->publish_bytes > frontd->settings->publish_window_bytes) {
         conn_fail(self->conn, ERR_CREDIT_VIOLATION, "publish window");
         return 0;
@@ -146,7 +150,7 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     request->publish_bytes = view->body.size;
     self->publish_bytes += request->publish_bytes;
     ++*frontd->counters.publishes;
-    *frontd->counters.publish_bytes += publish.batch.size;
+    *frontd->counters.publish_bytes += batch_plain_bytes(publish.batch);
     /* Borrowed: the bus or the queue takes its own reference. */
     struct slice batch = {owner, publish.batch};
     to_logd_publish(frontd->logd, request, stream, &publish, &batch);

@@ -168,6 +168,7 @@ int handle_read(struct session *self, const struct frame_view *view, const Railg
     read->max_bytes = bytes;
     read->wait_ms = (uint32_t) min_u64(read->wait_ms, READ_WAIT_MS_MAX);
     read->has_stream_id = false;
+    read->has_packed_codecs = read->has_packed_codecs && self->outlet->knows_packed;
     scan_pack(&request->keep, &read->base);
     pb_append_bytes(&request->keep, READ__STREAM_ID, uuid_span(&stream->id));
     /* If the page is like the last one, it need not be read twice. */

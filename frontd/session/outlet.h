@@ -25,6 +25,7 @@ struct outlet {
     void (*send_messages)(struct session *session, uint32_t channel, struct span messages,
                           struct payload *owner);
     bool checks_limits; /* the protocol has checked its batches: the large limits apply to them */
+    bool knows_packed;  /* it makes and reads packed batches (common/wire/packed_summary.h) */
     /* The words with which all keys begin that a new subscription wants. May be NULL. */
     struct span (*key_start)(const struct session *session, uint32_t channel);
 };

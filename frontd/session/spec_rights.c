@@ -255,6 +255,10 @@ bool spec_rights_allow_subjects(struct session *session, const struct frame_view
         rest += wish.name.size + (rest[wish.name.size] == ' ');
     }
     /* An older raftd would ignore these settings, and make an ordinary stream. */
+    if (spec != NULL && spec->recompress) {
+        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_SIZES,
+                                       "a stream with recompress");
+    }
     if (spec != NULL &&
         (spec->table || spec->refuse_when_full || spec->remove_acked || spec->per_key != 0 ||
          spec->tombstone_ms != 0 || spec->compact_after_ms != 0)) {

@@ -3,6 +3,7 @@
  * long as an entry in flight could change the result. */
 #include "logd/append/private.h"
 
+#include "common/packed/packed.h"
 #include "logd/stream/body.h"
 #include "logd/keys/key_search.h"
 #include "logd/stream/single_read.h"
@@ -41,7 +42,8 @@ static bool index_batch(const struct stream *stream, struct key_index *index, st
 {
     struct key_record record;
     struct batch_record fields;
-    bool is_complete = true;
+    LOCAL_BUF(plain);
+    bool is_complete = packed_to_plain(&batch, &plain) == 0;
     while (is_complete && table_next_record(stream, &batch, &record, &fields)) {
         record.offset = offset++;
         is_complete = key_index_put(index, &record, per_key, NULL);

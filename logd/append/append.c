@@ -306,6 +306,8 @@ static enum publish_step publish_propose(struct append *self, struct publish *pu
                    ? stream->fence.size != 0
                    : publish->own == NULL && publish->fence_version != stream->fence_version) {
         error = ERR_FENCED;
+    } else {
+        error = publish_choose_form(publish);
     }
     if (error != 0) {
         const char *detail = error == ERR_READ_ONLY ? stream_why_read_only(stream) : NULL;
@@ -441,7 +443,7 @@ static enum publish_step append_retry_first(struct append *self, struct list *qu
     enum publish_step step = publish_propose(self, publish);
     if (step != PUBLISH_GONE) {
         self->waiting_count++;
-        self->waiting_bytes += bytes;
+        self->waiting_bytes += publish->batch.bytes.size; /* it may have been unpacked */
         list_push_front(queue, &publish->link);
     }
     return step;
@@ -657,7 +659,7 @@ bool append_applied(struct stream *stream, const struct journal_entry *entry)
     INVARIANT(publish->base == entry->base || entry->count == 0);
     (*logd->count.publishes)++;
     *logd->count.records += entry->count;
-    *logd->count.bytes += entry->payload.bytes.size;
+    *logd->count.bytes += entry_plain_bytes(entry);
     if (publish->own == NULL) {
         histogram_add(logd->count.publish_latency, logd->durable_us - publish->arrived_us);
     }

@@ -3,8 +3,10 @@
 #include "logd/append/private.h"
 
 #include "common/base/key_filter.h"
+#include "common/packed/packed.h"
 #include "common/wire/large.h"
 #include "common/wire/record_size.h"
+#include "logd/ids/ids.h"
 #include "logd/stream/body.h"
 
 int publish_meta_read(struct span meta, struct publish_meta *ret_meta)
@@ -211,6 +213,45 @@ static int publish_drop_sizes(struct publish *publish)
     return 0;
 }
 
+/* --- a packed batch: the Kafka gateway has checked its records --- */
+
+static int publish_check_packed(struct publish *publish, const struct batch_limits *limits)
+{
+    struct packed_summary summary;
+    if (!packed_read(publish->batch.bytes, &summary)) {
+        return ERR_PROTOCOL;
+    }
+    publish->total = publish->count = summary.count;
+    bool fits =
+        max_u64(summary.plain_bytes, publish->batch.bytes.size) <= limits->batch_bytes_max &&
+        summary.count <= limits->records_max;
+    return fits ? 0 : ERR_TOO_LARGE;
+}
+
+static bool needs_records(const struct publish *publish)
+{
+    const struct stream *stream = publish->stream;
+    return stream->spec.table || stream->spec.per_key != 0 || stream->spec.recompress ||
+           (stream->ids != NULL && ids_spec(stream->ids)->mode == IDS_REQUIRED) ||
+           publish->expect_bytes.size != 0 || !logd_has_level(stream->logd, CLUSTER_LEVEL_SIZES);
+}
+
+int publish_choose_form(struct publish *publish)
+{
+    if (!batch_is_packed(publish->batch.bytes) || !needs_records(publish)) {
+        return 0;
+    }
+    LOCAL_BUF(room);
+    uint32_t record;
+    int error = packed_slice_to_plain(&publish->batch, &room);
+    if (error != 0) {
+        return error == ERR_NO_MEMORY ? ERR_OVERLOADED : ERR_PROTOCOL;
+    }
+    return publish_check_batch(publish->stream->logd, publish, &record);
+}
+
+/* --- any batch --- */
+
 int publish_check_batch(struct logd *logd, struct publish *publish, uint32_t *ret_record)
 {
     struct batch_limits limits = logd->options.limits;
@@ -232,6 +273,9 @@ int publish_check_batch(struct logd *logd, struct publish *publish, uint32_t *re
     }
     struct batch_summary summary;
     *ret_record = 0;
+    if (publish->is_large && batch_is_packed(publish->batch.bytes)) {
+        return publish_check_packed(publish, &limits);
+    }
     int error = batch_check(publish->batch.bytes, &limits, &summary, ret_record);
     if (error == 0) {
         publish->total = summary.records;

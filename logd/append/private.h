@@ -114,6 +114,9 @@ void publish_check_meta(const struct publish_meta *meta, const struct stream *st
                         struct answer_error *ret_error);
 /* Check form, count and limits of the batch. Returns 0, or the error to answer with. */
 int publish_check_batch(struct logd *logd, struct publish *publish, uint32_t *ret_record);
+/* Unpack a packed batch if the stream's settings now need its records. Returns 0, or the error for
+ * the publisher. */
+int publish_choose_form(struct publish *publish);
 /* Is the expectation met once everything in flight is committed? */
 bool publish_check_expect(const struct publish *publish);
 /* Answer WRONG_OFFSET with the right offset; frees the publish. */

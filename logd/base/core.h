@@ -30,6 +30,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/mode.h"
+#include "common/wire/packed_summary.h"
 #include "logd/base/logd.h"
 
 enum {
@@ -101,6 +102,7 @@ struct logd_counters { /* pointers into the metrics */
     uint64_t *publishes, *records, *bytes, *refused, *overloaded, *parked, *waited;
     uint64_t *reads, *tail_hits, *cold_reads, *corrupt_ranges, *configs, *saves, *checkpoints;
     uint64_t *scanned, *unknown_events;
+    uint64_t *packed, *unpacked;
     uint64_t *trimmed, *purged, *removed, *states;
     uint64_t *passes, *passes_failed;
     uint64_t *clock_jumps;
@@ -181,6 +183,7 @@ struct logd {
     struct tail *tail;
     struct chunks *chunks;
     struct cold *cold;
+    struct unpacked *unpacked;
     struct members *members;
     struct append *append;
     struct ids_pool *ids;

@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "common/base/bytes.h"
+#include "common/wire/packed_summary.h"
 #include "logd/base/kinds.h"
 
 void origin_put(const struct origin *self, uint8_t at[ORIGIN_BYTES])
@@ -78,4 +79,10 @@ struct slice entry_batch(const struct journal_entry *entry)
         batch.bytes = span_make(batch.bytes.data + before, batch.bytes.size - before);
     }
     return batch;
+}
+
+uint64_t entry_plain_bytes(const struct journal_entry *entry)
+{
+    struct span batch = entry_batch(entry).bytes;
+    return entry->payload.bytes.size - batch.size + batch_plain_bytes(batch);
 }

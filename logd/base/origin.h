@@ -34,5 +34,7 @@ bool entry_has_records(const struct journal_entry *entry);
 struct origin entry_origin(const struct journal_entry *entry);
 /* Returns the entry's RecordBatch, borrowed from the entry. */
 struct slice entry_batch(const struct journal_entry *entry);
+/* The size that the payload would have if its batch were not packed. */
+uint64_t entry_plain_bytes(const struct journal_entry *entry);
 
 #endif

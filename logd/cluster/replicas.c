@@ -14,6 +14,7 @@
 #include "logd/cluster/stopped.h"
 #include "logd/consumers/groups.h"
 #include "logd/ids/cold.h"
+#include "logd/records/unpacked.h"
 #include "logd/stream/body.h"
 #include "logd/stream/trim.h"
 
@@ -286,6 +287,7 @@ static void remove_replica(struct stream *stream)
     replica_close(&stream->replica);
     stream_mark_emptied(stream);
     tail_drop(logd->tail, &stream->tail);
+    unpacked_drop(logd->unpacked, stream->log_group);
     cold_drop(logd->cold, stream->log_group);
     extents_release(&stream->extents);
     trim_chunks(stream);

@@ -6,6 +6,7 @@
 #include "common/base/rand.h"
 #include "common/base/search.h"
 #include "logd/keys/private.h"
+#include "logd/records/unpacked.h"
 #include "logd/stream/body.h"
 #include "logd/stream/pick.h"
 #include "logd/stream/read_rate.h"
@@ -29,6 +30,7 @@ enum {
     UNITS_PER_MS = 500,
     UNITS_MAX = 4000000,
     KEY_UNITS = 10,
+    UNPACKED_BYTES_PER_UNIT = 48,
     FILE_UNITS = 5000,
     LARGE_RECORD_BYTES = 512, /* the work for such a record is small beside storing it */
 };
@@ -321,10 +323,15 @@ void summaries_applied(struct stream *stream, const struct stored *batch,
         summaries_drop(stream); /* the replica was set back */
         return;
     }
+    uint64_t bytes = batch_plain_bytes(batch->batch.bytes);
+    bool must_unpack = measure.has_keys && batch_is_packed(batch->batch.bytes);
     bool is_cheap =
-        !measure.has_keys || batch->batch.bytes.size / batch->count >= LARGE_RECORD_BYTES;
+        !measure.has_keys || (!must_unpack && bytes / batch->count >= LARGE_RECORD_BYTES);
     if (batch->count > SUMMARY_OFFSETS_MAX ||
         !(self->is_asked || may_work_unasked(self, is_cheap)) || !make_room(pool)) {
+        return;
+    }
+    if (must_unpack && unpacked_get(stream->logd->unpacked, stream->log_group, &batch) != 0) {
         return;
     }
     if (draft->end != batch->base || end - draft->first > SUMMARY_OFFSETS_MAX) {
@@ -333,9 +340,10 @@ void summaries_applied(struct stream *stream, const struct stored *batch,
         self->draft_number = ++pool->shelf.numbers;
     }
     int64_t units = measure.has_keys ? add_keys(self, batch) : 0;
+    units += must_unpack ? (int64_t) bytes / UNPACKED_BYTES_PER_UNIT : 0;
     pool->units -= is_cheap || self->is_asked ? 0 : units;
     draft->end = end;
-    draft->record_bytes += batch->batch.bytes.size;
+    draft->record_bytes += bytes;
     self->added_ms = now_ms(pool);
     note_change(self);
     if (draft_is_full(draft)) {
@@ -380,7 +388,7 @@ int summaries_fill(struct summaries *self, uint64_t from, uint64_t end, uint64_t
             }
             draft.end += page.count;
             draft.record_bytes += page.batch.bytes.size;
-            *work += page.batch.bytes.size + FILL_PAGE_WORK;
+            *work += page.work + FILL_PAGE_WORK;
             stream_page_release(&page);
         }
     }

@@ -1,7 +1,7 @@
 /* summaries: keeps summaries (summary.h) of a stream's records, wherever the records are. Each
  * replica makes its own while it applies batches. A range without one is a *gap*, which the first
  * search that needs it reads. Gaps come from earlier releases, restores and crashes, and
- * from floods of small records in a stream that nobody has asked for a key. */
+ * from floods of small or packed records in a stream that nobody has asked for a key. */
 #ifndef LOGD_KEYS_SUMMARIES_H
 #define LOGD_KEYS_SUMMARIES_H
 

@@ -66,7 +66,7 @@ void peaks_add(struct stream *stream, const struct stored *batch, struct batch_m
 {
     struct range more = {batch->base, batch->base + batch->count - 1,
                          highest_ms(measure, batch->ts_us)};
-    grow(stream, &peaks_of(stream)->applied, more, batch->batch.bytes.size);
+    grow(stream, &peaks_of(stream)->applied, more, batch_plain_bytes(batch->batch.bytes));
 }
 
 /* --- saving --- */
@@ -138,14 +138,16 @@ static void scan(struct stream *stream, const struct stream_page *page, uint64_t
 {
     struct peaks *self = stream->peaks;
     struct range seen = {page->base_offset, page->base_offset + page->count - 1, 0};
-    for (struct page_walk walk = page_walk_begin(page); page_walk_next(&walk);) {
+    bool is_packed = batch_is_packed(page->batch.bytes); /* then all its records are too early */
+    seen.value = is_packed ? batch_measure(page->batch.bytes).event_ms : 0;
+    for (struct page_walk walk = page_walk_begin(page); !is_packed && page_walk_next(&walk);) {
         seen.value = max_u64(seen.value, highest_ms(batch_measure(walk.bytes), walk.ts_us));
         if (seen.value >= wanted_ms) {
             (void) pick_add(pick, &walk); /* cannot fail: it is empty */
             return;
         }
     }
-    grow(stream, &self->searched, seen, page->batch.bytes.size);
+    grow(stream, &self->searched, seen, batch_plain_bytes(page->batch.bytes));
     if (seen.last >= self->applied.peak.first) {
         self->applied.bytes = 0; /* or the next batch would undo this */
     }
@@ -162,7 +164,12 @@ int peaks_search(struct stream *stream, uint64_t wanted_ms, uint64_t *offset, ui
     for (uint64_t bytes = 0; at != 0 && at <= peak.last && bytes < STEP_BYTES;) {
         struct stream_page page;
         uint32_t records = (uint32_t) min_u64(peak.last - at + 1, UINT32_MAX);
-        error = read_rate_scan(stream, at, records, STEP_BYTES, &page, ret_corrupt_last);
+        struct stream_ask ask = {.offset = at,
+                                 .records_max = records,
+                                 .bytes_max = STEP_BYTES,
+                                 .is_scan = true,
+                                 .packed_below_ms = wanted_ms};
+        error = read_rate_read_as(stream, ask, &page, ret_corrupt_last);
         if (error != 0) {
             break;
         }

@@ -38,6 +38,7 @@ struct reader {
     uint64_t bytes_max;
     uint64_t forgotten_below; /* as in ReadOk */
     uint32_t records_max;
+    uint32_t packed_codecs; /* as in Read */
     uint32_t wait_ms;
     /* the read begins at this time, and its offset is not known yet */
     uint64_t from_ts_us;
@@ -219,9 +220,11 @@ static bool read_answer(struct reader *reader)
         }
     } else if (error == 0 && !is_at_end(reader)) {
         uint64_t left = search_end(&reader->search, stream) - reader->offset;
-        error =
-            read_rate_read(stream, reader->offset, (uint32_t) min_u64(reader->records_max, left),
-                           reader->bytes_max, &page, &corrupt_last);
+        struct stream_ask ask = {.offset = reader->offset,
+                                 .records_max = (uint32_t) min_u64(reader->records_max, left),
+                                 .bytes_max = reader->bytes_max,
+                                 .packed_codecs = reader->packed_codecs};
+        error = read_rate_read_as(stream, ask, &page, &corrupt_last);
     }
     if (error == ERR_AGAIN) {
         return false;
@@ -548,6 +551,7 @@ void readers_handle(const struct request *request)
         (uint32_t) read_bounded(read->max_records, READ_RECORDS_DEFAULT, READ_RECORDS_MAX);
     reader.bytes_max = read_bounded(read->max_bytes, READ_BYTES_DEFAULT, READ_BYTES_MAX);
     reader.wait_ms = (uint32_t) read_bounded(read->wait_ms, 0, READ_WAIT_MS_MAX);
+    reader.packed_codecs = read->packed_codecs;
     reader.takes_skips = read->takes_skips;
     reader.may_wait = reader.wait_ms != 0 && !logd->draining && !read->count_matches;
     reader.account = (unsigned) (bus_link_id(request->link) % UNSENT_ACCOUNTS);

@@ -205,7 +205,7 @@ static int scan_pages(struct scan *self, struct pick *pick, uint64_t *ret_corrup
         if (error != 0) {
             return error;
         }
-        search->scanned += page.batch.bytes.size + (self->offset != from ? JUMP_BYTES : 0);
+        search->scanned += page.work + (self->offset != from ? JUMP_BYTES : 0);
         goes_on = scan_page(self, &page, pick);
         stream_page_release(&page);
     }
@@ -250,7 +250,7 @@ static int scan_index(struct scan *self, struct pick *pick, uint64_t *ret_corrup
         if (error != 0) {
             return error;
         }
-        search->scanned += key_record_bytes(record) + SINGLE_BYTES;
+        search->scanned += max_u64(key_record_bytes(record), page.work) + SINGLE_BYTES;
         goes_on = scan_page(self, &page, pick) && !search_is_spent(search);
         stream_page_release(&page);
         if (self->offset == record->offset) {

@@ -4,6 +4,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
+#include "common/packed/packed.h"
 #include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
 
@@ -20,7 +21,9 @@ struct reading {
     uint64_t next; /* offset of the next record */
     uint64_t before;
     uint64_t hole_end; /* the records from `next` to this offset cannot be read; 0: none found */
+    uint64_t unpacked_bytes;
     uint32_t checksum;
+    bool lacks_memory;
 };
 
 /* Each replica drops the bytes of removed records at another time, so they are not read. */
@@ -54,7 +57,10 @@ static int add_batch(struct reading *self, uint64_t base, uint32_t count, uint64
         self->hole_end = base;
         return 1;
     }
+    LOCAL_BUF(plain);
     struct batch_record record;
+    self->lacks_memory |= packed_to_plain(&rest, &plain) == ERR_NO_MEMORY; /* damage shows below */
+    self->unpacked_bytes += plain.size;
     for (uint64_t offset = base; self->next < end && self->next < self->before; offset++) {
         if (batch_next(&rest, &record) != 1) {
             self->hole_end = end;
@@ -63,6 +69,9 @@ static int add_batch(struct reading *self, uint64_t base, uint32_t count, uint64
         if (offset == self->next) {
             add_record(self, record.raw, ts_us);
         }
+    }
+    if (self->unpacked_bytes >= STEP_BYTES) {
+        self->before = self->next; /* one extent may unpack to very much */
     }
     return self->next == self->before;
 }
@@ -82,7 +91,7 @@ static int end_run(struct reading *self, uint64_t end, int error)
         self->hole_end = end;
     }
     /* ERR_IO: the disk cannot read this part */
-    return error == ERR_NO_MEMORY ? error : 0;
+    return error == ERR_NO_MEMORY || self->lacks_memory ? ERR_NO_MEMORY : 0;
 }
 
 static int read_extent(const struct stream *stream, const struct extent *extent,

@@ -11,7 +11,7 @@ struct stored {
     uint64_t base; /* the offset of the batch's first record */
     uint32_t count;
     uint64_t ts_us;
-    struct slice batch;
+    struct slice batch; /* it may be packed: see unpacked.h */
 };
 
 /* The part of one stream. A zeroed struct is empty, and takes no memory. */

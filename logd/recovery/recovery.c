@@ -19,6 +19,7 @@
 #include "logd/consumers/groups.h"
 #include "logd/ids/copy.h"
 #include "logd/ids/ids.h"
+#include "logd/records/unpacked.h"
 #include "logd/recovery/found.h"
 #include "logd/recovery/snapshot.h"
 #include "logd/recovery/database.h"
@@ -500,6 +501,7 @@ static int recovery_unload(struct stream *stream, const struct replica_found *co
     struct logd *logd = stream->logd;
     int error = 0;
     tail_drop(logd->tail, &stream->tail);
+    unpacked_drop(logd->unpacked, stream->log_group);
     cold_drop(logd->cold, stream->log_group);
     ranges_destroy(&stream->corrupt);
     if (stream->ids != NULL) {

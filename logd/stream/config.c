@@ -5,6 +5,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/mirror.h"
 #include "logd/ids/cold.h"
+#include "logd/records/unpacked.h"
 #include "logd/stream/body.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/trim.h"
@@ -50,6 +51,7 @@ static void stream_delete(struct stream *self)
     received_release(&self->received);
     tail_drop(logd->tail, &self->tail);
     cold_drop(logd->cold, self->log_group);
+    unpacked_drop(logd->unpacked, self->log_group);
     extents_release(&self->extents);
     if (self->replica != NULL) { /* NULL during recovery: see recovery_finish_stream */
         trim_chunks(self);
@@ -212,6 +214,7 @@ int stream_take_config(struct stream *self, struct span packed)
         .table = spec.table,
         .refuse_when_full = spec.refuse_when_full,
         .remove_acked = spec.remove_acked,
+        .recompress = spec.recompress,
         .restoring = spec.restoring,
         .has_mirror = spec.has_mirror,
     };

@@ -4,6 +4,7 @@
 
 #include "common/base/search.h"
 #include "logd/chunk/chunks.h"
+#include "logd/records/unpacked.h"
 #include "logd/stream/body.h"
 #include "logd/stream/wants.h"
 
@@ -306,17 +307,46 @@ static void page_add(struct stream_page *page, struct page_parts *parts,
     page->count += records;
 }
 
-/* Take the first part of the page from the batch that contains the offset. */
-static int page_begin(struct stream_page *page, struct page_parts *parts,
-                      const struct stored *stored, uint64_t offset, uint32_t records_max,
-                      uint64_t bytes_max)
+/* May the page have this batch, from `offset` on, in its packed form? */
+static bool stays_packed(const struct stream *self, const struct stream_ask *ask,
+                         const struct stored *stored, uint64_t offset)
 {
+    struct packed_summary summary;
+    uint64_t end = stored->base + stored->count;
+    return batch_is_packed(stored->batch.bytes) && packed_read(stored->batch.bytes, &summary) &&
+           ((ask->packed_codecs >> summary.codec & 1) != 0 ||
+            summary.max_ms < ask->packed_below_ms) &&
+           offset == stored->base && end <= ask->offset + ask->records_max &&
+           offset_set_count(removal_hidden(self), offset, end) == 0;
+}
+
+/* Like unpacked_get. It also notes damage, and then may return ERR_AGAIN. */
+static int stream_unpack(struct stream *self, const struct stored **stored, uint64_t offset)
+{
+    int error = unpacked_get(self->logd->unpacked, self->log_group, stored);
+    logd_start_saving(self->logd); /* which empties the cache later */
+    if (error == ERR_CORRUPT) {
+        stream_note_corrupt(self, offset, (*stored)->base + (*stored)->count - 1,
+                            "a batch cannot be unpacked");
+    }
+    return error == ERR_CORRUPT && stream_is_repairing(self, offset) ? ERR_AGAIN : error;
+}
+
+/* Take the first part of the page from the batch that contains the offset. */
+static int page_begin(struct stream *self, struct stream_page *page, struct page_parts *parts,
+                      const struct stored *stored, const struct stream_ask *ask)
+{
+    bool is_packed = stays_packed(self, ask, stored, ask->offset);
+    bool must_unpack = !is_packed && batch_is_packed(stored->batch.bytes);
+    int error = must_unpack ? stream_unpack(self, &stored, ask->offset) : 0;
+    if (error != 0) {
+        return error;
+    }
     struct span bytes = stored->batch.bytes;
     uint32_t records = stored->count;
-    uint32_t skip = (uint32_t) (offset - stored->base);
-    if (skip > 0 || records > records_max || bytes.size > bytes_max) {
-        int error =
-            batch_slice(stored->batch.bytes, skip, records_max, bytes_max, &bytes, &records);
+    uint32_t skip = (uint32_t) (ask->offset - stored->base);
+    if (!is_packed && (skip > 0 || records > ask->records_max || bytes.size > ask->bytes_max)) {
+        error = batch_slice(bytes, skip, ask->records_max, ask->bytes_max, &bytes, &records);
         if (error != 0) {
             return ERR_CORRUPT; /* the batch was checked before it was stored */
         }
@@ -327,40 +357,58 @@ static int page_begin(struct stream_page *page, struct page_parts *parts,
     bool added = page_add_time(page, 0, stored->ts_us);
     INVARIANT(added);
     page_add(page, parts, stored, bytes, records);
+    if (must_unpack && skip + records < stored->count) {
+        unpacked_expect(self->logd->unpacked);
+    }
     return 0;
 }
 
 /* Would the page have to read an extent from the journal, and leave a part of it unused? */
-static bool begins_larger_extent(struct stream *self, uint64_t offset, uint64_t room)
+static bool begins_larger_extent(struct stream *self, uint64_t offset, uint64_t room,
+                                 uint64_t whole_bytes)
 {
     const struct extent *extent =
         tail_find(&self->tail, offset) == NULL ? cold_extent(&self->extents, offset) : NULL;
     return extent != NULL && extent->base == offset &&
-           (extent->own_bytes > room || extent->own_bytes > EXTENT_SPAN_MAX);
+           (extent->own_bytes > room || extent->own_bytes > max_u64(EXTENT_SPAN_MAX, whole_bytes));
+}
+
+static uint64_t count_slow_reads(const struct logd *logd)
+{
+    return *logd->count.cold_reads + *logd->count.unpacked;
 }
 
 /* Add the small batches that follow, as long as whole batches fit. Removed records between
  * them are not read. */
 static void page_go_on(struct stream *self, struct stream_page *page, struct page_parts *parts,
-                       uint32_t records_max, uint64_t bytes_max, uint64_t whole_bytes)
+                       const struct stream_ask *ask, uint64_t whole_bytes)
 {
     const struct offset_set *hidden = removal_hidden(self);
-    uint64_t reads_max = *self->logd->count.cold_reads + SPARSE_READS_MAX;
-    uint64_t end = min_u64(page->base_offset + records_max, self->next_offset);
-    while (parts->count < READ_PARTS_MAX && parts->bytes < bytes_max) {
+    uint64_t reads_max = count_slow_reads(self->logd) + SPARSE_READS_MAX;
+    uint64_t end = min_u64(page->base_offset + ask->records_max, self->next_offset);
+    while (parts->count < READ_PARTS_MAX && parts->bytes < ask->bytes_max) {
         uint64_t next = page->base_offset + page->count;
         uint64_t offset = hidden->total != 0 ? offset_set_skip(hidden, next) : next;
+        uint64_t room = ask->bytes_max - parts->bytes;
         const struct stored *stored;
         uint64_t ignored;
-        if (offset >= end || (offset != next && *self->logd->count.cold_reads >= reads_max) ||
-            begins_larger_extent(self, offset, bytes_max - parts->bytes) ||
+        if (offset >= end || (offset != next && count_slow_reads(self->logd) >= reads_max) ||
+            begins_larger_extent(self, offset, room, whole_bytes) ||
             stream_find_stored(self, offset, &stored, &ignored) != 0) {
             return; /* the next page begins there, and returns the error */
         }
+        bool is_packed = stays_packed(self, ask, stored, offset);
+        bool must_unpack = !is_packed && batch_is_packed(stored->batch.bytes);
+        uint64_t bytes =
+            must_unpack ? batch_plain_bytes(stored->batch.bytes) : stored->batch.bytes.size;
+        if (bytes >= whole_bytes || stored->base + stored->count > end ||
+            (is_packed && ask->is_scan) ||
+            (must_unpack && (bytes > room || stream_unpack(self, &stored, offset) != 0))) {
+            return;
+        }
         struct chunk_batch part = {stored->base, stored->count, stored->ts_us, stored->batch.bytes};
-        if (part.batch.size >= whole_bytes || part.base + part.count > end ||
-            (part.base != offset && chunk_batch_cut(&part, offset, end) != 0) ||
-            part.batch.size > bytes_max - parts->bytes ||
+        if ((part.base != offset && chunk_batch_cut(&part, offset, end) != 0) ||
+            part.batch.size > room ||
             !page_add_time(page, (uint32_t) (offset - next), part.ts_us)) {
             return;
         }
@@ -409,24 +457,36 @@ static int page_join(struct stream_page *page, struct page_parts *parts)
     return error;
 }
 
-/* Batches of `whole_bytes` or more are not joined with others. */
-static int page_read(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
-                     uint64_t whole_bytes, struct stream_page *ret_page, uint64_t *ret_corrupt_last)
+/* Batches of this size or more are not joined with others. */
+static uint64_t whole_bytes_of(const struct stream *self, const struct stream_ask *ask)
 {
-    INVARIANT(records_max > 0);
+    if (ask->is_scan) {
+        return SCAN_WHOLE_BYTES;
+    }
+    if (ask->packed_codecs != 0) { /* one more Fetch costs more than a copy */
+        return max_u64(ask->bytes_max / 2, READ_WHOLE_BYTES);
+    }
+    /* Batches that are read from the disk together go into one page. */
+    return tail_find(&self->tail, ask->offset) != NULL ? READ_WHOLE_BYTES : EXTENT_SPAN_MAX;
+}
 
+int stream_read_as(struct stream *self, struct stream_ask ask, struct stream_page *ret_page,
+                   uint64_t *ret_corrupt_last)
+{
+    INVARIANT(ask.records_max > 0);
+
+    uint64_t offset = ask.offset;
     if (offset < self->first_offset || offset >= self->next_offset) {
         return ERR_OUT_OF_RANGE;
     }
     struct range removed;
     bool has_removed = offset_set_find_from(removal_hidden(self), offset, &removed);
-    bool is_scan = whole_bytes == SCAN_WHOLE_BYTES;
     if (has_removed && removed.first == offset) {
         *ret_corrupt_last = removed.last;
         return ERR_REMOVED;
     }
-    if (has_removed && !is_scan && removed.first - offset < records_max) {
-        records_max = (uint32_t) (removed.first - offset);
+    if (has_removed && !ask.is_scan && removed.first - offset < ask.records_max) {
+        ask.records_max = (uint32_t) (removed.first - offset);
     }
     const struct stored *stored;
     int error = stream_find_stored(self, offset, &stored, ret_corrupt_last);
@@ -441,20 +501,26 @@ static int page_read(struct stream *self, uint64_t offset, uint32_t records_max,
     page.time_count = 0;
     parts.count = 0;
     parts.bytes = 0;
-    error = page_begin(&page, &parts, stored, offset, records_max, bytes_max);
+    uint64_t unpackings = *self->logd->count.unpacked;
+    error = page_begin(self, &page, &parts, stored, &ask);
     if (error != 0) {
         *ret_corrupt_last = stored->base + stored->count - 1;
         return error;
     }
+    page.work =
+        *self->logd->count.unpacked != unpackings ? batch_plain_bytes(stored->batch.bytes) : 0;
     bool to_the_end = offset + page.count == stored->base + stored->count;
-    if (to_the_end && parts.bytes < whole_bytes) {
-        page_go_on(self, &page, &parts, records_max, bytes_max, whole_bytes);
+    bool is_alone = ask.is_scan && batch_is_packed(parts.slices[0].bytes);
+    uint64_t whole_bytes = whole_bytes_of(self, &ask);
+    if (to_the_end && !is_alone && parts.bytes < whole_bytes) {
+        page_go_on(self, &page, &parts, &ask, whole_bytes);
     }
     error = page_join(&page, &parts);
     if (error == 0) {
         ret_page->base_offset = page.base_offset;
         ret_page->count = page.count;
         ret_page->batch = page.batch;
+        ret_page->work = max_u64(page.work, parts.bytes);
         has_removed = has_removed && removed.first < offset + page.count;
         ret_page->hidden = has_removed ? removal_hidden(self) : NULL;
         ret_page->time_count = page.time_count;
@@ -466,17 +532,16 @@ static int page_read(struct stream *self, uint64_t offset, uint32_t records_max,
 int stream_read(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
                 struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
-    /* Batches that are read from the disk together go into one page. */
-    bool is_in_memory = tail_find(&self->tail, offset) != NULL;
-    return page_read(self, offset, records_max, bytes_max,
-                     is_in_memory ? READ_WHOLE_BYTES : EXTENT_SPAN_MAX, ret_page, ret_corrupt_last);
+    struct stream_ask ask = {.offset = offset, .records_max = records_max, .bytes_max = bytes_max};
+    return stream_read_as(self, ask, ret_page, ret_corrupt_last);
 }
 
 int stream_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
                 struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
-    return page_read(self, offset, records_max, bytes_max, SCAN_WHOLE_BYTES, ret_page,
-                     ret_corrupt_last);
+    struct stream_ask ask = {
+        .offset = offset, .records_max = records_max, .bytes_max = bytes_max, .is_scan = true};
+    return stream_read_as(self, ask, ret_page, ret_corrupt_last);
 }
 
 uint64_t stream_ts_us(struct stream *self, uint64_t offset)
@@ -572,7 +637,10 @@ void stream_read_last_id(struct stream *stream, struct buf *ret_id)
     }
     struct stream_page page;
     uint64_t corrupt_last;
-    if (stream_read(stream, stream->next_offset - 1, 1, UINT64_MAX, &page, &corrupt_last) != 0) {
+    const struct stored *stored;
+    if (stream_find_stored(stream, stream->next_offset - 1, &stored, &corrupt_last) != 0 ||
+        batch_is_packed(stored->batch.bytes) || /* Kafka's records have no IDs */
+        stream_read(stream, stream->next_offset - 1, 1, UINT64_MAX, &page, &corrupt_last) != 0) {
         return;
     }
     struct span rest = page.batch.bytes;

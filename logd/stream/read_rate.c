@@ -2,6 +2,7 @@
  * turn. Must never delay records that are in memory. */
 #include "logd/stream/read_rate.h"
 
+#include "logd/records/unpacked.h"
 #include "logd/stream/body.h"
 #include "logd/stream/table.h"
 
@@ -59,13 +60,11 @@ static bool has_left(struct read_rate *self)
     return self->left > 0;
 }
 
-typedef int read_fn(struct stream *stream, uint64_t offset, uint32_t records_max,
-                    uint64_t bytes_max, struct stream_page *ret_page, uint64_t *ret_corrupt_last);
-
-static int paced(read_fn *read_page, struct stream *stream, uint64_t offset, uint32_t records_max,
-                 uint64_t bytes_max, struct stream_page *ret_page, uint64_t *ret_corrupt_last)
+int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct stream_page *ret_page,
+                      uint64_t *ret_corrupt_last)
 {
     struct read_rate *self = stream->logd->read_rate;
+    uint64_t offset = ask.offset;
     if (table_is_scanning(stream)) {
         return ERR_AGAIN;
     }
@@ -78,10 +77,11 @@ static int paced(read_fn *read_page, struct stream *stream, uint64_t offset, uin
     }
     /* Short pages delay new records less, but only if the cache can keep the rest of their
      * batch. */
-    if (is_paced && bytes_max > READ_RATE_BYTES && !cold_is_crowded(self->logd->cold)) {
-        bytes_max = READ_RATE_BYTES;
+    if (is_paced && ask.bytes_max > READ_RATE_BYTES && !cold_is_crowded(self->logd->cold) &&
+        !unpacked_is_crowded(self->logd->unpacked)) {
+        ask.bytes_max = READ_RATE_BYTES;
     }
-    int error = read_page(stream, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
+    int error = stream_read_as(stream, ask, ret_page, ret_corrupt_last);
     if (is_old && error == 0) {
         cold_expect(self->logd->cold, stream->log_group, offset + ret_page->count);
         self->left -= is_paced ? (int64_t) ret_page->batch.bytes.size : 0;
@@ -92,13 +92,16 @@ static int paced(read_fn *read_page, struct stream *stream, uint64_t offset, uin
 int read_rate_read(struct stream *stream, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
                    struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
-    return paced(stream_read, stream, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
+    struct stream_ask ask = {.offset = offset, .records_max = records_max, .bytes_max = bytes_max};
+    return read_rate_read_as(stream, ask, ret_page, ret_corrupt_last);
 }
 
 int read_rate_scan(struct stream *stream, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
                    struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
-    return paced(stream_scan, stream, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
+    struct stream_ask ask = {
+        .offset = offset, .records_max = records_max, .bytes_max = bytes_max, .is_scan = true};
+    return read_rate_read_as(stream, ask, ret_page, ret_corrupt_last);
 }
 
 void read_rate_begin_turn(struct read_rate *self)

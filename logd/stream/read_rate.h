@@ -10,6 +10,7 @@
 struct logd;
 struct read_rate;
 struct stream;
+struct stream_ask;
 struct stream_page;
 
 enum {
@@ -30,6 +31,9 @@ int read_rate_read(struct stream *stream, uint64_t offset, uint32_t records_max,
 /* The same for stream_scan. */
 int read_rate_scan(struct stream *stream, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
                    struct stream_page *ret_page, uint64_t *ret_corrupt_last);
+/* The same for stream_read_as. */
+int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct stream_page *ret_page,
+                      uint64_t *ret_corrupt_last);
 
 /* Call these before and after the readers and groups of all dirty streams are woken. */
 void read_rate_begin_turn(struct read_rate *self);

@@ -18,7 +18,7 @@ struct piece {
     uint64_t base;
     uint64_t ts_us; /* 0: whole frames, which have their own times and checksums */
     uint32_t at;    /* its distance from the beginning of the extent */
-    uint32_t size;
+    uint32_t size;  /* 0: a packed batch, which is left to stream_read */
     uint32_t crc;
 };
 
@@ -74,7 +74,10 @@ static int map_on_frame(void *ud, const struct journal_entry *entry, uint64_t po
     if (entry->count == 0) {
         return 0;
     }
-    if (last != NULL && last->ts_us == 0 && at + frame_bytes - last->at <= PIECE_BYTES) {
+    if (batch_is_packed(entry_batch(entry).bytes)) {
+        map_add(map, (struct piece){.base = entry->base, .at = at});
+    } else if (last != NULL && last->size != 0 && last->ts_us == 0 &&
+               at + frame_bytes - last->at <= PIECE_BYTES) {
         last->size = at + frame_bytes - last->at;
     } else if (frame_bytes <= PIECE_BYTES || entry->ts_us == 0) {
         map_add(map, (struct piece){.base = entry->base, .at = at, .size = frame_bytes});
@@ -150,7 +153,7 @@ static void read_piece(struct journal *journal, const struct map *map, struct st
     size_t after;
     bool is_damaged;
     SEARCH_SORTED(after, map->count, map->pieces[after].base <= page->base_offset);
-    if (after == 0) {
+    if (after == 0 || map->pieces[after - 1].size == 0) {
         return;
     }
     const struct piece *piece = &map->pieces[after - 1];

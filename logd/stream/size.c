@@ -31,7 +31,7 @@ void size_add(struct stream *stream, const struct stored *batch, uint64_t size)
                       .end = batch->base + batch->count,
                       .records = records,
                       .size = size,
-                      .work = batch->batch.bytes.size + records * RECORD_WORK,
+                      .work = batch_plain_bytes(batch->batch.bytes) + records * RECORD_WORK,
                       .is_measured = true};
     sums_fit(&stream->size.sums, stream->first_offset, batch->base);
     sums_append(&stream->size.sums, run, removal_hidden(stream));

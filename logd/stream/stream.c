@@ -7,6 +7,7 @@
 #include "logd/stream/group_index.h"
 #include "logd/ids/ids.h"
 #include "logd/ids/origins.h"
+#include "logd/records/unpacked.h"
 #include "logd/stream/read_rate.h"
 #include "logd/stream/restore.h"
 #include "logd/stream/retention.h"
@@ -69,6 +70,7 @@ static void stream_release(struct stream *stream)
     received_release(&stream->received);
     replica_close(&stream->replica);
     tail_drop(stream->logd->tail, &stream->tail);
+    unpacked_drop(stream->logd->unpacked, stream->log_group);
     extents_release(&stream->extents);
     ranges_destroy(&stream->corrupt);
     ranges_destroy(&stream->to_blank);
@@ -436,6 +438,7 @@ static void stream_apply_batch(struct stream *self, const struct journal_entry *
             removal_apply_blank(self, entry);
         }
         struct batch_measure measure = batch_measure(stored.batch.bytes);
+        *self->logd->count.packed += batch_is_packed(stored.batch.bytes);
         size_add(self, &stored, measure.size);
         STREAM_TELL(self->logd, applied, self, &stored, measure);
         table_add(self, &stored);
@@ -451,7 +454,7 @@ static void stream_apply_batch(struct stream *self, const struct journal_entry *
     stream_count_bytes(&self->rate, entry->ts_us, entry->payload.bytes.size);
     self->has_fresh = true;
     ends_note(self);
-    read_rate_note_new(self->logd->read_rate, entry->payload.bytes.size);
+    read_rate_note_new(self->logd->read_rate, entry_plain_bytes(entry));
     if (self->retained != NULL) {
         retention_touch(self);
     }

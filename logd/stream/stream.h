@@ -44,7 +44,7 @@ struct stream_settings {
     uint64_t per_key, compact_after_ms, tombstone_ms;
     uint64_t epochs_above, restored_end;
     uint8_t retention, frozen;
-    bool table, refuse_when_full, remove_acked, restoring, has_mirror;
+    bool table, refuse_when_full, remove_acked, recompress, restoring, has_mirror;
 };
 /* The settings that were applied last. */
 const struct stream_settings *stream_settings(const struct stream *self);
@@ -63,6 +63,7 @@ struct stream_page {
     uint32_t count;
     struct slice batch;              /* an encoded RecordBatch; the page owns one reference */
     const struct offset_set *hidden; /* records to skip; NULL: none. Valid during this turn */
+    uint64_t work; /* its bytes, or those that were unpacked for it if they are more */
     uint32_t time_count;
     struct stream_time times[STREAM_PAGE_TIMES_MAX];
 };
@@ -86,6 +87,21 @@ int stream_read(struct stream *self, uint64_t offset, uint32_t records_max, uint
  * records_max include them. */
 int stream_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
                 struct stream_page *ret_page, uint64_t *ret_corrupt_last);
+
+/* Both of the above, for a reader that may know packed batches (common/wire/packed_summary.h). No
+ * other page has one. A batch stays packed only if the page has all its records, and none of them is
+ * removed. It counts with its stored bytes, and the first one may exceed bytes_max. */
+struct stream_ask {
+    uint64_t offset;
+    uint32_t records_max;
+    uint64_t bytes_max;
+    bool is_scan;
+    uint32_t packed_codecs; /* not for a scan: a bit for each codec that may stay packed */
+    /* For a scan: a batch with only earlier timestamps may stay packed. It is then the whole page. */
+    uint64_t packed_below_ms;
+};
+int stream_read_as(struct stream *self, struct stream_ask ask, struct stream_page *ret_page,
+                   uint64_t *ret_corrupt_last);
 
 /* Find the first kept record with a time >= ts_us; the next offset if there is none. Returns 0,
  * ERR_CORRUPT, ERR_IO, or ERR_AGAIN as stream_read. */

@@ -6,6 +6,7 @@
 #include "common/base/name.h"
 #include "common/base/rand.h"
 #include "common/gateways/jet_message.h"
+#include "logd/records/unpacked.h"
 #include "logd/stream/body.h"
 #include "logd/stream/expiry.h"
 #include "logd/stream/pick.h"
@@ -393,6 +394,9 @@ void table_add(struct stream *stream, const struct stored *stored)
     } else if (self != NULL) {
         if (stream->removal.forgetting_below > stored->base) { /* it concerns every key */
             stream->logd->listeners->readers_wake_watchers(stream, self->next);
+        }
+        if (unpacked_get(stream->logd->unpacked, stream->log_group, &stored) != 0) {
+            offset_set_add(&self->damaged, stored->base, stored->base + stored->count - 1);
         }
         put_batch(self, stored->batch.bytes, stored->base, stored->ts_us);
         put_pending(self);

@@ -15,7 +15,7 @@ static bool visit_page(struct visit *self, struct stream_page *page, uint64_t *a
         goes_on = self->on_record(self->ud, &walk);
     }
     *at = goes_on ? page->base_offset + page->count : walk.offset;
-    self->work += PAGE_WORK + page->batch.bytes.size;
+    self->work += PAGE_WORK + page->work;
     stream_page_release(page);
     return goes_on;
 }

@@ -1,0 +1,183 @@
+/* unpacked: see the header. Owns the plain batches; each is in the table and in one of two queues.
+ * Must never drop the batch that it has just returned. */
+#include "logd/records/unpacked.h"
+
+#include "common/base/err.h"
+#include "common/base/hash.h"
+#include "common/base/invariant.h"
+#include "common/base/list.h"
+#include "common/base/mem.h"
+#include "common/packed/packed.h"
+
+enum { BEGUN_BYTES_MAX = 48 << 20, ROOM_KEPT_BYTES = 4 << 20 };
+
+struct queue {
+    struct list items; /* the one that was used last is at the back */
+    uint64_t bytes;
+    uint64_t bytes_max;
+};
+
+struct key {
+    uint64_t log_group;
+    uint64_t base;
+};
+
+struct item {
+    struct list link;
+    struct queue *queue;
+    struct key key;
+    struct stored plain;
+    bool is_used; /* since the last unpacked_age */
+};
+
+struct unpacked {
+    struct hash *items;
+    struct queue recent;
+    struct queue begun; /* see unpacked_expect */
+    struct buf room;
+    uint64_t *count;
+};
+
+struct unpacked *unpacked_new(uint64_t bytes_max, uint64_t *count)
+{
+    struct unpacked *self = MEM_NEW(struct unpacked);
+    self->items = hash_new();
+    list_init(&self->recent.items);
+    list_init(&self->begun.items);
+    self->recent.bytes_max = bytes_max;
+    self->begun.bytes_max = BEGUN_BYTES_MAX;
+    self->count = count;
+    return self;
+}
+
+static struct span key_span(const struct key *key)
+{
+    return span_make(key, sizeof(*key));
+}
+
+static void item_leave(struct item *item)
+{
+    INVARIANT(item->queue->bytes >= item->plain.batch.bytes.size);
+    item->queue->bytes -= item->plain.batch.bytes.size;
+    list_remove(&item->link);
+}
+
+static void item_free(struct unpacked *self, struct item *item)
+{
+    item_leave(item);
+    slice_release(&item->plain.batch);
+    mem_free(hash_remove(self->items, key_span(&item->key)));
+}
+
+static void make_room(struct unpacked *self, struct queue *queue, uint64_t bytes)
+{
+    while (queue->bytes != 0 && queue->bytes + bytes > queue->bytes_max) {
+        item_free(self, LIST_ENTRY(queue->items.next, struct item, link));
+    }
+}
+
+static void item_enter(struct unpacked *self, struct item *item, struct queue *queue)
+{
+    make_room(self, queue, item->plain.batch.bytes.size);
+    item->queue = queue;
+    item->is_used = true;
+    queue->bytes += item->plain.batch.bytes.size;
+    list_push_back(&queue->items, &item->link);
+}
+
+static int item_new(struct unpacked *self, struct key key, struct stored stored,
+                    struct item **ret_item)
+{
+    struct packed_summary summary;
+    if (!packed_read(stored.batch.bytes, &summary) || summary.count != stored.count) {
+        return ERR_CORRUPT;
+    }
+    make_room(self, &self->recent, summary.plain_bytes); /* so that memory is used again */
+    stored.batch = slice_ref(&stored.batch);
+    int error = packed_slice_to_plain(&stored.batch, &self->room);
+    ++*self->count;
+    if (self->room.size > ROOM_KEPT_BYTES) {
+        buf_release(&self->room);
+    }
+    if (error != 0) {
+        slice_release(&stored.batch);
+        return error;
+    }
+    struct item *item = *ret_item = MEM_NEW(struct item);
+    item->key = key;
+    item->plain = stored;
+    list_init(&item->link);
+    (void) hash_put(self->items, key_span(&item->key), item); /* there is no other */
+    return 0;
+}
+
+int unpacked_get(struct unpacked *self, uint64_t log_group, const struct stored **stored)
+{
+    if (!batch_is_packed((*stored)->batch.bytes)) {
+        return 0;
+    }
+    const struct key key = {log_group, (*stored)->base};
+    struct item *item = hash_get(self->items, key_span(&key));
+    int error = 0;
+    if (item != NULL) {
+        item_leave(item);
+    } else if ((error = item_new(self, key, **stored, &item)) != 0) {
+        return error;
+    }
+    item_enter(self, item, &self->recent);
+    *stored = &item->plain;
+    return 0;
+}
+
+void unpacked_expect(struct unpacked *self)
+{
+    INVARIANT(!list_is_empty(&self->recent.items));
+    struct item *item = LIST_ENTRY(self->recent.items.previous, struct item, link);
+    item_leave(item);
+    item_enter(self, item, &self->begun);
+}
+
+bool unpacked_is_crowded(const struct unpacked *self)
+{
+    return self->begun.bytes > BEGUN_BYTES_MAX / 2;
+}
+
+void unpacked_drop(struct unpacked *self, uint64_t log_group)
+{
+    HASH_EACH (struct item, item, self->items) {
+        if (item->key.log_group == log_group) {
+            item_free(self, item);
+        }
+    }
+}
+
+void unpacked_age(struct unpacked *self)
+{
+    HASH_EACH (struct item, item, self->items) {
+        if (item->is_used) {
+            item->is_used = false;
+        } else {
+            item_free(self, item);
+        }
+    }
+    (void) hash_shrink(self->items); /* whether it did is not needed */
+    buf_release(&self->room);
+}
+
+uint64_t unpacked_bytes(const struct unpacked *self)
+{
+    return self->recent.bytes + self->begun.bytes;
+}
+
+void unpacked_destroy(struct unpacked **self)
+{
+    if (*self == NULL) {
+        return;
+    }
+    HASH_EACH (struct item, item, (*self)->items) {
+        item_free(*self, item);
+    }
+    hash_destroy(&(*self)->items);
+    buf_release(&(*self)->room);
+    MEM_FREE(*self);
+}
