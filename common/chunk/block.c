@@ -1,9 +1,10 @@
-/* block: derives the key of a chunk, and encrypts, decrypts and decompresses blocks. Owns nothing.
- * Must never return bytes whose tag is wrong. */
+/* block: derives the key of a chunk, and encrypts, decrypts and decompresses blocks. Owns a context
+ * of zstd for each thread. Must never return bytes whose tag is wrong. */
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
+#include <pthread.h>
 #include <zstd.h>
 
 #include "common/base/bytes.h"
@@ -71,17 +72,52 @@ int chunk_decrypt(const uint8_t *key, uint32_t number, struct span readable, str
     return is_right ? 0 : ERR_CORRUPT;
 }
 
+static pthread_key_t context_key;
+
+static void free_context(void *context)
+{
+    (void) ZSTD_freeDCtx(context);
+}
+
+static void make_context_key(void)
+{
+    INVARIANT(pthread_key_create(&context_key, free_context) == 0);
+}
+
+/* A new context asks the processor for its features, which is slow in a virtual machine. Returns NULL
+ * if there is no memory. */
+static ZSTD_DCtx *context_of_thread(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    (void) pthread_once(&once, make_context_key); /* cannot fail */
+    ZSTD_DCtx *context = pthread_getspecific(context_key);
+    if (context == NULL) {
+        context = ZSTD_createDCtx();
+        if (pthread_setspecific(context_key, context) != 0) {
+            free_context(context);
+            return NULL;
+        }
+    }
+    return context;
+}
+
 /* Compressed bytes are smaller than the content; others are stored as they are. */
 static int decompress(struct span stored, uint32_t raw_bytes, struct buf *content)
 {
+    if (stored.size != 0 && stored.data == content->data) {
+        INVARIANT(stored.size == raw_bytes && content->size == raw_bytes);
+        return 0;
+    }
     buf_reset(content);
     uint8_t *out = buf_try_reserve(content, raw_bytes);
-    if (out == NULL) {
+    ZSTD_DCtx *context = context_of_thread();
+    if (out == NULL || context == NULL) {
         return ERR_NO_MEMORY;
     }
     if (stored.size == raw_bytes) {
         memcpy(out, stored.data, raw_bytes);
-    } else if (ZSTD_decompress(out, raw_bytes, stored.data, stored.size) != raw_bytes) {
+    } else if (ZSTD_decompressDCtx(context, out, raw_bytes, stored.data, stored.size) !=
+               raw_bytes) {
         return ERR_CORRUPT;
     }
     buf_advance(content, raw_bytes);

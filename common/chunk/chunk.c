@@ -14,13 +14,13 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
+#include "common/wire/packed_summary.h"
 #include "common/wire/pb.h"
 
 int chunk_head_bytes(struct span header, size_t *ret_bytes)
 {
     if (header.size < CHUNK_HEADER_BYTES || memcmp(header.data, CHUNK_MAGIC, AT_CRC) != 0 ||
-        bytes_get_u16(header.data + AT_VERSION) < VERSION ||
-        bytes_get_u16(header.data + AT_VERSION) > VERSION_BLANKS ||
+        chunk_features(header.data) > (WITH_BLANKS | WITH_PACKED) ||
         header.data[AT_CODEC] != CODEC_ZSTD || header.data[AT_CIPHER] > CIPHER_AES_256_GCM) {
         return ERR_BAD_FORMAT;
     }
@@ -124,7 +124,8 @@ int chunk_open(struct chunk *self, struct span heads, const uint8_t *key)
                            .blocks = bytes_get_u32(head.data + AT_BLOCKS),
                            .last_ts_us = bytes_get_u64(head.data + AT_LAST_TS),
                            .key_id = chunk_key_id(head),
-                           .has_blanks = bytes_get_u16(head.data + AT_VERSION) == VERSION_BLANKS,
+                           .has_blanks = (chunk_features(head.data) & WITH_BLANKS) != 0,
+                           .has_packed = (chunk_features(head.data) & WITH_PACKED) != 0,
                            .is_encrypted = key != NULL};
     memcpy(self->stream.bytes, head.data + AT_STREAM, sizeof(self->stream.bytes));
     if (self->data < size || self->data > UINT32_MAX - CHUNK_BYTES_MAX) {
@@ -194,8 +195,8 @@ bool chunk_find_time(const struct chunk *self, uint64_t ts_us, struct chunk_bloc
     return true;
 }
 
-int chunk_read(const struct chunk *self, const struct chunk_block *block, struct span stored,
-               struct buf *content, struct chunk_records *ret_records)
+int chunk_read_stored(const struct chunk *self, const struct chunk_block *block, struct span stored,
+                      struct buf *content, struct chunk_records *ret_records)
 {
     if (stored.size != block->bytes || crc32c_extend(0, stored) != block->crc) {
         return ERR_CORRUPT;
@@ -208,7 +209,8 @@ int chunk_read(const struct chunk *self, const struct chunk_block *block, struct
     *ret_records = (struct chunk_records){.next = block->first,
                                           .count = block->records,
                                           .times = buf_span(content),
-                                          .ts_us = block->ts_us};
+                                          .ts_us = block->ts_us,
+                                          .has_packed = self->has_packed};
     struct chunk_block_view view;
     error = chunk_block_view_read(buf_span(content), &view);
     ret_records->batch = view.batch;
@@ -231,6 +233,22 @@ static bool time_next(struct span *times, uint32_t *ret_after, uint64_t *ret_ts_
     return error == 0;
 }
 
+/* Do exactly so many records follow, all plain or as one packed batch? */
+static bool find_records(const struct chunk_records *records, uint32_t count,
+                         struct chunk_batch *batch)
+{
+    struct span rest = records->batch;
+    struct packed_summary summary;
+    if (records->has_packed && packed_take(&rest, &summary)) {
+        batch->batch = span_make(records->batch.data, records->batch.size - rest.size);
+        batch->count = summary.count;
+    } else if (batch_slice(records->batch, 0, count, UINT64_MAX, &batch->batch, &batch->count) !=
+               0) {
+        return false;
+    }
+    return batch->count == count;
+}
+
 /* Take the next records that have the same time, but at most `count`. */
 static int take_records(struct chunk_records *records, uint32_t count, struct chunk_batch *batch)
 {
@@ -249,8 +267,7 @@ static int take_records(struct chunk_records *records, uint32_t count, struct ch
         return ERR_CORRUPT;
     }
     count = has_time ? (uint32_t) min_u64(count, after - records->stored) : count;
-    if (batch_slice(records->batch, 0, count, UINT64_MAX, &batch->batch, &batch->count) != 0 ||
-        batch->count != count) {
+    if (!find_records(records, count, batch)) {
         return ERR_CORRUPT;
     }
     size_t size = batch->batch.size;

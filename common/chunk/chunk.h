@@ -13,6 +13,8 @@
  * A *blank* stands for removed records: it is a batch with a count, but without bytes. Its time is
  * never later than the times of these records.
  *
+ * A block may have packed batches (common/wire/packed_summary.h). Only chunk_read_stored shows them.
+ *
  * Nothing in a chunk is trusted: every size is checked before memory is allocated for it. */
 #ifndef COMMON_CHUNK_CHUNK_H
 #define COMMON_CHUNK_CHUNK_H
@@ -48,6 +50,7 @@ struct chunk {
     struct uuid key_id; /* nil without encryption */
     bool is_encrypted;
     bool has_blanks; /* it may have some */
+    bool has_packed; /* likewise; only from level 5 on */
     uint64_t first;  /* offset of the first record */
     uint64_t last;
     uint64_t first_ts_us;
@@ -69,7 +72,7 @@ struct chunk_block {
     uint64_t ts_us;     /* its time */
     uint32_t position;  /* from the beginning of the chunk's head on */
     uint32_t bytes;     /* as stored */
-    uint32_t raw_bytes; /* before compression */
+    uint32_t raw_bytes; /* before compression; a packed batch counts as it is stored */
     uint32_t crc;
 };
 
@@ -108,6 +111,7 @@ struct chunk_records {
     uint32_t stored;       /* the part of `done` that was not in blanks */
     uint32_t blank_stored; /* `stored` at the last blank */
     uint64_t ts_us;
+    bool has_packed; /* `batch` may have some */
 };
 
 /* Consecutive records with the same time, or a blank. */
@@ -122,9 +126,23 @@ struct chunk_batch {
  * return ERR_CORRUPT or ERR_NO_MEMORY. */
 int chunk_read(const struct chunk *self, const struct chunk_block *block, struct span stored,
                struct buf *content, struct chunk_records *ret_records);
+/* The same, but packed batches stay packed. If the block is neither compressed nor encrypted,
+ * `stored` may be the bytes of `content`. */
+int chunk_read_stored(const struct chunk *self, const struct chunk_block *block, struct span stored,
+                      struct buf *content, struct chunk_records *ret_records);
+/* Turn a result of chunk_read_stored into that of chunk_read. */
+int chunk_unpack(struct buf *content, struct chunk_records *records);
 /* Returns 1 for a batch, 0 at the end, or ERR_CORRUPT. */
 int chunk_batch_next(struct chunk_records *records, struct chunk_batch *ret_batch);
-/* Keep only the offsets from `from` to before `end`; there may be none. Returns 0 or ERR_CORRUPT. */
+/* Keep only the offsets from `from` to before `end`; there may be none. Returns 0, or ERR_CORRUPT,
+ * also for a cut within a packed batch. */
 int chunk_batch_cut(struct chunk_batch *self, uint64_t from, uint64_t end);
+/* The same for both forms. For a cut within a packed batch, it overwrites `plain` with the records,
+ * and the batch then points there. */
+int chunk_batch_cut_any(struct chunk_batch *self, uint64_t from, uint64_t end, struct buf *plain);
+/* Like chunk_batch_cut_any, for taking one part after the other: *rest keeps all offsets from `from`
+ * on, and is unpacked at most once. */
+int chunk_batch_take(struct chunk_batch *rest, uint64_t from, uint64_t end, struct buf *plain,
+                     struct chunk_batch *ret_part);
 
 #endif

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "common/base/bytes.h"
 #include "common/base/span.h"
 #include "common/chunk/chunk.h"
 
@@ -37,14 +38,33 @@ enum {
     ENTRY_CRC = 28,
     ENTRY_SIZE = 32,
 
-    VERSION = 1,
-    VERSION_BLANKS = 2,
+    VERSION = 1, /* plus these bits: */
+    WITH_BLANKS = 1,
+    WITH_PACKED = 2,
+
+    FULL_BYTES = 8 << 20, /* of the blocks of a chunk */
+    GET_BLOCKS = 64,      /* of a chunk with is_for_gets */
     CODEC_ZSTD = 1,
     CIPHER_NONE = 0,
     CIPHER_AES_256_GCM = 1,
     SALT_BYTES = 16,
     TAG_BYTES = 16,
 };
+
+/* WITH_BLANKS and WITH_PACKED. */
+static inline unsigned chunk_features(const uint8_t *head)
+{
+    return (unsigned) bytes_get_u16(head + AT_VERSION) - VERSION;
+}
+
+static inline void chunk_add_features(uint8_t *head, unsigned features)
+{
+    bytes_put_u16(head + AT_VERSION, (uint16_t) (VERSION + (chunk_features(head) | features)));
+}
+
+/* Say where the first block is, and correct the checksum. The tag does not protect the position, so
+ * no key is needed. */
+void chunk_put_position(uint8_t *head, size_t size, size_t position);
 
 /* Read `digits` lower-case hexadecimal digits. */
 bool chunk_read_hex(const uint8_t *text, size_t digits, uint64_t *ret_value);

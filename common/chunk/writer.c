@@ -17,19 +17,21 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
+#include "common/wire/packed_summary.h"
 #include "common/wire/pb.h"
 
 enum {
-    FULL_BYTES = 8 << 20,
-    BLOCK_BYTES = 128 << 10,    /* of records; a larger batch is a block of its own */
-    GET_BLOCK_BYTES = 16 << 10, /* with is_for_gets; larger batches are divided */
-    GET_BLOCKS = 64,
+    BLOCK_BYTES = 128 << 10,     /* of records; a larger batch is a block of its own */
+    GET_BLOCK_BYTES = 16 << 10,  /* with is_for_gets; larger batches are divided */
+    BLOCK_PLAIN_BYTES = 1 << 20, /* of a block whose packed batches are unpacked */
     BATCH_BYTES_MAX = 32 << 20,
     TIME_BYTES_MAX = 32, /* of one time in a block */
     /* Of all blocks of a joined chunk, so that the last block, which may grow a little when a part
      * of it is compressed again, and the head have room in an object of 64 MiB. */
     JOINED_BYTES_MAX = 60 << 20,
 };
+
+enum { QUICK_ABOVE_BYTES = 32 << 10, QUICK_MATCH_BYTES = 7, QUICK_HASH_BITS = 12 };
 
 /* max_age removes evicted records in whole blocks, so a block ends after a day. */
 #define BLOCK_US (UINT64_C(86400) * 1000 * 1000)
@@ -56,6 +58,9 @@ struct chunk_writer {
     uint64_t oldest_ts_us; /* the first one there */
     uint64_t first;
     uint64_t first_ts_us;
+    uint64_t plain_bytes; /* of `batch`, once it is unpacked */
+    size_t packed_bytes;  /* the part of `batch` that is packed */
+    bool ends_packed;
     struct buf times;
     struct buf blanks;
     struct buf batch;
@@ -66,6 +71,27 @@ struct chunk_writer {
 struct chunk_writer *chunk_writer_new(const struct chunk_options *options)
 {
     struct chunk_writer *self = MEM_NEW(struct chunk_writer);
+    chunk_writer_reset(self, options);
+    return self;
+}
+
+static struct buf emptied(struct buf buf)
+{
+    buf_reset(&buf);
+    return buf;
+}
+
+void chunk_writer_reset(struct chunk_writer *self, const struct chunk_options *options)
+{
+    const struct chunk_writer kept = {.zstd = self->zstd,
+                                      .head = emptied(self->head),
+                                      .blocks = emptied(self->blocks),
+                                      .times = emptied(self->times),
+                                      .blanks = emptied(self->blanks),
+                                      .batch = emptied(self->batch),
+                                      .content = self->content,
+                                      .read_back = self->read_back};
+    *self = kept;
     INVARIANT((options->key == NULL) == uuid_is_nil(&options->key_id));
     self->level = options->level != 0 ? options->level : 1;
     self->is_encrypted = options->key != NULL;
@@ -82,7 +108,6 @@ struct chunk_writer *chunk_writer_new(const struct chunk_options *options)
         chunk_derive_key(options->key, header + AT_SALT, self->key);
     }
     buf_append(&self->head, span_make(header, sizeof(header)));
-    return self;
 }
 
 void chunk_writer_destroy(struct chunk_writer **self)
@@ -102,6 +127,19 @@ void chunk_writer_destroy(struct chunk_writer **self)
     MEM_FREE(*self);
 }
 
+/* Returns the size, or an error of zstd. */
+static size_t compress_content(struct chunk_writer *self, uint8_t *out, size_t room)
+{
+    /* Longer matches and a table that fits the processor's first cache save a fifth of the time, and
+     * cost 4 % of space. 0 is the level's own value. A value that zstd refuses changes nothing. */
+    bool is_quick = self->level == 1 && self->content.size > QUICK_ABOVE_BYTES;
+    (void) ZSTD_CCtx_reset(self->zstd, ZSTD_reset_session_only);
+    (void) ZSTD_CCtx_setParameter(self->zstd, ZSTD_c_compressionLevel, self->level);
+    (void) ZSTD_CCtx_setParameter(self->zstd, ZSTD_c_minMatch, is_quick ? QUICK_MATCH_BYTES : 0);
+    (void) ZSTD_CCtx_setParameter(self->zstd, ZSTD_c_hashLog, is_quick ? QUICK_HASH_BITS : 0);
+    return ZSTD_compress2(self->zstd, out, room, self->content.data, self->content.size);
+}
+
 /* Compress and encrypt the content to the end of the blocks. */
 static int encode(struct chunk_writer *self, uint32_t number)
 {
@@ -114,7 +152,8 @@ static int encode(struct chunk_writer *self, uint32_t number)
     if (out == NULL || self->zstd == NULL) {
         return ERR_NO_MEMORY;
     }
-    size_t size = ZSTD_compressCCtx(self->zstd, out, room, content.data, content.size, self->level);
+    bool is_packed = self->packed_bytes > content.size / 4 * 3;
+    size_t size = is_packed ? content.size : compress_content(self, out, room);
     if (ZSTD_isError(size) != 0 || size >= content.size) {
         memcpy(out, content.data, content.size);
         size = content.size;
@@ -172,7 +211,7 @@ static int end_block(struct chunk_writer *self)
     end_blank(self);
     if (self->blanks.size != 0) {
         pb_append_bytes(&self->content, CHUNK_BLOCK__BLANKS, buf_span(&self->blanks));
-        bytes_put_u16(self->head.data + AT_VERSION, VERSION_BLANKS);
+        chunk_add_features(self->head.data, WITH_BLANKS);
     }
     size_t begin = self->blocks.size;
     uint32_t number = self->block_count + 1;
@@ -196,6 +235,8 @@ static int end_block(struct chunk_writer *self)
     self->records = 0;
     self->stored = 0;
     self->blank_stored = 0;
+    self->plain_bytes = 0;
+    self->packed_bytes = 0;
     buf_reset(&self->blanks);
     buf_reset(&self->times);
     buf_reset(&self->batch);
@@ -219,7 +260,13 @@ static int add_batch(struct chunk_writer *self, struct chunk_batch new)
         new.base > UINT64_MAX - new.count || ts_us < self->last_ts_us) {
         return ERR_BAD_REQUEST;
     }
+    bool is_packed = batch_is_packed(new.batch);
+    struct packed_summary summary = {.plain_bytes = (uint32_t) new.batch.size};
+    if (is_packed && (!packed_read(new.batch, &summary) || summary.count != new.count)) {
+        return ERR_BAD_REQUEST;
+    }
     bool has_enough = self->batch.size + new.batch.size > block_bytes ||
+                      self->plain_bytes + summary.plain_bytes > BLOCK_PLAIN_BYTES ||
                       (!self->is_for_gets && ts_us - self->oldest_ts_us > BLOCK_US);
     if (new.base != self->next || self->records + new.count > CHUNK_BLANK_MAX ||
         (!is_blank && self->stored != 0 && has_enough)) {
@@ -243,9 +290,15 @@ static int add_batch(struct chunk_writer *self, struct chunk_batch new)
         return ERR_NO_MEMORY;
     }
     end_blank(self);
-    if (self->stored == 0 || ts_us != self->stored_ts_us) {
+    if (self->stored == 0 || ts_us != self->stored_ts_us || is_packed || self->ends_packed) {
         add_time(self, ts_us);
     }
+    if (is_packed) {
+        chunk_add_features(self->head.data, WITH_PACKED);
+        self->packed_bytes += new.batch.size;
+    }
+    self->ends_packed = is_packed;
+    self->plain_bytes += summary.plain_bytes;
     buf_append(&self->batch, new.batch);
     self->stored += new.count;
     return 0;
@@ -256,7 +309,7 @@ int chunk_writer_add(struct chunk_writer *self, uint64_t base, uint32_t count, u
 {
     INVARIANT(!chunk_writer_is_full(self));
     struct chunk_batch part = {.base = base, .ts_us = ts_us};
-    int error = batch.size > BATCH_BYTES_MAX ? ERR_TOO_LARGE : 0;
+    int error = max_u64(batch.size, batch_plain_bytes(batch)) > BATCH_BYTES_MAX ? ERR_TOO_LARGE : 0;
     self->sum.size += batch_measure(batch).size;
     self->sum.records += batch.size != 0 ? count : 0;
     while (error == 0 && self->is_for_gets && batch.size > GET_BLOCK_BYTES &&
@@ -325,6 +378,7 @@ static int join_block(struct chunk_writer *self, const struct chunk *chunk,
     if (error == 0) {
         buf_advance(&self->blocks, size);
         add_entry(self, span_make(out, size), block);
+        chunk_add_features(self->head.data, chunk->has_packed ? WITH_PACKED : 0);
         self->next = block->first + block->records;
         self->last_ts_us = block->ts_us;
     }
@@ -337,12 +391,13 @@ static int join_part(struct chunk_writer *self, const struct chunk *chunk,
                      uint64_t end)
 {
     LOCAL_BUF(content);
+    LOCAL_BUF(plain);
     struct chunk_records records;
     struct chunk_batch batch;
-    int error = chunk_read(chunk, block, stored, &content, &records);
+    int error = chunk_read_stored(chunk, block, stored, &content, &records);
     int more = error == 0 ? 1 : 0;
     while (error == 0 && (more = chunk_batch_next(&records, &batch)) == 1) {
-        error = chunk_batch_cut(&batch, from, end);
+        error = chunk_batch_cut_any(&batch, from, end, &plain);
         error = error == 0 && batch.count != 0 ? add_batch(self, batch) : error;
     }
     error = error != 0 ? error : more;
@@ -369,7 +424,7 @@ int chunk_writer_join(struct chunk_writer *self, const struct chunk *chunk, stru
         struct span stored = span_make(blocks.data + (block.position - chunk->data), block.bytes);
         if (chunk->has_blanks) { /* the time of a blank may be too low */
             block.ts_us = max_u64(block.ts_us, self->last_ts_us);
-            bytes_put_u16(self->head.data + AT_VERSION, VERSION_BLANKS);
+            chunk_add_features(self->head.data, WITH_BLANKS);
         }
         if (block.first >= end) {
             /* no record of a whole block that was added is later */
@@ -393,9 +448,7 @@ bool chunk_writer_is_full(const struct chunk_writer *self)
            self->block_count + 2 > (self->is_for_gets ? GET_BLOCKS : CHUNK_BLOCKS_MAX);
 }
 
-/* Say where the first block is, and correct the checksum. The tag does not protect the position, so
- * no key is needed. */
-static void put_position(uint8_t *head, size_t size, size_t position)
+void chunk_put_position(uint8_t *head, size_t size, size_t position)
 {
     bytes_put_u32(head + AT_DATA, (uint32_t) position);
     bytes_put_u32(head + AT_CRC, crc32c_extend(0, span_make(head + AT_DATA, size - AT_DATA)));
@@ -426,7 +479,7 @@ int chunk_writer_finish(struct chunk_writer *self, struct buf *out)
             return error;
         }
     }
-    put_position(head, size, size);
+    chunk_put_position(head, size, size);
     if (buf_try_reserve(out, size + self->blocks.size) == NULL) {
         return ERR_NO_MEMORY;
     }
@@ -477,7 +530,7 @@ int chunk_copy_part(const struct chunk *chunk, const struct uuid *stream, uint64
     bytes_put_u32(head + AT_BLOCKS, blocks);
     memcpy(head + AT_STREAM, stream->bytes, sizeof(stream->bytes));
     memset(head + AT_KEY_ID, 0, sizeof(stream->bytes) + SALT_BYTES);
-    put_position(head, out->size - at, out->size - at);
+    chunk_put_position(head, out->size - at, out->size - at);
     return 0;
 }
 
@@ -526,7 +579,7 @@ int chunk_guess_head(const struct chunk_object *object, const struct uuid *strea
                                              .raw_bytes = (uint32_t) (object->raw_bytes / blocks)});
         first = next;
     }
-    put_position(out->data + at, out->size - at, out->size - at);
+    chunk_put_position(out->data + at, out->size - at, out->size - at);
     return 0;
 }
 
@@ -574,9 +627,7 @@ int chunk_join_heads(const struct chunk_stretch *parts, size_t count,
             sum.size += part->chunk.sum.size;
             sum.records += part->chunk.sum.records;
         }
-        if (part->chunk.has_blanks) {
-            bytes_put_u16(head.data + AT_VERSION, VERSION_BLANKS);
-        }
+        chunk_add_features(head.data, chunk_features(part->chunk.head.data));
     }
     put_guess(&head, &open);
     size_t blocks = (head.size - CHUNK_HEADER_BYTES) / ENTRY_SIZE;
@@ -588,7 +639,7 @@ int chunk_join_heads(const struct chunk_stretch *parts, size_t count,
     if (!parts[0].chunk.sum.is_encoded) {
         put_sum(head.data, sum);
     }
-    put_position(head.data, head.size, head.size);
+    chunk_put_position(head.data, head.size, head.size);
     buf_append(out, buf_span(&head));
     return 0;
 }
@@ -615,7 +666,7 @@ int chunk_join(const struct buf *chunks, size_t count, struct buf *out)
     for (size_t i = 0; i < count; i++) {
         size_t head = head_of(&chunks[i]);
         buf_append(out, span_make(chunks[i].data, head));
-        put_position(out->data + out->size - head, head, data - at);
+        chunk_put_position(out->data + out->size - head, head, data - at);
         at += head;
         data += chunks[i].size - head;
     }

@@ -24,10 +24,12 @@ struct chunk_options {
 struct chunk_writer;
 struct chunk_writer *chunk_writer_new(const struct chunk_options *options); /* copies the key */
 void chunk_writer_destroy(struct chunk_writer **self);
+/* Begin another chunk, in the same memory. */
+void chunk_writer_reset(struct chunk_writer *self, const struct chunk_options *options);
 
 /* Add the next batch: `count` records with offsets from `base` on. Offsets may be left out, because
  * their records are damaged. A batch without bytes is a blank (chunk.h); its time may be too low.
- * Do not add to a full chunk. After an error the chunk is useless:
+ * A packed batch is copied. Do not add to a full chunk. After an error the chunk is useless:
  * - ERR_BAD_REQUEST: no records, or offset or time lower than before;
  * - ERR_TOO_LARGE: more than 32 MiB;
  * - ERR_CORRUPT: what was written could not be read back;
@@ -43,8 +45,8 @@ int chunk_writer_join(struct chunk_writer *self, const struct chunk *chunk, stru
 /* Has it reached 8 MiB, or has it enough blocks? */
 bool chunk_writer_is_full(const struct chunk_writer *self);
 
-/* Append the chunk to `out`, or nothing if it has no records. Then only destroy the writer. Returns
- * 0 or an error of chunk_writer_add. */
+/* Append the chunk to `out`, or nothing if it has no records. Then only reset or destroy the writer.
+ * Returns 0 or an error of chunk_writer_add. */
 int chunk_writer_finish(struct chunk_writer *self, struct buf *out);
 
 /* Append a copy of the head of an encrypted chunk, without encryption and for another stream. It

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/base/invariant.h"
 
 enum { FS_NAME_MAX = 255, FS_FILE_MODE = 0600, FS_DIR_MODE = 0700, FS_READ_STEP = 64 << 10 };
@@ -363,6 +364,12 @@ int fs_read_file(int dir_fd, const char *name, size_t size_max, struct buf *out)
 
 int fs_write_file(const struct fs_ops *ops, int dir_fd, const char *name, struct span content)
 {
+    return fs_write_parts(ops, dir_fd, name, &content, 1);
+}
+
+int fs_write_parts(const struct fs_ops *ops, int dir_fd, const char *name, const struct span *parts,
+                   size_t count)
+{
     char temporary[FS_NAME_MAX + 1];
     int length = snprintf(temporary, sizeof(temporary), "%s.tmp", name);
     if (length < 0 || (size_t) length >= sizeof(temporary)) {
@@ -372,10 +379,13 @@ int fs_write_file(const struct fs_ops *ops, int dir_fd, const char *name, struct
     if (fd < 0) {
         return fd;
     }
-    uint8_t *writable = NULL; /* iovec has no const; pwritev does not write to it */
-    memcpy(&writable, &content.data, sizeof(writable));
-    struct iovec part = {writable, content.size};
-    int error = fs_pwritev_all(ops, fd, &part, 1, 0);
+    struct iovec *vector = MEM_NEW_ARRAY(count, struct iovec);
+    for (size_t i = 0; i < count; i++) { /* iovec has no const; pwritev does not write to it */
+        memcpy(&vector[i].iov_base, &parts[i].data, sizeof(vector[i].iov_base));
+        vector[i].iov_len = parts[i].size;
+    }
+    int error = fs_pwritev_all(ops, fd, vector, (int) count, 0);
+    mem_free(vector);
     if (error == 0) {
         error = fs_sync(ops, fd);
     }

@@ -78,6 +78,8 @@ bool fs_has_file(int dir_fd, const char *name);
  * it, and syncs the directory. Files have mode 0600. */
 int fs_read_file(int dir_fd, const char *name, size_t size_max, struct buf *out);
 int fs_write_file(const struct fs_ops *ops, int dir_fd, const char *name, struct span content);
+int fs_write_parts(const struct fs_ops *ops, int dir_fd, const char *name, const struct span *parts,
+                   size_t count);
 /* The same for a directory that is not open. They also return the errors of fs_open_dir. */
 int fs_load(const char *dir, const char *name, size_t size_max, struct buf *out);
 int fs_save(const char *dir, const char *name, struct span content);

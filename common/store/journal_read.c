@@ -12,6 +12,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/search.h"
+#include "common/store/journal_guest.h"
 
 enum {
     READ_STEP_BYTES = EXTENT_SPAN_MAX,
@@ -65,11 +66,9 @@ static bool files_find(struct journal *self, uint64_t seq, struct journal_file_h
     return found;
 }
 
-/* Open the file, or return it if it is open. Returns 0; ERR_NOT_FOUND; or ERR_IO. Borrowed until
- * the next call. */
-static int reader_get(struct journal *self, uint64_t seq, const struct journal_reader **ret_reader)
+/* Open the file, unless the reader has it open. Returns 0; ERR_NOT_FOUND; or ERR_IO. @thread any */
+static int reader_open(struct journal *self, struct journal_reader *reader, uint64_t seq)
 {
-    struct journal_reader *reader = &self->readers[seq % JOURNAL_READERS_MAX];
     if (reader->fd < 0 || reader->header.seq != seq) {
         struct journal_file_header header;
         if (!files_find(self, seq, &header)) {
@@ -82,8 +81,15 @@ static int reader_get(struct journal *self, uint64_t seq, const struct journal_r
         reader_close(reader);
         *reader = (struct journal_reader){fd, header};
     }
-    *ret_reader = reader;
     return 0;
+}
+
+/* The same with one of the owner's readers, which is borrowed until the next call. */
+static int reader_get(struct journal *self, uint64_t seq, const struct journal_reader **ret_reader)
+{
+    struct journal_reader *reader = &self->readers[seq % JOURNAL_READERS_MAX];
+    *ret_reader = reader;
+    return reader_open(self, reader, seq);
 }
 
 void journal_forget_cached(struct journal *self, uint64_t position, uint64_t bytes)
@@ -239,4 +245,54 @@ int journal_read(struct journal *self, uint64_t group, uint64_t position, uint64
         *ret_corrupt_at = journal_position(position_seq(position), reading.at);
     }
     return error;
+}
+
+/* --- guests: @thread any --- */
+
+struct journal_guest {
+    struct journal *journal;
+    struct journal_reader reader;
+    struct payload *room;
+};
+
+struct journal_guest *journal_guest_new(struct journal *journal)
+{
+    struct journal_guest *self = MEM_NEW(struct journal_guest);
+    self->journal = journal;
+    self->reader.fd = -1;
+    return self;
+}
+
+void journal_guest_destroy(struct journal_guest **self)
+{
+    if (*self != NULL) {
+        reader_close(&(*self)->reader);
+        payload_unref(&(*self)->room);
+        MEM_FREE(*self);
+    }
+}
+
+int journal_guest_read(struct journal_guest *self, const struct extent *extent,
+                       journal_visit_fn *visit, void *ud)
+{
+    if (self->room == NULL || payload_size(self->room) < extent->bytes) {
+        payload_unref(&self->room);
+        self->room = payload_new(max_u64(extent->bytes, EXTENT_SPAN_MAX));
+    }
+    struct reading reading = {.reader = &self->reader,
+                              .group = extent->group,
+                              .visit = visit,
+                              .ud = ud,
+                              .at = position_byte(extent->position),
+                              .payload = self->room};
+    uint64_t needed = 0;
+    int error = self->room != NULL
+                    ? reader_open(self->journal, &self->reader, position_seq(extent->position))
+                    : ERR_NO_MEMORY;
+    if (error == 0) {
+        error = fs_pread_all(self->journal->ops, self->reader.fd, payload_data(self->room),
+                             extent->bytes, reading.at);
+    }
+    error = error == 0 ? read_frames(&reading, extent->bytes, &needed) : error;
+    return error == ERR_INCOMPLETE ? ERR_CORRUPT : error;
 }

@@ -44,7 +44,14 @@ static bool is_valid(const char *name)
 
 int objects_put(const struct objects *self, const char *name, struct span content)
 {
-    return is_valid(name) ? fs_write_file(self->ops, self->dir_fd, name, content) : ERR_BAD_REQUEST;
+    return objects_put_parts(self, name, &content, 1);
+}
+
+int objects_put_parts(const struct objects *self, const char *name, const struct span *parts,
+                      size_t count)
+{
+    return is_valid(name) ? fs_write_parts(self->ops, self->dir_fd, name, parts, count)
+                          : ERR_BAD_REQUEST;
 }
 
 int objects_get(const struct objects *self, const char *name, uint64_t position, size_t size,

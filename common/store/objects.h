@@ -27,6 +27,8 @@ void objects_close(struct objects *self);
  * there or not: delete it, and try again with another name. The functions return ERR_BAD_REQUEST
  * for a name that is empty, has over 200 bytes or a `/`, begins with a `.`, or ends with `.tmp`. */
 int objects_put(const struct objects *self, const char *name, struct span content);
+int objects_put_parts(const struct objects *self, const char *name, const struct span *parts,
+                      size_t count);
 
 /* Append `size` bytes from `position` on to `out`, or fewer at the end of the object. May return
  * ERR_NOT_FOUND, ERR_NO_MEMORY or ERR_IO; then `out` is unchanged. */

@@ -5,10 +5,19 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/base/invariant.h"
 #include "common/base/rand.h"
 #include "common/base/search.h"
 
 /* --- files --- */
+
+void chunks_set_workers(struct chunks *self, unsigned count)
+{
+    INVARIANT(self->workers == NULL && count != 0);
+    self->worker_count = count;
+    self->workers = workers_new(
+        &(struct workers_options){.name = "seal", .count = count, .is_background = true});
+}
 
 void chunks_next_name(struct chunks *self, char ret_name[CHUNKS_NAME_BYTES])
 {
@@ -21,14 +30,19 @@ uint64_t chunks_reserve(const struct chunks *self)
     return self->reserve;
 }
 
-int chunks_store(const struct chunks *self, const char *name, struct span content, uint64_t reserve)
+int chunks_store(const struct chunks *self, const char *name, const struct span *parts,
+                 size_t count, uint64_t reserve)
 {
+    uint64_t needed = reserve;
+    for (size_t i = 0; i < count; i++) {
+        needed += parts[i].size;
+    }
     uint64_t free_bytes = 0;
     int error = fs_free_bytes(self->objects.dir_fd, &free_bytes);
-    if (error == 0 && free_bytes < content.size + reserve) {
+    if (error == 0 && free_bytes < needed) {
         error = ERR_STORAGE_FULL;
     }
-    error = error == 0 ? objects_put(&self->objects, name, content) : error;
+    error = error == 0 ? objects_put_parts(&self->objects, name, parts, count) : error;
     if (error != 0) {
         (void) objects_delete(&self->objects, name); /* if it stays, the next start finds it */
     }
@@ -39,7 +53,7 @@ int chunks_add(struct chunks *self, struct span content)
 {
     char name[CHUNKS_NAME_BYTES];
     chunks_next_name(self, name);
-    int error = chunks_store(self, name, content, self->reserve);
+    int error = chunks_store(self, name, &content, 1, self->reserve);
     return error == 0 ? chunks_take(self, name) : error;
 }
 
@@ -77,33 +91,58 @@ int chunks_read(const struct chunks *self, const struct chunk_place *place, uint
     return objects_get(&self->objects, place->file->name, place->position + position, size, out);
 }
 
-static int open_chunk(const struct chunks *self, const struct chunk_place *place,
-                      struct chunk *ret_chunk)
+int chunks_open_head(const struct chunks *self, const struct chunk_place *place,
+                     struct chunk *ret_chunk)
 {
     LOCAL_BUF(head);
     int error = chunks_read(self, place, 0, place->head_bytes, &head);
     return error == 0 ? chunk_open(ret_chunk, buf_span(&head), NULL) : error;
 }
 
-int chunks_read_block(const struct chunks *self, const struct chunk_place *place, uint64_t offset,
-                      struct chunk_block *ret_block, struct buf *content,
-                      struct chunk_records *ret_records)
+struct chunk_address chunks_address(const struct chunk_place *place)
+{
+    struct chunk_address address = {.position = place->position, .head_bytes = place->head_bytes};
+    memcpy(address.file, place->file->name, sizeof(address.file));
+    return address;
+}
+
+int chunks_read_at(const struct chunks *self, const struct chunk_address *address,
+                   const struct chunk *chunk, const struct chunk_block *block, struct buf *content,
+                   struct chunk_records *ret_records)
+{
+    LOCAL_BUF(compressed);
+    struct buf *stored = block->bytes == block->raw_bytes ? content : &compressed;
+    buf_reset(stored);
+    int error = chunks_read_file(
+        self, address->file, (uint64_t) address->position + block->position, block->bytes, stored);
+    return error == 0 ? chunk_read_stored(chunk, block, buf_span(stored), content, ret_records)
+                      : error;
+}
+
+int chunks_read_stored(const struct chunks *self, const struct chunk_place *place, uint64_t offset,
+                       struct chunk_block *ret_block, struct buf *content,
+                       struct chunk_records *ret_records)
 {
     struct chunk chunk = {0};
-    LOCAL_BUF(stored);
-    int error = places_is_evicted(place->file) ? ERR_AGAIN : open_chunk(self, place, &chunk);
+    int error = places_is_evicted(place->file) ? ERR_AGAIN : chunks_open_head(self, place, &chunk);
     if (error == 0 &&
         (!chunk_find_offset(&chunk, offset, ret_block) || ret_block->first > offset)) {
         error = ERR_CORRUPT; /* another file has taken this one's name */
     }
     if (error == 0) {
-        error = chunks_read(self, place, ret_block->position, ret_block->bytes, &stored);
-    }
-    if (error == 0) {
-        error = chunk_read(&chunk, ret_block, buf_span(&stored), content, ret_records);
+        struct chunk_address address = chunks_address(place);
+        error = chunks_read_at(self, &address, &chunk, ret_block, content, ret_records);
     }
     chunk_close(&chunk);
     return error;
+}
+
+int chunks_read_block(const struct chunks *self, const struct chunk_place *place, uint64_t offset,
+                      struct chunk_block *ret_block, struct buf *content,
+                      struct chunk_records *ret_records)
+{
+    int error = chunks_read_stored(self, place, offset, ret_block, content, ret_records);
+    return error == 0 ? chunk_unpack(content, ret_records) : error;
 }
 
 uint64_t chunks_find_time(const struct chunks *self, const struct uuid *stream, uint64_t ts_us)
@@ -118,7 +157,7 @@ uint64_t chunks_find_time(const struct chunks *self, const struct uuid *stream, 
     struct chunk chunk = {0};
     struct chunk_block block = {0};
     uint64_t offset = place->first;
-    if (open_chunk(self, place, &chunk) == 0 && chunk_find_time(&chunk, ts_us, &block) &&
+    if (chunks_open_head(self, place, &chunk) == 0 && chunk_find_time(&chunk, ts_us, &block) &&
         block.first > offset) {
         offset = block.first;
     }
@@ -131,7 +170,7 @@ uint64_t chunks_ts_us(const struct chunks *self, const struct uuid *stream, uint
     const struct chunk_place *place = chunks_find(self, stream, offset);
     struct chunk chunk = {0};
     struct chunk_block block = {0};
-    if (place != NULL && place->first <= offset && open_chunk(self, place, &chunk) == 0) {
+    if (place != NULL && place->first <= offset && chunks_open_head(self, place, &chunk) == 0) {
         (void) chunk_find_offset(&chunk, offset, &block);
         block.ts_us = block.ts_us != 0 ? block.ts_us : place->last_ts_us; /* 0: a blank */
     }
@@ -149,7 +188,7 @@ static uint64_t bytes_before(const struct chunks *self, const struct chunk_place
     uint64_t bytes = 0;
     struct chunk chunk = {0};
     struct chunk_block block = {0};
-    if (open_chunk(self, place, &chunk) != 0) {
+    if (chunks_open_head(self, place, &chunk) != 0) {
         return 0;
     }
     while (chunk_block_next(&chunk, &block) && block.first < offset) {

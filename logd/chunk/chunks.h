@@ -19,6 +19,9 @@ struct chunks;
 int chunks_open(const char *folder, const struct fs_ops *ops, struct chunks **ret_chunks);
 void chunks_close(struct chunks **self); /* accepts NULL */
 
+/* Before the first job (job.h): how many threads make files. */
+void chunks_set_workers(struct chunks *self, unsigned count);
+
 /* Store a file with one or more chunks (chunk_join). After 0, the chunks are on stable storage, and
  * can be found. After an error, add them again. */
 int chunks_add(struct chunks *self, struct span content);
@@ -26,8 +29,8 @@ int chunks_add(struct chunks *self, struct span content);
 enum { CHUNKS_NAME_BYTES = 40 };
 void chunks_next_name(struct chunks *self, char ret_name[CHUNKS_NAME_BYTES]);
 /* Leaves `reserve` bytes free on the disk. @thread any */
-int chunks_store(const struct chunks *self, const char *name, struct span content,
-                 uint64_t reserve);
+int chunks_store(const struct chunks *self, const char *name, const struct span *parts,
+                 size_t count, uint64_t reserve);
 int chunks_take(struct chunks *self, const char *name);
 /* How many bytes chunks_add leaves free on the disk, for publishers. */
 uint64_t chunks_reserve(const struct chunks *self);
@@ -75,12 +78,19 @@ uint64_t chunks_ts_us(const struct chunks *self, const struct uuid *stream, uint
  * head on, as in struct chunk_block. Returns an error of objects_get. */
 int chunks_read(const struct chunks *self, const struct chunk_place *place, uint64_t position,
                 size_t size, struct buf *out);
+/* Read the head of the place's chunk. Returns an error of objects_get or chunk_open. */
+int chunks_open_head(const struct chunks *self, const struct chunk_place *place,
+                     struct chunk *ret_chunk);
 /* Read the block with this offset, which is in the place. The records point into `content`. Returns
  * an error of objects_get, chunk_open or chunk_read; or ERR_AGAIN: the block was evicted, see
  * chunks_evict. */
 int chunks_read_block(const struct chunks *self, const struct chunk_place *place, uint64_t offset,
                       struct chunk_block *ret_block, struct buf *content,
                       struct chunk_records *ret_records);
+/* The same, but packed batches stay packed. */
+int chunks_read_stored(const struct chunks *self, const struct chunk_place *place, uint64_t offset,
+                       struct chunk_block *ret_block, struct buf *content,
+                       struct chunk_records *ret_records);
 
 /* The size of the stream's records in chunks, before compression. */
 uint64_t chunks_bytes(const struct chunks *self, const struct uuid *stream);
@@ -107,6 +117,18 @@ bool chunks_check_evicted(const struct chunks *self, const struct uuid *stream, 
 const char *chunks_file_name(const struct chunk_place *place);
 int chunks_read_file(const struct chunks *self, const char *name, uint64_t position, size_t size,
                      struct buf *out); /* @thread any */
+
+/* Where a chunk is. */
+struct chunk_address {
+    char file[CHUNKS_NAME_BYTES];
+    uint32_t position;
+    uint32_t head_bytes;
+};
+struct chunk_address chunks_address(const struct chunk_place *place);
+/* Read a block of that chunk with chunk_read_stored, which needs no chunk->head. @thread any */
+int chunks_read_at(const struct chunks *self, const struct chunk_address *address,
+                   const struct chunk *chunk, const struct chunk_block *block, struct buf *content,
+                   struct chunk_records *ret_records);
 
 /* The records of one stream in a file. */
 struct chunk_part {

@@ -1,42 +1,85 @@
-/* job: see the header. Owns the records and the thread. While the thread runs, nobody else uses the
- * records. Must never report success before the file is on stable storage. */
+/* job: see the header. Owns the list of records and all buffers. While the workers run, the list does
+ * not change, and each part belongs to the worker that has drawn its number. Must never report
+ * success before the file is on stable storage. */
 #include "logd/chunk/job.h"
 
-#include <sys/mman.h>
-#include <unistd.h>
+#include <stdatomic.h>
 
-#include "common/base/err.h"
-#include "common/base/mem.h"
-#include "common/chunk/writer.h"
-#include "logd/chunk/chunks.h"
-#include "logd/chunk/task.h"
+#include "common/base/invariant.h"
+#include "common/chunk/stitch.h"
+#include "logd/chunk/press.h"
+#include "logd/chunk/private.h"
 
-enum { DISCARD_BYTES = 256 << 10 };
+enum {
+    PART_BYTES = 1 << 20,
+    GET_PART_BYTES = 256 << 10, /* with is_for_gets, whose chunks are smaller */
+    BLANK_BYTES = 32,           /* see job_bytes */
+    /* A press has about so many copies of the largest batch. Fewer of them work if that is huge. */
+    PRESS_COPIES = 5,
+    PRESSES_BYTES_MAX = 96 << 20,
+    SPARE_BYTES_MAX = 48 << 20,
+};
 
-struct job_batch {
-    uint32_t stream; /* number in job.streams */
-    uint32_t count;
-    uint64_t base;
-    uint64_t ts_us;
-    size_t end; /* of its bytes in job.records */
+struct part {
+    size_t begin; /* number of its first item */
+    size_t end;
+    struct buf chunks;
+    int error;
+};
+
+struct lane { /* what one worker does */
+    struct work work;
+    struct job *job;
+    struct press *press;
+};
+
+struct tally {
+    size_t items;
+    size_t sources; /* bytes */
+    uint64_t bytes; /* of job_bytes */
 };
 
 struct job {
     struct chunks *chunks;
     uint64_t reserve;
     char name[CHUNKS_NAME_BYTES];
-    struct buf streams; /* of struct chunk_options */
-    struct buf batches; /* of struct job_batch */
-    struct buf records; /* the thread discards them, but keeps the size */
-    uint64_t blanks;
-    struct task task;
+    struct press_input input;
+    uint32_t stream_count;
+    size_t stream_capacity;
+    size_t item_count;
+    size_t item_capacity;
+    uint64_t bytes;
+    uint64_t largest;     /* batch or extent */
+    struct tally before;  /* the last stream */
+    struct extent extent; /* the last one in input.sources */
+    size_t extent_at;
+    struct part *parts;
+    size_t part_count;
+    size_t parts_made; /* those after part_count only keep their buffers */
+    struct lane lanes[WORKERS_MAX];
+    atomic_size_t next_part;
+    atomic_uint busy_lanes;
+    atomic_bool is_done;
+    int result;
+    void (*done)(void *ud);
+    void *ud;
 };
 
 struct job *job_new(struct chunks *chunks, uint64_t reserve)
 {
-    struct job *self = MEM_NEW(struct job);
+    INVARIANT(chunks->workers != NULL);
+    struct job *self = chunks->spare != NULL ? chunks->spare : MEM_NEW(struct job);
+    chunks->spare = NULL;
     self->chunks = chunks;
+    self->input.chunks = chunks;
     self->reserve = reserve;
+    self->stream_count = 0;
+    self->item_count = 0;
+    self->part_count = 0;
+    self->bytes = 0;
+    self->largest = 0;
+    buf_reset(&self->input.sources);
+    atomic_store(&self->is_done, false);
     return self;
 }
 
@@ -45,153 +88,240 @@ void job_set_reserve(struct job *self, uint64_t reserve)
     self->reserve = reserve;
 }
 
+bool job_has_spare(const struct chunks *chunks)
+{
+    return chunks->spare != NULL;
+}
+
+void job_free_spare(struct chunks *chunks)
+{
+    struct job *self = chunks->spare;
+    if (self == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < WORKERS_MAX; i++) {
+        press_destroy(&self->lanes[i].press);
+    }
+    for (size_t i = 0; i < self->parts_made; i++) {
+        buf_release(&self->parts[i].chunks);
+    }
+    mem_free(self->parts);
+    mem_free(self->input.streams);
+    mem_free(self->input.items);
+    buf_release(&self->input.sources);
+    MEM_FREE(chunks->spare);
+}
+
+static uint64_t memory_of(const struct job *self)
+{
+    uint64_t bytes = self->input.sources.capacity +
+                     self->item_capacity * sizeof(struct press_item) +
+                     self->largest * PRESS_COPIES * self->chunks->worker_count;
+    for (size_t i = 0; i < self->parts_made; i++) {
+        bytes += self->parts[i].chunks.capacity;
+    }
+    return bytes;
+}
+
+static void await_lanes(struct job *self)
+{
+    for (size_t i = 0; i < self->chunks->worker_count; i++) {
+        workers_finish(self->chunks->workers, &self->lanes[i].work);
+    }
+}
+
 void job_destroy(struct job **self)
 {
     if (*self == NULL) {
         return;
     }
-    (void) task_end(&(*self)->task);
-    buf_release(&(*self)->streams);
-    buf_release(&(*self)->batches);
-    buf_release(&(*self)->records);
-    MEM_FREE(*self);
+    struct chunks *chunks = (*self)->chunks;
+    await_lanes(*self);
+    job_free_spare(chunks);
+    chunks->spare = *self;
+    if (memory_of(*self) > SPARE_BYTES_MAX) {
+        job_free_spare(chunks);
+    }
+    *self = NULL;
 }
 
 /* --- gathering --- */
 
-static uint32_t stream_count(const struct job *self)
-{
-    return (uint32_t) (self->streams.size / sizeof(struct chunk_options));
-}
-
-static const struct job_batch *batch_at(const struct job *self, size_t number)
-{
-    return (const struct job_batch *) (const void *) self->batches.data + number;
-}
-
 void job_begin_stream(struct job *self, const struct uuid *stream, bool is_for_gets)
 {
-    struct chunk_options options = {.stream = *stream, .is_for_gets = is_for_gets};
-    buf_append(&self->streams, span_make(&options, sizeof(options)));
+    MEM_GROW(self->input.streams, self->stream_count, self->stream_capacity, 16);
+    self->input.streams[self->stream_count++] =
+        (struct chunk_options){.stream = *stream, .is_for_gets = is_for_gets};
+    self->before = (struct tally){self->item_count, self->input.sources.size, self->bytes};
+    self->extent = (struct extent){0};
 }
 
 void job_drop_stream(struct job *self)
 {
-    size_t count = self->batches.size / sizeof(struct job_batch);
-    while (count > 0 && batch_at(self, count - 1)->stream == stream_count(self) - 1) {
-        count--;
-        self->blanks -=
-            batch_at(self, count)->end == (count > 0 ? batch_at(self, count - 1)->end : 0);
-    }
-    self->batches.size = count * sizeof(struct job_batch);
-    self->records.size = count > 0 ? batch_at(self, count - 1)->end : 0;
-    self->streams.size -= sizeof(struct chunk_options);
+    self->item_count = self->before.items;
+    self->input.sources.size = self->before.sources;
+    self->bytes = self->before.bytes;
+    self->stream_count--;
+}
+
+/* Returns where the copy is. */
+static size_t add_source(struct job *self, struct span bytes)
+{
+    buf_append(&self->input.sources, bytes);
+    return self->input.sources.size - bytes.size;
+}
+
+static void add_item(struct job *self, struct press_item item)
+{
+    item.stream = self->stream_count - 1;
+    MEM_GROW(self->input.items, self->item_count, self->item_capacity, 256);
+    self->input.items[self->item_count++] = item;
+    self->bytes += item.bytes != 0 ? item.bytes : BLANK_BYTES;
 }
 
 void job_add(struct job *self, uint64_t base, uint32_t count, uint64_t ts_us, struct span batch)
 {
-    buf_append(&self->records, batch);
-    self->blanks += batch.size == 0;
-    struct job_batch item = {stream_count(self) - 1, count, base, ts_us, self->records.size};
-    buf_append(&self->batches, span_make(&item, sizeof(item)));
+    self->largest = max_u64(self->largest, batch.size);
+    add_item(self, (struct press_item){.kind = PRESS_BATCH,
+                                       .first = base,
+                                       .count = count,
+                                       .bytes = (uint32_t) batch.size,
+                                       .ts_us = ts_us,
+                                       .at = add_source(self, batch)});
+}
+
+void job_add_extent(struct job *self, struct journal *journal, const struct extent *extent,
+                    uint64_t first, uint64_t end)
+{
+    INVARIANT(extent->base <= first && first < end && end <= extent->base + extent->records);
+    if (extent->position != self->extent.position || extent->bytes != self->extent.bytes) {
+        self->extent = *extent;
+        self->extent_at = add_source(self, span_make(extent, sizeof(*extent)));
+    }
+    self->input.journal = journal;
+    self->largest = max_u64(self->largest, extent->bytes);
+    uint64_t bytes = places_share(extent_record_bytes(extent), end - first, extent->records);
+    add_item(self, (struct press_item){.kind = PRESS_EXTENT,
+                                       .first = first,
+                                       .count = (uint32_t) (end - first),
+                                       .bytes = (uint32_t) max_u64(bytes, 1),
+                                       .at = self->extent_at});
+}
+
+void job_add_chunk(struct job *self, const struct chunk_place *place)
+{
+    struct chunk_address address = chunks_address(place);
+    add_item(self,
+             (struct press_item){.kind = PRESS_CHUNK,
+                                 .first = place->first,
+                                 .count = (uint32_t) (place->last + 1 - place->first),
+                                 .bytes = (uint32_t) min_u64(place->raw_bytes, UINT32_MAX),
+                                 .at = add_source(self, span_make(&address, sizeof(address)))});
 }
 
 uint64_t job_bytes(const struct job *self)
 {
-    return self->records.size + self->blanks * sizeof(struct job_batch);
+    return self->bytes;
 }
 
-/* --- in the thread --- */
-
-struct press { /* the chunks that are finished, and the one that is not */
-    struct buf *chunks;
-    size_t count;
-    struct chunk_writer *writer;
-};
-
-static int finish_chunk(struct press *self)
+static const struct chunk_options *stream_of(const struct job *self, size_t item)
 {
-    if (self->writer == NULL) {
-        return 0;
+    return &self->input.streams[self->input.items[item].stream];
+}
+
+/* --- in the workers --- */
+
+static int store_file(const struct job *self)
+{
+    struct stitch stitch = {0};
+    size_t count = 1; /* the heads come first */
+    size_t capacity = 1;
+    struct span *file = MEM_NEW(struct span);
+    int error = 0;
+    for (size_t i = 0; error == 0 && i < self->part_count; i++) {
+        const struct part *part = &self->parts[i];
+        struct span rest = buf_span(&part->chunks);
+        const struct chunk_options *stream = stream_of(self, part->begin);
+        bool continues = i != 0 && stream == stream_of(self, part->begin - 1);
+        for (error = part->error; error == 0 && rest.size != 0; count++) {
+            MEM_GROW(file, count, capacity, 1);
+            error = stitch_add(&stitch, &rest, continues ? stream : NULL, &file[count]);
+            continues = false;
+        }
     }
-    self->chunks = mem_resize(self->chunks, self->count + 1, sizeof(*self->chunks));
-    self->chunks[self->count] = (struct buf){0};
-    int error = chunk_writer_finish(self->writer, &self->chunks[self->count++]);
-    chunk_writer_destroy(&self->writer);
+    if (error == 0) {
+        stitch_finish(&stitch);
+        file[0] = buf_span(&stitch.heads);
+        error = chunks_store(self->chunks, self->name, file, count, self->reserve);
+    }
+    buf_release(&stitch.heads);
+    mem_free(file);
     return error;
 }
 
-/* Return the whole pages among these bytes to the system. Their content is lost. */
-static void discard(uint8_t *bytes, size_t size)
+static void lane_run(void *ud)
 {
-    size_t page = (size_t) sysconf(_SC_PAGESIZE);
-    size_t before = (page - (uintptr_t) bytes % page) % page;
-    if (size >= before + page) {
-        /* if this fails, the pages stay until the job ends */
-        (void) madvise(bytes + before, (size - before) / page * page, MADV_DONTNEED);
+    struct lane *lane = ud;
+    struct job *self = lane->job;
+    for (size_t i; (i = atomic_fetch_add(&self->next_part, 1)) < self->part_count;) {
+        struct part *part = &self->parts[i];
+        buf_reset(&part->chunks);
+        part->error = press_run(lane->press, part->begin, part->end, &part->chunks);
     }
-}
-
-static int press_all(const struct job *job, struct press *self)
-{
-    size_t count = job->batches.size / sizeof(struct job_batch);
-    size_t begin = 0;
-    size_t kept = 0;
-    int error = 0;
-    for (size_t i = 0; i < count && error == 0; i++) {
-        const struct job_batch *batch = batch_at(job, i);
-        bool is_new = i == 0 || batch_at(job, i - 1)->stream != batch->stream;
-        if (is_new || chunk_writer_is_full(self->writer)) {
-            error = finish_chunk(self);
-            const struct chunk_options *streams = (const void *) job->streams.data;
-            self->writer = chunk_writer_new(&streams[batch->stream]);
-        }
-        struct span bytes = batch->end != begin
-                                ? span_make(job->records.data + begin, batch->end - begin)
-                                : (struct span){0};
-        error = error == 0
-                    ? chunk_writer_add(self->writer, batch->base, batch->count, batch->ts_us, bytes)
-                    : error;
-        begin = batch->end;
-        if (begin - kept >= DISCARD_BYTES) { /* the chunks grow as the records shrink */
-            discard(job->records.data + kept, begin - kept);
-            kept = begin;
-        }
+    press_close(lane->press);
+    if (atomic_fetch_sub(&self->busy_lanes, 1) == 1) {
+        self->result = store_file(self);
+        atomic_store(&self->is_done, true);
+        self->done(self->ud);
     }
-    return error == 0 ? finish_chunk(self) : error;
-}
-
-static int make_file(void *ud)
-{
-    const struct job *job = ud;
-    struct press press = {0};
-    LOCAL_BUF(file);
-    int error = press_all(job, &press);
-    error = error == 0 ? chunk_join(press.chunks, press.count, &file) : error;
-    chunk_writer_destroy(&press.writer);
-    for (size_t i = 0; i < press.count; i++) {
-        buf_release(&press.chunks[i]);
-    }
-    mem_free(press.chunks);
-    return error == 0 ? chunks_store(job->chunks, job->name, buf_span(&file), job->reserve) : error;
 }
 
 /* --- in the loop --- */
 
-int job_start(struct job *self, void (*done)(void *ud), void *ud)
+/* Make the part that begins with this item. Returns the first item of the next one. */
+static size_t add_part(struct job *self, size_t begin)
 {
-    self->task = (struct task){.work = make_file, .work_ud = self, .done = done, .done_ud = ud};
+    uint64_t most = stream_of(self, begin)->is_for_gets ? GET_PART_BYTES : PART_BYTES;
+    size_t end = begin;
+    for (uint64_t bytes = 0; bytes < most && end < self->item_count; end++) {
+        bytes += self->input.items[end].bytes;
+    }
+    if (self->part_count == self->parts_made) {
+        self->parts = mem_resize(self->parts, self->parts_made + 1, sizeof(*self->parts));
+        self->parts[self->parts_made++] = (struct part){0};
+    }
+    self->parts[self->part_count].begin = begin;
+    self->parts[self->part_count++].end = end;
+    return end;
+}
+
+void job_start(struct job *self, void (*done)(void *ud), void *ud)
+{
+    for (size_t item = 0; item < self->item_count;) {
+        item = add_part(self, item);
+    }
+    uint64_t lanes = min_u64(self->chunks->worker_count, self->part_count);
+    lanes = max_u64(1, min_u64(lanes, PRESSES_BYTES_MAX / PRESS_COPIES / (self->largest + 1)));
+    self->done = done;
+    self->ud = ud;
     chunks_next_name(self->chunks, self->name);
-    return task_start(&self->task);
+    atomic_store(&self->next_part, 0);
+    atomic_store(&self->busy_lanes, (unsigned) lanes);
+    for (struct lane *lane = self->lanes; lane < self->lanes + lanes; lane++) {
+        lane->work = (struct work){.run = lane_run, .ud = lane};
+        lane->job = self;
+        lane->press = lane->press != NULL ? lane->press : press_new(&self->input);
+        workers_add(self->chunks->workers, &lane->work);
+    }
 }
 
 bool job_is_done(const struct job *self)
 {
-    return task_is_done(&self->task);
+    return atomic_load(&self->is_done);
 }
 
 int job_take(struct job *self)
 {
-    int error = task_end(&self->task);
-    return error == 0 ? chunks_take(self->chunks, self->name) : error;
+    await_lanes(self);
+    return self->result == 0 ? chunks_take(self->chunks, self->name) : self->result;
 }

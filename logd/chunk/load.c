@@ -5,6 +5,7 @@
 
 #include "common/base/search.h"
 #include "common/wire/pb.h"
+#include "logd/chunk/job.h"
 #include "logd/chunk/private.h"
 
 enum {
@@ -270,6 +271,8 @@ void chunks_close(struct chunks **self)
         }
         places_free(list);
     }
+    job_free_spare(*self);
+    workers_destroy(&(*self)->workers);
     hash_destroy(&(*self)->place_lists);
     chunk_index_destroy(&(*self)->index);
     objects_close(&(*self)->objects);

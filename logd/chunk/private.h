@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/run/log.h"
+#include "common/run/workers.h"
 #include "common/store/objects.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/index.h"
@@ -54,9 +55,12 @@ struct chunks {
     uint64_t reserve; /* bytes that stay free on the disk */
     uint64_t files;
     uint64_t bytes;
-    uint64_t removed; /* bytes of removed records since chunks_find_rests */
-    bool is_above;    /* see chunks_set_crowded */
-    bool has_waste;   /* waste_find may find something */
+    uint64_t removed;        /* bytes of removed records since chunks_find_rests */
+    bool is_above;           /* see chunks_set_crowded */
+    bool has_waste;          /* waste_find may find something */
+    struct workers *workers; /* for jobs */
+    unsigned worker_count;
+    struct job *spare; /* has the buffers of the last job, for the next one */
 };
 
 /* --- places.c --- */

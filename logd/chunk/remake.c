@@ -37,6 +37,7 @@ static int add_blank(struct copying *self, uint64_t end, uint64_t ts_us)
 
 static int copy_batch(struct copying *self, struct chunk_batch rest)
 {
+    LOCAL_BUF(plain);
     uint64_t end = rest.base + rest.count;
     int error = add_blank(self, rest.batch.size != 0 ? rest.base : end, 0);
     while (error == 0 && self->next < end) {
@@ -48,9 +49,8 @@ static int copy_batch(struct copying *self, struct chunk_batch rest)
             error = add_blank(self, min_u64(run.last + 1, end), rest.ts_us);
             continue;
         }
-        error = chunk_batch_cut(&rest, self->next, end);
-        struct chunk_batch part = rest;
-        error = error == 0 ? chunk_batch_cut(&part, self->next, run.first) : error;
+        struct chunk_batch part;
+        error = chunk_batch_take(&rest, self->next, run.first, &plain, &part);
         error = error == 0 ? add(self, part.count, part.ts_us, part.batch) : error;
     }
     return error;
@@ -62,8 +62,8 @@ static int copy_block(struct copying *self, const struct chunk *chunk,
     LOCAL_BUF(content);
     struct chunk_records records;
     struct chunk_batch batch;
-    int error = chunk_read(chunk, block, span_make(object.data + block->position, block->bytes),
-                           &content, &records);
+    int error = chunk_read_stored(
+        chunk, block, span_make(object.data + block->position, block->bytes), &content, &records);
     while (error == 0 && (error = chunk_batch_next(&records, &batch)) == 1) {
         error = copy_batch(self, batch);
     }

@@ -63,7 +63,7 @@ static uint64_t measure_block(const struct chunks *self, const struct waste_stre
     if (waste->next == 0) {
         waste->bytes = places_share(place->raw_bytes, waste->found, waste->read);
     }
-    return max_u64(block.raw_bytes, READ_BYTES_MIN);
+    return max_u64(max_u64(block.raw_bytes, content.size), READ_BYTES_MIN);
 }
 
 /* Damaged records stay in their file, so there is no use in storing such a place again. */

@@ -226,11 +226,8 @@ void filler_turn(struct filler *self)
             end_file(self, job_take(self->job));
         }
     } else if (bytes >= FILE_BYTES || (bytes != 0 && self->writer == NULL && !self->is_wanted)) {
-        int error = job_start(self->job, on_done, self->logd->loop);
-        self->is_running = error == 0;
-        if (error != 0) {
-            end_file(self, error);
-        }
+        job_start(self->job, on_done, self->logd->loop);
+        self->is_running = true;
     }
     self->is_wanted = false;
 }

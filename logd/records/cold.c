@@ -7,8 +7,10 @@
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/packed/packed.h"
+#include "common/store/journal_guest.h"
 #include "logd/base/origin.h"
-#include "logd/chunk/chunks.h"
+#include "logd/chunk/ahead.h"
 
 /* Once records came from the object store, the cache may have at least this size: each reader needs
  * room for what was fetched for it. */
@@ -36,19 +38,24 @@ struct run {
 struct cold {
     struct journal *journal;
     const struct chunks *chunks;
+    struct ahead *ahead;
     uint64_t bytes_max;
+    uint64_t own_bytes_max; /* as configured: bytes_max may grow */
     uint64_t bytes;
     uint64_t begun_bytes; /* a part of `bytes` */
     struct list runs;
     struct stored blank; /* of cold_blank */
 };
 
-struct cold *cold_new(struct journal *journal, const struct chunks *chunks, uint64_t bytes_max)
+struct cold *cold_new(struct loop *loop, struct journal *journal, const struct chunks *chunks,
+                      uint64_t bytes_max, unsigned workers)
 {
     struct cold *self = MEM_NEW(struct cold);
     self->journal = journal;
     self->chunks = chunks;
     self->bytes_max = bytes_max;
+    self->own_bytes_max = bytes_max;
+    self->ahead = ahead_new(loop, chunks, workers);
     list_init(&self->runs);
     return self;
 }
@@ -80,12 +87,13 @@ void cold_destroy(struct cold **self)
     LIST_EACH (struct run, each, &(*self)->runs, link) {
         run_free(*self, each);
     }
+    ahead_destroy(&(*self)->ahead);
     MEM_FREE(*self);
 }
 
 uint64_t cold_bytes(const struct cold *self)
 {
-    return self->bytes;
+    return self->bytes + ahead_bytes(self->ahead);
 }
 
 void cold_age(struct cold *self)
@@ -102,6 +110,9 @@ void cold_age(struct cold *self)
 void cold_drop(struct cold *self, uint64_t group)
 {
     cold_trim(self, group, UINT64_MAX);
+    if (self != NULL) {
+        ahead_drop(self->ahead, group);
+    }
 }
 
 void cold_trim(struct cold *self, uint64_t group, uint64_t first_offset)
@@ -129,12 +140,9 @@ static int walk_on_frame(void *ud, const struct journal_entry *entry, uint64_t p
                          uint32_t frame_bytes)
 {
     struct walk *self = ud;
-    if (entry->type != JOURNAL_ENTRY || entry->term != self->extent->term ||
-        entry->index < self->next || entry->index > self->extent->last_index) {
-        return 0;
-    }
-    self->next = entry->index + 1;
-    return self->visit(self->ud, entry, position, frame_bytes);
+    return extent_takes(self->extent, entry, &self->next)
+               ? self->visit(self->ud, entry, position, frame_bytes)
+               : 0;
 }
 
 int cold_walk(struct journal *journal, const struct extent *extent, journal_visit_fn *visit,
@@ -191,26 +199,46 @@ static int read_extent(struct cold *self, const struct cold_stream *of, const st
     return error;
 }
 
-/* Take the records of a block before `end`, which point into `content`. Takes `content`, too. */
-static int take_records(struct run *run, uint64_t end, struct chunk_records *records,
-                        struct buf *content)
+/* Takes `content`. Returns NULL if there is no memory. */
+static struct payload *share(struct buf *content)
 {
-    struct chunk_batch batch;
-    int more;
     struct payload *payload = payload_wrap(content->data, content->size, mem_free, content->data);
     if (payload == NULL) {
         buf_release(content);
-        return ERR_NO_MEMORY;
     }
-    while ((more = chunk_batch_next(records, &batch)) == 1 &&
-           (more = chunk_batch_cut(&batch, 0, end)) == 0 && batch.count != 0) {
-        struct slice slice = {payload, batch.batch};
-        run_add(run, batch.base, batch.count, batch.ts_us, &slice);
+    *content = (struct buf){0};
+    return payload;
+}
+
+/* Keep the records before `end` of a batch in `payload`. */
+static int take_batch(struct run *run, struct chunk_batch batch, uint64_t end,
+                      struct payload *payload)
+{
+    LOCAL_BUF(room);
+    struct slice slice = slice_make(payload, batch.batch);
+    int error = batch.base + batch.count > end ? packed_slice_to_plain(&slice, &room) : 0;
+    batch.batch = slice.bytes;
+    error = error == 0 ? chunk_batch_cut(&batch, 0, end) : error;
+    if (error == 0) {
+        run_add(run, batch.base, batch.count, batch.ts_us,
+                &(struct slice){slice.owner, batch.batch});
         run->has_new_blanks = run->has_new_blanks || batch.batch.size == 0;
     }
+    slice_release(&slice);
+    return error;
+}
+
+/* Take the records of a block before `end`, and a reference to the payload into which they point. */
+static int take_records(struct run *run, uint64_t end, struct chunk_records *records,
+                        struct payload *payload)
+{
+    struct chunk_batch batch;
+    int error = payload != NULL ? 0 : ERR_NO_MEMORY;
+    while (error == 0 && records->next < end && (error = chunk_batch_next(records, &batch)) == 1) {
+        error = take_batch(run, batch, end, payload);
+    }
     payload_unref(&payload);
-    *content = (struct buf){0};
-    return more;
+    return error;
 }
 
 static int read_block(struct cold *self, const struct cold_stream *of,
@@ -219,9 +247,12 @@ static int read_block(struct cold *self, const struct cold_stream *of,
     struct buf content = {0};
     struct chunk_block block = {0};
     struct chunk_records records;
-    int error = chunks_read_block(self->chunks, place, offset, &block, &content, &records);
+    struct payload *ready = ahead_take(self->ahead, of->log_group, place, offset, &block, &records);
+    int error = ready != NULL
+                    ? 0
+                    : chunks_read_stored(self->chunks, place, offset, &block, &content, &records);
     if (error == 0) {
-        error = take_records(run, UINT64_MAX, &records, &content);
+        error = take_records(run, UINT64_MAX, &records, ready != NULL ? ready : share(&content));
     } else {
         buf_release(&content);
     }
@@ -295,8 +326,31 @@ struct cold_run cold_blank(struct cold *self, uint64_t first, uint64_t end)
         .first = first, .end = first + count, .items = &self->blank, .count = 1};
 }
 
+void cold_prepare(struct cold *self, const struct cold_stream *of, uint64_t offset,
+                  uint32_t records_max, uint64_t bytes_max)
+{
+    struct ahead_page page = {
+        .log_group = of->log_group,
+        .stream = of->id,
+        .offset = offset,
+        .records_max = records_max,
+        .bytes_max = bytes_max,
+        .lacks = offset,
+        .end = cold_extent(of->extents, offset) == NULL ? chunks_end(self->chunks, of->id) : 0};
+    const struct run *run;
+    while (page.lacks < min_u64(page.end, offset + records_max) && page.has_bytes < bytes_max &&
+           (run = cold_find(self, of, page.lacks)) != NULL) {
+        page.has_bytes += run->bytes * (run->end - page.lacks) / (run->end - run->first);
+        page.lacks = run->end;
+    }
+    /* It borrows from the room for begun runs. */
+    uint64_t unused = BEGUN_BYTES_MAX - min_u64(self->begun_bytes, BEGUN_BYTES_MAX);
+    ahead_begin_page(self->ahead, &page, self->own_bytes_max + unused / 2);
+}
+
 void cold_expect(struct cold *self, uint64_t log_group, uint64_t offset)
 {
+    ahead_end_page(self->ahead, offset);
     if (!list_is_empty(&self->runs)) {
         struct run *run = LIST_ENTRY(self->runs.next, struct run, link);
         if (run->group == log_group && run->first <= offset && offset < run->end) {
@@ -364,7 +418,7 @@ int cold_put(struct cold *self, uint64_t log_group, const struct chunk_block *bl
     run->first = block->first;
     run->end = min_u64(block->first + block->records, end);
     run->used = true;
-    int error = take_records(run, end, records, content);
+    int error = take_records(run, end, records, share(content));
     if (error != 0) {
         run_free(self, run);
         return error;

@@ -12,8 +12,10 @@
 
 struct chunks;
 struct cold;
-/* Borrows journal and chunks. */
-struct cold *cold_new(struct journal *journal, const struct chunks *chunks, uint64_t bytes_max);
+struct loop;
+/* Borrows journal and chunks. `workers`: see cold_prepare. */
+struct cold *cold_new(struct loop *loop, struct journal *journal, const struct chunks *chunks,
+                      uint64_t bytes_max, unsigned workers);
 void cold_destroy(struct cold **self);
 
 struct cold_stream { /* whose records */
@@ -25,7 +27,7 @@ struct cold_stream { /* whose records */
 };
 
 /* Consecutive batches, from an extent of the journal or a block of a chunk. Damaged batches are
- * missing. A batch without bytes is a blank (common/chunk/chunk.h). */
+ * missing. A batch without bytes is a blank (common/chunk/chunk.h). Batches may be packed. */
 struct cold_run {
     uint64_t first; /* the offsets that it should have */
     uint64_t end;
@@ -46,7 +48,10 @@ int cold_get(struct cold *self, const struct cold_stream *of, uint64_t offset,
 void cold_trust_blanks(struct cold *self);
 /* A run with one blank, from `first` to before `end`, or shorter. Valid until the next call. */
 struct cold_run cold_blank(struct cold *self, uint64_t first, uint64_t end);
-/* A reader will go on at this offset. If the run that was used last has it, that run stays beyond
+/* A reader is about to read such a page: workers begin to decompress it (logd/chunk/ahead.h). */
+void cold_prepare(struct cold *self, const struct cold_stream *of, uint64_t offset,
+                  uint32_t records_max, uint64_t bytes_max);
+/* That reader will go on at this offset. If the run that was used last has it, that run stays beyond
  * the cache's size. Otherwise readers that take turns would read a large batch once for each
  * page. */
 void cold_expect(struct cold *self, uint64_t log_group, uint64_t offset);

@@ -12,6 +12,7 @@
 
 #include "common/base/str.h"
 #include "common/run/small_file.h"
+#include "common/run/workers.h"
 #include "common/store/objects.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/removed.h"
@@ -621,8 +622,10 @@ static int recovery_open_chunks(struct logd *logd)
         log_error("the folder with chunks cannot be opened",
                   "dir=%s error=%s reason=\"%s\" action=\"not started\"", dir, err_name(error),
                   err_reason(error));
+        return error;
     }
-    return error;
+    chunks_set_workers(logd->chunks, workers_count(logd->options.workers));
+    return 0;
 }
 
 static void on_journal_file(void *ud, const char *name)
@@ -670,7 +673,8 @@ int recovery_run(struct logd *logd)
         neighbours_handlers(&handlers);
         logd->replicas = replica_set_new(logd->journal, &handlers);
         neighbours_begin(logd->neighbours);
-        logd->cold = cold_new(logd->journal, logd->chunks, logd->options.cold_bytes);
+        logd->cold = cold_new(logd->loop, logd->journal, logd->chunks, logd->options.cold_bytes,
+                              workers_count(logd->options.workers));
         journal_skip_unreadable(logd->journal, true);
     }
     STREAM_EACH_WHILE (logd, stream, error == 0) {

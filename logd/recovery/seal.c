@@ -3,6 +3,8 @@
  * looks at the chunks that are on stable storage. */
 #include "logd/recovery/seal.h"
 
+#include <malloc.h>
+
 #include "common/store/bdb.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/job.h"
@@ -16,13 +18,16 @@
 
 enum {
     ALONE_BYTES = 4 << 20,  /* a stream with more records gets a file of its own */
-    TURN_BYTES = 256 << 10, /* read in one turn */
+    TURN_BYTES = 256 << 10, /* read in one turn, if the loop has to */
     TURN_RUNS = 32,
-    PAUSE_MS = 5000,       /* after an error */
-    DISK_PARTS = 10,       /* the journal may take 1/10 of the disk */
-    EXTENT_PARTS = 16,     /* extents may take 1/16 of options.seal_above in memory */
-    LEAST_BYTES = 1 << 20, /* with less room, copy nothing */
-    SMALL_BYTES = 4 << 20, /* see least_reserve */
+    TURN_ITEMS = 4096,            /* listed in one turn, for the workers to read */
+    COPIED_BYTES_MIN = 128 << 10, /* smaller chunks are compressed again when they are joined */
+    REST_MS = 3000,               /* without a job for so long, the buffers are freed */
+    PAUSE_MS = 5000,              /* after an error */
+    DISK_PARTS = 10,              /* the journal may take 1/10 of the disk */
+    EXTENT_PARTS = 16,            /* extents may take 1/16 of options.seal_above in memory */
+    LEAST_BYTES = 1 << 20,        /* with less room, copy nothing */
+    SMALL_BYTES = 4 << 20,        /* see least_reserve */
 };
 
 struct due {
@@ -43,8 +48,10 @@ struct sealer {
     uint64_t most;    /* how much goes into the next file */
     uint64_t reserve; /* how much stays free on the disk */
     struct job *job;
-    bool is_running; /* the job's thread */
-    bool is_reading; /* from the stream `next`: */
+    bool is_running; /* the job */
+    bool is_careful; /* the loop reads all records of this job, because the workers have failed */
+    uint64_t turn_bytes; /* what the loop has read in this turn */
+    bool is_reading;     /* from the stream `next`: */
     uint64_t offset;
     uint64_t end;
     int error;               /* why a stream could not be copied since the last look */
@@ -61,6 +68,8 @@ struct sealer {
     bool has_blanks;        /* the job has new ones */
     bool destroys;          /* some replace the last copy of their records on this disk */
     uint64_t save;          /* of database_hurry, for which the job waits; 0: none */
+    struct wheel_timer rest_timer;
+    uint64_t behind_ms; /* since when the journal has been far too large; 0: it is not */
 };
 
 static void on_surveyed(void *ud);
@@ -73,12 +82,23 @@ static void sealer_on_end(void *ud)
     mem_free(self->due);
 }
 
+static void on_rest_timer(struct wheel_timer *timer, void *ud)
+{
+    const struct sealer *self = ud;
+    (void) timer;
+    if (job_has_spare(self->logd->chunks)) {
+        job_free_spare(self->logd->chunks);
+        (void) malloc_trim(0); /* returns free memory to the system */
+    }
+}
+
 struct sealer *sealer_new(struct logd *logd)
 {
     struct sealer *self = OWNER_NEW(logd->owner, struct sealer);
     self->logd = logd;
     self->survey = survey_new(logd, on_surveyed, self);
     self->joiner = joiner_new(logd, on_join_due, self);
+    owner_timer(logd->owner, &self->rest_timer, on_rest_timer, self);
     owner_on_end(logd->workers, sealer_on_end, self);
     return self;
 }
@@ -97,13 +117,35 @@ static uint64_t most_for_extents(const struct logd *logd, uint64_t bytes)
     return count > count_max ? bytes / count * count_max : bytes;
 }
 
+static uint64_t journal_goal(const struct logd *logd)
+{
+    return min_u64(fs_total_bytes(logd->options.data_dir) / DISK_PARTS, logd->options.seal_above);
+}
+
+/* The newest two files are never due, so the goal is not lower than they are. */
+static bool is_behind(const struct logd *logd)
+{
+    uint64_t first = journal_stats_read(logd->journal).first_seq;
+    uint64_t last = journal_durable_upto(logd->journal) >> 32;
+    return logd->options.seals && first + 1 < last &&
+           journal_file_bytes(logd->journal, first, last) >
+               2 * max_u64(journal_goal(logd), journal_file_bytes(logd->journal, last - 1, last));
+}
+
+uint64_t seal_behind_s(const struct logd *logd)
+{
+    const struct sealer *self = logd->sealer;
+    return self != NULL && self->behind_ms != 0 && is_behind(logd)
+               ? (loop_now_ms(logd->loop) - self->behind_ms) / 1000
+               : 0;
+}
+
 /* The journal should be released up to this position; 0: it is small enough. If the disk needs
  * room, only the file that is being written is kept. */
 static uint64_t due_position(const struct logd *logd)
 {
     struct journal_stats stats = journal_stats_read(logd->journal);
-    uint64_t most = fs_total_bytes(logd->options.data_dir) / DISK_PARTS;
-    most = most < logd->options.seal_above ? most : logd->options.seal_above;
+    uint64_t most = journal_goal(logd);
     uint64_t last = journal_durable_upto(logd->journal) >> 32;
     if (logd->needs_room) {
         return last > stats.first_seq ? last << 32 : 0;
@@ -367,6 +409,8 @@ static void on_join_due(void *ud)
 
 void sealer_look(struct sealer *self)
 {
+    uint64_t since_ms = self->behind_ms != 0 ? self->behind_ms : loop_now_ms(self->logd->loop);
+    self->behind_ms = is_behind(self->logd) ? since_ms : 0;
     if (self->logd->options.seals) {
         survey_note(self->survey);
         joiner_note(self->joiner);
@@ -413,7 +457,7 @@ static uint64_t add_blank(struct sealer *self, const struct stream *stream, uint
     while (self->offset < below &&
            offset_set_find_from(&stream->removal.removed, self->offset, &run)) {
         if (run.first > self->offset) {
-            return run.first;
+            return run.first < below ? run.first : UINT64_MAX;
         }
         uint64_t count = min_u64(min_u64(run.last + 1, below) - self->offset, CHUNK_BLANK_MAX);
         job_add(self->job, self->offset, (uint32_t) count, 0, (struct span){0});
@@ -428,20 +472,56 @@ static uint64_t add_blank(struct sealer *self, const struct stream *stream, uint
 static int add_batch(struct sealer *self, const struct stream *stream, const struct stored *item,
                      uint64_t below)
 {
+    LOCAL_BUF(plain);
     struct chunk_batch rest = {item->base, item->count, item->ts_us, item->batch.bytes};
     uint64_t end = min_u64(item->base + item->count, self->end);
     int error = 0;
     while (error == 0 && item->base <= self->offset && self->offset < end) {
         uint64_t upto = min_u64(add_blank(self, stream, below), end);
-        error = chunk_batch_cut(&rest, self->offset, end);
-        struct chunk_batch part = rest;
-        error = error == 0 ? chunk_batch_cut(&part, self->offset, upto) : error;
+        struct chunk_batch part;
+        error = chunk_batch_take(&rest, self->offset, upto, &plain, &part);
         if (error == 0 && part.count != 0) {
             job_add(self->job, part.base, part.count, part.ts_us, part.batch);
             self->offset += part.count;
         }
     }
+    self->turn_bytes += max_u64(item->batch.bytes.size, plain.size);
     return error;
+}
+
+/* Can the place's blocks be copied as they are? */
+static bool is_whole_chunk(const struct chunk_place *place, uint64_t first, uint64_t end)
+{
+    return place != NULL && place->first == first && place->last < end && !place->has_blanks &&
+           !place->sum.is_encoded && place->sum.records == place->last + 1 - first &&
+           place->raw_bytes >= COPIED_BYTES_MIN;
+}
+
+/* Leave the reading of the next records before `end` to the workers. Returns false if the loop has to
+ * read them. */
+static bool hand_over(struct sealer *self, const struct stream *stream, uint64_t end)
+{
+    const struct logd *logd = self->logd;
+    const struct extent *extent = cold_extent(&stream->extents, self->offset);
+    const struct chunk_place *place =
+        extent == NULL ? chunks_find(logd->chunks, &stream->id, self->offset) : NULL;
+    struct range damaged;
+    if (stream->corrupt != NULL && ranges_find_from(stream->corrupt, self->offset, &damaged) &&
+        damaged.first < self->end) {
+        return false;
+    }
+    if (extent != NULL && !extent->is_cut && !extent->is_damaged) {
+        end = min_u64(end, extent->base + extent->records);
+        job_add_extent(self->job, logd->journal, extent, self->offset, end);
+        self->offset = end;
+        return true;
+    }
+    if (!is_whole_chunk(place, self->offset, end)) {
+        return false;
+    }
+    job_add_chunk(self->job, place);
+    self->offset = place->last + 1;
+    return true;
 }
 
 /* Copy the next run of the stream, up to its first damaged record. The next call finds another copy
@@ -454,7 +534,7 @@ static int read_run(struct sealer *self, struct stream *stream)
     uint64_t last;
     uint64_t below = min_u64(self->end, due->end != 0 ? survey_waste_below(stream)
                                                       : survey_blanks_below(stream));
-    (void) add_blank(self, stream, due->is_blank ? self->end : below);
+    uint64_t blank = add_blank(self, stream, due->is_blank ? self->end : below);
     if (self->offset != begin) {
         return 0;
     }
@@ -466,6 +546,10 @@ static int read_run(struct sealer *self, struct stream *stream)
         self->offset = self->end; /* they have left the disk meanwhile */
         return 0;
     }
+    if (!self->is_careful && hand_over(self, stream, min_u64(blank, self->end))) {
+        return 0;
+    }
+    self->turn_bytes += TURN_BYTES / TURN_RUNS;
     int error = stream_read_run(stream, self->offset, &run);
     for (size_t i = 0; error == 0 && i < run.count && self->offset < self->end; i++) {
         error = add_batch(self, stream, &run.items[i], below);
@@ -477,8 +561,8 @@ static int read_run(struct sealer *self, struct stream *stream)
 /* Read a little. Returns false if the file has enough. */
 static bool read_some(struct sealer *self)
 {
-    uint64_t bytes = job_bytes(self->job);
-    for (unsigned i = 0; i < TURN_RUNS && job_bytes(self->job) - bytes < TURN_BYTES; i++) {
+    self->turn_bytes = 0;
+    for (unsigned i = 0; i < TURN_ITEMS && self->turn_bytes < TURN_BYTES; i++) {
         if (!self->is_reading && !begin_stream(self)) {
             return false;
         }
@@ -498,8 +582,9 @@ static bool read_some(struct sealer *self)
             job_drop_stream(self->job);
             self->offset = self->end;
         }
-        /* It is far more than was measured if an object store was set meanwhile. */
-        if (self->offset >= self->end || (self->thins && job_bytes(self->job) > WASTE_KEPT_BYTES)) {
+        /* It is far more than was measured if an object store was set meanwhile, or if batches
+         * were unpacked. */
+        if (self->offset >= self->end || job_bytes(self->job) > WASTE_KEPT_BYTES) {
             if (self->thins && error == 0) { /* thousands of tiny runs would slow the cache down */
                 cold_trim(self->logd->cold, stream->log_group, self->offset);
             }
@@ -566,7 +651,13 @@ static void end_round(struct sealer *self)
 static void end_job(struct sealer *self, int error)
 {
     struct logd *logd = self->logd;
-    if (error != 0) {
+    /* Only the loop can judge damage and find other copies. It also learns how much room the blanks
+     * really save (start_job). */
+    self->is_careful = !self->is_careful && self->is_running &&
+                       (error == ERR_AGAIN || (error == ERR_STORAGE_FULL && self->has_blanks));
+    if (self->is_careful) {
+        self->next = self->begin;
+    } else if (error != 0) {
         self->error = error;
         self->next = self->count;
     }
@@ -583,6 +674,7 @@ static void end_job(struct sealer *self, int error)
     }
     logd->look_for_unused_files = true;
     job_destroy(&self->job);
+    loop_timer_start(logd->loop, &self->rest_timer, REST_MS);
     self->is_running = false;
     self->has_blanks = false;
     self->destroys = false;
@@ -624,7 +716,10 @@ static int start_job(struct sealer *self)
         job_set_reserve(self->job, min_u64(self->reserve, least_reserve(self->logd, free_bytes)));
     }
     int error = self->destroys ? save_removals(self) : 0;
-    return error == 0 ? job_start(self->job, on_done, self->logd->loop) : error;
+    if (error == 0) {
+        job_start(self->job, on_done, self->logd->loop);
+    }
+    return error;
 }
 
 static bool job_turn(struct sealer *self)
@@ -656,6 +751,9 @@ static bool job_turn(struct sealer *self)
 
 bool sealer_turn(struct sealer *self)
 {
+    if (job_has_spare(self->logd->chunks)) { /* others make files, too */
+        loop_timer_ensure(self->logd->loop, &self->rest_timer, REST_MS);
+    }
     bool is_busy = survey_turn(self->survey);
     return job_turn(self) || is_busy;
 }

@@ -2,9 +2,10 @@
  * release its files. Otherwise, streams with a few old records would keep them.
  *
  * When the journal is larger than options.seal_above, or than a tenth of the disk, its oldest files
- * are due, except the newest two. Each stream that has records there gets a chunk. The loop reads
- * the records, and a thread compresses and stores them (chunk/job.h). Streams with many records get
- * files of their own, others share one. Then trim_extents decides what the journal may release.
+ * are due, except the newest two. Each stream that has records there gets a chunk. The loop lists
+ * the records, and workers read, compress and store them (chunk/job.h). If they meet damage, the
+ * loop reads that file's records itself. Streams with many records get files of their own, others
+ * share one. Then trim_extents decides what the journal may release.
  *
  * The oldest files are also due while the extents of all streams take too much memory.
  *
@@ -17,6 +18,7 @@
 #define LOGD_RECOVERY_SEAL_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 struct logd;
 struct sealer;
@@ -29,5 +31,9 @@ void sealer_look(struct sealer *self);
 bool sealer_waits(const struct sealer *self);
 /* Do a little, at the end of the loop's turn. Returns true if there is more to do at once. */
 bool sealer_turn(struct sealer *self);
+
+/* For how many seconds the journal has been more than twice as large as it should be; 0: it is not,
+ * or nothing is sealed. */
+uint64_t seal_behind_s(const struct logd *logd);
 
 #endif

@@ -202,8 +202,8 @@ static int take_records(const struct load *self, struct span bytes)
         size_t at = block.position - self->block.position;
         error = bytes.size < at + block.bytes
                     ? ERR_CORRUPT
-                    : chunk_read(chunk, &block, span_make(bytes.data + at, block.bytes), &content,
-                                 &records);
+                    : chunk_read_stored(chunk, &block, span_make(bytes.data + at, block.bytes),
+                                        &content, &records);
         if (error == 0) {
             error = cold_put(self->loader->logd->cold, self->log_group, &block, self->mark_end,
                              &records, &content);

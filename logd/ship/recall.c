@@ -103,6 +103,7 @@ void recaller_look(struct recaller *self)
 /* Copy the next run. Returns 0, ERR_AGAIN while the store sends it, or another error. */
 static int read_run(struct recaller *self)
 {
+    LOCAL_BUF(plain);
     struct cold_run run;
     uint64_t begin = self->offset;
     uint64_t last;
@@ -112,9 +113,9 @@ static int read_run(struct recaller *self)
     for (size_t i = 0; error == 0 && i < run.count && run.items[i].base <= self->offset; i++) {
         const struct stored *item = &run.items[i];
         struct chunk_batch batch = {item->base, item->count, item->ts_us, item->batch.bytes};
-        error =
-            chunk_batch_cut(&batch, self->offset,
-                            chunks_find(self->logd->chunks, &self->stream->id, begin)->last + 1);
+        error = chunk_batch_cut_any(
+            &batch, self->offset,
+            chunks_find(self->logd->chunks, &self->stream->id, begin)->last + 1, &plain);
         if (error == 0 && batch.count != 0) {
             job_add(self->job, batch.base, batch.count, batch.ts_us, batch.batch);
             self->offset += batch.count;
@@ -171,9 +172,10 @@ void recaller_turn(struct recaller *self)
             end_file(self, job_take(self->job) == 0);
         }
     } else if (!read_some(self)) {
-        self->is_running = job_bytes(self->job) != 0 && is_wanted(self->stream) &&
-                           job_start(self->job, on_done, self->logd->loop) == 0;
-        if (!self->is_running) {
+        self->is_running = job_bytes(self->job) != 0 && is_wanted(self->stream);
+        if (self->is_running) {
+            job_start(self->job, on_done, self->logd->loop);
+        } else {
             end_file(self, false);
         }
     }

@@ -81,6 +81,10 @@ int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct strea
         !unpacked_is_crowded(self->logd->unpacked)) {
         ask.bytes_max = READ_RATE_BYTES;
     }
+    if (is_old) {
+        struct cold_stream places = stream_places(stream);
+        cold_prepare(self->logd->cold, &places, offset, ask.records_max, ask.bytes_max);
+    }
     int error = stream_read_as(stream, ask, ret_page, ret_corrupt_last);
     if (is_old && error == 0) {
         cold_expect(self->logd->cold, stream->log_group, offset + ret_page->count);
