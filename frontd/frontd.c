@@ -64,6 +64,7 @@
 #include "frontd/stream/watchers.h"
 #include "frontd/gateway/ports.h"
 #include "frontd/kafka/kafka.h"
+#include "frontd/kafka/libraries.h"
 #include "frontd/kafka_admin/kafka_admin.h"
 #include "frontd/nats/nats.h"
 #include "frontd/web/server.h"
@@ -366,6 +367,11 @@ static int frontd_check(const void *values, struct buf *problem)
     if (role_find(span_of(settings->listen_local), &verbs) != 0 &&
         strcmp(settings->listen_local, "none") != 0) {
         buf_append_text(problem, "listen.local: must be " ROLES_TEXT ", or none");
+        return ERR_BAD_CONFIG;
+    }
+    if (!kafka_libraries_are_valid(settings->kafka_fetch_codecs)) {
+        buf_append_text(problem, "kafka.fetch_codecs: must be like librdkafka=lz4+zstd,*=none; "
+                                 "the codecs are gzip, snappy, lz4 and zstd");
         return ERR_BAD_CONFIG;
     }
     int result = web_check(settings, problem);

@@ -2,6 +2,7 @@
 #include "frontd/base/settings.h"
 
 #include "common/access/roles.h"
+#include "common/run/workers.h"
 #include "common/wire/frame.h"
 
 #define AT(field) offsetof(struct settings, field)
@@ -48,6 +49,9 @@ static const struct conf_key keys[] = {
      "Create an unknown topic when a client asks for that, and has the right."},
     {"kafka.partitions", CONF_NUMBER, AT(kafka_partitions), "1", 1, 1000, true,
      "Number of partitions of a new topic, if the client names none."},
+    {"kafka.fetch_codecs", CONF_STRING, AT(kafka_fetch_codecs), "", 0, 2048, true,
+     "The codecs that consumers can read, by the name of their library, such as "
+     "librdkafka=lz4+zstd,*=none. The first match counts; without one, the built-in list does."},
     {"kafka.session_timeout", CONF_DURATION, AT(kafka_session_ms), "45s", 1000, 1800000, true,
      "A consumer with group.protocol=consumer loses its partitions after so long without a "
      "heartbeat."},
@@ -138,6 +142,8 @@ static const struct conf_key keys[] = {
      "when needed."},
     {"routes.bytes", CONF_SIZE, AT(routes_bytes_max), "64M", 1 * MIB, 65536 * MIB, true,
      "Memory of the route cache."},
+    {"workers", CONF_NUMBER, AT(workers), "0", 0, WORKERS_MAX, false,
+     "Threads that check large batches of Kafka clients; 0: one for each core, at most 4."},
     {"awake", CONF_NUMBER, AT(awake_us), "100", 0, 1000, false,
      "While frames follow one another closely, busy-wait this many microseconds for the next "
      "one. 0: never. Lowers latency and costs processor time."},

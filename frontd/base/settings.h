@@ -38,6 +38,8 @@ struct settings {
     uint64_t kafka_transaction_ms_max;
     uint64_t kafka_transactional_id_ms;
     bool kafka_creates_topics;
+    char *kafka_fetch_codecs;
+    uint64_t workers;
 
     uint64_t connections_max;
     uint64_t address_connections_max;

@@ -105,6 +105,13 @@ static struct gateway_frame *frame_new(uint64_t corr)
     return frame;
 }
 
+static void queue_frame(struct gateway_client *self, struct gateway_frame *frame)
+{
+    list_push_back(&self->queue, &frame->of_queue);
+    self->queued_bytes += payload_size(frame->bytes);
+    gateway_wake(self);
+}
+
 static bool enqueue(struct gateway_client *self, struct gateway_frame *frame, uint32_t channel,
                     uint32_t type, struct span first, struct span second)
 {
@@ -121,9 +128,7 @@ static bool enqueue(struct gateway_client *self, struct gateway_frame *frame, ui
     for (size_t i = 0; i < 3; i++) {
         at = parts[i].size != 0 ? mempcpy(at, parts[i].data, parts[i].size) : at;
     }
-    list_push_back(&self->queue, &frame->of_queue);
-    self->queued_bytes += payload_size(frame->bytes);
-    gateway_wake(self);
+    queue_frame(self, frame);
     return true;
 }
 
@@ -226,6 +231,30 @@ struct gateway_frame *gateway_ask(struct gateway_call *call, uint32_t channel, u
     struct gateway_frame *frame = gateway_expect(call, marks);
     if (!enqueue(call->client, frame, channel, type, body, (struct span){0})) {
         fail_without_memory(call->client);
+    }
+    return frame;
+}
+
+void gateway_begin_owned(struct buf *body)
+{
+    static const uint8_t room[FRAME_HEAD_SIZE_MAX] = {0};
+    buf_set(body, span_make(room, sizeof(room)));
+}
+
+struct gateway_frame *gateway_ask_owned(struct gateway_call *call, uint32_t type, struct buf *body)
+{
+    struct gateway_frame *frame = gateway_expect(call, 0);
+    uint8_t head[FRAME_HEAD_SIZE_MAX];
+    size_t body_size = body->size - sizeof(head);
+    size_t size = frame_put_head(head, 0, frame->corr, type, body_size) - FRAME_PREFIX_SIZE;
+    const uint8_t *start = memcpy(body->data + sizeof(head) - size, head + FRAME_PREFIX_SIZE, size);
+    frame->type = type;
+    frame->bytes = payload_wrap(start, size + body_size, mem_free, body->data);
+    if (frame->bytes == NULL) {
+        fail_without_memory(call->client);
+    } else {
+        *body = (struct buf){0};
+        queue_frame(call->client, frame);
     }
     return frame;
 }

@@ -128,6 +128,10 @@ void gateway_call_end(struct gateway_call *call);
 /* Like gateway_send, and the call gets the answer. `marks` are bits for the corr (session.h). */
 struct gateway_frame *gateway_ask(struct gateway_call *call, uint32_t channel, uint64_t marks,
                                   uint32_t type, struct span body);
+/* The same without a copy. gateway_begin_owned leaves room for the frame's head in an empty buffer,
+ * and the caller appends the message. gateway_ask_owned takes the buffer, unless memory is short. */
+void gateway_begin_owned(struct buf *body);
+struct gateway_frame *gateway_ask_owned(struct gateway_call *call, uint32_t type, struct buf *body);
 /* Send nothing, but wait for a gateway_deliver with the corr of the result. */
 struct gateway_frame *gateway_expect(struct gateway_call *call, uint64_t marks);
 /* Zeroed memory that ends with the call. */

@@ -15,12 +15,13 @@ struct note {
     struct uuid stream; /* whose leader the frame needs; else zero */
 };
 
-static void ask(struct kafka_call *call, uint64_t marks, uint32_t type, struct span body,
-                kafka_answer_fn *answer, void *ud)
+static void note_frame(struct kafka_call *call, struct gateway_frame *frame, struct span body,
+                       kafka_answer_fn *answer, void *ud)
 {
     struct open_call *self = open_call_of(call);
-    struct note *note = mem_copy(&(struct note){answer, ud, .call = self}, sizeof(*note));
-    gateway_ask(&self->inner, 0, marks, type, body)->note = note;
+    struct note *note = frame->note =
+        mem_copy(&(struct note){answer, ud, .call = self}, sizeof(*note));
+    uint32_t type = frame->type;
     static_assert(PUBLISH__STREAM == READ__STREAM && GROUP_CONTROL__STREAM == READ__STREAM &&
                       TRANSACT__STREAM == READ__STREAM,
                   "");
@@ -40,13 +41,21 @@ static void ask(struct kafka_call *call, uint64_t marks, uint32_t type, struct s
 void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_answer_fn *answer,
                void *ud)
 {
-    ask(call, 0, type, body, answer, ud);
+    note_frame(call, gateway_ask(&open_call_of(call)->inner, 0, 0, type, body), body, answer, ud);
+}
+
+void kafka_ask_owned(struct kafka_call *call, uint32_t type, struct buf *body,
+                     kafka_answer_fn *answer, void *ud)
+{
+    struct span bytes = span_after(buf_span(body), FRAME_HEAD_SIZE_MAX); /* they do not move */
+    note_frame(call, gateway_ask_owned(&open_call_of(call)->inner, type, body), bytes, answer, ud);
 }
 
 void kafka_ask_as_server(struct kafka_call *call, uint32_t type, struct span body,
                          kafka_answer_fn *answer, void *ud)
 {
-    ask(call, SESSION_CORR_OWN, type, body, answer, ud);
+    note_frame(call, gateway_ask(&open_call_of(call)->inner, 0, SESSION_CORR_OWN, type, body), body,
+               answer, ud);
 }
 
 void kafka_ask_on(struct kafka_call *call, uint32_t channel, const struct uuid *stream,

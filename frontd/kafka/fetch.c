@@ -3,6 +3,7 @@
 
 #include "common/base/invariant.h"
 
+#include "frontd/kafka/libraries.h"
 #include "frontd/kafka/records.h"
 
 static void fetch_end(struct kafka_call *call)
@@ -45,7 +46,8 @@ static void write_page(struct kafka_call *call, struct kafka_partition *partitio
         &call->out, PUT(I16, kafka_error_for(partition->error, call->in.version < 6)),
         PUT(I64, end), PUT(I64, stable, .since = 4), PUT(I64, partition->first_offset, .since = 5),
         PUT(ARRAY, partition->is_committed ? 0 : -1, .since = 4), PUT(I32, -1, .since = 11));
-    *call->kafka->fetched += (uint64_t) partition->page_records;
+    *call->kafka->fetched += (uint64_t) partition->written.records;
+    *call->kafka->fetched_packed += (uint64_t) partition->written.packed_records;
     kafka_write_owned(call, &partition->page);
 }
 
@@ -260,6 +262,8 @@ void kafka_fetch(struct kafka_call *call)
     self->skips_idle =
         self->partitions.count >= MANY_PARTITIONS || (wait_ms >= RETRY_MS && bytes_min > 0);
     self->takes_turns = self->bytes_max < (uint64_t) bytes_max;
+    self->codecs = kafka_library_codecs(call->frontd->settings->kafka_fetch_codecs,
+                                        open_call_of(call)->client->library, call->in.version);
     list_init(&self->unprobed);
     list_init(&self->unread);
     list_init(&self->woken);

@@ -37,9 +37,9 @@ struct fetched {
     int64_t end_offset; /* by the isolation level, one of the next two; -1: not known */
     int64_t stable_offset;
     int64_t true_end;
-    uint64_t record_bytes; /* the mean size in its last page */
-    uint64_t read_ms;      /* when the offsets were read */
-    uint64_t page_number;  /* of its last page, among those of the connection */
+    struct page_sizes sizes; /* of its last page */
+    uint64_t read_ms;        /* when the offsets were read */
+    uint64_t page_number;    /* of its last page, among those of the connection */
 };
 
 struct fetch {
@@ -55,6 +55,7 @@ struct fetch {
     uint64_t until_ms;
     uint64_t wake_ms; /* when to read the woken partitions, or to reply */
     int64_t isolation;
+    uint32_t codecs;  /* as Read.packed_codecs */
     bool skips_idle;  /* it may rely on ends.h, whose news take a moment */
     bool takes_turns; /* our limit for a reply is lower than the client's */
     bool is_admitted; /* by the budget */

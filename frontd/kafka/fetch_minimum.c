@@ -15,7 +15,8 @@ void fetch_count_page(struct kafka_call *call, struct kafka_partition *partition
     struct fetch *self = call->state;
     self->counted_bytes += partition->page.size;
     buf_release(&partition->page);
-    partition->page_records = partition->removed_end = 0;
+    partition->written = (struct kafka_written){0};
+    partition->removed_end = 0;
     partition->offset = partition->page_end;
     list_remove(&partition->waiter.link);
     if (!fetch_waits_at_end(call, partition)) {

@@ -39,6 +39,14 @@ static bool drops_page(struct kafka_call *call, struct kafka_partition *partitio
     return true;
 }
 
+static struct page_sizes sizes_of(const struct gateway_answer *answer)
+{
+    struct span rest = answer->batch;
+    struct packed_summary first;
+    uint64_t each = max_u64(rest.size / max_u64(read_ok_view(answer->body).count, 1), 1);
+    return (struct page_sizes){each, packed_take(&rest, &first) ? first.records.size : each};
+}
+
 static void on_page(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct fetch *self = call->state;
@@ -54,8 +62,7 @@ static void on_page(struct kafka_call *call, void *ud, const struct gateway_answ
         self->has_news |= !fetch_is_at_end(partition) || (has_marker && self->bytes_min == 1);
         return;
     }
-    partition->known->record_bytes = open_call_of(call)->client->record_bytes =
-        size / max_u64(read_ok_view(answer->body).count, 1);
+    partition->known->sizes = open_call_of(call)->client->sizes = sizes_of(answer);
     if (self->bytes != 0 && self->bytes + size > self->bytes_max) {
         self->is_full = true;
         return;
@@ -71,11 +78,12 @@ static void on_page(struct kafka_call *call, void *ud, const struct gateway_answ
         kafka_page_make(answer->body, answer->batch, partition->has_append_time);
     page.epoch = partition->epoch;
     (void) buf_reserve(&partition->page, size + size / 16 + 256); /* so that it seldom moves */
-    partition->page_records =
-        call->in.version >= 4
-            ? kafka_records_write(page, &partition->page)
-            : kafka_old_records_write(page, call->in.version >= 2, (size_t) partition->bytes_max,
-                                      &partition->page);
+    if (call->in.version >= 4) {
+        partition->written = kafka_records_write(page, &partition->page);
+    } else {
+        partition->written.records = kafka_old_records_write(
+            page, call->in.version >= 2, (size_t) partition->bytes_max, &partition->page);
+    }
     partition->page_end = kafka_offset_in(answer, read_ok_view(answer->body).next_offset);
     /* A client that is more than a page behind would only fall further back by waiting. */
     self->has_news |=
@@ -93,11 +101,9 @@ static void on_page(struct kafka_call *call, void *ud, const struct gateway_answ
 
 /* --- asking --- */
 
-/* The likely size of the partition's records; 0: not known. */
-static uint64_t record_bytes(const struct kafka_call *call, const struct fetched *known)
+static struct page_sizes likely_sizes(const struct kafka_call *call, const struct fetched *known)
 {
-    return known->record_bytes != 0 ? known->record_bytes
-                                    : open_call_of(call)->client->record_bytes;
+    return known->sizes.record_bytes != 0 ? known->sizes : open_call_of(call)->client->sizes;
 }
 
 bool fetch_needs_probe(const struct kafka_call *call, const struct kafka_partition *partition)
@@ -106,7 +112,7 @@ bool fetch_needs_probe(const struct kafka_call *call, const struct kafka_partiti
     if (known == NULL || known->end_offset < 0) {
         return true;
     }
-    uint64_t each = record_bytes(call, known);
+    uint64_t each = likely_sizes(call, known).piece_bytes;
     return partition->end_offset < 0 && partition->offset >= known->end_offset &&
            (each == 0 || each > SMALL_BYTES);
 }
@@ -120,14 +126,15 @@ static uint64_t plan_page(const struct kafka_call *call, const struct kafka_part
     const struct fetched *known = partition->known;
     uint64_t room = self->bytes_max - min_u64(self->bytes, self->bytes_max / 4 * 3);
     uint64_t most = min_u64((uint64_t) partition->bytes_max, room);
-    uint64_t each = record_bytes(call, known);
+    struct page_sizes sizes = likely_sizes(call, known);
+    uint64_t each = sizes.record_bytes;
     uint64_t count = known->end_offset > partition->offset
                          ? (uint64_t) known->end_offset - (uint64_t) partition->offset
                          : 1;
     uint64_t behind = each != 0 ? min_u64(count, INT32_MAX) * each : most;
     uint64_t share = max_u64(self->bytes_max / max_u64(self->unread_count, 1), PAGE_BYTES_MIN);
     *ret_most = min_u64(most, max_u64(share, 2 * behind));
-    return max_u64(min_u64(behind, most), each); /* a Read brings at least one record */
+    return max_u64(min_u64(behind, most), sizes.piece_bytes); /* a Read brings at least one */
 }
 
 bool fetch_ask_partition(struct kafka_call *call, struct kafka_partition *partition,
@@ -159,6 +166,7 @@ bool fetch_ask_partition(struct kafka_call *call, struct kafka_partition *partit
     }
     self->is_admitted |= needs_budget;
     *expected += likely;
+    VIEW_WRITE(&call->kafka->scratch, read, .packed_codecs = self->codecs);
     kafka_partition_ask(call, partition, AT(OFFSET), (uint64_t) partition->offset + 1, most,
                         on_page);
     return true;

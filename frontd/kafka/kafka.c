@@ -1,6 +1,8 @@
 /* kafka: see the header. Owns the table of requests, and answers ApiVersions from it. */
 #include "frontd/kafka/private.h"
 
+#include "common/base/str.h"
+
 #include "frontd/kafka/room.h"
 
 enum { NEVER = INT16_MAX, PARTS = 2, TICK_MS = 1000 };
@@ -42,6 +44,18 @@ static void features_write(struct kafka_out *out)
     buf_release(&list.bytes);
 }
 
+/* A request without a valid name is answered all the same. */
+static void note_library(const struct kafka_call *call)
+{
+    struct kafka_client *client = open_call_of(call)->client;
+    struct kafka_in in = call->in;
+    struct span name = {0};
+    KAFKA_READ(&in, GET_BYTES(STRING, &name));
+    if (name.size != 0) {
+        (void) str_copy(client->library, sizeof(client->library), name); /* or it stays unknown */
+    }
+}
+
 /* A client that asks in a newer version gets an error and the list, in version 0. */
 static void api_versions(struct kafka_call *call)
 {
@@ -59,6 +73,7 @@ static void api_versions(struct kafka_call *call)
     }
     KAFKA_WRITE(out, PUT(I32, 0, .since = 1));
     if (out->version >= 3) {
+        note_library(call);
         features_write(out);
     }
     kafka_reply(call);
@@ -136,11 +151,21 @@ static void put_metrics(void *ud, const struct metrics_out *out)
     metrics_put(out, "railgun_kafka_connections", self->connections, "Connected Kafka clients.");
 }
 
+static void end_workers(void *ud)
+{
+    struct kafka *self = ud;
+    workers_destroy(&self->workers);
+}
+
 struct kafka *kafka_new(struct frontd *frontd, struct owner *owner, const struct kafka_part *more)
 {
     struct kafka *self = OWNER_NEW(owner, struct kafka);
     owner_buf(owner, &self->scratch);
-    owner_buf(owner, &self->plain);
+    self->workers =
+        workers_new(&(struct workers_options){.name = "convert",
+                                              .count = workers_count(frontd->settings->workers),
+                                              .loop = frontd->loop});
+    owner_on_end(owner, end_workers, self);
     struct metrics *metrics = daemon_metrics(frontd->context);
     self->frontd = frontd;
     self->parts[0] = (struct kafka_part){apis, sizeof(apis) / sizeof(apis[0]), NULL, NULL};
@@ -156,6 +181,9 @@ struct kafka *kafka_new(struct frontd *frontd, struct owner *owner, const struct
                                      "Records of Kafka clients that were acknowledged.");
     self->fetched = metrics_counter(metrics, "railgun_kafka_fetched_records_total",
                                     "Records sent to Kafka clients.");
+    self->fetched_packed =
+        metrics_counter(metrics, "railgun_kafka_fetched_compressed_records_total",
+                        "Records sent to Kafka clients as their producer compressed them.");
     self->refused = metrics_counter(metrics, "railgun_kafka_refused_batches_total",
                                     "Batches of Kafka clients that got an error.");
     metrics_source(metrics, put_metrics, self);

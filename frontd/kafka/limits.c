@@ -43,31 +43,22 @@ uint64_t kafka_message_bytes_default(const struct frontd *frontd)
     return kafka_message_bytes(frontd, NULL) + LOG_OVERHEAD;
 }
 
-static bool is_small_as_sent(const struct frontd *frontd, const struct catalog_stream *stream,
-                             const struct kafka_partition *partition)
+static void limit_sizes(struct kafka_rules *rules, const struct frontd *frontd,
+                        const struct catalog_stream *stream, size_t sent_bytes)
 {
-    return has_large_limits(frontd) &&
-           partition->records.size <= kafka_message_bytes(frontd, stream) + LOG_OVERHEAD;
-}
-
-size_t kafka_unpacked_bytes_max(const struct frontd *frontd, const struct catalog_stream *stream,
-                                const struct kafka_partition *partition)
-{
-    bool is_small = is_small_as_sent(frontd, stream, partition);
-    return max_u64(frontd->settings->batch_bytes_max, is_small ? large_bytes(frontd->settings) : 0);
-}
-
-static bool fits_native_limits(const struct frontd *frontd, const struct catalog_stream *stream,
-                               struct span batch)
-{
-    struct batch_limits limits = batch_limits_default();
-    struct batch_summary summary;
-    uint32_t wrong = 0;
-    limits.batch_bytes_max = frontd->settings->batch_bytes_max;
-    limits.records_max = (uint32_t) frontd->settings->batch_records_max;
-    limits.record_bytes_max =
-        min_u64(frontd->settings->record_bytes_max, kafka_message_bytes(frontd, stream));
-    return batch_check(batch, &limits, &summary, &wrong) == 0;
+    const struct settings *settings = frontd->settings;
+    uint64_t message_bytes = kafka_message_bytes(frontd, stream);
+    if (has_large_limits(frontd) && sent_bytes <= message_bytes + LOG_OVERHEAD) {
+        rules->bytes_max = max_u64(settings->batch_bytes_max, large_bytes(settings));
+        return;
+    }
+    rules->native = batch_limits_default();
+    rules->native.batch_bytes_max = rules->bytes_max = settings->batch_bytes_max;
+    rules->native.records_max = (uint32_t) settings->batch_records_max;
+    rules->native.record_bytes_max = min_u64(settings->record_bytes_max, message_bytes);
+    rules->too_large = has_large_limits(frontd)
+                           ? "the batch is larger than the topic's max.message.bytes"
+                           : "larger records and more headers need `adminctl cluster upgrade`";
 }
 
 /* The value of a setting message.timestamp.*.max.ms, or of the older one for both directions. */
@@ -80,7 +71,7 @@ static uint64_t distance_ms_max(struct span settings, const char *name)
                                                                      : INT64_MAX;
 }
 
-struct kafka_times kafka_allowed_times(const struct kafka_partition *partition)
+static struct kafka_times allowed_times(const struct kafka_partition *partition)
 {
     uint64_t before_ms =
         distance_ms_max(partition->settings, "kafka.config.message.timestamp.before.max.ms");
@@ -93,36 +84,39 @@ struct kafka_times kafka_allowed_times(const struct kafka_partition *partition)
     return (struct kafka_times){now_ms - min_u64(before_ms, now_ms), now_ms + after_ms};
 }
 
-static bool unpacks_too_much(const struct kafka_partition *partition, struct span batch)
+static uint64_t unpacked_record_bytes_max(struct span settings)
 {
-    struct span limit =
-        label_of(partition->settings, "kafka.config.max.decompressed.message.bytes");
+    struct span limit = label_of(settings, "kafka.config.max.decompressed.message.bytes");
     uint64_t most = 0;
-    if (str_to_u64(limit, &most) != 0 || batch.size <= most ||
-        kafka_records_codec(partition->records) == 0) {
-        return false;
-    }
-    for (struct batch_record record; batch_next(&batch, &record) == 1;) {
-        if (record.raw.size > most) {
-            return true;
-        }
-    }
-    return false;
+    return str_to_u64(limit, &most) == 0 ? most : UINT64_MAX;
 }
 
-bool kafka_takes_batch(const struct frontd *frontd, const struct catalog_stream *stream,
-                       struct kafka_partition *partition, struct span batch)
+static bool keeps_packed(const struct catalog_stream *stream, struct span settings)
 {
-    if (!is_small_as_sent(frontd, stream, partition) &&
-        !fits_native_limits(frontd, stream, batch)) {
-        partition->error = KAFKA_MESSAGE_TOO_LARGE;
-        partition->problem =
-            span_of(has_large_limits(frontd)
-                        ? "the batch is larger than the topic's max.message.bytes"
-                        : "larger records and more headers need `adminctl cluster upgrade`");
-    } else if (unpacks_too_much(partition, batch)) {
-        partition->error = KAFKA_INVALID_RECORD;
-        partition->problem = span_of("a record is larger than max.decompressed.message.bytes");
-    }
-    return partition->error == KAFKA_OK;
+    struct stream_spec_view spec = stream_spec_view(stream->spec);
+    return !spec.table && spec.per_key == 0 && !spec.recompress &&
+           !span_is(label_of(settings, "kafka.config.compression.type"), "uncompressed");
+}
+
+struct kafka_rules kafka_rules_of(const struct kafka_call *call,
+                                  const struct catalog_stream *stream,
+                                  const struct kafka_partition *partition)
+{
+    struct span settings = partition->settings;
+    unsigned codec = kafka_records_codec(partition->records);
+    bool has_level = catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_SIZES;
+    struct kafka_rules rules = {
+        .record_bytes_max = codec != PACKED_NONE ? unpacked_record_bytes_max(settings) : UINT64_MAX,
+        .times = allowed_times(partition),
+        .needs_keys = partition->is_compacted,
+        .may_be_old = call->in.version < 3,
+        .marks_times = partition->gives_append_time != partition->has_append_time,
+        .shows_stored_time = partition->gives_append_time,
+        .shares_size = has_level,
+        .compresses_anew = kafka_compresses_anew(settings, codec),
+        .may_pack =
+            has_level && codec != PACKED_NONE && stream != NULL && keeps_packed(stream, settings),
+    };
+    limit_sizes(&rules, call->frontd, stream, partition->records.size);
+    return rules;
 }

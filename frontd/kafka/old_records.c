@@ -6,10 +6,10 @@
 #include <xxhash.h>
 #include <zlib.h>
 
+#include "common/packed/codecs.h"
 #include "common/wire/fields.h"
 
 #include "frontd/kafka/codec.h"
-#include "frontd/kafka/unpack.h"
 
 enum {
     AT_LENGTH = 8,
@@ -66,16 +66,18 @@ static enum kafka_error take_message(struct kafka_in *all, struct message *ret_m
 static enum kafka_error unpack(const struct message *wrapper, size_t size_max, struct buf *plain)
 {
     enum { AT_FLAGS = 4, HAS_SIZE = 8, LZ4_HEADER_MAX = 15 };
-    if (wrapper->format != 0 || wrapper->compression != KAFKA_LZ4 ||
+    if (wrapper->format != 0 || wrapper->compression != PACKED_LZ4 ||
         wrapper->value.size < LZ4_HEADER_MAX) {
-        return kafka_unpack(wrapper->compression, wrapper->value, size_max, plain);
+        return kafka_records_error(
+            codecs_decompress(wrapper->compression, wrapper->value, size_max, plain, NULL));
     }
     LOCAL_BUF(mended);
     buf_append(&mended, wrapper->value);
     uint8_t *flags = mended.data + AT_FLAGS;
     size_t size = (*flags & HAS_SIZE) != 0 ? 10 : 2;
     flags[size] = (uint8_t) (XXH32(flags, size, 0) >> 8);
-    return kafka_unpack(KAFKA_LZ4, buf_span(&mended), size_max, plain);
+    return kafka_records_error(
+        codecs_decompress(PACKED_LZ4, buf_span(&mended), size_max, plain, NULL));
 }
 
 static void append_record(const struct message *message, struct buf *out, struct kafka_batch *batch)
@@ -104,7 +106,7 @@ static enum kafka_error append_wrapped(struct span plain, struct buf *out,
     do {
         struct message message;
         enum kafka_error error = take_message(&in, &message);
-        if (error != KAFKA_OK || message.compression != KAFKA_PLAIN) {
+        if (error != KAFKA_OK || message.compression != PACKED_NONE) {
             return error != KAFKA_OK ? error : KAFKA_INVALID_RECORD;
         }
         append_record(&message, out, batch);
@@ -123,7 +125,7 @@ enum kafka_error kafka_old_records_read(struct span bytes, size_t size_max, stru
     do {
         struct message message;
         error = take_message(&in, &message);
-        if (error == KAFKA_OK && message.compression == KAFKA_PLAIN) {
+        if (error == KAFKA_OK && message.compression == PACKED_NONE) {
             append_record(&message, out, ret_batch);
         } else if (error == KAFKA_OK && (error = unpack(&message, room, plain)) == KAFKA_OK) {
             room -= plain->size;
@@ -155,7 +157,7 @@ int64_t kafka_old_records_write(struct kafka_page page, int format, size_t size_
     for (int64_t time_ms = 0; kafka_page_next(&page, &record, &time_ms); count++) {
         size_t begin = all.bytes.size;
         KAFKA_WRITE(&all, PUT(I64, page.offset), PUT(I32, 0), PUT(I32, 0), PUT(I8, format),
-                    PUT(I8, format != 0 && page.is_append_time ? APPEND_TIME_BIT : KAFKA_PLAIN),
+                    PUT(I8, format != 0 && page.is_append_time ? APPEND_TIME_BIT : PACKED_NONE),
                     PUT(I64, time_ms, .since = 1));
         write_bytes(&all, record.key, record.key.data == NULL);
         write_bytes(&all, record.payload, record.is_null);

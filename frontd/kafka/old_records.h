@@ -6,7 +6,7 @@
 #include "frontd/kafka/records.h"
 
 bool kafka_records_are_old(struct span bytes);
-/* Like kafka_records_read. `size_max` is for all compressed parts together. */
+/* Like kafka_records_open and packed_convert. `size_max` is for all compressed parts together. */
 enum kafka_error kafka_old_records_read(struct span bytes, size_t size_max, struct buf *plain,
                                         struct buf *out, struct kafka_batch *ret_batch);
 /* Append the first record, and the next ones while all fit into `size_max` bytes. Returns their

@@ -7,6 +7,7 @@
 
 #include "frontd/kafka/call.h"
 #include "frontd/kafka/producers.h"
+#include "frontd/kafka/records.h"
 #include "frontd/stream/ends.h"
 
 struct kafka_partition {
@@ -42,7 +43,7 @@ struct kafka_partition {
     struct fetched *known; /* NULL: the connection has not fetched it yet */
     struct buf page;       /* its records for the reply */
     int64_t page_end;
-    int64_t page_records;
+    struct kafka_written written;
     struct end_waiter waiter;
 };
 

@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/run/log.h"
+#include "common/run/workers.h"
 
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -37,7 +38,7 @@ struct kafka {
     struct hash64 *missed;    /* by log group: since when; see kafka_misses_leader */
     struct hash64 *turns;     /* by key: the struct kafka_turn that holds it */
     struct buf scratch;       /* for the body of a frame */
-    struct buf plain;         /* for records after decompression */
+    struct workers *workers;  /* NULL: the loop does their work */
     struct wheel_timer timer; /* runs while there are connections */
     uint64_t awake_ms;        /* when the process was last known to run */
     uint64_t pauses;
@@ -47,6 +48,7 @@ struct kafka {
     uint64_t *requests;
     uint64_t *produced;
     uint64_t *fetched;
+    uint64_t *fetched_packed;
     uint64_t *refused;
     uint64_t rewinds[REWINDS_MAX]; /* see rewinds.h */
     uint64_t rewind_count;
@@ -58,6 +60,12 @@ enum login {
     LOGIN_EXPECTS_BYTES,   /* after SaslHandshake 0: the password comes without a header */
     LOGIN_LACKING,         /* the client needs a token and has sent none: it has no rights */
     LOGIN_ASKED,           /* Hello is on its way, or was accepted */
+};
+
+/* Mean sizes in a page; 0: not known. */
+struct page_sizes {
+    uint64_t record_bytes;
+    uint64_t piece_bytes; /* of what a Read does not divide: a record, or a packed batch */
 };
 
 struct kafka_client {
@@ -73,7 +81,9 @@ struct kafka_client {
     struct hash64 *beyond;    /* log groups: see note_beyond */
     struct hash64 *seen;      /* see is_reused */
     struct hash64 *fetched;   /* struct fetched, by kafka_partition_key */
-    uint64_t record_bytes;    /* the mean size in the last page that was fetched */
+    struct page_sizes sizes;  /* of the last page that was fetched */
+    char library[64];         /* its name in ApiVersions */
+    size_t batch_room_bytes;  /* what its next batches may need without compression */
     uint64_t page_count;      /* of all Fetches */
     uint64_t pauses;          /* of the process, before this connection began */
     uint64_t kept_bytes;      /* of open calls and producers */
@@ -132,6 +142,9 @@ enum { KAFKA_LARGE_BYTES = 2 << 20 };
 bool kafka_has_room_for_large(const struct kafka_call *call);
 /* The call has so many bytes of records now. They count until it ends, if they are large. */
 void kafka_hold_large(struct kafka_call *call, size_t bytes);
+/* Like kafka_ask, but takes a body that was begun with gateway_begin_owned. */
+void kafka_ask_owned(struct kafka_call *call, uint32_t type, struct buf *body,
+                     kafka_answer_fn *answer, void *ud);
 /* Write a field of the kind BYTES. Takes the bytes. */
 void kafka_write_owned(struct kafka_call *call, struct buf *bytes);
 /* Like kafka_reply, but also for a call that has no reply, or that closes the connection. */

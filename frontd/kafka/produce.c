@@ -1,15 +1,16 @@
 /* produce: each batch becomes one atomic Publish, which is durable whatever `acks` says. The stream
  * recognises the repeats of an idempotent producer, and producers.h knows its open batches. Must
- * never report an offset for a batch that failed. */
+ * never report an offset for a batch that failed.
+ *
+ * A request is converted in steps: by the loop if that is quick, else by a worker. A connection has
+ * one step at a time, so its batches stay in order. */
 #include "frontd/kafka/private.h"
 
+#include "common/base/invariant.h"
 #include "common/base/label.h"
-#include "common/gateways/kafka_size.h"
 #include "common/wire/mirror.h"
-#include "common/wire/record_size.h"
 
 #include "frontd/kafka/limits.h"
-#include "frontd/kafka/old_records.h"
 #include "frontd/kafka/partitions.h"
 #include "frontd/kafka/records.h"
 #include "frontd/kafka/replicas.h"
@@ -18,18 +19,32 @@
 
 enum {
     /* After so many bytes of records, a request goes on only when they are stored. So compression
-     * cannot make a small request use much memory, or much time in one turn. */
+     * cannot make a small request use much memory, or keep a worker for long. */
     STEP_BYTES = 8 << 20,
+    /* Less work than copying so many bytes is not worth waking a worker. */
+    QUICK_BYTES = 512 << 10,
+    CODEC_COST = 16, /* of a byte that needs a codec, compared with one that is copied */
+    ROOM_GROWTH = 4,
     RETRY_MS = 20, /* while there is no room for a large batch */
+};
+
+struct step {
+    struct kafka_conversion *conversions;
+    size_t count;      /* how many it may convert; afterwards, how many it has converted */
+    size_t room_bytes; /* for each batch without compression */
+    size_t bytes_max;
+    bool lacks_room; /* for the next batch */
 };
 
 struct produce {
     struct kafka_partitions partitions;
+    struct kafka_conversion *conversions; /* one for each partition */
     size_t next;
+    struct step step; /* while the pool has `work`, it also has this and the conversions */
+    struct work work;
     int64_t acks;
     uint64_t bad_records;
     bool must_close;
-    bool waits; /* the next batch is large, and has found no room */
     struct wheel_timer timer;
 };
 
@@ -97,49 +112,30 @@ static void on_published(struct kafka_call *call, void *ud, const struct gateway
     }
 }
 
-/* Refuse a batch if a record lacks a key or a timestamp that the topic needs. The reply names such
- * records, up to a limit. */
-static bool has_valid_records(struct kafka_call *call, struct kafka_partition *partition,
-                              struct span batch)
+/* The reply names the records that lack a key or a timestamp that the topic needs. */
+static void name_bad_records(struct kafka_call *call, struct kafka_partition *partition,
+                             struct span numbers)
 {
-    enum { NAMED_MAX = 1000 }; /* in one reply */
     struct produce *self = call->state;
-    struct kafka_times times = kafka_allowed_times(partition);
-    if (!partition->is_compacted && times.last_ms == UINT64_MAX) {
-        return true;
-    }
+    struct kafka_in in = {.rest = numbers};
     struct kafka_out list = {.version = call->out.version, .is_flexible = call->out.is_flexible};
     size_t begin = kafka_begin_array(&list);
-    struct batch_record record;
     int64_t count = 0;
-    for (int64_t i = 0; batch_next(&batch, &record) == 1; i++) {
-        bool lacks_key = partition->is_compacted && record.key.data == NULL;
-        if (!lacks_key && (!record.has_event_ms || (record.event_ms >= times.first_ms &&
-                                                    record.event_ms <= times.last_ms))) {
-            continue;
-        }
-        if (partition->error != KAFKA_INVALID_TIMESTAMP) {
-            partition->error = lacks_key ? KAFKA_INVALID_RECORD : KAFKA_INVALID_TIMESTAMP;
-            partition->problem =
-                span_of(lacks_key ? "with cleanup.policy=compact, each record needs a key"
-                                  : "a timestamp is beyond the topic's message.timestamp limits");
-        }
-        if (self->bad_records++ < NAMED_MAX) {
-            KAFKA_WRITE(&list, PUT(I32, i), PUT(NULLABLE, 0), PUT_TAGS());
-            count++;
-        }
+    for (; in.rest.size != 0 && self->bad_records++ < KAFKA_NAMED_MAX; count++) {
+        int64_t number = 0;
+        KAFKA_READ(&in, GET(I32, &number));
+        KAFKA_WRITE(&list, PUT(I32, number), PUT(NULLABLE, 0), PUT_TAGS());
     }
     kafka_end_array(&list, begin, count);
     if (count != 0 && list.version >= 8) {
         partition->bad_records = kafka_keep(call, buf_span(&list.bytes));
     }
     buf_release(&list.bytes);
-    return partition->error == KAFKA_OK;
 }
 
 /* Every write waits for a majority. A topic may ask for more replicas that are in sync. */
-static bool has_replicas(struct kafka_call *call, const struct catalog_stream *stream,
-                         struct kafka_partition *partition)
+static void check_replicas(struct kafka_call *call, const struct catalog_stream *stream,
+                           struct kafka_partition *partition)
 {
     const struct produce *self = call->state;
     uint64_t least = 0;
@@ -150,97 +146,59 @@ static bool has_replicas(struct kafka_call *call, const struct catalog_stream *s
         partition->error = KAFKA_NOT_ENOUGH_REPLICAS;
         partition->problem = span_of("fewer replicas are in sync than min.insync.replicas");
     }
-    return partition->error == KAFKA_OK;
 }
 
-/* What Kafka would count for these records; UINT64_MAX: nobody compresses them. */
-static uint64_t compressed_size(const struct kafka_call *call,
-                                const struct kafka_partition *partition, struct span records)
+/* A conversion that gets no rules is left out. */
+static bool is_prepared(const struct kafka_conversion *conversion)
 {
-    const struct catalog *catalog = call->frontd->catalog;
-    uint64_t sent = call->kafka->plain.size != 0 ? partition->records.size : UINT64_MAX;
-    if (catalog_mode(catalog)->level < CLUSTER_LEVEL_SIZES) {
-        return UINT64_MAX;
-    }
-    return kafka_compresses_anew(partition->settings, kafka_records_codec(partition->records))
-               ? min_u64(sent, kafka_size_estimate(records))
-               : sent;
+    return conversion->rules.bytes_max != 0;
 }
 
-/* Returns the Publish in `scratch`, or a copy in `plain` whose records count `size` bytes. Its
- * batch is `records`, and `begin` is from kafka_begin_sized. */
-static struct span with_sizes(struct kafka *kafka, size_t begin, struct span records, uint64_t size,
-                              size_t size_max)
-{
-    enum { TAG_AND_LENGTH = 2 };
-    struct span body = buf_span(&kafka->scratch);
-    struct buf *out = &kafka->plain;
-    if (size >= records.size) {
-        return body;
-    }
-    buf_set(out, span_make(body.data, begin - TAG_AND_LENGTH));
-    size_t batch = kafka_begin_sized(out, PUBLISH__BATCH, records.size);
-    record_sizes_share(records, size, out);
-    kafka_end_sized(out, batch, records.size);
-    buf_append(out, span_after(body, (size_t) (records.data - body.data) + records.size));
-    return out->size - batch <= size_max ? buf_span(out) : body;
-}
-
-/* Returns how many bytes it has worked on. */
-static size_t publish(struct kafka_call *call, struct kafka_partition *partition)
+/* Take from the catalogue all that the conversion needs. Returns its cost, as for QUICK_BYTES. */
+static uint64_t prepare(struct kafka_call *call, struct kafka_partition *partition,
+                        struct kafka_conversion *conversion)
 {
     struct produce *self = call->state;
-    struct kafka *kafka = call->kafka;
-    struct buf *body = &kafka->scratch;
-    struct kafka_batch batch;
     if (self->acks < -1 || self->acks > 1) {
         partition->error = KAFKA_INVALID_REQUIRED_ACKS;
         return 0;
     }
     const struct catalog_stream *stream = kafka_partition_begin(&self->partitions, call, partition);
-    size_t size_max = kafka_unpacked_bytes_max(call->frontd, stream, partition);
-    bool is_short = size_max > KAFKA_LARGE_BYTES && !kafka_has_room_for_large(call);
-    bool exists = stream != NULL;
-    if (!exists && partition->error != KAFKA_UNKNOWN_TOPIC_OR_PARTITION) {
-        return 0;
-    }
     /* The batch for an unknown topic is read, too: it comes again, and is the producer's start. */
-    if (!exists) {
-        buf_reset(body);
-    }
-    buf_reset(&kafka->plain);
-    size_t begin = kafka_begin_sized(body, PUBLISH__BATCH, partition->records.size);
-    size_t records_begin = body->size;
-    bool is_old = call->in.version < 3 && kafka_records_are_old(partition->records);
-    enum kafka_error error = (is_old ? kafka_old_records_read : kafka_records_read)(
-        partition->records, is_short ? KAFKA_LARGE_BYTES : size_max, &kafka->plain, body, &batch);
-    self->waits = is_short && error == KAFKA_MESSAGE_TOO_LARGE;
-    if (self->waits) {
+    if (stream == NULL && partition->error != KAFKA_UNKNOWN_TOPIC_OR_PARTITION) {
         return 0;
     }
-    bool is_idempotent = (batch.producer | batch.epoch | batch.sequence) >= 0 && batch.count > 0;
-    bool is_oldest = is_idempotent && open_batch(call, partition, &batch);
-    if (error != KAFKA_OK) {
-        partition->error = error;
-        partition->problem = span_of(batch.problem);
-        return size_max;
+    conversion->sent = partition->records;
+    conversion->rules = kafka_rules_of(call, stream, partition);
+    if (stream != NULL) {
+        check_replicas(call, stream, partition);
+        gateway_begin_owned(&conversion->publish);
+        buf_append(&conversion->publish, buf_span(&call->kafka->scratch));
+        kafka_call_count(call, conversion->publish.size);
     }
-    if (partition->gives_append_time != partition->has_append_time) {
-        kafka_records_mark(body, records_begin, partition->gives_append_time);
+    bool needs_codec = kafka_records_codec(partition->records) != PACKED_NONE ||
+                       conversion->rules.may_be_old || conversion->rules.compresses_anew;
+    return partition->records.size * (needs_codec ? CODEC_COST : 1);
+}
+
+static void publish(struct kafka_call *call, struct kafka_partition *partition,
+                    struct kafka_conversion *conversion)
+{
+    const struct produce *self = call->state;
+    const struct kafka_batch *batch = &conversion->batch;
+    if ((batch->producer | batch->epoch | batch->sequence) >= 0 && batch->count > 0) {
+        append_numbers(&conversion->publish, batch, open_batch(call, partition, batch));
     }
-    kafka_end_sized(body, begin, partition->records.size);
-    if (is_idempotent) {
-        append_numbers(body, &batch, is_oldest);
+    if (partition->error != KAFKA_OK || self->must_close) {
+        return;
     }
-    struct span records = publish_view(buf_span(body)).batch;
-    if (exists && !self->must_close && has_replicas(call, stream, partition) &&
-        kafka_takes_batch(call->frontd, stream, partition, records) &&
-        has_valid_records(call, partition, records)) {
-        uint64_t size = compressed_size(call, partition, records);
-        kafka_ask(call, BODY(PUBLISH), with_sizes(kafka, begin, records, size, size_max),
-                  on_published, partition);
+    if (conversion->error != KAFKA_OK) {
+        partition->error = conversion->error;
+        partition->problem = span_of(batch->problem);
+        name_bad_records(call, partition, buf_span(&conversion->bad_records));
+    } else {
+        kafka_ask_owned(call, BODY(PUBLISH), &conversion->publish, on_published, partition);
     }
-    return body->size + kafka->plain.size;
 }
 
 static void write_partition(struct kafka_call *call, struct kafka_partition *partition)
@@ -271,32 +229,84 @@ static void produce_reply(struct kafka_call *call)
     kafka_call_end(call, self->acks != 0 ? REPLY_READY : failed == 0 ? REPLY_NONE : REPLY_CLOSE);
 }
 
+/* --- steps --- */
+
+/* @thread any */
+static void step_run(void *ud)
+{
+    const struct kafka_call *call = ud;
+    struct step *step = &((struct produce *) call->state)->step;
+    size_t done = 0;
+    for (size_t bytes = 0; done < step->count && bytes < step->bytes_max; done++) {
+        struct kafka_conversion *each = &step->conversions[done];
+        if (is_prepared(each) && !kafka_convert(each, step->room_bytes)) {
+            step->lacks_room = true;
+            break;
+        }
+        bytes += each->plain_bytes;
+    }
+    step->count = done;
+}
+
+static void produce_step(struct kafka_call *call);
+
+static void step_done(void *ud)
+{
+    struct kafka_call *call = ud;
+    struct produce *self = call->state;
+    struct kafka_client *client = open_call_of(call)->client;
+    size_t bytes = 0;
+    size_t largest = 0;
+    INVARIANT(client->calls.previous == &open_call_of(call)->of_client);
+    self->must_close = conn_state(client->gateway.conn) >= CONN_CLOSING;
+    for (size_t i = 0; i < self->step.count && !self->must_close; i++, self->next++) {
+        struct kafka_conversion *each = &self->conversions[self->next];
+        publish(call, &self->partitions.all[self->next], each);
+        kafka_conversion_release(each);
+        if (each->error == KAFKA_OK) {
+            bytes += each->plain_bytes;
+            largest = max_u64(largest, each->plain_bytes);
+        }
+    }
+    kafka_hold_large(call, bytes);
+    if (self->must_close) {
+        kafka_call_end(call, REPLY_CLOSE);
+        return;
+    }
+    client->batch_room_bytes =
+        self->step.lacks_room ? ROOM_GROWTH * self->step.room_bytes
+                              : max_u64(largest + largest / 2, client->batch_room_bytes / 4 * 3);
+    open_call_of(call)->lets_next_begin = self->next == self->partitions.count;
+    kafka_then(call, self->next == self->partitions.count ? produce_reply : produce_step);
+}
+
+static void step_begin(struct produce *self, size_t room_bytes, size_t bytes_max)
+{
+    self->step = (struct step){.conversions = self->conversions + self->next,
+                               .count = self->partitions.count - self->next,
+                               .room_bytes = room_bytes,
+                               .bytes_max = bytes_max};
+}
+
+/* Give the next batches to a worker. Only a batch that has proved to be large waits for room. */
 static void produce_step(struct kafka_call *call)
 {
     struct produce *self = call->state;
-    size_t count = call->in.is_bad ? 0 : self->partitions.count;
-    size_t bytes = 0;
+    size_t wanted = max_u64(open_call_of(call)->client->batch_room_bytes, KAFKA_LARGE_BYTES);
     kafka_hold_large(call, 0); /* the last step is stored */
-    self->waits = self->waits && !kafka_has_room_for_large(call);
-    while (self->next < count && bytes < STEP_BYTES && !self->waits) {
-        bytes += publish(call, &self->partitions.all[self->next]);
-        self->next += !self->waits;
-        if (self->must_close) {
-            kafka_call_end(call, REPLY_CLOSE);
-            return;
-        }
-    }
-    if (call->kafka->plain.size + call->kafka->scratch.size > STEP_BYTES) { /* such are rare */
-        buf_release(&call->kafka->plain);
-        buf_release(&call->kafka->scratch);
-    }
-    kafka_hold_large(call, bytes);
-    if (self->waits) {
+    bool has_room = wanted == KAFKA_LARGE_BYTES || kafka_has_room_for_large(call);
+    if (!has_room && self->step.lacks_room) {
         loop_timer_start(call->frontd->loop, &self->timer, RETRY_MS);
         return;
     }
-    open_call_of(call)->lets_next_begin = self->next == count && !call->in.is_bad;
-    kafka_then(call, self->next == count ? produce_reply : produce_step);
+    step_begin(self, has_room ? wanted : KAFKA_LARGE_BYTES, STEP_BYTES);
+    kafka_hold_large(call, min_u64(self->step.room_bytes, call->frontd->settings->frame_bytes_max));
+    if (call->kafka->workers != NULL) {
+        workers_add(call->kafka->workers, &self->work);
+    } else {
+        step_run(call);
+        step_done(call);
+    }
 }
 
 static void produce_again(struct wheel_timer *timer, void *ud)
@@ -304,6 +314,8 @@ static void produce_again(struct wheel_timer *timer, void *ud)
     (void) timer;
     kafka_then(ud, produce_step);
 }
+
+/* --- the request --- */
 
 static void read_partition(struct kafka_call *call, struct kafka_partition *partition)
 {
@@ -314,6 +326,12 @@ static void produce_end(struct kafka_call *call)
 {
     struct produce *self = call->state;
     wheel_cancel(loop_wheel(call->frontd->loop), &self->timer);
+    if (call->kafka->workers != NULL) {
+        workers_cancel(call->kafka->workers, &self->work);
+    }
+    for (size_t i = self->next; i < self->partitions.count; i++) {
+        kafka_conversion_release(&self->conversions[i]);
+    }
     mem_free(self->partitions.all);
 }
 
@@ -321,9 +339,25 @@ void kafka_produce(struct kafka_call *call)
 {
     struct produce *self = call->state = KAFKA_NEW(call, 1, struct produce);
     wheel_timer_init(&self->timer, produce_again, call);
+    self->work = (struct work){.run = step_run, .done = step_done, .ud = call};
     call->on_end = produce_end;
     open_call_of(call)->is_produce = true;
     KAFKA_READ(&call->in, SKIP(NULLABLE, .since = 3), GET(I16, &self->acks), SKIP(I32));
     kafka_partitions_read(&self->partitions, call, read_partition);
-    produce_step(call);
+    self->conversions = KAFKA_NEW(call, (int64_t) self->partitions.count, struct kafka_conversion);
+    if (call->in.is_bad) {
+        kafka_reply(call);
+        return;
+    }
+    uint64_t cost = 0;
+    for (size_t i = 0; i < self->partitions.count; i++) {
+        cost += prepare(call, &self->partitions.all[i], &self->conversions[i]);
+    }
+    if (max_u64(cost, open_call_of(call)->client->batch_room_bytes) > QUICK_BYTES) {
+        produce_step(call);
+    } else {
+        step_begin(self, QUICK_BYTES, KAFKA_LARGE_BYTES);
+        step_run(call);
+        step_done(call);
+    }
 }

@@ -3,11 +3,10 @@
 #include "frontd/kafka/records.h"
 
 #include "common/base/crc32c.h"
+#include "common/base/err.h"
 #include "common/wire/fields.h"
-#include "common/wire/large.h"
 
 #include "frontd/kafka/codec.h"
-#include "frontd/kafka/unpack.h"
 
 enum {
     FORMAT = 2,
@@ -26,13 +25,6 @@ enum {
 };
 
 /* --- from Kafka --- */
-
-static struct span take_bytes(struct kafka_in *in)
-{
-    int64_t size = kafka_take_varint(in);
-    struct span none = {0};
-    return size == -1 ? none : kafka_take(in, (uint64_t) size);
-}
 
 size_t kafka_begin_sized(struct buf *out, uint32_t number, size_t likely)
 {
@@ -56,48 +48,13 @@ void kafka_end_sized(struct buf *out, size_t begin, size_t likely)
     }
 }
 
-/* Returns NULL, or what is wrong with the record. */
-static const char *read_record(struct kafka_in *records, int64_t first_ms, struct buf *out)
+enum kafka_error kafka_records_error(int error)
 {
-    struct kafka_in in = {.rest = take_bytes(records)};
-    size_t likely = in.rest.size + 2;
-    (void) kafka_take(&in, 1); /* attributes: none are defined */
-    int64_t time_ms = (int64_t) ((uint64_t) first_ms + (uint64_t) kafka_take_varint(&in));
-    (void) kafka_take_varint(&in); /* its number in the batch */
-    struct span key = take_bytes(&in);
-    struct span value = take_bytes(&in);
-    int64_t headers = kafka_take_varint(&in);
-    if (headers > LARGE_HEADERS) {
-        return "a record has more than 65,536 headers";
-    }
-    size_t record = kafka_begin_sized(out, RECORD_BATCH__RECORDS, likely);
-    if (value.size != 0) {
-        pb_append_bytes(out, RECORD__PAYLOAD, value);
-    }
-    if (key.data != NULL) {
-        pb_append_bytes(out, RECORD__KEY, key);
-    }
-    for (int64_t i = 0; i < headers && !in.is_bad; i++) {
-        struct span name = take_bytes(&in);
-        struct span content = take_bytes(&in);
-        if (!pb_is_text(name)) {
-            return "the name of a header is not UTF-8";
-        }
-        size_t header = pb_begin(out, RECORD__HEADERS);
-        pb_append_bytes(out, HEADER__NAME, name);
-        if (content.data != NULL) {
-            pb_append_bytes(out, HEADER__VALUE, content);
-        }
-        pb_end(out, header);
-    }
-    if (time_ms >= 0) {
-        pb_append_varint(out, RECORD__EVENT_MS, (uint64_t) time_ms);
-    }
-    if (value.data == NULL) {
-        pb_append_varint(out, RECORD__IS_NULL, 1);
-    }
-    kafka_end_sized(out, record, likely);
-    return in.is_bad || headers < 0 || in.rest.size != 0 ? "a record is malformed" : NULL;
+    return error == 0                 ? KAFKA_OK
+           : error == ERR_TOO_LARGE   ? KAFKA_MESSAGE_TOO_LARGE
+           : error == ERR_NO_MEMORY   ? KAFKA_REQUEST_TIMED_OUT
+           : error == ERR_UNSUPPORTED ? KAFKA_UNSUPPORTED_COMPRESSION_TYPE
+                                      : KAFKA_INVALID_RECORD;
 }
 
 static enum kafka_error refuse(struct kafka_batch *batch, enum kafka_error error, const char *why)
@@ -106,10 +63,8 @@ static enum kafka_error refuse(struct kafka_batch *batch, enum kafka_error error
     return error;
 }
 
-enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct buf *plain,
-                                    struct buf *out, struct kafka_batch *ret_batch)
+enum kafka_error kafka_records_open(struct span bytes, struct kafka_batch *ret_batch)
 {
-    static const char too_large[] = "without compression, the batch is too large";
     struct kafka_in in = {.rest = bytes};
     int64_t length = 0;
     int64_t format = 0;
@@ -138,27 +93,9 @@ enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct b
         return refuse(ret_batch, KAFKA_INVALID_RECORD,
                       "a marker, or a transaction without a producer");
     }
-    if ((attributes & COMPRESSION_BITS) != KAFKA_PLAIN) {
-        enum kafka_error error =
-            kafka_unpack((unsigned) attributes & COMPRESSION_BITS, in.rest, size_max, plain);
-        if (error != KAFKA_OK) {
-            return refuse(ret_batch, error,
-                          error == KAFKA_MESSAGE_TOO_LARGE ? too_large : "cannot decompress");
-        }
-        in.rest = buf_span(plain);
-    }
-    size_t begin = out->size;
-    for (int64_t i = 0; i < ret_batch->count; i++) {
-        const char *problem = read_record(&in, first_ms, out);
-        if (problem != NULL) {
-            return refuse(ret_batch, KAFKA_INVALID_RECORD, problem);
-        }
-        if (out->size - begin > size_max) {
-            return refuse(ret_batch, KAFKA_MESSAGE_TOO_LARGE, too_large);
-        }
-    }
-    return in.rest.size == 0 ? KAFKA_OK
-                             : refuse(ret_batch, KAFKA_INVALID_RECORD, "bytes follow the records");
+    ret_batch->source = (struct packed_source){(unsigned) attributes & COMPRESSION_BITS,
+                                               (uint32_t) ret_batch->count, first_ms, in.rest};
+    return KAFKA_OK;
 }
 
 void kafka_records_mark(struct buf *out, size_t begin, bool shows_stored_time)
@@ -183,7 +120,7 @@ void kafka_records_mark(struct buf *out, size_t begin, bool shows_stored_time)
 unsigned kafka_records_codec(struct span bytes)
 {
     bool is_new = bytes.size >= HEADER_SIZE && bytes.data[AT_CHECKSUM - 1] == FORMAT;
-    return is_new ? bytes.data[AT_ATTRIBUTES + 1] & COMPRESSION_BITS : KAFKA_PLAIN;
+    return is_new ? bytes.data[AT_ATTRIBUTES + 1] & COMPRESSION_BITS : PACKED_NONE;
 }
 
 /* --- to Kafka --- */
@@ -250,18 +187,24 @@ struct kafka_page kafka_page_make(struct span meta, struct span batch, bool has_
     return self;
 }
 
-bool kafka_page_next(struct kafka_page *self, struct batch_record *ret_record, int64_t *ret_ms)
+/* Count records that have consecutive offsets, and were stored at one time. */
+static void page_advance(struct kafka_page *self, int64_t count)
 {
-    if (batch_next(&self->batch, ret_record) != 1) {
-        self->batch.size = 0;
-        return false;
-    }
-    self->offset = self->next_offset;
-    self->next_offset += 1 + next_skip(&self->skips);
-    if (self->count++ == self->next.after) {
+    self->offset = self->next_offset + count - 1;
+    self->next_offset += count + next_skip(&self->skips);
+    if (self->count == self->next.after) {
         self->stored_ms = (int64_t) (self->next.ts_us / 1000);
         self->next = next_time(&self->times);
     }
+    self->count += count;
+}
+
+bool kafka_page_next(struct kafka_page *self, struct batch_record *ret_record, int64_t *ret_ms)
+{
+    if (batch_next(&self->batch, ret_record) != 1) {
+        return false;
+    }
+    page_advance(self, 1);
     self->is_append_time =
         ret_record->has_shows_stored_time ? ret_record->shows_stored_time : self->has_append_time;
     *ret_ms = ret_record->has_event_ms && !self->is_append_time
@@ -278,6 +221,7 @@ struct open_batch {
     int64_t first_ms;
     int64_t max_ms;
     int64_t count;
+    unsigned codec;
     bool is_append_time;
 };
 
@@ -300,8 +244,8 @@ static void end_batch(const struct open_batch *self, const struct kafka_page *pa
     at[AT_CHECKSUM - 1] = FORMAT;
     kafka_put_number(at + AT_ATTRIBUTES, 2,
                      page->is_marker        ? TRANSACTION_BIT | MARKER_BIT
-                     : self->is_append_time ? APPEND_TIME_BIT
-                                            : KAFKA_PLAIN);
+                     : self->is_append_time ? APPEND_TIME_BIT | self->codec
+                                            : self->codec);
     kafka_put_number(at + AT_LAST_DELTA, 4, self->last_offset - self->first_offset);
     kafka_put_number(at + AT_FIRST_MS, 8, self->first_ms);
     kafka_put_number(at + AT_MAX_MS, 8, self->max_ms);
@@ -320,23 +264,54 @@ static bool fits_batch(const struct open_batch *self, const struct kafka_page *p
            page->offset - self->first_offset < INT32_MAX;
 }
 
-int64_t kafka_records_write(struct kafka_page page, struct buf *out)
+/* Write the records up to the next packed batch. */
+static void write_plain(struct kafka_page *page, struct buf *out)
 {
     struct batch_record record;
     int64_t time_ms = 0;
-    for (bool has_more = kafka_page_next(&page, &record, &time_ms); has_more;) {
-        struct open_batch batch = begin_batch(page.offset, time_ms, out);
-        batch.is_append_time = page.is_append_time;
+    for (bool has_more = kafka_page_next(page, &record, &time_ms); has_more;) {
+        struct open_batch batch = begin_batch(page->offset, time_ms, out);
+        batch.is_append_time = page->is_append_time;
         do {
-            write_record(&record, page.offset - batch.first_offset, time_ms - batch.first_ms, out);
+            write_record(&record, page->offset - batch.first_offset, time_ms - batch.first_ms, out);
             batch.max_ms = time_ms > batch.max_ms ? time_ms : batch.max_ms;
-            batch.last_offset = page.offset;
+            batch.last_offset = page->offset;
             batch.count++;
-            has_more = kafka_page_next(&page, &record, &time_ms);
-        } while (has_more && fits_batch(&batch, &page, time_ms));
-        end_batch(&batch, &page, out);
+            has_more = kafka_page_next(page, &record, &time_ms);
+        } while (has_more && fits_batch(&batch, page, time_ms));
+        end_batch(&batch, page, out);
     }
-    return page.count;
+}
+
+/* Only the header is new. Returns false if no packed batch comes next. */
+static bool write_packed(struct kafka_page *page, struct buf *out)
+{
+    struct packed_summary summary;
+    if (!packed_take(&page->batch, &summary)) {
+        return false;
+    }
+    struct open_batch batch = begin_batch(page->next_offset, summary.first_ms, out);
+    page_advance(page, summary.count);
+    batch.last_offset = page->offset;
+    batch.max_ms = page->has_append_time ? page->stored_ms : (int64_t) summary.max_ms;
+    batch.count = summary.count;
+    batch.codec = summary.codec;
+    batch.is_append_time = page->has_append_time;
+    buf_append(out, summary.records);
+    end_batch(&batch, page, out);
+    return true;
+}
+
+struct kafka_written kafka_records_write(struct kafka_page page, struct buf *out)
+{
+    struct kafka_written written = {0};
+    write_plain(&page, out);
+    for (int64_t before = page.count; write_packed(&page, out); before = page.count) {
+        written.packed_records += page.count - before;
+        write_plain(&page, out);
+    }
+    written.records = page.count;
+    return written;
 }
 
 void kafka_records_write_gap(int64_t first, int64_t end, int64_t epoch, bool has_marker,

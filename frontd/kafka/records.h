@@ -1,7 +1,8 @@
-/* records: turns a Kafka batch (format 2) into a RecordBatch, and back. No I/O. */
+/* records: reads the header of a Kafka batch (format 2), and writes such batches. No I/O. */
 #ifndef FRONTD_KAFKA_RECORDS_H
 #define FRONTD_KAFKA_RECORDS_H
 
+#include "common/packed/packed.h"
 #include "common/wire/batch.h"
 #include "common/wire/hot.h"
 
@@ -13,13 +14,14 @@ struct kafka_batch {
     int64_t sequence; /* of the first record */
     int64_t count;
     bool is_transactional;
-    const char *problem; /* after an error: the reason, for people */
+    struct packed_source source; /* zero in the old formats */
+    const char *problem;         /* after an error: the reason, for people */
 };
 
-/* Append the records of one Kafka batch to `out`. They may have `size_max` bytes, before and after
- * that. `plain` is room for decompression. After an error, `out` has a part of them. */
-enum kafka_error kafka_records_read(struct span bytes, size_t size_max, struct buf *plain,
-                                    struct buf *out, struct kafka_batch *ret_batch);
+/* Check the header and the checksum of one Kafka batch. */
+enum kafka_error kafka_records_open(struct span bytes, struct kafka_batch *ret_batch);
+/* What a result of packed_convert or codecs_decompress means to a producer. */
+enum kafka_error kafka_records_error(int error);
 
 /* Give Record.shows_stored_time to the records in `out` that follow its first `begin` bytes. */
 void kafka_records_mark(struct buf *out, size_t begin, bool shows_stored_time);
@@ -45,10 +47,15 @@ struct kafka_page {
 
 /* `meta` has the other fields of the ReadOk. */
 struct kafka_page kafka_page_make(struct span meta, struct span batch, bool has_append_time);
-/* Take a record, with its timestamp. Returns false at the end. */
+/* Take a record, with its timestamp. Returns false at the end, and at a packed batch. */
 bool kafka_page_next(struct kafka_page *self, struct batch_record *ret_record, int64_t *ret_ms);
-/* Append the records as Kafka's batches, without compression. Returns their number. */
-int64_t kafka_records_write(struct kafka_page page, struct buf *out);
+
+struct kafka_written {
+    int64_t records;
+    int64_t packed_records; /* of these */
+};
+/* Append the records as Kafka's batches. Only those of packed batches are compressed. */
+struct kafka_written kafka_records_write(struct kafka_page page, struct buf *out);
 /* Append a batch that only moves a consumer from `first` to `end`. It is empty, or has the marker
  * with which Kafka ends a transaction. */
 void kafka_records_write_gap(int64_t first, int64_t end, int64_t epoch, bool has_marker,

@@ -10,7 +10,7 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 
-#include "frontd/kafka/unpack.h"
+#include "common/packed/codecs.h"
 #include "frontd/kafka_admin/definitions.h"
 
 enum { SHORT_BYTES = 1024, SHARED_MAX = 16, ZSTD_LEVEL = 15 };
@@ -47,8 +47,8 @@ static bool steps_read(struct span text, struct buf *steps)
     LOCAL_BUF(packed);
     int size = EVP_DecodeBlock(buf_reserve(&packed, text.size + 1), text.data, (int) text.size);
     size -= (int) (text.size - span_find(text, '='));
-    return size > 0 && kafka_unpack(KAFKA_ZSTD, span_make(packed.data, (size_t) size),
-                                    SETTING_SIZE_MAX + 1, steps) == KAFKA_OK;
+    return size > 0 && codecs_decompress(PACKED_ZSTD, span_make(packed.data, (size_t) size),
+                                         SETTING_SIZE_MAX + 1, steps, NULL) == 0;
 }
 
 struct span long_list_unpack(struct span stored, struct buf *room)

@@ -299,7 +299,7 @@ static void write_records(struct share_request *self, const struct share_part *p
     struct kafka_page page =
         kafka_page_make(buf_span(&meta), buf_span(&batch), partition.has_append_time);
     page.epoch = partition.epoch;
-    *call->kafka->fetched += (uint64_t) kafka_records_write(page, &bytes);
+    *call->kafka->fetched += (uint64_t) kafka_records_write(page, &bytes).records;
     kafka_write_owned(call, &bytes);
 }
 

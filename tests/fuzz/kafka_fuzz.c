@@ -6,8 +6,10 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/batch.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/kafka/codec.h"
+#include "frontd/kafka/convert.h"
 #include "frontd/kafka/old_records.h"
 #include "frontd/kafka/records.h"
 #include "frontd/kafka_admin/long_list.h"
@@ -25,40 +27,53 @@ static bool have_times(struct span batch)
     return record.has_event_ms;
 }
 
+/* Replace `stored` by what a Produce stores. Returns the number of records; 0: it is refused. */
+static int64_t produce(struct span sent, size_t bytes_max, bool may_pack, struct buf *stored)
+{
+    struct kafka_conversion conversion = {
+        .sent = sent,
+        .rules = {bytes_max, UINT64_MAX, .times.last_ms = UINT64_MAX, .may_pack = may_pack}};
+    INVARIANT(kafka_convert(&conversion, bytes_max / 16) || kafka_convert(&conversion, bytes_max));
+    INVARIANT(conversion.error == KAFKA_OK ||
+              (conversion.batch.problem != NULL && conversion.publish.size == 0));
+    INVARIANT(conversion.plain_bytes <= bytes_max);
+    buf_set(stored, publish_view(buf_span(&conversion.publish)).batch);
+    kafka_conversion_release(&conversion);
+    return conversion.error == KAFKA_OK ? conversion.batch.count : 0;
+}
+
+static void check_fetch(struct span stored, struct span plain, int64_t count)
+{
+    LOCAL_BUF(fetched);
+    LOCAL_BUF(again);
+    struct kafka_page page = kafka_page_make(span_of(""), stored, false);
+    INVARIANT(kafka_records_write(page, &fetched).records == count);
+    INVARIANT(produce(buf_span(&fetched), (size_t) 2 * SIZE_MAX_PLAIN, false, &again) == count);
+    INVARIANT(!have_times(plain) || span_equal(plain, buf_span(&again)));
+}
+
 static void as_batch(struct span input)
 {
     struct batch_limits limits = batch_limits_default();
     struct batch_summary summary;
-    struct kafka_batch batch;
     uint32_t wrong = 0;
-    struct buf bytes = {0};
-    struct buf plain = {0};
-    struct buf native = {0};
-    struct buf again = {0};
+    LOCAL_BUF(bytes);
+    LOCAL_BUF(plain);
+    LOCAL_BUF(packed);
     buf_append(&bytes, input);
     if (input.size >= HEADER_SIZE) { /* a fuzzer does not guess the length and the checksum */
         struct span checked = span_make(input.data + AT_ATTRIBUTES, input.size - AT_ATTRIBUTES);
         kafka_put_number(bytes.data + 8, 4, (int64_t) input.size - 12);
         kafka_put_number(bytes.data + AT_ATTRIBUTES - 4, 4, crc32c_extend(0, checked));
     }
-    if (kafka_records_read(buf_span(&bytes), SIZE_MAX_PLAIN, &plain, &native, &batch) == KAFKA_OK) {
-        int result = batch_check(buf_span(&native), &limits, &summary, &wrong);
-        INVARIANT(result == ERR_TOO_LARGE || (result == 0 && summary.records == batch.count));
-        buf_reset(&bytes);
-        struct kafka_page page = kafka_page_make(span_of(""), buf_span(&native), false);
-        INVARIANT(kafka_records_write(page, &bytes) == batch.count);
-        INVARIANT(kafka_records_read(buf_span(&bytes), (size_t) 2 * SIZE_MAX_PLAIN, &plain, &again,
-                                     &batch) == KAFKA_OK);
-        INVARIANT(!have_times(buf_span(&native)) ||
-                  span_equal(buf_span(&native), buf_span(&again)));
-    } else {
-        INVARIANT(batch.problem != NULL);
+    int64_t count = produce(buf_span(&bytes), SIZE_MAX_PLAIN, false, &plain);
+    INVARIANT(produce(buf_span(&bytes), SIZE_MAX_PLAIN, true, &packed) == count);
+    if (count != 0) {
+        int result = batch_check(buf_span(&plain), &limits, &summary, &wrong);
+        INVARIANT(result == ERR_TOO_LARGE || (result == 0 && summary.records == count));
+        check_fetch(buf_span(&plain), buf_span(&plain), count);
+        check_fetch(buf_span(&packed), buf_span(&plain), count);
     }
-    INVARIANT(plain.size <= SIZE_MAX_PLAIN);
-    buf_release(&bytes);
-    buf_release(&plain);
-    buf_release(&native);
-    buf_release(&again);
 }
 
 /* Give each message of the formats 0 and 1 its right checksum. */

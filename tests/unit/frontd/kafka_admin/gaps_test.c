@@ -29,7 +29,7 @@ TEST(a_long_gap_ends_a_batch)
         batch_append(&batch, span_of("x"), span_of(""), span_of(""), span_of(""));
     }
     struct kafka_page page = kafka_page_make(buf_span(&meta), buf_span(&batch), false);
-    ck_assert_int_eq(kafka_records_write(page, &out), 3);
+    ck_assert_int_eq(kafka_records_write(page, &out).records, 3);
     kafka_records_write_gap(far + 1, 2 * far, 0, false, &out);
     struct kafka_in in = {.rest = buf_span(&out)};
     expect_batch(&in, 0, 5);
