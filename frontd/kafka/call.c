@@ -70,6 +70,20 @@ void kafka_ask_on(struct kafka_call *call, uint32_t channel, const struct uuid *
     }
 }
 
+uint64_t kafka_expect(struct kafka_call *call, kafka_answer_fn *answer, void *ud)
+{
+    struct gateway_frame *frame = gateway_expect(&open_call_of(call)->inner, 0);
+    note_frame(call, frame, (struct span){0}, answer, ud);
+    return frame->corr;
+}
+
+void kafka_signal(struct kafka_client *client, uint64_t number)
+{
+    if (number != 0 && hash64_get(client->gateway.asked, number) != NULL) {
+        gateway_deliver(&client->gateway, &(struct gateway_answer){.corr = number});
+    }
+}
+
 struct kafka_consumers **kafka_consumers_of(const struct kafka_call *call)
 {
     return &open_call_of(call)->client->consumers;

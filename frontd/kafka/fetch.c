@@ -59,6 +59,7 @@ static void fetch_reply(struct kafka_call *call, enum kafka_error error)
                 PUT(I32, 0, .since = 7));
     kafka_partitions_write(&self->partitions, call, write_page);
     kafka_reply(call);
+    fetch_ahead_begin(call);
 }
 
 /* All partitions are read: reply, or wait for records. */
@@ -104,7 +105,7 @@ static int turn_compare(const void *left, const void *right)
 
 /* Put the unread partitions in the client's order. But a client that expects larger replies might
  * never reach some partitions. Then those come first that have had no page for the longest time. */
-static void sort_unread(struct fetch *self)
+void fetch_sort_unread(struct fetch *self)
 {
     LIST_FOREACH (&self->unread, node) {
         self->unread_count++;
@@ -134,7 +135,7 @@ static void fetch_round(struct kafka_call *call)
     struct list *node = NULL;
     struct list *next = list_is_empty(&self->unprobed) ? &self->unread : &self->unprobed;
     if (next == &self->unread && self->unread_count == 0) {
-        sort_unread(self);
+        fetch_sort_unread(self);
     }
     for (size_t reads = 0; reads < ROUND_READS && (node = list_pop_front(next)) != NULL;) {
         struct kafka_partition *partition = LIST_ENTRY(node, struct kafka_partition, waiter.link);

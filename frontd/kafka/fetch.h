@@ -40,6 +40,23 @@ struct fetched {
     struct page_sizes sizes; /* of its last page */
     uint64_t read_ms;        /* when the offsets were read */
     uint64_t page_number;    /* of its last page, among those of the connection */
+    struct ahead *ahead;     /* its next page; or NULL */
+};
+
+/* All that decides how a client gets the records of a partition. */
+struct page_form {
+    int16_t version;
+    uint32_t codecs;
+    int64_t epoch;
+    int64_t bytes_max;
+    bool has_append_time;
+};
+
+struct fetch_page {
+    size_t read_bytes; /* as logd has sent it */
+    struct page_sizes sizes;
+    struct buf bytes; /* as the client gets it */
+    struct kafka_written written;
 };
 
 struct fetch {
@@ -69,6 +86,22 @@ struct fetch {
     struct fetch_claim claim;
 };
 
+/* --- fetch.c --- */
+void fetch_sort_unread(struct fetch *self);
+
+/* --- fetch_ahead.c --- */
+/* The reply is written: read ahead, if the client is quick and behind. It uses up the Fetch. */
+void fetch_ahead_begin(struct kafka_call *call);
+/* Name the partition's page, if one fits, in the Read that was begun. Returns false if the page is
+ * still on its way: then send no Read until `again` is called. */
+bool fetch_ahead_offer(struct kafka_call *call, struct kafka_partition *partition,
+                       kafka_answer_fn *again);
+/* Borrow the page. After fetch_ahead_take, the caller owns its bytes. */
+struct fetch_page fetch_ahead_peek(const struct fetched *known);
+void fetch_ahead_take(struct fetched *known);
+/* There need be no page. */
+void fetch_ahead_drop(struct fetched *known);
+
 /* --- fetch_known.c --- */
 /* Has the client all kept records that it may get? */
 bool fetch_is_at_end(const struct kafka_partition *partition);
@@ -92,6 +125,15 @@ void fetch_count_page(struct kafka_call *call, struct kafka_partition *partition
 void fetch_end_counting(struct fetch *self);
 
 /* --- fetch_page.c --- */
+struct page_form fetch_page_form(const struct kafka_call *call,
+                                 const struct kafka_partition *partition);
+/* The sizes of an answer with records. fetch_page_write adds the rest. */
+struct fetch_page fetch_page_measure(const struct gateway_answer *answer);
+void fetch_page_write(struct fetch_page *self, const struct page_form *form,
+                      const struct gateway_answer *answer);
+/* Returns the likely size of the partition's page; *ret_most is the size to ask for. */
+uint64_t fetch_plan_page(const struct kafka_call *call, const struct kafka_partition *partition,
+                         uint64_t *ret_most);
 /* Without the offsets, nothing says whether its page will be empty or large. */
 bool fetch_needs_probe(const struct kafka_call *call, const struct kafka_partition *partition);
 /* Ask for the partition's records, or only for its offsets. `expected`: the size of the reply after

@@ -4,9 +4,14 @@
 
 enum { CROWDED_BYTES_PER_MS = 200000 }; /* for all Fetches, while much output is queued */
 
+static uint64_t bytes_max(const struct kafka *kafka)
+{
+    return kafka->frontd->settings->inbound_total_bytes_max / 8;
+}
+
 static bool is_spent(const struct kafka *kafka)
 {
-    return kafka->fetches.bytes >= kafka->frontd->settings->inbound_total_bytes_max / 8;
+    return kafka->fetches.bytes >= bytes_max(kafka);
 }
 
 bool fetch_budget_has_room(const struct kafka *kafka)
@@ -14,6 +19,12 @@ bool fetch_budget_has_room(const struct kafka *kafka)
     const struct frontd *frontd = kafka->frontd;
     return !is_spent(kafka) &&
            conn_set_outbound_bytes(frontd->conns) <= frontd->settings->outbound_total_bytes_max / 2;
+}
+
+bool fetch_budget_can_spare(const struct kafka *kafka, uint64_t bytes)
+{
+    return fetch_budget_has_room(kafka) && list_is_empty(&kafka->fetches.queue) &&
+           kafka->fetches.bytes + bytes <= bytes_max(kafka) / 2;
 }
 
 /* When may the next Fetch begin? UINT64_MAX: when others have ended. */

@@ -19,6 +19,8 @@ struct fetch_claim {
 
 /* May a Fetch keep records that it has not claimed? */
 bool fetch_budget_has_room(const struct kafka *kafka);
+/* May so many bytes be read that no Fetch has asked for yet? Half of the limit stays free. */
+bool fetch_budget_can_spare(const struct kafka *kafka, uint64_t bytes);
 /* May the Fetch read now? If not, it waits in the queue. */
 bool fetch_budget_admit(struct kafka *kafka, struct fetch_claim *claim);
 /* The Fetch needs so many bytes from now on, and does not wait. */

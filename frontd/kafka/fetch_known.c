@@ -8,6 +8,9 @@
 
 void kafka_fetched_free(struct kafka_client *client)
 {
+    HASH64_EACH (struct fetched, known, client->fetched) {
+        fetch_ahead_drop(known);
+    }
     hash64_destroy_all(&client->fetched);
 }
 
@@ -138,6 +141,7 @@ bool fetch_begin_read(struct kafka_call *call, struct kafka_partition *partition
                   &(struct rules_wish){ACCESS_SUB, RULES_STREAM, stream->name, {0}})) {
         forget_deleted(&open_call_of(call)->client->seen, call->frontd->catalog, true);
         forget_deleted(&open_call_of(call)->client->beyond, call->frontd->catalog, false);
+        fetch_ahead_drop(known);
         /* by name, because a restore changes the topic's ID */
         *known = (struct fetched){stream->log_group,         hash_bytes(stream->name, 0),
                                   .epoch = partition->epoch, .end_offset = -1,

@@ -1,8 +1,45 @@
 /* fetch_page: chooses the size of a partition's Read, and turns its answer into a page. */
 #include "frontd/kafka/fetch.h"
 
+#include "common/base/invariant.h"
+
 #include "frontd/kafka/old_records.h"
 #include "frontd/kafka/records.h"
+
+/* --- pages --- */
+
+struct page_form fetch_page_form(const struct kafka_call *call,
+                                 const struct kafka_partition *partition)
+{
+    const struct fetch *self = call->state;
+    return (struct page_form){call->in.version, self->codecs, partition->epoch,
+                              partition->bytes_max, partition->has_append_time};
+}
+
+struct fetch_page fetch_page_measure(const struct gateway_answer *answer)
+{
+    struct span rest = answer->batch;
+    struct packed_summary first;
+    uint64_t each = max_u64(rest.size / max_u64(read_ok_view(answer->body).count, 1), 1);
+    return (struct fetch_page){
+        .read_bytes = answer->batch.size,
+        .sizes = {each, packed_take(&rest, &first) ? first.records.size : each}};
+}
+
+void fetch_page_write(struct fetch_page *self, const struct page_form *form,
+                      const struct gateway_answer *answer)
+{
+    struct kafka_page page = kafka_page_make(answer->body, answer->batch, form->has_append_time);
+    size_t size = self->read_bytes;
+    page.epoch = form->epoch;
+    (void) buf_reserve(&self->bytes, size + size / 16 + 256); /* so that it seldom moves */
+    if (form->version >= 4) {
+        self->written = kafka_records_write(page, &self->bytes);
+    } else {
+        self->written.records = kafka_old_records_write(page, form->version >= 2,
+                                                        (size_t) form->bytes_max, &self->bytes);
+    }
+}
 
 /* --- answers of Reads --- */
 
@@ -39,30 +76,40 @@ static bool drops_page(struct kafka_call *call, struct kafka_partition *partitio
     return true;
 }
 
-static struct page_sizes sizes_of(const struct gateway_answer *answer)
+static void on_no_records(struct kafka_call *call, struct kafka_partition *partition,
+                          const struct gateway_answer *answer)
 {
-    struct span rest = answer->batch;
-    struct packed_summary first;
-    uint64_t each = max_u64(rest.size / max_u64(read_ok_view(answer->body).count, 1), 1);
-    return (struct page_sizes){each, packed_take(&rest, &first) ? first.records.size : each};
+    struct fetch *self = call->state;
+    if (answer->error == 0) {
+        int64_t next = kafka_offset_in(answer, read_ok_view(answer->body).next_offset);
+        partition->removed_end = next > partition->offset ? next : 0;
+    }
+    fetch_note_offsets(call, partition, answer);
+    bool has_marker = partition->removed_end != 0 && call->in.version >= MARKERS_SINCE;
+    self->has_news |= !fetch_is_at_end(partition) || (has_marker && self->bytes_min == 1);
 }
 
 static void on_page(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct fetch *self = call->state;
     struct kafka_partition *partition = ud;
-    size_t size = answer->batch.size;
-    if (size == 0 && answer->error == 0) {
-        int64_t next = kafka_offset_in(answer, read_ok_view(answer->body).next_offset);
-        partition->removed_end = next > partition->offset ? next : 0;
-    }
-    fetch_note_offsets(call, partition, answer);
-    if (size == 0) {
-        bool has_marker = partition->removed_end != 0 && call->in.version >= MARKERS_SINCE;
-        self->has_news |= !fetch_is_at_end(partition) || (has_marker && self->bytes_min == 1);
+    bool is_held =
+        answer->batch.size == 0 && answer->error == 0 && read_ok_view(answer->body).count != 0;
+    if (!is_held) {
+        fetch_ahead_drop(partition->known);
+    } else if (partition->known->ahead == NULL) { /* it has expired meanwhile */
+        list_push_back(&self->unread, &partition->waiter.link);
         return;
     }
-    partition->known->sizes = open_call_of(call)->client->sizes = sizes_of(answer);
+    if (!is_held && answer->batch.size == 0) {
+        on_no_records(call, partition, answer);
+        return;
+    }
+    fetch_note_offsets(call, partition, answer);
+    struct fetch_page page =
+        is_held ? fetch_ahead_peek(partition->known) : fetch_page_measure(answer);
+    size_t size = page.read_bytes;
+    partition->known->sizes = open_call_of(call)->client->sizes = page.sizes;
     if (self->bytes != 0 && self->bytes + size > self->bytes_max) {
         self->is_full = true;
         return;
@@ -74,16 +121,15 @@ static void on_page(struct kafka_call *call, void *ud, const struct gateway_answ
         self->lacks_room = true;
         return;
     }
-    struct kafka_page page =
-        kafka_page_make(answer->body, answer->batch, partition->has_append_time);
-    page.epoch = partition->epoch;
-    (void) buf_reserve(&partition->page, size + size / 16 + 256); /* so that it seldom moves */
-    if (call->in.version >= 4) {
-        partition->written = kafka_records_write(page, &partition->page);
+    if (is_held) {
+        fetch_ahead_take(partition->known);
     } else {
-        partition->written.records = kafka_old_records_write(
-            page, call->in.version >= 2, (size_t) partition->bytes_max, &partition->page);
+        struct page_form form = fetch_page_form(call, partition);
+        fetch_page_write(&page, &form, answer);
     }
+    INVARIANT(partition->page.data == NULL);
+    partition->page = page.bytes;
+    partition->written = page.written;
     partition->page_end = kafka_offset_in(answer, read_ok_view(answer->body).next_offset);
     /* A client that is more than a page behind would only fall further back by waiting. */
     self->has_news |=
@@ -117,10 +163,9 @@ bool fetch_needs_probe(const struct kafka_call *call, const struct kafka_partiti
            (each == 0 || each > SMALL_BYTES);
 }
 
-/* Returns the likely size of the partition's page; *ret_most is the size to ask for. A partition
- * that is behind gets a large page, because logd reads whole batches from the disk. */
-static uint64_t plan_page(const struct kafka_call *call, const struct kafka_partition *partition,
-                          uint64_t *ret_most)
+/* A partition that is behind gets a large page, because logd reads whole batches from the disk. */
+uint64_t fetch_plan_page(const struct kafka_call *call, const struct kafka_partition *partition,
+                         uint64_t *ret_most)
 {
     const struct fetch *self = call->state;
     const struct fetched *known = partition->known;
@@ -137,12 +182,37 @@ static uint64_t plan_page(const struct kafka_call *call, const struct kafka_part
     return max_u64(min_u64(behind, most), sizes.piece_bytes); /* a Read brings at least one */
 }
 
+static kafka_answer_fn ask_page_again;
+
+static void ask_page(struct kafka_call *call, struct kafka_partition *partition, uint64_t most)
+{
+    const struct fetch *self = call->state;
+    if (fetch_ahead_offer(call, partition, ask_page_again)) {
+        VIEW_WRITE(&call->kafka->scratch, read, .packed_codecs = self->codecs);
+        kafka_partition_ask(call, partition, AT(OFFSET), (uint64_t) partition->offset + 1, most,
+                            on_page);
+    }
+}
+
+static void ask_page_again(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
+{
+    struct fetch *self = call->state;
+    uint64_t most = 0;
+    (void) answer;
+    if (fetch_begin_read(call, ud)) {
+        (void) fetch_plan_page(call, ud, &most); /* the round has counted it */
+        ask_page(call, ud, most);
+    } else {
+        self->has_news = true;
+    }
+}
+
 bool fetch_ask_partition(struct kafka_call *call, struct kafka_partition *partition,
                          uint64_t *expected)
 {
     struct fetch *self = call->state;
     uint64_t most = 0;
-    uint64_t likely = plan_page(call, partition, &most);
+    uint64_t likely = fetch_plan_page(call, partition, &most);
     bool fits = *expected == 0 || *expected + likely <= self->bytes_max;
     bool needs_budget =
         !self->is_admitted && (self->has_dropped || *expected + likely > SMALL_BYTES);
@@ -166,8 +236,6 @@ bool fetch_ask_partition(struct kafka_call *call, struct kafka_partition *partit
     }
     self->is_admitted |= needs_budget;
     *expected += likely;
-    VIEW_WRITE(&call->kafka->scratch, read, .packed_codecs = self->codecs);
-    kafka_partition_ask(call, partition, AT(OFFSET), (uint64_t) partition->offset + 1, most,
-                        on_page);
+    ask_page(call, partition, most);
     return true;
 }

@@ -184,6 +184,9 @@ struct kafka *kafka_new(struct frontd *frontd, struct owner *owner, const struct
     self->fetched_packed =
         metrics_counter(metrics, "railgun_kafka_fetched_compressed_records_total",
                         "Records sent to Kafka clients as their producer compressed them.");
+    self->pages_ahead =
+        metrics_counter(metrics, "railgun_kafka_pages_read_ahead_total",
+                        "Pages of partitions that were read before a Kafka client fetched them.");
     self->refused = metrics_counter(metrics, "railgun_kafka_refused_batches_total",
                                     "Batches of Kafka clients that got an error.");
     metrics_source(metrics, put_metrics, self);

@@ -121,8 +121,8 @@ const struct catalog_stream *kafka_partition_begin(const struct kafka_partitions
     return stream;
 }
 
-void kafka_partition_ask(struct kafka_call *call, struct kafka_partition *partition, unsigned at,
-                         uint64_t from, uint64_t bytes_max, kafka_answer_fn *answer)
+struct span kafka_partition_read(struct kafka_call *call, const struct kafka_partition *partition,
+                                 unsigned at, uint64_t from, uint64_t bytes_max)
 {
     struct buf *body = &call->kafka->scratch;
     gateway_put_start(body, READ__START, at, from);
@@ -130,7 +130,14 @@ void kafka_partition_ask(struct kafka_call *call, struct kafka_partition *partit
     pb_append_varint(body, READ__UNCOMMITTED, !partition->is_committed);
     pb_append_varint(body, READ__MAX_RECORDS, PAGE_RECORDS_MAX);
     pb_append_varint(body, READ__MAX_BYTES, max_u64(bytes_max, 1)); /* at least one record comes */
-    kafka_ask(call, BODY(READ), buf_span(body), answer, partition);
+    return buf_span(body);
+}
+
+void kafka_partition_ask(struct kafka_call *call, struct kafka_partition *partition, unsigned at,
+                         uint64_t from, uint64_t bytes_max, kafka_answer_fn *answer)
+{
+    kafka_ask(call, BODY(READ), kafka_partition_read(call, partition, at, from, bytes_max), answer,
+              partition);
 }
 
 int64_t kafka_offset_in(const struct gateway_answer *answer, uint64_t offset)

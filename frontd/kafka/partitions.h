@@ -76,6 +76,9 @@ const struct catalog_stream *kafka_partition_begin(const struct kafka_partitions
 #define AT(name) RAILGUN__START__AT__AT_##name
 /* Complete the Read that kafka_partition_begin has begun. `from` is an offset, a count or a
  * time. */
+struct span kafka_partition_read(struct kafka_call *call, const struct kafka_partition *partition,
+                                 unsigned at, uint64_t from, uint64_t bytes_max);
+/* The same, and send it. */
 void kafka_partition_ask(struct kafka_call *call, struct kafka_partition *partition, unsigned at,
                          uint64_t from, uint64_t bytes_max, kafka_answer_fn *answer);
 /* One of our offsets in a ReadOk, as Kafka's; -1 after an error. */

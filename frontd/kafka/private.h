@@ -49,6 +49,7 @@ struct kafka {
     uint64_t *produced;
     uint64_t *fetched;
     uint64_t *fetched_packed;
+    uint64_t *pages_ahead;
     uint64_t *refused;
     uint64_t rewinds[REWINDS_MAX]; /* see rewinds.h */
     uint64_t rewind_count;
@@ -84,6 +85,8 @@ struct kafka_client {
     struct page_sizes sizes;  /* of the last page that was fetched */
     char library[64];         /* its name in ApiVersions */
     size_t batch_room_bytes;  /* what its next batches may need without compression */
+    uint64_t large_reply_ms;  /* when a Fetch last brought many records */
+    uint64_t ahead_from_ms;   /* until then, nothing is read ahead */
     uint64_t page_count;      /* of all Fetches */
     uint64_t pauses;          /* of the process, before this connection began */
     uint64_t kept_bytes;      /* of open calls and producers */
@@ -145,6 +148,10 @@ void kafka_hold_large(struct kafka_call *call, size_t bytes);
 /* Like kafka_ask, but takes a body that was begun with gateway_begin_owned. */
 void kafka_ask_owned(struct kafka_call *call, uint32_t type, struct buf *body,
                      kafka_answer_fn *answer, void *ud);
+/* Like kafka_ask, but the answer comes from kafka_signal, with the number that is returned. */
+uint64_t kafka_expect(struct kafka_call *call, kafka_answer_fn *answer, void *ud);
+/* Does nothing if no call expects this number. */
+void kafka_signal(struct kafka_client *client, uint64_t number);
 /* Write a field of the kind BYTES. Takes the bytes. */
 void kafka_write_owned(struct kafka_call *call, struct buf *bytes);
 /* Like kafka_reply, but also for a call that has no reply, or that closes the connection. */

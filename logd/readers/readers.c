@@ -508,6 +508,18 @@ void readers_turn(struct readers *self)
     }
 }
 
+/* Records never change, and none comes back. So if as many are kept as the reader holds, they are
+ * the same ones. */
+static bool holds_page(const struct reader *reader, const struct read_view *read)
+{
+    struct stream *stream = reader->stream;
+    return read->held_count != 0 && !reader->is_relative && !search_is_set(&reader->search) &&
+           !stream->spec.table && !table_is_scanning(stream) &&
+           reader->offset >= stream->first_offset && reader->offset < read->held_end &&
+           read->held_end <= search_end(&reader->search, stream) &&
+           removal_kept(stream, reader->offset, read->held_end) == read->held_count;
+}
+
 void readers_handle(const struct request *request)
 {
     struct readers *self = request->logd->readers;
@@ -555,7 +567,13 @@ void readers_handle(const struct request *request)
     reader.takes_skips = read->takes_skips;
     reader.may_wait = reader.wait_ms != 0 && !logd->draining && !read->count_matches;
     reader.account = (unsigned) (bus_link_id(request->link) % UNSENT_ACCOUNTS);
-    if (is_at_end(&reader) || reader_has_room(&reader)) {
+    if (holds_page(&reader, read)) {
+        struct stream_page held = {.base_offset =
+                                       offset_set_skip(removal_hidden(stream), reader.offset),
+                                   .count = read->held_count};
+        reader.offset = read->held_end;
+        read_answer_page(&reader, &held);
+    } else if (is_at_end(&reader) || reader_has_room(&reader)) {
         readers_begin(self, &reader);
     } else {
         readers_wait(self, &reader, true);

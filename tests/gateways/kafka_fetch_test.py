@@ -12,13 +12,13 @@ from pathlib import Path
 
 from gateway_node import HERE, PATIENCE, Node, Skipped, build_dir, main, wait_for
 from kafka.protocol import admin, fetch, produce  # type: ignore[import]
-from kafka_wire_test import Client, batch
+from kafka_wire_test import Client, batch, values
 
 MIB = 1 << 20
 
 
-def metric(node: Node, daemon: str, name: str) -> int:
-    address = (node.dir / f"run/{daemon}-0.http").read_text().strip()
+def metric(node: Node, daemon: str, name: str, instance: int = 0) -> int:
+    address = (node.dir / f"run/{daemon}-{instance}.http").read_text().strip()
     with urllib.request.urlopen(f"http://{address}/metrics", timeout=PATIENCE) as answer:
         return int(re.findall(rf"^railgun_{name} (\d+)", answer.read().decode(), re.M)[0])
 
@@ -107,7 +107,7 @@ def test_a_fetch_waits_for_its_minimum_from_all_partitions(node: Node) -> None:
 def test_logd_reads_what_is_fetched_and_all_partitions_get_a_turn(node: Node) -> None:
     records = batch(*[b"x" * 10_000] * 50)
     client = create(node, "old", 40, records, records)
-    for most in MIB, 64 << 10:
+    for most in 505_000, 64 << 10:  # one batch, and a part of one
         offsets = [0] * 40
         before = metric(node, "logd", "read_cold_total")
         while min(offsets) < 100:
@@ -163,6 +163,38 @@ def test_a_full_reply_still_has_errors_and_new_ends(node: Node) -> None:
     store(client, "full", 2, batch(b"x"))
     wait_for(lambda: last_partition(0) == (0, 2))
     assert last_partition(99) == (1, -1)
+
+
+def test_a_page_that_was_read_ahead_has_nothing_that_is_gone(node: Node) -> None:
+    def page(client: Client, offset: int, most: int = 110_000) -> tuple[int, int, list[int]]:
+        ask(client, "ahead", [offset], most=most)
+        _, error, end, *_, records = client.receive().topics[0][1][0]
+        return error, end, [value[0] for value in values(records)]
+
+    def reading_ahead() -> Client:
+        """Return a client whose next page begins at offset 6. A slow attempt is repeated."""
+        def attempt() -> bool:
+            clients.append(Client(node))
+            before = metric(node, "frontd", "kafka_pages_read_ahead_total", 15)
+            assert [page(clients[-1], at)[2] for at in (0, 2, 4)] == [[0, 1], [2, 3], [4, 5]]
+            return metric(node, "frontd", "kafka_pages_read_ahead_total", 15) > before
+
+        clients: list[Client] = []
+        wait_for(attempt)
+        return clients[-1]
+
+    producer = create(node, "ahead", 1, *[batch(bytes([i]) * 50_000) for i in range(10)])
+    assert page(reading_ahead(), 1) == (0, 10, [1, 2])
+    assert page(reading_ahead(), 6, most=1) == (0, 10, [6])
+    client = reading_ahead()
+    store(producer, "ahead", 0, batch(b"x" * 50_000))
+    assert page(client, 6) == (0, 11, [6, 7])
+    client = reading_ahead()
+    node.adminctl("stream", "remove", "ahead", "--offsets", "8", "--yes", "ahead")
+    assert page(client, 6)[2] in ([6], [6, 8])
+    client = reading_ahead()
+    node.adminctl("stream", "purge", "ahead", "--before", "8", "--yes", "ahead")
+    assert page(client, 6) == (1, -1, [])
 
 
 def test_a_gateway_that_stops_answers_a_waiting_fetch(_: Node) -> None:

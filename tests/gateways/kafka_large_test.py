@@ -13,6 +13,7 @@ from gateway_node import PATIENCE, Node, main, wait_for
 from kafka import admin, errors  # type: ignore[import]
 from kafka.protocol import produce  # type: ignore[import]
 from kafka.record import default_records, memory_records  # type: ignore[import]
+from kafka_fetch_test import metric
 from kafka_groups_test import administrator, refused
 from kafka_scram_test import begin, finish, last_message
 from kafka_settings_test import create
@@ -129,8 +130,8 @@ def test_batches_that_unpack_to_much_take_turns(_: Node) -> None:
             for each in clients:
                 each.send(request)
                 assert Client(node).position("g", "missing")[2] == 0  # others are still served
-            page = get((node.dir / "run/frontd-15.http").read_text().strip(), "/metrics")
-            assert "\nrailgun_publishes_total 8\n" in page  # the small ones, and one request
+                wait_for(lambda: metric(node, "frontd", "publishes_total", 15) >= 8)
+            assert metric(node, "frontd", "publishes_total", 15) == 8  # 6 small ones, one request
         finally:
             node.kill("logd", signal.SIGCONT)
         stored_at = [found[1:3] for each in clients for _, (found,) in each.receive().topics]
