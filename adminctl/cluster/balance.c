@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/mode.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
@@ -46,6 +47,8 @@ static void put_settings(struct output *out, const struct ctl *ctl,
                      settings->repair_after_ms, DURATION_TEXT(settings->repair_after_ms));
     output_text(out, "balance", span_of(settings->balance ? "on" : "off"));
     output_number(out, "leaves", settings->leaves);
+    uint64_t rate = settings->has_copy_rate ? settings->copy_rate : CLUSTER_COPY_RATE;
+    output_number_as(out, "copy_rate", rate, STR_FORMAT(40, "%s/s", BYTES_TEXT(rate)));
 }
 
 /* --- cluster plan --- */
@@ -190,6 +193,12 @@ static bool setting_read(const char *word, Railgun__ClusterSettings *settings)
         settings->has_repair_after_ms = 1;
         return str_to_duration_ms(value, &settings->repair_after_ms) == 0;
     }
+    if (span_is(name, "copy_rate") || span_is(name, "copy-rate")) {
+        bool has_unit = value.size > 2 && memcmp(value.data + value.size - 2, "/s", 2) == 0;
+        value.size -= has_unit ? 2 : 0;
+        settings->has_copy_rate = 1;
+        return str_to_size(value, &settings->copy_rate) == 0;
+    }
     if (span_is(name, "balance")) {
         settings->has_balance = 1;
         settings->balance = span_is(value, "on");
@@ -209,8 +218,8 @@ static int cluster_set(struct ctl *ctl)
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     for (int i = 0; i < ctl->argument_count; i++) {
         if (!setting_read(ctl->arguments[i], &settings)) {
-            return ctl_usage("cluster set: give repair_after=TIME, balance=on, balance=off or "
-                             "leaves=N, not '%s'",
+            return ctl_usage("cluster set: give repair_after=TIME, balance=on, balance=off, "
+                             "leaves=N or copy_rate=SIZE, not '%s'",
                              ctl->arguments[i]);
         }
     }
@@ -219,6 +228,11 @@ static int cluster_set(struct ctl *ctl)
                               &answer);
     if (result != 0) {
         return result;
+    }
+    if (settings.has_copy_rate && !answer->settings->has_copy_rate) { /* an older node ignores it */
+        return ctl_refuse(
+            ERR_UNSUPPORTED,
+            "copy_rate needs level 5: upgrade all nodes, and run adminctl cluster upgrade");
     }
     struct output *out = report_object(ctl);
     put_settings(out, ctl, answer->settings);
@@ -232,13 +246,16 @@ const struct command balance_commands[] = {
              "The numbers of each node count the moves as done. `load` is in percent of the mean; "
              "`down` counts towards repair_after.",
      .run = cluster_plan},
-    {.usage = "adminctl cluster set [repair_after=TIME] [balance=on|off] [leaves=N]",
-     .summary = "show or change repair_after, balance and leaves",
-     .help = "Change settings of the whole cluster, and show all of them.\nrepair_after: the "
-             "replicas of a node that has been down for this long are replaced; 1s to 72h (default "
-             "15m).\nbalance: move replicas and leaders so that the nodes have equal loads "
-             "(default on).\nleaves: how many nodes each node talks to directly; an even number "
-             "from 2 to 1000 (default 16).",
+    {.usage =
+         "adminctl cluster set [repair_after=TIME] [balance=on|off] [leaves=N] [copy_rate=SIZE]",
+     .summary = "show or change the settings of the cluster",
+     .help =
+         "Change settings of the whole cluster, and show all of them.\nrepair_after: the "
+         "replicas of a node that has been down for this long are replaced; 1s to 72h (default "
+         "15m).\nbalance: move replicas and leaders so that the nodes have equal loads "
+         "(default on).\nleaves: how many nodes each node talks to directly; an even number "
+         "from 2 to 1000 (default 16).\ncopy_rate: how many bytes per second each node may copy "
+         "for new or lagging replicas; balancing gets half of it; 1M to 16G (default 64M).",
      .arguments = {0, OPTIONS_ARGUMENTS_MAX},
      .run = cluster_set},
     {0},

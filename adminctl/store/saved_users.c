@@ -171,9 +171,12 @@ int lost_settings(struct ctl *ctl, const struct cluster_settings *settings)
     wanted.leaves = cluster_leaves(settings);
     wanted.has_leaves = wanted.leaves != CLUSTER_LEAVES;
     wanted.has_balance = settings->is_balance_off;
+    wanted.copy_rate = cluster_copy_rate(settings);
+    wanted.has_copy_rate = wanted.copy_rate != CLUSTER_COPY_RATE;
     Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__SET),
                                 .settings = &wanted};
-    return wanted.has_repair_after_ms || wanted.has_leaves || wanted.has_balance
+    return wanted.has_repair_after_ms || wanted.has_leaves || wanted.has_balance ||
+                   wanted.has_copy_rate
                ? ASK(ctl, &request, "restore the settings of the cluster", NULL)
                : 0;
 }

@@ -40,6 +40,11 @@ const char *cluster_settings_change(struct cluster_settings *self, struct span m
         (given.leaves == 0 || given.leaves > CLUSTER_LEAVES_MAX || given.leaves % 2 != 0)) {
         return "leaves: an even number from 2 to 1000";
     }
+    if (given.has_copy_rate &&
+        (given.copy_rate < CLUSTER_COPY_RATE_MIN || given.copy_rate > CLUSTER_COPY_RATE_MAX)) {
+        return "copy_rate: from 1M to 16G, in bytes per second";
+    }
+    self->copy_rate = given.has_copy_rate ? given.copy_rate : self->copy_rate;
     self->repair_after_ms =
         given.has_repair_after_ms ? (uint32_t) given.repair_after_ms : self->repair_after_ms;
     self->leaves = given.has_leaves ? given.leaves : self->leaves;
@@ -47,12 +52,20 @@ const char *cluster_settings_change(struct cluster_settings *self, struct span m
     return NULL;
 }
 
-void cluster_settings_write(const struct cluster_settings *self, uint32_t number, struct buf *out)
+/* A `copy_rate` of 0 is left out. */
+static void settings_write(const struct cluster_settings *self, uint64_t copy_rate, uint32_t number,
+                           struct buf *out)
 {
     size_t settings = pb_begin(out, number);
     VIEW_WRITE(out, cluster_settings, WITH(repair_after_ms, cluster_repair_after_ms(self)),
-               WITH(balance, !self->is_balance_off), WITH(leaves, cluster_leaves(self)));
+               WITH(balance, !self->is_balance_off), WITH(leaves, cluster_leaves(self)),
+               .copy_rate = copy_rate);
     pb_end(out, settings);
+}
+
+void cluster_settings_write(const struct cluster_settings *self, uint32_t number, struct buf *out)
+{
+    settings_write(self, cluster_copy_rate(self), number, out);
 }
 
 int cluster_mode_read(struct span message, struct cluster_mode *ret_mode)
@@ -88,8 +101,8 @@ void cluster_mode_write(const struct cluster_mode *self, struct buf *out)
 {
     pb_append_varint(out, CATALOG_MODE__LEVEL, self->level);
     if (self->settings.repair_after_ms != 0 || self->settings.leaves != 0 ||
-        self->settings.is_balance_off) {
-        cluster_settings_write(&self->settings, CATALOG_MODE__SETTINGS, out);
+        self->settings.is_balance_off || self->settings.copy_rate != 0) {
+        settings_write(&self->settings, self->settings.copy_rate, CATALOG_MODE__SETTINGS, out);
     }
     if (self->generation != 0) {
         VIEW_WRITE(out, catalog_mode, WITH(on_hold, self->is_on_hold),

@@ -255,6 +255,16 @@ static void log_change(const struct session *self, struct request *request,
     }
 }
 
+/* An older leader would ignore copy_rate. Returns like session_need_level_of. */
+static int need_level(struct session *self, const struct frame_view *view,
+                      const struct cluster_view *cluster)
+{
+    return cluster->op == OP(SET) && cluster_settings_view(cluster->settings).has_copy_rate &&
+                   catalog_is_known(self->frontd->catalog)
+               ? session_need_level_of(self, view, CLUSTER_LEVEL_SIZES, "copy_rate")
+               : 0;
+}
+
 int handle_cluster(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
     struct request *request = NULL;
@@ -284,7 +294,11 @@ int handle_cluster(struct session *self, const struct frame_view *view, const Ra
         return ERR_AGAIN;
     }
     request_done_fn *done = op_is(op, AWAITS_EFFECT) ? effect_answer : session_pass_change;
-    int result = session_query(self, view, op == OP(STATUS) ? status_done : done, &request);
+    int result = need_level(self, view, &cluster);
+    if (result != 0) {
+        return result > 0 ? 0 : result;
+    }
+    result = session_query(self, view, op == OP(STATUS) ? status_done : done, &request);
     if (result != 0) {
         return result;
     }

@@ -1,5 +1,5 @@
 /* copy_rate: says when a node may ask for the next piece of a copy. All its copies together get
- * COPY_RATE_BYTES_PER_S, and those that may wait get half of that. Time without copies earns
+ * the cluster's copy_rate, and those that may wait get half of that. Time without copies earns
  * nothing. A zeroed struct allows a request at once. */
 #ifndef LOGD_CLUSTER_COPY_RATE_H
 #define LOGD_CLUSTER_COPY_RATE_H
@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { COPY_RATE_BYTES_PER_S = 64 << 20 };
+#include "common/base/minmax.h"
 
 struct copy_rate {
     uint64_t next_us;      /* no request before this time */
@@ -27,11 +27,19 @@ static inline void copy_rate_ask(struct copy_rate *self, uint64_t now_us, bool m
 }
 
 /* Its answer has come. */
-static inline void copy_rate_count(struct copy_rate *self, uint64_t bytes, bool may_wait)
+static inline void copy_rate_count(struct copy_rate *self, uint64_t bytes_per_s, uint64_t bytes,
+                                   bool may_wait)
 {
-    uint64_t takes_us = bytes * 1000000 / COPY_RATE_BYTES_PER_S;
+    uint64_t takes_us = bytes * 1000000 / bytes_per_s;
     self->next_us += takes_us;
     self->next_slow_us += may_wait ? 2 * takes_us : 0;
+}
+
+/* The size of a piece. A copy asks for one at a time, so a high rate needs larger ones. */
+static inline size_t copy_rate_piece_bytes(uint64_t bytes_per_s)
+{
+    enum { PIECES_PER_S = 64, BYTES_MIN = 256 << 10, BYTES_MAX = 4 << 20 };
+    return min_u64(max_u64(bytes_per_s / PIECES_PER_S, BYTES_MIN), BYTES_MAX);
 }
 
 #endif

@@ -13,8 +13,9 @@
 #include "logd/stream/snapshot_part.h"
 
 enum {
-    PIECE_BYTES = 1 << 20,
-    SLOW_PIECE_BYTES = 256 << 10, /* of entries, if the copy may wait: publishers wait for each */
+    PIECE_BYTES = 1 << 20, /* of heads or removed offsets */
+    SLOW_PIECE_PART =
+        4, /* a copy that may wait gets fewer entries: publishers wait for each piece */
     ACTIVE_MAX = 8,
     STEP_MS = 1,
     PAUSE_US = 10000,
@@ -93,7 +94,8 @@ static void count_bytes(struct fetch *self, const struct bus_message *reply)
     struct fetcher *fetcher = self->fetcher;
     size_t bytes = reply->body.bytes.size;
     self->bytes += bytes;
-    copy_rate_count(&fetcher->rate, bytes, self->may_wait);
+    copy_rate_count(&fetcher->rate, cluster_copy_rate(&fetcher->logd->mode.settings), bytes,
+                    self->may_wait);
     if (bytes == 0) { /* the other node is not ready yet */
         self->next_us = loop_now_us(fetcher->logd->loop) + PAUSE_US;
     }
@@ -575,6 +577,7 @@ static int read_piece(struct stream *stream, const struct log_fetch_view *ask, s
 {
     bool is_last = false;
     bool may_wait = copy_may_wait(stream);
+    size_t bytes = copy_rate_piece_bytes(cluster_copy_rate(&stream->logd->mode.settings));
     uint64_t damaged = 0;
     int error = 0;
     if (ask->summary_from != 0) {
@@ -585,7 +588,7 @@ static int read_piece(struct stream *stream, const struct log_fetch_view *ask, s
         if (error == 0 && out->size != 0) {
             pb_append_varint(meta, LOG_FETCH_OK__HEADS, 1);
         } else if (error == 0) {
-            error = piece_read_records(stream, ask->records, PIECE_BYTES, out, &damaged);
+            error = piece_read_records(stream, ask->records, bytes, out, &damaged);
         }
         if (error == ERR_CORRUPT) {
             pb_append_varint(meta, LOG_FETCH_OK__DAMAGED, damaged);
@@ -606,7 +609,7 @@ static int read_piece(struct stream *stream, const struct log_fetch_view *ask, s
         ids_place_append(&place, LOG_FETCH_OK__IDS, meta);
     } else {
         error = piece_read(stream, ask->after, ask->skip_lost,
-                           may_wait ? SLOW_PIECE_BYTES : PIECE_BYTES, out, &is_last);
+                           may_wait ? bytes / SLOW_PIECE_PART : bytes, out, &is_last);
         /* if nothing follows the lost entries, a snapshot follows them soon */
         uint64_t lacks = ask->skip_lost && out->size == 0 ? stream->applied_index : ask->lacks;
         is_last = is_last && !needs_snapshot(stream, lacks);

@@ -1,5 +1,5 @@
 /* fetch: copies entries from the leader's journal to replicas that are so far behind that the
- * leader no longer has these entries in memory. They are copied in pieces of about 1 MiB, at the
+ * leader no longer has these entries in memory. They are copied in pieces, at the
  * rate of copy_rate.h. If the leader's copy of an entry is damaged, another node is asked.
  * Meanwhile these replicas follow and vote as before. A crash loses nothing: what was copied is
  * part of the log.

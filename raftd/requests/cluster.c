@@ -86,7 +86,10 @@ static int settings_change(struct raftd *self, struct call *call)
     if (problem != NULL) {
         return call_refuse(call, ERR_BAD_CONFIG, problem);
     }
-    int error = level_need(self, CLUSTER_LEVEL_PLAN, "a setting of the cluster", &call->detail);
+    int error =
+        request->settings->has_copy_rate
+            ? level_need(self, CLUSTER_LEVEL_SIZES, "copy_rate", &call->detail)
+            : level_need(self, CLUSTER_LEVEL_PLAN, "a setting of the cluster", &call->detail);
     if (error == 0) {
         change.settings = request->settings;
         /* if raftd_propose fails, it has answered with the error */

@@ -59,11 +59,13 @@ TEST_WITHIN(one_survivor_recovers_the_catalogue_and_grows_to_three_nodes_again, 
     start_some(self, 3);
     SHELL(self, 2, "$A stream ensure orders && seq 100 | $A pub orders");
     SHELL(self, 2, "$A user add ann --role root >$D/ann");
-    SHELL(self, 2, "$A cluster set repair_after=1h leaves=8 >$D/settings && $A cluster set");
+    SHELL(self, 2,
+          "$A cluster set repair_after=1h leaves=8 copy_rate=8G >$D/settings && $A cluster set");
     SHELL(self, 2,
           "until grep -h SET $D/log/frontd.log >$D/audited; do sleep 0.1; done; "
           "test $(wc -l <$D/audited) = 1 && "
-          "grep 'change of the cluster.*audit=1.*repair_after_ms=3600000 leaves=8' $D/audited");
+          "grep 'change of the cluster.*audit=1.*repair_after_ms=3600000 leaves=8 "
+          "copy_rate=8589934592' $D/audited");
     ck_assert(WAIT_FOR(has_three_replicas(self, 2, "orders"), LONG));
     cluster_crash(self, 0);
     cluster_crash(self, 1);

@@ -225,7 +225,7 @@ TEST_WITHIN(users_keep_their_tokens_and_quotas_and_exchanges_come_back_with_a_re
     RUN(&place, "$O user add shop --role write > $K.old && $O quota set default --streams 7 && "
                 "$O es ensure orders && $O pub a 1 && $O stream lock a max_age_ms && "
                 "$O group ensure a g --version 3 && $O group lock a g ack_wait_ms && "
-                "$O cluster set repair_after=1h balance=off leaves=8 > $K.settings && "
+                "$O cluster set repair_after=1h balance=off leaves=8 copy_rate=8G > $K.settings && "
                 "$O store ship --wait");
     /* raftd looks at the store at once when it is set */
     RUN(&place, "$O store set \"$U\" && until curl -sf $P/names | grep -q /catalogue/; do "

@@ -1,4 +1,4 @@
-/* A node receives 64 MiB/s in all copies, and half of that in those that may wait. */
+/* A node receives the cluster's copy_rate in all copies, and half of that in those that may wait. */
 #include "logd/cluster/copy_rate.h"
 #include "tests/lib/test.h"
 
@@ -10,25 +10,27 @@ struct rates {
 };
 
 /* The first `slow` copies may wait. They begin after an idle hour. */
-static struct rates run(unsigned slow, unsigned urgent)
+static struct rates run(uint64_t mib_per_s, unsigned slow, unsigned urgent)
 {
     const uint64_t begin_us = UINT64_C(3600) * 1000000;
     struct copy_rate rate = {0};
     uint64_t answer_us[COPIES_MAX] = {0};
-    unsigned pieces[2] = {0};
+    size_t piece = copy_rate_piece_bytes(mib_per_s * MIB);
+    uint64_t bytes[2] = {0};
     for (uint64_t now_us = begin_us; now_us < begin_us + SECONDS * UINT64_C(1000000);
          now_us += STEP_US) {
         for (unsigned i = 0; i < slow + urgent; i++) {
             if (answer_us[i] == now_us) {
-                copy_rate_count(&rate, MIB, i < slow);
-                pieces[i < slow]++;
+                copy_rate_count(&rate, mib_per_s * MIB, piece, i < slow);
+                bytes[i < slow] += piece;
             } else if (answer_us[i] < now_us && copy_rate_allows(&rate, now_us, i < slow)) {
                 copy_rate_ask(&rate, now_us, i < slow);
                 answer_us[i] = now_us + ANSWER_US;
             }
         }
     }
-    return (struct rates){pieces[0] / SECONDS, pieces[1] / SECONDS};
+    return (struct rates){(unsigned) (bytes[0] / MIB / SECONDS),
+                          (unsigned) (bytes[1] / MIB / SECONDS)};
 }
 
 static void expect_near(unsigned rate, unsigned limit)
@@ -39,15 +41,23 @@ static void expect_near(unsigned rate, unsigned limit)
 
 TEST(all_copies_of_a_node_share_one_rate)
 {
-    expect_near(run(0, 1).urgent, 64);
-    expect_near(run(0, COPIES_MAX).urgent, 64);
+    expect_near(run(64, 0, 1).urgent, 64);
+    expect_near(run(64, 0, COPIES_MAX).urgent, 64);
 }
 
 TEST(copies_that_may_wait_get_half_of_the_rate)
 {
-    expect_near(run(1, 0).slow, 32);
-    expect_near(run(4, 0).slow, 32);
-    struct rates mixed = run(4, 4);
+    expect_near(run(64, 1, 0).slow, 32);
+    expect_near(run(64, 4, 0).slow, 32);
+    struct rates mixed = run(64, 4, 4);
     ck_assert_uint_le(mixed.slow, 32);
     expect_near(mixed.slow + mixed.urgent, 64);
+}
+
+TEST(copies_follow_a_lower_or_higher_rate)
+{
+    expect_near(run(8, 0, COPIES_MAX).urgent, 8);
+    expect_near(run(8, 1, 0).slow, 4);
+    expect_near(run(1000, 0, 1).urgent, 1000);
+    expect_near(run(1000, 1, 0).slow, 500);
 }
