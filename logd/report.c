@@ -13,6 +13,7 @@
 #include "logd/copy_report.h"
 #include "logd/txn/outputs.h"
 #include "logd/recovery/snapshot.h"
+#include "logd/recovery/seal.h"
 #include "logd/ship/lag.h"
 #include "logd/ship/leave.h"
 #include "logd/ship/ship.h"
@@ -222,7 +223,9 @@ static void put_tables(const struct logd *logd, struct buf *out)
 
 void report_write(void *ud, struct span ask, struct buf *out)
 {
+    enum { SEAL_TOLERATED_S = 300 };
     struct logd *logd = ud;
+    uint64_t behind_s = seal_behind_s(logd);
     unsigned problems = fitness_problems(logd->fitness);
     uint64_t clock_s = (uint64_t) imaxabs(clocks_error_s(logd));
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL,
@@ -236,6 +239,8 @@ void report_write(void *ud, struct span ask, struct buf *out)
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, streams_lost_records(logd));
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND,
                           lag_overdue_s(logd->lag));
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__SEAL_BEHIND,
+                          behind_s >= SEAL_TOLERATED_S ? behind_s : 0);
     put_large_sets(logd, out);
     put_large_outputs(logd, out);
     (void) put_transactions(logd, true, out);
@@ -278,6 +283,8 @@ static void put_metrics(void *ud, const struct metrics_out *out)
     }
     metrics_put(out, "railgun_ship_missing_records", missing,
                 "Records that the object store has lost, and that were not uploaded again.");
+    metrics_put(out, "railgun_seal_behind_seconds", seal_behind_s(logd),
+                "How long the journal has been over twice its goal.");
     metrics_put(out, "railgun_outbox_bytes", logd->outbox_bytes,
                 "Memory for outputs of transactions that wait for their targets.");
     metrics_put(out, "railgun_outbox_stuck_streams", stuck,

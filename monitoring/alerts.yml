@@ -85,6 +85,12 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} needs more than 100 ms for a sync"
 
+      - alert: RailgunSealBehind
+        expr: railgun_seal_behind_seconds >= 300
+        labels: {severity: warning}
+        annotations:
+          summary: "The journal of {{ $labels.instance }} stays above twice its goal"
+
       - alert: RailgunDataDamaged
         expr: railgun_corrupt_ranges > 0
         labels: {severity: critical}

@@ -1,4 +1,4 @@
-/* explain: prints one entry of the error list, or all. Needs no server. */
+/* explain: prints one entry of the error list, or all, or a reason of the health. Needs no server. */
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
@@ -7,6 +7,7 @@
 #include "common/base/span.h"
 #include "common/base/str.h"
 #include "common/show/suggest.h"
+#include "common/wire/reason_kinds.h"
 
 #include "adminctl/base/command.h"
 
@@ -57,6 +58,20 @@ static const char *nearest_name(const char *typed)
     return suggest.best;
 }
 
+static int explain_reason(struct ctl *ctl, const struct reason_info *reason)
+{
+    LOCAL_BUF(remedy);
+    for (const char *at = reason->remedy; *at != '\0'; at++) {
+        buf_append_byte(&remedy, *at == '#' ? 'N' : (uint8_t) *at);
+    }
+    struct output *out = report_object(ctl);
+    output_text(out, "name", span_of(reason->name));
+    output_text(out, "meaning",
+                span_of("the cluster is not healthy: adminctl cluster status has the details"));
+    output_text(out, "remedy", buf_span(&remedy));
+    return report_end(&out);
+}
+
 static int cmd_explain(struct ctl *ctl)
 {
     uint64_t number = 0;
@@ -78,6 +93,11 @@ static int cmd_explain(struct ctl *ctl)
     } else {
         info = err_find_name(strncasecmp(word, "ERR_", 4) == 0 ? word + 4 : word);
     }
+    for (size_t i = 0; info == NULL && i < REASON_KINDS; i++) {
+        if (strcasecmp(word, reason_kinds[i].name) == 0) {
+            return explain_reason(ctl, &reason_kinds[i]);
+        }
+    }
     const char *near = info == NULL ? nearest_name(word) : NULL;
     if (near != NULL) {
         return ctl_refuse(ERR_NOT_FOUND, "unknown error '%s': did you mean %s?", word, near);
@@ -94,7 +114,7 @@ const struct command explain_commands[] = {
     {.usage = "adminctl explain [CODE|NAME]",
      .summary = "explain an error code and what to do",
      .help = "Show what an error means, whether to retry, and what to do. Without an argument: "
-             "list all errors.",
+             "list all errors. NAME may also be a reason of `cluster status`, such as seal_behind.",
      .run = cmd_explain},
     {0},
 };

@@ -177,6 +177,8 @@ static void check_problems(struct decision *self, uint32_t node,
          "damaged records of which there is no other copy"},
         {RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND, REASON_STORE_BEHIND,
          "has changes of the last", "s that are not in the object store: more than store.max_lag"},
+        {RAILGUN__DAEMON_PROBLEM__KIND__SEAL_BEHIND, REASON_SEAL_BEHIND,
+         "has had a journal of more than twice its goal for", "s"},
         {RAILGUN__DAEMON_PROBLEM__KIND__CLOCK, REASON_CLOCK_WRONG, "has a clock that is",
          "s away from those of the other nodes"},
     };

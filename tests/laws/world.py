@@ -111,6 +111,7 @@ class World:
                 node.get("health")
                 reasons = {each["kind"] for each in node.get("cluster")["health"]["reasons"]}
                 reasons -= {"store_behind", "store_down", "disk_slow", "disk_full", "push_lost"}
+                reasons.discard("seal_behind")  # days may pass while the disk is full
                 expect(not reasons, f"the cluster's health has {sorted(reasons)}")
 
         eventually(check)

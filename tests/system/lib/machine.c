@@ -90,3 +90,9 @@ void machine_set_clock(const struct cluster *cluster, int node, int64_t seconds)
 {
     write_fault(cluster, node, offsetof(struct machine_faults, clock_s), &seconds, sizeof(seconds));
 }
+
+void machine_skip(const struct cluster *cluster, int node, int64_t seconds)
+{
+    write_fault(cluster, node, offsetof(struct machine_faults, skipped_s), &seconds,
+                sizeof(seconds));
+}

@@ -17,5 +17,7 @@ void machine_fill_disk(const struct cluster *cluster, int node, bool is_full);
 void machine_slow_disk(const struct cluster *cluster, int node, int64_t sync_ms);
 /* Set the wall clock of this node to the right time plus so many seconds. */
 void machine_set_clock(const struct cluster *cluster, int node, int64_t seconds);
+/* Let time pass at once: all clocks of this node are so far ahead. */
+void machine_skip(const struct cluster *cluster, int node, int64_t seconds);
 
 #endif

@@ -139,6 +139,21 @@ tests:
             exp_annotations:
               summary: "The disk of a:8471 needs more than 100 ms for a sync"
 
+  - name: sealing may fall behind for five minutes
+    interval: 1m
+    input_series:
+      - series: 'railgun_seal_behind_seconds{instance="a:8471"}'
+        values: '0+60x6'
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: RailgunSealBehind
+      - eval_time: 6m
+        alertname: RailgunSealBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "a:8471"}
+            exp_annotations:
+              summary: "The journal of a:8471 stays above twice its goal"
+
   - name: damaged records are reported at once
     interval: 1m
     input_series:

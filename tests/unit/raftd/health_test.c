@@ -285,6 +285,7 @@ TEST_WITH(world, each_problem_that_a_daemon_reports_is_a_reason_with_a_remedy)
         const char *words;
     } cases[] = {
         {LOGD, RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW, "degraded disk_slow:4", "disk of node 4"},
+        {LOGD, RAILGUN__DAEMON_PROBLEM__KIND__SEAL_BEHIND, "degraded seal_behind:4", "for 90 s"},
         {LOGD, RAILGUN__DAEMON_PROBLEM__KIND__CLOCK, "degraded clock_wrong:4", "is 90 s away"},
         {LOGD, RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, "degraded records_damaged:4", "90 damaged"},
         {RAFTD, RAILGUN__DAEMON_PROBLEM__KIND__RECOVERING, "degraded recovery_open:4", "recover"},
