@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/packed/packed.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -80,11 +81,15 @@ static void send_piece(struct refill *self)
 bool refill_add(void *ud, const struct chunk_batch *batch)
 {
     struct refill *self = ud;
+    struct chunk_batch whole = *batch;
+    LOCAL_BUF(plain); /* the server takes packed batches only from its own gateway */
+    bool is_readable = packed_to_plain(&whole.batch, &plain) == 0;
     uint64_t from;
     while (self->result == 0 &&
            (from = max_u64(self->next, self->end)) < batch->base + batch->count) {
-        struct chunk_batch part = *batch;
-        int error = batch->base <= from ? chunk_batch_cut(&part, from, UINT64_MAX) : ERR_CORRUPT;
+        struct chunk_batch part = whole;
+        int error = is_readable && batch->base <= from ? chunk_batch_cut(&part, from, UINT64_MAX)
+                                                       : ERR_CORRUPT;
         if (error == 0 && part.batch.size != 0) {
             error =
                 batch_slice(part.batch, 0, PIECE_RECORDS, PIECE_BYTES, &part.batch, &part.count);

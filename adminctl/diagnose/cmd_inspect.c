@@ -14,6 +14,7 @@
 #include "common/replica/replica.h"
 #include "common/store/fs.h"
 #include "common/store/journal_format.h"
+#include "common/wire/packed_summary.h"
 
 #include "adminctl/base/command.h"
 
@@ -59,6 +60,21 @@ static const char *kind_text(const struct journal_entry *entry)
                                                                         : "unknown";
 }
 
+/* The codec of a packed batch, or nothing. An origin and a transaction may come before a batch. */
+static const char *codec_text(struct span payload, uint32_t count)
+{
+    static const char *const codecs[] = {"", "gzip", "snappy", "lz4", "zstd"};
+    static const size_t places[] = {0, 24, 32};
+    struct packed_summary summary;
+    for (size_t i = 0; i < sizeof(places) / sizeof(places[0]) && places[i] < payload.size; i++) {
+        if (packed_read(span_make(payload.data + places[i], payload.size - places[i]), &summary) &&
+            summary.count == count) {
+            return codecs[summary.codec];
+        }
+    }
+    return "";
+}
+
 static void put_frame(struct inspecting *self, uint64_t at, const struct journal_frame *frame,
                       bool intact)
 {
@@ -81,6 +97,9 @@ static void put_frame(struct inspecting *self, uint64_t at, const struct journal
     output_number(self->out, "records", entry->count);
     output_number(self->out, "ts_us", entry->ts_us);
     output_number(self->out, "payload_bytes", frame->length);
+    struct span payload =
+        span_make(self->data + at + JOURNAL_FRAME_BYTES, intact ? frame->length : 0);
+    output_text(self->out, "packed", span_of(codec_text(payload, entry->count)));
     output_text(self->out, "durable_upto",
                 span_make(text, (size_t) snprintf(text, sizeof(text), "%" PRIu64 ":%" PRIu32,
                                                   frame->durable_upto >> 32,

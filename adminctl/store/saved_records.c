@@ -156,6 +156,15 @@ static int add_stored_before(struct sending *self, const struct lost_stream *str
     return add_stored(self, stream, &part, id, end, next);
 }
 
+/* A small block may have one in a packed batch. */
+static bool has_large_record(struct span batch)
+{
+    struct batch_record record = {0};
+    while (record.raw.size <= COPIED_BLOCK_BYTES && batch_next(&batch, &record) == 1) {
+    }
+    return record.raw.size > COPIED_BLOCK_BYTES;
+}
+
 /* Copy the newest records before `end` to the new cluster. So it knows their message IDs, and also
  * the one of the last record, which publishers may ask for. */
 static int copy_newest(struct sending *self, const struct lost_stream *stream,
@@ -174,7 +183,9 @@ static int copy_newest(struct sending *self, const struct lost_stream *stream,
         more = block.first <= *next && block.first + block.records > *next &&
                block.raw_bytes <= COPIED_BLOCK_BYTES;
         if (more && lost_read_block(self->ctl, piece, &block, &content, &records)) {
-            result = copy_block(self, stream, id, &records, end, next);
+            result = has_large_record(records.batch)
+                         ? 0
+                         : copy_block(self, stream, id, &records, end, next);
         } else if (more && *next < end) {
             self->counts->incomplete++;
             ctl_note("stream '%s': the records from %" PRIu64 " on cannot be read from the store. "

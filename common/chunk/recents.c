@@ -14,6 +14,7 @@
 #include "common/store/fs.h"
 #include "common/wire/batch.h"
 #include "common/wire/log.view.h"
+#include "common/wire/packed_summary.h"
 
 enum { NAMED_MAX = 100 }; /* objects in a message */
 
@@ -318,12 +319,24 @@ static struct series choose_series(const struct parts *parts, uint64_t from)
     return best;
 }
 
+/* Check the form of a batch, and count its records. */
+static bool count_records(struct chunk_batch *batch)
+{
+    struct packed_summary summary;
+    if (batch_is_packed(batch->batch)) {
+        return packed_read(batch->batch, &summary) && summary.count == batch->count;
+    }
+    return batch->batch.size == 0 ||
+           batch_slice(batch->batch, 0, UINT32_MAX, UINT64_MAX, &batch->batch, &batch->count) == 0;
+}
+
 /* Visit the records of the open part from walk->next on. Returns false if the walk ends here. */
 static bool walk_part(const struct recents *self, const struct place *place,
                       struct recents_walk *walk)
 {
     struct chunk_batch batch = {.base = place->state.first};
     struct view_list rest = recent_content_view(buf_span(&self->content)).batches;
+    LOCAL_BUF(plain);
     while (recent_batch_next(&rest, &batch)) {
         struct chunk_batch new = batch;
         if (walk->next >= batch.base + batch.count) {
@@ -333,10 +346,8 @@ static bool walk_part(const struct recents *self, const struct place *place,
          * parts from before. These do not continue them. */
         new.ts_us = batch.batch.size != 0 ? batch.ts_us : walk->ts_us;
         if (new.ts_us < walk->ts_us || batch.base > walk->next ||
-            chunk_batch_cut(&new, walk->next, UINT64_MAX) != 0 ||
-            (new.batch.size != 0 &&
-             batch_slice(new.batch, 0, UINT32_MAX, UINT64_MAX, &new.batch, &new.count) != 0) ||
-            !walk->visit(walk->ud, &new)) {
+            chunk_batch_cut_any(&new, walk->next, UINT64_MAX, &plain) != 0 ||
+            !count_records(&new) || !walk->visit(walk->ud, &new)) {
             return false;
         }
         walk->next += new.count;

@@ -47,7 +47,7 @@ void recents_offer(struct recents *self, const struct uuid *id, struct saved_set
 struct recents_walk {
     uint64_t next;  /* the first offset to visit; afterwards, the first one that was not visited */
     uint64_t ts_us; /* the time of the record before it; 0: it is not known */
-    bool (*visit)(void *ud, const struct chunk_batch *batch); /* false: stop */
+    bool (*visit)(void *ud, const struct chunk_batch *batch); /* perhaps packed; false: stop */
     void *ud;
 };
 /* Visit consecutive records and blanks, as far as there are any. */

@@ -87,6 +87,7 @@ int piece_read(const struct stream *stream, uint64_t after, bool skips_lost, siz
 /* Append the batches of the run from offset *from on, and advance it. */
 static int append_run(const struct cold_run *run, uint64_t *from, struct buf *out)
 {
+    LOCAL_BUF(plain);
     int error = 0;
     for (size_t i = 0; i < run->count && error == 0; i++) {
         const struct stored *item = &run->items[i];
@@ -94,7 +95,7 @@ static int append_run(const struct cold_run *run, uint64_t *from, struct buf *ou
         if (item->base > *from) { /* the records between are damaged */
             return 0;
         }
-        error = chunk_batch_cut(&part, *from, UINT64_MAX);
+        error = chunk_batch_cut_any(&part, *from, UINT64_MAX, &plain);
         if (error == 0 && part.count != 0) {
             append(out, &(struct journal_entry){.kind = LOG_KIND_BATCH,
                                                 .base = part.base,

@@ -73,7 +73,8 @@ static int add_batch(struct repair_entries *self, const struct stream *stream,
                      const struct stored_batch *batch, uint64_t *ts_us)
 {
     struct chunk_batch rest = {batch->base, batch->count, batch->ts_us, buf_span(&batch->records)};
-    if (chunk_batch_cut(&rest, stream->next_offset, UINT64_MAX) != 0) {
+    LOCAL_BUF(plain);
+    if (chunk_batch_cut_any(&rest, stream->next_offset, UINT64_MAX, &plain) != 0) {
         return ERR_OUT_OF_RANGE;
     }
     if (rest.count == 0) {

@@ -5,6 +5,7 @@
 #include <openssl/crypto.h>
 
 #include "common/chunk/recent.h"
+#include "common/wire/packed_summary.h"
 #include "logd/chunk/task.h"
 #include "logd/recovery/snapshot.h"
 #include "logd/stream/body.h"
@@ -80,10 +81,11 @@ static int copy_batch(struct parts *self, struct item *item, const struct stored
     if (item->offset < stored->base || item->offset >= stored->base + stored->count) {
         return 0;
     }
-    if (chunk_batch_cut(&rest, item->offset, UINT64_MAX) != 0) {
+    LOCAL_BUF(plain);
+    if (chunk_batch_cut_any(&rest, item->offset, UINT64_MAX, &plain) != 0) {
         return ERR_CORRUPT;
     }
-    if (item->bytes.size + rest.batch.size > PARTS_RECORDS_BYTES) {
+    if (item->bytes.size + batch_plain_bytes(rest.batch) > PARTS_RECORDS_BYTES) {
         return ERR_TOO_LARGE;
     }
     recent_put_batch(&item->bytes, rest.ts_us, rest.count, rest.batch);

@@ -265,6 +265,18 @@ static void put(struct rewriter *self)
     slice_release(&content);
 }
 
+/* Is the new object smaller than this, and so the heir of its only source? What is left of a packed
+ * batch is plain, and has more bytes before compression. Then the name gets the source's number,
+ * lowered as the stored bytes are. */
+static bool name_as_smaller(struct remake *remake, uint64_t most)
+{
+    if (remake->object.raw_bytes >= most) {
+        remake->object.raw_bytes =
+            remake->sources[0].raw_bytes * remake->content.size / remake->contents[0].bytes.size;
+    }
+    return remake->object.raw_bytes < most;
+}
+
 static void end_task(struct rewriter *self, struct stream *stream)
 {
     struct remake *remake = &self->remake;
@@ -278,7 +290,7 @@ static void end_task(struct rewriter *self, struct stream *stream)
         report(self, error);
     } else if (error == 0 && remake->only_checks) {
         self->heir->is_out = false;
-    } else if (error == 0 && (remake->count > 1 || remake->object.raw_bytes < most)) {
+    } else if (error == 0 && (remake->count > 1 || name_as_smaller(remake, most))) {
         put(self);
     }
     drop_sources(self);

@@ -39,6 +39,15 @@ static void next_skip(struct restoring *self)
     }
 }
 
+static bool has_packed(struct span stored)
+{
+    struct chunk chunk = {0};
+    bool has = stored.size != 0 &&
+               chunk_open(&chunk, stored_records_view(stored).head, NULL) == 0 && chunk.has_packed;
+    chunk_close(&chunk);
+    return has;
+}
+
 static int restore_read(struct span request, struct restoring *ret_restoring,
                         struct answer_error *ret_refusal)
 {
@@ -70,6 +79,10 @@ static int restore_read(struct span request, struct restoring *ret_restoring,
     if (error == 0 && (self->ask.skips.count != 0 || self->ask.has_removed) &&
         !logd_has_level(logd, CLUSTER_LEVEL_JOBS)) {
         ret_refusal->detail = "removed records need level 4";
+        error = ERR_UNSUPPORTED;
+    }
+    if (error == 0 && !logd_has_level(logd, CLUSTER_LEVEL_SIZES) && has_packed(self->ask.stored)) {
+        ret_refusal->detail = "compressed Kafka batches need level 5: adminctl cluster upgrade";
         error = ERR_UNSUPPORTED;
     }
     next_skip(self);
