@@ -38,3 +38,6 @@ storage:
   class: ""
 # Memory limits of the containers.
 memory: {raftd: 192Mi, tierd: 1Gi, logd: 640Mi, routerd: 768Mi, frontd: 1Gi, pushd: 1Gi}
+# Keys of the daemons' configuration, such as {logd: [workers=8, memory.tail=1G]}. Those of frontd
+# are also for the gateway. See docs/operate/sizing.md.
+settings: {}

@@ -146,7 +146,7 @@ spec:
           image: {{ $v.images }}/{{ $daemon }}:{{ $chosen.tag }}
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          args: ["--set=http.address=::"]
+          args: ["--set=http.address=::"{{ range get ($v.settings | default dict) $daemon | default list }}, {{ print "--set=" . | quote }}{{ end }}]
           {{- if eq $daemon "raftd" }}
           command:
             - sh
@@ -211,6 +211,9 @@ spec:
             {{- if $v.tlsSecret }}
             - --set=tls.certificate=/etc/railgun/tls/tls.crt
             - --set=tls.key=/etc/railgun/tls/tls.key
+            {{- end }}
+            {{- range get ($v.settings | default dict) "frontd" | default list }}
+            - {{ print "--set=" . | quote }}
             {{- end }}
           env:
             {{- include "railgun.address" $ | nindent 12 }}
