@@ -133,22 +133,27 @@ static int publish_payload(const struct publish *publish, const struct slice *ba
     return 0;
 }
 
-static int propose_entry(struct publish *publish, const struct screening *screening)
+static int propose_entry(struct publish *publish, struct screening *screening)
 {
     struct stream *stream = publish->stream;
-    struct slice payload;
+    struct slice payload = {0};
     int error = publish_payload(publish, &screening->batch, &payload);
     if (error == 0) {
         error = replica_propose(stream->replica, publish_kind(publish),
                                 screening->count != 0 ? stream->next_proposed : 0, screening->count,
                                 screening->ts_us, &payload, &publish->index);
-        slice_release(&payload);
     }
+    if (error == 0 && payload.owner != screening->batch.owner) { /* keep only one copy in flight */
+        size_t before = payload.bytes.size - screening->batch.bytes.size;
+        slice_release(&screening->batch);
+        screening->batch = slice_make(payload.owner, span_after(payload.bytes, before));
+    }
+    slice_release(&payload);
     return error;
 }
 
 /* A full disk takes deletions, or it would stay full. Expiry looks at the reserve itself. */
-static int propose_in_reserve(struct publish *publish, const struct screening *screening)
+static int propose_in_reserve(struct publish *publish, struct screening *screening)
 {
     uint64_t bytes = screening->batch.bytes.size + DELETION_EXTRA_BYTES;
     if (publish->is_urgent ||

@@ -8,8 +8,9 @@
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/packed/packed.h"
+#include "common/wire/batch.h"
 
-enum { BEGUN_BYTES_MAX = 48 << 20, ROOM_KEPT_BYTES = 4 << 20 };
+enum { BEGUN_BYTES_MAX = 48 << 20, PART_BYTES = 32 << 10, ROOM_KEPT_BYTES = 4 << 20 };
 
 struct queue {
     struct list items; /* the one that was used last is at the back */
@@ -26,8 +27,9 @@ struct item {
     struct list link;
     struct queue *queue;
     struct key key;
-    struct stored plain;
-    bool is_used; /* since the last unpacked_age */
+    struct stored plain; /* all of the batch, or a part */
+    uint64_t expected;   /* an offset */
+    bool is_used;        /* since the last unpacked_age */
 };
 
 struct unpacked {
@@ -67,6 +69,38 @@ static void item_free(struct unpacked *self, struct item *item)
     item_leave(item);
     slice_release(&item->plain.batch);
     mem_free(hash_remove(self->items, key_span(&item->key)));
+}
+
+/* Keep only the records that are expected next. Returns false if that would not halve it. */
+static bool item_shrink(struct item *item)
+{
+    struct stored *plain = &item->plain;
+    struct span part;
+    uint32_t count;
+    int error = batch_slice(plain->batch.bytes, (uint32_t) (item->expected - plain->base),
+                            UINT32_MAX, PART_BYTES, &part, &count);
+    struct payload *copy =
+        error == 0 && part.size <= plain->batch.bytes.size / 2 ? payload_copy(part) : NULL;
+    if (copy == NULL) {
+        return false;
+    }
+    item->queue->bytes -= plain->batch.bytes.size - part.size;
+    slice_release(&plain->batch);
+    *plain = (struct stored){item->expected, count, plain->ts_us, {copy, payload_span(copy)}};
+    return true;
+}
+
+/* Large batches shrink before any part is dropped. */
+static void shrink_begun(struct unpacked *self, uint64_t bytes)
+{
+    LIST_EACH (struct item, item, &self->begun.items, link) {
+        if (self->begun.bytes + bytes <= self->begun.bytes_max) {
+            return;
+        }
+        if (item->plain.batch.bytes.size / 2 > PART_BYTES && !item_shrink(item)) {
+            item_free(self, item);
+        }
+    }
 }
 
 static void make_room(struct unpacked *self, struct queue *queue, uint64_t bytes)
@@ -111,7 +145,8 @@ static int item_new(struct unpacked *self, struct key key, struct stored stored,
     return 0;
 }
 
-int unpacked_get(struct unpacked *self, uint64_t log_group, const struct stored **stored)
+static int get(struct unpacked *self, uint64_t log_group, uint64_t first, uint32_t count,
+               const struct stored **stored)
 {
     if (!batch_is_packed((*stored)->batch.bytes)) {
         return 0;
@@ -119,6 +154,11 @@ int unpacked_get(struct unpacked *self, uint64_t log_group, const struct stored 
     const struct key key = {log_group, (*stored)->base};
     struct item *item = hash_get(self->items, key_span(&key));
     int error = 0;
+    if (item != NULL &&
+        (first < item->plain.base || first + count > item->plain.base + item->plain.count)) {
+        item_free(self, item);
+        item = NULL;
+    }
     if (item != NULL) {
         item_leave(item);
     } else if ((error = item_new(self, key, **stored, &item)) != 0) {
@@ -129,11 +169,24 @@ int unpacked_get(struct unpacked *self, uint64_t log_group, const struct stored 
     return 0;
 }
 
-void unpacked_expect(struct unpacked *self)
+int unpacked_get(struct unpacked *self, uint64_t log_group, const struct stored **stored)
+{
+    return get(self, log_group, (*stored)->base, (*stored)->count, stored);
+}
+
+int unpacked_get_part(struct unpacked *self, uint64_t log_group, uint64_t offset,
+                      const struct stored **stored)
+{
+    return get(self, log_group, offset, 1, stored);
+}
+
+void unpacked_expect(struct unpacked *self, uint64_t offset)
 {
     INVARIANT(!list_is_empty(&self->recent.items));
     struct item *item = LIST_ENTRY(self->recent.items.previous, struct item, link);
     item_leave(item);
+    item->expected = offset;
+    shrink_begun(self, item->plain.batch.bytes.size);
     item_enter(self, item, &self->begun);
 }
 

@@ -15,9 +15,13 @@ void unpacked_destroy(struct unpacked **self);
 /* If the committed batch is packed, let *stored point to its plain form, which is valid until the
  * next call. Returns 0, ERR_CORRUPT or ERR_NO_MEMORY. */
 int unpacked_get(struct unpacked *self, uint64_t log_group, const struct stored **stored);
-/* A reader has stopped inside the batch that was used last. It stays beyond `bytes_max`, or readers
- * that take turns would unpack it once for each page. */
-void unpacked_expect(struct unpacked *self);
+/* The same, but it may give only a part of the batch that has this offset. */
+int unpacked_get_part(struct unpacked *self, uint64_t log_group, uint64_t offset,
+                      const struct stored **stored);
+/* A reader will go on at this offset, inside the batch that was used last. That batch stays beyond
+ * `bytes_max`, or readers that take turns would unpack it once for each page. If there are too many
+ * such batches, only their next records stay. */
+void unpacked_expect(struct unpacked *self, uint64_t offset);
 /* Is the room for such batches short? */
 bool unpacked_is_crowded(const struct unpacked *self);
 

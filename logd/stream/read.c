@@ -320,10 +320,10 @@ static bool stays_packed(const struct stream *self, const struct stream_ask *ask
            offset_set_count(removal_hidden(self), offset, end) == 0;
 }
 
-/* Like unpacked_get. It also notes damage, and then may return ERR_AGAIN. */
+/* Like unpacked_get_part. It also notes damage, and then may return ERR_AGAIN. */
 static int stream_unpack(struct stream *self, const struct stored **stored, uint64_t offset)
 {
-    int error = unpacked_get(self->logd->unpacked, self->log_group, stored);
+    int error = unpacked_get_part(self->logd->unpacked, self->log_group, offset, stored);
     logd_start_saving(self->logd); /* which empties the cache later */
     if (error == ERR_CORRUPT) {
         stream_note_corrupt(self, offset, (*stored)->base + (*stored)->count - 1,
@@ -358,7 +358,7 @@ static int page_begin(struct stream *self, struct stream_page *page, struct page
     INVARIANT(added);
     page_add(page, parts, stored, bytes, records);
     if (must_unpack && skip + records < stored->count) {
-        unpacked_expect(self->logd->unpacked);
+        unpacked_expect(self->logd->unpacked, ask->offset + records);
     }
     return 0;
 }

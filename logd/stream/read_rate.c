@@ -13,6 +13,8 @@ struct read_rate {
     struct wheel_timer timer;
     uint64_t new_ms;    /* when the last records were committed */
     uint64_t new_bytes; /* committed since `filled_ms` */
+    uint64_t limited_until_ms;
+    uint64_t recent_bytes; /* committed in about READ_RATE_MS before `new_ms` */
     uint64_t filled_ms;
     int64_t left; /* bytes that may be read now; a large page can make it negative */
 };
@@ -35,11 +37,28 @@ struct read_rate *read_rate_new(struct logd *logd)
 
 void read_rate_note_new(struct read_rate *self, uint64_t bytes)
 {
-    self->new_ms = loop_now_ms(self->logd->loop);
+    uint64_t now_ms = loop_now_ms(self->logd->loop);
+    uint64_t passed_ms = min_u64(now_ms - self->new_ms, READ_RATE_MS);
+    self->recent_bytes = self->recent_bytes * (READ_RATE_MS - passed_ms) / READ_RATE_MS + bytes;
+    self->limited_until_ms = min_u64(max_u64(self->limited_until_ms, now_ms) + READ_RATE_BATCH_MS,
+                                     now_ms + READ_RATE_MS);
+    self->new_ms = now_ms;
     self->new_bytes += bytes;
 }
 
 static bool is_limited(const struct read_rate *self)
+{
+    return loop_now_ms(self->logd->loop) < self->limited_until_ms;
+}
+
+/* About what may be read in a millisecond. With smaller pages, a consumer that asks for one page at
+ * a time would never catch up with a fast producer. */
+static uint64_t page_bytes(const struct read_rate *self)
+{
+    return max_u64(READ_RATE_BYTES, self->recent_bytes * READ_RATE_TIMES / READ_RATE_MS);
+}
+
+static bool has_writers(const struct read_rate *self)
 {
     return self->new_ms != 0 && loop_now_ms(self->logd->loop) - self->new_ms < READ_RATE_MS;
 }
@@ -48,7 +67,7 @@ static bool has_left(struct read_rate *self)
 {
     uint64_t now_ms = loop_now_ms(self->logd->loop);
     if (now_ms != self->filled_ms) {
-        int64_t most = (int64_t) 2 * READ_RATE_BYTES;
+        int64_t most = 2 * (int64_t) page_bytes(self);
         uint64_t passed_ms = now_ms - self->filled_ms;
         self->left +=
             (int64_t) (passed_ms < READ_RATE_MS ? passed_ms : READ_RATE_MS) * READ_RATE_BYTES;
@@ -77,9 +96,9 @@ int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct strea
     }
     /* Short pages delay new records less, but only if the cache can keep the rest of their
      * batch. */
-    if (is_paced && ask.bytes_max > READ_RATE_BYTES && !cold_is_crowded(self->logd->cold) &&
+    if (is_old && has_writers(self) && !cold_is_crowded(self->logd->cold) &&
         !unpacked_is_crowded(self->logd->unpacked)) {
-        ask.bytes_max = READ_RATE_BYTES;
+        ask.bytes_max = min_u64(ask.bytes_max, page_bytes(self));
     }
     if (is_old) {
         struct cold_stream places = stream_places(stream);

@@ -1,7 +1,7 @@
 /* read_rate: limits how fast clients read older records while others write new ones. Reading those
  * costs much processor time, in logd and in frontd, which would delay the new records. Without new
- * records there is no limit. The limit grows with the rate of new records, so that a consumer that
- * has fallen behind catches up. */
+ * records there is no limit, and with rare ones hardly any. The limit grows with the rate of new
+ * records, so that a consumer that has fallen behind catches up. */
 #ifndef LOGD_STREAM_READ_RATE_H
 #define LOGD_STREAM_READ_RATE_H
 
@@ -16,7 +16,8 @@ struct stream_page;
 enum {
     READ_RATE_BYTES = 40 << 10, /* of older records, in each millisecond */
     READ_RATE_TIMES = 8,        /* ... and for each byte of new ones */
-    READ_RATE_MS = 100,         /* the limit ends so long after the last new record */
+    READ_RATE_BATCH_MS = 20,    /* each new batch lets the limit last so much longer */
+    READ_RATE_MS = 100,         /* ... but at most so long; until then, pages are short */
 };
 
 struct read_rate *read_rate_new(struct logd *logd);

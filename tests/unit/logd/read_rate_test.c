@@ -58,6 +58,49 @@ TEST(new_records_are_read_at_once_while_older_ones_must_wait)
     ck_assert_int_eq(read_from(node_stream(&node, OTHER_STREAM), 1), ERR_AGAIN);
 }
 
+TEST(pages_of_older_records_grow_with_the_rate_of_new_ones)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream_page page CLOSED_BY(stream_page_release) = {0};
+    uint64_t corrupt;
+    begin(&node);
+    read_rate_note_new(node.logd->read_rate, 10 << 20);
+    struct stream *stream = node_stream(&node, NODE_STREAM);
+    ck_assert_int_eq(read_rate_read(stream, 1, RECORDS, 4 << 20, &page, &corrupt), 0);
+    ck_assert_uint_eq(page.count, RECORDS);
+}
+
+static void on_time(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    (void) ud;
+}
+
+static bool has_ended(void *timer)
+{
+    return !wheel_timer_is_running(timer);
+}
+
+static void let_pass(struct node *node, uint64_t ms)
+{
+    struct wheel_timer timer;
+    wheel_timer_init(&timer, on_time, NULL);
+    loop_timer_start(node->loop, &timer, ms + 1);
+    node_run_until(node, has_ended, &timer);
+}
+
+TEST(a_rare_new_record_limits_older_ones_only_for_a_moment)
+{
+    struct node node CLOSED_BY(node_end);
+    begin(&node);
+    let_pass(&node, READ_RATE_MS);
+    read_rate_note_new(node.logd->read_rate, 1);
+    let_pass(&node, READ_RATE_BATCH_MS);
+    for (unsigned i = 0; i < 100; i++) {
+        ck_assert_int_eq(read_from(node_stream(&node, NODE_STREAM), 1), 0);
+    }
+}
+
 static bool all_are_done(void *ud)
 {
     const struct answer *answers = ud;

@@ -67,7 +67,8 @@ TEST(packed_batch_in_flight_counts_for_a_condition_on_its_key)
 
 TEST(packed_batch_is_stored_plain_if_the_settings_say_so)
 {
-    static const struct stream_spec_view specs[] = {{.recompress = false}, {.recompress = true}, {.per_key = 5}};
+    static const struct stream_spec_view specs[] = {
+        {.recompress = false}, {.recompress = true}, {.per_key = 5}};
     for (size_t i = 0; i < sizeof(specs) / sizeof(*specs); i++) {
         post_settings(specs[i]);
         rig_settle();
@@ -109,7 +110,11 @@ TEST(packed_batch_reaches_a_filtered_group_at_a_new_leader)
     rig_settle();
     VIEW_WRITE(&spec, group_spec, .filter = span_of("k.b"),
                WITH_MESSAGE(start, start, .at = RAILGUN__START__AT__AT_FIRST));
-    await(talk_attach(1, 1, TALK_GROUP, buf_span(&spec)), 0);
+    LOCAL_BUF(meta);
+    VIEW_WRITE(&meta, log_attach, .consumer = 1, .group_id = TALK_GROUP, .group = span_of("g"),
+               .spec = buf_span(&spec), .credit_messages = RECORDS, .credit_bytes = 1 << 20,
+               .takes_skips = true);
+    await(rig_ask(1, RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, RIG_STREAM, buf_span(&meta), NULL), 0);
     uint64_t count = 0;
     for (size_t i = 0; i < rig.delivery_count; i++) {
         count += rig.deliveries[i].last - rig.deliveries[i].first + 1;
