@@ -26,8 +26,8 @@ static void ids_replay_mark(struct ids *self, const struct ids_mark *mark, uint6
 
 void ids_replay(struct ids *self, const struct journal_entry *entry, uint64_t from)
 {
-    if (entry->payload.bytes.size == 0) {
-        return; /* a blank */
+    if (entry->payload.bytes.size == 0 || batch_is_packed(entry_batch(entry).bytes)) {
+        return; /* a blank, or Kafka's records, which have no IDs */
     }
     struct ids_mark *marks = mem_new_array(entry->count, sizeof(*marks));
     uint32_t count =
@@ -217,7 +217,7 @@ static int ids_recover_chunks(struct ids *self, uint64_t from)
         struct chunk_records records;
         struct chunk_batch batch;
         from = place->first > from ? place->first : from;
-        error = chunks_read_block(chunks, place, from, &block, &content, &records);
+        error = chunks_read_stored(chunks, place, from, &block, &content, &records);
         while (error == 0 && chunk_batch_next(&records, &batch) == 1) {
             struct journal_entry entry = {.type = JOURNAL_ENTRY,
                                           .kind = LOG_KIND_BATCH,

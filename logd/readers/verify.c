@@ -112,7 +112,7 @@ static int read_block(const struct stream *stream, const struct chunk_place *pla
     struct chunk_records records;
     struct chunk_batch batch;
     int error =
-        chunks_read_block(stream->logd->chunks, place, reading->next, &block, &content, &records);
+        chunks_read_stored(stream->logd->chunks, place, reading->next, &block, &content, &records);
     while (error == 0 && chunk_batch_next(&records, &batch) == 1 &&
            add_batch(reading, batch.base, batch.count, batch.ts_us, batch.batch) == 0) {
     }

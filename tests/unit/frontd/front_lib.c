@@ -468,6 +468,7 @@ static void logd_read(struct front *front, const struct bus_message *message)
     ck_assert_int_eq(SCAN_UNPACK(message->meta, railgun__read, &read), 0);
     front->seen.reads++;
     front->seen.read_max_bytes = read->max_bytes;
+    front->seen.read_packed_codecs = read->packed_codecs;
     SCAN_FREE(&read);
     batch_fill(&batch, front->read_records, 100);
     pb_append_varint(&meta, 1, 1);

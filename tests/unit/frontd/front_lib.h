@@ -55,6 +55,7 @@ struct logd_seen {
     uint64_t credit_bytes;
     unsigned reads;
     uint64_t read_max_bytes;
+    uint32_t read_packed_codecs;
     uint64_t purge_ticket; /* the open Purge, if hold_purges is set */
 };
 

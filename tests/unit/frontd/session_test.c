@@ -5,6 +5,8 @@
 #include <sys/wait.h>
 
 #include "common/base/err.h"
+#include "common/wire/frame.h"
+#include "common/wire/packed_summary.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -304,6 +306,26 @@ TEST(publish_of_a_malformed_batch_closes)
     client_publish(&client, "orders", 2, 1, 10);
     client_expect_error(&client, 2, 100);
     client_expect_end(&client);
+}
+
+TEST_WITH(client, publish_of_a_packed_batch_closes)
+{
+    LOCAL_BUF(batch);
+    LOCAL_BUF(body);
+    LOCAL_BUF(frame);
+    packed_append(&batch, &(struct packed_summary){.codec = PACKED_LZ4,
+                                                   .count = 1,
+                                                   .kafka_bytes = 9,
+                                                   .plain_bytes = 9,
+                                                   .unsized_bytes = 9,
+                                                   .records = span_of("anything")});
+    pb_append_bytes(&body, 1, span_of("orders"));
+    pb_append_bytes(&body, 2, buf_span(&batch));
+    frame_append(&frame, 0, 2, BODY(PUBLISH), buf_span(&body));
+    client_send_bytes(client, buf_span(&frame));
+    client_expect_error(client, 0, 100);
+    client_expect_end(client);
+    ck_assert_uint_eq(client->front->seen.publishes, 0);
 }
 
 /* --- daemons that are away --- */
@@ -650,6 +672,8 @@ TEST(read_is_passed_on_within_the_limits)
     read.stream = orders;
     read.has_max_bytes = true;
     read.max_bytes = UINT64_MAX;
+    read.has_packed_codecs = true;
+    read.packed_codecs = UINT32_MAX;
     for (uint64_t i = 0; i < 30; i++) {
         /* together these answers are more than may be queued */
         client_send(&client, 0, 2 + i, BODY(READ), &read);
@@ -661,6 +685,7 @@ TEST(read_is_passed_on_within_the_limits)
     }
     /* frontd continues when less than half of the 8 MiB is queued. Then another page must fit. */
     ck_assert_uint_le(front.seen.read_max_bytes, (4 << 20) - (64 << 10));
+    ck_assert_uint_eq(front.seen.read_packed_codecs, 0);
 }
 
 /* --- drain --- */
