@@ -282,8 +282,11 @@ static void compare_checksums(struct twins *self, uint64_t offset)
     ck_assert(plain.checksum == packed.checksum && plain.next > offset);
 }
 
-TEST_WITH(twins, forms_give_the_same_results)
+TEST_WITHIN(forms_give_the_same_results, 120)
 {
+    struct twins both CLOSED_BY(twins_end);
+    struct twins *twins = &both;
+    twins_begin(twins);
     publish(twins, 100, true);
     for (unsigned i = 0; i < STEPS; i++) {
         step(twins);
