@@ -5,6 +5,7 @@
 #define LOGD_CLUSTER_COPY_RATE_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "common/base/minmax.h"
