@@ -8,9 +8,12 @@ Usage: read_chunk.py FILE               a file of DATA_DIR/chunks, or from a bac
        read_chunk.py FILE KEY           KEY: the stream's own key as 64 hexadecimal digits
 
 docs/internals/disk-format.md describes the format. Checksums are not checked here. An encrypted chunk cannot
-be changed unnoticed. Needs Debian's python3-zstandard and python3-cryptography.
+be changed unnoticed. Needs Debian's python3-zstandard and python3-cryptography, and for batches
+that Kafka's producers have compressed, python3-lz4 or python3-snappy.
 """
+import gzip
 import hmac
+import importlib
 import signal
 import struct
 import sys
@@ -62,6 +65,45 @@ def blanks(block: bytes) -> dict[int, int]:
     return found
 
 
+def decompress(codec: int, data: bytes) -> bytes:
+    if codec == 1:
+        return gzip.decompress(data)
+    if codec == 4:
+        return zstandard.ZstdDecompressor().decompressobj().decompress(data)
+    library = importlib.import_module("snappy" if codec == 2 else "lz4.frame")
+    if not data.startswith(b"\x82SNAPPY\0"):
+        return bytes(library.decompress(data))
+    parts = []
+    at = 16
+    while at < len(data):  # Java writes snappy in blocks, each after its size
+        end = at + 4 + int.from_bytes(data[at:at + 4], "big")
+        parts.append(library.decompress(data[at + 4:end]))
+        at = end
+    return b"".join(parts)
+
+
+def kafka_bytes(data: bytes, at: int) -> tuple[bytes, int]:
+    """Bytes after their size, which is doubled; an odd number means null."""
+    size, at = varint(data, at)
+    end = at if size % 2 else at + size // 2
+    return data[at:end], end
+
+
+def payloads(batch: bytes) -> Iterator[bytes]:
+    for field, _, content in fields(batch):
+        if field == 1:
+            yield {name: value for name, _, value in fields(content)}.get(1, b"")
+            continue
+        data = decompress(content[1], content[58:])  # a packed batch
+        end = 0
+        while end < len(data):
+            record, end = kafka_bytes(data, end)
+            _, at = varint(record, 1)  # time
+            _, at = varint(record, at)  # offset
+            _, at = kafka_bytes(record, at)  # key
+            yield kafka_bytes(record, at)[0]
+
+
 def cipher_for(key: bytes, salt: bytes) -> AESGCM:
     return AESGCM(hmac.digest(key, b"railgun chunk 1" + salt, "sha256"))
 
@@ -84,7 +126,7 @@ def find_key(keys_file: str, state_file: str) -> bytes:
 def records(data: bytes, head: int, stream_key: bytes) -> Iterator[tuple[int, int, bytes]]:
     """The records of the chunk whose head begins at this byte."""
     position, tag, version, _, cipher, blocks = struct.unpack_from("<I16sHBBI", data, head + 12)
-    if data[head:head + 8] != b"RAILCHK1" or version not in (1, 2):
+    if data[head:head + 8] != b"RAILCHK1" or version not in (1, 2, 3, 4):
         raise SystemExit("not a chunk, or of a newer version")
     position += head
     if cipher:
@@ -112,10 +154,9 @@ def records(data: bytes, head: int, stream_key: bytes) -> Iterator[tuple[int, in
                 continue
             time = 0
             removed = blanks(block)
-            for after, (_, _, record) in enumerate(fields(content)):
+            for after, payload in enumerate(payloads(content)):
                 offset += removed.get(after, 0)
                 time = times.get(after, time)
-                payload = {name: value for name, _, value in fields(record)}.get(1, b"")
                 yield offset + after, time, payload
 
 

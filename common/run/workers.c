@@ -4,6 +4,7 @@
 
 #include <limits.h>
 #include <sched.h>
+#include <semaphore.h>
 #include <sys/eventfd.h>
 #include <sys/resource.h>
 
@@ -22,7 +23,8 @@ struct workers {
     int event_fd; /* readable if `finished` may have work; -1 without a loop */
     struct loop_fd *watch;
     pthread_mutex_t mutex;
-    pthread_cond_t has_work;
+    /* Not a condition: signalling one may wait for a thread that has no core. */
+    sem_t has_work;
     pthread_cond_t has_finished;
     struct list waiting;
     struct list finished; /* work whose `done` is due */
@@ -116,15 +118,17 @@ static void run_work(struct workers *self, struct work *work)
 /* Wait for work. Returns NULL at the pool's end. */
 static struct work *take_work(struct workers *self)
 {
-    lock(self);
-    while (!self->is_ending && list_is_empty(&self->waiting)) {
-        (void) pthread_cond_wait(&self->has_work, &self->mutex);
+    struct work *work = NULL;
+    for (bool is_ending = false; work == NULL && !is_ending;) {
+        (void) sem_wait(&self->has_work); /* the work may have been taken back */
+        lock(self);
+        is_ending = self->is_ending;
+        work = is_ending ? NULL : LIST_POP(&self->waiting, struct work, link);
+        if (work != NULL) {
+            work->state = WORK_RUNNING;
+        }
+        unlock(self);
     }
-    struct work *work = self->is_ending ? NULL : LIST_POP(&self->waiting, struct work, link);
-    if (work != NULL) {
-        work->state = WORK_RUNNING;
-    }
-    unlock(self);
     return work;
 }
 
@@ -175,7 +179,7 @@ struct workers *workers_new(const struct workers_options *options)
     struct workers *self = MEM_NEW(struct workers);
     self->options = *options;
     (void) pthread_mutex_init(&self->mutex, NULL); /* these cannot fail without attributes */
-    (void) pthread_cond_init(&self->has_work, NULL);
+    (void) sem_init(&self->has_work, 0, 0);
     (void) pthread_cond_init(&self->has_finished, NULL);
     list_init(&self->waiting);
     list_init(&self->finished);
@@ -198,7 +202,9 @@ void workers_destroy(struct workers **self)
     lock(pool);
     pool->is_ending = true;
     unlock(pool);
-    (void) pthread_cond_broadcast(&pool->has_work);
+    for (unsigned i = 0; i < pool->started; i++) {
+        (void) sem_post(&pool->has_work);
+    }
     for (unsigned i = 0; i < pool->started; i++) {
         (void) pthread_join(pool->threads[i], NULL); /* cannot fail: it is joined once */
     }
@@ -206,7 +212,7 @@ void workers_destroy(struct workers **self)
     if (pool->event_fd >= 0) {
         (void) close(pool->event_fd); /* it has no data */
     }
-    (void) pthread_cond_destroy(&pool->has_work);
+    (void) sem_destroy(&pool->has_work);
     (void) pthread_cond_destroy(&pool->has_finished);
     (void) pthread_mutex_destroy(&pool->mutex);
     MEM_FREE(*self);
@@ -229,7 +235,7 @@ void workers_add(struct workers *self, struct work *work)
     work->state = WORK_WAITING;
     list_push_back(&self->waiting, &work->link);
     unlock(self);
-    (void) pthread_cond_signal(&self->has_work);
+    (void) sem_post(&self->has_work);
 }
 
 bool workers_has_run(struct workers *self, const struct work *work)

@@ -11,12 +11,13 @@
 
 /* --- files --- */
 
-void chunks_set_workers(struct chunks *self, unsigned count)
+int chunks_set_workers(struct chunks *self, struct loop *loop, unsigned count)
 {
     INVARIANT(self->workers == NULL && count != 0);
     self->worker_count = count;
-    self->workers = workers_new(
-        &(struct workers_options){.name = "seal", .count = count, .is_background = true});
+    self->workers = workers_new(&(struct workers_options){
+        .name = "seal", .count = count, .is_background = true, .loop = loop});
+    return self->workers != NULL ? 0 : ERR_NO_MEMORY;
 }
 
 void chunks_next_name(struct chunks *self, char ret_name[CHUNKS_NAME_BYTES])

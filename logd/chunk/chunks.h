@@ -13,14 +13,15 @@
 #include "common/store/fs.h"
 
 struct chunks;
+struct loop;
 
 /* Open the folder, and delete what an interrupted chunks_add has left. Files that cannot be read
  * are left alone and logged. `ops` is for tests. Returns 0 or an error of the file system. */
 int chunks_open(const char *folder, const struct fs_ops *ops, struct chunks **ret_chunks);
 void chunks_close(struct chunks **self); /* accepts NULL */
 
-/* Before the first job (job.h): how many threads make files. */
-void chunks_set_workers(struct chunks *self, unsigned count);
+/* Before the first job (job.h): how many threads make files. Returns 0 or ERR_NO_MEMORY. */
+int chunks_set_workers(struct chunks *self, struct loop *loop, unsigned count);
 
 /* Store a file with one or more chunks (chunk_join). After 0, the chunks are on stable storage, and
  * can be found. After an error, add them again. */

@@ -59,10 +59,8 @@ struct job {
     struct lane lanes[WORKERS_MAX];
     atomic_size_t next_part;
     atomic_uint busy_lanes;
-    atomic_bool is_done;
+    unsigned lanes_out; /* that the loop has not got back */
     int result;
-    void (*done)(void *ud);
-    void *ud;
 };
 
 struct job *job_new(struct chunks *chunks, uint64_t reserve)
@@ -79,7 +77,6 @@ struct job *job_new(struct chunks *chunks, uint64_t reserve)
     self->bytes = 0;
     self->largest = 0;
     buf_reset(&self->input.sources);
-    atomic_store(&self->is_done, false);
     return self;
 }
 
@@ -271,12 +268,16 @@ static void lane_run(void *ud)
     press_close(lane->press);
     if (atomic_fetch_sub(&self->busy_lanes, 1) == 1) {
         self->result = store_file(self);
-        atomic_store(&self->is_done, true);
-        self->done(self->ud);
     }
 }
 
 /* --- in the loop --- */
+
+static void lane_done(void *ud)
+{
+    const struct lane *lane = ud;
+    lane->job->lanes_out--;
+}
 
 /* Make the part that begins with this item. Returns the first item of the next one. */
 static size_t add_part(struct job *self, size_t begin)
@@ -295,20 +296,19 @@ static size_t add_part(struct job *self, size_t begin)
     return end;
 }
 
-void job_start(struct job *self, void (*done)(void *ud), void *ud)
+void job_start(struct job *self)
 {
     for (size_t item = 0; item < self->item_count;) {
         item = add_part(self, item);
     }
     uint64_t lanes = min_u64(self->chunks->worker_count, self->part_count);
     lanes = max_u64(1, min_u64(lanes, PRESSES_BYTES_MAX / PRESS_COPIES / (self->largest + 1)));
-    self->done = done;
-    self->ud = ud;
+    self->lanes_out = (unsigned) lanes;
     chunks_next_name(self->chunks, self->name);
     atomic_store(&self->next_part, 0);
     atomic_store(&self->busy_lanes, (unsigned) lanes);
     for (struct lane *lane = self->lanes; lane < self->lanes + lanes; lane++) {
-        lane->work = (struct work){.run = lane_run, .ud = lane};
+        lane->work = (struct work){.run = lane_run, .done = lane_done, .ud = lane};
         lane->job = self;
         lane->press = lane->press != NULL ? lane->press : press_new(&self->input);
         workers_add(self->chunks->workers, &lane->work);
@@ -317,7 +317,7 @@ void job_start(struct job *self, void (*done)(void *ud), void *ud)
 
 bool job_is_done(const struct job *self)
 {
-    return atomic_load(&self->is_done);
+    return self->lanes_out == 0;
 }
 
 int job_take(struct job *self)

@@ -36,8 +36,8 @@ void job_add_chunk(struct job *self, const struct chunk_place *place);
 /* About the size of all records; a blank counts a few bytes. */
 uint64_t job_bytes(const struct job *self);
 
-/* Store the records in a file. `done` is called at the end, in any thread. */
-void job_start(struct job *self, void (*done)(void *ud), void *ud);
+/* Store the records in a file. When that is done, the loop makes a turn. */
+void job_start(struct job *self);
 bool job_is_done(const struct job *self);
 /* Add the file to the chunks. After 0, the records are on stable storage, and can be read from
  * there. Returns an error of chunk_writer_add or chunks_add; or ERR_AGAIN: an extent or a chunk

@@ -187,11 +187,6 @@ int filler_result(const struct filler *self, const struct fill *fill)
     return fill->file < self->number ? 0 : ERR_AGAIN;
 }
 
-static void on_done(void *ud)
-{
-    loop_wake(ud);
-}
-
 static void end_file(struct filler *self, int error)
 {
     if (error != 0) {
@@ -226,7 +221,7 @@ void filler_turn(struct filler *self)
             end_file(self, job_take(self->job));
         }
     } else if (bytes >= FILE_BYTES || (bytes != 0 && self->writer == NULL && !self->is_wanted)) {
-        job_start(self->job, on_done, self->logd->loop);
+        job_start(self->job);
         self->is_running = true;
     }
     self->is_wanted = false;

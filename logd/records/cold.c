@@ -393,7 +393,8 @@ static int cold_load(struct cold *self, const struct cold_stream *of, uint64_t o
                      struct run **ret_run)
 {
     const struct extent *extent = cold_extent(of->extents, offset);
-    struct run *grown = extent != NULL ? cold_find(self, of, extent->base) : NULL;
+    struct run *grown =
+        extent != NULL && extent->base != offset ? cold_find(self, of, extent->base) : NULL;
     if (grown != NULL && !grown->in_chunk) {
         run_free(self, grown); /* the extent has grown */
     }

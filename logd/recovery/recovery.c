@@ -618,14 +618,15 @@ static int recovery_open_chunks(struct logd *logd)
     char dir[4100];
     (void) snprintf(dir, sizeof(dir), "%s/chunks", logd->options.data_dir);
     int error = chunks_open(dir, logd->options.chunk_ops, &logd->chunks);
+    if (error == 0) {
+        error = chunks_set_workers(logd->chunks, logd->loop, workers_count(logd->options.workers));
+    }
     if (error != 0) {
         log_error("the folder with chunks cannot be opened",
                   "dir=%s error=%s reason=\"%s\" action=\"not started\"", dir, err_name(error),
                   err_reason(error));
-        return error;
     }
-    chunks_set_workers(logd->chunks, workers_count(logd->options.workers));
-    return 0;
+    return error;
 }
 
 static void on_journal_file(void *ud, const char *name)

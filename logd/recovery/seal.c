@@ -597,11 +597,6 @@ static bool read_some(struct sealer *self)
 
 /* --- the file --- */
 
-static void on_done(void *ud)
-{
-    loop_wake(ud);
-}
-
 /* An error here does not hold up the journal. */
 static void end_thinning(struct sealer *self)
 {
@@ -717,7 +712,7 @@ static int start_job(struct sealer *self)
     }
     int error = self->destroys ? save_removals(self) : 0;
     if (error == 0) {
-        job_start(self->job, on_done, self->logd->loop);
+        job_start(self->job);
     }
     return error;
 }

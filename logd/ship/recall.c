@@ -157,11 +157,6 @@ static void end_file(struct recaller *self, bool is_stored)
     recaller_look(self);
 }
 
-static void on_done(void *ud)
-{
-    loop_wake(ud);
-}
-
 void recaller_turn(struct recaller *self)
 {
     if (self->stream == NULL) {
@@ -174,7 +169,7 @@ void recaller_turn(struct recaller *self)
     } else if (!read_some(self)) {
         self->is_running = job_bytes(self->job) != 0 && is_wanted(self->stream);
         if (self->is_running) {
-            job_start(self->job, on_done, self->logd->loop);
+            job_start(self->job);
         } else {
             end_file(self, false);
         }

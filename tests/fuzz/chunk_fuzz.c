@@ -6,6 +6,7 @@
 #include "common/chunk/chunk.h"
 
 #include <string.h>
+#include <zstd.h>
 
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
@@ -14,6 +15,7 @@
 #include "common/base/rand.h"
 #include "common/chunk/private.h"
 #include "common/chunk/writer.h"
+#include "common/packed/packed.h"
 #include "common/wire/batch.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -24,6 +26,7 @@ enum {
     FLAG_REPAIRED = 4, /* after patching, the checksums are corrected: forged, not damaged */
     FLAG_RANDOM = 8,   /* random payloads are stored uncompressed, so patches reach the content */
     FLAG_BLANKS = 16,  /* every second batch is a blank */
+    FLAG_PACKED = 32,  /* three of four batches are packed */
     FIRST = 10,
     BATCHES = 12,
     CONTENT_MAX = 1 << 20, /* larger blocks are not read, for speed */
@@ -31,9 +34,26 @@ enum {
 
 static const uint8_t KEY[CHUNK_KEY_BYTES] = "the key of a stream";
 
-/* Every third batch is followed by a gap. */
-static void build(const uint8_t *key, bool is_random, bool has_blanks, struct buf *out)
+/* Replace the batch by a packed one. */
+static void pack(uint8_t count, struct buf *batch)
 {
+    LOCAL_BUF(kafka);
+    uint8_t compressed[256];
+    for (uint8_t i = 0; i < count; i++) {
+        const uint8_t record[] = {14, 0, 0, (uint8_t) (2 * i), 1, 2, 'v', 0};
+        buf_append(&kafka, span_make(record, sizeof(record)));
+    }
+    size_t size = ZSTD_compress(compressed, sizeof(compressed), kafka.data, kafka.size, 1);
+    struct packed_source source = {PACKED_ZSTD, count, 1, span_make(compressed, size)};
+    buf_reset(batch);
+    INVARIANT(packed_make(&source, size, CONTENT_MAX, &kafka, batch));
+}
+
+/* Every third batch is followed by a gap. */
+static void build(const uint8_t *key, uint8_t flags, struct buf *out)
+{
+    bool is_random = (flags & FLAG_RANDOM) != 0;
+    bool has_blanks = (flags & FLAG_BLANKS) != 0;
     struct prng random;
     prng_init(&random, 1);
     struct chunk_options options = {.key = key, .key_id = {{key != NULL}}};
@@ -48,6 +68,9 @@ static void build(const uint8_t *key, bool is_random, bool has_blanks, struct bu
             }
             batch_append(&batch, span_make(payload, (size_t) i + record), span_make(NULL, 0),
                          span_make(NULL, 0), span_make(NULL, 0));
+        }
+        if ((flags & FLAG_PACKED) != 0 && i % 4 != 3) {
+            pack((uint8_t) (i + 1), &batch);
         }
         batch.size = has_blanks && i % 2 == 1 ? 0 : batch.size;
         INVARIANT(chunk_writer_add(writer, base, i + 1U, 100 + i, buf_span(&batch)) == 0);
@@ -96,23 +119,27 @@ static void repair(struct buf *chunk)
 
 /* Reads the records of a block. Returns false if it is damaged. */
 static bool read_block(const struct chunk *chunk, const struct chunk_block *block,
-                       struct span bytes, struct buf *content)
+                       struct span bytes, bool unpacks, struct buf *content)
 {
     struct chunk_records records;
     struct chunk_batch batch;
     uint64_t next = block->first;
     int more = 1;
     if (block->raw_bytes > CONTENT_MAX || block->position + (size_t) block->bytes > bytes.size ||
-        chunk_read(chunk, block, span_make(bytes.data + block->position, block->bytes), content,
-                   &records) != 0) {
+        chunk_read_stored(chunk, block, span_make(bytes.data + block->position, block->bytes),
+                          content, &records) != 0) {
         return false;
     }
     INVARIANT(content->size == block->raw_bytes);
+    if (unpacks && chunk_unpack(content, &records) != 0) {
+        return false;
+    }
     while ((more = chunk_batch_next(&records, &batch)) == 1) {
         INVARIANT(batch.base == next && batch.count > 0);
         INVARIANT(batch.batch.size == 0 ||
                   (batch.batch.data >= content->data &&
                    batch.batch.data + batch.batch.size <= content->data + content->size));
+        INVARIANT(!batch_is_packed(batch.batch) || (chunk->has_packed && !unpacks));
         next += batch.count;
     }
     INVARIANT(more == ERR_CORRUPT || next == block->first + block->records);
@@ -141,7 +168,9 @@ static void look(struct span bytes, const struct buf *original, const uint8_t *k
         end += block.bytes;
         INVARIANT(chunk_find_offset(&chunk, block.first, &found) && found.number == block.number);
         INVARIANT(chunk_find_time(&chunk, block.ts_us, &found) && found.number <= block.number);
-        if (read_block(&chunk, &block, bytes, &content) && key != NULL) {
+        bool is_read = read_block(&chunk, &block, bytes, false, &content);
+        INVARIANT(!read_block(&chunk, &block, bytes, true, &content) || is_read);
+        if (is_read && key != NULL) {
             INVARIANT(memcmp(original->data + block.position, bytes.data + block.position,
                              block.bytes) == 0);
         }
@@ -163,7 +192,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         key = NULL;
         buf_append(&chunk, span_make(data + 1, size - 1));
     } else {
-        build(key, (data[0] & FLAG_RANDOM) != 0, (data[0] & FLAG_BLANKS) != 0, &original);
+        build(key, data[0], &original);
         buf_append(&chunk, buf_span(&original));
         patch(&chunk, data + 1, size - 1);
     }
