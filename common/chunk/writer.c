@@ -195,6 +195,18 @@ static void end_blank(struct chunk_writer *self)
     }
 }
 
+/* The original may be deleted soon, so a bug in the compression must show now. */
+static int check_stored(struct chunk_writer *self, uint32_t number, struct span stored)
+{
+    int error = 0;
+    if (self->is_encrypted || stored.size != self->content.size) {
+        error = chunk_decode(self->is_encrypted ? self->key : NULL, number, stored,
+                             (uint32_t) self->content.size, &self->read_back);
+        stored = buf_span(&self->read_back);
+    }
+    return error == 0 && !span_equal(stored, buf_span(&self->content)) ? ERR_CORRUPT : error;
+}
+
 /* End the current block, if it has records. */
 static int end_block(struct chunk_writer *self)
 {
@@ -221,11 +233,9 @@ static int end_block(struct chunk_writer *self)
         return error;
     }
     struct span stored = span_make(self->blocks.data + begin, self->blocks.size - begin);
-    /* The original may be deleted soon, so a bug in the compression must show now. */
-    error = chunk_decode(self->is_encrypted ? self->key : NULL, number, stored, raw_bytes,
-                         &self->read_back);
-    if (error != 0 || !span_equal(buf_span(&self->read_back), buf_span(&self->content))) {
-        return error != 0 ? error : ERR_CORRUPT;
+    error = check_stored(self, number, stored);
+    if (error != 0) {
+        return error;
     }
     add_entry(self, stored,
               &(struct chunk_block){.first = self->first,

@@ -9,9 +9,9 @@
 enum {
     READERS = 8, /* of one stream; the one that has rested longest gives way */
     PAGE_BYTES_MAX = 4 << 20,
-    NEXT_BYTES_MIN = 512 << 10, /* ahead of a reader with small pages */
-    SMALL_BYTES = 8 << 10,      /* a smaller block is not worth waking a worker */
-    NEAR_BYTES = 8 << 20,       /* readers share blocks if they are at most so far apart */
+    NEXT_BYTES = 1 << 20,  /* beyond the page; more would leave the processor's cache */
+    SMALL_BYTES = 8 << 10, /* a smaller block is not worth waking a worker */
+    NEAR_BYTES = 8 << 20,  /* readers share blocks if they are at most so far apart */
     REST_MS = 2000,
 };
 
@@ -60,9 +60,9 @@ static uint64_t end_of(const struct block *block)
 }
 
 /* Small blocks count more, so that the lists stay short. */
-static uint64_t cost_of(const struct block *block)
+static uint64_t cost_of(const struct chunk_block *entry)
 {
-    return max_u64(block->entry.raw_bytes, SMALL_BYTES);
+    return max_u64(entry->raw_bytes, SMALL_BYTES);
 }
 
 /* @thread any */
@@ -84,7 +84,7 @@ static void block_free(struct ahead *self, struct block *block)
     workers_cancel(self->workers, &block->work);
     list_remove(&block->of_trail);
     list_remove(&block->of_taken);
-    self->bytes -= cost_of(block);
+    self->bytes -= cost_of(&block->entry);
     payload_unref(&block->content);
     mem_free(block);
 }
@@ -104,7 +104,7 @@ static struct block *block_find(const struct trail *trail, uint64_t offset)
 /* Is a reader in the block, or so near before it that the block can wait? */
 static bool is_wanted(const struct ahead *self, const struct block *block)
 {
-    uint64_t near = places_share(block->entry.records, NEAR_BYTES, cost_of(block));
+    uint64_t near = places_share(block->entry.records, NEAR_BYTES, cost_of(&block->entry));
     for (size_t i = 0; i < READERS; i++) {
         const struct reader *reader = &block->trail->readers[i];
         if (reader->next != 0 && reader->next < end_of(block) &&
@@ -157,8 +157,11 @@ static struct trail *note_reader(struct ahead *self, const struct ahead_page *pa
     while (at + 1 < READERS && trail->readers[at].next != page->offset) {
         at++;
     }
-    uint64_t begin =
-        trail->readers[at].next == page->offset ? trail->readers[at].begin : page->offset;
+    const struct reader *known = &trail->readers[at];
+    /* What is read ahead of a slow reader might be dropped before it comes back. */
+    bool goes_on =
+        known->next == page->offset && loop_now_ms(self->loop) - known->used_ms < REST_MS / 2;
+    uint64_t begin = goes_on ? known->begin : page->offset;
     memmove(trail->readers + 1, trail->readers, at * sizeof(struct reader));
     trail->readers[0] = (struct reader){begin, page->offset, loop_now_ms(self->loop)};
     return trail;
@@ -235,12 +238,11 @@ static bool find_entry(const struct ahead *self, struct planning *plan,
            ret_entry->first <= plan->offset;
 }
 
-static struct block *plan_block(struct ahead *self, struct planning *plan)
+/* Returns false if there is no room. */
+static bool add_block(struct ahead *self, const struct planning *plan, struct chunk_block entry)
 {
-    struct chunk_block entry;
-    if (!find_entry(self, plan, &entry) ||
-        !make_room(self, max_u64(entry.raw_bytes, SMALL_BYTES), plan->room)) {
-        return NULL;
+    if (!make_room(self, cost_of(&entry), plan->room)) {
+        return false;
     }
     struct block *block = MEM_NEW(struct block);
     *block = (struct block){.trail = self->reading,
@@ -252,46 +254,68 @@ static struct block *plan_block(struct ahead *self, struct planning *plan)
     block->chunk.head = (struct buf){0};
     list_init(&block->of_taken);
     list_push_front(&block->trail->blocks, &block->of_trail);
-    self->bytes += cost_of(block);
+    self->bytes += cost_of(&block->entry);
     /* The loop would only wait for the first block of the page. */
     block->is_begun = entry.raw_bytes >= SMALL_BYTES && entry.first > plan->page->offset;
     if (block->is_begun) {
         workers_add(self->workers, &block->work);
     }
-    return block;
+    return true;
 }
 
-static void plan_blocks(struct ahead *self, struct planning *plan, uint64_t end, uint64_t bytes)
+/* Returns true if it has stopped before a block that would only partly fit. */
+static bool plan_blocks(struct ahead *self, struct planning *plan, uint64_t end, uint64_t bytes)
 {
     while (plan->offset < min_u64(end, plan->page->end) && plan->bytes < bytes) {
         const struct block *block = block_find(self->reading, plan->offset);
-        block = block != NULL ? block : plan_block(self, plan);
-        if (block == NULL) {
-            return;
+        struct chunk_block entry = block != NULL ? block->entry : (struct chunk_block){0};
+        if (block == NULL && !find_entry(self, plan, &entry)) {
+            break;
         }
-        plan->bytes +=
-            places_share(cost_of(block), end_of(block) - plan->offset, block->entry.records);
-        plan->offset = end_of(block);
+        uint64_t next = entry.first + entry.records;
+        uint64_t more = places_share(cost_of(&entry), next - plan->offset, entry.records);
+        if (plan->page->may_be_shorter && plan->bytes > bytes / 2 && plan->bytes + more > bytes) {
+            return true;
+        }
+        if (block == NULL && !add_block(self, plan, entry)) {
+            break;
+        }
+        plan->bytes += more;
+        plan->offset = next;
+    }
+    return false;
+}
+
+/* Guess what the reader will need after its page, and leave room for the pages of others. Blocks are
+ * added several at a time, so that the head is read and the workers are woken less often. */
+static void plan_next(struct ahead *self, struct planning *plan, uint64_t end)
+{
+    uint64_t bytes = plan->bytes;
+    plan->room = plan->room / 4 * 3;
+    (void) plan_blocks(self, plan, end, bytes + NEXT_BYTES / 2);
+    if (plan->place != NULL) {
+        (void) plan_blocks(self, plan, end, bytes + NEXT_BYTES);
     }
 }
 
-void ahead_begin_page(struct ahead *self, const struct ahead_page *page, uint64_t room)
+uint32_t ahead_begin_page(struct ahead *self, const struct ahead_page *page, uint64_t room)
 {
     self->reading = page->offset < page->end ? note_reader(self, page) : NULL;
     if (self->reading == NULL) {
-        return;
+        return page->records_max;
     }
     struct planning plan = {
         .page = page, .offset = page->lacks, .bytes = page->has_bytes, .room = room};
     uint64_t end = page->offset + page->records_max;
     uint64_t bytes = min_u64(page->bytes_max, PAGE_BYTES_MAX);
+    /* No more is guessed than the reader has read so far. */
     uint64_t passed = page->offset - self->reading->readers[0].begin;
-    plan_blocks(self, &plan, end, bytes);
-    /* Guess no more than the reader has read so far, and leave room for the pages of others. */
-    plan.room = room / 4 * 3;
-    plan_blocks(self, &plan, min_u64(end, plan.offset) + passed,
-                bytes + max_u64(bytes, NEXT_BYTES_MIN));
+    if (plan_blocks(self, &plan, end, bytes)) {
+        end = plan.offset;
+    }
+    plan_next(self, &plan, min_u64(end, plan.offset) + passed);
     chunk_close(&plan.chunk);
+    return (uint32_t) (end - page->offset);
 }
 
 void ahead_end_page(struct ahead *self, uint64_t offset)

@@ -23,9 +23,12 @@ struct ahead_page {
     uint64_t lacks;     /* the caller has the records from `offset` to before this one */
     uint64_t has_bytes; /* about their size */
     uint64_t end;       /* from here on, records are not read from chunks */
+    bool
+        may_be_shorter; /* so that it ends with a block: the caller could not keep the rest of one */
 };
-/* A reader is about to read this page. All blocks together may take `room` bytes. */
-void ahead_begin_page(struct ahead *self, const struct ahead_page *page, uint64_t room);
+/* A reader is about to read this page. All blocks together may take `room` bytes. Returns the most
+ * records that the page should have. */
+uint32_t ahead_begin_page(struct ahead *self, const struct ahead_page *page, uint64_t room);
 /* That reader will go on at this offset. */
 void ahead_end_page(struct ahead *self, uint64_t offset);
 

@@ -326,8 +326,8 @@ struct cold_run cold_blank(struct cold *self, uint64_t first, uint64_t end)
         .first = first, .end = first + count, .items = &self->blank, .count = 1};
 }
 
-void cold_prepare(struct cold *self, const struct cold_stream *of, uint64_t offset,
-                  uint32_t records_max, uint64_t bytes_max)
+uint32_t cold_prepare(struct cold *self, const struct cold_stream *of, uint64_t offset,
+                      uint32_t records_max, uint64_t bytes_max)
 {
     struct ahead_page page = {
         .log_group = of->log_group,
@@ -336,6 +336,7 @@ void cold_prepare(struct cold *self, const struct cold_stream *of, uint64_t offs
         .records_max = records_max,
         .bytes_max = bytes_max,
         .lacks = offset,
+        .may_be_shorter = cold_is_crowded(self),
         .end = cold_extent(of->extents, offset) == NULL ? chunks_end(self->chunks, of->id) : 0};
     const struct run *run;
     while (page.lacks < min_u64(page.end, offset + records_max) && page.has_bytes < bytes_max &&
@@ -345,7 +346,7 @@ void cold_prepare(struct cold *self, const struct cold_stream *of, uint64_t offs
     }
     /* It borrows from the room for begun runs. */
     uint64_t unused = BEGUN_BYTES_MAX - min_u64(self->begun_bytes, BEGUN_BYTES_MAX);
-    ahead_begin_page(self->ahead, &page, self->own_bytes_max + unused / 2);
+    return ahead_begin_page(self->ahead, &page, self->own_bytes_max + unused / 2);
 }
 
 void cold_expect(struct cold *self, uint64_t log_group, uint64_t offset)

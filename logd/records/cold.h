@@ -48,9 +48,10 @@ int cold_get(struct cold *self, const struct cold_stream *of, uint64_t offset,
 void cold_trust_blanks(struct cold *self);
 /* A run with one blank, from `first` to before `end`, or shorter. Valid until the next call. */
 struct cold_run cold_blank(struct cold *self, uint64_t first, uint64_t end);
-/* A reader is about to read such a page: workers begin to decompress it (logd/chunk/ahead.h). */
-void cold_prepare(struct cold *self, const struct cold_stream *of, uint64_t offset,
-                  uint32_t records_max, uint64_t bytes_max);
+/* A reader is about to read such a page: workers begin to decompress it (logd/chunk/ahead.h).
+ * Returns `records_max`, or less if the cache is crowded: the page then ends with a block. */
+uint32_t cold_prepare(struct cold *self, const struct cold_stream *of, uint64_t offset,
+                      uint32_t records_max, uint64_t bytes_max);
 /* That reader will go on at this offset. If the run that was used last has it, that run stays beyond
  * the cache's size. Otherwise readers that take turns would read a large batch once for each
  * page. */

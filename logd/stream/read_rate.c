@@ -102,7 +102,8 @@ int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct strea
     }
     if (is_old) {
         struct cold_stream places = stream_places(stream);
-        cold_prepare(self->logd->cold, &places, offset, ask.records_max, ask.bytes_max);
+        ask.records_max =
+            cold_prepare(self->logd->cold, &places, offset, ask.records_max, ask.bytes_max);
     }
     int error = stream_read_as(stream, ask, ret_page, ret_corrupt_last);
     if (is_old && error == 0) {

@@ -3,7 +3,7 @@
 #include <stdatomic.h>
 
 #include "common/base/err.h"
-#include "logd/chunk/chunks.h"
+#include "logd/chunk/ahead.h"
 #include "logd/chunk/job.h"
 #include "logd/recovery/seal.h"
 #include "logd/stream/body.h"
@@ -182,6 +182,31 @@ TEST_WITH(works, workers_unpack_each_block_once_for_readers_near_each_other)
         }
     }
     ck_assert_uint_eq(works->blocks, BATCHES);
+}
+
+TEST_WITH(works, workers_stay_within_their_room_and_may_end_a_page_with_a_block)
+{
+    enum { ROOM = 1 << 20, BLOCK_BYTES = BATCH * 1000 };
+    seal(works);
+    const struct logd *logd = works->node.logd;
+    struct ahead *ahead CLOSED_BY(ahead_destroy) = ahead_new(logd->loop, logd->chunks, WORKERS);
+    struct ahead_page page = {.stream = &node_stream(&works->node, NODE_STREAM)->id,
+                              .offset = 1,
+                              .records_max = END,
+                              .bytes_max = BLOCK_BYTES * 7 / 2,
+                              .lacks = 1,
+                              .end = END,
+                              .may_be_shorter = true};
+    ck_assert_uint_eq(ahead_begin_page(ahead, &page, ROOM), 3 * BATCH);
+    ck_assert_uint_eq(ahead_bytes(ahead) / BLOCK_BYTES, 3);
+    page.may_be_shorter = false;
+    for (page.log_group = 1; page.log_group < 1000; page.log_group++) {
+        ck_assert_uint_eq(ahead_begin_page(ahead, &page, ROOM), END);
+    }
+    ck_assert_uint_eq(ahead_bytes(ahead) / BLOCK_BYTES, ROOM / BLOCK_BYTES);
+    while (ahead_bytes(ahead) != 0) {
+        loop_turn(logd->loop);
+    }
 }
 
 TEST_WITH(works, workers_copy_the_blocks_of_a_chunk_and_refuse_damaged_ones)
