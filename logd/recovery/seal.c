@@ -86,8 +86,10 @@ static void on_rest_timer(struct wheel_timer *timer, void *ud)
 {
     const struct sealer *self = ud;
     (void) timer;
-    if (job_has_spare(self->logd->chunks)) {
-        job_free_spare(self->logd->chunks);
+    /* Trimming takes milliseconds, which publishers would notice. */
+    bool trims = job_has_spare(self->logd->chunks) && self->logd->idle_seconds != 0;
+    job_free_spare(self->logd->chunks);
+    if (trims) {
         (void) malloc_trim(0); /* returns free memory to the system */
     }
 }
@@ -492,7 +494,7 @@ static int add_batch(struct sealer *self, const struct stream *stream, const str
 /* Can the place's blocks be copied as they are? */
 static bool is_whole_chunk(const struct chunk_place *place, uint64_t first, uint64_t end)
 {
-    return place != NULL && place->first == first && place->last < end && !place->has_blanks &&
+    return place->first == first && place->last < end && !place->has_blanks &&
            !place->sum.is_encoded && place->sum.records == place->last + 1 - first &&
            place->raw_bytes >= COPIED_BYTES_MIN;
 }
@@ -516,7 +518,7 @@ static bool hand_over(struct sealer *self, const struct stream *stream, uint64_t
         self->offset = end;
         return true;
     }
-    if (!is_whole_chunk(place, self->offset, end)) {
+    if (place == NULL || !is_whole_chunk(place, self->offset, end)) {
         return false;
     }
     job_add_chunk(self->job, place);
