@@ -24,6 +24,7 @@ struct evictor {
     uint64_t most;   /* bytes that the files may have */
     uint64_t target; /* a little less */
     bool is_crowded;
+    uint64_t asked_at; /* the journal's position when the sealer was last asked for room */
     uint64_t pause_until_ms;
     uint64_t rest_until_ms; /* unless the disk needs room */
     /* The files up to this one have had their turn. So an object that the store never returns does
@@ -80,7 +81,10 @@ static void begin_batch(struct evictor *self)
     self->rest_until_ms =
         self->is_crowded ? loop_now_ms(logd->loop) + chunks_files(logd->chunks) / REST_FILES : 0;
     chunks_set_crowded(logd->chunks, self->is_crowded);
-    if (logd->needs_room) {
+    /* The sealer copies the few records that keep a file. On an idle node, nobody else calls it. */
+    uint64_t position = journal_durable_upto(logd->journal);
+    if (logd->needs_room || (self->is_crowded && position != self->asked_at)) {
+        self->asked_at = position;
         sealer_look(logd->sealer);
     }
 }
