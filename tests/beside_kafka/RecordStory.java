@@ -81,9 +81,11 @@ final class RecordStory extends Story {
         var to = topics.anyPartition();
         List<ProducerRecord<String, String>> batch = new ArrayList<>();
         boolean isLarge = dice.oneIn(10); // and then alone: see Accepted.LARGE_BATCHES
+        boolean staysPacked = dice.oneIn(2);
         for (int left = isLarge ? 1 : 1 + dice.below(6); left > 0; left--) {
-            String value =
-                isLarge ? dice.letters(dice.among(20_000, 300_000, 2_000_000)) : anyText();
+            String value = isLarge         ? dice.letters(dice.among(20_000, 300_000, 2_000_000))
+                : staysPacked && left == 1 ? Topics.NOISE
+                                           : anyText();
             var record =
                 new ProducerRecord<>(to.topic(), to.partition(), anyTime(), anyText(), value);
             while (dice.oneIn(3)) {
@@ -92,7 +94,7 @@ final class RecordStory extends Story {
             }
             batch.add(record);
         }
-        String packing = "compression.type=" + dice.among("none", "gzip", "snappy", "lz4", "zstd");
+        String packing = topics.anyCodec();
         var shown =
             batch.stream().map(each -> each.key() + "@" + timeText(each.timestamp())).toList();
         judge.change("write " + to + " " + packing + " " + shown +

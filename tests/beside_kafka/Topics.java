@@ -18,6 +18,9 @@ import org.apache.kafka.common.TopicPartition;
 
 /** The topics of a story, and the operations on them that several stories need. */
 final class Topics {
+    /** Railgun keeps a batch with it packed. It is below each `max.message.bytes` that is drawn. */
+    static final String NOISE = new Dice(1).letters(3800);
+
     /** The number of partitions of each, as Kafka shows it. */
     final Map<String, Integer> sizes = new TreeMap<>();
     /** The settings with which `any` creates them. */
@@ -123,6 +126,10 @@ final class Topics {
         return dice.below(round.kafka().offset(partition, OffsetSpec.latest()) + 3);
     }
 
+    String anyCodec() {
+        return "compression.type=" + dice.among("none", "gzip", "snappy", "lz4", "zstd");
+    }
+
     /** A few values that the story has not used yet. */
     List<String> newValues() {
         return Stream.generate(() -> "v" + ++serial).limit(1 + dice.below(6)).toList();
@@ -130,8 +137,9 @@ final class Topics {
 
     List<String> fill(TopicPartition partition) throws Exception {
         var values = newValues();
-        judge.change("fill " + partition + " " + values, (side, facts) -> {
-            try (var producer = side.producer()) {
+        String codec = anyCodec();
+        judge.change("fill " + partition + " " + codec + " " + values, (side, facts) -> {
+            try (var producer = side.producer(codec)) {
                 send(producer, partition, values);
             }
         });
@@ -140,11 +148,14 @@ final class Topics {
 
     static void send(KafkaProducer<String, String> producer, TopicPartition to, List<String> values)
         throws Exception {
-        var sent = values.stream()
-                       .map(value
-                           -> producer.send(
-                               new ProducerRecord<>(to.topic(), to.partition(), value, value)))
-                       .toList();
+        var records =
+            values.stream()
+                .map(value -> new ProducerRecord<>(to.topic(), to.partition(), value, value))
+                .toList();
+        if (records.size() > 2) {
+            records.get(0).headers().add("noise", NOISE.getBytes());
+        }
+        var sent = records.stream().map(producer::send).toList();
         producer.flush();
         for (var each : sent) {
             each.get();

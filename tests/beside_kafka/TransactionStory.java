@@ -54,7 +54,8 @@ final class TransactionStory extends Story {
     }
 
     private static KafkaProducer<String, String> start(Cluster side, String id) {
-        var producer = side.producer("transactional.id=" + id, "transaction.timeout.ms=900000");
+        var producer = side.producer(
+            "transactional.id=" + id, "transaction.timeout.ms=900000", "compression.type=lz4");
         producer.initTransactions();
         return producer;
     }

@@ -130,6 +130,14 @@ class Node:
         """Return the log of the gateway."""
         return (self.dir / "log/frontd-15.log").read_text(errors="replace")
 
+    def metric(self, name: str) -> int:
+        """Return the sum of a metric of logd. `name` is without "railgun_"."""
+        address = (self.dir / "run/logd-0.http").read_text().strip()
+        text = run(*self.prefix, "curl", "-sf", "--noproxy", "*", f"http://{address}/metrics")
+        values = re.findall(rf"^railgun_{name}\b.* (\d+)$", text, re.M)
+        assert values, f"there is no metric {name}"
+        return sum(map(int, values))
+
     def pid(self, daemon: str) -> int:
         """Return the newest process of a daemon, such as "logd"."""
         log = (self.dir / f"log/{daemon}.log").read_text(errors="replace")

@@ -7,6 +7,7 @@ list (`make kafka-storms`); KAFKA_PLAN names them, with commas.
 One group uses the new consumer protocol, if librdkafka has it.
 """
 
+import itertools
 import json
 import os
 import random
@@ -38,6 +39,7 @@ if rd.libversion()[1] >= 0x020C0000:
 # No broker has seen these commits: nothing was new, or librdkafka has given up an automatic commit
 # while it changed its connection to the coordinator.
 UNSENT = rd.KafkaError._NO_OFFSET, rd.KafkaError._WAIT_COORD
+CODECS = itertools.cycle(["zstd", "lz4", "gzip", "snappy"])
 OPEN_MAX = 200  # records of one producer without a report
 SETTINGS: dict[str, Any] = {
     "bootstrap.servers": "10.9.0.1,10.9.0.2,10.9.0.3",
@@ -67,7 +69,8 @@ class Producer:
         self.failures: list[Any] = []
         own = {"enable.idempotence": True, "batch.num.messages": 2, "linger.ms": 0}
         timeouts = {"message.timeout.ms": 3000 if is_hasty else 0, "request.timeout.ms": 3000}
-        self.client = rd.Producer(SETTINGS | own | timeouts, on_delivery=self.report)
+        codec = {"compression.type": next(CODECS)}
+        self.client = rd.Producer(SETTINGS | own | codec | timeouts, on_delivery=self.report)
 
     def report(self, error: Any, record: Any) -> None:
         if error is not None:
@@ -76,11 +79,12 @@ class Producer:
             self.acknowledged[record.value()] = record.partition(), record.offset()
 
     def work(self, dice: random.Random) -> None:
-        """Send five batches to one partition at once."""
+        """Send five batches to one partition at once. Those with noise are stored packed."""
         partition = dice.choice(PARTITIONS)
         for _ in range(10 if len(self.client) < OPEN_MAX else 0):
             self.sent += 1
-            self.client.produce("t", f"{self.name} {self.sent}", partition=partition)
+            noise = {"noise": dice.randbytes(2500) + bytes(2500)} if dice.random() < 0.15 else {}
+            self.client.produce("t", f"{self.name} {self.sent}", partition=partition, headers=noise)
         self.client.poll(0)
 
 
@@ -293,6 +297,7 @@ def storm(cluster: Cluster, load: Load) -> None:
             load.wait_for_progress()
             assert not load.costs, load.costs[:10]
     load.wait_for_progress()
+    wait_for(lambda: any(node.metric("packed_batches_total") for node in cluster.nodes))
     load.check(cluster.nodes[0])
 
 

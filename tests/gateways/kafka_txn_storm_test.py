@@ -199,6 +199,7 @@ class Storm:
             return self.has_copied(self.inputs - 1)
 
         wait_for(is_done)
+        assert any(node.metric("packed_batches_total") for node in self.cluster.nodes)
         reports = self.reported()
         print(dict(Counter(each.split()[0] for each in reports)), dict(self.proxy.delayed))
         found = violations(self.seen, self.inputs, reports)

@@ -37,6 +37,7 @@ def retry(call: Callable[..., object], *arguments: object) -> None:
 class Worker:
     def __init__(self, name: str, settings: dict[str, Any], group: dict[str, Any]) -> None:
         own = {"transactional.id": name, "transaction.timeout.ms": 10000, "linger.ms": 0}
+        own["compression.type"] = random.choice(["gzip", "snappy", "lz4", "zstd"])
         self.producer = rd.Producer(settings | own)
         retry(self.producer.init_transactions)
         own = {"group.id": "copy", "enable.auto.commit": False, "auto.offset.reset": "earliest"}
@@ -58,7 +59,10 @@ class Worker:
         for topic in OUTPUTS:
             for each in self.inputs:
                 value = f"{each.value().decode()} {name}"
-                self.producer.produce(topic, value, partition=each.partition())
+                # A batch with noise is large enough to be stored packed.
+                has_noise = each.partition() == 0 or random.random() < 0.2
+                noise = {"noise": random.randbytes(2500) + bytes(2500)} if has_noise else {}
+                self.producer.produce(topic, value, partition=each.partition(), headers=noise)
             self.producer.flush()
             time.sleep(0.03)  # late requests shall often find half of a transaction
         ends = {each.partition(): each.offset() + 1 for each in self.inputs}

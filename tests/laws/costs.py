@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import signal
+import subprocess
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -13,10 +14,12 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
+from kafka_batches import PACKING
+
 from . import maintenance, rows
 from .nodes import DISK_BYTES
 from .rows import HOUR_MS, LIFETIMES_MS, Settings
-from .verdict import Law, Refused, eventually, expect
+from .verdict import PATIENCE, Law, Refused, eventually, expect
 from .world import DAY_S, World
 
 MIB = 2**20
@@ -240,11 +243,22 @@ def at_quota(world: World) -> Iterator[None]:
 PRESSURES = {"no pressure": no_pressure, "a full disk": full_disk, "a quota": at_quota}
 
 
+def produce(world: World, name: str, codec: str, text: str) -> None:
+    words = f"kcat -P -b 127.0.0.1:{world.node.kafka_port} -t {name} -K : -z {codec}".split()
+    words += ["-Xbatch.size=210000", "-Xenable.idempotence=true"]
+    subprocess.run(words, input=text.encode(), timeout=2 * PATIENCE, check=True)
+
+
 def fill(world: World, name: str, settings: Settings, keys: list[str], size: int) -> None:
     world.node.ensure(f"streams/{name}", rows.nested(settings))
     world.node.ensure(f"streams/{name}/groups/workers")
     world.machine.note(f"# publish {len(keys)} records of {size} bytes: {', '.join(keys[:3])} ...")
-    text = "".join(f"{key}:{maintenance.noise(size)}\n" for key in keys)
+    lines = [f"{key}:{maintenance.noise(size)}\n" for key in keys]
+    # Half of the records of a large stream come in packed batches.
+    share = len(lines) // 8 if len(lines) * size > MIB and "table" not in settings else 0
+    for at, codec in enumerate(PACKING if share else []):
+        produce(world, name, codec, "".join(lines[at * share : (at + 1) * share]))
+    text = "".join(lines[len(PACKING) * share :])
     eventually(lambda: world.node.run("pub", name, "-K", ":", stdin=text))
     if world.setup.has_store:
         maintenance.ship(world)

@@ -9,24 +9,23 @@ from functools import partial
 from typing import Any
 
 from jetstream_peer import Peer
-from kafka.protocol import admin, commit, fetch, metadata, offset, produce  # type: ignore[import]
-from kafka.record import memory_records  # type: ignore[import]
+from kafka.protocol import admin, commit, metadata, offset, produce  # type: ignore[import]
+from kafka_batches import JAVA_GREETING, Record, batches_in, compressed, fetch_request
 from kafka_broker import array, text
 
 from .nodes import Node
 from .verdict import PATIENCE, Refused, Unsure, eventually
 
 KAFKA_TEMPORARY = 3, 5, 6, 7, 14, 15, 16, 19, 20
-CODECS = {"none": 0, "gzip": 1, "snappy": 2, "lz4": 3}
 
 
 def kafka_call(port: int, key: int, version: int, request: bytes) -> bytes:
-    body = struct.pack(">hhih", key, version, 1, 0) + request
     try:
         with socket.create_connection(("127.0.0.1", port), PATIENCE) as link:
-            link.sendall(struct.pack(">i", len(body)) + body)
             with link.makefile("rb") as file:
-                answer = file.read(struct.unpack(">i", file.read(4))[0])
+                for *kind, body in JAVA_GREETING, (key, version, request):
+                    link.sendall(struct.pack(">ihhih", len(body) + 10, *kind, 1, 0) + body)
+                    answer = file.read(struct.unpack(">i", file.read(4))[0])
     except (OSError, struct.error) as error:
         raise Unsure(f"Kafka: {error!r}") from None
     return answer[4:]
@@ -51,22 +50,19 @@ def kafka_partition(port: int, request: Any) -> Any:
     return rest
 
 
-def kafka_produce(node: Node, topic: str, key: str, value: str | None, codec: str) -> int:
-    """Offsets here are Railgun's, which are Kafka's plus 1."""
-    node.machine.note(f"Kafka: Produce {topic} {key} {value}, compression {codec}")
-    batch = memory_records.MemoryRecordsBuilder(2, CODECS[codec], 2**20)
-    batch.append(int(node.machine.now_ms()), key.encode(), value and value.encode())
-    batch.close()
-    request = produce.ProduceRequest[3](None, -1, 60000, [(topic, [(0, batch.buffer())])])
+def kafka_produce(node: Node, topic: str, pairs: list[tuple[str, str]], codec: str) -> int:
+    """Send keys and values as one batch. Offsets here are Railgun's, which are Kafka's plus 1."""
+    shown = ", ".join(f"{key} {value[:8]} ({len(value)} bytes)" for key, value in pairs)
+    node.machine.note(f"Kafka: Produce {topic} {shown}, compression {codec}")
+    now_ms = int(node.machine.now_ms())
+    batch = compressed(codec, [Record(now_ms, k.encode(), v.encode()) for k, v in pairs])
+    request = produce.ProduceRequest[7](None, -1, 60000, [(topic, [(0, batch)])])
     return int(kafka_partition(node.kafka_port, request)[0]) + 1
 
 
 def kafka_fetch(node: Node, topic: str, first: int, size: int = 2**20) -> dict[int, str]:
-    request = fetch.FetchRequest[4](-1, 200, 1, size, 0, [(topic, [(0, first - 1, size)])])
-    batches = memory_records.MemoryRecords(kafka_partition(node.kafka_port, request)[-1] or b"")
-    records = []
-    while batches.has_next():
-        records += list(batches.next_batch())
+    content = kafka_partition(node.kafka_port, fetch_request(topic, first - 1, size))[-1]
+    records = [record for batch in batches_in(content) for record in batch]
     return {record.offset + 1: (record.value or b"").decode() for record in records}
 
 

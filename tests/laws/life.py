@@ -56,6 +56,9 @@ def kinds_of(world: World) -> list[str]:
 
 def live(world: World, draws: dict[str, Settings]) -> None:
     before = costs.measure(world)
+    with world.checking(Law.SUCCESS, "create", "packed"):  # most draws rule packed batches out
+        uses.create(world, "packed", {})
+    use_all(world, 1, uses.produce_with_each_codec)
     for name, settings in draws.items():
         with world.checking(Law.SUCCESS, "create", name):
             uses.create(world, name, settings)

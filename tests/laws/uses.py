@@ -13,6 +13,8 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any
 
+from kafka_batches import CODECS, ENOUGH_NOISE, PACKING, noise
+
 from . import gateways, rows
 from .compare import changed_settings, counted, size_of
 from .nodes import Node
@@ -199,9 +201,7 @@ def send(turn: Turn, record: Record) -> int:
     way = turn.dice.choice(["native", "http", "kafka", "nats"])
     if way == "kafka" and "ttl_ms" not in record:
         record.pop("id", None)
-        return gateways.kafka_produce(
-            node, name, key, payload, turn.dice.choice([*gateways.CODECS])
-        )
+        return gateways.kafka_produce(node, name, [(key, payload)], turn.dice.choice([*CODECS]))
     if way == "nats" and "ttl_ms" not in record and "subjects" in spec:
         header = f"Nats-Msg-Id: {record['id']}\r\n" if "id" in record else ""
         return int(gateways.nats_request(node, key, payload, header)["seq"])
@@ -244,6 +244,29 @@ def publish(turn: Turn) -> None:
     stored(turn, record, offset)
     if "id" in record:
         turn.subject.ids[tag] = {"offset": offset, "ts_us": began_ms * 1000}
+
+
+def produce_large(turn: Turn, codec: str) -> None:
+    """The batch stays packed, if the stream's settings allow that."""
+    pairs = [(turn.key(), noise(turn.dice, ENOUGH_NOISE // 3) + "x" * 300) for _ in range(3)]
+    first = gateways.kafka_produce(turn.node, turn.view.name, pairs, codec)
+    for offset, (key, payload) in enumerate(pairs, first):
+        stored(turn, {"key": key, "payload": payload}, offset)
+
+
+@use(Law.SUCCESS, 4)
+def produce_a_large_batch(turn: Turn) -> None:
+    produce_large(turn, turn.dice.choice(PACKING))
+
+
+def produce_with_each_codec(turn: Turn) -> None:
+    def count() -> int:
+        return max(node.metrics()["packed_batches_total"] for node in turn.world.nodes)
+
+    for codec in PACKING:
+        before = count()
+        produce_large(turn, codec)
+        eventually(lambda: expect(count() > before, f"a batch with {codec} is not packed"))
 
 
 @use(Law.GONE, 3)

@@ -3,6 +3,7 @@ import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from random import Random
 
 import clients
 import questions
@@ -12,6 +13,13 @@ from nodes import KIT, STORE, client_port, expect, wait_for
 
 SITE = 11  # a node number whose ports are free
 STREAMS = ('prices', 'orders', 'recent', 'full', 'clicks', 'paid', 'sales')
+
+
+def produce_large(cluster: Cluster, number: int, topic: str) -> None:
+    """From level 5 on, these batches stay packed."""
+    for codec in 'gzip', 'snappy', 'lz4', 'zstd':
+        text = ''.join(f'{Random(at).randbytes(2500).hex() * 2}\n' for at in range(4))
+        cluster.kcat(number, '-P', '-t', topic, '-z', codec, text=text)
 
 
 @contextmanager
@@ -57,8 +65,10 @@ def mirror(cluster: Cluster, programs: str, name: str) -> None:
         cluster.must(SITE, 'mirror', 'ensure', 'east', '--from', f'railgun://127.0.0.1:{client_port(1)}',
                      '--secret-file', str(token), '--streams', streams)
         cluster.kcat(1, '-P', '-t', name, '-z', 'gzip', text=f'{"fresh" * 50}\n' * 20)
+        produce_large(cluster, 1, name)
         wait_for(lambda: cluster.run(SITE, 'read', name).stdout == cluster.ctl(f'read {name}'), lambda: cluster.said)
         cluster.ctl(f'stream remove {name} --offsets 5-7 --yes {name}')
+        cluster.ctl(f'stream remove {name} --offsets 22 --yes {name}')
         cluster.ctl(f'stream freeze {streams}')
         cluster.must(SITE, 'mirror', 'promote', 'east')
         expect(cluster.must(SITE, 'read', name, '-f', '%o,%t,%p'), cluster.ctl(f'read {name} -f %o,%t,%p'))

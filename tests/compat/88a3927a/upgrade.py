@@ -45,6 +45,8 @@ def run(folder: str, built: str, new: str, check_data: Callable[[Cluster, str], 
                 early = cluster.run(number, 'group', 'ensure', 'clicks', 'early', '--on-crash', 'count')
                 if 'needs level 5' not in early.stderr:  # a leader of the release would ignore it
                     raise Failed(f'--on-crash is not refused at level 4: {cluster.said}')
+                if 'needs level 5' not in cluster.run(number, 'cluster', 'set', 'copy_rate=1G').stderr:
+                    raise Failed(f'copy_rate is not refused at level 4: {cluster.said}')
                 if cluster.run(number, 'cluster', 'upgrade').returncode == 0:
                     raise Failed(f'an upgrade succeeds while a node runs the old release: {cluster.said}')
         expect(cluster.level(), LEVEL)
@@ -56,7 +58,10 @@ def run(folder: str, built: str, new: str, check_data: Callable[[Cluster, str], 
         with Pipeline(cluster, built, receiver) as pipeline:
             roll('up', (2, 1, 3), new)
             fail_jobs(cluster, 1, 'failed')
+            sites.produce_large(cluster, 1, 'large')
+            large = cluster.ctl('read large')
             roll('back', (3, 2, 1), old)
+            expect(cluster.ctl('read large'), large)
             finish_jobs(cluster, 'failed')
             pipeline.finish()
         compare_replicas(cluster)

@@ -4,6 +4,7 @@
 #include "tests/system/lib/cluster.h"
 #include "tests/system/lib/history.h"
 #include "tests/system/lib/load.h"
+#include "tests/system/lib/packer.h"
 #include "tests/system/lib/program.h"
 #include "tests/system/lib/raw.h"
 
@@ -228,7 +229,11 @@ TEST_WITHIN(a_replicated_stream_survives_killed_leaders, 240)
     struct three three;
     struct prng prng;
     prng_init(&prng, 1);
-    three_begin(&three);
+    cluster_open(&three.cluster, NODES);
+    cluster_add_kafka(&three.cluster);
+    cluster_start(&three.cluster);
+    load_begin(&three);
+    struct packer *packer = packer_start(&three.cluster, load_usual.stream, three.history);
     struct program *program =
         program_start(three.cluster.addresses[0], load_usual.stream, three.history);
     /* on a busy machine, nodes may lose each other between the kills, too */
@@ -242,6 +247,7 @@ TEST_WITHIN(a_replicated_stream_survives_killed_leaders, 240)
         (void) fprintf(stderr, "pause: %lu ms\n", program_pause_ms(program));
     }
     history_fault_ended(three.history);
+    packer_stop(&packer);
     program_stop(&program);
     three_end(&three);
 }

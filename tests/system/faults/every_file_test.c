@@ -79,18 +79,26 @@ static void use_small_files(void)
     "{ $A store key && $A -o json cert ls | grep -o 'pin\": *\"[^\"]*' && $A user ls | cut -d' ' " \
     "-f1 && $A stream ls | cut -d' ' -f1; }"
 
+/* Add a packed batch of each codec to the stream `long`. */
+#define PACK                                                                                       \
+    "for z in gzip snappy lz4 zstd; do "                                                           \
+    "{ seq 3000 | gzip -n | base64 -w 0; seq -f %%0900g 1; } | tee -a $W/long | "                  \
+    "kcat -P -b $(cat $D/run/*.kafka.address) -t long -z $z -X enable.idempotence=true; done\n"
+
 static void use(struct trial *self)
 {
     MUST(SHELL("set -e; W=%s; mkdir -p $W/store; $A store set dir:$W/store; "
                "$A user add anna --role read\n"
                "for s in long short gone; do $A stream ensure $s; done\n"
                "seq 100 > $W/short; $A pub short < $W/short; $A store ship --wait\n"
-               "$A consume short -g workers -n 40; $A stream delete gone --yes gone --now\n"
-               "seq -f '%%0900g' 6000 > $W/long; $A pub long < $W/long\n"
+               "$A consume short -g workers -n 40; $A stream delete gone --yes gone --now\n" PACK
+               "seq -f '%%0900g' 6000 | tee -a $W/long | $A pub long\n" PACK
                "echo last | tee -a $W/short | $A pub short\n" FACTS " > $W/facts",
                self->work) == 0,
          "the node cannot be used");
     MUST(WAIT_FOR(SHELL("ls $D/data/logd/chunks/*.rgc") == 0, LONG), "no records were sealed");
+    MUST(WAIT_FOR(cluster_count_packed(&self->cluster, self->node) == 8, LONG),
+         "batches are not packed");
     cluster_wait_ok(&self->cluster, self->node);
 }
 
@@ -158,7 +166,7 @@ static const char *expect_known_loss(struct trial *self)
                  self->work) == 0,
            "a read has left out records, and reported success");
     EXPECT(SHELL("$A -o json pub long more") == 0, "a publish fails");
-    EXPECT(json_number(buf_text(&self->cluster.said.out), NULL, "first_offset") > 6000,
+    EXPECT(json_number(buf_text(&self->cluster.said.out), NULL, "first_offset") > 6008,
            "an offset is used again");
     return "the loss is reported";
 }
@@ -209,7 +217,10 @@ static void damage_files(int nodes, uint64_t usual_count)
     struct prng prng;
     (void) snprintf(self->work, sizeof(self->work), "%s", test_folder());
     use_small_files();
-    cluster_open_healthy(&self->cluster, nodes);
+    cluster_open(&self->cluster, nodes);
+    cluster_add_kafka(&self->cluster);
+    cluster_start(&self->cluster);
+    cluster_wait_ok(&self->cluster, 0);
     use(self);
     stop_all(self, seed % 2 != 0);
     copy_all(self, true);

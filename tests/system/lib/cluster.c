@@ -4,6 +4,7 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <unistd.h>
@@ -27,6 +28,13 @@ void cluster_open(struct cluster *self, int count)
     }
 }
 
+void cluster_add_kafka(struct cluster *self)
+{
+    for (int i = 0; i < self->count; i++) {
+        self->kafka_ports[i] = ports_take();
+    }
+}
+
 static const char *adminctl_of(const struct cluster *self, int index, char out[4096])
 {
     if (self->programs[index] == NULL) {
@@ -40,11 +48,17 @@ static int run_ctl(const struct cluster *self, int index, const char *const *wor
                    struct process *ret)
 {
     char program[4096];
-    const char *all[24] = {adminctl_of(self, index, program), "--dir", self->homes[index].dir, "-o",
+    const char *all[25] = {adminctl_of(self, index, program), "--dir", self->homes[index].dir, "-o",
                            "json"};
+    char kafka[32];
+    size_t count = 5;
     for (size_t i = 0; words[i] != NULL; i++) {
         ck_assert_uint_lt(i, 18);
-        all[i + 5] = words[i];
+        all[count++] = words[i];
+    }
+    if (self->kafka_ports[index] != 0 && words[0] != NULL && strcmp(words[0], "up") == 0) {
+        (void) snprintf(kafka, sizeof(kafka), "--kafka-port=%u", self->kafka_ports[index]);
+        all[count] = kafka;
     }
     int former = network_enter(self->networks[index]);
     int code = process_run(ret, COMMAND, all, NULL);
@@ -300,4 +314,12 @@ unsigned cluster_count_logged(const struct cluster *self, int index, const char 
     }
     (void) fclose(file); /* only read */
     return count;
+}
+
+uint64_t cluster_count_packed(struct cluster *self, int index)
+{
+    (void) cluster_shell(self, index,
+                         "curl -s --noproxy '*' $(cat $D/run/logd-0.http)/metrics | "
+                         "sed -n 's/^railgun_packed_batches_total //p'");
+    return strtoull(buf_text(&self->said.out), NULL, 10);
 }

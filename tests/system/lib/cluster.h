@@ -12,7 +12,8 @@ enum { CLUSTER_SIZE_MAX = 7, CLUSTER_TOKEN_SIZE = 2048 };
 
 struct cluster {
     struct home homes[CLUSTER_SIZE_MAX];
-    char ports[CLUSTER_SIZE_MAX][8]; /* cluster ports */
+    char ports[CLUSTER_SIZE_MAX][8];        /* cluster ports */
+    uint16_t kafka_ports[CLUSTER_SIZE_MAX]; /* 0: no gateway */
     struct credential credential;
     /* what clients connect to, valid since the last start */
     char addresses[CLUSTER_SIZE_MAX][CREDENTIAL_ADDRESS_SIZE];
@@ -25,6 +26,8 @@ struct cluster {
 
 /* Make folders for `count` nodes. Starts nothing. */
 void cluster_open(struct cluster *self, int count);
+/* Let the nodes serve Kafka's clients. Call it before they start. */
+void cluster_add_kafka(struct cluster *self);
 /* Stop the nodes that run. */
 void cluster_close(struct cluster *self);
 
@@ -86,5 +89,7 @@ void cluster_open_healthy(struct cluster *self, int count);
 /* How many lines in the log of a daemon ("logd") have this text. */
 unsigned cluster_count_logged(const struct cluster *self, int index, const char *daemon,
                               const char *text);
+/* How many packed batches a logd has stored since its start. */
+uint64_t cluster_count_packed(struct cluster *self, int index);
 
 #endif

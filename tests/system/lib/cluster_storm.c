@@ -10,6 +10,7 @@
 #include "tests/system/lib/links.h"
 #include "tests/system/lib/load.h"
 #include "tests/system/lib/machine.h"
+#include "tests/system/lib/packer.h"
 #include "tests/system/lib/pipeline.h"
 #include "tests/system/lib/sync_consumer.h"
 
@@ -108,6 +109,7 @@ bool storm_begin(struct storm *self, uint64_t seed, unsigned pause_us)
         cluster_close(&self->cluster);
         return false;
     }
+    cluster_add_kafka(&self->cluster);
     cluster_start(&self->cluster);
     for (int i = 0; i < STORM_NODES; i++) {
         self->nodes[i] = cluster_node(&self->cluster, i);
@@ -119,6 +121,7 @@ bool storm_begin(struct storm *self, uint64_t seed, unsigned pause_us)
     for (int i = 0; i < STORM_NODES; i++) {
         self->consumers[i] = sync_consumer_start(&self->cluster, i, usual[1].stream);
     }
+    self->packer = packer_start(&self->cluster, usual[0].stream, self->histories[0]);
     self->pipeline = pipeline_start(&self->cluster, seed, PIPELINE_PAUSE_MS);
     storm_wait_for_progress(self);
     return true;
@@ -130,6 +133,7 @@ void storm_end(struct storm *self)
         machine_set_clock(&self->cluster, i, 0);
     }
     storm_wait_ok(self);
+    packer_stop(&self->packer);
     for (int i = 0; i < STORM_NODES; i++) {
         sync_consumer_finish(&self->consumers[i]);
     }

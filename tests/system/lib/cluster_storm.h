@@ -48,6 +48,7 @@ struct storm {
     struct history *histories[STORM_LOADS];
     struct load *loads[STORM_LOADS];
     struct sync_consumer *consumers[STORM_NODES];
+    struct packer *packer;
     struct pipeline *pipeline;
     unsigned probes; /* how many streams were made for changes of the catalogue */
 };

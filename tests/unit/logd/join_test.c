@@ -6,6 +6,7 @@
 #include "logd/ship/ship.h"
 #include "logd/stream/retention.h"
 #include "tests/lib/test.h"
+#include "tests/unit/common/packed/sample.h"
 #include "tests/unit/logd/shipping.h"
 
 enum { CHECK_NEWEST = 1, CHECK_ALL = 2, DAY_MS = 86400000 };
@@ -228,6 +229,34 @@ TEST_WITH(shipping, one_large_removed_record_leaves_its_object)
     run_round(shipping, 0);
     run_round(shipping, 0);
     ck_assert_uint_lt(stock_of(shipping).raw_bytes, 5000);
+}
+
+TEST_WITH(shipping, an_object_shrinks_although_its_packed_batch_becomes_plain)
+{
+    struct prng lot;
+    prng_init(&lot, 1);
+    LOCAL_BUF(meta);
+    struct answer answer CLOSED_BY(answer_clear) = {0};
+    struct sample sample CLOSED_BY(sample_release) = sample_make(&lot, 400, 1000, SAMPLE_MS);
+    struct payload *copy = payload_copy(buf_span(&sample.packed));
+    struct slice body CLOSED_BY(slice_release) = {copy, payload_span(copy)};
+    set_level(shipping, CLUSTER_LEVEL_SIZES);
+    VIEW_WRITE(&meta, log_publish, .large = true);
+    node_ask(&shipping->node, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, NODE_STREAM, buf_span(&meta),
+             &body, &answer);
+    ck_assert_int_eq(answer.status, 0);
+    add_chunk(&shipping->node, 1, 20);
+    ship_and_check(shipping);
+    size_t before = stock_of(shipping).widest->size;
+    (void) node_remove(&shipping->node, NODE_STREAM, 100, 302);
+    ship_and_check(shipping);
+    for (unsigned round = 0; round < 3; round++) {
+        run_round(shipping, 0);
+    }
+    ck_assert_uint_eq(counted(shipping, "railgun_ship_rewrites_total"), 1);
+    ck_assert_uint_eq(stock_of(shipping).objects, 1);
+    ck_assert_uint_lt(stock_of(shipping).widest->size, before * 2 / 3);
+    ship_and_check(shipping);
 }
 
 TEST_WITH(shipping, a_damaged_object_replaces_no_others)

@@ -9,6 +9,7 @@
 #include "logd/stream/trim.h"
 
 #include "tests/lib/test.h"
+#include "tests/unit/common/packed/sample.h"
 #include "tests/unit/logd/cluster_lib.h"
 
 enum { FIRST = 1000, OLD_US = 5000000 };
@@ -234,6 +235,40 @@ TEST(the_store_has_also_the_records_that_were_copied_from_it)
     ck_assert_uint_eq(shipped_find(shipped, FIRST + 99)->mark, FIRST);
     ck_assert_uint_eq(shipped_find(shipped, FIRST + 100)->mark, FIRST + 100);
     ck_assert_uint_eq(shipped_find(shipped, FIRST + 199)->mark, FIRST + 100);
+}
+
+TEST(objects_with_packed_batches_are_taken_only_at_level_5)
+{
+    static const uint8_t KEY[CHUNK_WRAPPED_BYTES];
+    struct node node CLOSED_BY(node_end);
+    node_init(&node);
+    configure(&node, 1, true);
+    node_start(&node);
+    struct prng lot;
+    prng_init(&lot, test_seed());
+    struct sample sample CLOSED_BY(sample_release) = sample_make(&lot, 50, 500, SAMPLE_MS);
+    const struct chunk_options lost = {.stream = {{7}}, .key = KEY, .key_id = {{7}}};
+    struct chunk_writer *writer CLOSED_BY(chunk_writer_destroy) = chunk_writer_new(&lost);
+    struct chunk chunk CLOSED_BY(chunk_close) = {0};
+    LOCAL_BUF(object);
+    LOCAL_BUF(head);
+    LOCAL_BUF(meta);
+    ck_assert_int_eq(chunk_writer_add(writer, 1, 50, OLD_US, buf_span(&sample.packed)), 0);
+    ck_assert_int_eq(chunk_writer_finish(writer, &object), 0);
+    ck_assert_int_eq(chunk_open(&chunk, buf_span(&object), KEY), 0);
+    ck_assert_int_eq(chunk_copy_head(&chunk, &node_stream(&node, NODE_STREAM)->id, 51, &head), 0);
+    VIEW_WRITE(&meta, restore, .base_offset = 1,
+               WITH_MESSAGE(stored, stored_records, .stream_id = uuid_span(&lost.stream), .mark = 1,
+                            .key_id = uuid_span(&lost.key_id),
+                            .wrapped_key = span_make(KEY, sizeof(KEY)), .head = buf_span(&head)));
+    for (uint32_t level = CLUSTER_LEVEL_JOBS; level <= CLUSTER_LEVEL_SIZES; level++) {
+        struct answer answer CLOSED_BY(answer_clear);
+        ck_assert_int_eq(journal_raise_version(node.logd->journal, cluster_journal_version(level)),
+                         0);
+        node_ask(&node, RAILGUN__BUS_TYPE__BUS_LOG_RESTORE, NODE_STREAM, buf_span(&meta), NULL,
+                 &answer);
+        ck_assert_int_eq(answer.status, level == CLUSTER_LEVEL_SIZES ? 0 : ERR_UNSUPPORTED);
+    }
 }
 
 /* Restore records at whoever leads, until all below `to` are stored. */

@@ -56,6 +56,23 @@ static struct catalog *recovered(struct catalog_known known)
     return catalog;
 }
 
+TEST(a_copy_rate_is_ignored_below_level_5_as_older_nodes_do)
+{
+    LOCAL_BUF(bytes);
+    struct catalog *catalog CLOSED_BY(catalog_destroy) = old_catalog();
+    for (uint32_t level = CLUSTER_LEVEL_JOBS; level <= CLUSTER_LEVEL_SIZES; level++) {
+        size_t change = pb_begin(&bytes, CATALOG_COMMAND__MODE);
+        pb_append_varint(&bytes, CATALOG_MODE_CHANGE__LEVEL, level);
+        cluster_settings_write(&(struct cluster_settings){.copy_rate = CLUSTER_COPY_RATE_MAX},
+                               CATALOG_MODE_CHANGE__SETTINGS, &bytes);
+        pb_end(&bytes, change);
+        run(catalog, &bytes);
+        struct catalog *copied CLOSED_BY(catalog_destroy) = catalog_clone(catalog);
+        ck_assert_uint_eq(catalog_mode(copied)->settings.copy_rate,
+                          level == CLUSTER_LEVEL_SIZES ? CLUSTER_COPY_RATE_MAX : 0);
+    }
+}
+
 TEST(the_level_rises_only_by_its_command_and_is_saved_and_copied)
 {
     struct buf bytes = {0};
