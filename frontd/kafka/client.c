@@ -14,6 +14,7 @@ enum {
     STRANGER_BYTES_MAX = 16 << 10, /* of a request before the login */
     CALLS_MAX = 256,
     STEPS_PER_TURN = 1024,
+    PARTIAL_GROWTH = 4, /* room for a request, as a multiple of what has arrived */
     STUCK_MS = 3000,
     RATE_MIN = 1024, /* bytes a second, while a request is incomplete */
 };
@@ -79,6 +80,11 @@ static bool take_input(struct kafka_client *self, struct span *input)
     if (!conn_keep_input(conn, kept_bytes(self) + size)) {
         conn_fail(conn, ERR_OVERLOADED, "too much is being received at once");
         return false;
+    }
+    struct buf *partial = &self->gateway.partial;
+    if (partial->capacity - partial->size < size) { /* so that it seldom moves */
+        size_t room = min_u64(wanted, PARTIAL_GROWTH * (partial->size + size));
+        (void) buf_try_reserve(partial, room - partial->size); /* less may still be there */
     }
     self->arrived_bytes += gateway_keep_input(&self->gateway, input, size);
     return true;

@@ -24,7 +24,8 @@ enum {
     RETRY_MS = 100,     /* after the waiting has failed, or a large page has found no room */
     COUNT_MS = 5,       /* between the rounds of a Fetch that only counts records */
     FRESH_MS = 500, /* so long, a partition that is left out is reported with its earlier offsets */
-    SLOW_MS = 250,  /* a round that takes longer is the last one, and gives its budget to others */
+    FRESH_EACH_MS = 4, /* or so long for each partition of the Fetch, which limits such Reads */
+    SLOW_MS = 250, /* a round that takes longer is the last one, and gives its budget to others */
 };
 
 /* What a connection knows about a partition from its earlier Fetches. */

@@ -158,7 +158,7 @@ bool fetch_needs_probe(const struct kafka_call *call, const struct kafka_partiti
     if (known == NULL || known->end_offset < 0) {
         return true;
     }
-    uint64_t each = likely_sizes(call, known).piece_bytes;
+    uint64_t each = likely_sizes(call, known).record_bytes;
     return partition->end_offset < 0 && partition->offset >= known->end_offset &&
            (each == 0 || each > SMALL_BYTES);
 }

@@ -303,6 +303,7 @@ static void produce_step(struct kafka_call *call)
     kafka_hold_large(call, min_u64(self->step.room_bytes, call->frontd->settings->frame_bytes_max));
     if (call->kafka->workers != NULL) {
         workers_add(call->kafka->workers, &self->work);
+        loop_expect_pause(call->frontd->loop);
     } else {
         step_run(call);
         step_done(call);
