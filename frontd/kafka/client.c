@@ -304,6 +304,7 @@ static void client_closed(void *ud)
     hash64_destroy(&self->beyond);
     hash64_destroy(&self->seen);
     kafka_fetched_free(self);
+    kafka_fetch_session_free(self);
     scram_destroy(&self->gateway.session->scram);
     gateway_free(&self->gateway);
 }

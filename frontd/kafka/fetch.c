@@ -20,7 +20,7 @@ static void fetch_end(struct kafka_call *call)
 
 /* --- the reply --- */
 
-static void write_page(struct kafka_call *call, struct kafka_partition *partition)
+static void finish_page(struct kafka_call *call, struct kafka_partition *partition)
 {
     if (partition->error == KAFKA_OK && partition->end_offset < 0 && partition->known != NULL) {
         partition->first_offset = partition->known->first_offset; /* its Read is too slow */
@@ -42,10 +42,18 @@ static void write_page(struct kafka_call *call, struct kafka_partition *partitio
             stable = stable < end ? stable : end;
         }
     }
-    KAFKA_WRITE(
-        &call->out, PUT(I16, kafka_error_for(partition->error, call->in.version < 6)),
-        PUT(I64, end), PUT(I64, stable, .since = 4), PUT(I64, partition->first_offset, .since = 5),
-        PUT(ARRAY, partition->is_committed ? 0 : -1, .since = 4), PUT(I32, -1, .since = 11));
+    partition->shown = (struct kafka_shown){partition->first_offset, stable, end};
+    partition->is_left_out = !fetch_session_shows(call, partition);
+}
+
+static void write_page(struct kafka_call *call, struct kafka_partition *partition)
+{
+    const struct kafka_shown *shown = &partition->shown;
+    KAFKA_WRITE(&call->out, PUT(I16, kafka_error_for(partition->error, call->in.version < 6)),
+                PUT(I64, shown->end), PUT(I64, shown->stable, .since = 4),
+                PUT(I64, shown->first, .since = 5),
+                PUT(ARRAY, partition->is_committed ? 0 : -1, .since = 4),
+                PUT(I32, -1, .since = 11));
     *call->kafka->fetched += (uint64_t) partition->written.records;
     *call->kafka->fetched_packed += (uint64_t) partition->written.packed_records;
     kafka_write_owned(call, &partition->page);
@@ -56,7 +64,11 @@ static void fetch_reply(struct kafka_call *call, enum kafka_error error)
     const struct fetch *self = call->state;
     INVARIANT(self->counted_bytes == 0);
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(I16, error, .since = 7),
-                PUT(I32, 0, .since = 7));
+                PUT(I32, self->session_id, .since = 7));
+    for (size_t i = 0; i < self->partitions.count; i++) {
+        finish_page(call, &self->partitions.all[i]);
+    }
+    conn_allow_records(call->session->conn, self->bytes);
     kafka_partitions_write(&self->partitions, call, write_page);
     kafka_reply(call);
     fetch_ahead_begin(call);
@@ -244,25 +256,31 @@ void kafka_fetch(struct kafka_call *call)
     int64_t wait_ms = 0;
     int64_t bytes_min = 0;
     int64_t bytes_max = INT32_MAX;
-    int64_t session_epoch = 0;
+    int64_t session_id = 0;
+    int64_t session_epoch = -1;
     KAFKA_READ(&call->in, SKIP(I32, .before = 15), GET(I32, &wait_ms), GET(I32, &bytes_min),
                GET(I32, &bytes_max, .since = 3), GET(I8, &self->isolation, .since = 4),
-               SKIP(I32, .since = 7), GET(I32, &session_epoch, .since = 7));
-    if (session_epoch > 0) { /* it lists only the changes of a session */
-        fetch_reply(call, KAFKA_FETCH_SESSION_ID_NOT_FOUND);
-        return;
-    }
+               GET(I32, &session_id, .since = 7), GET(I32, &session_epoch, .since = 7));
     self->partitions.has_ids = call->in.version >= 13;
     kafka_partitions_read(&self->partitions, call, read_position);
     call->in.is_bad |= self->partitions.count > 1 && kafka_partitions_repeat(&self->partitions);
-    self->bytes_max = min_u64((uint64_t) bytes_max, call->frontd->settings->outbound_bytes_max / 2);
+    enum kafka_error error = fetch_session_read(call, session_id, session_epoch);
+    if (error != KAFKA_OK) {
+        MEM_FREE(self->partitions.all);
+        self->partitions.count = 0;
+        fetch_reply(call, error);
+        return;
+    }
+    self->bytes_max =
+        min_u64((uint64_t) bytes_max, call->frontd->settings->outbound_bytes_max /
+                                          (self->partitions.count < WIDE_PARTITIONS ? 2 : 1));
     self->bytes_min = max_u64(min_u64((uint64_t) bytes_min, self->bytes_max), 1);
     self->until_ms =
         loop_now_ms(call->frontd->loop) + (wait_ms > 0 && bytes_min > 0 ? (uint64_t) wait_ms : 0);
     self->wake_ms = self->until_ms;
     self->skips_idle =
         self->partitions.count >= MANY_PARTITIONS || (wait_ms >= RETRY_MS && bytes_min > 0);
-    self->takes_turns = self->bytes_max < (uint64_t) bytes_max;
+    self->takes_turns |= self->bytes_max < (uint64_t) bytes_max;
     self->codecs = kafka_library_codecs(call->frontd->settings->kafka_fetch_codecs,
                                         open_call_of(call)->client->library, call->in.version);
     list_init(&self->unprobed);

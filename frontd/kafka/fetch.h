@@ -1,4 +1,4 @@
-/* fetch: Fetch, without fetch sessions. Its Reads do not wait, so all offsets come from the
+/* fetch: the request Fetch. Its Reads do not wait, so all offsets come from the
  * leader. It reads in rounds, and each round asks only for what is likely to fit into the reply.
  * A partition without records waits with ends.h, and needs no Read until its end moves:
  *
@@ -19,6 +19,8 @@ enum {
     PAGE_BYTES_MIN = 16 << 10, /* if many partitions share the size of a reply */
     SMALL_BYTES = 64 << 10,    /* a Fetch that expects less does not wait for the budget */
     MANY_PARTITIONS = 8,
+    WIDE_PARTITIONS =
+        256, /* from so many on, a client spends more on a Fetch than on its records */
     ROUND_READS = 256,
     MARKERS_SINCE = 11, /* some clients of older versions show a marker as a record */
     RETRY_MS = 100,     /* after the waiting has failed, or a large page has found no room */
@@ -73,13 +75,14 @@ struct fetch {
     uint64_t until_ms;
     uint64_t wake_ms; /* when to read the woken partitions, or to reply */
     int64_t isolation;
-    uint32_t codecs;  /* as Read.packed_codecs */
-    bool skips_idle;  /* it may rely on ends.h, whose news take a moment */
-    bool takes_turns; /* our limit for a reply is lower than the client's */
-    bool is_admitted; /* by the budget */
-    bool has_dropped; /* a page, which it reads again when it is admitted */
-    bool is_reading;  /* a round is open */
-    bool is_waiting;  /* for records */
+    int64_t session_id; /* 0: none */
+    uint32_t codecs;    /* as Read.packed_codecs */
+    bool skips_idle;    /* it may rely on ends.h, whose news take a moment */
+    bool takes_turns;   /* the gateway chooses the order of the partitions */
+    bool is_admitted;   /* by the budget */
+    bool has_dropped;   /* a page, which it reads again when it is admitted */
+    bool is_reading;    /* a round is open */
+    bool is_waiting;    /* for records */
     bool is_slow;
     bool is_full;
     bool has_news; /* an error, or offsets that the client should get now */
@@ -116,6 +119,13 @@ bool fetch_needs_no_read(struct kafka_call *call, struct kafka_partition *partit
 bool fetch_begin_read(struct kafka_call *call, struct kafka_partition *partition);
 void fetch_note_offsets(struct kafka_call *call, struct kafka_partition *partition,
                         const struct gateway_answer *answer);
+
+/* --- fetch_session.c --- */
+/* Begin, continue or end a session, after the request's partitions were read. If these were only
+ * the changes, all partitions replace them. */
+enum kafka_error fetch_session_read(struct kafka_call *call, int64_t id, int64_t epoch);
+/* Must the reply have this partition? Notes that the client then knows its offsets. */
+bool fetch_session_shows(const struct kafka_call *call, const struct kafka_partition *partition);
 
 /* --- fetch_minimum.c --- */
 bool fetch_has_enough(const struct fetch *self);

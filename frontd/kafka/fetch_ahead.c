@@ -40,6 +40,7 @@ void fetch_ahead_drop(struct fetched *known)
     struct ahead *self = known->ahead;
     if (self != NULL) {
         self->client->ahead_from_ms = loop_now_ms(self->client->kafka->frontd->loop) + PAUSE_MS;
+        ++*self->client->kafka->pages_in_vain;
         ahead_free(self);
     }
 }

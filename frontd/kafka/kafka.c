@@ -187,6 +187,9 @@ struct kafka *kafka_new(struct frontd *frontd, struct owner *owner, const struct
     self->pages_ahead =
         metrics_counter(metrics, "railgun_kafka_pages_read_ahead_total",
                         "Pages of partitions that were read before a Kafka client fetched them.");
+    self->pages_in_vain =
+        metrics_counter(metrics, "railgun_kafka_pages_read_in_vain_total",
+                        "Pages of partitions that were read ahead, and then dropped.");
     self->refused = metrics_counter(metrics, "railgun_kafka_refused_batches_total",
                                     "Batches of Kafka clients that got an error.");
     metrics_source(metrics, put_metrics, self);

@@ -53,23 +53,38 @@ struct kafka_partitions *kafka_partitions_for(struct kafka_call *call, kafka_par
     return self;
 }
 
+/* Move *at to the next topic. Returns how many partitions of this one the reply has. */
+static int64_t pass_topic(const struct kafka_partitions *self, size_t *at)
+{
+    const uint8_t *topic = self->all[*at].topic.data;
+    int64_t count = 0;
+    for (; *at < self->count && self->all[*at].topic.data == topic; ++*at) {
+        count += !self->all[*at].is_left_out;
+    }
+    return count;
+}
+
 void kafka_partitions_write(const struct kafka_partitions *self, struct kafka_call *call,
                             kafka_partition_fn *write)
 {
     struct kafka_out *out = &call->out;
     int64_t topics = 0;
-    for (size_t i = 0; i < self->count; i++) {
-        topics += i == 0 || self->all[i].topic.data != self->all[i - 1].topic.data;
+    for (size_t end = 0; end < self->count;) {
+        topics += pass_topic(self, &end) != 0;
     }
     KAFKA_WRITE(out, PUT(ARRAY, topics));
-    for (size_t i = 0, end = 0; i < self->count;) {
-        struct span topic = self->all[i].topic;
-        while (end < self->count && self->all[end].topic.data == topic.data) {
-            end++;
+    for (size_t i = 0, end = 0; i < self->count; i = end) {
+        int64_t count = pass_topic(self, &end);
+        if (count == 0) {
+            continue;
         }
-        KAFKA_WRITE(out, {.kind = self->has_ids ? KAFKA_UUID : KAFKA_STRING, .bytes = topic},
-                    PUT(ARRAY, (int64_t) (end - i)));
+        KAFKA_WRITE(
+            out, {.kind = self->has_ids ? KAFKA_UUID : KAFKA_STRING, .bytes = self->all[i].topic},
+            PUT(ARRAY, count));
         for (; i < end; i++) {
+            if (self->all[i].is_left_out) {
+                continue;
+            }
             if (self->has_error_first) {
                 KAFKA_WRITE(out, PUT(I16, self->all[i].error));
             }

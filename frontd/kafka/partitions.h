@@ -10,6 +10,13 @@
 #include "frontd/kafka/records.h"
 #include "frontd/stream/ends.h"
 
+/* The offsets of a partition in the reply to a Fetch. */
+struct kafka_shown {
+    int64_t first;
+    int64_t stable;
+    int64_t end;
+};
+
 struct kafka_partition {
     struct span topic; /* its name, or its ID */
     int64_t index;
@@ -24,6 +31,7 @@ struct kafka_partition {
     bool gives_append_time; /* new records are */
     bool has_mixed_times;   /* the topic's type was changed */
     bool is_compacted;
+    bool is_left_out;     /* of the reply */
     bool is_committed;    /* read_committed: the partition ends at its stable offset */
     int64_t epoch;        /* see kafka_epoch */
     int64_t client_epoch; /* the one in the request */
@@ -44,6 +52,7 @@ struct kafka_partition {
     struct buf page;       /* its records for the reply */
     int64_t page_end;
     struct kafka_written written;
+    struct kafka_shown shown;
     struct end_waiter waiter;
 };
 

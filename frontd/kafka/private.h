@@ -43,13 +43,15 @@ struct kafka {
     uint64_t awake_ms;        /* when the process was last known to run */
     uint64_t pauses;
     uint64_t connections;
-    uint64_t large_bytes; /* of all calls */
+    uint64_t session_entries; /* partitions in all fetch sessions */
+    uint64_t large_bytes;     /* of all calls */
     struct log_limit unknown_log;
     uint64_t *requests;
     uint64_t *produced;
     uint64_t *fetched;
     uint64_t *fetched_packed;
     uint64_t *pages_ahead;
+    uint64_t *pages_in_vain;
     uint64_t *refused;
     uint64_t rewinds[REWINDS_MAX]; /* see rewinds.h */
     uint64_t rewind_count;
@@ -82,15 +84,16 @@ struct kafka_client {
     struct hash64 *beyond;    /* log groups: see note_beyond */
     struct hash64 *seen;      /* see is_reused */
     struct hash64 *fetched;   /* struct fetched, by kafka_partition_key */
-    struct page_sizes sizes;  /* of the last page that was fetched */
-    char library[64];         /* its name in ApiVersions */
-    size_t batch_room_bytes;  /* what its next batches may need without compression */
-    uint64_t large_reply_ms;  /* when a Fetch last brought many records */
-    uint64_t ahead_from_ms;   /* until then, nothing is read ahead */
-    uint64_t page_count;      /* of all Fetches */
-    uint64_t pauses;          /* of the process, before this connection began */
-    uint64_t kept_bytes;      /* of open calls and producers */
-    uint64_t arrived_bytes;   /* since the timer was started */
+    struct fetch_session *fetch_session;
+    struct page_sizes sizes; /* of the last page that was fetched */
+    char library[64];        /* its name in ApiVersions */
+    size_t batch_room_bytes; /* what its next batches may need without compression */
+    uint64_t large_reply_ms; /* when a Fetch last brought many records */
+    uint64_t ahead_from_ms;  /* until then, nothing is read ahead */
+    uint64_t page_count;     /* of all Fetches */
+    uint64_t pauses;         /* of the process, before this connection began */
+    uint64_t kept_bytes;     /* of open calls and producers */
+    uint64_t arrived_bytes;  /* since the timer was started */
     struct wheel_timer timer;
     bool fetched_committed; /* the isolation level for which `fetched` holds */
     bool repeats_end;       /* a modern client: it repeats EndTxn on a new connection */
@@ -188,6 +191,7 @@ void kafka_fetch(struct kafka_call *call);
 /* If the call is a Fetch that waits for records, let it reply soon. */
 void kafka_fetch_end_wait(struct kafka_call *call);
 void kafka_fetched_free(struct kafka_client *client);
+void kafka_fetch_session_free(struct kafka_client *client);
 void kafka_list_offsets(struct kafka_call *call);
 void kafka_offset_for_epoch(struct kafka_call *call);
 

@@ -275,7 +275,7 @@ static void step_done(void *ud)
     }
     client->batch_room_bytes =
         self->step.lacks_room ? ROOM_GROWTH * self->step.room_bytes
-                              : max_u64(largest + largest / 2, client->batch_room_bytes / 4 * 3);
+                              : max_u64(largest + largest / 4, client->batch_room_bytes / 16 * 15);
     open_call_of(call)->lets_next_begin = self->next == self->partitions.count;
     kafka_then(call, self->next == self->partitions.count ? produce_reply : produce_step);
 }

@@ -148,8 +148,9 @@ def test_a_setting_comes_before_the_list_of_libraries(_: Node) -> None:
         assert codecs_of(batches_of(named(node), "t")) == [NONE]
         assert codecs_of(batches_of(Client(node), "t")) == [GZIP, NONE, ZSTD]
     for wrong in "lz4", "=lz4", "a=lz5", "a=lz4,zstd":
-        words = "--check-config", "--set", f"kafka.fetch_codecs={wrong}"
-        done = subprocess.run([build_dir() / "bin/frontd", *words], capture_output=True, check=False)
+        words = str(build_dir() / "bin/frontd"), "--check-config", "--set"
+        done = subprocess.run([*words, f"kafka.fetch_codecs={wrong}"], capture_output=True,
+                              check=False)
         assert done.returncode == 2 and b"must be like" in done.stderr
 
 
@@ -202,7 +203,8 @@ def test_only_whole_batches_go_out_compressed(node: Node) -> None:
 def test_transactions_hide_compressed_batches(node: Node) -> None:
     producer, client = begin(node, "txn"), named(node)
     for first, commits in (0, False), (4, True):
-        sent = wrap(LZ4 | 16, SENT[LZ4][HEADER_BYTES:], producer=(producer.id, producer.epoch, first))
+        who = producer.id, producer.epoch, first
+        sent = wrap(LZ4 | 16, SENT[LZ4][HEADER_BYTES:], producer=who)
         assert (producer.add("txn"), producer.client.produce("txn", sent)) == (0, (0, first))
         assert codecs_of(batches_of(client, "txn", first)) == [LZ4]
         assert not batches_of(client, "txn", first, isolation=1)

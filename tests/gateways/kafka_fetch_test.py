@@ -4,6 +4,7 @@ import http.client
 import os
 import re
 import signal
+import struct
 import urllib.request
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -114,7 +115,8 @@ def test_logd_reads_what_is_fetched_and_all_partitions_get_a_turn(node: Node) ->
             ask(client, "old", offsets, most=most)
             assert advance(client, offsets) == [100] * 40
             assert max(offsets) - min(offsets) <= 50
-        assert 70 <= metric(node, "logd", "read_cold_total") - before <= 90  # of 80 batches
+        again = 2 * metric(node, "frontd", "kafka_pages_read_in_vain_total", 15)  # after a pause
+        assert 70 <= metric(node, "logd", "read_cold_total") - before <= 90 + again  # of 80 batches
 
 
 def test_a_quiet_partition_gets_its_turn_in_the_order_of_java(node: Node) -> None:
@@ -195,6 +197,36 @@ def test_a_page_that_was_read_ahead_has_nothing_that_is_gone(node: Node) -> None
     client = reading_ahead()
     node.adminctl("stream", "purge", "ahead", "--before", "8", "--yes", "ahead")
     assert page(client, 6) == (1, -1, [])
+
+
+def test_a_session_lists_only_what_has_changed(node: Node) -> None:
+    producer, client, session = create(node, "wide", 70), Client(node), 0
+
+    def changes(epoch: int, offsets: dict[int, int], *forgotten: int, wait_ms: int = 0) -> object:
+        """Return the error, or the error, the end and the values of each partition."""
+        nonlocal session
+        topics = [("wide", [(index, at, -1, MIB) for index, at in offsets.items()])]
+        request = fetch.FetchRequest[7](-1, wait_ms, 1, 1, 0, session, epoch, topics, [])
+        gone = struct.pack(f">ih4si{len(forgotten)}i", 1, 4, b"wide", len(forgotten), *forgotten)
+        client.send_bytes(1, 7, request.encode()[:-4] + gone)
+        reply = request.RESPONSE_TYPE.decode(client.receive_bytes())
+        session = reply.session_id or session
+        found = [each for _, partitions in reply.topics for each in partitions]
+        return reply.error_code or {each[0]: (*each[1:3], *values(each[-1])) for each in found}
+
+    assert changes(0, dict.fromkeys(range(69), 0)) == dict.fromkeys(range(69), (0, 0))
+    assert changes(1, {}) == {}
+    store(producer, "wide", 5, batch(b"a"))
+    assert changes(2, {}, wait_ms=60_000) == changes(3, {}) == {5: (0, 1, b"a")}
+    assert changes(3, {}) == 71
+    store(producer, "wide", 69, batch(b"b"))
+    assert changes(4, {69: 0}) == {69: (0, 1, b"b")}  # only one fits, so they take turns
+    assert changes(5, {}) == {5: (0, 1, b"a")}
+    assert changes(6, {69: 9}, 5, 99) == changes(7, {}) == {69: (1, -1)}
+    assert changes(8, {69: 1}) == {69: (0, 1)}
+    assert changes(9, {}, *range(70)) == {}
+    assert changes(-1, {0: 0}) == {0: (0, 0)}
+    assert changes(10, {}) == 70
 
 
 def test_a_gateway_that_stops_answers_a_waiting_fetch(_: Node) -> None:
