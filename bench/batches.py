@@ -30,7 +30,7 @@ def on_one_node(settings: Settings) -> Section:
     def steps(options: Options) -> list[Step]:
         return [*stream_steps(options), Step(READ, "read", "s", options)]
 
-    ours = {"count": settings.records(4_000_000), "size": 100}
+    ours = {"count": settings.records(12_000_000), "size": 100}
     theirs = {"count": settings.records(250_000), "size": 100}
     sides = our_sides(settings, steps(ours) + member_steps(ours))
     variants: dict[str, Options] = {"with message IDs": {"ids": True},
@@ -45,7 +45,7 @@ def on_one_node(settings: Settings) -> Section:
 
 
 def on_three_nodes(settings: Settings) -> Section:
-    ours = stream_steps({"count": settings.records(2_000_000), "size": 100})
+    ours = stream_steps({"count": settings.records(5_000_000), "size": 100})
     theirs = stream_steps({"count": settings.records(120_000), "size": 100})
     return section(compare(settings, our_sides(settings, ours, nodes=3), lambda: [
         Side(f"{OURS}, through another node",
@@ -56,8 +56,8 @@ def on_three_nodes(settings: Settings) -> Section:
 def encrypted(settings: Settings) -> Section:
     ours: list[Step] = []
     theirs: list[Step] = []
-    for name, size, our_count, their_count in (("100 B", 100, 2_000_000, 120_000),
-                                               ("1 KiB", 1024, 300_000, 70_000)):
+    for name, size, our_count, their_count in (("100 B", 100, 8_000_000, 120_000),
+                                               ("1 KiB", 1024, 900_000, 70_000)):
         for steps, count in ((ours, our_count), (theirs, their_count)):
             options = {"count": settings.records(count), "size": size}
             steps += stream_steps(options, f", {name}", f"s{size}")

@@ -18,6 +18,12 @@ class Step:
     stream: str
     options: Options
 
+    @property
+    def stores_batches(self) -> bool:
+        """Such a row is measured while Railgun seals, as it does under any load that lasts."""
+        return (bool(self.row) and self.work.endswith(("publish", "commit", "import"))
+                and self.options.get("inflight") != 1)
+
 
 @dataclass
 class Side:
@@ -50,9 +56,14 @@ def compare(settings: Settings, ours: list[Side], others: Callable[[], list[Side
     results = Results(list(dict.fromkeys(side.name for side in sides)))
     for _ in range(settings.rounds):
         for side in sides:
-            with side.server() as server:
+            server = side.server()
+            server.seals_at_once = any(step.stores_batches for step in side.steps)
+            with server:
                 for step in side.steps:
+                    sealed = server.sealed_bytes()
                     run = server.run(step.work, step.stream, step.options)
+                    if step.stores_batches:
+                        run |= server.sealed_since(sealed)
                     if step.row:
                         results.runs.setdefault(step.row, {}).setdefault(side.name, []).append(run)
     return results

@@ -1,4 +1,5 @@
 """Describes the machine: hardware, versions, and what it can do without any server."""
+import math
 import os
 import platform
 import re
@@ -30,6 +31,22 @@ def hardware() -> str:
     disk = output_of(["findmnt", "-n", "-o", "FSTYPE", "-T", data_folder()]).split()[0]
     return (f"{len(os.sched_getaffinity(0))} cores ({model[1] if model else platform.machine()}"
             f"{kind}), {memory / 2**30:.0f} GiB, {disk}, Linux {platform.release().split('-')[0]}")
+
+
+def written_bytes() -> float:
+    """By the whole device, because Linux counts too much for a process that writes into large
+    pages. Not a number if the file system has no device of its own."""
+    device = os.stat(data_folder()).st_dev
+    try:
+        with open(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat", "rb") as file:
+            return int(file.read().split()[6]) * 512
+    except FileNotFoundError:
+        return math.nan
+
+
+def loopback_bytes() -> int:
+    with open("/proc/net/dev", encoding="utf-8") as file:
+        return int(re.findall(r"^ *lo: *(\d+)", file.read(), re.M)[0])
 
 
 def versions(settings: Settings, is_cluster: bool) -> str:

@@ -1,4 +1,6 @@
 """Runs one node of Railgun or a cluster, and its clients."""
+import contextlib
+import glob
 import json
 import os
 import re
@@ -10,6 +12,8 @@ from processes import START_SECONDS_MAX, Command, Options, Run, Server, output_o
 from settings import LOAD_WORKS, Settings
 
 FIRST_CLUSTER_PORT, PORTS_OF_NODE = 20000, 100
+SMALL_JOURNAL = {"RAILGUN_LOGD_HISTORY_JOURNAL": "64M", "RAILGUN_LOGD_JOURNAL_FILE_SIZE": "16M"}
+FILLING = {"count": 800_000, "size": 100}  # more than it keeps
 
 
 class Railgun(Server):
@@ -25,6 +29,7 @@ class Railgun(Server):
         self.indirect = indirect
         self.logd_conf = logd_conf
         self.up_options: list[str] = []
+        self.daemon_env: dict[str, str] = {}
         self.logd_pids: list[int] = []
         self.env = {"LD_LIBRARY_PATH": os.path.join(programs, "..", "lib")}
 
@@ -39,8 +44,12 @@ class Railgun(Server):
             return int(file.read())
 
     def start(self) -> None:
+        if self.seals_at_once:
+            self.daemon_env |= SMALL_JOURNAL
         for node in range(self.nodes):
             self.start_node(node)
+        if self.nodes > 1:
+            output_of([*self.ctl(), "cluster", "status", "--wait"])
         if self.logd_conf:
             with open(self.path("etc", "logd.conf"), "a", encoding="utf-8") as conf:
                 conf.write(self.logd_conf + "\n")
@@ -49,13 +58,16 @@ class Railgun(Server):
             self.env["RAILGUN_SERVER"] = output_of(
                 [*self.ctl(), "user", "add", "bench", "--role", "write,consume,admin"]).strip()
         self.find_daemons()
+        if self.seals_at_once:
+            Railgun.run(self, "publish", "filling", FILLING)
 
     def start_node(self, node: int) -> None:
         """All nodes but the first join it."""
         join = ["--join", output_of([*self.ctl(), "cluster", "token"]).strip()] if node else []
         self.cleanup.callback(self.stop, node)
         output_of([*self.ctl(node), "up", "--detach", "--port", "0", "--cluster-port",
-                   str(FIRST_CLUSTER_PORT + node * PORTS_OF_NODE), *join, *self.up_options])
+                   str(FIRST_CLUSTER_PORT + node * PORTS_OF_NODE), *join, *self.up_options],
+                  os.environ | self.daemon_env)
 
     def stop(self, node: int) -> None:
         """It is no error if the node has not started."""
@@ -68,11 +80,19 @@ class Railgun(Server):
         self.pids = [daemon["pid"] for daemon in daemons]
         self.logd_pids = [each["pid"] for each in daemons if each["daemon"].startswith("logd")]
 
+    def sealed_bytes(self) -> list[int]:
+        sizes = [0] * self.nodes
+        for node in range(self.nodes):
+            for path in glob.glob(self.path("data", "logd", "chunks", "*", node=node)):
+                with contextlib.suppress(FileNotFoundError):  # it was renamed just now
+                    sizes[node] += os.path.getsize(path)
+        return sizes
+
     def restart(self) -> float:
         """Restarts the first node. Returns the seconds until it was ready."""
         output_of([*self.ctl(), "down"])
         began = time.monotonic()
-        output_of([*self.ctl(), "up", "--detach"])
+        output_of([*self.ctl(), "up", "--detach"], os.environ | self.daemon_env)
         took = time.monotonic() - began
         self.find_daemons()
         return took

@@ -84,12 +84,22 @@ class Server:
         self.folder = ""
         self.pids: list[int] = []
         self.cleanup = contextlib.ExitStack()
+        self.seals_at_once = False  # Railgun starts with a small journal that is full
 
     def start(self) -> None:
         raise NotImplementedError
 
     def run(self, work: str, stream: str, options: Options) -> Run:
         raise NotImplementedError
+
+    def sealed_bytes(self) -> list[int]:
+        """What each node has in chunks. Empty for a server that has no such work."""
+        return []
+
+    def sealed_since(self, before: list[int]) -> Run:
+        """Tells of the node that has sealed least."""
+        grown = [now - then for now, then in zip(self.sealed_bytes(), before)]
+        return {"sealed_mb": min(grown) / 1e6} if grown else {}
 
     def __enter__(self: AnyServer) -> AnyServer:
         try:

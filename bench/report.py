@@ -6,6 +6,8 @@ from dataclasses import dataclass, field
 from comparison import OTHER_BUILD, OURS, Results
 from settings import Settings
 
+NOT_SEALING = ", not sealing"
+
 
 @dataclass
 class Section:
@@ -31,9 +33,16 @@ def ratio(results: Results, row: str, side: str, name: str) -> str:
     return f" ({results.median(row, OURS, name) / results.median(row, side, name):.2f} ×)"
 
 
+def sealing_note(results: Results, row: str, side: str) -> str:
+    """Marks a figure if, in one of its rounds, Railgun should have sealed but has not."""
+    runs = results.runs[row][side]
+    return NOT_SEALING if any(run.get("sealed_mb", 1) <= 0 for run in runs) else ""
+
+
 def rates(results: Results) -> str:
     def cell(row: str, side: str) -> str:
-        return f"{results.median(row, side):,.0f}" + ratio(results, row, side, "msgs_per_s")
+        return (f"{results.median(row, side):,.0f}" + ratio(results, row, side, "msgs_per_s")
+                + sealing_note(results, row, side))
     return by_side(results, "records a second", cell)
 
 

@@ -1,5 +1,5 @@
 # The benchmarks, which measure Railgun beside its peers in one run.
-.PHONY: bench bench-cluster bench-scale bench-nodes bench-moves bench-raft bench-tools
+.PHONY: bench bench-cluster bench-kafka bench-scale bench-nodes bench-moves bench-raft bench-tools
 
 BENCH    := python3 -B bench/bench.py
 BENCH_CC  = $(CC) -std=c17 -D_GNU_SOURCE -O2 -g -Wall -Wextra -I. $(filter %.c,$^) -o $@
@@ -13,6 +13,10 @@ bench-cluster: ## measure three nodes beside NATS and RabbitMQ, all on this mach
 	@sh tests/lib/deps.sh bench
 	@$(BUILD_NOW) BUILD=release all bench-tools
 	@$(BENCH) --cluster $(BENCH_ARGS)
+
+bench-kafka: ## measure beside Apache Kafka, with its own load tools; BENCH_ARGS=--help; BIN=folder
+	@$(if $(BIN),,$(BUILD_NOW) BUILD=release programs)
+	@python3 -B bench/beside_kafka.py $(if $(BIN),--bin $(BIN)) $(BENCH_ARGS)
 
 bench-scale: ## measure what many streams, groups, clients and more cost; BENCH_ARGS=--help
 	@sh tests/lib/deps.sh bench
