@@ -368,8 +368,8 @@ void journal_submit(struct journal *self)
     }
     pthread_mutex_lock(&self->lock);
     list_move_all(&self->submitted, &self->pending);
-    pthread_cond_signal(&self->writer_wake);
     pthread_mutex_unlock(&self->lock);
+    pthread_cond_signal(&self->writer_wake); /* afterwards, or it would wake to wait for the lock */
 }
 
 /* May this thread write the round itself? Yes if it is small, nothing else is in progress, syncs
@@ -399,10 +399,11 @@ bool journal_submit_now(struct journal *self)
     journal_writer_round(self);
     pthread_mutex_lock(&self->lock);
     self->writer_lent = false;
-    if (self->writer_rests_long) {
+    bool rests_long = self->writer_rests_long;
+    pthread_mutex_unlock(&self->lock);
+    if (rests_long) {
         pthread_cond_signal(&self->writer_wake); /* the writer must write a mark */
     }
-    pthread_mutex_unlock(&self->lock);
     return true;
 }
 

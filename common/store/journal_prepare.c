@@ -31,9 +31,9 @@ enum {
     KEPT_STEP_BYTES = 4 << 20, /* check at once if so much more must be kept free */
     FILL_STEP_BYTES = 1 << 20,
     /* The writer's syncs wait for each step. So after a step, the preparer pauses until the writer
-     * has written a quarter as much, but at most FILL_PAUSES times. */
-    FILL_PAUSE_MS = 2,
-    FILL_PAUSES = 50,
+     * has written a quarter as much, within these limits. */
+    FILL_PAUSE_MS_MIN = 2,
+    FILL_PAUSE_MS_MAX = 100,
     FILL_WRITER_BYTES = FILL_STEP_BYTES / 4,
     /* Zeros make only small syncs faster. While rounds have this size, they would halve the disk's
      * rate for records. */
@@ -382,6 +382,13 @@ static bool outwait_bulk_locked(struct journal *self)
     }
 }
 
+/* Returns false if the file cannot wait any longer. */
+static bool pause_filling_locked(struct journal *self, int timeout_ms)
+{
+    wait_locked(self, timeout_ms);
+    return !self->next_urgent && !self->is_stopping_preparer;
+}
+
 /* Should the preparer continue to fill a new file with zeros? Only while nobody waits for the file.
  * Without the zeros, writing to it works, too, but is slower. */
 static bool preparer_keeps_filling(struct journal *self)
@@ -391,11 +398,12 @@ static bool preparer_keeps_filling(struct journal *self)
     bool go_on = outwait_bulk_locked(self) && !self->next_urgent && !self->is_stopping_preparer;
     bool has_other_work = !has_room || atomic_load(&self->is_full) ||
                           !list_is_empty(&self->finished) || !list_is_empty(&self->released);
-    unsigned pauses = has_other_work ? 1 : FILL_PAUSES;
     uint64_t until_bytes = self->stats.bytes + FILL_WRITER_BYTES;
-    for (unsigned i = 0; go_on && i < pauses && self->stats.bytes < until_bytes; i++) {
-        wait_locked(self, FILL_PAUSE_MS);
-        go_on = !self->next_urgent && !self->is_stopping_preparer;
+    go_on = go_on && pause_filling_locked(self, FILL_PAUSE_MS_MIN);
+    if (go_on && !has_other_work && self->stats.bytes < until_bytes) {
+        self->preparer.wake_bytes = until_bytes;
+        go_on = pause_filling_locked(self, FILL_PAUSE_MS_MAX - FILL_PAUSE_MS_MIN);
+        self->preparer.wake_bytes = 0;
     }
     pthread_mutex_unlock(&self->lock);
     return go_on && !atomic_load(&self->is_poisoned);

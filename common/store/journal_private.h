@@ -245,6 +245,7 @@ struct journal_preparer {
     bool is_room_ok;                 /* result of the last check of the free space */
     uint64_t seen_bytes; /* of the statistics, when the size of the rounds was last checked */
     uint64_t seen_rounds;
+    uint64_t wake_bytes; /* under the lock: the writer wakes it when the statistics reach this */
     pthread_t thread;
 };
 

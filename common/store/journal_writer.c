@@ -114,8 +114,14 @@ static void writer_flush(struct journal *journal)
     uint64_t took = clock_now_us() - begin;
     pthread_mutex_lock(&journal->lock);
     journal->stats.write_us_total += took;
+    uint64_t wake_bytes = journal->preparer.wake_bytes;
+    bool was_below = journal->stats.bytes < wake_bytes;
     journal->stats.bytes += self->gathered;
+    bool wakes = was_below && journal->stats.bytes >= wake_bytes;
     pthread_mutex_unlock(&journal->lock);
+    if (wakes) {
+        pthread_cond_signal(&journal->preparer_wake);
+    }
     self->part_count = 0;
     self->arena_used = 0;
     self->gathered = 0;
