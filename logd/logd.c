@@ -1,6 +1,7 @@
 /* logd: the log daemon. It stores the persistent streams of a node, each with its own log group, in
  * one journal. This file has the main function: configuration, and callbacks for the daemon. */
 
+#include "common/bus/busy.h"
 #include "common/run/workers.h"
 #include "logd/base/core.h"
 #include "logd/detailed.h"
@@ -176,6 +177,7 @@ static int logd_start(struct daemon_context *context, void **ret_self)
 {
     struct logd_options options = logd_make_options(context);
     struct logd *logd = NULL;
+    bus_expect_records(options.bus, options.workers);
     int error = logd_open(&options, &logd);
     if (error != 0) {
         return error;

@@ -53,6 +53,10 @@ void *bus_socket(const struct bus *self, int type, bool is_tcp)
         failed |= socket_set(socket, ZMQ_RECONNECT_IVL_MAX, BUS_RETRY_MS_MAX);
     }
     INVARIANT(failed == 0); /* cannot fail: the options are valid */
+    if (is_tcp && self->expects_records) {
+        enum { OUT_BATCH_SIZE = 102 }; /* ZMQ_OUT_BATCH_SIZE, which zmq.h hides */
+        (void) socket_set(socket, OUT_BATCH_SIZE, BUS_WRITE_BYTES); /* some builds lack it */
+    }
     return socket;
 }
 

@@ -10,6 +10,8 @@
 #include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/bus/private.h"
+#include "common/run/threads.h"
+#include "common/run/workers.h"
 
 enum {
     BUS_INSTANCES_MAX = 16,
@@ -86,6 +88,21 @@ static void nodes_close_tcp(struct bus *self)
     }
 }
 
+void bus_expect_records(struct bus *self, uint64_t workers)
+{
+    INVARIANT(self->context == NULL);
+    self->expects_records = true;
+    self->cipher_threads = workers != 0 || workers_cores() > 2 ? workers_count(workers) : 1;
+}
+
+/* ZeroMQ ends the process if it gets no thread. So take several only if some are left over. */
+static int nodes_thread_count(const struct bus *self)
+{
+    LOCAL_BUF(problem);
+    unsigned wanted = self->cipher_threads;
+    return wanted > 1 && threads_are_allowed(wanted + THREADS_DAEMON, &problem) ? (int) wanted : 1;
+}
+
 int bus_set_identity(struct bus *self, const struct bus_identity *identity)
 {
     INVARIANT(identity->node != 0);
@@ -95,6 +112,7 @@ int bus_set_identity(struct bus *self, const struct bus_identity *identity)
     self->context = zmq_ctx_new();
     if (self->context == NULL ||
         zmq_ctx_set(self->context, ZMQ_MAX_SOCKETS, BUS_SOCKETS_MAX) != 0 ||
+        zmq_ctx_set(self->context, ZMQ_IO_THREADS, nodes_thread_count(self)) != 0 ||
         bus_zap_start(self) < 0) {
         nodes_close_tcp(self);
         return ERR_IO;

@@ -13,6 +13,7 @@
 #include "common/base/sm.h"
 #include "common/bus/bundle.h"
 #include "common/bus/bus.h"
+#include "common/bus/busy.h"
 #include "common/bus/dir.h"
 #include "common/bus/head.h"
 #include "common/bus/mesh.h"
@@ -35,6 +36,8 @@ enum {
     /* Between nodes, a large body is sent in frames of this size, because ZeroMQ ends a connection
      * on which no whole frame arrives for two seconds. */
     BUS_PIECE_BYTES = 64 << 10,
+    /* One system call sends this much to another node. With ZeroMQ's 8 KiB, a piece takes two. */
+    BUS_WRITE_BYTES = 256 << 10,
     BUS_LEVEL_META_IN_PIECES = 3, /* from this level on, peers take a large meta in pieces, too */
     BUS_LEVEL_BUNDLES = 3,        /* from this level on, peers take bundles */
     BUS_BUNDLE_BYTES = 32 << 10,  /* from this size on, a bundle is sent before the turn ends */
@@ -253,6 +256,8 @@ struct bus {
     /* ZeroMQ's context for TCP; NULL: no identity. Local sockets have another context, because
      * encryption must not delay their messages. zap.c needs a context for each bus. */
     void *context;
+    unsigned cipher_threads; /* wanted for this context */
+    bool expects_records;
     void *zap;
     struct loop_socket *zap_watch;
     struct list peers;

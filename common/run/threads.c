@@ -6,7 +6,7 @@
 
 #include "common/base/invariant.h"
 
-enum { THREADS_MAX = 16 };
+enum { THREADS_MAX = 32 };
 
 static void *wait_for_end(void *gate)
 {

@@ -9,7 +9,7 @@
 
 enum { THREADS_DAEMON = 4 }; /* number of threads besides the main thread */
 
-/* True if the system allows `needed` more threads now (at most 16). Otherwise `problem` says what
+/* True if the system allows `needed` more threads now (at most 32). Otherwise `problem` says what
  * to do. */
 bool threads_are_allowed(unsigned needed, struct buf *problem);
 

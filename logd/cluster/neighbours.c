@@ -20,7 +20,8 @@
 
 enum {
     SIZE_BYTES = 4,
-    SEND_BYTES = 1 << 20, /* from this size on, messages are sent before the end of the turn */
+    SEND_BYTES = 1 << 20,  /* from this size on, messages are sent before the end of the turn */
+    COPY_BYTES = 32 << 10, /* a larger batch of messages is handed to the bus, not copied */
     ELECTION_MIN_US = 300000,
     ELECTION_MAX_US = 600000,
     HEARTBEAT_US = 100000,
@@ -129,6 +130,22 @@ struct bus_link *neighbours_link_for_data(struct neighbours *self, uint32_t node
     return accepted != NULL ? accepted : neighbours_link(self, node); /* see backlog.h */
 }
 
+/* Returns NULL if there is no memory. */
+static struct payload *take_messages(struct buf *messages)
+{
+    size_t size = messages->size;
+    if (size <= COPY_BYTES) {
+        return payload_copy(buf_span(messages));
+    }
+    struct payload *taken = payload_wrap(messages->data, size, mem_free, messages->data);
+    if (taken != NULL) {
+        (void) buf_detach(messages, &size);
+        /* Growing would copy, too. If this fails, the buffer grows later. */
+        (void) buf_try_reserve(messages, min_u64(2 * size, SEND_BYTES));
+    }
+    return taken;
+}
+
 /* Send the messages and the times, and forget them. */
 static void send_batch(const struct logd *logd, struct bus_link *link, struct buf *messages,
                        struct times *times)
@@ -137,8 +154,8 @@ static void send_batch(const struct logd *logd, struct bus_link *link, struct bu
     buf_reset(meta);
     times_write(times, logd, meta);
     const struct old_copy *old_copy = logd->neighbours->old_copy; /* NULL during recovery */
-    struct payload *copy = old_copy != NULL ? payload_copy(buf_span(messages)) : NULL;
-    if (copy != NULL) {
+    struct payload *body = old_copy != NULL ? take_messages(messages) : NULL;
+    if (body != NULL) {
         uint32_t level = journal_version(logd->journal) + 1; /* that the version stands for */
         if (level > CLUSTER_LEVEL_OLDEST) {
             pb_append_varint(meta, LOG_RAFT__LEVEL, level);
@@ -146,9 +163,9 @@ static void send_batch(const struct logd *logd, struct bus_link *link, struct bu
         struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_RAFT,
                                    .meta = buf_span(meta),
                                    .subject = witness_position(old_copy_witness(old_copy)),
-                                   .body = {copy, payload_span(copy)}};
+                                   .body = {body, payload_span(body)}};
         (void) bus_event(link, &out); /* if this fails, the message is lost */
-        payload_unref(&copy);
+        payload_unref(&body);
     }
     buf_reset(messages);
 }

@@ -26,6 +26,7 @@
 #include "tests/unit/common/bus/bus_lib.h"
 
 struct node {
+    unsigned workers; /* 0: it does not expect records */
     struct side side;
     struct bus_identity identity;
     uint16_t cluster_port;
@@ -48,6 +49,9 @@ static void node_open(struct node *self, struct loop *loop, uint32_t number, con
         node_make_keys(self, number);
     }
     side_open(&self->side, loop, test_folder(), name, NULL);
+    if (self->workers != 0) {
+        bus_expect_records(self->side.bus, self->workers);
+    }
     ck_assert_int_eq(bus_set_identity(self->side.bus, &self->identity), 0);
 }
 
@@ -109,6 +113,23 @@ static void two_close(struct two *two)
     side_close(&two->client.side);
     side_close(&two->server.side);
     loop_destroy(&two->loop);
+}
+
+TEST(a_daemon_that_expects_records_encrypts_with_a_thread_for_each_worker)
+{
+    enum { BYTES = 3 * BUS_WRITE_BYTES + 1 };
+    struct two two = {.server.workers = 3, .client.workers = 1};
+    two_open(&two, "127.0.0.1");
+    ck_assert_int_eq(zmq_ctx_get(two.server.side.bus->context, ZMQ_IO_THREADS), 3);
+    ck_assert_int_eq(zmq_ctx_get(two.client.side.bus->context, ZMQ_IO_THREADS), 1);
+    struct payload *body = payload_new(BYTES);
+    memset(payload_data(body), 'x', BYTES);
+    struct bus_outgoing out = {.type = 7, .body = {body, payload_span(body)}};
+    ck_assert_int_eq(bus_event(two.client.side.link, &out), 0);
+    payload_unref(&body);
+    run_through(two.loop, &two.client.side);
+    ck_assert_uint_eq(two.server.side.bus->stats.received_bytes, BYTES);
+    two_close(&two);
 }
 
 TEST(daemons_of_two_nodes_exchange_messages)
