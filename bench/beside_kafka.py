@@ -41,6 +41,8 @@ def read_arguments() -> argparse.Namespace:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--mb", type=int, default=1500, help="MB of records in a load (1500); "
                         "twice as many for lz4, half as many for partitions")
+    parser.add_argument("--warm", type=int, default=1000, metavar="MB", help="the least size of a "
+                        "warm-up (1000); after a short one, Java still compiles the broker")
     parser.add_argument("--journal", type=int, default=256, metavar="MIB",
                         help="Railgun's history.journal, which the warm-up fills (256)")
     for option, known in (("--loads", list(LOADS)), ("--servers", list(SERVERS))):
@@ -75,7 +77,8 @@ def measure(arguments: argparse.Namespace, payloads: str) -> Results:
     began = time.monotonic()
     for name in arguments.servers * arguments.rounds:
         with new_server(arguments, name) as server:
-            trial = Trial(server, arguments.nodes, payloads, arguments.mb, arguments.journal)
+            trial = Trial(server, arguments.nodes, payloads, arguments.mb, arguments.warm,
+                          arguments.journal)
             for row, run in rows_of(trial, arguments.loads):
                 run = {"mb_per_s": run.pop("msgs_per_s") * RECORD_BYTES / 1e6} | run
                 results.runs.setdefault(row, {}).setdefault(SERVERS[name], []).append(run)
@@ -112,7 +115,7 @@ def main() -> None:
     text = (f"- Machine: {machine.hardware()}\n"
             f"- Versions: Railgun {ours}, Kafka {kafka_programs.version()}\n"
             f"- Options: `--nodes {arguments.nodes} --rounds {arguments.rounds} "
-            f"--mb {arguments.mb} --journal {arguments.journal}`\n\n")
+            f"--mb {arguments.mb} --warm {arguments.warm} --journal {arguments.journal}`\n\n")
     with tempfile.NamedTemporaryFile(prefix="rgb-", dir=data_folder()) as payloads:
         write_records(payloads.name)
         results = measure(arguments, payloads.name)

@@ -79,6 +79,7 @@ class Trial:
     nodes: int
     payloads: str  # the file of write_records
     megabytes: int
+    warm_megabytes: int
     journal_mib: int
     warm_for: tuple[str, ...] | None = None  # the properties of the last producer
 
@@ -101,6 +102,7 @@ class Trial:
         address = self.server.address()
         count = ((self.journal_mib + JOURNAL_FILE_MIB) << 20) // RECORD_BYTES
         count *= LZ4_RATIO if load.properties == LZ4 else 1
+        count = max(count, self.warm_megabytes * 10**6 // RECORD_BYTES)
         if self.warm_for is None:
             kafka_programs.make_topic(address, "warm", Load.partitions)
         outputs_of([kafka_programs.producer(address, "warm", count, 0, self.payloads,
