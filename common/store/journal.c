@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
@@ -399,6 +400,7 @@ bool journal_submit_now(struct journal *self)
     journal_writer_round(self);
     pthread_mutex_lock(&self->lock);
     self->writer_lent = false;
+    self->returned_us = clock_now_us();
     bool rests_long = self->writer_rests_long;
     pthread_mutex_unlock(&self->lock);
     if (rests_long) {

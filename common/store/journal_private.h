@@ -283,6 +283,7 @@ struct journal {
     bool writer_rests;      /* the writer waits, and has no unfinished work */
     bool writer_rests_long; /* the writer waits without a time limit, because no mark is due */
     bool writer_lent;       /* the owner's thread writes a round while the writer waits */
+    uint64_t returned_us;   /* when it was last given back */
     bool is_stopping_writer, is_stopping_preparer;
     struct journal_file_header *files; /* all files that can be read, oldest first */
     size_t file_count, file_capacity;

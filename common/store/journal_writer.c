@@ -417,17 +417,27 @@ static void writer_mark(struct journal *journal, bool synced)
     journal_writer_show_room(journal);
 }
 
+/* How long the mark must still wait after the last round that the owner's thread wrote. */
+static int writer_pause_left_ms(const struct journal *journal)
+{
+    uint64_t passed_ms = (clock_now_us() - journal->returned_us) / 1000;
+    return passed_ms < JOURNAL_IDLE_MARK_MS ? JOURNAL_IDLE_MARK_MS - (int) passed_ms : 0;
+}
+
 /* Wait until there is work or, if a mark is due, for a limited time. Returns true if that time has
- * passed, so that the mark must be written. */
+ * passed without a round, so that the mark must be written. */
 static bool writer_rest_locked(struct journal *journal)
 {
     bool is_over = false;
     journal->writer_rests = true;
-    journal->writer_rests_long = journal->writer_lent || !journal->writer.mark_due;
+    journal->writer_rests_long = !journal->writer_lent && !journal->writer.mark_due;
     if (journal->writer_rests_long) {
         (void) pthread_cond_wait(&journal->writer_wake, &journal->lock);
     } else {
-        is_over = !journal_wait_locked(journal, &journal->writer_wake, JOURNAL_IDLE_MARK_MS);
+        int left_ms = writer_pause_left_ms(journal);
+        is_over = !journal_wait_locked(journal, &journal->writer_wake,
+                                       left_ms != 0 ? left_ms : JOURNAL_IDLE_MARK_MS) &&
+                  writer_pause_left_ms(journal) == 0;
     }
     journal->writer_rests = false;
     return is_over;
