@@ -441,7 +441,7 @@ static int frontd_start(struct daemon_context *context, void **ret_self)
     self->loop = daemon_loop(context);
     self->owner = owner_new(self->loop);
     self->bus = daemon_bus(context);
-    bus_expect_records(self->bus, 0);
+    bus_expect_records(self->bus, self->settings->workers);
     loop_stay_awake(self->loop, self->settings->awake_us);
     self->name = daemon_name(context);
     self->started_ms = loop_now_ms(self->loop);

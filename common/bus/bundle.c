@@ -3,11 +3,17 @@
  * other work for a small one. Owns the links' unsent messages. Must never change their order. */
 #include "common/bus/private.h"
 
+static size_t bundle_bytes(const struct bus_link *link)
+{
+    return link->path.is_tcp ? BUS_BUNDLE_BYTES : BUS_LOCAL_BUNDLE_BYTES;
+}
+
 bool bus_bundle_takes(const struct bus_link *link, const struct bus_head *head)
 {
+    size_t size_max = link->path.is_tcp ? BUS_INLINE_MAX : BUS_LOCAL_BUNDLED_MAX;
     return link->level >= BUS_LEVEL_BUNDLES && !link->path.is_relayed &&
-           bus_kind_is_bundled(head->kind) && head->meta_size + head->body_size <= BUS_INLINE_MAX &&
-           link->message_bytes_max / 2 >= BUS_BUNDLE_BYTES;
+           bus_kind_is_bundled(head->kind) && head->meta_size + head->body_size <= size_max &&
+           link->message_bytes_max / 2 >= bundle_bytes(link);
 }
 
 int bus_bundle_add(struct bus_link *link, const struct bus_head *head, struct span meta,
@@ -24,7 +30,7 @@ int bus_bundle_add(struct bus_link *link, const struct bus_head *head, struct sp
     buf_append(bundle, body);
     link->bus->stats.sent++;
     link->bus->stats.sent_bytes += BUS_HEAD_SIZE + meta.size + body.size;
-    return bundle->size >= BUS_BUNDLE_BYTES ? bus_bundle_send(link) : 0;
+    return bundle->size >= bundle_bytes(link) ? bus_bundle_send(link) : 0;
 }
 
 int bus_bundle_send(struct bus_link *link)

@@ -8,9 +8,9 @@
 
 struct bus;
 
-/* Spend threads and memory on the connections to other nodes. `workers` is the value of the key: so
- * many threads encrypt, each for some of the connections. 0: as workers_count says, but one thread
- * on up to two cores. Call it before bus_set_identity. */
+/* Give the connections larger buffers, and more threads. `workers` is the value of the key: so many
+ * threads encrypt, each for some of the connections to other nodes. 0: as workers_count says, but
+ * one thread on up to two cores. Call it before bus_set_identity. */
 void bus_expect_records(struct bus *self, uint64_t workers);
 
 #endif

@@ -41,9 +41,14 @@ enum {
     BUS_LEVEL_META_IN_PIECES = 3, /* from this level on, peers take a large meta in pieces, too */
     BUS_LEVEL_BUNDLES = 3,        /* from this level on, peers take bundles */
     BUS_BUNDLE_BYTES = 32 << 10,  /* from this size on, a bundle is sent before the turn ends */
-    BUS_CONNECT_MS = 2000,        /* time limit for opening a TCP connection */
-    BUS_ADMIT_AGAIN_MS = 100,     /* pause after a peer has said ERR_AGAIN */
-    BUS_SUGGESTIONS_MAX = 24,     /* for one node */
+    /* Within a node, bundles are larger, and take batches of Kafka's usual size. Copying these is
+     * cheaper than waking threads for each, and logd stores all of a request in one round. */
+    BUS_LOCAL_BUNDLE_BYTES = 256 << 10,
+    BUS_LOCAL_BUNDLED_MAX = 24 << 10,
+    BUS_LOCAL_SOCKET_BYTES = 1 << 20, /* may be under way, if net.core.wmem_max allows it */
+    BUS_CONNECT_MS = 2000,            /* time limit for opening a TCP connection */
+    BUS_ADMIT_AGAIN_MS = 100,         /* pause after a peer has said ERR_AGAIN */
+    BUS_SUGGESTIONS_MAX = 24,         /* for one node */
     /* time limit for the answer to HELLO, and for connecting to another node */
     BUS_HELLO_MS = 5000,
     BUS_NAME_MS = 300,     /* how long to wait for a name server if its last answer is known */

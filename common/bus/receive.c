@@ -3,6 +3,8 @@
  * a session are counted and dropped. A session that breaks a rule ends. */
 #include "common/bus/private.h"
 
+#include <sys/socket.h>
+
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
@@ -177,6 +179,22 @@ static void link_note_source(struct bus_link *link, const struct bus_incoming *i
     }
 }
 
+/* A Unix socket holds about 200 KiB, so a page of records would wake both sides several times.
+ * ZMQ_SNDBUF applies only to TCP. If the connection has just ended, its descriptor may be that of
+ * another one by now: a larger buffer does no harm to any Unix socket. */
+static void incoming_widen_socket(const struct bus *self, const struct bus_incoming *in)
+{
+    int fd =
+        self->expects_records && !in->path.is_relayed ? zmq_msg_get(&in->first, ZMQ_SRCFD) : -1;
+    int bytes = BUS_LOCAL_SOCKET_BYTES;
+    int domain = 0;
+    socklen_t size = sizeof(domain);
+    if (fd >= 0 && getsockopt(fd, SOL_SOCKET, SO_DOMAIN, &domain, &size) == 0 &&
+        domain == AF_UNIX) {
+        (void) setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof(bytes)); /* less works, too */
+    }
+}
+
 static bool hello_is_of_carrier(const struct bus_hello *hello)
 {
     return strncmp(hello->name, BUS_CARRIER_PREFIX, BUS_CARRIER_PREFIX_SIZE) == 0;
@@ -229,6 +247,7 @@ static void receive_hello(struct bus *self, struct bus_incoming *in)
     if (in->path.is_tcp) {
         link_note_source(link, in);
     }
+    incoming_widen_socket(self, in);
     struct bus_hello ours;
     bus_hello_fill(self, &ours);
     bus_hello_write(&ours, &meta);
@@ -277,6 +296,7 @@ static void receive_hello_answer(struct bus *self, struct bus_incoming *in)
     }
     struct bus_link *link = bus_link_new(self, &in->path, peer->number, &hello, peer->session);
     link->peer = peer;
+    incoming_widen_socket(self, in);
     bus_peer_is_up(peer, link);
     bus_link_report(link);
 }

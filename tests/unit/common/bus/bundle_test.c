@@ -6,12 +6,12 @@
 #include "tests/lib/test.h"
 #include "tests/unit/common/bus/bus_lib.h"
 
-enum { MESSAGES = 3000, LARGE_EVERY = 700 };
+enum { MESSAGES = 12000, LARGE_EVERY = 5000 };
 
 /* Mostly small, for several full bundles in a row; sometimes at the limit or just above it. */
 static size_t size_of(uint64_t number)
 {
-    return number % LARGE_EVERY < 2 ? BUS_INLINE_MAX + number % LARGE_EVERY : number % 200;
+    return number % LARGE_EVERY < 2 ? BUS_LOCAL_BUNDLED_MAX + number % LARGE_EVERY : number % 200;
 }
 
 static void expect_next(struct side *side, struct bus_link *link, struct bus_message *message)
@@ -48,10 +48,30 @@ TEST(small_and_large_messages_of_one_turn_arrive_in_order)
     pair_open(&pair, NULL, NULL);
     for (uint64_t i = 0; i < MESSAGES; i++) {
         send_numbered(pair.client.link, i);
-        ck_assert_uint_lt(pair.client.link->bundle.size, BUS_BUNDLE_BYTES);
+        ck_assert_uint_lt(pair.client.link->bundle.size, BUS_LOCAL_BUNDLE_BYTES);
     }
     ck_assert_uint_gt(pair.client.link->bundle.size, 0);
     run_until(pair.loop, has_all, &next);
+    pair_close(&pair);
+}
+
+TEST(batches_of_one_kafka_request_reach_a_daemon_of_the_node_in_one_turn)
+{
+    enum { BATCHES = 12, BATCH_BYTES = 16 << 10 };
+    struct pair pair = {0};
+    pair_open(&pair, NULL, NULL);
+    struct payload *body = payload_new(BATCH_BYTES);
+    memset(payload_data(body), 'x', BATCH_BYTES);
+    for (unsigned i = 0; i < BATCHES; i++) {
+        struct bus_outgoing out = {.type = 7, .body = {body, payload_span(body)}};
+        ck_assert_int_eq(bus_event(pair.client.link, &out), 0);
+    }
+    payload_unref(&body);
+    ck_assert_uint_gt(pair.client.link->bundle.size, (size_t) BATCHES * BATCH_BYTES);
+    while (pair.server.messages == 0) {
+        loop_turn(pair.loop);
+    }
+    ck_assert_uint_eq(pair.server.messages, BATCHES);
     pair_close(&pair);
 }
 

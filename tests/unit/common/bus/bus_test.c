@@ -88,7 +88,7 @@ static void keep_body(struct side *side, struct bus_link *link, struct bus_messa
 
 TEST(a_body_of_any_size_arrives_whole_and_may_be_kept)
 {
-    static const size_t sizes[] = {0, 1, 63, 64, 4095, 4096, 4097, 65536, 3000000};
+    static const size_t sizes[] = {0, 1, 63, 64, 4095, 4096, 4097, 24000, 25000, 65536, 3000000};
     struct kept kept = {0};
     struct pair pair = {.server = {.on_message = keep_body, .ud = &kept}};
     pair_open(&pair, NULL, NULL);
