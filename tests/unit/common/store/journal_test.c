@@ -14,6 +14,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/store/journal_format.h"
 #include "tests/lib/test.h"
 #include "tests/unit/common/store/journal_lib.h"
 
@@ -608,6 +609,23 @@ TEST(small_entries_may_be_made_durable_by_the_owner_itself)
     journal = lib_open(dir, &seen);
     ck_assert_uint_eq(lib_count_group(journal, &seen, 1), index);
     ck_assert_uint_eq(seen.corrupt_count, 0);
+}
+
+TEST(a_mark_follows_the_last_round_also_if_the_owner_has_written_it)
+{
+    static const struct fs_ops quick = {.fdatasync = sync_at_once};
+    struct journal_options options = lib_options(test_folder());
+    struct journal *journal CLOSED_BY(journal_close) = NULL;
+    uint64_t index = 0;
+    options.ops = &quick;
+    ck_assert_int_eq(lib_try_open(&options, NULL, &journal), 0);
+    for (unsigned own = 0; own < 3;) {
+        uint64_t unmarked = journal_stats_read(journal).bytes + 2 * journal_frame_size(100);
+        own += submit_two_now(journal, &index);
+        while (journal_stats_read(journal).bytes < unmarked + JOURNAL_FRAME_BYTES) {
+            (void) poll(NULL, 0, 1);
+        }
+    }
 }
 
 TEST(a_large_round_goes_to_the_writer)
