@@ -26,7 +26,7 @@ class WithPython(Railgun):
 def on_one_node(settings: Settings) -> Section:
     output_of([PYTHON, "-B", BUILD, "--package", settings.tool("python"),
                "--archives", os.path.join(settings.programs, "..", "lib")])
-    many, few = {"count": settings.records(1_000_000)}, {"count": settings.records(2_000)}
+    many, few = {"count": settings.records(3_000_000)}, {"count": settings.records(2_000)}
     steps = [step for form in ("blocking", "asyncio") for step in (
         Step(f"publish in the background, {form}", f"{form} publish", form, many),
         Step(f"consume and acknowledge each, {form}", f"{form} consume", form, many),

@@ -73,8 +73,8 @@ def on_one_node(settings: Settings) -> Section:
         Step("to a subscriber, a new subject each", "ephemeral", "e",
              subjects | {"topics": subjects["count"]}),
         Step("requests, 64 at a time", "request", "r", work(200_000, clients=64)),
-        Step(f"JetStream: {PUBLISH}", "publish", "s", work(500_000)),
-        Step(f"JetStream: {CONSUME}", "consume", "s", work(500_000))])
+        Step(f"JetStream: {PUBLISH}", "publish", "s", work(1_500_000)),
+        Step(f"JetStream: {CONSUME}", "consume", "s", work(1_500_000))])
     single = beside_nats(settings, [Step("one request at a time", "request", "r", work(20_000))])
     steps = [Step(PUBLISH, "publish", "s", work(4_000_000)),
              Step(READ, "read", "s", work(4_000_000))]

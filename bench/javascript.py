@@ -40,7 +40,7 @@ def on_one_node(settings: Settings) -> Section:
             output_of(["npm", "ci", "--prefix", folder])
     output_of(["npm", "run", "--prefix", PACKAGE, "build"])
     ours = Side(OURS, lambda: RailgunFromNode(settings, settings.programs),
-                steps(1_500_000, OUR_IN_FLIGHT))
+                steps(3_000_000, OUR_IN_FLIGHT))
     results = compare(settings, [ours], lambda: [
         Side("nats.js, JetStream", lambda: NatsFromNode(settings),
              steps(150_000, THEIR_IN_FLIGHT))])

@@ -21,7 +21,7 @@ LZ4_RATIO = 3  # of these records
 PACED_SECONDS = 18
 CLIENT_SECONDS_MAX = 1800
 # A node rests when it takes less than this share of a core.
-RESTING_SHARE, LOOK_SECONDS, REST_SECONDS_MAX = 0.1, 0.5, 60
+RESTING_SHARE, LOOK_SECONDS, REST_SECONDS_MAX = 0.1, 0.5, 20
 
 
 @dataclass(frozen=True)

@@ -39,7 +39,8 @@ def on_one_node(settings: Settings) -> Section:
     def writers(work: str) -> list[Step]:
         return [Step(row, work, f"w{count}", {"clients": count}) for row, count in WRITERS.items()]
     lines = {"clients": 1, "amount": settings.scaled(50_000)}
-    steps = [*writers("http writers"), Step("JSON Lines in", "http import", "in", lines),
+    steps = [*writers("http writers"),
+             Step("JSON Lines in", "http import", "in", lines | {"longer": 3}),
              Step("JSON Lines out", "http export", "out", lines)]
     results = compare(settings, our_sides(settings, steps), lambda: [
         Side("with librailgun", lambda: Railgun(settings, settings.programs), writers("writers"))])
