@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "common/base/err.h"
+#include "common/packed/codecs.h"
 #include "common/wire/batch.h"
 #include "tests/unit/common/packed/sample.h"
 
@@ -154,6 +155,49 @@ TEST(packed_batches_have_one_frame_of_independent_blocks)
     }
 }
 
+TEST(packed_lz4_has_no_empty_block)
+{
+    static const char *const blocks[] = {"", "00000080", "0100000000"};
+    LOCAL_BUF(bytes);
+    LOCAL_BUF(more);
+    for (size_t i = 0; i < sizeof(blocks) / sizeof(*blocks); i++) {
+        (void) from_hex("04224d18604082", &bytes);
+        buf_append(&bytes, from_hex(blocks[i], &more));
+        buf_append(&bytes, from_hex("070000800c00000001010000000000", &more));
+        ck_assert_int_eq(try_both(PACKED_LZ4, &bytes, LIMIT), i == 0);
+    }
+    buf_reset(&more);
+    struct span record = record_of_zeros(200000, &more);
+    for (unsigned i = 0; i < 8; i++) { /* the optional fields are no blocks */
+        LZ4F_preferences_t wishes = {.frameInfo = {.blockMode = LZ4F_blockIndependent,
+                                                   .contentChecksumFlag = i & 1,
+                                                   .blockChecksumFlag = i >> 1 & 1,
+                                                   .contentSize = (i >> 2) * record.size}};
+        buf_reset(&bytes);
+        buf_advance(&bytes, LZ4F_compressFrame(buf_reserve(&bytes, LIMIT), LIMIT, record.data,
+                                               record.size, &wishes));
+        ck_assert_int_eq(try_both(PACKED_LZ4, &bytes, LIMIT), 1);
+    }
+}
+
+TEST(packed_zstd_refers_to_nothing_beyond_its_window)
+{
+    enum { NOISE = 1000, DISTANCE = 450000, AT_WINDOW = 5 };
+    struct prng lot;
+    LOCAL_BUF(whole);
+    LOCAL_BUF(bytes);
+    struct span record = record_of_zeros(900000, &whole);
+    prng_init(&lot, 1);
+    for (size_t i = NOISE; i < NOISE + NOISE; i++) {
+        whole.data[i] = whole.data[i + DISTANCE] = (uint8_t) prng_next(&lot);
+    }
+    sample_compress(PACKED_ZSTD, record, &bytes);
+    ck_assert_uint_eq(bytes.data[AT_WINDOW], (19 - 10) << 3);
+    ck_assert_int_eq(try_both(PACKED_ZSTD, &bytes, LIMIT), 1);
+    bytes.data[AT_WINDOW] = (17 - 10) << 3;
+    ck_assert_int_ne(try_both(PACKED_ZSTD, &bytes, LIMIT), 1);
+}
+
 TEST(packed_batches_unpack_within_their_limits)
 {
     for (unsigned codec = PACKED_GZIP; codec <= PACKED_ZSTD; codec++) {
@@ -164,4 +208,11 @@ TEST(packed_batches_unpack_within_their_limits)
         ck_assert_int_eq(try_both(codec, &bytes, size), ERR_TOO_LARGE);
         ck_assert_int_eq(try_both(codec, &bytes, size + 100), size == LIMIT);
     }
+}
+
+TEST(packed_codecs_report_a_lack_of_memory)
+{
+    LOCAL_BUF(room);
+    ck_assert_int_eq(codecs_decompress(PACKED_LZ4, span_of("x"), SIZE_MAX, &room, NULL),
+                     ERR_NO_MEMORY);
 }
