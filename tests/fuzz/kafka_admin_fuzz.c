@@ -14,6 +14,7 @@
 
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/kafka/brokers.h"
+#include "frontd/kafka/fetch.h"
 #include "frontd/kafka/producers.h"
 #include "frontd/kafka/replicas.h"
 #include "frontd/kafka_admin/kafka_admin.h"
@@ -76,6 +77,18 @@ void kafka_ask_as_server(struct kafka_call *call, uint32_t type, struct span bod
                          kafka_answer_fn *answer, void *ud)
 {
     kafka_ask(call, type, body, answer, ud);
+}
+
+void gateway_begin_owned(struct buf *body)
+{
+    INVARIANT(body->size == 0);
+}
+
+void kafka_ask_owned(struct kafka_call *call, uint32_t type, struct buf *body,
+                     kafka_answer_fn *answer, void *ud)
+{
+    kafka_ask(call, type, buf_span(body), answer, ud);
+    buf_release(body);
 }
 
 void kafka_ask_on(struct kafka_call *call, uint32_t channel, const struct uuid *stream,
@@ -209,6 +222,39 @@ bool ends_wait(const struct frontd *frontd, uint64_t log_group, struct end_offse
 uint64_t conn_set_outbound_bytes(const struct conn_set *self)
 {
     return self != NULL;
+}
+
+void conn_allow_records(struct conn *self, uint64_t bytes)
+{
+    INVARIANT(self == NULL && bytes < INT32_MAX);
+}
+
+/* The fake pages are too small to be read ahead. */
+void fetch_ahead_begin(struct kafka_call *call)
+{
+    INVARIANT(FAKE(call)->replies == 1);
+}
+
+bool fetch_ahead_offer(struct kafka_call *call, struct kafka_partition *partition,
+                       kafka_answer_fn *again)
+{
+    return call != NULL && partition->known->ahead == NULL && again != NULL;
+}
+
+struct fetch_page fetch_ahead_peek(const struct fetched *known)
+{
+    INVARIANT(known->ahead != NULL);
+    return (struct fetch_page){0};
+}
+
+void fetch_ahead_take(struct fetched *known)
+{
+    INVARIANT(known->ahead != NULL);
+}
+
+void fetch_ahead_drop(struct fetched *known)
+{
+    INVARIANT(known->ahead == NULL);
 }
 
 void kafka_write_owned(struct kafka_call *call, struct buf *bytes)
@@ -591,6 +637,35 @@ static void logd_reset(void)
     list_init(&for_logd);
 }
 
+static void read_offset(struct kafka_call *call, struct kafka_partition *partition)
+{
+    KAFKA_READ(&call->in, GET(I8, &partition->offset));
+}
+
+/* The input as changes of a fetch session, whose ID a fuzzer would not guess. */
+static void session_change(struct kafka_client *client, struct span input)
+{
+    enum { COUNT = 64 };
+    struct kafka_partition first[COUNT];
+    struct fetch fetch = {.partitions = {.all = first, .count = COUNT}};
+    struct open_call open = {.call = {.in = {.rest = input, .is_flexible = true}, .state = &fetch},
+                             .client = client};
+    for (int i = 0; i < COUNT; i++) {
+        first[i] = (struct kafka_partition){.topic = span_of("t"), .index = i};
+    }
+    INVARIANT(fetch_session_read(&open.call, 0, 0) == KAFKA_OK && fetch.session_id != 0);
+    fetch.partitions = (struct kafka_partitions){0};
+    kafka_partitions_read(&fetch.partitions, &open.call, read_offset);
+    if (fetch_session_read(&open.call, fetch.session_id, 1) == KAFKA_OK) {
+        for (size_t i = 0; i < fetch.partitions.count; i++) {
+            INVARIANT(fetch_session_shows(&open.call, &fetch.partitions.all[i]));
+        }
+    }
+    mem_free(fetch.partitions.all);
+    kafka_fetch_session_free(client);
+    INVARIANT(client->kafka->session_entries == 0);
+}
+
 static void client_release(struct kafka_client *client)
 {
     if (client->consumers != NULL) {
@@ -603,8 +678,10 @@ static void client_release(struct kafka_client *client)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    static char codecs[] = "*=lz4";
     static struct settings settings = {.kafka_partitions = 2,
                                        .kafka_creates_topics = true,
+                                       .kafka_fetch_codecs = codecs,
                                        .kafka_transaction_ms_max = 1 << 30,
                                        .batch_bytes_max = 1 << 16,
                                        .inbound_total_bytes_max = 1 << 30,
@@ -626,6 +703,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                           .parts[1] = *part,
                           .produced = &counter,
                           .fetched = &counter,
+                          .fetched_packed = &counter,
                           .refused = &counter};
     struct kafka_client client = {.kafka = &kafka,
                                   .login = LOGIN_ASKED,
@@ -646,6 +724,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         bool is_flexible = version >= api->flexible_since;
         struct kafka_call *call = &calls[count].open.call;
         calls[count].open.client = &client;
+        client.calls.previous = &calls[count].open.of_client;
         *call = (struct kafka_call){
             .kafka = &kafka,
             .frontd = &frontd,
@@ -665,9 +744,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (count != 0) {
         group_move(admin_coordinator(&calls[0].open.call), span_make(data, size));
     }
+    session_change(&client, span_make(data, size));
     client_release(&client);
     buf_release(&kafka.scratch);
-    buf_release(&kafka.plain);
     metrics_destroy(&metrics);
     check_embedded(span_make(data, size));
     kafka_admin_free(part->state); /* answers the joins that wait */
