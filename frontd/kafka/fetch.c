@@ -275,6 +275,9 @@ void kafka_fetch(struct kafka_call *call)
         min_u64((uint64_t) bytes_max, call->frontd->settings->outbound_bytes_max /
                                           (self->partitions.count < WIDE_PARTITIONS ? 2 : 1));
     self->bytes_min = max_u64(min_u64((uint64_t) bytes_min, self->bytes_max), 1);
+    if (self->partitions.count == 0 && self->session_id == 0) { /* a client closes its session */
+        wait_ms = 0;
+    }
     self->until_ms =
         loop_now_ms(call->frontd->loop) + (wait_ms > 0 && bytes_min > 0 ? (uint64_t) wait_ms : 0);
     self->wake_ms = self->until_ms;

@@ -27,6 +27,7 @@ enum {
     COUNT_MS = 5,       /* between the rounds of a Fetch that only counts records */
     FRESH_MS = 500, /* so long, a partition that is left out is reported with its earlier offsets */
     FRESH_EACH_MS = 4, /* or so long for each partition of the Fetch, which limits such Reads */
+    FRESH_MS_MAX = 5000,
     SLOW_MS = 250, /* a round that takes longer is the last one, and gives its budget to others */
 };
 
@@ -53,6 +54,7 @@ struct page_form {
     int64_t epoch;
     int64_t bytes_max;
     bool has_append_time;
+    uint64_t reply_bytes_max;
 };
 
 struct fetch_page {

@@ -141,15 +141,15 @@ void fetch_ahead_begin(struct kafka_call *call)
 static bool forms_are_equal(struct page_form a, struct page_form b)
 {
     return a.version == b.version && a.codecs == b.codecs && a.epoch == b.epoch &&
-           a.bytes_max == b.bytes_max && a.has_append_time == b.has_append_time;
+           a.bytes_max == b.bytes_max && a.has_append_time == b.has_append_time &&
+           a.reply_bytes_max == b.reply_bytes_max;
 }
 
 bool fetch_ahead_offer(struct kafka_call *call, struct kafka_partition *partition,
                        kafka_answer_fn *again)
 {
-    const struct fetch *fetch = call->state;
     struct ahead *self = partition->known->ahead;
-    if (self == NULL || self->offset != partition->offset || !fetch->takes_turns ||
+    if (self == NULL || self->offset != partition->offset ||
         !forms_are_equal(self->form, fetch_page_form(call, partition))) {
         fetch_ahead_drop(partition->known);
         return true;

@@ -111,7 +111,8 @@ bool fetch_needs_no_read(struct kafka_call *call, struct kafka_partition *partit
     }
     bool is_behind =
         known->first_offset <= partition->offset && partition->offset < known->end_offset;
-    uint64_t fresh_ms = max_u64(FRESH_MS, FRESH_EACH_MS * self->partitions.count);
+    uint64_t fresh_ms =
+        max_u64(FRESH_MS, min_u64(FRESH_EACH_MS * self->partitions.count, FRESH_MS_MAX));
     bool is_fresh = loop_now_ms(call->frontd->loop) < known->read_ms + fresh_ms;
     if (is_behind ? !self->is_full || !is_fresh
                   : !self->skips_idle || !fetch_waits_at_end(call, partition)) {

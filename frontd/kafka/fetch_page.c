@@ -12,8 +12,9 @@ struct page_form fetch_page_form(const struct kafka_call *call,
                                  const struct kafka_partition *partition)
 {
     const struct fetch *self = call->state;
-    return (struct page_form){call->in.version, self->codecs, partition->epoch,
-                              partition->bytes_max, partition->has_append_time};
+    return (struct page_form){call->in.version,           self->codecs,
+                              partition->epoch,           partition->bytes_max,
+                              partition->has_append_time, self->bytes_max};
 }
 
 struct fetch_page fetch_page_measure(const struct gateway_answer *answer)

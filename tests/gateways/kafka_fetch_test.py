@@ -225,7 +225,7 @@ def test_a_session_lists_only_what_has_changed(node: Node) -> None:
     assert changes(6, {69: 9}, 5, 99) == changes(7, {}) == {69: (1, -1)}
     assert changes(8, {69: 1}) == {69: (0, 1)}
     assert changes(9, {}, *range(70)) == {}
-    assert changes(-1, {0: 0}) == {0: (0, 0)}
+    assert changes(-1, {}, wait_ms=600_000) == {}
     assert changes(10, {}) == 70
 
 
