@@ -14,7 +14,7 @@
 #include "frontd/session/pushes.h"
 #include "frontd/session/auth.h"
 
-enum { LOOKS_MAX = 1000000 }; /* then a user with rules sees groups only after their first commit */
+enum { LOOKS_MAX = 200000 }; /* then a user with rules sees groups only after their first commit */
 
 /* --- coordinators and rights --- */
 
@@ -115,7 +115,9 @@ static bool may_somewhere(const struct kafka_call *call, enum access_verb verb, 
     const struct catalog_stream *stream = NULL;
     size_t cursor = 0;
     bool may = admin_may(call, verb, span_of("#"), native);
-    if (may || call->session->who.rules == NULL) {
+    const struct rules *rules = call->session->who.rules;
+    if (may || rules == NULL ||
+        ((call->session->who.verbs | rules_stream_verbs(rules)) & verb) == 0) {
         return may;
     }
     const struct catalog_group **likely =
@@ -124,8 +126,10 @@ static bool may_somewhere(const struct kafka_call *call, enum access_verb verb, 
         may = admin_may(call, verb, likely[i]->stream, native);
     }
     mem_free(likely);
-    while (!may && *looks < LOOKS_MAX &&
-           (stream = catalog_walk_streams(call->frontd->catalog, &cursor)) != NULL) {
+    if (*looks >= LOOKS_MAX) {
+        return may;
+    }
+    while (!may && (stream = catalog_walk_streams(call->frontd->catalog, &cursor)) != NULL) {
         ++*looks;
         may = span_equal(stream->namespace_, call->session->namespace_) &&
               admin_may(call, verb, stream->name, native);

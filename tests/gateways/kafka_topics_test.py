@@ -258,7 +258,7 @@ def test_one_request_searches_a_limited_number_of_streams_for_rights(node: Node)
     Client(node).send(admin.CreateTopicsRequest[0]([("wide", 50, 1, [], [])], 60000)).receive()
     user = node.adminctl("user", "add", "narrow", "--rule", "allow consume stream:wide@mine")
     client = Client(node).log_in(user)
-    assert [error_after(10), error_after(11_000)] == [0, 30]
+    assert [error_after(10), error_after(4100)] == [0, 30]
 
 
 def test_timestamps_stay_when_their_type_is_changed(node: Node) -> None:
