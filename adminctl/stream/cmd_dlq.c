@@ -85,7 +85,7 @@ static int show_record(struct ctl *ctl, const char *stream, const char *group,
     if (result == 0 && !is_removed) {
         result = rg_reader_next(reader, (uint32_t) ctl->timeout_ms, &record);
     }
-    if (result < 0) {
+    if (result != 0) {
         rg_reader_close(&reader);
         return CTL_FAIL_CALL(ctl, result, "cannot read record %" PRIu64 " of stream '%s'",
                              dlq_offset, dlq_stream);

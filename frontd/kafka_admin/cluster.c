@@ -97,9 +97,9 @@ void admin_describe_scram_users(struct kafka_call *call)
     bool may = count == 0 ? admin_has_rights(call) : (call->session->who.verbs & ACCESS_ROOT) != 0;
     KAFKA_READ(&call->in, GET(ARRAY, &asked));
     count = asked > 0 ? asked : count;
+    struct span problem = may ? span_make(NULL, 0) : span_of("this needs the role root");
     KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, may ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED),
-                PUT_BYTES(NULLABLE, may ? (struct span){0} : span_of("this needs the role root")),
-                PUT(ARRAY, may ? count : 0));
+                PUT_BYTES(NULLABLE, problem), PUT(ARRAY, may ? count : 0));
     for (int64_t i = 0; may && i < asked; i++) {
         struct span name = {0};
         KAFKA_READ(&call->in, GET_BYTES(STRING, &name), SKIP(TAGS));
