@@ -2,6 +2,7 @@
 #include "common/base/rand.h"
 #include "common/wire/batch.h"
 #include "common/wire/record_size.h"
+#include "logd/chunk/chunks.h"
 #include "logd/recovery/seal.h"
 #include "logd/stream/retention.h"
 #include "tests/lib/test.h"
@@ -242,6 +243,19 @@ TEST_WITH(model, a_false_size_does_not_hide_the_disk_from_the_quota)
     ck_assert_uint_gt(size_for_quota(model->stream), 400000);
 }
 
+/* The last record stays on the disk. The head of its evicted chunk then gives only an estimate. */
+static uint64_t records_in_split_chunks(const struct stream *stream)
+{
+    const struct chunk_place *place;
+    uint64_t count = 0;
+    for (uint64_t at = 1; (place = chunks_find(stream->logd->chunks, &stream->id, at)) != NULL;
+         at = place->last + 1) {
+        uint64_t records = place->last + 1 - place->first;
+        count += records < place->sum.records ? records : 0;
+    }
+    return count;
+}
+
 TEST_WITH(shipping, the_heads_of_chunks_tell_the_size_of_records_in_the_store)
 {
     uint64_t next = shipping_fill(shipping);
@@ -252,7 +266,9 @@ TEST_WITH(shipping, the_heads_of_chunks_tell_the_size_of_records_in_the_store)
     while (!size_count(stream, &size)) {
         loop_turn(shipping->node.loop);
     }
-    ck_assert_uint_eq(size, (next - 1) * 1000);
+    ck_assert_uint_le(size, (next - 1) * 1000);
+    ck_assert_uint_ge(size, (next - 1 - records_in_split_chunks(stream)) * 1000);
+    ck_assert_uint_eq(size_shown(stream), (next - 1) * 1000);
     ck_assert_uint_eq(shipping->depot.parts, parts);
 }
 
