@@ -37,7 +37,7 @@ enum {
     FILL_WRITER_BYTES = FILL_STEP_BYTES / 4,
     /* Zeros make only small syncs faster. While rounds have this size, they would halve the disk's
      * rate for records. */
-    BULK_ROUND_BYTES = 128 << 10,
+    BULK_ROUND_BYTES = 48 << 10,
     BULK_LOOK_MS = 100,
 };
 
