@@ -7,13 +7,15 @@
 #include "common/base/invariant.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/packed/packed.h"
 #include "common/wire/batch.h"
 
-enum { BEGUN_BYTES_MAX = 48 << 20, PART_BYTES = 32 << 10, ROOM_KEPT_BYTES = 4 << 20 };
+enum { BEGUN_BYTES_MAX = 48 << 20, PART_BYTES_MIN = 32 << 10, ROOM_KEPT_BYTES = 4 << 20 };
 
 struct queue {
     struct list items; /* the one that was used last is at the back */
+    uint64_t count;
     uint64_t bytes;
     uint64_t bytes_max;
 };
@@ -59,7 +61,8 @@ static struct span key_span(const struct key *key)
 
 static void item_leave(struct item *item)
 {
-    INVARIANT(item->queue->bytes >= item->plain.batch.bytes.size);
+    INVARIANT(item->queue->count != 0 && item->queue->bytes >= item->plain.batch.bytes.size);
+    item->queue->count--;
     item->queue->bytes -= item->plain.batch.bytes.size;
     list_remove(&item->link);
 }
@@ -72,13 +75,13 @@ static void item_free(struct unpacked *self, struct item *item)
 }
 
 /* Keep only the records that are expected next. Returns false if that would not halve it. */
-static bool item_shrink(struct item *item)
+static bool item_shrink(struct item *item, uint64_t part_bytes)
 {
     struct stored *plain = &item->plain;
     struct span part;
     uint32_t count;
     int error = batch_slice(plain->batch.bytes, (uint32_t) (item->expected - plain->base),
-                            UINT32_MAX, PART_BYTES, &part, &count);
+                            UINT32_MAX, part_bytes, &part, &count);
     struct payload *copy =
         error == 0 && part.size <= plain->batch.bytes.size / 2 ? payload_copy(part) : NULL;
     if (copy == NULL) {
@@ -90,14 +93,17 @@ static bool item_shrink(struct item *item)
     return true;
 }
 
-/* Large batches shrink before any part is dropped. */
+/* Large batches shrink before any part is dropped. Those above an equal share of the room keep half
+ * of that share, because each further part costs the unpacking of the whole batch. */
 static void shrink_begun(struct unpacked *self, uint64_t bytes)
 {
+    uint64_t room = self->begun.bytes_max - min_u64(bytes, self->begun.bytes_max);
+    uint64_t part_bytes = max_u64(room / (self->begun.count + 1) / 2, PART_BYTES_MIN);
     LIST_EACH (struct item, item, &self->begun.items, link) {
         if (self->begun.bytes + bytes <= self->begun.bytes_max) {
             return;
         }
-        if (item->plain.batch.bytes.size / 2 > PART_BYTES && !item_shrink(item)) {
+        if (item->plain.batch.bytes.size / 2 > part_bytes && !item_shrink(item, part_bytes)) {
             item_free(self, item);
         }
     }
@@ -115,6 +121,7 @@ static void item_enter(struct unpacked *self, struct item *item, struct queue *q
     make_room(self, queue, item->plain.batch.bytes.size);
     item->queue = queue;
     item->is_used = true;
+    queue->count++;
     queue->bytes += item->plain.batch.bytes.size;
     list_push_back(&queue->items, &item->link);
 }
