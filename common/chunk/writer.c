@@ -31,8 +31,6 @@ enum {
     JOINED_BYTES_MAX = 60 << 20,
 };
 
-enum { QUICK_ABOVE_BYTES = 32 << 10, QUICK_MATCH_BYTES = 7, QUICK_HASH_BITS = 12 };
-
 /* max_age removes evicted records in whole blocks, so a block ends after a day. */
 #define BLOCK_US (UINT64_C(86400) * 1000 * 1000)
 
@@ -127,19 +125,6 @@ void chunk_writer_destroy(struct chunk_writer **self)
     MEM_FREE(*self);
 }
 
-/* Returns the size, or an error of zstd. */
-static size_t compress_content(struct chunk_writer *self, uint8_t *out, size_t room)
-{
-    /* Longer matches and a table that fits the processor's first cache save a fifth of the time, and
-     * cost 4 % of space. 0 is the level's own value. A value that zstd refuses changes nothing. */
-    bool is_quick = self->level == 1 && self->content.size > QUICK_ABOVE_BYTES;
-    (void) ZSTD_CCtx_reset(self->zstd, ZSTD_reset_session_only);
-    (void) ZSTD_CCtx_setParameter(self->zstd, ZSTD_c_compressionLevel, self->level);
-    (void) ZSTD_CCtx_setParameter(self->zstd, ZSTD_c_minMatch, is_quick ? QUICK_MATCH_BYTES : 0);
-    (void) ZSTD_CCtx_setParameter(self->zstd, ZSTD_c_hashLog, is_quick ? QUICK_HASH_BITS : 0);
-    return ZSTD_compress2(self->zstd, out, room, self->content.data, self->content.size);
-}
-
 /* Compress and encrypt the content to the end of the blocks. */
 static int encode(struct chunk_writer *self, uint32_t number)
 {
@@ -153,7 +138,9 @@ static int encode(struct chunk_writer *self, uint32_t number)
         return ERR_NO_MEMORY;
     }
     bool is_packed = self->packed_bytes > content.size / 4 * 3;
-    size_t size = is_packed ? content.size : compress_content(self, out, room);
+    size_t size = is_packed ? content.size
+                            : ZSTD_compressCCtx(self->zstd, out, room, content.data, content.size,
+                                                self->level);
     if (ZSTD_isError(size) != 0 || size >= content.size) {
         memcpy(out, content.data, content.size);
         size = content.size;
