@@ -13,6 +13,7 @@
 #include "logd/callbacks.h"
 #include "logd/catalog/client.h"
 #include "logd/chunk/chunks.h"
+#include "logd/chunk/job.h"
 #include "logd/cluster/leads.h"
 #include "logd/cluster/fetch.h"
 #include "logd/cluster/fitness.h"
@@ -329,8 +330,8 @@ static void logd_age_caches(struct logd *self)
 static bool logd_has_chores(const struct logd *self)
 {
     return database_is_dirty(self->database) || self->has_removed || self->has_damage ||
-           sealer_waits(self->sealer) || cold_bytes(self->cold) != 0 ||
-           unpacked_bytes(self->unpacked) != 0 ||
+           sealer_waits(self->sealer) || job_has_spare(self->chunks) ||
+           cold_bytes(self->cold) != 0 || unpacked_bytes(self->unpacked) != 0 ||
            tail_bytes(self->tail) > self->options.tail_bytes / 8 || !list_is_empty(&self->configs);
 }
 

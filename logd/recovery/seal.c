@@ -672,6 +672,7 @@ static void end_job(struct sealer *self, int error)
     logd->look_for_unused_files = true;
     job_destroy(&self->job);
     loop_timer_start(logd->loop, &self->rest_timer, REST_MS);
+    logd_start_saving(logd); /* its timer brings more looks, until the buffers are freed */
     self->is_running = false;
     self->has_blanks = false;
     self->destroys = false;
