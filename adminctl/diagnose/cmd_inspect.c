@@ -167,8 +167,9 @@ static int inspect_journal(struct ctl *ctl, struct inspecting *self)
                     : journal_file_header_get(self->data, &self->header);
     if (error < 0) {
         return ctl_fail(ctl, error,
-                        error == ERR_CORRUPT ? "both copies of the file's header are damaged"
-                                             : "not a journal file of this version",
+                        error == ERR_CORRUPT
+                            ? "not a journal file, or both copies of its header are damaged"
+                            : "not a journal file of this version",
                         "cannot inspect it");
     }
     self->out = report_object(ctl);

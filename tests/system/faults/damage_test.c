@@ -211,6 +211,8 @@ TEST_WITHIN(adminctl_finds_the_damage_of_a_stopped_node, 60)
     ck_assert_int_eq(NODE_CTL(scene.node, &said, "inspect", "/nowhere/at.all"), 3);
     ck_assert_int_eq(NODE_CTL(scene.node, &said, "inspect", "/"), 2);
     ck_assert(process_complained(&said, "is a folder"));
+    ck_assert_int_eq(NODE_CTL(scene.node, &said, "inspect", "/proc/self/exe"), 5);
+    ck_assert(process_complained(&said, "not a journal file"));
     node_start_all(scene.node);
     ck_assert_int_eq(NODE_CTL(scene.node, &said, "fsck", scene.data), 4);
     ck_assert(process_complained(&said, "stop the node first"));
