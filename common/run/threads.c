@@ -5,6 +5,7 @@
 #include <pthread.h>
 
 #include "common/base/invariant.h"
+#include "common/base/thread.h"
 
 enum { THREADS_MAX = 32 };
 
@@ -24,7 +25,7 @@ bool threads_are_allowed(unsigned needed, struct buf *problem)
     INVARIANT(needed <= THREADS_MAX);
     (void) pthread_mutex_lock(&gate); /* so that all threads exist at the same time */
     while (count < needed && error == 0) {
-        error = pthread_create(&threads[count], NULL, wait_for_end, &gate);
+        error = thread_start_masked(&threads[count], wait_for_end, &gate);
         count += error == 0;
     }
     (void) pthread_mutex_unlock(&gate);

@@ -13,14 +13,16 @@
 #include "common/base/minmax.h"
 #include "common/base/thread.h"
 #include "common/run/loop.h"
+#include "common/run/threads.h"
 
-enum { DEFAULT_MAX = 4, BACKGROUND_NICE = 10, GROUP_BYTES = 1024 };
+enum { DEFAULT_MAX = 4, BACKGROUND_NICE = 10, GROUP_BYTES = 1024, RETRY_WORKS = 256 };
 
 struct workers {
     struct workers_options options;
     pthread_t threads[WORKERS_MAX];
     unsigned started;
-    int event_fd; /* readable if `finished` may have work; -1 without a loop */
+    unsigned retry_in; /* works until the next try to start a thread */
+    int event_fd;      /* readable if `finished` may have work; -1 without a loop */
     struct loop_fd *watch;
     pthread_mutex_t mutex;
     /* Not a condition: signalling one may wait for a thread that has no core. */
@@ -144,15 +146,22 @@ static void *thread_main(void *ud)
     return NULL;
 }
 
-/* If the system refuses, the next work tries again. */
+/* A worker never ends, so it must not take the last thread that the system allows: uploads and other
+ * tasks need threads, too. The first worker is worth the most, because it frees the loop. */
 static void start_thread(struct workers *self)
 {
     pthread_t *thread = &self->threads[self->started];
-    if (thread_start_masked(thread, thread_main, self) == 0) {
+    struct buf problem = {0};
+    unsigned spare = self->started == 0 ? 1 : THREADS_DAEMON;
+    if (threads_are_allowed(1 + spare, &problem) &&
+        thread_start_masked(thread, thread_main, self) == 0) {
         char name[32];
         (void) snprintf(name, sizeof(name), "%.12s-%u", self->options.name, ++self->started);
         (void) pthread_setname_np(*thread, name); /* it is only for people */
+    } else {
+        self->retry_in = RETRY_WORKS;
     }
+    buf_release(&problem);
 }
 
 /* --- the loop's side --- */
@@ -222,7 +231,9 @@ void workers_add(struct workers *self, struct work *work)
 {
     INVARIANT(work->state == WORK_IDLE);
     INVARIANT(work->done == NULL || self->watch != NULL);
-    if (self->started < self->options.count) {
+    if (self->retry_in != 0) {
+        self->retry_in--;
+    } else if (self->started < self->options.count) {
         start_thread(self);
     }
     if (self->started == 0) {

@@ -2,8 +2,8 @@
  * touches no state of the daemon. It begins in the order in which it was added, and may end in any
  * order. The caller limits how much it adds.
  *
- * Threads start when they are first needed, and sleep while there is no work. If the system allows
- * none, workers_add does the work itself. @thread the loop's */
+ * Threads start when they are first needed, and sleep while there is no work. If the system can
+ * spare none, workers_add does the work itself. @thread the loop's */
 #ifndef COMMON_RUN_WORKERS_H
 #define COMMON_RUN_WORKERS_H
 

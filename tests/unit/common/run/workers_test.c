@@ -6,9 +6,10 @@
 #include <sys/resource.h>
 
 #include "common/run/loop.h"
+#include "common/run/threads.h"
 #include "tests/lib/test.h"
 
-enum { NOBODY = 65534 };
+enum { NOBODY = 65534, UNUSED_USERS = 1 << 30 };
 
 struct errand {
     struct work work;
@@ -114,6 +115,30 @@ TEST(workers_do_their_work_when_no_thread_can_start)
     errand_add(&errand, workers, NULL);
     errand_await(&errand, loop);
     ck_assert(pthread_equal(errand.thread, pthread_self()));
+    workers_destroy(&workers);
+    loop_destroy(&loop);
+}
+
+TEST(workers_leave_threads_for_the_rest_of_the_daemon)
+{
+    test_allow_leaks();
+    if (setuid(UNUSED_USERS + (uid_t) getpid()) != 0) {
+        test_skip("it needs a user of its own, because the limit counts all threads of a user");
+        return;
+    }
+    struct loop *loop = loop_new();
+    struct workers *workers = pool_of(loop, WORKERS_MAX);
+    struct buf problem CLOSED_BY(buf_release) = {0};
+    struct errand errand;
+    ck_assert_int_eq(setrlimit(RLIMIT_NPROC, &(struct rlimit){WORKERS_MAX, WORKERS_MAX}), 0);
+    for (int i = 0; i < WORKERS_MAX; i++) {
+        errand_add(&errand, workers, NULL);
+        errand_await(&errand, loop);
+    }
+    ck_assert(!pthread_equal(errand.thread, pthread_self()));
+    while (!threads_are_allowed(1, &problem)) {
+        (void) usleep(1000); /* threads that have ended still count for a moment */
+    }
     workers_destroy(&workers);
     loop_destroy(&loop);
 }
