@@ -377,8 +377,13 @@ int summaries_fill(struct summaries *self, uint64_t from, uint64_t end, uint64_t
     end = min_u64(end, from + SUMMARY_OFFSETS_MAX);
     while (error == 0 && draft.end < end && *work < work_max && !draft_is_full(&draft)) {
         struct stream_page page;
-        error = read_rate_scan(stream, draft.end, (uint32_t) (end - draft.end), FILL_PAGE_BYTES,
-                               &page, ret_corrupt_last);
+        /* Until the next turn, other searches may push an unpacked batch out of the cache. */
+        struct stream_ask ask = {.offset = draft.end,
+                                 .records_max = (uint32_t) (end - draft.end),
+                                 .bytes_max = FILL_PAGE_BYTES,
+                                 .is_scan = true,
+                                 .takes_rest = true};
+        error = read_rate_read_as(stream, ask, &page, ret_corrupt_last);
         if (error == ERR_REMOVED) {
             draft.end = min_u64(*ret_corrupt_last + 1, end);
             error = 0;

@@ -345,8 +345,9 @@ static int page_begin(struct stream *self, struct stream_page *page, struct page
     struct span bytes = stored->batch.bytes;
     uint32_t records = stored->count;
     uint32_t skip = (uint32_t) (ask->offset - stored->base);
-    if (!is_packed && (skip > 0 || records > ask->records_max || bytes.size > ask->bytes_max)) {
-        error = batch_slice(bytes, skip, ask->records_max, ask->bytes_max, &bytes, &records);
+    uint64_t bytes_max = must_unpack && ask->takes_rest ? bytes.size : ask->bytes_max;
+    if (!is_packed && (skip > 0 || records > ask->records_max || bytes.size > bytes_max)) {
+        error = batch_slice(bytes, skip, ask->records_max, bytes_max, &bytes, &records);
         if (error != 0) {
             return ERR_CORRUPT; /* the batch was checked before it was stored */
         }

@@ -96,6 +96,7 @@ struct stream_ask {
     uint32_t records_max;
     uint64_t bytes_max;
     bool is_scan;
+    bool takes_rest;        /* of a first batch that must be unpacked, even beyond bytes_max */
     uint32_t packed_codecs; /* not for a scan: a bit for each codec that may stay packed */
     /* For a scan: a batch with only earlier timestamps may stay packed. It is then the whole page. */
     uint64_t packed_below_ms;

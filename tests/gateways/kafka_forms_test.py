@@ -361,6 +361,21 @@ def test_readers_get_the_same_from_memory_journal_and_chunks(_: Node) -> None:
         twins.expect_packed()
 
 
+def test_the_first_search_by_key_reads_a_large_batch_in_one_step(_: Node) -> None:
+    dice = Random(SEED)
+    records = [Record(BEGIN_MS, b"k%d" % at, noise(dice, 50).encode() * 400) for at in range(200)]
+    with Node() as node:
+        node.adminctl("stream", "ensure", "t")
+        assert Client(node).produce("t", compressed("zstd", records)) == (0, 0)
+        set_store(node)
+        node.adminctl("store", "ship", "--wait")  # which seals it
+        node.adminctl("down")
+        shutil.rmtree(node.dir / "data/logd/keys", ignore_errors=True)
+        node.up()
+        assert node.adminctl("read", "t", "--key", "k190", "-f", "%o") == "191"
+        assert node.metric("key_tables_built_total") <= 1
+
+
 def test_max_bytes_and_compaction_keep_the_same_records(_: Node) -> None:
     def sizes() -> list[int]:
         return [ask(node, f"stream info {name}")["bytes"] for name in NAMES]
