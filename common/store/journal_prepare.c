@@ -309,11 +309,11 @@ int journal_prepare_look(struct journal *self)
 bool journal_give_room(const char *dir)
 {
     struct stat info;
-    bool has_given = false;
     LOCAL_FD(dir_fd, fs_open_dir(dir));
     if (dir_fd < 0) {
         return false;
     }
+    bool has_given = unlinkat(dir_fd, JOURNAL_TMP_NAME, 0) == 0;
     for (unsigned slot = 0; slot < JOURNAL_SPARES_MAX; slot++) {
         has_given = unlinkat(dir_fd, JOURNAL_SPARE_NAME(slot), 0) == 0 || has_given;
     }
@@ -323,7 +323,8 @@ bool journal_give_room(const char *dir)
                     ftruncate(fd, info.st_size / 2) == 0;
         (void) close(fd); /* if the size is not on stable storage, the file is whole again */
     }
-    return has_given;
+    /* A reserve is of no use to a daemon that cannot start. It is made again when there is room. */
+    return has_given || unlinkat(dir_fd, JOURNAL_RESERVE_NAME, 0) == 0;
 }
 
 bool journal_lend(struct journal *self, uint64_t bytes)

@@ -359,6 +359,28 @@ TEST_WITHIN(logd_goes_on_while_another_program_fills_the_disk, 120)
     node_down(&node);
 }
 
+/* The database releases its reserve if the disk fills up during a write. */
+TEST_WITHIN(logd_starts_after_another_program_has_taken_the_reserve_of_the_database, 120)
+{
+    struct node *node = node_on_small_disk();
+    if (node == NULL) {
+        return;
+    }
+    node_start_all(node);
+    node_expect(node, "$A stream ensure orders && echo first | $A pub orders", 0);
+    node_kill(node, NODE_LOGD);
+    node_expect(node, "rm $D/data/logd/db/room", 0);
+    ballast_put(node, 0, 0);
+    node_run(node, NODE_LOGD);
+    node_expect(node, "$A read orders -n 1", 0);
+    ballast_take(node, 0);
+    ck_assert(WAIT_FOR(has_metric(node, "railgun_journal_full 0"), LONG));
+    node_expect(node, "echo more | $A pub orders && test -s $D/data/logd/journal/reserve", 0);
+    node_kill(node, NODE_LOGD); /* Berkeley DB has leaked memory when it failed to open */
+    node_run(node, NODE_LOGD);
+    node_down(&node);
+}
+
 /* The next start may need that space. */
 TEST_WITHIN(ordinary_saves_on_a_full_disk_leave_the_reserve_of_the_database, 120)
 {

@@ -426,7 +426,8 @@ TEST(a_closed_journal_gives_room_and_opens_with_a_smaller_reserve)
     ck_assert_int_eq(lib_try_open(&options, NULL, &journal), 0);
     lib_fill(journal, 1, 1, 500, 8000);
     journal_close(&journal);
-    while (journal_give_room(dir)) {
+    while (reserve_bytes(dir) > 4 << 20) {
+        ck_assert(journal_give_room(dir));
     }
     ck_assert_uint_eq(reserve_bytes(dir), 4 << 20);
     options.disk_free_min = UINT64_C(1) << 60; /* there is no room for a whole one */
@@ -434,6 +435,11 @@ TEST(a_closed_journal_gives_room_and_opens_with_a_smaller_reserve)
     ck_assert_uint_eq(reserve_bytes(dir), 4 << 20);
     journal_close(&journal);
     options.disk_free_min = 0;
+    ck_assert_int_eq(lib_try_open(&options, NULL, &journal), 0);
+    ck_assert_uint_eq(reserve_bytes(dir), 16 << 20);
+    journal_close(&journal);
+    while (journal_give_room(dir)) { /* at last it gives all of the reserve */
+    }
     ck_assert_int_eq(lib_try_open(&options, NULL, &journal), 0);
     ck_assert_uint_eq(reserve_bytes(dir), 16 << 20);
 }
