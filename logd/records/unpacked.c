@@ -10,6 +10,7 @@
 #include "common/base/minmax.h"
 #include "common/packed/packed.h"
 #include "common/wire/batch.h"
+#include "logd/records/pieces.h"
 
 enum { BEGUN_BYTES_MAX = 48 << 20, PART_BYTES_MIN = 32 << 10, ROOM_KEPT_BYTES = 4 << 20 };
 
@@ -29,9 +30,10 @@ struct item {
     struct list link;
     struct queue *queue;
     struct key key;
-    struct stored plain; /* all of the batch, or a part */
-    uint64_t expected;   /* an offset */
-    bool is_used;        /* since the last unpacked_age */
+    struct stored plain; /* all of the batch, one of the pieces, or nothing */
+    struct pieces pieces;
+    uint64_t expected; /* an offset */
+    bool is_used;      /* since the last unpacked_age */
 };
 
 struct unpacked {
@@ -59,11 +61,16 @@ static struct span key_span(const struct key *key)
     return span_make(key, sizeof(*key));
 }
 
+static uint64_t item_bytes(const struct item *item)
+{
+    return item->plain.batch.bytes.size + item->pieces.bytes;
+}
+
 static void item_leave(struct item *item)
 {
-    INVARIANT(item->queue->count != 0 && item->queue->bytes >= item->plain.batch.bytes.size);
+    INVARIANT(item->queue->count != 0 && item->queue->bytes >= item_bytes(item));
     item->queue->count--;
-    item->queue->bytes -= item->plain.batch.bytes.size;
+    item->queue->bytes -= item_bytes(item);
     list_remove(&item->link);
 }
 
@@ -71,26 +78,23 @@ static void item_free(struct unpacked *self, struct item *item)
 {
     item_leave(item);
     slice_release(&item->plain.batch);
+    pieces_release(&item->pieces);
     mem_free(hash_remove(self->items, key_span(&item->key)));
 }
 
-/* Keep only the records that are expected next. Returns false if that would not halve it. */
+/* Replace the plain records by pieces of about `part_bytes` in all, from the expected offset on.
+ * Returns false if that does not halve the item. */
 static bool item_shrink(struct item *item, uint64_t part_bytes)
 {
-    struct stored *plain = &item->plain;
-    struct span part;
-    uint32_t count;
-    int error = batch_slice(plain->batch.bytes, (uint32_t) (item->expected - plain->base),
-                            UINT32_MAX, part_bytes, &part, &count);
-    struct payload *copy =
-        error == 0 && part.size <= plain->batch.bytes.size / 2 ? payload_copy(part) : NULL;
-    if (copy == NULL) {
-        return false;
+    uint64_t before = item_bytes(item);
+    if (item->pieces.bytes == 0) {
+        pieces_cut(&item->pieces, &item->plain, item->expected, part_bytes);
     }
-    item->queue->bytes -= plain->batch.bytes.size - part.size;
-    slice_release(&plain->batch);
-    *plain = (struct stored){item->expected, count, plain->ts_us, {copy, payload_span(copy)}};
-    return true;
+    pieces_trim(&item->pieces, item->expected, part_bytes);
+    slice_release(&item->plain.batch);
+    item->plain.count = 0;
+    item->queue->bytes = item->queue->bytes - before + item_bytes(item);
+    return item_bytes(item) != 0 && item_bytes(item) <= before / 2;
 }
 
 /* Large batches shrink before any part is dropped. Those above an equal share of the room keep half
@@ -103,7 +107,7 @@ static void shrink_begun(struct unpacked *self, uint64_t bytes)
         if (self->begun.bytes + bytes <= self->begun.bytes_max) {
             return;
         }
-        if (item->plain.batch.bytes.size / 2 > part_bytes && !item_shrink(item, part_bytes)) {
+        if (item_bytes(item) / 2 > part_bytes && !item_shrink(item, part_bytes)) {
             item_free(self, item);
         }
     }
@@ -118,11 +122,11 @@ static void make_room(struct unpacked *self, struct queue *queue, uint64_t bytes
 
 static void item_enter(struct unpacked *self, struct item *item, struct queue *queue)
 {
-    make_room(self, queue, item->plain.batch.bytes.size);
+    make_room(self, queue, item_bytes(item));
     item->queue = queue;
     item->is_used = true;
     queue->count++;
-    queue->bytes += item->plain.batch.bytes.size;
+    queue->bytes += item_bytes(item);
     list_push_back(&queue->items, &item->link);
 }
 
@@ -147,9 +151,26 @@ static int item_new(struct unpacked *self, struct key key, struct stored stored,
     struct item *item = *ret_item = MEM_NEW(struct item);
     item->key = key;
     item->plain = stored;
+    pieces_init(&item->pieces);
     list_init(&item->link);
     (void) hash_put(self->items, key_span(&item->key), item); /* there is no other */
     return 0;
+}
+
+static bool has_records(const struct stored *plain, uint64_t first, uint32_t count)
+{
+    return first >= plain->base && first + count <= plain->base + plain->count;
+}
+
+/* Try to have these records in `plain`. */
+static bool item_load(struct item *item, uint64_t first, uint32_t count)
+{
+    if (!has_records(&item->plain, first, count)) {
+        item->queue->bytes -= item_bytes(item);
+        pieces_load(&item->pieces, first, &item->plain);
+        item->queue->bytes += item_bytes(item);
+    }
+    return has_records(&item->plain, first, count);
 }
 
 static int get(struct unpacked *self, uint64_t log_group, uint64_t first, uint32_t count,
@@ -161,8 +182,7 @@ static int get(struct unpacked *self, uint64_t log_group, uint64_t first, uint32
     const struct key key = {log_group, (*stored)->base};
     struct item *item = hash_get(self->items, key_span(&key));
     int error = 0;
-    if (item != NULL &&
-        (first < item->plain.base || first + count > item->plain.base + item->plain.count)) {
+    if (item != NULL && !item_load(item, first, count)) {
         item_free(self, item);
         item = NULL;
     }
@@ -193,7 +213,7 @@ void unpacked_expect(struct unpacked *self, uint64_t offset)
     struct item *item = LIST_ENTRY(self->recent.items.previous, struct item, link);
     item_leave(item);
     item->expected = offset;
-    shrink_begun(self, item->plain.batch.bytes.size);
+    shrink_begun(self, item_bytes(item));
     item_enter(self, item, &self->begun);
 }
 

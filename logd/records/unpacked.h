@@ -1,6 +1,6 @@
 /* unpacked: gives the records of packed batches (common/wire/packed_summary.h). It keeps those that
  * were used last, so that the pages of one reader, and several readers, share the work. Its limits
- * count plain bytes. */
+ * count the bytes in memory. */
 #ifndef LOGD_RECORDS_UNPACKED_H
 #define LOGD_RECORDS_UNPACKED_H
 
@@ -20,7 +20,7 @@ int unpacked_get_part(struct unpacked *self, uint64_t log_group, uint64_t offset
                       const struct stored **stored);
 /* A reader will go on at this offset, inside the batch that was used last. That batch stays beyond
  * `bytes_max`, or readers that take turns would unpack it once for each page. If there are too many
- * such batches, only their next records stay. */
+ * such batches, their next records stay as small compressed pieces. */
 void unpacked_expect(struct unpacked *self, uint64_t offset);
 /* Is the room for such batches short? */
 bool unpacked_is_crowded(const struct unpacked *self);

@@ -338,6 +338,7 @@ static int page_begin(struct stream *self, struct stream_page *page, struct page
 {
     bool is_packed = stays_packed(self, ask, stored, ask->offset);
     bool must_unpack = !is_packed && batch_is_packed(stored->batch.bytes);
+    uint64_t batch_end = stored->base + stored->count;
     int error = must_unpack ? stream_unpack(self, &stored, ask->offset) : 0;
     if (error != 0) {
         return error;
@@ -358,7 +359,7 @@ static int page_begin(struct stream *self, struct stream_page *page, struct page
     bool added = page_add_time(page, 0, stored->ts_us);
     INVARIANT(added);
     page_add(page, parts, stored, bytes, records);
-    if (must_unpack && skip + records < stored->count) {
+    if (must_unpack && ask->offset + records < batch_end) {
         unpacked_expect(self->logd->unpacked, ask->offset + records);
     }
     return 0;

@@ -56,10 +56,70 @@ TEST(unpacked_shares_its_room_among_the_readers_of_large_batches)
         uint32_t skip = offset - (uint32_t) plain->base;
         ck_assert(batch_slice(plain->batch.bytes, skip, RECORDS, PAGE_BYTES, &page, &count) == 0);
         done[i % STREAMS] += count;
-        if (skip + count < plain->count) {
+        if (done[i % STREAMS] < RECORDS) {
             unpacked_expect(cache, offset + count);
         }
     }
     ck_assert_uint_eq(unpackings, STREAMS);
     ck_assert_uint_lt(unpacked_bytes(cache), STREAMS * sample.plain.size);
+}
+
+/* The records differ only in their times. */
+static struct sample sample_of_zeros(uint32_t count)
+{
+    static const uint8_t zeros[SAMPLE_VALUE_MAX];
+    struct sample self = {0};
+    LOCAL_BUF(kafka);
+    LOCAL_BUF(compressed);
+    for (uint32_t i = 0; i < count; i++) {
+        LOCAL_BUF(record);
+        buf_append_byte(&record, 0);
+        sample_number(&record, i); /* time */
+        sample_number(&record, i); /* offset */
+        sample_bytes(&record, span_of("key"));
+        sample_bytes(&record, span_make(zeros, sizeof(zeros)));
+        sample_number(&record, 0); /* headers */
+        sample_bytes(&kafka, buf_span(&record));
+    }
+    sample_compress(PACKED_LZ4, buf_span(&kafka), &compressed);
+    struct packed_source source = {.codec = PACKED_LZ4,
+                                   .count = count,
+                                   .first_ms = SAMPLE_MS,
+                                   .records = buf_span(&compressed)};
+    ck_assert(packed_make(&source, compressed.size, SIZE_MAX, &kafka, &self.packed));
+    ck_assert_int_eq(packed_unpack(buf_span(&self.packed), &kafka, &self.plain), 0);
+    return self;
+}
+
+TEST(unpacked_unpacks_once_for_many_readers_of_batches_that_compress_well)
+{
+    enum { STREAMS = 24, RECORDS = 200, PAGE_BYTES = 100 << 10 };
+    uint64_t unpackings = 0;
+    struct sample sample CLOSED_BY(sample_release) = sample_of_zeros(RECORDS);
+    struct payload *bytes CLOSED_BY(payload_unref) = payload_copy(buf_span(&sample.packed));
+    struct unpacked *cache CLOSED_BY(unpacked_destroy) = unpacked_new(1000, &unpackings);
+    const struct stored packed = {1, RECORDS, 1, {bytes, payload_span(bytes)}};
+    uint32_t done[STREAMS] = {0};
+    struct span wanted;
+    struct span page;
+    uint32_t count;
+    for (uint32_t i = 0, ended = 0; ended < STREAMS; i = (i + 1) % STREAMS) {
+        if (done[i] == RECORDS) {
+            continue;
+        }
+        const struct stored *plain = &packed;
+        ck_assert_int_eq(unpacked_get_part(cache, i, 1 + done[i], &plain), 0);
+        uint32_t skip = 1 + done[i] - (uint32_t) plain->base;
+        ck_assert(batch_slice(plain->batch.bytes, skip, RECORDS, PAGE_BYTES, &page, &count) == 0);
+        ck_assert(
+            batch_slice(buf_span(&sample.plain), done[i], count, PAGE_BYTES, &wanted, &count) == 0);
+        ck_assert(span_equal(page, wanted));
+        done[i] += count;
+        if (done[i] < RECORDS) {
+            unpacked_expect(cache, 1 + done[i]);
+        } else {
+            ended++;
+        }
+    }
+    ck_assert_uint_eq(unpackings, STREAMS);
 }

@@ -1,0 +1,110 @@
+/* pieces: see the header. Owns the compressed bytes. Must never hold the only copy of a record. */
+#include "logd/records/pieces.h"
+
+#include <lz4.h>
+
+#include "common/base/buf.h"
+#include "common/base/invariant.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
+#include "common/wire/batch.h"
+
+enum { PLAIN_BYTES_MAX = 256 << 10, PIECES_MIN = 4 };
+
+struct piece {
+    struct list link;
+    uint64_t base;
+    uint32_t count;
+    size_t plain_bytes;
+    struct payload *compressed;
+};
+
+void pieces_init(struct pieces *self)
+{
+    list_init(&self->all);
+    self->bytes = 0;
+}
+
+void pieces_release(struct pieces *self)
+{
+    pieces_trim(self, UINT64_MAX, 0);
+    INVARIANT(list_is_empty(&self->all));
+}
+
+/* Returns NULL if there is no memory. */
+static struct payload *compress_records(struct span records, struct buf *room)
+{
+    int size = LZ4_compressBound((int) records.size);
+    char *to = (char *) buf_try_reserve(room, (size_t) size);
+    if (to == NULL) {
+        return NULL;
+    }
+    size = LZ4_compress_default((const char *) records.data, to, (int) records.size, size);
+    INVARIANT(size > 0);
+    return payload_copy(span_make(to, (size_t) size));
+}
+
+void pieces_cut(struct pieces *self, const struct stored *plain, uint64_t offset, uint64_t bytes)
+{
+    INVARIANT(self->bytes == 0 && offset >= plain->base);
+    LOCAL_BUF(room);
+    uint64_t each = min_u64(bytes / PIECES_MIN, PLAIN_BYTES_MAX);
+    uint32_t skip = (uint32_t) (offset - plain->base);
+    struct span rest = plain->batch.bytes;
+    struct span records;
+    uint32_t count;
+    while (self->bytes < bytes &&
+           batch_slice(rest, skip, UINT32_MAX, each, &records, &count) == 0) {
+        struct payload *compressed = compress_records(records, &room);
+        if (compressed == NULL) {
+            return;
+        }
+        struct piece *piece = MEM_NEW(struct piece);
+        *piece = (struct piece){
+            .base = offset, .count = count, .plain_bytes = records.size, .compressed = compressed};
+        list_push_back(&self->all, &piece->link);
+        self->bytes += payload_size(compressed);
+        rest = span_after(rest, (size_t) (records.data - rest.data) + records.size);
+        offset += count;
+        skip = 0;
+    }
+}
+
+void pieces_trim(struct pieces *self, uint64_t offset, uint64_t bytes_max)
+{
+    uint64_t sum = 0;
+    LIST_EACH (struct piece, piece, &self->all, link) {
+        bool is_passed = piece->base + piece->count <= offset;
+        sum += is_passed ? 0 : payload_size(piece->compressed);
+        if (is_passed || (piece->base > offset && sum > bytes_max)) {
+            self->bytes -= payload_size(piece->compressed);
+            list_remove(&piece->link);
+            payload_unref(&piece->compressed);
+            mem_free(piece);
+        }
+    }
+}
+
+static void piece_load(const struct piece *self, struct stored *plain)
+{
+    struct span from = payload_span(self->compressed);
+    struct payload *to = payload_new(self->plain_bytes);
+    if (to == NULL) {
+        return;
+    }
+    int size = LZ4_decompress_safe((const char *) from.data, (char *) payload_data(to),
+                                   (int) from.size, (int) self->plain_bytes);
+    INVARIANT(size == (int) self->plain_bytes);
+    slice_release(&plain->batch);
+    *plain = (struct stored){self->base, self->count, plain->ts_us, {to, payload_span(to)}};
+}
+
+void pieces_load(struct pieces *self, uint64_t offset, struct stored *plain)
+{
+    LIST_EACH (struct piece, piece, &self->all, link) {
+        if (offset >= piece->base && offset < piece->base + piece->count) {
+            piece_load(piece, plain);
+            return;
+        }
+    }
+}

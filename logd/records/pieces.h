@@ -1,0 +1,26 @@
+/* pieces: records of a large batch, kept in memory as small pieces. Each piece is compressed alone,
+ * so a reader pays only for the one that it needs. */
+#ifndef LOGD_RECORDS_PIECES_H
+#define LOGD_RECORDS_PIECES_H
+
+#include "common/base/list.h"
+#include "logd/records/tail.h"
+
+struct pieces {
+    struct list all; /* in the order of their offsets */
+    uint64_t bytes;  /* compressed */
+};
+
+void pieces_init(struct pieces *self);
+void pieces_release(struct pieces *self);
+
+/* Make pieces of the records from `offset` on, until they have `bytes`, or memory is short. There
+ * must be none yet. */
+void pieces_cut(struct pieces *self, const struct stored *plain, uint64_t offset, uint64_t bytes);
+/* Keep the piece that has the offset, and those after it that fit into `bytes_max`. */
+void pieces_trim(struct pieces *self, uint64_t offset, uint64_t bytes_max);
+/* Replace the records of `plain` by those of the piece that has the offset. Does nothing if there
+ * is no such piece, or no memory. */
+void pieces_load(struct pieces *self, uint64_t offset, struct stored *plain);
+
+#endif
