@@ -118,8 +118,9 @@ void bus_monitor_await_lost(struct bus_monitor *self, unsigned count, uint64_t t
     while (count > 0 && now_ms < end_ms) {
         zmq_pollitem_t item = {.socket = self->pair, .events = ZMQ_POLLIN};
         bool any = true;
-        /* on a timeout or an error, the loop checks again */
-        (void) zmq_poll(&item, 1, (long) (end_ms - now_ms));
+        if (zmq_poll(&item, 1, (long) (end_ms - now_ms)) == 0) {
+            return; /* the time is over; after an error, the loop tries again */
+        }
         while (any && count > 0) {
             count -= monitor_receive(self->pair, &any) == ZMQ_EVENT_DISCONNECTED ? 1 : 0;
         }
