@@ -287,7 +287,8 @@ const struct command ship_commands[] = {
     {.usage = "adminctl store ship [--wait]",
      .summary = "upload all records now",
      .help = "Upload now all records that the streams of all namespaces have; with -N, only those "
-             "of that namespace. If a stream is left out, it says why, and the exit code is not 0.",
+             "of that namespace. If a stream is left out, it says why, and the exit code is not 0. "
+             "--wait has no time limit: the timeout applies to each answer of the node.",
      OPTIONS(store_ship_specs),
      .run = store_ship},
     {0},
