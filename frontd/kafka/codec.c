@@ -41,12 +41,6 @@ static uint64_t take_unsigned(struct kafka_in *in)
     return in->is_bad ? 0 : value;
 }
 
-int64_t kafka_take_varint(struct kafka_in *in)
-{
-    uint64_t value = take_unsigned(in);
-    return (int64_t) ((value >> 1) ^ (0 - (value & 1)));
-}
-
 static int64_t take_number(struct kafka_in *in, size_t size)
 {
     struct span bytes = kafka_take(in, size);

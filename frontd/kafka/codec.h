@@ -100,7 +100,6 @@ void kafka_end_array(struct kafka_out *out, size_t begin, int64_t count);
 struct span kafka_take(struct kafka_in *in, uint64_t size);
 /* Take an array of numbers of this size. They do not count for KAFKA_ITEMS_MAX. */
 struct span kafka_take_numbers(struct kafka_in *in, size_t size);
-int64_t kafka_take_varint(struct kafka_in *in);
 /* Writes at most 10 bytes, and returns the position after them. */
 uint8_t *kafka_put_varint(uint8_t *at, int64_t value);
 /* Overwrite `size` bytes with a big-endian number. */
