@@ -119,8 +119,8 @@ struct journal_visitor {
 };
 
 /* Give space on a full disk to the database beside the journal: delete the spare files in this
- * directory, or else halve the reserve. Call it while the journal is closed. Returns false if
- * nothing can be given. */
+ * directory, or else halve the reserve, and last delete it. Call it while the journal is closed.
+ * Returns false if nothing can be given. */
 bool journal_give_room(const char *dir);
 
 /* Recover the journal in the directory and prepare it for appending. The owner holds the
