@@ -37,11 +37,26 @@ def has_limits(view: View) -> bool:
     return view.spec["retention"] == "limits" or "retention_force" in view.spec
 
 
-def counted(view: View) -> list[Record]:
-    """Return the records that use up the limits."""
+def is_history(view: View, tombstone: Record) -> bool:
+    """Return whether a tombstone never expires, and leaves its key's earlier values."""
+    spec = view.spec
+    age_ms = tombstone.get("ttl_ms", spec.number("tombstone_ms") or spec.number("max_age_ms"))
+    return not age_ms and spec.number("per_key") != 1 and not tombstone.get("replaces")
+
+
+def counted(view: View, at_most: bool = False) -> list[Record]:
+    """Return the records that use up the limits. A tombstone that is history counts if a value was
+    before it, and with `at_most` also if that value may have gone since."""
     if "table" not in view.spec:
         return [*view.records.values()]
-    deleted = {r["key"]: at for at, r in view.records.items() if r.get("is_null")}
+    deleted: dict[str, int] = {}
+    newest: dict[str, int] = {}
+    for at, record in sorted(view.records.items()):
+        key = record["key"]
+        follows_value = at_most or newest.get(key) != deleted.get(key)
+        if record.get("is_null") and not (follows_value and is_history(view, record)):
+            deleted[key] = at
+        newest[key] = at
     return [r for at, r in view.records.items() if at > deleted.get(r["key"], 0)]
 
 
@@ -78,7 +93,7 @@ def may_go(view: View, record: Record, now_ms: float) -> bool:
     delay_ms = spec.number("compact_after_ms")
     if is_displaced(view, record) and (not delay_ms or is_older(record, delay_ms, now_ms)):
         return True
-    rivals = counted(view)
+    rivals = counted(view, at_most=True)
     rest = (
         [r for r in rivals if r["offset"] >= offset] if record in rivals else view.records.values()
     )

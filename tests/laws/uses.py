@@ -234,7 +234,7 @@ def publish(turn: Turn) -> None:
         try:
             return send(turn, record)
         except Refused as refusal:
-            kept = [*counted(turn.view), record]
+            kept = [*counted(turn.view, at_most=True), record]
             is_full = 0 < spec.number("max_records") < len(kept)
             is_full |= 0 < spec.number("max_bytes") < sum(map(size_of, kept))
             expect(is_full or refusal.error != "QUOTA", f"the stream has room, but {refusal}")

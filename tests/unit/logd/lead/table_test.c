@@ -448,6 +448,15 @@ TEST(table_limits_do_not_count_tombstones)
     FINDS(ALL, "3 5 6 7");
 }
 
+TEST(table_limits_count_a_history_whose_tombstone_never_expires)
+{
+    TABLE(.per_key = 5, .max_records = 3);
+    ends(put("a b b- c- d"), 0);
+    retention_look(led());
+    rig_settle();
+    FINDS(ALL, "2 3 4 5");
+}
+
 TEST(table_that_is_full_gives_up_the_history_of_deleted_keys)
 {
     TABLE(.per_key = 5, .tombstone_ms = HOUR_MS, .refuse_when_full = true, .max_records = 3);
