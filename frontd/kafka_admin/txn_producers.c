@@ -157,12 +157,13 @@ static void abort_in_row(struct kafka_call *call)
 {
     struct visit *self = call->state;
     const struct catalog_stream *table = txn_find_table(call);
-    const struct txn_change change = {
-        .key = self->open.id, .decide = abort_decide, .next = abort_in_stream};
-    self->request.change = change;
     if (self->at->error != 0 || self->open.producer == 0) {
         abort_next(call);
-    } else if (table != NULL && self->open.id.size != 0) {
+        return;
+    }
+    self->request.change =
+        (struct txn_change){.key = self->open.id, .decide = abort_decide, .next = abort_in_stream};
+    if (table != NULL && self->open.id.size != 0) {
         txn_tables_change(admin_txn_tables(call), table, call);
     } else {
         self->request.change.error = call->is_catalog_confirmed ? 0 : KAFKA_NOT_LEADER_OR_FOLLOWER;
