@@ -1,7 +1,7 @@
 /* packed: reads the records of a Kafka batch. It makes a packed batch of them
- * (common/wire/packed_summary.h) or a RecordBatch, and turns the first into the second. No state and
- * no I/O. `room` is overwritten; a caller may keep it, to save allocations. Any error may also be
- * ERR_NO_MEMORY. @thread any */
+ * (common/wire/packed_summary.h) or a RecordBatch, and turns the first into the second. No state
+ * and no I/O. `room` is overwritten; a caller may keep it, to save allocations. Any error may also
+ * be ERR_NO_MEMORY. @thread any */
 #ifndef COMMON_PACKED_PACKED_H
 #define COMMON_PACKED_PACKED_H
 
@@ -19,9 +19,9 @@ struct packed_source {
     struct span records; /* all that follows the header */
 };
 
-/* Append the records to `out` as a RecordBatch, without Record.size. They may have `size_max` bytes,
- * before and after that. May return ERR_TOO_LARGE, ERR_PROTOCOL, or ERR_UNSUPPORTED for the codec.
- * Then *ret_problem is the reason, for people, and `out` may have a part of the records. */
+/* Append the records to `out` as a RecordBatch, without Record.size. They may have `size_max`
+ * bytes, before and after that. May return ERR_TOO_LARGE, ERR_PROTOCOL, or ERR_UNSUPPORTED for the
+ * codec. Then *ret_problem is the reason, for people, and `out` may have a part of the records. */
 int packed_convert(const struct packed_source *source, size_t size_max, struct buf *room,
                    struct buf *out, const char **ret_problem);
 
@@ -31,8 +31,8 @@ int packed_convert(const struct packed_source *source, size_t size_max, struct b
 bool packed_make(const struct packed_source *source, uint64_t shared_size, size_t size_max,
                  struct buf *room, struct buf *out);
 
-/* Append the records of a packed batch to `out`, as a RecordBatch. Nothing is trusted. Returns 0, or
- * ERR_CORRUPT if they cannot be read or differ from the summary: then nothing is appended. */
+/* Append the records of a packed batch to `out`, as a RecordBatch. Nothing is trusted. Returns 0,
+ * or ERR_CORRUPT if they cannot be read or differ from the summary: then nothing is appended. */
 int packed_unpack(struct span batch, struct buf *room, struct buf *out);
 
 /* If *batch is packed, overwrite `plain` with its records, and let *batch point to them. Returns 0

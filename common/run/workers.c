@@ -1,5 +1,5 @@
-/* workers: see the header. Owns the threads. One mutex protects the lists and the state of each work.
- * A thread must never touch a work after it has marked it as finished. */
+/* workers: see the header. Owns the threads. One mutex protects the lists and the state of each
+ * work. A thread must never touch a work after it has marked it as finished. */
 #include "common/run/workers.h"
 
 #include <limits.h>
@@ -146,8 +146,8 @@ static void *thread_main(void *ud)
     return NULL;
 }
 
-/* A worker never ends, so it must not take the last thread that the system allows: uploads and other
- * tasks need threads, too. The first worker is worth the most, because it frees the loop. */
+/* A worker never ends, so it must not take the last thread that the system allows: uploads and
+ * other tasks need threads, too. The first worker is worth the most, because it frees the loop. */
 static void start_thread(struct workers *self)
 {
     pthread_t *thread = &self->threads[self->started];

@@ -1,6 +1,6 @@
-/* journal_guest: lets another thread than the owner read extents of a journal, with a descriptor and a
- * buffer of its own. If a file is reused meanwhile, its frames seem damaged. So only the owner can
- * tell what an error means. journal_read.c has the functions. */
+/* journal_guest: lets another thread than the owner read extents of a journal, with a descriptor
+ * and a buffer of its own. If a file is reused meanwhile, its frames seem damaged. So only the
+ * owner can tell what an error means. journal_read.c has the functions. */
 #ifndef COMMON_STORE_JOURNAL_GUEST_H
 #define COMMON_STORE_JOURNAL_GUEST_H
 
@@ -9,16 +9,18 @@
 
 struct journal_guest;
 
-/* Destroy it before the journal is closed, and soon: a file that it has open keeps its disk space. */
+/* Destroy it before the journal is closed, and soon: a file that it has open keeps its disk
+ * space. */
 struct journal_guest *journal_guest_new(struct journal *journal);
 void journal_guest_destroy(struct journal_guest **self); /* accepts NULL */
 
-/* Like journal_read. The entries' bytes are valid until the next call; take no reference to them. */
+/* Like journal_read. The entries' bytes are valid until the next call; take no reference to
+ * them. */
 int journal_guest_read(struct journal_guest *self, const struct extent *extent,
                        journal_visit_fn *visit, void *ud);
 
-/* Does this frame of its group belong to the extent, or was it replaced? *next is an index, at first
- * extent->first_index. */
+/* Does this frame of its group belong to the extent, or was it replaced? *next is an index, at
+ * first extent->first_index. */
 static inline bool extent_takes(const struct extent *extent, const struct journal_entry *entry,
                                 uint64_t *next)
 {

@@ -44,7 +44,7 @@ static void features_write(struct kafka_out *out)
     buf_release(&list.bytes);
 }
 
-/* A request without a valid name is answered all the same. */
+/* A missing or invalid name of the library is not an error. */
 static void note_library(const struct kafka_call *call)
 {
     struct kafka_client *client = open_call_of(call)->client;

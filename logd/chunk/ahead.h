@@ -32,13 +32,14 @@ uint32_t ahead_begin_page(struct ahead *self, const struct ahead_page *page, uin
 /* That reader will go on at this offset. */
 void ahead_end_page(struct ahead *self, uint64_t offset);
 
-/* Get the block with this offset, as from chunks_read_stored, and a reference to its content. May wait
- * for a worker. Returns NULL if the block was not planned, or could not be read. */
+/* Get the block with this offset, as from chunks_read_stored, and a reference to its content. May
+ * wait for a worker. Returns NULL if the block was not planned, or could not be read. */
 struct payload *ahead_take(struct ahead *self, uint64_t log_group, const struct chunk_place *place,
                            uint64_t offset, struct chunk_block *ret_block,
                            struct chunk_records *ret_records);
 
-/* Forget the blocks and readers of a stream. This also happens a few seconds after its last page. */
+/* Forget the blocks and readers of a stream. This also happens a few seconds after its last
+ * page. */
 void ahead_drop(struct ahead *self, uint64_t log_group);
 uint64_t ahead_bytes(const struct ahead *self);
 
