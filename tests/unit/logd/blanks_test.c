@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
+#include "common/base/str.h"
 #include "common/base/err.h"
 #include "common/chunk/writer.h"
 #include "common/wire/batch.h"
@@ -305,7 +306,8 @@ TEST(message_ids_are_saved_before_their_records_become_blanks)
     seal(&node, stream);
     node_run_until(&node, has_released, stream);
     node_stop(&node);
-    node_remove_db(&node); /* now only the chunk has the IDs */
+    node_remove_db(&node); /* without their files, too, only the chunk has the IDs */
+    ck_assert_int_eq(system(STR_FORMAT(500, "rm -r '%s/data/ids'", node.folder)), 0);
     stream = start(&node);
     (void) node_remove(&node, NODE_STREAM, 1, stream->next_offset - 1);
     shrink(&node, stream, 100);
