@@ -76,10 +76,9 @@ $(BENCH_ALONE):
 	$(call say,cc,$@)
 	$(Q)$(BENCH_CC) $(BENCH_WITH_$(@F))
 
-$(B)/bench/nats: $(wildcard bench/peers/nats/*.go)
+$(B)/bench/nats: $(wildcard bench/peers/nats/*.go) go.mod
 	$(call say,go,$@)
-	$(Q)GO111MODULE=off GOPATH=/usr/share/gocode GOFLAGS= GOCACHE=$(abspath build/peers/gocache) \
-	    go build -o $@ $^
+	$(Q)sh tests/lib/go_build.sh $@ $(filter %.go,$^)
 
 $(B)/bench/raft_%: $(B)/bench/peers/raft_%.o $(call archive,common/raft) $(call archive,common/base)
 	$(call say,link,$@)
