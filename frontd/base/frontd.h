@@ -56,6 +56,7 @@ struct frontd {
     struct leaders *leaders; /* of streams with several replicas */
     struct to_raftd *raftd;
     struct kafka_room *kafka_room; /* NULL without the Kafka gateway */
+    struct nats *nats;             /* NULL without the NATS gateway */
     /* ephemeral messages */
     struct exchanges *exchanges;
     struct routers *routers;

@@ -31,6 +31,9 @@ struct settings {
     char *http_origins;           /* separated by commas or spaces */
     struct gateway_settings nats;
     bool nats_needs_tls;
+    char *nats_domain;                    /* of JetStream; "": none */
+    struct gateway_settings nats_monitor; /* its `advertise` is NULL */
+    struct gateway_settings nats_websocket;
     struct gateway_settings kafka;
     uint64_t kafka_partitions;
     uint64_t kafka_session_ms;

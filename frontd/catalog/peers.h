@@ -16,6 +16,7 @@ struct peers {
     char nats[PEERS_MAX][CLUSTER_CLIENT_SIZE]; /* the NATS addresses of these nodes, or empty */
     uint32_t closed[PEERS_MAX];                /* the first nodes that listen only on loopback */
     size_t closed_count;
+    char nats_websocket[PEERS_MAX][CLUSTER_CLIENT_SIZE]; /* like `nats` */
     uint32_t nodes[CLUSTER_NODES_MAX]; /* all nodes of the cluster, also this one */
     size_t node_count;                 /* 0: this node is alone */
     bool has_warned;
