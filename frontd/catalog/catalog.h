@@ -65,6 +65,17 @@ typedef void catalog_stream_fn(void *ud, const struct catalog_stream *stream, bo
 /* There is only one listener; NULL: none. */
 void catalog_listen(struct catalog *self, catalog_stream_fn *on_stream, void *ud);
 
+/* What has happened to a stream or a group, once the catalogue was known. */
+struct catalog_event {
+    enum catalog_action { CATALOG_CREATED, CATALOG_UPDATED, CATALOG_DELETED } action;
+    const struct catalog_stream *stream;
+    const struct catalog_group *group; /* NULL: it is about the stream */
+    struct span old_spec;              /* of an updated group */
+};
+/* Like catalog_listen. The catalogue is in the middle of a change during the call. */
+typedef void catalog_event_fn(void *ud, const struct catalog_event *event);
+void catalog_follow(struct catalog *self, catalog_event_fn *on_event, void *ud);
+
 /* raftd has answered the watch. The catalogue is complete when it reaches this revision. */
 void catalog_watched(struct catalog *self, uint64_t revision);
 /* The session to raftd is over: a snapshot that was arriving will start again. */
@@ -116,6 +127,7 @@ const struct catalog_exchange *catalog_walk_exchanges(const struct catalog *self
 const struct catalog_stream *catalog_find_stream(const struct catalog *self, struct span namespace_,
                                                  struct span name);
 const struct catalog_stream *catalog_find_stream_id(const struct catalog *self, struct span id);
+const struct catalog_stream *catalog_find_log_group(const struct catalog *self, uint64_t log_group);
 /* Also true for a stream that can be undeleted. */
 bool catalog_has_log_group(const struct catalog *self, uint64_t log_group);
 const struct catalog_group *catalog_find_group(const struct catalog *self,
