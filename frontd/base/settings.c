@@ -40,6 +40,8 @@ static const struct conf_key keys[] = {
      "NATS clients on this machine must use TLS, too. Otherwise they cannot."},
     {"nats.domain", CONF_STRING, AT(nats_domain), "", 0, 63, false,
      "The JetStream domain that clients may name. Use the same one on all nodes."},
+    {"nats.api_prefix", CONF_STRING, AT(nats_api_prefix), "", 0, 128, false,
+     "A subject that clients may use instead of $JS.API, such as JS.shop.API."},
     {"nats_monitor.enabled", CONF_BOOL, AT(nats_monitor.is_enabled), "false", 0, 0, false,
      "With nats.enabled: serve NATS's monitoring pages, such as /healthz and /jsz."},
     {"nats_monitor.port", CONF_NUMBER, AT(nats_monitor.port), "8222", 0, 65535, false,

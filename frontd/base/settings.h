@@ -32,6 +32,7 @@ struct settings {
     struct gateway_settings nats;
     bool nats_needs_tls;
     char *nats_domain;                    /* of JetStream; "": none */
+    char *nats_api_prefix;                /* stands for $JS.API; "": none */
     struct gateway_settings nats_monitor; /* its `advertise` is NULL */
     struct gateway_settings nats_websocket;
     struct gateway_settings kafka;
