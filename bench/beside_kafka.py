@@ -48,7 +48,8 @@ def read_arguments() -> argparse.Namespace:
     for option, known in (("--loads", list(LOADS)), ("--servers", list(SERVERS))):
         parser.add_argument(option, type=some_of(known), default=known, metavar="NAME,...",
                             help=f"some of: {', '.join(known)}")
-    parser.add_argument("--write", action="store_true", help=f"put the tables into {pages.MANUAL}")
+    parser.add_argument("--write", action="store_true",
+                        help=f"put the tables into {pages.MANUAL} and {pages.README}")
     arguments = parser.parse_args()
     if min(arguments.rounds, arguments.mb, arguments.journal) < 1:
         parser.error("--rounds, --mb and --journal are at least 1")
@@ -125,6 +126,8 @@ def main() -> None:
         sys.exit("Railgun has not sealed during each load that produces: raise --mb")
     if arguments.write:
         pages.replace(pages.MANUAL, f"bench-kafka, nodes: {arguments.nodes}", text)
+        rates = tables(results).partition("\n\n")[0]
+        pages.replace(pages.README, f"bench-kafka, nodes: {arguments.nodes}", f"{rates}\n\n")
 
 
 if __name__ == "__main__":
