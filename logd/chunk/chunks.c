@@ -17,7 +17,9 @@ int chunks_set_workers(struct chunks *self, struct loop *loop, unsigned count)
     self->worker_count = count;
     self->workers = workers_new(&(struct workers_options){
         .name = "seal", .count = count, .is_background = true, .loop = loop});
-    return self->workers != NULL ? 0 : ERR_NO_MEMORY;
+    self->urgent_workers =
+        workers_new(&(struct workers_options){.name = "seal-urgent", .count = count, .loop = loop});
+    return self->workers != NULL && self->urgent_workers != NULL ? 0 : ERR_NO_MEMORY;
 }
 
 void chunks_next_name(struct chunks *self, char ret_name[CHUNKS_NAME_BYTES])

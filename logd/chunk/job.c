@@ -41,6 +41,7 @@ struct tally {
 
 struct job {
     struct chunks *chunks;
+    struct workers *workers; /* one of the two pools of `chunks` */
     uint64_t reserve;
     char name[CHUNKS_NAME_BYTES];
     struct press_input input;
@@ -69,6 +70,7 @@ struct job *job_new(struct chunks *chunks, uint64_t reserve)
     struct job *self = chunks->spare != NULL ? chunks->spare : MEM_NEW(struct job);
     chunks->spare = NULL;
     self->chunks = chunks;
+    self->workers = chunks->workers;
     self->input.chunks = chunks;
     self->reserve = reserve;
     self->stream_count = 0;
@@ -83,6 +85,12 @@ struct job *job_new(struct chunks *chunks, uint64_t reserve)
 void job_set_reserve(struct job *self, uint64_t reserve)
 {
     self->reserve = reserve;
+}
+
+void job_hurry(struct job *self)
+{
+    INVARIANT(self->part_count == 0);
+    self->workers = self->chunks->urgent_workers;
 }
 
 bool job_has_spare(const struct chunks *chunks)
@@ -123,7 +131,7 @@ static uint64_t memory_of(const struct job *self)
 static void await_lanes(struct job *self)
 {
     for (size_t i = 0; i < self->chunks->worker_count; i++) {
-        workers_finish(self->chunks->workers, &self->lanes[i].work);
+        workers_finish(self->workers, &self->lanes[i].work);
     }
 }
 
@@ -311,7 +319,7 @@ void job_start(struct job *self)
         lane->work = (struct work){.run = lane_run, .done = lane_done, .ud = lane};
         lane->job = self;
         lane->press = lane->press != NULL ? lane->press : press_new(&self->input);
-        workers_add(self->chunks->workers, &lane->work);
+        workers_add(self->workers, &lane->work);
     }
 }
 

@@ -15,6 +15,8 @@ struct journal;
 /* `reserve`: leave so many bytes free on the disk. */
 struct job *job_new(struct chunks *chunks, uint64_t reserve);
 void job_set_reserve(struct job *self, uint64_t reserve);
+/* A job gives way to all other threads, unless this is called before job_start. */
+void job_hurry(struct job *self);
 /* Waits for the workers. A file that was not taken is found at the next start. Accepts NULL. */
 void job_destroy(struct job **self);
 /* job_destroy keeps the buffers of a job for the next one, until job_free_spare. */

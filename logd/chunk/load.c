@@ -273,6 +273,7 @@ void chunks_close(struct chunks **self)
     }
     job_free_spare(*self);
     workers_destroy(&(*self)->workers);
+    workers_destroy(&(*self)->urgent_workers);
     hash_destroy(&(*self)->place_lists);
     chunk_index_destroy(&(*self)->index);
     objects_close(&(*self)->objects);

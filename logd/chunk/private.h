@@ -59,6 +59,8 @@ struct chunks {
     bool is_above;           /* see chunks_set_crowded */
     bool has_waste;          /* waste_find may find something */
     struct workers *workers; /* for jobs */
+    /* For job_hurry. A thread cannot raise its priority again, so these are other threads. */
+    struct workers *urgent_workers;
     unsigned worker_count;
     struct job *spare; /* has the buffers of the last job, for the next one */
 };

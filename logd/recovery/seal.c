@@ -715,6 +715,9 @@ static int start_job(struct sealer *self)
     }
     int error = self->destroys ? save_removals(self) : 0;
     if (error == 0) {
+        if (is_behind(self->logd)) {
+            job_hurry(self->job);
+        }
         job_start(self->job);
     }
     return error;
