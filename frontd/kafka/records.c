@@ -70,6 +70,7 @@ enum kafka_error kafka_records_open(struct span bytes, struct kafka_batch *ret_b
     int64_t format = 0;
     int64_t checksum = 0;
     int64_t attributes = 0;
+    int64_t last_delta = 0;
     int64_t first_ms = 0;
     *ret_batch = (struct kafka_batch){.producer = -1};
     KAFKA_READ(&in, SKIP(I64), GET(I32, &length), SKIP(I32), GET(I8, &format));
@@ -77,14 +78,19 @@ enum kafka_error kafka_records_open(struct span bytes, struct kafka_batch *ret_b
         return refuse(ret_batch, KAFKA_UNSUPPORTED_FOR_MESSAGE_FORMAT,
                       "this version of Produce needs record format 2");
     }
-    KAFKA_READ(&in, GET(I32, &checksum), GET(I16, &attributes), SKIP(I32), GET(I64, &first_ms),
-               SKIP(I64), GET(I64, &ret_batch->producer), GET(I16, &ret_batch->epoch),
-               GET(I32, &ret_batch->sequence), GET(I32, &ret_batch->count));
+    KAFKA_READ(&in, GET(I32, &checksum), GET(I16, &attributes), GET(I32, &last_delta),
+               GET(I64, &first_ms), SKIP(I64), GET(I64, &ret_batch->producer),
+               GET(I16, &ret_batch->epoch), GET(I32, &ret_batch->sequence),
+               GET(I32, &ret_batch->count));
     if (in.is_bad || length != (int64_t) bytes.size - AT_LENGTH - 4 || ret_batch->count <= 0) {
         return refuse(ret_batch, KAFKA_INVALID_RECORD, "a partition must get one batch of records");
     }
     if ((uint32_t) checksum != crc32c_extend(0, span_after(bytes, AT_ATTRIBUTES))) {
         return refuse(ret_batch, KAFKA_CORRUPT_MESSAGE, "the checksum is wrong");
+    }
+    if (last_delta != ret_batch->count - 1) {
+        return refuse(ret_batch, KAFKA_INVALID_RECORD,
+                      "the last offset does not fit the number of records");
     }
     ret_batch->is_transactional = (attributes & TRANSACTION_BIT) != 0;
     if ((attributes & MARKER_BIT) != 0 ||

@@ -322,6 +322,26 @@ def test_a_producer_above_its_quota_is_told_how_long_to_wait(node: Node) -> None
     assert 0 < client.receive().throttle_time_ms < 200_000
 
 
+def test_a_rate_quota_counts_a_compressed_batch_with_its_plain_size(node: Node) -> None:
+    node.adminctl("-N", "zip", "stream", "ensure", "t")
+    node.adminctl("quota", "set", "zip", "--publish-rate", "20K")
+    client = Client(node).log_in(node.adminctl("-N", "zip", "user", "add", "u", "--role", "write"))
+    records = packed(1, gzip.compress(batch(os.urandom(8000) + bytes(900_000))[61:]))
+    assert len(records) < 20_000
+    client.send(produce.ProduceRequest[7](None, -1, 1000, [("t", [(0, records)])]))
+    assert client.receive().throttle_time_ms > 0
+
+
+def test_a_batch_whose_last_offset_contradicts_its_count_is_refused(node: Node) -> None:
+    node.adminctl("stream", "ensure", "delta")
+    good = batch(b"a", b"b")
+    for delta in (-1, 0, 2):
+        checked = good[21:23] + struct.pack(">i", delta) + good[27:]
+        bad = good[:17] + struct.pack(">I", util.calc_crc32c(checked)) + checked
+        assert Client(node).produce("delta", bad) == (87, -1)
+    assert Client(node).produce("delta", good) == (0, 0)
+
+
 def test_consoles_get_the_sizes_and_idle_connections_have_keepalive(node: Node) -> None:
     node.adminctl("stream", "ensure", "sized")
     node.adminctl("pub", "sized", "x" * 1000)
