@@ -1,6 +1,6 @@
 # How the tests are built and run. HACKING.md says when to use which target.
 .PHONY: test-bins replay-bins sim-bins runner-bins check check-all check-long test quick unit system replay unsanitized storms sim search life mesh plan mutants \
-        laws beside-kafka kills damage partitions kafka-storms kafka-txn-storms jetstream-storms jetstream-compare planted store caches fuzz fuzz-bins docs compat lint
+        laws beside-kafka beside-nats kills damage partitions kafka-storms kafka-txn-storms jetstream-storms jetstream-compare planted store caches fuzz fuzz-bins docs compat lint
 
 UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
 UNIT_BINS := $(UNIT_DIRS:%=$(B)/%/test)
@@ -175,6 +175,9 @@ laws: ## check five laws with drawn settings on real daemons; MINUTES=n: with ne
 beside-kafka: ## give the same drawn operations to Apache Kafka and to Railgun; MINUTES=n: with new seeds; also NODES, ROUND, STORY, TRACE=1, KEEP_GOING=1, BIN=folder
 	@$(if $(BIN),,sh tests/lib/deps.sh check && $(BUILD_NOW) all)
 	@bash tests/beside_kafka/run.sh $(or $(BIN),$(B)/bin) $(if $(MINUTES)$(SEED),$(FIRST),1) $(or $(MINUTES),0)
+beside-nats: ## the same with nats-server; MINUTES=n: with new seeds; also NODES, STORY, TRACE=1, KEEP_GOING=1, BIN=folder, NATS_SERVER=program
+	@$(if $(BIN),,sh tests/lib/deps.sh check && $(BUILD_NOW) all)
+	@bash tests/beside_nats/run.sh $(or $(BIN),$(B)/bin) $(if $(MINUTES)$(SEED),$(FIRST),1) $(or $(MINUTES),0)
 kills: ## kill the leader of a stream with three replicas KILLS (1000) times while it is used, and show how long programs wait
 	@$(BUILD_NOW) all $(SYSTEM_BIN)
 	@: > $(B)/kills.log

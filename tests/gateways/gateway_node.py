@@ -175,6 +175,13 @@ class Node:
                 env[protocol.upper()] = self.address(protocol)
         return run(*node_command(file), *words, env=env)
 
+    def go(self, file: str, protocol: str, *options: str) -> None:
+        """Run a file of this folder with the gateway's address. The options are for go_build.sh."""
+        program = str(self.dir / Path(file).stem)
+        build = "sh", "../lib/go_build.sh", *options, program, file
+        subprocess.run(build, cwd=HERE, check=True)  # it may take longer than one step
+        run(program, self.address(protocol))
+
 
 def main(names: Mapping[str, Any], *options: str) -> None:
     """Run the functions test_*, all with the same node, and exit."""

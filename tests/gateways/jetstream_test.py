@@ -1,10 +1,8 @@
 """jetstream_test: JetStream with nats.js (jetstream.mjs) and nats.go (jetstream.go)."""
 
 import json
-import os
-import subprocess
 
-from gateway_node import HERE, Node, build_dir, main, run
+from gateway_node import HERE, Node, main, run
 from jetstream_peer import SECOND, Peer
 from nats_test import Raw
 
@@ -150,18 +148,19 @@ def test_a_subscription_attaches_to_a_push_consumer(node: Node) -> None:
     node.javascript("jetstream.mjs", "push")
 
 
-def test_nats_go_continues_after_a_lost_connection(node: Node) -> None:
-    env = {
-        "GO111MODULE": "off",
-        "GOPATH": "/usr/share/gocode",
-        "GOCACHE": str(build_dir().parent / "go-cache"),
-        "CGO_ENABLED": "0",
-    }
-    build = "go", "build", "-o", str(node.dir / "jetstream"), str(HERE / "jetstream.go")
-    subprocess.run(build, env={**os.environ, **env}, check=True)  # it may take longer than one step
-    run(node.dir / "jetstream", node.address("nats"))
+def check_nats_go(node: Node, *options: str) -> None:
+    node.go("jetstream.go", "nats", *options)
     assert node.adminctl("read", "GO", "--key", "go.job", "-f", "%p,") == "0,1,2,,"
     assert json.loads(node.adminctl("group", "info", "GO", "pull", "-o", "json"))["floor"] == 3
+
+
+def test_nats_go_continues_after_a_lost_connection(node: Node) -> None:
+    check_nats_go(node)
+
+
+def test_debians_old_nats_go_does_the_same(_: Node) -> None:
+    with Node("--nats-port", "0") as node:
+        check_nats_go(node, "--debian")
 
 
 def test_libnats_publishes_pulls_and_subscribes(node: Node) -> None:

@@ -1,15 +1,13 @@
 """The oldest and the newest versions of Kafka's requests, and sarama, which sends old ones."""
 
 import gzip
-import os
 import struct
-import subprocess
 import zlib
 from contextlib import closing
 from typing import Any
 
 import kafka  # type: ignore[import]
-from gateway_node import HERE, Node, build_dir, main, run
+from gateway_node import Node, main
 from kafka.protocol import admin, commit, fetch  # type: ignore[import]
 from kafka.protocol import metadata, produce
 from kafka.protocol.offset import OffsetRequest  # type: ignore[import]
@@ -182,12 +180,7 @@ def test_internal_topics_are_never_created_and_a_leftover_can_go(node: Node) -> 
 
 
 def test_sarama(node: Node) -> None:
-    env = {**os.environ, "GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}
-    env["GOCACHE"] = str(build_dir().parent / "go-cache")
-    program = str(node.dir / "sarama")
-    build = "go", "build", "-gcflags=github.com/...=-N -l", "-o", program, "kafka_sarama.go"
-    subprocess.run(build, cwd=HERE, env=env, check=True)  # it may take longer than one step
-    run(program, node.address("kafka"))
+    node.go("kafka_sarama.go", "kafka", "--debian")
 
 
 if __name__ == "__main__":

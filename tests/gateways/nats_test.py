@@ -1,7 +1,6 @@
 """NATS core: the protocol byte by byte, then nats.js, nats.go and libnats."""
 
 import json
-import os
 import re
 import signal
 import socket
@@ -12,7 +11,7 @@ import threading
 from pathlib import Path
 from typing import Any
 
-from gateway_node import HERE, PATIENCE, Node, build_dir, main, run, wait_for
+from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
 
 INBOX = "_INBOX." + "i" * 22
 
@@ -454,12 +453,7 @@ def test_nats_js(node: Node) -> None:
 
 
 def test_nats_go(node: Node) -> None:
-    if not os.environ.get("NATS_GO"):
-        print("skipped test_nats_go: compiling takes half a minute; set NATS_GO=1")
-        return
-    env = {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "CGO_ENABLED": "0"}
-    env["GOCACHE"] = str(build_dir().parent / "go-cache")
-    run("go", "run", HERE / "nats_core.go", node.address("nats"), env=env)
+    node.go("nats_core.go", "nats")
 
 
 def test_libnats(node: Node) -> None:

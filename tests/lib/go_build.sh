@@ -7,7 +7,8 @@ use_debians() { export GO111MODULE=off GOPATH=/usr/share/gocode GOFLAGS=; }
 if [ "$1" = --debian ]; then
     shift
     use_debians
-elif ! timeout 120 go mod download; then
+    GOFLAGS="'-gcflags=github.com/...=-N -l'" # only tests ask for it, and this compiles faster
+elif ! timeout 120 go list -deps github.com/nats-io/nats.go > /dev/null; then
     echo "the modules of go.mod are not available: $1 uses Debian's libraries" >&2
     use_debians
 fi

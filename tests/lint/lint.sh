@@ -38,6 +38,10 @@ scripts=$(git ls-files '*.sh' | grep -Ev "^(tests/compat/.*/make|$here/bad)/")
 tidy_all() { echo "$ours" | xargs ls -S | xargs -P "$(nproc)" -n 1 sh $here/clang-tidy.sh build/tidy "$gen"; }
 has() { command -v "$1" > /dev/null || { echo "skipped $1: it is not installed"; false; }; }
 is_formatted_go() { ! gofmt -e -l "$@" 2>&1 | grep .; }
+vet_go() {
+    go vet ./bench/peers/nats ./tests/beside_nats &&
+        go vet tests/gateways/jetstream.go && go vet tests/gateways/nats_core.go
+}
 is_javascript() { for file; do node --check "$file" || return 1; done; }
 eslint() { sdk/js/node_modules/.bin/eslint --max-warnings 0 --global process,Buffer -c sdk/js/eslint.config.js "$@"; }
 # SECURITY.md says which tests show that a defence works.
@@ -117,6 +121,12 @@ case ${LINT_ONLY:-all} in all | fast)
     if has gofmt; then
         run gofmt is_formatted_go $(git ls-files '*.go' | grep -v "^$here/bad/")
         refuses gofmt bad.go is_formatted_go $here/bad/bad.go
+    fi
+    if go mod download 2> /dev/null; then
+        run go-vet vet_go
+        refuses go-vet self-assignment go vet $here/bad/bad.go
+    else
+        echo "skipped go-vet: it needs the Go version and the modules of go.mod"
     fi
     # shellcheck disable=SC2046 # a list of files
     if has node; then

@@ -1,2 +1,2 @@
 package bad
-func  bad( ) {}
+func  bad(n int) { n = n }

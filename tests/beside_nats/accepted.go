@@ -1,0 +1,138 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const (
+	manual = "docs/reference/nats-differences.md"
+	noTime = "0001-01-01T00:00:00Z"
+)
+
+// A rule says whether the sides may differ in a field of their answers.
+type rule func(e event, path string) bool
+
+// fields is for the paths that end with the pattern. An absent field has the value "".
+func fields(pattern string, allows func(ours, theirs string) bool) rule {
+	paths := regexp.MustCompile(`(^|\.)(` + pattern + `)$`)
+	return func(e event, path string) bool {
+		return paths.MatchString(path) && allows(e.ours[path], e.theirs[path])
+	}
+}
+
+func anyValue(_, _ string) bool         { return true }
+func bothHave(ours, theirs string) bool { return ours != "" && theirs != "" }
+func onlyTheirs(ours, _ string) bool    { return ours == "" }
+
+func isEmptyExtra(ours, theirs string) bool {
+	return theirs == "" && slices.Contains([]string{"0", "false", `""`, "{}", "[]"}, ours) ||
+		theirs == "null" && ours == "[]"
+}
+
+func oursIs(value string) func(_, _ string) bool {
+	return func(ours, _ string) bool { return ours == value }
+}
+
+func pair(a, b string) func(_, _ string) bool {
+	return func(ours, theirs string) bool { return ours == a && theirs == b }
+}
+
+func isPaddingOfError(e event, path string) bool {
+	return !e.ours.ok() && e.ours[path] == "" &&
+		slices.Contains([]string{"0", "false", "null", noTime}, e.theirs[path])
+}
+
+var emptySetting = regexp.MustCompile(`^sources=|:\[\]|placement|pause_until`)
+
+func isEqualByMeaning(e event, _ string) bool {
+	code := e.theirs.number("error.err_code")
+	return e.ours.ok() && (code == 10058 || code == 10148) && emptySetting.MatchString(e.what)
+}
+
+func isLess(ours, theirs string) bool {
+	return bothHave(ours, theirs) && must(strconv.Atoi(ours)) < must(strconv.Atoi(theirs))
+}
+
+// theyRefuse accepts any answer of Railgun if nats-server's error has one of these texts.
+func theyRefuse(patterns ...string) rule {
+	texts := regexp.MustCompile(strings.Join(patterns, "|"))
+	return func(e event, _ string) bool { return texts.MatchString(e.theirs["error.description"]) }
+}
+
+func weRefuse(pattern string) rule {
+	texts := regexp.MustCompile(pattern)
+	return func(e event, _ string) bool {
+		return e.theirs.ok() && texts.MatchString(e.ours["error.description"])
+	}
+}
+
+// The rows of the manual's table. A row without rules is a difference that the stories avoid.
+var accepted = map[string][]rule{
+	"names and texts": {
+		fields(`error\.description|id|nuid|pause_remaining`, bothHave),
+		fields(`cluster\.(name|leader|replicas\.\d\.(name|peer|active))`, bothHave),
+		fields(`replicas\.\d\.(current|lag)`, anyValue),
+	},
+	"internal fields": {
+		fields(`metadata\._nats\..*|raft_group|leader_since|(system|traffic)_account`, onlyTheirs),
+	},
+	"empty fields":   {fields(`.*`, isEmptyExtra), isPaddingOfError},
+	"deleted keys":   {fields(`Nats-Expected-Last-Subject-Sequence\.0`, oursIs(`"0"`))},
+	"purges":         {fields(`state\.first_seq`, pair("0", "1"))},
+	"equal settings": {isEqualByMeaning},
+	"sizes":          {fields(`state\.bytes`, isLess)},
+	"fewer refusals": {theyRefuse(
+		"duplicates window", "max age (can not be negative|needs to be)", "duplicate subjects",
+		"overlaps with", "(heart beats|flow control|max waiting) can not be updated",
+		"requires a push", "heartbeat needs to be", "flow control also needs heartbeats",
+		"can not set max waiting", "requires ack policy for max ack pending", "BackOff",
+		"replica count exceeds", "max request expires", "optional filter subject is not set",
+		"forms a cycle", "ack wait needs to be")},
+	"missing features": {weRefuse("this change of retention|discard_new_per_subject|of a sealed")},
+	"updates":          nil,
+	"replicas":         nil,
+}
+
+func isAccepted(e event, path string) bool {
+	for _, rules := range accepted {
+		if slices.ContainsFunc(rules, func(allows rule) bool { return allows(e, path) }) {
+			return true
+		}
+	}
+	return false
+}
+
+func differences(e event) (lines []string) {
+	all := maps.Clone(e.ours)
+	maps.Copy(all, e.theirs)
+	if e.ours.ok() != e.theirs.ok() { // the other fields would only hide the cause
+		maps.DeleteFunc(all, func(path, _ string) bool { return !strings.HasPrefix(path, "error") })
+	}
+	for path := range all {
+		if a, b := e.ours[path], e.theirs[path]; a != b && !isAccepted(e, path) {
+			lines = append(lines,
+				fmt.Sprintf("%s: Railgun %s, NATS %s", path, cmp.Or(a, "-"), cmp.Or(b, "-")))
+		}
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+func checkManual() {
+	var rows []string
+	page := string(must(os.ReadFile(manual)))
+	for _, row := range regexp.MustCompile(`(?m)^\| (\w.*?) \|`).FindAllStringSubmatch(page, -1) {
+		rows = append(rows, row[1])
+	}
+	slices.Sort(rows)
+	if wanted := slices.Sorted(maps.Keys(accepted)); !slices.Equal(rows, wanted) {
+		panic(fmt.Sprintf("%s has the rows %q instead of %q", manual, rows, wanted))
+	}
+}

@@ -1,0 +1,169 @@
+package main
+
+import (
+	"fmt"
+	"hash/crc32"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+)
+
+const stepsOfAHalf = 40
+
+type operation func(*client) facts
+
+// A story draws operations on one stream or bucket, which has the story's name. It ends at its
+// first difference.
+type story struct {
+	*rand.Rand
+	round        *round
+	name         string
+	ours, theirs *client
+	hasRestarted bool
+	history      []event
+	differences  []string
+}
+
+type event struct {
+	what         string
+	ours, theirs facts
+}
+
+func newStory(r *round, name string) *story {
+	salt := crc32.ChecksumIEEE(fmt.Append(nil, name, r.nodes))
+	return &story{Rand: rand.New(rand.NewPCG(uint64(seed), uint64(salt))), round: r, name: name,
+		ours: &client{}, theirs: &client{}}
+}
+
+func (s *story) String() string {
+	return fmt.Sprintf("make beside-nats SEED=%d NODES=%d STORY=%s", seed, s.round.nodes, s.name)
+}
+
+func pick[T any](s *story, choices ...T) T { return choices[s.IntN(len(choices))] }
+
+func (s *story) oneIn(n int) bool { return s.IntN(n) == 0 }
+func (s *story) replicas() int    { return pick(s, 1, s.round.nodes, s.round.nodes) }
+func (s *story) subject() string  { return s.name + pick(s, ".a.x", ".a.y", ".b.x", ".c") }
+
+func (s *story) filter() string {
+	return pick(s, s.subject(), s.name+pick(s, ".a.*", ".*.x", ".b.>", ".>", ".none"))
+}
+
+func (s *story) play() {
+	defer func() {
+		s.disconnect()
+		if !s.hasRestarted {
+			s.round.halfway.Done()
+		}
+	}()
+	s.connect()
+	plots[strings.TrimRight(s.name, "0123456789")](s)
+}
+
+func (s *story) connect() {
+	node := s.IntN(s.round.nodes)
+	s.ours.connect(s.round.ours.urls()[node], s.name)
+	s.theirs.connect(s.round.theirs.urls()[node], s.name)
+}
+
+func (s *story) disconnect() {
+	s.ours.nc.Close()
+	s.theirs.nc.Close()
+}
+
+// wander draws steps before and after the restart. The survey runs around each half.
+func (s *story) wander(survey func(), steps ...func()) {
+	half := func() {
+		survey()
+		for range stepsOfAHalf {
+			pick(s, steps...)()
+		}
+		survey()
+	}
+	half()
+	s.disconnect()
+	s.hasRestarted = true
+	s.round.halfway.Done()
+	<-s.round.restarted
+	s.history = append(s.history, event{what: "restart"})
+	s.connect()
+	half()
+}
+
+// do runs an operation once on each side. Like read and settle, it returns nats-server's answer.
+func (s *story) do(what string, work operation) facts { return s.compare(what, work) }
+
+// read asks nats-server again until it agrees, because its followers answer with old data.
+func (s *story) read(what string, work operation) facts { return s.compare(what, work, s.theirs) }
+
+// settle asks both sides again until they agree. It is for what happens in the background.
+func (s *story) settle(what string, work operation) facts {
+	return s.compare(what, work, s.ours, s.theirs)
+}
+
+// api gives the arguments for do, read and settle.
+func api(subject string, body any) (string, operation) {
+	return subject + " " + text(body), func(c *client) facts { return c.api(subject, body) }
+}
+
+func (s *story) compare(what string, work operation, again ...*client) facts {
+	start, asked, answers := time.Now(), []*client{s.ours, s.theirs}, map[*client]facts{}
+	until(patience, func() bool {
+		for _, c := range asked {
+			answers[c] = c.run(work)
+		}
+		asked = again
+		s.differences = differences(event{what, answers[s.ours], answers[s.theirs]})
+		return s.differences == nil || again == nil
+	})
+	compared.Add(1)
+	s.history = append(s.history, event{what, answers[s.ours], answers[s.theirs]})
+	if os.Getenv("TRACE") != "" {
+		fmt.Printf("%s, %d ms: %s\n    %v\n", s.name, time.Since(start).Milliseconds(), what,
+			answers[s.theirs])
+	}
+	if s.differences != nil {
+		runtime.Goexit()
+	}
+	return answers[s.theirs]
+}
+
+// confirms says whether nats-server has repeated an answer for which an earlier play has ended.
+func (s *story) confirms(earlier *story) bool {
+	last := len(earlier.history) - 1
+	if last >= len(s.history) {
+		return false
+	}
+	then, now := earlier.history[last], s.history[last]
+	then.theirs = now.theirs
+	return then.what == now.what && slices.ContainsFunc(differences(then), func(line string) bool {
+		return slices.Contains(earlier.differences, line)
+	})
+}
+
+func (s *story) report(verdict string) {
+	var all []byte
+	for _, e := range s.history {
+		all = fmt.Appendf(all, "%s\n    Railgun %v\n    NATS    %v\n", e.what, e.ours, e.theirs)
+	}
+	check(os.WriteFile(fmt.Sprintf("%s/%s-on-%d.txt", logs, s.name, s.round.nodes), all, 0o600))
+	fmt.Printf("%s: %s\n  %.500s\n    %s\n", verdict, s, s.history[len(s.history)-1].what,
+		strings.Join(s.differences[:min(len(s.differences), 12)], "\n    "))
+}
+
+// checkAdvisories compares those since the last check. Only those of one subject have an order.
+func (s *story) checkAdvisories() {
+	seen := map[*client]map[string][]any{s.ours: {}, s.theirs: {}}
+	s.settle("advisories", func(c *client) facts {
+		for _, m := range c.news() {
+			kind := strings.TrimPrefix(m.Subject, "$JS.EVENT.ADVISORY.")
+			if strings.HasPrefix(kind, "STREAM") || strings.Contains(kind, ".durable") {
+				seen[c][kind] = append(seen[c][kind], parse(m.Data))
+			}
+		}
+		return outcome(seen[c], nil)
+	})
+}

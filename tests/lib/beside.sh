@@ -1,0 +1,32 @@
+#!/bin/bash
+# beside: the loop over seeds for the comparisons with other servers. A script sources this file,
+# and defines `play SEED FOLDER LOGS`.
+folder=$(mktemp -d -t rg-XXXXXX)
+trap 'rm -rf "$folder"' EXIT
+
+# Where namespaces are allowed, a command has its own network, and a disk in memory. Linux shares
+# the processors among sessions, so the command gets one of its own, as each node does.
+namespaces=(unshare --map-root-user --net --mount-proc --pid --kill-child sh -c
+    'PATH=$PATH:/usr/sbin; ip link set lo up && mount -t tmpfs -o mode=0700 none "$0" && setsid -w "$@"; exit $?' "$folder")
+"${namespaces[@]}" true 2> /dev/null || namespaces=()
+apart() { "${namespaces[@]}" "$@"; }
+
+play_seeds() { # TARGET SEED MINUTES
+    local seed=$2 until=$((SECONDS + 60 * $3)) passed=0 failed=0 logs
+    while true; do
+        logs=build/$1/$seed
+        rm -rf "$logs" "${folder:?}"/* && mkdir -p "$logs"
+        if play "$seed" "$folder" "$logs"; then
+            passed=$((passed + 1))
+            rm -r "$logs"
+        else
+            failed=$((failed + 1))
+            echo "FAILED make $1 SEED=$seed   # the logs are in $logs"
+            [ -n "${KEEP_GOING:-}" ] || break
+        fi
+        [ $SECONDS -lt $until ] || break
+        seed=$((seed + 1))
+    done
+    echo "$passed passed, $failed failed"
+    [ $failed -eq 0 ]
+}
