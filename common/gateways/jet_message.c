@@ -6,6 +6,7 @@
 #include "common/base/foreign_name.h"
 #include "common/base/json_reader.h"
 #include "common/base/minmax.h"
+#include "common/gateways/jet_version.h"
 
 #define TTL_MS_MAX (UINT64_C(100) * 365 * 24 * 3600 * 1000)
 
@@ -56,23 +57,27 @@ void jet_wish_refuse(struct jet_wishes *self, enum jet_code code, struct span na
     buf_append_text(&self->problem, text);
 }
 
+/* Of two headers with the same name, the first counts. */
 static void condition_read(struct jet_wishes *self, struct span name, struct span value)
 {
+    struct expect_view *expect = &self->expect;
     uint64_t last = 0;
-    if (self->conditions++ != 0) {
-        jet_wish_refuse(self, JET_REFUSED, name, " with another condition" JET_UNSUPPORTED);
-    } else if (span_is(name, JET_EXPECTED "Last-Msg-Id")) {
-        self->expect.has_last_id = true;
-        self->expect.last_id = id_of(value, self->hashes[1]);
-    } else if (str_to_u64(value, &last) != 0) {
-        jet_wish_refuse(self, JET_BAD_REQUEST, name, " is not a number");
-    } else if (span_is(name, JET_OF_SUBJECT)) {
-        self->expect.has_key_offset = true;
-        self->expect.key_offset = last;
-    } else {
-        self->expect.has_next_offset = true;
-        self->expect.next_offset = last + 1;
+    if (str_to_u64(value, &last) != 0 || last > INT64_MAX) {
+        last = INT64_MAX; /* no message has this sequence */
     }
+    if (span_is(name, JET_OF_SUBJECT) && !expect->has_key_offset) {
+        expect->has_key_offset = true;
+        expect->key_offset = last;
+    } else if (span_is(name, JET_EXPECTED "Last-Sequence") && !expect->has_next_offset) {
+        expect->has_next_offset = true;
+        expect->next_offset = last + 1;
+    } else if (span_is(name, JET_EXPECTED "Last-Msg-Id") && !expect->has_last_id) {
+        expect->has_last_id = true;
+        expect->last_id = id_of(value, self->hashes[1]);
+    } else {
+        return;
+    }
+    self->conditions++;
 }
 
 static void ttl_read(struct jet_wishes *self, const struct jet_traits *traits, struct span value)
@@ -82,7 +87,7 @@ static void ttl_read(struct jet_wishes *self, const struct jet_traits *traits, s
                                                    : jet_duration_ms(value);
     if (!traits->allows_ttl) {
         jet_wish_refuse(self, JET_NO_TTL, span_of("per-message TTL"), " is disabled");
-    } else if (ms < TTL_MS_MIN && !span_is(value, "never")) {
+    } else if (ms < TTL_MS_MIN && !str_is_any_case(value, "never")) {
         jet_wish_refuse(self, JET_BAD_TTL, span_of("invalid per-message TTL"), "");
     }
     self->extras.has_ttl_ms = true;
@@ -90,10 +95,25 @@ static void ttl_read(struct jet_wishes *self, const struct jet_traits *traits, s
     self->extras.ttl_ms = min_u64(ms, traits->max_age_ms != 0 ? traits->max_age_ms : TTL_MS_MAX);
 }
 
+static void rollup_read(struct jet_wishes *self, const struct jet_traits *traits, struct span value)
+{
+    self->extras.replaces = str_is_any_case(value, "sub");
+    if (!traits->allows_rollup) {
+        jet_wish_refuse(self, JET_NO_ROLLUP, span_of("rollup"), " not permitted");
+    } else if (str_is_any_case(value, "all")) {
+        jet_wish_refuse(self, JET_REFUSED, span_of("Nats-Rollup: all"), JET_UNSUPPORTED);
+    } else if (!self->extras.replaces) {
+        jet_wish_refuse(self, JET_NO_ROLLUP, span_of("rollup"), " value invalid");
+    }
+}
+
 static void wish_read(struct jet_wishes *self, const struct jet_traits *traits, struct span stream,
                       struct span name, struct span value)
 {
-    if (span_is(name, "Nats-Msg-Id")) {
+    if (value.size == 0) {
+        return; /* it asks for nothing */
+    }
+    if (span_is(name, "Nats-Msg-Id") && self->id.size == 0) {
         self->id = id_of(value, self->hashes[0]);
     } else if (span_is(name, JET_EXPECTED "Stream")) {
         LOCAL_BUF(expected);
@@ -110,36 +130,70 @@ static void wish_read(struct jet_wishes *self, const struct jet_traits *traits, 
         self->extras.is_null = span_is(value, "DEL") || span_is(value, "PURGE");
     } else if (span_is(name, "Nats-Marker-Reason")) {
         self->extras.is_null = true;
-    } else if (span_is(name, "Nats-TTL") && value.size != 0) {
+    } else if (span_is(name, "Nats-TTL") && !self->extras.has_ttl_ms) {
         ttl_read(self, traits, value);
     } else if (span_is(name, "Nats-Rollup")) {
-        self->extras.replaces = span_is(value, "sub");
-        if (!traits->allows_rollup) {
-            jet_wish_refuse(self, JET_NO_ROLLUP, span_of("rollup"), " not permitted");
-        } else if (!span_is(value, "sub")) {
-            jet_wish_refuse(self, JET_REFUSED, name, " other than sub" JET_UNSUPPORTED);
-        }
-    } else if (span_begins_with(name, span_of(JET_EXPECTED)) ||
-               span_begins_with(name, span_of("Nats-Batch-")) ||
-               span_begins_with(name, span_of("Nats-Schedule")) || span_is(name, "Nats-Incr")) {
+        rollup_read(self, traits, value);
+    } else if (span_begins_with(name, span_of("Nats-Batch-"))) {
+        jet_wish_refuse(self, JET_NO_ATOMIC_BATCHES, name, ": an atomic batch" JET_UNSUPPORTED);
+    } else if (span_begins_with(name, span_of("Nats-Schedule"))) {
+        jet_wish_refuse(self, JET_NO_SCHEDULES, name, ": a message schedule" JET_UNSUPPORTED);
+    } else if (span_is(name, "Nats-Incr")) {
+        jet_wish_refuse(self, JET_NO_COUNTERS, name, ": a message counter" JET_UNSUPPORTED);
+    } else if (span_begins_with(name, span_of(JET_EXPECTED))) {
         jet_wish_refuse(self, JET_REFUSED, name, JET_UNSUPPORTED);
     }
+}
+
+/* Cut the next line off a block of headers. Returns its name. */
+static struct span header_take(struct span *lines, struct span *ret_value)
+{
+    struct span line = str_take(lines, '\n');
+    line.size -= line.size != 0 && line.data[line.size - 1] == '\r';
+    struct span name = str_take(&line, ':');
+    *ret_value = str_trim(line);
+    return name;
+}
+
+static struct span header_find(struct span lines, const char *name)
+{
+    struct span value;
+    bool may_have = lines.size != 0 && memmem(lines.data, lines.size, name, strlen(name)) != NULL;
+    while (may_have && lines.size != 0) {
+        if (span_is(header_take(&lines, &value), name)) {
+            return value;
+        }
+    }
+    return span_of("");
+}
+
+bool jet_level_is_too_low(struct span lines)
+{
+    struct span value = header_find(lines, "Nats-Required-Api-Level");
+    uint64_t level = 0;
+    return value.size != 0 && (str_to_u64(value, &level) != 0 || level > JET_API_LEVEL);
+}
+
+bool jet_is_only_traced(struct span lines)
+{
+    struct span value = header_find(lines, "Nats-Trace-Only");
+    return value.size != 0 && header_find(lines, "Nats-Trace-Dest").size != 0 &&
+           (span_is(value, "1") || str_is_any_case(value, "true") || str_is_any_case(value, "on"));
 }
 
 void jet_headers_read(struct jet_wishes *self, const struct jet_traits *traits, struct span stream,
                       struct span lines, struct span payload, struct buf *headers)
 {
     for ((void) str_take(&lines, '\n'); lines.size != 0;) {
-        struct span value = str_take(&lines, '\n');
-        value.size -= value.size != 0 && value.data[value.size - 1] == '\r';
-        struct span name = str_take(&value, ':');
+        struct span value;
+        struct span name = header_take(&lines, &value);
         if (!pb_is_text(name)) {
             jet_wish_refuse(self, JET_BAD_REQUEST, span_of("a header's name"), " is not UTF-8");
         } else if (name.size != 0) {
-            wish_read(self, traits, stream, name, str_trim(value));
-            batch_header_append(headers, name, str_trim(value));
+            wish_read(self, traits, stream, name, value);
+            batch_header_append(headers, name, value);
             self->header_count++;
-            self->header_bytes += name.size + str_trim(value).size;
+            self->header_bytes += name.size + value.size;
         }
     }
     self->extras.is_null &= traits->is_table && payload.size == 0;

@@ -15,6 +15,7 @@ enum jet_code {
     JET_UNAVAILABLE = 10008,
     JET_NAME_IN_USE = 10013,
     JET_NO_CONSUMER = 10014,
+    JET_BAD_JSON = 10025,
     JET_TOO_MANY_CONSUMERS = 10026,
     JET_NO_MESSAGE = 10037,
     JET_REFUSED = 10052,
@@ -27,6 +28,7 @@ enum jet_code {
     JET_WRONG_LAST_ID = 10070,
     JET_WRONG_SEQUENCE = 10071,
     JET_NOT_STORED = 10077,
+    JET_HEADERS_TOO_LARGE = 10097,
     JET_QUEUE_NEEDS_ACKS = 10098,
     JET_QUEUE_UNFILTERED = 10099,
     JET_QUEUE_OVERLAP = 10100,
@@ -38,6 +40,12 @@ enum jet_code {
     JET_NOTHING_TO_UPDATE = 10149,
     JET_BAD_TTL = 10165,
     JET_NO_TTL = 10166,
+    JET_NO_COUNTERS = 10168,
+    JET_NO_ATOMIC_BATCHES = 10174,
+    JET_LEVEL_TOO_LOW = 10185,
+    JET_NO_SCHEDULES = 10188,
+    JET_NO_EXPECTED_SEQUENCE = 10193,
+    JET_NO_FAST_BATCHES = 10205,
 };
 
 void jet_stream_name(struct buf *out, struct span shown);
@@ -48,8 +56,8 @@ void jet_show_name(struct buf *out, struct span name, bool is_group);
 /* What the headers of a publish ask for. */
 struct jet_wishes {
     struct span id;
-    uint8_t hashes[2][32]; /* of IDs that are too long: its own, and the expected one */
-    struct expect_view expect;
+    uint8_t hashes[2][32];     /* of IDs that are too long: its own, and the expected one */
+    struct expect_view expect; /* `key` may have wildcards */
     unsigned conditions;
     size_t header_count;
     size_t header_bytes;    /* of names and values */
@@ -63,6 +71,10 @@ void jet_wish_refuse(struct jet_wishes *self, enum jet_code code, struct span na
 /* Read a whole block of headers, also after a refusal, and append them for batch_append. */
 void jet_headers_read(struct jet_wishes *self, const struct jet_traits *traits, struct span stream,
                       struct span lines, struct span payload, struct buf *headers);
+/* Does a request with this block of headers demand a higher API level than ours? */
+bool jet_level_is_too_low(struct span lines);
+/* Is this message a probe, which nobody must get? */
+bool jet_is_only_traced(struct span lines);
 /* Is this the marker that replaces the description of a deleted object? */
 bool jet_deletes_object(const struct batch_record *record);
 

@@ -286,3 +286,11 @@ uint64_t es_block_id(const struct es_block_view *block, uint32_t index)
 {
     return bytes_get_u64(block->ids.packed.data + (size_t) index * 8);
 }
+
+struct es_limits es_limits_accepted(void)
+{
+    struct es_limits limits = es_limits_default();
+    limits.message_bytes_max = UINT64_MAX;
+    limits.headers_max = limits.header_bytes_max = UINT32_MAX;
+    return limits;
+}

@@ -28,6 +28,8 @@ struct es_limits {
     uint32_t header_bytes_max; /* default 16 KiB, counted as in batch.h */
 };
 struct es_limits es_limits_default(void);
+/* For messages that a frontd has accepted: they have any size, and any number of headers. */
+struct es_limits es_limits_accepted(void);
 
 struct es_publish {
     struct span exchange;

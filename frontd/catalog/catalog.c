@@ -49,6 +49,8 @@ struct catalog {
     uint64_t streams_serial;
     catalog_stream_fn *on_stream;
     void *ud;
+    catalog_event_fn *on_event;
+    void *event_ud;
     struct catalog_exchanges *exchanges;
     struct rosters rosters;
     struct users *users;
@@ -85,6 +87,43 @@ void catalog_listen(struct catalog *self, catalog_stream_fn *on_stream, void *ud
 {
     self->on_stream = on_stream;
     self->ud = ud;
+}
+
+void catalog_follow(struct catalog *self, catalog_event_fn *on_event, void *ud)
+{
+    self->on_event = on_event;
+    self->event_ud = ud;
+}
+
+static void tell(const struct catalog *self, const struct catalog_event *event)
+{
+    if (self->on_event != NULL && event->stream->deleted_us == 0) {
+        self->on_event(self->event_ud, event);
+    }
+}
+
+static void group_tell(const struct catalog *self, const struct group *group,
+                       enum catalog_action action)
+{
+    tell(self, &(struct catalog_event){action, &group->of->view, &group->view, {0}});
+}
+
+/* Its groups go before it. After an undelete, they come after it. */
+static void stream_tell(const struct catalog *self, const struct stream *stream,
+                        enum catalog_action action)
+{
+    struct catalog_event event = {.action = action, .stream = &stream->view};
+    if (action != CATALOG_DELETED) {
+        tell(self, &event);
+    }
+    if (action != CATALOG_UPDATED) {
+        HASH_EACH (const struct group, group, stream->groups) {
+            group_tell(self, group, action);
+        }
+    }
+    if (action == CATALOG_DELETED) {
+        tell(self, &event);
+    }
 }
 
 static struct group *next_namesake(const struct group *group)
@@ -176,6 +215,7 @@ static void stream_name(struct catalog *self, struct stream *stream)
 
 static void stream_remove(struct catalog *self, struct stream *stream)
 {
+    stream_tell(self, stream, CATALOG_DELETED);
     HASH_EACH (struct group, group, stream->groups) {
         group_remove(self, group);
     }
@@ -263,6 +303,11 @@ static int catalog_put_stream(struct catalog *self, struct span message)
     if (view.deleted_us == 0 && namesake != NULL && namesake != stream) {
         stream_remove(self, namesake); /* the name was given to a new stream */
     }
+    bool is_new = stream == NULL || stream->view.deleted_us != 0;
+    bool is_changed = is_new || stream->view.version != view.version;
+    if (!is_new && view.deleted_us != 0) {
+        stream_tell(self, stream, CATALOG_DELETED);
+    }
     if (stream == NULL) {
         stream = MEM_NEW(struct stream);
         /* the key was not in the table */
@@ -282,7 +327,41 @@ static int catalog_put_stream(struct catalog *self, struct span message)
     HASH_EACH (struct group, group, stream->groups) {
         group->view.stream = stream->view.name;
     }
+    if (is_changed) {
+        stream_tell(self, stream, is_new ? CATALOG_CREATED : CATALOG_UPDATED);
+    }
     return 0;
+}
+
+static struct catalog_group group_of(const struct stream *stream,
+                                     const struct catalog_group_view *view)
+{
+    return (struct catalog_group){
+        .stream = stream->view.name,
+        .name = view->name,
+        .group_id = view->group_id,
+        .log_group = view->log_group,
+        .version = view->version,
+        .created_us = view->created_us,
+        .spec = view->spec,
+        .message = view->encoded,
+    };
+}
+
+/* `old` is the stream's group of the same name, or NULL. */
+static void group_tell_coming(const struct catalog *self, const struct stream *stream,
+                              const struct group *old, const struct catalog_group_view *view)
+{
+    struct catalog_group group = group_of(stream, view);
+    if (old != NULL && old->view.group_id != group.group_id) {
+        group_tell(self, old, CATALOG_DELETED);
+        old = NULL;
+    }
+    if (old == NULL) {
+        tell(self, &(struct catalog_event){CATALOG_CREATED, &stream->view, &group, {0}});
+    } else if (old->view.version != group.version) {
+        tell(self, &(struct catalog_event){CATALOG_UPDATED, &stream->view, &group, old->view.spec});
+    }
 }
 
 static int catalog_put_group(struct catalog *self, struct span message)
@@ -299,6 +378,7 @@ static int catalog_put_group(struct catalog *self, struct span message)
     struct group *group = hash64_get(self->groups, view.group_id);
     struct group *namesake =
         stream->groups != NULL ? (struct group *) hash_get(stream->groups, view.name) : NULL;
+    group_tell_coming(self, stream, namesake, &view);
     if (group != NULL && group != namesake) {
         group_remove(self, group); /* IDs are never reused, so the old entry was wrong */
     }
@@ -315,16 +395,7 @@ static int catalog_put_group(struct catalog *self, struct span message)
         list_push_back(&other->namesakes, &group->namesakes);
     }
     view = catalog_group_view(span_make(group->bytes, message.size)); /* now of the copy */
-    group->view = (struct catalog_group){
-        .stream = stream->view.name,
-        .name = view.name,
-        .group_id = view.group_id,
-        .log_group = view.log_group,
-        .version = view.version,
-        .created_us = view.created_us,
-        .spec = view.spec,
-        .message = view.encoded,
-    };
+    group->view = group_of(stream, &view);
     group->of = stream;
     group->generation = self->generation;
     if (stream->groups == NULL) {
@@ -352,6 +423,7 @@ static void catalog_sweep(struct catalog *self)
     }
     HASH64_EACH (struct group, group, self->groups) {
         if (group->generation != self->generation) {
+            group_tell(self, group, CATALOG_DELETED);
             group_remove(self, group);
         }
     }
@@ -365,6 +437,7 @@ static void catalog_drop(struct catalog *self, bool is_stream, uint64_t id)
     if (entry != NULL && is_stream) {
         stream_remove(self, entry);
     } else if (entry != NULL) {
+        group_tell(self, entry, CATALOG_DELETED);
         group_remove(self, entry);
     }
 }
@@ -601,6 +674,12 @@ const struct catalog_stream *catalog_find_stream(const struct catalog *self, str
                                                  struct span name)
 {
     return stream_find(self->by_path, namespace_, name);
+}
+
+const struct catalog_stream *catalog_find_log_group(const struct catalog *self, uint64_t log_group)
+{
+    const struct stream *stream = hash64_get(self->by_log_group, log_group);
+    return stream != NULL && stream->view.deleted_us == 0 ? &stream->view : NULL;
 }
 
 bool catalog_has_log_group(const struct catalog *self, uint64_t log_group)

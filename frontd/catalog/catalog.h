@@ -65,7 +65,7 @@ typedef void catalog_stream_fn(void *ud, const struct catalog_stream *stream, bo
 /* There is only one listener; NULL: none. */
 void catalog_listen(struct catalog *self, catalog_stream_fn *on_stream, void *ud);
 
-/* What has happened to a stream or a group, once the catalogue was known. */
+/* What has happened to a stream or a group. The first catalogue creates all that it has. */
 struct catalog_event {
     enum catalog_action { CATALOG_CREATED, CATALOG_UPDATED, CATALOG_DELETED } action;
     const struct catalog_stream *stream;

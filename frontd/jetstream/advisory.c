@@ -1,5 +1,5 @@
-/* advisory: tells subscribers and streams that a consumer has given a message up. The server does
- * that, so the worker needs no right for it. */
+/* advisory: tells subscribers and streams what has happened to a stream, a consumer or a message.
+ * The server does that, so the client that has caused it needs no right. */
 #include "frontd/jetstream/member.h"
 
 #include <inttypes.h>
@@ -12,20 +12,91 @@
 
 enum { REASON_SIZE_MAX = 4096 };
 
-static void text_append(struct buf *out, const struct jet_member *member,
-                        const struct jet_advisory *advisory)
+void jet_advisory_begin(struct buf *out, const struct frontd *frontd, const char *type)
 {
-    struct span name = buf_span(&member->key);
     buf_printf(out,
                "{\"type\":\"io.nats.jetstream.advisory.v1.%s\",\"id\":\"%016" PRIx64
                "\",\"timestamp\":\"",
-               advisory->is_terminated ? "terminated" : "max_deliver", entropy_u64());
+               type, entropy_u64());
     jet_time_append(out, timesource_real_us(timesource_system()));
-    buf_append_text(out, "\",\"stream\":");
-    json_string(out, str_take(&name, '.'));
-    buf_append_text(out, ",\"consumer\":");
-    json_string(out, name);
-    if (advisory->is_terminated) {
+    buf_append_byte(out, '"');
+    jet_domain_append(out, frontd);
+}
+
+/* `key` is "STREAM" or "STREAM.CONSUMER", as shown. */
+static void names_append(struct buf *out, struct span key)
+{
+    buf_append_text(out, ",\"stream\":");
+    json_string(out, str_take(&key, '.'));
+    if (key.size != 0) {
+        buf_append_text(out, ",\"consumer\":");
+        json_string(out, key);
+    }
+}
+
+/* --- streams and consumers --- */
+
+void jet_announce(struct jetstream *shared, struct jet_about about, const char *word,
+                  const char *type, const char *more)
+{
+    bool is_group = about.group.size != 0;
+    LOCAL_BUF(subject);
+    LOCAL_BUF(text);
+    buf_printf(&subject, ADVISORY "%s.%s.", is_group ? "CONSUMER" : "STREAM", word);
+    size_t size = subject.size;
+    if (is_group) {
+        jet_key_append(&subject, about.stream, about.group);
+    } else {
+        jet_show_name(&subject, about.stream, false);
+    }
+    if (jet_event_is_wanted(shared, about.namespace_, buf_span(&subject))) {
+        jet_advisory_begin(&text, shared->frontd,
+                           STR_FORMAT(64, "%s_%s", is_group ? "consumer" : "stream", type));
+        names_append(&text, span_after(buf_span(&subject), size));
+        buf_printf(&text, ",%s}", more);
+        jet_event_send(
+            shared, about.namespace_, SCREEN_ADVISORIES,
+            &(struct nats_message){.subject = buf_span(&subject), .payload = buf_span(&text)});
+    }
+}
+
+void jet_announce_action(struct jetstream *shared, struct jet_about about,
+                         enum catalog_action action)
+{
+    static const char *const words[][2] = {
+        [CATALOG_CREATED] = {"CREATED", "\"action\":\"create\""},
+        [CATALOG_UPDATED] = {"UPDATED", "\"action\":\"modify\""},
+        [CATALOG_DELETED] = {"DELETED", "\"action\":\"delete\""},
+    };
+    jet_announce(shared, about, words[action][0], "action", words[action][1]);
+}
+
+void jet_advise_member(const struct jet_member *member, enum catalog_action action)
+{
+    if (member->is_in_memory && !member->is_new) {
+        struct jet_about about = {member->jet->session->namespace_, buf_span(&member->stream),
+                                  buf_span(&member->group)};
+        jet_announce_action(member->jet->shared, about, action);
+    }
+}
+
+/* --- messages. These go through the worker's session, so a flood slows the worker down. --- */
+
+static const struct {
+    const char *word;
+    const char *type;
+} kinds[] = {
+    [JET_SPENT] = {"MAX_DELIVERIES", "max_deliver"},
+    [JET_TERMINATED] = {"MSG_TERMINATED", "terminated"},
+    [JET_NAKED] = {"MSG_NAKED", "nak"},
+};
+
+static void text_append(struct buf *out, const struct jet_member *member,
+                        const struct jet_advisory *advisory)
+{
+    jet_advisory_begin(out, member->jet->frontd, kinds[advisory->kind].type);
+    names_append(out, buf_span(&member->key));
+    if (advisory->kind != JET_SPENT) {
         buf_printf(out, ",\"consumer_seq\":%" PRIu64, advisory->sequence);
     }
     if (advisory->reason.size != 0 && advisory->reason.size <= REASON_SIZE_MAX) {
@@ -43,11 +114,15 @@ void jet_advise(struct jet_member *member, const struct jet_advisory *advisory)
     LOCAL_BUF(subject);
     LOCAL_BUF(text);
     LOCAL_BUF(body);
-    buf_printf(&subject, "$JS.EVENT.ADVISORY.CONSUMER.%s.%s",
-               advisory->is_terminated ? "MSG_TERMINATED" : "MAX_DELIVERIES",
+    buf_printf(&subject, ADVISORY "CONSUMER.%s.%s", kinds[advisory->kind].word,
                buf_text(&member->key));
+    if (advisory->kind == JET_NAKED &&
+        !jet_event_is_wanted(jet->shared, jet->session->namespace_, buf_span(&subject))) {
+        return;
+    }
     text_append(&text, member, advisory);
-    struct span stream = jet_index_stream(jet, buf_span(&subject), false);
+    struct span stream =
+        jet_event_stream(jet->shared, jet->session->namespace_, buf_span(&subject));
     if (stream.size != 0) {
         pb_append_bytes(&body, PUBLISH__STREAM, stream);
         size_t batch = pb_begin(&body, PUBLISH__BATCH);

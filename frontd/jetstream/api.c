@@ -22,8 +22,7 @@ static bool stream_is_listed(const struct jet *jet, const struct catalog_stream 
     while (!matches && subjects.size != 0) {
         matches = jet_matchers_overlap(str_take(&subjects, ' '), matcher);
     }
-    return matches && !stream->is_mirror && auth_sees(jet->session, stream->name) &&
-           !jet_dead_is_hidden(jet, stream);
+    return matches && jet_stream_is_shown(jet, stream);
 }
 
 /* The name after this one in the call's list; empty: none. */
@@ -107,41 +106,6 @@ static void list_infos(struct jet_call *call, struct span json)
     list(call, json, true);
 }
 
-/* --- the account --- */
-
-static void account_listed(struct jet_call *call, const struct gateway_answer *answer)
-{
-    uint64_t bytes = 0;
-    size_t streams = 0;
-    size_t groups = 0;
-    const struct catalog_stream *stream = NULL;
-    VIEW_EACH (list_item, item, list_ok_view(answer->body).items) {
-        bytes += answer->error == 0 ? item.bytes : 0;
-    }
-    for (struct span name = {0}; (name = name_after(call, name, (struct span){0})).size != 0;) {
-        stream = jet_find_stream(call->jet, name);
-        groups += stream != NULL ? stream->group_count : 0;
-        streams++;
-    }
-    buf_printf(&call->data,
-               "{\"memory\":0,\"storage\":%" PRIu64 ",\"reserved_memory\":0,\"reserved_storage\":0,"
-               "\"streams\":%zu,\"consumers\":%zu,"
-               "\"api\":{\"level\":%d,\"total\":0,\"errors\":0},\"limits\":{"
-               "\"max_memory\":-1,\"max_storage\":-1,\"max_streams\":-1,\"max_consumers\":-1,"
-               "\"max_ack_pending\":-1,\"memory_max_stream_bytes\":-1,"
-               "\"storage_max_stream_bytes\":-1,\"max_bytes_required\":false}}",
-               bytes, streams, groups, jet_has_tables(call->jet));
-    jet_info_done(call);
-}
-
-static void account_info(struct jet_call *call, struct span json)
-{
-    LOCAL_BUF(body);
-    (void) json;
-    VIEW_WRITE(&body, list, WITH(kind, RAILGUN__KIND__KIND_STREAM), .counts = true);
-    jet_ask(call, 0, BODY(LIST), buf_span(&body), account_listed);
-}
-
 /* --- routes --- */
 
 static void get(struct jet_call *call, struct span json)
@@ -163,7 +127,7 @@ static const struct route {
     enum names names;
     void (*start)(struct jet_call *call, struct span json);
 } routes[] = {
-    {"API.INFO", "account_info", NO_NAME, account_info},
+    {"API.INFO", "account_info", NO_NAME, jet_account_info},
     {"API.STREAM.NAMES", "stream_names", NO_NAME, list_names},
     {"API.STREAM.LIST", "stream_list", NO_NAME, list_infos},
     {"API.STREAM.CREATE.", "stream_create", NEW_STREAM, jet_stream_create},
@@ -198,8 +162,6 @@ static void route_start(struct jet_call *call, const struct route *route, struct
         jet_group_name(&call->group, str_take(&rest, '.'));
     }
     buf_append(&call->info, rest);
-    call->is_direct = route->start == get_direct;
-    call->type = route->type;
     struct span stream = buf_span(&call->stream);
     if (!catalog_is_known(jet->frontd->catalog)) {
         route_fail(call, ERR_NO_QUORUM, "");
@@ -224,11 +186,21 @@ void jet_api(struct jet *self, struct span subject, const struct nats_message *m
             route = &routes[i];
         }
     }
-    if (route != NULL) {
+    call->type = route != NULL ? route->type : NULL;
+    call->is_direct = span_begins_with(subject, span_of("API.DIRECT.")) ||
+                      span_begins_with(subject, span_of("API.CONSUMER.MSG."));
+    if (!call->is_direct) {
+        jet_audit_begin(call, message);
+    }
+    if (jet_level_is_too_low(message->headers)) {
+        jet_refuse(call, JET_LEVEL_TOO_LOW, "JetStream minimum api level required");
+    } else if (route != NULL) {
         size_t size = strlen(route->words);
         route_start(call, route, span_after(subject, size), message->payload);
     } else {
-        buf_printf(&call->data, "$JS.%s" JET_UNSUPPORTED, STR_ESCAPE(128, subject));
+        bool unpins = span_begins_with(subject, span_of("API.CONSUMER.UNPIN."));
+        buf_printf(&call->data, "$JS.%s%s" JET_UNSUPPORTED, STR_ESCAPE(128, subject),
+                   unpins ? ", a request for priority groups," : "");
         jet_refuse(call, JET_REFUSED, buf_text(&call->data));
     }
     jet_call_leave(call);

@@ -46,6 +46,7 @@ void jet_call_leave(struct jet_call *call)
     struct jet_member *member = hash64_get(call->jet->channels, call->channel);
     if (member != NULL && member->is_new) {
         member->is_new = false;
+        jet_advise_member(member, CATALOG_CREATED);
         jet_member_wake(member);
     }
     struct buf *bufs[] = {&call->reply,     &call->stream,       &call->group,
@@ -56,6 +57,7 @@ void jet_call_leave(struct jet_call *call)
     }
     hash_destroy_all(&call->scan.subjects);
     buf_release(&call->census.filter);
+    buf_release(&call->audit);
     list_remove(&call->link);
     wheel_cancel(loop_wheel(call->jet->frontd->loop), &call->timer);
     gateway_call_end(&call->inner);
@@ -102,57 +104,121 @@ void jet_send_status(struct jet *self, struct span to, const char *status)
     }
 }
 
-void jet_send_error(struct jet *self, struct span to, enum jet_code code, const char *text)
+static int status_of(enum jet_code code)
 {
-    LOCAL_BUF(out);
+    static const struct {
+        int status;
+        int codes[8];
+    } rows[] = {
+        {404, {JET_NO_STREAM, JET_NO_CONSUMER, JET_NO_MESSAGE}},
+        {412, {JET_LEVEL_TOO_LOW}},
+        {500, {JET_NOT_DELETED, JET_NOT_PURGED, JET_NO_ROLLUP, JET_REFUSED, 10012, 10074}},
+        {503, {JET_UNAVAILABLE, JET_NOT_STORED, 10010}},
+    };
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        for (size_t k = 0; k < sizeof(rows[i].codes) / sizeof(int); k++) {
+            if (rows[i].codes[k] == (int) code) {
+                return rows[i].status;
+            }
+        }
+    }
+    return 400;
+}
+
+/* Begin an answer with the member "error". */
+static void error_append(struct buf *out, struct jet *self, enum jet_code code, const char *text)
+{
     if ((code == JET_NO_STREAM || code == JET_NO_CONSUMER) &&
         self->host->is_isolated(self->client)) {
         code = JET_UNAVAILABLE;
         text = "this node is cut off or outdated, and does not know the name";
     }
-    bool is_missing = code == JET_NO_STREAM || code == JET_NO_CONSUMER || code == JET_NO_MESSAGE;
-    int status = code == JET_UNAVAILABLE || code == JET_NOT_STORED                            ? 503
-                 : code == JET_NOT_DELETED || code == JET_NOT_PURGED || code == JET_NO_ROLLUP ? 500
-                                                                                              : 400;
-    buf_printf(&out, "{\"error\":{\"code\":%d,\"err_code\":%d,\"description\":",
-               is_missing ? 404 : status, (int) code);
-    json_string(&out, span_of(text));
-    buf_append_text(&out, "}}");
+    buf_printf(out, "{\"error\":{\"code\":%d,\"err_code\":%d,\"description\":", status_of(code),
+               (int) code);
+    json_string(out, span_of(text));
+    buf_append_byte(out, '}');
+}
+
+void jet_refuse_publish(struct jet *self, struct span to, struct span stream, enum jet_code code,
+                        const char *text)
+{
+    LOCAL_BUF(out);
+    error_append(&out, self, code, text);
+    buf_append_text(&out, ",\"stream\":\"");
+    jet_show_name(&out, stream, false);
+    buf_append_text(&out, "\",\"seq\":0}");
     jet_send(self, to, buf_span(&out));
 }
 
-void jet_send_failure(struct jet *self, struct span to, int error, struct span detail)
+enum jet_code jet_code_of(int error, struct span detail, struct buf *text)
 {
     const struct err_info *info = err_find(error);
-    enum jet_code code =
-        info != NULL && info->class_ == ERR_CLASS_REJECT ? JET_BAD_REQUEST : JET_UNAVAILABLE;
-    LOCAL_BUF(text);
-    gateway_error_text(&text, error, detail);
-    if (error == ERR_BAD_CONFIG || error == ERR_IMMUTABLE) {
-        code = strstr(buf_text(&text), "overlap") != NULL ? JET_OVERLAP : JET_REFUSED;
-    }
     if (error == ERR_NOT_FOUND || error == ERR_ENSURE_FIRST || error == ERR_STREAM_DELETED) {
-        jet_send_error(self, to, JET_NO_STREAM, "stream not found");
+        buf_append_text(text, "stream not found");
+        return JET_NO_STREAM;
+    }
+    gateway_error_text(text, error, detail);
+    if (error == ERR_BAD_CONFIG || error == ERR_IMMUTABLE) {
+        return strstr(buf_text(text), "overlap") != NULL ? JET_OVERLAP : JET_REFUSED;
+    }
+    if (error == ERR_TOO_LARGE) {
+        return JET_TOO_LARGE;
+    }
+    return info != NULL && info->class_ == ERR_CLASS_REJECT ? JET_BAD_REQUEST : JET_UNAVAILABLE;
+}
+
+/* Close the object of an answer, and send it. */
+static void answer_end(struct jet_call *call, struct buf *out, bool is_error)
+{
+    if (call->type != NULL) {
+        buf_printf(out, ",\"type\":\"io.nats.jetstream.api.v1.%s_response\"", call->type);
+    }
+    buf_append_byte(out, '}');
+    jet_send(call->jet, buf_span(&call->reply), buf_span(out));
+    jet_audit_end(call, buf_span(out), is_error);
+}
+
+/* Only an absent message may have the status 404: clients take it for an absent key. */
+static void status_append(struct buf *out, enum jet_code code, const char *text)
+{
+    if (code == JET_NO_MESSAGE) {
+        buf_append_text(out, "404 Message Not Found");
+    } else if (code == JET_BAD_JSON) {
+        buf_append_text(out, "408 Malformed Request");
+    } else if (code == JET_LEVEL_TOO_LOW) {
+        buf_append_text(out, "412 Required Api Level");
+    } else if (code == JET_BAD_REQUEST || code == JET_REFUSED) {
+        buf_append_text(out, "408 ");
+        nats_header_encode(out, span_of(text), false);
     } else {
-        jet_send_error(self, to, error == ERR_TOO_LARGE ? JET_TOO_LARGE : code, buf_text(&text));
+        buf_append_text(out, "503");
     }
 }
 
 void jet_refuse(struct jet_call *call, enum jet_code code, const char *text)
 {
-    jet_send_error(call->jet, buf_span(&call->reply), code, text);
+    LOCAL_BUF(out);
+    if (call->is_direct) {
+        status_append(&out, code, text);
+        jet_send_status(call->jet, buf_span(&call->reply), buf_text(&out));
+    } else {
+        error_append(&out, call->jet, code, text);
+        answer_end(call, &out, true);
+    }
 }
 
 bool jet_has_failed(struct jet_call *call, const struct gateway_answer *answer)
 {
-    if (answer->error != 0 && call->is_direct) { /* its client would take JSON for the value */
+    if (answer->error != 0 && call->is_direct) {
         jet_send_status(call->jet, buf_span(&call->reply),
                         answer->error == ERR_DENIED ? "403 no permission" : "503");
     } else if (answer->error == ERR_NOT_FOUND && call->group.size != 0 &&
                jet_find_stream(call->jet, buf_span(&call->stream)) != NULL) {
         jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
     } else if (answer->error != 0) {
-        jet_send_failure(call->jet, buf_span(&call->reply), answer->error, answer->detail);
+        LOCAL_BUF(text);
+        enum jet_code code = jet_code_of(answer->error, answer->detail, &text);
+        jet_refuse(call, code, buf_text(&text));
     }
     return answer->error != 0;
 }
@@ -163,7 +229,7 @@ bool jet_request_read(struct jet_call *call, struct jet_object *request, struct 
     LOCAL_BUF(problem);
     bool is_valid = jet_object_read(request, json);
     if (!is_valid) {
-        jet_refuse(call, JET_BAD_REQUEST, "invalid JSON");
+        jet_refuse(call, JET_BAD_JSON, "invalid JSON");
     } else if (!jet_object_has_only(request, names, &problem)) {
         jet_refuse(call, JET_REFUSED, buf_text(&problem));
         is_valid = false;
@@ -187,8 +253,7 @@ void jet_info_done(struct jet_call *call)
     call->data.size -= call->data.size != 0 && call->data.data[call->data.size - 1] == ',';
     buf_append_text(&call->data, call->describe_item != NULL ? "]}" : "");
     call->data.size--; /* the closing brace */
-    buf_printf(&call->data, ",\"type\":\"io.nats.jetstream.api.v1.%s_response\"}", call->type);
-    jet_send(call->jet, buf_span(&call->reply), buf_span(&call->data));
+    answer_end(call, &call->data, false);
 }
 
 void jet_deleted(struct jet_call *call, const struct gateway_answer *answer)

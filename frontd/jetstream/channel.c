@@ -55,6 +55,7 @@ void jet_member_end(struct jet_member *self, const char *status)
         jet_pull_end(self, LIST_ENTRY(node, struct jet_pull, link), status);
     }
     jet_channel_close(self, true);
+    jet_advise_member(self, CATALOG_DELETED);
     (void) hash_remove(self->jet->members, buf_span(&self->key));
     wheel_cancel(loop_wheel(self->jet->frontd->loop), &self->timer);
     struct buf *bufs[] = {

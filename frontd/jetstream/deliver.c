@@ -362,11 +362,14 @@ bool jet_ack_apply(struct jet_member *self, const uint64_t numbers[NUMBER_COUNT]
         jet_acks_flush(self);
     }
     if (span_is(word, "-NAK")) {
+        jet_advise(self,
+                   &(struct jet_advisory){
+                       JET_NAKED, offset, numbers[NUMBER_ATTEMPT], numbers[NUMBER_SEQUENCE], {0}});
         nack(self, offset, NACK__DELAY_MS, delay_ms_of(more));
     } else if (span_is(word, "+WPI")) {
         back_off(self, offset, max_u64(numbers[NUMBER_ATTEMPT], 1));
     } else if (span_is(word, "+TERM")) {
-        jet_advise(self, &(struct jet_advisory){true, offset, numbers[NUMBER_ATTEMPT],
+        jet_advise(self, &(struct jet_advisory){JET_TERMINATED, offset, numbers[NUMBER_ATTEMPT],
                                                 numbers[NUMBER_SEQUENCE], str_trim(more)});
         terminate(self, offset, true);
         if (self->policy == ACK_ALL) {

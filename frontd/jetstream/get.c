@@ -1,52 +1,45 @@
-/* get: the requests for a single record. */
+/* get: reads the requests for stored messages, and finds a single one. */
 #include "frontd/jetstream/private.h"
 
 #include "common/base/err.h"
 #include "common/base/json.h"
+#include "common/base/json_reader.h"
+#include "common/base/minmax.h"
+#include "common/base/topic.h"
 
-static void get_answer(struct jet_call *call, const struct jet_walk *walk)
+#include "frontd/session/auth.h"
+
+enum { BATCH_BYTES_DEFAULT = 64 << 20, US_DIGITS = 6 };
+
+static void json_answer(struct jet_call *call, const struct jet_walk *walk)
 {
+    struct buf *out = &call->data;
+    struct span headers = jet_headers_of(call->jet, buf_span(&call->stream), &walk->record, "");
     LOCAL_BUF(stream);
-    LOCAL_BUF(out);
     jet_show_name(&stream, buf_span(&call->stream), false);
-    struct span subject = jet_subject_of(&walk->record, buf_span(&stream));
-    if (call->is_direct) {
-        buf_printf(&out, "Nats-Stream: %s\r\nNats-Subject: ", buf_text(&stream));
-        buf_append(&out, jet_subject_of(&walk->record, buf_span(&stream)));
-        buf_printf(&out, "\r\nNats-Sequence: %" PRIu64 "\r\nNats-Time-Stamp: ", walk->offset);
-        jet_time_append(&out, walk->ts_us);
-        buf_append_text(&out, "\r\n");
-        struct span headers =
-            jet_headers_of(call->jet, buf_span(&call->stream), &walk->record, buf_text(&out));
-        struct nats_message message = {buf_span(&call->reply), {0}, headers, walk->record.payload};
-        (void) call->jet->host->send(call->jet->client, message.subject, &message);
-    } else {
-        struct span headers = jet_headers_of(call->jet, buf_span(&call->stream), &walk->record, "");
-        buf_append_text(&out, "{\"message\":{\"subject\":");
-        json_string(&out, subject);
-        buf_printf(&out, ",\"seq\":%" PRIu64 "%s", walk->offset,
-                   headers.size != 0 ? ",\"hdrs\":\"" : "");
-        json_base64(&out, headers);
-        buf_printf(&out, "%s,\"data\":\"", headers.size != 0 ? "\"" : "");
-        json_base64(&out, walk->record.payload);
-        buf_append_text(&out, "\",\"time\":\"");
-        jet_time_append(&out, walk->ts_us);
-        buf_append_text(&out, "\"}}");
-        buf_append(&call->data, buf_span(&out));
-        jet_info_done(call);
+    buf_append_text(out, "{\"message\":{\"subject\":");
+    json_string(out, jet_subject_of(&walk->record, buf_span(&stream)));
+    buf_printf(out, ",\"seq\":%" PRIu64, walk->offset);
+    if (headers.size != 0 && !call->get->omits_headers) {
+        buf_append_text(out, ",\"hdrs\":\"");
+        json_base64(out, headers);
+        buf_append_byte(out, '"');
     }
+    buf_append_text(out, ",\"data\":\"");
+    json_base64(out, walk->record.payload);
+    buf_append_text(out, "\",\"time\":\"");
+    jet_time_append(out, walk->ts_us);
+    buf_append_text(out, "\"}}");
+    call->is_counted = false; /* no advisory may show a message */
+    jet_info_done(call);
 }
 
 static void got(struct jet_call *call, const struct gateway_answer *answer)
 {
     struct jet_walk walk = jet_walk_of(answer);
     if (answer->error == 0 && jet_walk_next(&walk)) {
-        get_answer(call, &walk);
-    } else if (answer->error != 0 && answer->error != ERR_OUT_OF_RANGE) {
-        (void) jet_has_failed(call, answer);
-    } else if (call->is_direct) {
-        jet_send_status(call->jet, buf_span(&call->reply), "404 Message Not Found");
-    } else {
+        (call->is_direct ? jet_direct_send : json_answer)(call, &walk);
+    } else if (answer->error == ERR_OUT_OF_RANGE || !jet_has_failed(call, answer)) {
         jet_refuse(call, JET_NO_MESSAGE, "no message found");
     }
 }
@@ -61,26 +54,213 @@ static void got_at(struct jet_call *call, const struct gateway_answer *answer)
     }
 }
 
+static void search(struct jet_call *call)
+{
+    const struct jet_get *self = call->get;
+    struct rules_wish reading = {ACCESS_SUB, RULES_STREAM, buf_span(&call->stream), {0}};
+    call->scan.is_subject = true;
+    call->scan.needs_one = self->kind < GET_BATCH;
+    call->offset = self->from;
+    if (self->kind == GET_MULTI) {
+        jet_direct_multi(call);
+    } else if (self->kind == GET_LAST) {
+        jet_last_find(call, self->from, buf_span(&call->items), got);
+    } else if (self->kind != GET_BATCH) {
+        jet_scan(call, self->from, buf_span(&call->items), false,
+                 self->kind == GET_AT ? got_at : got);
+    } else if (auth_may(call->jet->session, &reading)) { /* counting needs no right */
+        jet_direct_batch(call);
+    } else { /* the session refuses this, and logs it */
+        jet_scan(call, 0, span_of(""), false, got);
+    }
+}
+
+/* --- times --- */
+
+static void time_found(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (jet_has_failed(call, answer)) {
+        return;
+    }
+    uint64_t offset = read_ok_view(answer->body).base_offset;
+    if (call->get->kind != GET_MULTI) {
+        call->get->from = offset;
+        search(call);
+    } else if (offset > 1) {
+        call->get->up_to = offset - 1;
+        search(call);
+    } else {
+        jet_send_status(call->jet, buf_span(&call->reply), "404 No Results");
+    }
+}
+
+/* Rounded up, because programs go on one nanosecond after their last message. */
+static uint64_t us_of(struct span time)
+{
+    size_t dot = span_find(time, '.');
+    bool has_ns = false;
+    for (size_t i = dot + 1; i < time.size && time.data[i] >= '0' && time.data[i] <= '9'; i++) {
+        has_ns |= i > dot + US_DIGITS && time.data[i] != '0';
+    }
+    return jet_time_read(time) + has_ns;
+}
+
+static void time_find(struct jet_call *call, struct span time)
+{
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, read, WITH(stream, buf_span(&call->stream)), .max_records = 1, .max_bytes = 1,
+               .takes_skips = true);
+    gateway_put_start(&body, READ__START, RAILGUN__START__AT__AT_TIMESTAMP, us_of(time));
+    jet_ask(call, 0, BODY(READ), buf_span(&body), time_found);
+}
+
+/* --- the request --- */
+
+/* A subject that is not valid has no messages, so it is left out. */
+static void subject_add(struct jet_call *call, struct span subject)
+{
+    size_t size = call->items.size;
+    buf_append_text(&call->items, size != 0 ? " " : "");
+    if (!jet_matcher_append(&call->items, subject)) {
+        call->items.size = size;
+        return;
+    }
+    call->get->has_comma |= span_find(subject, ',') != subject.size;
+    if (call->get->kind == GET_MULTI) {
+        buf_append(&call->spec, subject);
+        buf_append_byte(&call->spec, ' ');
+    }
+}
+
+/* Returns false if it is no array of texts. */
+static bool subjects_read(struct jet_call *call, struct span array)
+{
+    LOCAL_BUF(copy);
+    buf_append(&copy, array);
+    struct parser parser = {copy.data, copy.data + copy.size, NULL};
+    (void) parser_expect(&parser, '[');
+    while (parser.problem == NULL && !parser_take(&parser, ']')) {
+        struct text text = parser_text(&parser);
+        call->get->kind = GET_MULTI;
+        subject_add(call, span_make(text.data, text.size));
+        (void) parser_take(&parser, ',');
+    }
+    return parser.problem == NULL;
+}
+
+/* Check the type of a member, and take the subjects of multi_last. */
+static bool member_read(struct jet_call *call, const struct jet_field *member)
+{
+    struct span name = member->name;
+    uint64_t number = 0;
+    if (span_is(member->json, "null") || span_is(member->json, "\"\"") ||
+        span_is(member->json, "-1")) {
+        return true;
+    }
+    if (span_is(name, "seq") || span_is(name, "up_to_seq") || span_is(name, "batch") ||
+        span_is(name, "max_bytes")) {
+        return str_to_u64(member->json, &number) == 0;
+    }
+    if (span_is(name, "start_time") || span_is(name, "up_to_time")) {
+        return jet_time_read(member->text) != 0;
+    }
+    if (span_is(name, "last_by_subj") || span_is(name, "next_by_subj")) {
+        return member->text.size != 0;
+    }
+    return !span_is(name, "multi_last") || subjects_read(call, member->json);
+}
+
+/* Numbers beyond any stream's end stay beyond it. */
+static uint64_t sequence_of(const struct jet_object *request, const char *name)
+{
+    uint64_t number = 0;
+    return str_to_u64(jet_json(request, name), &number) == 0 ? min_u64(number, INT64_MAX) : 0;
+}
+
+/* Returns false after a refusal. */
+static bool request_read(struct jet_call *call, struct jet_object *request, struct span json)
+{
+    struct jet_get *self = call->get;
+    if (!jet_request_read(call, request, json,
+                          "seq last_by_subj next_by_subj batch max_bytes start_time multi_last "
+                          "up_to_seq up_to_time no_hdr")) {
+        return false;
+    }
+    for (size_t i = 0; i < request->count; i++) {
+        if (!member_read(call, &request->members[i])) {
+            jet_refuse(call, JET_BAD_JSON, "invalid JSON: a member has the wrong type");
+            return false;
+        }
+    }
+    self->from = sequence_of(request, "seq");
+    self->up_to = sequence_of(request, "up_to_seq");
+    self->batch = jet_number(request, "batch");
+    self->bytes_left = jet_number(request, "max_bytes");
+    self->omits_headers = jet_flag(request, "no_hdr");
+    return true;
+}
+
+/* `key` is the end of the request's own subject. Returns NULL, or the reason for a refusal. */
+static const char *problem_of(const struct jet_call *call, const struct jet_object *request,
+                              struct span key)
+{
+    const struct jet_get *self = call->get;
+    int lasts = (key.size != 0) + (jet_text(request, "last_by_subj").size != 0);
+    int subjects =
+        lasts + (jet_text(request, "next_by_subj").size != 0) + (self->kind == GET_MULTI);
+    int starts = lasts + (self->from != 0) + (jet_text(request, "start_time").size != 0);
+    int ends = (key.size != 0) + (self->up_to != 0) + (jet_text(request, "up_to_time").size != 0);
+    bool conflicts = subjects > 1 || starts > 1 || ends > 1 || (lasts != 0 && self->batch != 0);
+    if (call->is_direct) {
+        return subjects + starts == 0 ? "Empty Request" : conflicts ? "Bad Request" : NULL;
+    }
+    bool wants_many = self->batch != 0 || self->bytes_left != 0 || self->kind == GET_MULTI;
+    return subjects + starts == 0 || conflicts || wants_many ? "bad request" : NULL;
+}
+
+/* Choose the kind for a request with at most one subject. Returns false after a refusal. */
+static bool subject_read(struct jet_call *call, const struct jet_object *request, struct span key)
+{
+    struct jet_get *self = call->get;
+    struct span last = key.size != 0 ? key : jet_text(request, "last_by_subj");
+    struct span subject = last.size != 0 ? last : jet_text(request, "next_by_subj");
+    self->kind = last.size != 0                         ? GET_LAST
+                 : self->batch != 0                     ? GET_BATCH
+                 : subject.size != 0 || self->from == 0 ? GET_NEXT
+                                                        : GET_AT;
+    if (subject.size == 0 || (last.size == 0 && span_is(subject, ">"))) {
+        return true; /* also records without a key */
+    }
+    subject_add(call, subject);
+    if (call->items.size == 0) {
+        jet_refuse(call, JET_NO_MESSAGE, "no message found");
+    } else if (self->has_comma && topic_has_wildcard(buf_span(&call->items))) {
+        jet_refuse(call, JET_REFUSED, "a subject with a wildcard and a comma" JET_UNSUPPORTED);
+    } else {
+        return true;
+    }
+    return false;
+}
+
 void jet_get(struct jet_call *call, struct span json, struct span subject)
 {
     LOCAL_OBJECT(request);
-    LOCAL_BUF(filter);
-    if (jet_request_read(call, &request, json, "seq last_by_subj next_by_subj")) {
-        uint64_t offset = jet_number(&request, "seq");
-        struct span next = jet_text(&request, "next_by_subj");
-        subject = subject.size != 0 ? subject : jet_text(&request, "last_by_subj");
-        call->scan.is_subject = true;
-        call->scan.needs_one = true;
-        if (subject.size == 0 && next.size == 0 && offset != 0) {
-            call->offset = offset;
-            jet_scan(call, offset, span_of(""), false, got_at);
-        } else if (subject.size != 0 && jet_matcher_append(&filter, subject)) {
-            jet_last_find(call, offset, buf_span(&filter), got);
-        } else if (subject.size == 0 && (span_is(next, ">") || /* also records without a key */
-                                         jet_matcher_append(&filter, next))) {
-            jet_scan(call, offset, buf_span(&filter), false, got);
-        } else {
-            jet_refuse(call, JET_BAD_REQUEST, "a sequence or a valid subject is needed");
-        }
+    struct jet_get *self = call->get = gateway_new_array(&call->inner, 1, sizeof(*self));
+    if (call->reply.size == 0 || !request_read(call, &request, json)) {
+        return;
+    }
+    const char *problem = problem_of(call, &request, subject);
+    struct span time = jet_text(&request, self->kind == GET_MULTI ? "up_to_time" : "start_time");
+    self->bytes_left = self->bytes_left != 0 ? self->bytes_left : BATCH_BYTES_DEFAULT;
+    if (problem != NULL) {
+        jet_refuse(call, JET_BAD_REQUEST, problem);
+    } else if (self->kind == GET_MULTI && call->items.size == 0) {
+        jet_send_status(call->jet, buf_span(&call->reply), "404 No Results");
+    } else if (self->kind != GET_MULTI && !subject_read(call, &request, subject)) {
+        return;
+    } else if (time.size != 0) {
+        time_find(call, time);
+    } else {
+        search(call);
     }
 }

@@ -213,6 +213,22 @@ struct span jet_index_stream(struct jet *jet, struct span subject, bool is_match
     return (struct span){0};
 }
 
+struct span jet_index_event(struct jetstream *self, struct span namespace_, struct span subject)
+{
+    for (struct span rest = subject; rest.size != 0;) {
+        struct span word = str_take(&rest, '.');
+        struct span fixed =
+            span_make(subject.data, (size_t) (word.data + word.size - subject.data));
+        const struct entry *entry = hash_get(self->streams, key_of(self, namespace_, fixed));
+        for (; entry != NULL; entry = entry->next) {
+            if (!entry->traits.is_sealed && topic_matches(buf_span(&entry->what), subject)) {
+                return buf_span(&entry->stream);
+            }
+        }
+    }
+    return (struct span){0};
+}
+
 void jet_index_attach(struct jet *jet, struct span subject)
 {
     struct jetstream *self = jet->shared;

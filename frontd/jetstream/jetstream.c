@@ -53,9 +53,12 @@ static enum jet_result api_publish(struct jet *self, struct span rest,
                                    const struct nats_message *message)
 {
     if (take_prefix(&rest, "ACK.")) {
-        return jet_ack(self, rest, message) ? JET_TAKEN : JET_AGAIN;
-    }
-    if (take_prefix(&rest, "FC.")) {
+        if (!jet_ack(self, rest, message)) {
+            return JET_AGAIN;
+        }
+        jet_trace(self, message);
+    } else if (take_prefix(&rest, "FC.")) {
+        jet_trace(self, message);
         jet_flow_answer(self, rest);
     } else {
         bool is_pull = take_prefix(&rest, "API.CONSUMER.MSG.NEXT.");
@@ -68,6 +71,7 @@ static enum jet_result api_publish(struct jet *self, struct span rest,
         }
         self->catalog_mark = 0;
         jet_flush(self);
+        jet_trace(self, message);
         if (is_pull) {
             jet_pull_request(self, rest, message->reply, message->payload);
         } else {
@@ -77,13 +81,37 @@ static enum jet_result api_publish(struct jet *self, struct span rest,
     return JET_TAKEN;
 }
 
+bool jet_subject_map(const struct frontd *frontd, struct span subject, struct buf *out)
+{
+    const char *domain = frontd->settings->nats_domain;
+    const char *prefix = frontd->settings->nats_api_prefix;
+    struct span rest = subject;
+    bool is_usual = take_prefix(&rest, "$JS.API.");
+    if (!is_usual && !(domain[0] != '\0' && take_prefix(&rest, "$JS.") &&
+                       take_prefix(&rest, domain) && take_prefix(&rest, ".API."))) {
+        rest = subject;
+        if (prefix[0] == '\0' || !take_prefix(&rest, prefix) || !take_prefix(&rest, ".")) {
+            return false;
+        }
+    }
+    bool is_stored = span_begins_with(rest, span_of("$KV.")) ||
+                     span_begins_with(rest, span_of("$O.")) ||
+                     span_begins_with(rest, span_of("$OBJ."));
+    if (is_usual && !is_stored) {
+        return false;
+    }
+    buf_append_text(out, is_stored ? "" : "$JS.API.");
+    buf_append(out, rest);
+    return true;
+}
+
 enum jet_result jet_publish(struct jet *self, const struct nats_message *message)
 {
     struct span rest = message->subject;
-    bool is_api = take_prefix(&rest, "$JS.");
+    bool is_api = screen_is_request(rest) && take_prefix(&rest, "$JS.");
     struct span stream = is_api ? rest : jet_index_stream(self, rest, false);
     if (!is_api && self->subject_problem != NULL && message->reply.size != 0) {
-        jet_send_error(self, message->reply, JET_BAD_REQUEST, self->subject_problem);
+        jet_refuse_publish(self, message->reply, stream, JET_BAD_REQUEST, self->subject_problem);
         return JET_TAKEN;
     }
     if (stream.size == 0) {
@@ -135,7 +163,11 @@ static void push_attach(struct jet *jet, struct span subject, struct span stream
 
 struct jetstream *jetstream_new(struct frontd *frontd, struct owner *owner)
 {
-    return jet_index_new(frontd, owner, push_attach);
+    struct jetstream *self = jet_index_new(frontd, owner, push_attach);
+    self->events = jet_events_new(self, owner);
+    self->api_counts = owner_hash(owner, mem_free);
+    jet_changes_follow(self, owner);
+    return self;
 }
 
 struct jet *jet_new(struct jetstream *shared, struct gateway_client *client,

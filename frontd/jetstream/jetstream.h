@@ -32,6 +32,16 @@ struct jet_host {
 struct jetstream;
 struct jetstream *jetstream_new(struct frontd *frontd, struct owner *owner);
 
+/* The answers that this gateway's API has given in a namespace; if that is empty, in all. */
+struct jet_api_counts {
+    uint64_t total;
+    uint64_t errors;
+};
+struct jet_api_counts jetstream_api_counts(const struct jetstream *self, struct span namespace_);
+
+/* If a subject has our domain or API prefix, append the subject that it stands for. */
+bool jet_subject_map(const struct frontd *frontd, struct span subject, struct buf *out);
+
 /* JetStream for one connection whose Hello was accepted. */
 struct jet;
 struct jet *jet_new(struct jetstream *shared, struct gateway_client *client,

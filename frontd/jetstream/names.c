@@ -1,6 +1,8 @@
 /* names: the names of streams and consumers, native and as shown, and what has such a name. */
 #include "frontd/jetstream/private.h"
 
+#include "common/base/json.h"
+
 #include "frontd/catalog/peers.h"
 
 const struct catalog_stream *jet_find_stream(const struct jet *self, struct span name)
@@ -52,4 +54,12 @@ struct jet_member *jet_member_find(struct jet *jet, struct span stream, struct s
     LOCAL_BUF(key);
     jet_key_append(&key, stream, group);
     return hash_get(jet->members, buf_span(&key));
+}
+
+void jet_domain_append(struct buf *out, const struct frontd *frontd)
+{
+    if (frontd->settings->nats_domain[0] != '\0') {
+        buf_append_text(out, ",\"domain\":");
+        json_string(out, span_of(frontd->settings->nats_domain));
+    }
 }

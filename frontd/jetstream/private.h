@@ -3,8 +3,8 @@
  *
  * A file calls only the files that come before it in this list:
  *
- *   names call index wishes publish records dead retention get              this header
- *   remove subjects advisory                                                this header
+ *   names index events advisory audit changes call wishes publish           this header
+ *   records dead retention direct get remove subjects account               this header
  *   settings info copies deliver channel member acks                        member.h
  *   consumers streams api jetstream                                         the requests */
 #ifndef FRONTD_JETSTREAM_PRIVATE_H
@@ -14,6 +14,7 @@
 #include "common/wire/fields.h"
 
 #include "frontd/jetstream/jetstream.h"
+#include "frontd/switch/screen.h"
 
 #define JET_DELETED   "409 Consumer Deleted"
 #define JET_PUSHER    "nats push" /* begins the name of a member that serves a subscription */
@@ -31,6 +32,8 @@ struct jetstream {
     struct frontd *frontd;
     struct list connections; /* struct jet */
     struct wheel_timer timer;
+    struct jet_events *events;
+    struct hash *api_counts; /* by namespace: see audit.c */
     /* The index. Its keys are a namespace, a space, and a subject. */
     uint64_t pushes_revision;
     uint64_t groups_sum; /* of the hashes of the groups that were looked at */
@@ -51,6 +54,7 @@ struct jet {
     uint64_t id; /* random */
     uint32_t last_channel;
     uint64_t catalog_mark;
+    uint64_t unwatched_us;       /* in this turn of the loop, nobody watches requests */
     struct jet_traits traits;    /* of the stream that jet_index_stream has found */
     const char *subject_problem; /* why it has refused a subject with a stream's prefix; or NULL */
     bool refuses_ack;            /* the member that it waited for has ended */
@@ -71,6 +75,7 @@ struct jet {
 
 struct jet_call;
 struct jet_member;
+struct jet_walk;
 typedef void jet_done_fn(struct jet_call *call, const struct gateway_answer *answer);
 
 /* A request of the client, or some work of ours, as a chain of frames. It ends when a step returns
@@ -95,7 +100,11 @@ struct jet_call {
     uint32_t channel; /* of the member that waits for the end of this call */
     void (*describe_item)(struct jet_call *call, struct span json); /* NULL: it is no list */
     bool lists_groups;
-    bool is_direct;
+    bool is_direct;   /* the client takes any payload for a value, so errors are statuses */
+    bool is_counted;  /* its answer counts as one of the API */
+    struct buf audit; /* the advisory about it, up to the answer; empty: nobody wants it */
+    struct jet_get *get;
+    struct jet_usage *usage;
     bool has_dead; /* the stream's NAME-dead is to be purged or deleted, too */
     struct jet_batch {
         enum jet_kind { JET_PLAIN, JET_TOMBSTONES, JET_LIMITED, JET_CONDITIONAL, JET_ALONE } kind;
@@ -104,6 +113,11 @@ struct jet_call {
     } batch;
     struct jet_scan {
         jet_done_fn *done;
+        /* Not NULL: it gets each record, and returns false to end the scan. */
+        bool (*take)(struct jet_call *call, const struct jet_walk *walk);
+        uint64_t before;       /* not 0: it ends with the page that reaches this offset, */
+        uint64_t count_max;    /* or this count, */
+        uint32_t pages_left;   /* or after so many pages */
         struct buf read;       /* Read without `start` */
         uint64_t end;          /* the stream's next offset when the scan began */
         uint64_t count;        /* of matching records */
@@ -157,9 +171,10 @@ void jet_pause(struct jet_call *call, uint64_t ms, jet_done_fn *done);
 void jet_send(struct jet *self, struct span to, struct span payload);
 /* `status` is the rest of the first line, and perhaps headers, without the last line end. */
 void jet_send_status(struct jet *self, struct span to, const char *status);
-void jet_send_error(struct jet *self, struct span to, enum jet_code code, const char *text);
-/* The same for a native error. */
-void jet_send_failure(struct jet *self, struct span to, int error, struct span detail);
+void jet_refuse_publish(struct jet *self, struct span to, struct span stream, enum jet_code code,
+                        const char *text);
+/* Translate a native error, and append its text. */
+enum jet_code jet_code_of(int error, struct span detail, struct buf *text);
 void jet_refuse(struct jet_call *call, enum jet_code code, const char *text);
 /* If the answer is an Error, tell the client. */
 bool jet_has_failed(struct jet_call *call, const struct gateway_answer *answer);
@@ -185,10 +200,15 @@ bool jet_has_level(const struct jet *self, uint32_t level);
 /* Does the level allow tables and removing single records, or will it be raised for them? */
 bool jet_has_tables(const struct jet *self);
 
+/* Append the member "domain" with a comma before it, if there is a domain. */
+void jet_domain_append(struct buf *out, const struct frontd *frontd);
+
 /* --- index.c --- */
 struct jetstream *jet_index_new(struct frontd *frontd, struct owner *owner, jet_attach_fn *attach);
 /* The name of the stream that stores this subject, or all of a valid matcher; empty: none. */
 struct span jet_index_stream(struct jet *jet, struct span subject, bool is_matcher);
+/* The same for a subject that begins with `$`. */
+struct span jet_index_event(struct jetstream *self, struct span namespace_, struct span subject);
 /* Attach the push consumers that deliver to this subject. */
 void jet_index_attach(struct jet *jet, struct span subject);
 
@@ -237,7 +257,26 @@ bool jet_scan_is_by_key(const struct jet_call *call, struct span filter);
 /* Like jet_scan, but only for scan.last. The answer has that record. */
 void jet_last_find(struct jet_call *call, uint64_t from, struct span filter, jet_done_fn *done);
 
-/* --- get.c --- */
+/* --- direct.c and get.c --- */
+/* A request for messages. call->spec has its subjects, and call->items their matchers, both with
+ * spaces between them. */
+struct jet_get {
+    enum { GET_AT, GET_NEXT, GET_LAST, GET_BATCH, GET_MULTI } kind;
+    uint64_t from;
+    uint64_t up_to; /* 0: no limit */
+    uint64_t batch; /* 0: no limit */
+    uint64_t bytes_left;
+    bool omits_headers;
+    uint64_t sent;
+    uint64_t last; /* offset that was sent */
+    uint64_t pending;
+    bool has_comma;           /* in a subject, so logd's filter is too wide */
+    bool reads_history;       /* for the keys in call->data, whose last records are too new */
+    struct jet_newest **next; /* GET_MULTI: `pending` of them are left to send */
+};
+void jet_direct_send(struct jet_call *call, const struct jet_walk *walk);
+void jet_direct_batch(struct jet_call *call);
+void jet_direct_multi(struct jet_call *call);
 void jet_get(struct jet_call *call, struct span json, struct span subject);
 
 /* --- remove.c --- */
@@ -287,9 +326,49 @@ bool jet_dead_find(struct jet_call *call, uint64_t offset, jet_done_fn *done);
 /* Remove the record that jet_dead_find has found. */
 void jet_dead_remove_found(struct jet_call *call, jet_done_fn *done);
 
+/* --- account.c --- */
+/* May the client see this stream in lists? */
+bool jet_stream_is_shown(const struct jet *jet, const struct catalog_stream *stream);
+void jet_account_info(struct jet_call *call, struct span json);
+
+/* --- events.c: the server's own messages. `mark` is a topic of switch/screen.h. --- */
+struct jet_events *jet_events_new(struct jetstream *shared, struct owner *owner);
+/* May a subscription have this mark? */
+bool jet_is_watched(struct jetstream *shared, struct span namespace_, const char *mark);
+/* May a subscriber or a stream want the advisory with this subject? */
+bool jet_event_is_wanted(struct jetstream *shared, struct span namespace_, struct span subject);
+/* The stream that stores it. Empty if there is none, or if one of its readers must not see it. */
+struct span jet_event_stream(struct jetstream *shared, struct span namespace_, struct span subject);
+/* Publish it soon. With SCREEN_ADVISORIES, a stream may also store it. Allowed everywhere. */
+void jet_event_send(struct jetstream *shared, struct span namespace_, const char *mark,
+                    const struct nats_message *message);
+
+/* --- audit.c --- */
+/* Show a request or an acknowledgement to those who watch them. */
+void jet_trace(struct jet *self, const struct nats_message *message);
+void jet_audit_begin(struct jet_call *call, const struct nats_message *request);
+void jet_audit_end(struct jet_call *call, struct span answer, bool is_error);
+
+/* --- changes.c --- */
+void jet_changes_follow(struct jetstream *shared, struct owner *owner);
+
 /* --- advisory.c --- */
+/* Begin the object of an advisory. */
+void jet_advisory_begin(struct buf *out, const struct frontd *frontd, const char *type);
+struct jet_about {
+    struct span namespace_;
+    struct span stream;
+    struct span group; /* empty: it is about the stream */
+};
+/* `word` is that of the subject. `type` lacks "stream_" or "consumer_". `more` are members. */
+void jet_announce(struct jetstream *shared, struct jet_about about, const char *word,
+                  const char *type, const char *more);
+void jet_announce_action(struct jetstream *shared, struct jet_about about,
+                         enum catalog_action action);
+/* The same, if the member is a consumer that the catalogue does not have. */
+void jet_advise_member(const struct jet_member *member, enum catalog_action action);
 struct jet_advisory {
-    bool is_terminated; /* by +TERM; else by max_deliver */
+    enum { JET_SPENT /* by max_deliver */, JET_TERMINATED, JET_NAKED } kind;
     uint64_t offset;
     uint64_t deliveries;
     uint64_t sequence;

@@ -44,6 +44,10 @@ static enum jet_code failure_of(const struct jet_call *call, const struct item *
                                 const struct error_view *error, struct buf *text)
 {
     struct expect_view expect = expect_view(buf_span(&call->info));
+    if (error->has_key_offset && (item->needs_new_subject || error->code == -ERR_QUOTA)) {
+        buf_append_text(text, "maximum messages per subject exceeded");
+        return JET_NOT_STORED;
+    }
     if (error->code == -ERR_QUOTA) {
         LOCAL_BUF(detail);
         gateway_error_text(&detail, ERR_QUOTA, error->detail);
@@ -56,17 +60,14 @@ static enum jet_code failure_of(const struct jet_call *call, const struct item *
     if (error->code != -ERR_WRONG_OFFSET) {
         return 0;
     }
-    if (item->needs_new_subject) {
-        buf_append_text(text, "maximum messages per subject exceeded");
-        return JET_NOT_STORED;
-    }
-    if (expect.last_id.data != NULL) {
+    if (!error->has_key_offset && (expect.has_last_id || expect.has_and_last_id) &&
+        (!expect.has_and_next_offset || expect.and_next_offset == error->next_offset)) {
         buf_append_text(text, "wrong last msg ID: ");
         buf_append(text, error->last_id);
         return JET_WRONG_LAST_ID;
     }
     buf_printf(text, "wrong last sequence: %" PRIu64,
-               expect.has_next_offset ? error->next_offset - 1 : error->key_offset);
+               error->has_key_offset ? error->key_offset : error->next_offset - 1);
     return JET_WRONG_SEQUENCE;
 }
 
@@ -75,10 +76,9 @@ static void item_fail(struct jet_call *call, const struct item *item, struct err
     struct jet *jet = call->jet;
     LOCAL_BUF(text);
     enum jet_code code = item->is_reply ? failure_of(call, item, &error, &text) : 0;
-    if (code != 0) {
-        jet_send_error(jet, item->subject, code, buf_text(&text));
-    } else if (item->is_reply) {
-        jet_send_failure(jet, item->subject, -(int) error.code, error.detail);
+    if (item->is_reply) {
+        code = code != 0 ? code : jet_code_of(-(int) error.code, error.detail, &text);
+        jet_refuse_publish(jet, item->subject, buf_span(&call->stream), code, buf_text(&text));
     } else {
         gateway_error_text(&text, -(int) error.code, error.detail);
         jet->host->refuse(jet->client, item->subject, buf_text(&text));
@@ -107,7 +107,9 @@ static void stored(struct jet_call *call, const struct gateway_answer *answer)
     uint64_t offset = ok.base_offset;
     buf_append_text(&out, "{\"stream\":\"");
     jet_show_name(&out, buf_span(&call->stream), false);
-    buf_append_text(&out, "\",\"seq\":");
+    buf_append_byte(&out, '"');
+    jet_domain_append(&out, call->jet->frontd);
+    buf_append_text(&out, ",\"seq\":");
     size_t size = out.size;
     struct record_result_view exception = exception_next(&ok.exceptions);
     for (uint32_t i = 0; item_next(&items, &item); i++) {
@@ -120,6 +122,7 @@ static void stored(struct jet_call *call, const struct gateway_answer *answer)
             item_fail(call, &item,
                       (struct error_view){.code = exception.code,
                                           .detail = exception.detail,
+                                          .has_key_offset = error == ERR_WRONG_OFFSET,
                                           .key_offset = exception.offset});
         } else if (item.is_reply) {
             jet_send(call->jet, item.subject, buf_span(&out));
@@ -249,6 +252,7 @@ static enum jet_kind kind_of(const struct jet *self, const struct jet_wishes *wi
     bool may_be_tried = message->reply.size != 0 && message->payload.size <= TRIAL_PAYLOAD_MAX;
     if (wishes->conditions != 0) {
         return may_be_tried && wishes->expect.has_key_offset && wishes->expect.key.size == 0 &&
+                       wishes->conditions == 1 && wishes->expect.filter.size == 0 &&
                        wishes->id.size == 0
                    ? JET_CONDITIONAL
                    : JET_ALONE;
@@ -295,7 +299,7 @@ void jet_store(struct jet *self, struct span stream, const struct nats_message *
     bool has_reply = message->reply.size != 0;
     jet_wishes_read(&wishes, self, stream, message);
     if (wishes.code != 0 && has_reply) {
-        jet_send_error(self, message->reply, wishes.code, buf_text(&wishes.problem));
+        jet_refuse_publish(self, message->reply, stream, wishes.code, buf_text(&wishes.problem));
     } else if (wishes.code != 0) {
         self->host->refuse(self->client, message->subject, buf_text(&wishes.problem));
     } else {

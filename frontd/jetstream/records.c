@@ -5,12 +5,15 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/topic.h"
 
 #define AT(name) RAILGUN__START__AT__AT_##name
 
 enum { OFFSETS_BYTES_MAX = 32 << 20, SCAN_RETRIES_MAX = 200, SCAN_RETRY_MS = 25 };
 enum { SCAN_LAPS_MAX = 100, SUBJECT_OVERHEAD = 64 };
+/* Each record of a direct get grows by its headers, for which the session has reserved no room. */
+enum { PAGE_RECORDS = 10000, SENT_PAGE_RECORDS = 256 };
 
 struct jet_walk jet_walk_of(const struct gateway_answer *answer)
 {
@@ -168,6 +171,13 @@ static void gaps_list(struct jet_call *call, const struct read_ok_view *page, st
     scan->end = scan->gaps_left != 0 ? scan->end : 0;
 }
 
+static bool has_enough(struct jet_scan *scan, uint64_t next)
+{
+    return (scan->needs_one && scan->count != 0) || (scan->before != 0 && next >= scan->before) ||
+           (scan->count_max != 0 && scan->count >= scan->count_max) ||
+           (scan->pages_left != 0 && --scan->pages_left == 0);
+}
+
 static void scanned(struct jet_call *call, const struct gateway_answer *answer)
 {
     static const struct gateway_answer too_many = {.type = BODY(ERROR), .error = ERR_QUOTA};
@@ -193,7 +203,8 @@ static void scanned(struct jet_call *call, const struct gateway_answer *answer)
         return;
     }
     /* In a table, a key that has changed meanwhile is only found beyond the first end. */
-    if (scan->end == 0 || (page.table && next >= scan->end && scan->laps++ < SCAN_LAPS_MAX)) {
+    if (scan->end == 0 ||
+        ((page.table || scan->take != NULL) && next >= scan->end && scan->laps++ < SCAN_LAPS_MAX)) {
         scan->end = page.end_offset;
     }
     scan->first = scan->count == 0 ? page.base_offset : scan->first;
@@ -204,13 +215,17 @@ static void scanned(struct jet_call *call, const struct gateway_answer *answer)
     }
     for (; jet_walk_next(&walk); scan->count++) {
         scan->last = walk.offset;
-        if (scan->subjects != NULL) {
+        if (scan->take != NULL && !scan->take(call, &walk)) {
+            scan->done(call, answer);
+            return;
+        }
+        if (scan->take == NULL && scan->subjects != NULL) {
             subject_count(scan, walk.record.key);
         }
         buf_append(&scan->offsets,
                    span_make(&walk.offset, scan->keeps_offsets ? sizeof(walk.offset) : 0));
     }
-    if (next < scan->end && next > scan->from && !(scan->needs_one && scan->count != 0)) {
+    if (next < scan->end && next > scan->from && !has_enough(scan, next)) {
         scan_from(call, next);
     } else {
         scan->done(call, answer);
@@ -229,6 +244,14 @@ bool jet_scan_is_by_key(const struct jet_call *call, struct span filter)
            (call->scan.is_subject || memchr(filter.data, ',', filter.size) == NULL);
 }
 
+static uint32_t page_records(const struct jet_scan *scan)
+{
+    if (scan->take != NULL && scan->count_max != 0) {
+        return (uint32_t) min_u64(scan->count_max, SENT_PAGE_RECORDS);
+    }
+    return scan->needs_one ? 1 : PAGE_RECORDS;
+}
+
 void jet_scan(struct jet_call *call, uint64_t from, struct span filter, bool is_last_per_key,
               jet_done_fn *done)
 {
@@ -239,7 +262,7 @@ void jet_scan(struct jet_call *call, uint64_t from, struct span filter, bool is_
     if (filter.size != 0) {
         pb_append_bytes(&scan->read, is_key ? READ__KEY : READ__FILTER, filter);
     }
-    VIEW_WRITE(&scan->read, read, .max_records = scan->needs_one ? 1 : 10000,
+    VIEW_WRITE(&scan->read, read, .max_records = page_records(scan),
                .last_per_key = is_last_per_key, .takes_skips = true,
                .count_matches = scan->only_counts);
     if (scan->needs_one || scan->only_counts || (is_key && is_last_per_key)) {

@@ -23,6 +23,7 @@ static void state_end(struct jet_call *call, const struct gateway_answer *answer
     if (!jet_has_failed(call, answer)) {
         buf_append_text(&call->data, answer->type == BODY(READ_OK) ? "]" : ""); /* of "deleted" */
         jet_subjects_append(call);
+        jet_domain_append(&call->data, call->jet->frontd);
         buf_append_byte(&call->data, '}');
         jet_info_done(call);
     }

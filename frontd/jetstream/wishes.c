@@ -5,6 +5,34 @@
 
 #include "frontd/session/auth.h"
 
+static void wildcards_read(struct jet_wishes *self, struct jet *jet)
+{
+    struct span subject = self->expect.key;
+    buf_reset(&jet->text);
+    if (!jet_matcher_append(&jet->text, subject) || span_find(subject, ',') != subject.size) {
+        jet_wish_refuse(self, JET_BAD_REQUEST, span_of(JET_OF_SUBJECT "-Subject"),
+                        " is not valid, or has both a wildcard and a comma");
+    }
+    self->expect.filter = buf_span(&jet->text);
+    self->expect.key = (struct span){0};
+}
+
+/* Only one condition fits into Expect.what. */
+static void conditions_combine(struct expect_view *expect)
+{
+    expect->and_next_offset = expect->next_offset;
+    expect->and_last_id = expect->last_id;
+    expect->has_next_offset = expect->has_last_id = false;
+    expect->next_offset = 0;
+    expect->last_id = (struct span){0};
+}
+
+static bool is_fast_batch(struct span reply)
+{
+    const size_t size = strlen(".$FI");
+    return reply.size > size && memcmp(reply.data + reply.size - size, ".$FI", size) == 0;
+}
+
 /* Call it after the last header. */
 static void key_wishes_finish(struct jet_wishes *self, struct jet *jet)
 {
@@ -13,18 +41,21 @@ static void key_wishes_finish(struct jet_wishes *self, struct jet *jet)
     if (expect->has_key_offset && !jet_has_tables(jet)) {
         jet_wish_refuse(self, JET_REFUSED, span_of(JET_OF_SUBJECT), JET_NEEDS_LEVEL);
     }
-    if (expect->key.size != 0 &&
-        (!expect->has_key_offset || topic_check_subject(expect->key) != NULL)) {
-        jet_wish_refuse(self, JET_REFUSED, span_of(JET_OF_SUBJECT "-Subject"),
-                        " with a wildcard or without a sequence" JET_UNSUPPORTED);
+    if (expect->key.size != 0 && !expect->has_key_offset) {
+        jet_wish_refuse(self, JET_NO_EXPECTED_SEQUENCE, span_of("missing sequence"),
+                        " for expected last sequence per subject");
     }
     bool expects_new = expect->has_key_offset && expect->key_offset == 0 && expect->key.size == 0;
+    if (expect->key.size != 0 && topic_check_subject(expect->key) != NULL) {
+        wildcards_read(self, jet);
+    }
+    if (self->conditions > 1) {
+        conditions_combine(expect);
+    }
     if (traits->refuses_known_subjects && !self->extras.replaces && !expects_new) {
-        self->needs_new_subject = expect->has_key_offset = true;
-        if (self->conditions++ != 0) {
-            jet_wish_refuse(self, JET_REFUSED, span_of("discard_new_per_subject"),
-                            " with a condition" JET_UNSUPPORTED);
-        }
+        expect->new_key = self->conditions++ != 0;
+        self->needs_new_subject = !expect->new_key;
+        expect->has_key_offset |= self->needs_new_subject;
     }
     batch_extras_append(&jet->headers, &self->extras);
 }
@@ -38,9 +69,14 @@ static void sizes_check(struct jet_wishes *self, const struct jet *jet,
     if (bytes_max != 0 && message->headers.size + message->payload.size > bytes_max) {
         jet_wish_refuse(self, JET_TOO_LARGE, span_of("message size"), " exceeds maximum allowed");
     }
-    if (self->header_count > limits.headers_max || self->header_bytes > limits.header_bytes_max) {
-        jet_wish_refuse(self, JET_TOO_LARGE, span_of("more than 32 headers"),
-                        ", or more than 16 KiB of them");
+    if (message->headers.size > UINT16_MAX) {
+        jet_wish_refuse(self, JET_HEADERS_TOO_LARGE, span_of("header size"),
+                        " exceeds maximum allowed of 64k");
+    } else if ((self->header_count > limits.headers_max ||
+                self->header_bytes > limits.header_bytes_max) &&
+               catalog_mode(jet->frontd->catalog)->level < CLUSTER_LEVEL_JOBS) {
+        jet_wish_refuse(self, JET_TOO_LARGE, span_of("more than 32 headers, or 16 KiB of them,"),
+                        " need cluster level 4");
     }
     /* an earlier gateway would deliver the message with another subject */
     if (!jet_has_level(jet, CLUSTER_LEVEL_SIZES) && topic_check(message->subject) != NULL) {
@@ -56,6 +92,9 @@ void jet_wishes_read(struct jet_wishes *self, struct jet *jet, struct span strea
     jet_headers_read(self, &jet->traits, stream, message->headers, message->payload, &jet->headers);
     key_wishes_finish(self, jet);
     sizes_check(self, jet, message);
+    if (is_fast_batch(message->reply)) {
+        jet_wish_refuse(self, JET_NO_FAST_BATCHES, span_of("a fast batch"), JET_UNSUPPORTED);
+    }
     if (jet->traits.is_sealed) {
         jet_wish_refuse(self, JET_SEALED, span_of(JET_IS_SEALED), "");
     }

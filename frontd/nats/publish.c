@@ -4,12 +4,17 @@
 #include "frontd/nats/private.h"
 
 #include "common/base/topic.h"
+#include "common/gateways/jet_message.h"
 #include "common/wire/fields.h"
 
+#include "frontd/catalog/peers.h"
 #include "frontd/responses/reply_to.h"
 #include "frontd/routes/routes.h"
 #include "frontd/session/auth.h"
 #include "frontd/rgp/reply_rights.h"
+#include "frontd/switch/screen.h"
+
+#define NATS_NO_SYS "$SYS, the system account," JET_UNSUPPORTED
 
 enum {
     SMALL_BATCH_BYTES = 4 << 10,
@@ -78,6 +83,12 @@ static const char *subject_problem(const struct nats_client *self, struct span s
     return problem;
 }
 
+static bool may_be_mapped(const struct nats_client *self, struct span subject)
+{
+    return span_begins_with(subject, span_of("$JS.")) ||
+           self->nats->frontd->settings->nats_api_prefix[0] != '\0';
+}
+
 static const char *reply_problem(const struct nats_client *self, struct span subject)
 {
     /* an answer must not acknowledge a message of JetStream */
@@ -89,17 +100,14 @@ static const char *reply_problem(const struct nats_client *self, struct span sub
                : "no role or rule allows publishing to the reply subject";
 }
 
-static const char *add(struct nats_client *self, const struct nats_message *message,
-                       struct span headers, bool is_stored)
+/* `message` has a subject that fits into a topic, and that the client may use. */
+static inline const char *add(struct nats_client *self, const struct nats_message *message,
+                              struct span topic, struct span key, struct span headers,
+                              bool is_stored)
 {
     uint8_t address[1 + TOPIC_SIZE_MAX];
-    struct span key;
-    struct span topic = topic_split_inbox(message->subject, &key);
     struct span reply_to = {0};
-    const char *problem = subject_problem(self, message->subject, topic, key);
-    if (problem != NULL) { /* a stream also takes subjects that are too long for a topic */
-        return is_stored && topic_check(message->subject) != NULL ? NULL : problem;
-    }
+    const char *problem = NULL;
     if (message->reply.size != 0 && (problem = reply_problem(self, message->reply)) == NULL) {
         address[0] = TOPIC_REPLY_PREFIX;
         memcpy(address + 1, message->reply.data, message->reply.size);
@@ -128,16 +136,76 @@ static const char *add(struct nats_client *self, const struct nats_message *mess
     return NULL;
 }
 
+/* Do all nodes pass on folded subjects, and any number of headers? */
+static bool has_wide_limits(const struct frontd *frontd)
+{
+    uint32_t least = frontd->peers->node_count > 1 ? CLUSTER_LEVEL_SIZES : CLUSTER_LEVEL_GROUPS;
+    return catalog_mode(frontd->catalog)->level >= least;
+}
+
+static const char *add_folded(struct nats_client *self, const struct nats_message *message,
+                              struct span headers, bool is_stored)
+{
+    struct nats_message folded = *message;
+    LOCAL_BUF(topic);
+    LOCAL_BUF(fields);
+    if (!auth_allows_topic(self->gateway.session, ACCESS_PUB, message->subject)) {
+        return "no role or rule allows it";
+    }
+    nats_fold(message->subject, &topic, &fields);
+    buf_append(&fields, headers);
+    folded.subject = buf_span(&topic);
+    const char *problem =
+        add(self, &folded, folded.subject, (struct span){0}, buf_span(&fields), is_stored);
+    if (self->batch != NULL) {
+        self->batch->subject_size = 0; /* the client must not use the folded topic unchecked */
+    }
+    return problem;
+}
+
+static const char *route(struct nats_client *self, const struct nats_message *message,
+                         struct span headers, bool is_stored)
+{
+    struct span key;
+    struct span topic = topic_split_inbox(message->subject, &key);
+    const char *problem = subject_problem(self, message->subject, topic, key);
+    if (problem == NULL) {
+        return add(self, message, topic, key, headers, is_stored);
+    }
+    if (topic_check(message->subject) == NULL || topic_check_subject(message->subject) != NULL) {
+        return problem;
+    }
+    if (has_wide_limits(self->nats->frontd) && !topic_is_inbox(topic)) {
+        return add_folded(self, message, headers, is_stored);
+    }
+    return is_stored ? NULL : problem;
+}
+
+static const char *headers_read(const struct nats_client *self, struct span block,
+                                struct buf *fields)
+{
+    const char *problem = nats_headers_read(block, fields);
+    if (problem != NULL || has_wide_limits(self->nats->frontd)) {
+        return problem;
+    }
+    struct es_limits limits = es_limits_default();
+    struct es_message message;
+    return es_message_read(buf_span(fields), &limits, &message) != 0
+               ? "subscribers get more than 32 headers, or 16 KiB of them, only from cluster level "
+                 "5 on"
+               : NULL;
+}
+
 static void publish(struct nats_client *self, const struct nats_message *message, bool is_stored)
 {
     struct buf *headers = &self->nats->headers;
     struct reply_to address;
     const char *problem =
-        message->headers.size != 0 ? nats_headers_read(message->headers, headers) : NULL;
+        message->headers.size != 0 ? headers_read(self, message->headers, headers) : NULL;
     if (problem == NULL && reply_to_read(message->subject, &address) == 0) {
         reply(self, message, buf_span(headers));
     } else if (problem == NULL) {
-        problem = add(self, message, buf_span(headers), is_stored);
+        problem = route(self, message, buf_span(headers), is_stored);
     }
     buf_reset(headers);
     if (problem != NULL) {
@@ -173,11 +241,11 @@ const struct jet_host nats_jet_host = {
  * no route, and a confirmation takes seconds while a node hangs. */
 static bool must_wait(struct nats_client *self, struct span subject)
 {
-    return self->unconfirmed != 0 && !span_begins_with(subject, span_of("$JS.")) &&
+    return self->unconfirmed != 0 && !screen_is_request(subject) &&
            (self->unconfirmed != self->unconfirmed_inboxes || !jet_stores(self->jet, subject));
 }
 
-bool nats_publish(struct nats_client *self, const struct nats_message *message)
+static bool take(struct nats_client *self, const struct nats_message *message)
 {
     struct rules_wish wish = {ACCESS_PUB, RULES_TOPIC, message->subject, {0}};
     enum jet_result result =
@@ -192,7 +260,45 @@ bool nats_publish(struct nats_client *self, const struct nats_message *message)
     return result != JET_AGAIN;
 }
 
+bool nats_publish(struct nats_client *self, const struct nats_message *message)
+{
+    const struct frontd *frontd = self->nats->frontd;
+    if (message->headers.size != 0 && jet_is_only_traced(message->headers)) {
+        nats_refuse(self, "Publish", message->subject, span_of("tracing" JET_UNSUPPORTED));
+        return true;
+    }
+    if (!may_be_mapped(self, message->subject)) {
+        return take(self, message);
+    }
+    struct nats_message mapped = *message;
+    LOCAL_BUF(subject);
+    if (jet_subject_map(frontd, message->subject, &subject)) {
+        mapped.subject = buf_span(&subject);
+    }
+    return take(self, &mapped);
+}
+
 /* --- answers --- */
+
+static void tell_no_responders(struct nats_client *self, struct es_message_view request)
+{
+    bool is_system = span_begins_with(request.topic, span_of("$SYS."));
+    LOCAL_BUF(block);
+    struct es_message native = {.topic = request.topic, .raw = request.encoded, .headers = 1};
+    struct span whole = nats_unfold(&native);
+    buf_printf(&block, "NATS/1.0 503%s\r\nNats-Subject: ", is_system ? " " NATS_NO_SYS : "");
+    buf_append(&block, whole.size != 0 ? whole : request.topic);
+    buf_append_text(&block, request.key.size != 0 ? "." : "");
+    buf_append(&block, request.key);
+    buf_append_text(&block, "\r\n\r\n");
+    struct nats_message status = {.subject = span_after(request.reply_to, 1),
+                                  .headers = buf_span(&block)};
+    /* Libraries do not show the text of this status. Tools ask for the user only in passing. */
+    if (is_system && !span_is(request.topic, "$SYS.REQ.USER.INFO")) {
+        nats_refuse(self, "Publish", request.topic, span_of(NATS_NO_SYS));
+    }
+    (void) nats_send_here(self, status.subject, &status); /* it may listen elsewhere */
+}
 
 static void read_receipt(struct nats_client *self, const struct batch *batch, struct span body)
 {
@@ -214,10 +320,7 @@ static void read_receipt(struct nats_client *self, const struct batch *batch, st
             nats_refuse(self, "Publish", es_message_view(message).topic,
                         span_of("the message has too many receivers"));
         } else if (receivers == 0 && batch->is_request[i]) {
-            struct span to = es_message_view(message).reply_to;
-            struct nats_message status = {.subject = span_make(to.data + 1, to.size - 1),
-                                          .headers = span_of("NATS/1.0 503\r\n\r\n")};
-            (void) nats_send_here(self, status.subject, &status); /* it may listen elsewhere */
+            tell_no_responders(self, es_message_view(message));
         }
     }
 }

@@ -7,7 +7,11 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
+#include "common/gateways/folded.h"
+#include "common/gateways/jet_config.h"
 #include "common/wire/fields.h"
+
+#include "frontd/session/auth.h"
 
 enum {
     OUT_BYTES = 96 << 10,    /* written to the connection at once */
@@ -26,6 +30,7 @@ struct nats_subscription {
     uint64_t sent;
     uint64_t max; /* 0: no limit */
     uint32_t channel;
+    bool is_long; /* its matcher is wider than its subject */
     bool is_confirmed;
     bool is_ended;
     uint8_t texts[];
@@ -139,11 +144,59 @@ static void name_group(struct buf *out, const struct nats_command *command)
     foreign_name_encode(out, buf_span(&name));
 }
 
+/* Rules judge only short matchers. So a long one needs the right for all that begins like it. */
+static bool may_subscribe(const struct nats_client *self, struct span matcher)
+{
+    LOCAL_BUF(wider);
+    if (topic_check_matcher(matcher) == NULL || !topic_has_wildcard(matcher)) {
+        return auth_allows_topic(self->gateway.session, ACCESS_SUB, matcher);
+    }
+    for (size_t count = 2; matcher.size != 0; count++) {
+        struct span word = str_take(&matcher, '.');
+        if (!nats_has_room_for_word(count, wider.size + word.size + strlen(".*"))) {
+            break;
+        }
+        buf_append(&wider, word);
+        buf_append_byte(&wider, '.');
+    }
+    buf_append_text(&wider, "*.#");
+    return auth_allows_topic(self->gateway.session, ACCESS_SUB, buf_span(&wider));
+}
+
+/* Append the `matchers` of an EsSubscribe: one for topics, and one for folded subjects if that
+ * differs. Returns NULL, or the reason for a refusal. */
+static const char *matchers_append(const struct nats_client *self, struct span subject,
+                                   struct buf *out)
+{
+    LOCAL_BUF(plain);
+    LOCAL_BUF(whole);
+    LOCAL_BUF(folded);
+    const char *problem = nats_matcher(subject, &plain);
+    bool folds = (problem != NULL || topic_has_wildcard(buf_span(&plain))) &&
+                 !span_begins_with(subject, span_of(TOPIC_INBOX)) &&
+                 catalog_mode(self->nats->frontd->catalog)->level >= CLUSTER_LEVEL_GROUPS &&
+                 jet_matcher_append(&whole, subject);
+    if (problem != NULL && !folds) {
+        return problem;
+    }
+    if (!may_subscribe(self, buf_span(problem == NULL ? &plain : &whole))) {
+        return "matcher: no rule allows all its topics";
+    }
+    if (problem == NULL) {
+        pb_append_bytes(out, ES_SUBSCRIBE__MATCHERS, buf_span(&plain));
+    }
+    if (folds) { /* the session drops a repeated matcher */
+        folded_matcher_append(&folded, subject);
+        pb_append_bytes(out, ES_SUBSCRIBE__MATCHERS, buf_span(&folded));
+    }
+    return NULL;
+}
+
 static void send_subscribe(struct nats_client *self, const struct nats_subscription *one,
-                           struct span matcher)
+                           struct span matchers)
 {
     LOCAL_BUF(body);
-    pb_append_bytes(&body, ES_SUBSCRIBE__MATCHERS, matcher);
+    buf_append(&body, matchers);
     if (one->group.size != 0) {
         pb_append_bytes(&body, ES_SUBSCRIBE__GROUP, buf_span(&one->group));
     }
@@ -152,19 +205,28 @@ static void send_subscribe(struct nats_client *self, const struct nats_subscript
     gateway_send(&self->gateway, one->channel, one->channel, BODY(ES_SUBSCRIBE), buf_span(&body));
 }
 
+static bool has_many_words(struct span subject)
+{
+    for (size_t count = 0; count < TOPIC_WORDS_MAX && subject.size != 0; count++) {
+        (void) str_take(&subject, '.');
+    }
+    return subject.size != 0;
+}
+
 void nats_subscribe(struct nats_client *self, const struct nats_command *command)
 {
     struct span subject = command->message.subject;
     struct span sid = command->sid;
-    LOCAL_BUF(matcher);
+    LOCAL_BUF(matchers);
     const char *problem =
-        sid.size > SID_SIZE_MAX ? "the sid is too long" : nats_matcher(subject, &matcher);
+        sid.size > SID_SIZE_MAX ? "the sid is too long" : matchers_append(self, subject, &matchers);
     if (problem != NULL) {
         nats_refuse(self, "Subscription", subject, span_of(problem));
     } else if (hash_get(self->by_sid, sid) == NULL) { /* NATS ignores a repeated sid, too */
         struct nats_subscription *one = mem_new(sizeof(*one) + subject.size + sid.size);
         one->subject = span_make(memcpy(one->texts, subject.data, subject.size), subject.size);
         one->sid = span_make(memcpy(one->texts + subject.size, sid.data, sid.size), sid.size);
+        one->is_long = has_many_words(subject);
         one->channel = nats_next_number(self);
         if (command->queue.size != 0) {
             name_group(&one->group, command);
@@ -172,7 +234,7 @@ void nats_subscribe(struct nats_client *self, const struct nats_command *command
         index_add(self, one);
         self->unconfirmed++;
         self->unconfirmed_inboxes += span_begins_with(subject, span_of(TOPIC_INBOX));
-        send_subscribe(self, one, buf_span(&matcher));
+        send_subscribe(self, one, buf_span(&matchers));
         jet_interest(self->jet, subject);
     }
 }
@@ -297,18 +359,20 @@ static struct span inbox_subject(const struct es_message *message, uint8_t room[
 static void deliver(struct nats_client *self, struct nats_subscription *one, struct span messages)
 {
     struct buf *block = &self->nats->block;
-    struct es_limits limits = es_limits_default();
+    struct es_limits limits = es_limits_accepted();
     struct es_message native;
     uint8_t room[TOPIC_SIZE_MAX];
-    limits.message_bytes_max = UINT64_MAX;
     (void) buf_reserve(&self->nats->out, min_u64(messages.size * 2, OUT_BYTES));
     while (!one->is_ended && es_next(&messages, &limits, &native) == 1) {
         struct nats_message message = {native.topic, native.reply_to, {0}, native.payload};
-        if (topic_is_inbox(native.topic)) {
-            message.subject = inbox_subject(&native, room);
-            if (!nats_matches(one->subject, message.subject)) {
-                continue;
-            }
+        struct span whole = native.headers != 0 ? nats_unfold(&native) : (struct span){0};
+        bool is_inbox = topic_is_inbox(native.topic);
+        if (is_inbox || whole.size != 0) {
+            message.subject = is_inbox ? inbox_subject(&native, room) : whole;
+        }
+        if ((is_inbox || whole.size != 0 || one->is_long) &&
+            !nats_matches(one->subject, message.subject)) {
+            continue;
         }
         if (topic_is_reply(message.reply)) {
             message.reply = span_make(message.reply.data + 1, message.reply.size - 1);

@@ -7,11 +7,13 @@
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/base/topic.h"
+#include "common/gateways/folded.h"
 #include "common/gateways/jet_config.h"
 #include "common/wire/batch.h"
 #include "common/wire/es.h"
 
 enum { WORDS_MAX = 5, LOWER_CASE_BIT = 0x20 };
+enum { HEADERS_MAX = 200000 }; /* more than clients fit into 1 MiB; each grows by its encoding */
 
 static const char VERSION[] = "NATS/1.0";
 
@@ -184,8 +186,6 @@ bool nats_options_read(struct buf *json, struct nats_options *self)
 
 const char *nats_headers_read(struct span block, struct buf *fields)
 {
-    struct es_limits limits = es_limits_default();
-    size_t start = fields->size;
     uint32_t count = 0;
     if (!span_begins_with(block, span_of(VERSION))) {
         return "the headers do not begin with NATS/1.0";
@@ -206,8 +206,8 @@ const char *nats_headers_read(struct span block, struct buf *fields)
             return "a header has no valid name";
         }
         es_header_append(fields, name, text_trim(value));
-        if (++count > limits.headers_max || fields->size - start > limits.header_bytes_max) {
-            return "more than 32 headers, or more than 16 KiB of them";
+        if (++count > HEADERS_MAX) {
+            return "more than 200,000 headers";
         }
     }
     return NULL;
@@ -292,4 +292,34 @@ bool nats_matches(struct span pattern, struct span subject)
         }
     }
     return pattern.size == 0 && subject.size == 0;
+}
+
+void nats_fold(struct span subject, struct buf *topic, struct buf *fields)
+{
+    folded_topic_append(topic, subject);
+    es_header_append(fields, span_of(FOLDED_HEADER), subject);
+}
+
+struct span nats_unfold(struct es_message *message)
+{
+    struct span rest = message->raw;
+    struct span name;
+    struct span subject;
+    if (batch_header_next(&rest, &name, &subject) != 1 || !span_is(name, FOLDED_HEADER) ||
+        subject.size > SUBJECT_SIZE_MAX) {
+        return (struct span){0};
+    }
+    for (size_t i = 0; i < subject.size; i++) {
+        if (subject.data[i] <= ' ') { /* a native publisher can send any header */
+            return (struct span){0};
+        }
+    }
+    LOCAL_BUF(topic);
+    folded_topic_append(&topic, subject);
+    if (!span_equal(buf_span(&topic), message->topic)) {
+        return (struct span){0};
+    }
+    message->raw = rest;
+    message->headers--;
+    return subject;
 }

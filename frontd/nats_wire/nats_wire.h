@@ -4,6 +4,7 @@
 #define FRONTD_NATS_WIRE_NATS_WIRE_H
 
 #include "common/base/buf.h"
+#include "common/wire/es.h"
 
 enum { NATS_LINE_SIZE_MAX = 4096 };
 
@@ -55,5 +56,9 @@ void nats_header_encode(struct buf *out, struct span text, bool is_name);
 const char *nats_matcher(struct span subject, struct buf *matcher);
 /* Does the subject of a SUB match this one? */
 bool nats_matches(struct span pattern, struct span subject);
+/* Append the folded topic for a subject, and its header (common/gateways/folded.h). */
+void nats_fold(struct span subject, struct buf *topic, struct buf *fields);
+/* The reverse: take that header from a message. Returns the subject; empty: it is not folded. */
+struct span nats_unfold(struct es_message *message);
 
 #endif

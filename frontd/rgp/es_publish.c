@@ -120,7 +120,7 @@ static int publish_other(struct publish *self, const struct es_message *message)
         return 0;
     }
     if (!session_is_marked(self->session, self->view->corr, SESSION_CORR_OWN) &&
-        !auth_allows_topic(self->session, ACCESS_PUB, message->topic)) {
+        !auth_allows_routed(self->session, ACCESS_PUB, message->topic)) {
         publish_bad(self, ERR_DENIED, "no rule allows this topic");
         return 0;
     }
@@ -179,13 +179,13 @@ static int publish_look_ahead(struct publish *self, struct span messages,
 static int publish_walk(struct publish *self)
 {
     struct span messages = self->messages;
-    struct es_limits limits = es_limits_default();
+    const struct frontd *frontd = self->session->frontd;
+    struct es_limits limits = message_limits(frontd, frontd->settings->record_bytes_max,
+                                             self->session->outlet->checks_limits);
     struct es_message message;
     struct publish_run *last = NULL;
     bool is_asking = self->view->corr != 0;
     int result = 0;
-    limits.message_bytes_max =
-        self->session->frontd->settings->record_bytes_max + message_overhead_max(self->session);
     while ((result = es_next(&messages, &limits, &message)) != 0) {
         if (result == ERR_PROTOCOL || self->count == limits.messages_max) {
             return result == ERR_PROTOCOL ? result : ERR_TOO_LARGE;

@@ -58,7 +58,7 @@ static int return_one(struct session *session, struct exchange *exchange, struct
         .origin = ROUTE_LOCAL,
     };
     /* A client cannot have received what it may not subscribe to. */
-    if (!auth_allows_topic(session, ACCESS_SUB, message->topic)) {
+    if (!auth_allows_routed(session, ACCESS_SUB, message->topic)) {
         return 0;
     }
     if (group.size != 0) {
@@ -93,13 +93,13 @@ static int return_all(struct session *session, struct exchange *exchange, struct
                       struct span messages, struct payload *owner)
 {
     struct inlet_memo *memo = inlet_memo(session->frontd);
-    struct es_limits limits = es_limits_default();
+    uint64_t bytes =
+        max_u64(es_limits_default().message_bytes_max, session->frontd->settings->record_bytes_max);
+    struct es_limits limits =
+        message_limits(session->frontd, bytes, true); /* it may be from NATS */
     struct span rest = span_after(messages, memo->done);
     struct es_message message;
     int result = 0;
-    limits.message_bytes_max =
-        max_u64(limits.message_bytes_max, session->frontd->settings->record_bytes_max) +
-        GATEWAY_OVERHEAD_MAX; /* the publisher may use NATS */
     while ((result = es_next(&rest, &limits, &message)) != 0) {
         if (result == ERR_PROTOCOL) {
             return result;

@@ -21,6 +21,7 @@
 #include "frontd/routes/exchange.h"
 #include "frontd/responses/reply_to.h"
 #include "frontd/session/auth.h"
+#include "frontd/switch/screen.h"
 #include "frontd/switch/slow_subscriber.h"
 #include "frontd/switch/subscription.h"
 #include "frontd/switch/subscription_queue.h"
@@ -117,7 +118,7 @@ static bool subscribe_matchers(const struct session *self, const Railgun__EsSubs
         if (reason != NULL) {
             return problem_set(problem, ERR_BAD_REQUEST, "matcher %zu: %s", i, reason);
         }
-        if (!auth_allows_topic(self, ACCESS_SUB, matcher)) {
+        if (!auth_allows_routed(self, ACCESS_SUB, matcher)) {
             return problem_set(problem, ERR_DENIED, "matcher: no rule allows all its topics");
         }
         matchers_add(out, matcher);
@@ -221,6 +222,7 @@ static int subscribe_open(struct session *self, const struct frame_view *view,
         exchanges_unref(self->frontd->exchanges, &exchange);
         return session_refuse(self, view, problem.error, problem.text);
     }
+    options.is_screened = name.size == 0 && screen_mark(self, &matchers);
     options.matchers = buf_span(&matchers);
     if (options.policy == SUBSCRIPTION_WAIT) {
         conn_allow_outbound(self->conn, WAIT_OUTBOUND_BYTES_MAX);

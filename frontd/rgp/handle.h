@@ -3,7 +3,9 @@
 #define FRONTD_RGP_HANDLE_H
 
 #include "common/wire/client.view.h"
+#include "common/wire/es.h"
 
+#include "frontd/catalog/peers.h"
 #include "frontd/rgp/pass.h"
 
 /* Like a session_handler_fn, for a request that was decoded: frame->read is a Railgun__Read, and so
@@ -11,12 +13,17 @@
 typedef int request_handler_fn(struct session *self, const struct frame_view *view,
                                const Railgun__Frame *frame);
 
-/* What an ephemeral message may have beyond the usual size, if a gateway has checked it: NATS
- * counts neither subjects nor our encoding. */
-enum { GATEWAY_OVERHEAD_MAX = 8 << 10 };
-static inline uint64_t message_overhead_max(const struct session *self)
+/* The limits of an ephemeral message of this size at most. One from NATS may exceed it, because NATS
+ * counts neither subjects nor our encoding. Earlier releases drop one with many headers. */
+enum { GATEWAY_OVERHEAD_MAX = 1 << 20 };
+static inline struct es_limits message_limits(const struct frontd *frontd, uint64_t bytes,
+                                              bool is_from_nats)
 {
-    return self->outlet->checks_limits ? GATEWAY_OVERHEAD_MAX : 0;
+    bool is_wide = is_from_nats && (catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_SIZES ||
+                                    frontd->peers->node_count <= 1);
+    struct es_limits limits = is_wide ? es_limits_accepted() : es_limits_default();
+    limits.message_bytes_max = bytes + (is_from_nats ? GATEWAY_OVERHEAD_MAX : 0);
+    return limits;
 }
 
 request_handler_fn handle_auth;

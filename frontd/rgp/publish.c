@@ -95,6 +95,23 @@ static int publish_need_tables(struct session *self, const struct frame_view *vi
                   : 0;
 }
 
+/* Version 0.3.0 would ignore these conditions. */
+static int publish_need_conditions(struct session *self, const struct frame_view *view,
+                                   const struct publish_view *publish)
+{
+    if (publish->expect.size == 0 ||
+        catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_SIZES) {
+        return 0;
+    }
+    struct expect_view expect = expect_view(publish->expect);
+    return expect.has_filter || expect.has_and_next_offset || expect.has_and_last_id ||
+                   expect.new_key
+               ? session_need_level_of(
+                     self, view, CLUSTER_LEVEL_SIZES,
+                     "a publish with several conditions, or with wildcards in one")
+               : 0;
+}
+
 int handle_publish(struct session *self, const struct frame_view *view, struct payload *owner)
 {
     struct frontd *frontd = self->frontd;
@@ -122,6 +139,7 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     }
     int result = session_find_stream(self, view, publish.stream, publish.stream_id,
                                      ERR_ENSURE_FIRST, &stream);
+    result = result == 0 ? publish_need_conditions(self, view, &publish) : result;
     result = result == 0 ? publish_need_tables(self, view, &publish) : result;
     result = result == 0 ? publish_need_level(self, view, &publish) : result;
     result = result == 0 && publish.transactional ? transact_admit(self, view) : result;

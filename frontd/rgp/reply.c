@@ -15,14 +15,14 @@
 static int reply_check(const struct session *self, const struct reply_view *reply,
                        const char **ret_problem)
 {
-    struct es_limits limits = es_limits_default();
+    struct es_limits limits = message_limits(self->frontd, es_limits_default().message_bytes_max,
+                                             self->outlet->checks_limits);
     struct es_message message;
     *ret_problem = NULL;
     if (!reply->has_message) {
         *ret_problem = "message is missing";
         return ERR_BAD_REQUEST;
     }
-    limits.message_bytes_max += message_overhead_max(self);
     int result = es_message_read(reply->message, &limits, &message);
     if (result == 0 && message.reply_to.size != 0) {
         *ret_problem = "message.reply_to: only the server may set it";

@@ -7,10 +7,21 @@
 
 #include "frontd/session/auth.h"
 
+/* The NATS gateway may replace such a subject by another, which no rule has judged. */
+static inline bool reply_may_be_mapped(const struct session *session, struct span subject)
+{
+    struct span prefix = span_or_empty(session->frontd->settings->nats_api_prefix);
+    return (span_begins_with(subject, span_of("$JS.")) &&
+            memmem(subject.data, subject.size, ".API.", strlen(".API.")) != NULL) ||
+           (prefix.size != 0 && subject.size > prefix.size && span_begins_with(subject, prefix) &&
+            subject.data[prefix.size] == '.');
+}
+
 static inline bool reply_subject_is_allowed(const struct session *session, struct span subject)
 {
     struct span key;
-    return auth_allows_topic(session, ACCESS_PUB, topic_split_inbox(subject, &key));
+    return (session->who.rules == NULL || !reply_may_be_mapped(session, subject)) &&
+           auth_allows_topic(session, ACCESS_PUB, topic_split_inbox(subject, &key));
 }
 
 /* May the client send a message with this reply_to, which has passed topic_check_reply? */

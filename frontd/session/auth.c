@@ -10,6 +10,7 @@
 #include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/daemon/freshness.h"
+#include "common/gateways/folded.h"
 #include "common/gateways/kafka_share.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/gateways/kafka_txn.h"
@@ -302,6 +303,9 @@ static const char *wish_problem(const struct session *session, const struct rule
         (session->who.verbs & ACCESS_OPERATE) == 0) {
         return "only operators may change the stored settings of Kafka's groups and brokers";
     }
+    if (wish->kind == RULES_TOPIC && session->who.rules != NULL && folded_has_hash(wish->name)) {
+        return "the topic stands for a longer subject, so rules cannot judge it";
+    }
     if (named_rules_allow(named_rules_of(session), session->who.verbs, wish, &reason)) {
         return NULL;
     }
@@ -336,6 +340,13 @@ bool auth_allows_topic(const struct session *session, enum access_verb verb, str
         audit_denial(session, &wish, problem);
     }
     return problem == NULL;
+}
+
+bool auth_allows_routed(const struct session *session, enum access_verb verb, struct span matcher)
+{
+    return (session->who.rules != NULL && folded_has_hash(matcher) &&
+            strcmp(session->outlet->protocol, "nats") == 0) ||
+           auth_allows_topic(session, verb, matcher);
 }
 
 bool auth_sees(const struct session *session, struct span stream)

@@ -37,6 +37,8 @@ bool auth_may(const struct session *session, const struct rules_wish *wish);
 /* May the client do this with all topics that the matcher matches? If not, that is logged, but the
  * caller must answer. */
 bool auth_allows_topic(const struct session *session, enum access_verb verb, struct span matcher);
+/* The same for a topic in a frame. If the NATS gateway has folded it, that has checked the right. */
+bool auth_allows_routed(const struct session *session, enum access_verb verb, struct span matcher);
 /* May the client do anything with this stream? If not, the stream is not shown to it. */
 bool auth_sees(const struct session *session, struct span stream);
 /* Like auth_sees. If not, the frame is refused with DENIED, whether the stream exists or not. */

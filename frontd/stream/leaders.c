@@ -33,6 +33,8 @@ struct leaders {
     struct list busy;            /* struct leader with open requests */
     size_t news;                 /* about leaders, since leaders_forget last looked */
     uint64_t count;
+    leaders_news_fn *on_news;
+    void *ud;
     struct wheel_timer timer; /* runs while requests are open */
 };
 
@@ -322,6 +324,19 @@ static void leaders_forget(struct leaders *self)
     (void) hash64_shrink(self->by_log_group); /* if that is worth it */
 }
 
+void leaders_follow(struct leaders *self, leaders_news_fn *on_news, void *ud)
+{
+    self->on_news = on_news;
+    self->ud = ud;
+}
+
+static void tell(const struct leaders *self, const struct leader *leader, enum leaders_news news)
+{
+    if (self->on_news != NULL) {
+        self->on_news(self->ud, leader->log_group, news);
+    }
+}
+
 void leaders_learn(struct leaders *self, struct upstream *logd, struct span leads)
 {
     struct view_list streams = log_leads_view(leads).streams;
@@ -332,10 +347,12 @@ void leaders_learn(struct leaders *self, struct upstream *logd, struct span lead
         }
         struct leader *leader = leader_of(self, lead.log_group);
         uint64_t term = lead.term;
+        uint64_t old_term = leader->term;
         self->news++;
         if (lead.ended) {
             if (leader->logd == logd && leader->term <= term) {
                 leader_change(leader, NULL, leader->term);
+                tell(self, leader, LEADERS_LOST);
             }
         } else if (term > leader->term || (term == leader->term && leader->logd == NULL)) {
             leader_change(leader, logd, term);
@@ -343,6 +360,9 @@ void leaders_learn(struct leaders *self, struct upstream *logd, struct span lead
         }
         if (leader->logd == logd && leader->term == term) {
             buf_set(&leader->lead, item);
+        }
+        if (leader->term != old_term) {
+            tell(self, leader, old_term == 0 ? LEADERS_FIRST : LEADERS_ELECTED);
         }
     }
     leaders_forget(self);
@@ -354,6 +374,7 @@ void leaders_lose(struct leaders *self, const struct upstream *logd)
     HASH64_EACH (struct leader, leader, self->by_log_group) {
         if (leader->logd == logd) {
             leader_change(leader, NULL, leader->term);
+            tell(self, leader, LEADERS_LOST);
         }
     }
     channels_follow_leaders(self->frontd->channels);

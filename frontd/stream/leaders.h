@@ -40,6 +40,11 @@ bool leaders_know(const struct leaders *self, uint64_t log_group);
 /* Has the stream's leader said that this node has no replica that votes and has caught up? */
 bool leaders_is_behind(const struct leaders *self, uint64_t log_group, uint32_t node);
 
+/* FIRST: this frontd knew no earlier leader of the stream. There is one listener; NULL: none. */
+enum leaders_news { LEADERS_FIRST, LEADERS_ELECTED, LEADERS_LOST };
+typedef void leaders_news_fn(void *ud, uint64_t log_group, enum leaders_news news);
+void leaders_follow(struct leaders *self, leaders_news_fn *on_news, void *ud);
+
 /* Handle a BUS_LOG_LEADS message from this logd. */
 void leaders_learn(struct leaders *self, struct upstream *logd, struct span leads);
 /* The session to this logd has ended: it leads nothing. */

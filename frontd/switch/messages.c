@@ -86,14 +86,12 @@ struct span messages_key(struct span run)
 
 bool messages_are_sound(struct span run, uint32_t count)
 {
-    struct es_limits limits = es_limits_default();
+    struct es_limits limits = es_limits_accepted();
     struct es_message message;
     const uint8_t *end = run.data;
     const uint8_t *run_end = run.data + run.size;
     uint32_t found = 0;
     int result = 0;
-    /* the frontd that received the messages has applied its own limit */
-    limits.message_bytes_max = UINT64_MAX;
     while ((result = es_next(&run, &limits, &message)) == 1) {
         if (message.field.data != end) {
             return false;

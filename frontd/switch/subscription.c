@@ -11,6 +11,7 @@
 
 #include "frontd/switch/messages.h"
 #include "frontd/switch/reroute.h"
+#include "frontd/switch/screen.h"
 #include "frontd/switch/slow_subscriber.h"
 #include "frontd/switch/subscription_private.h"
 #include "frontd/switch/switch.h"
@@ -35,6 +36,16 @@ enum {
 void run_release(struct run *run)
 {
     payload_unref(&run->copy);
+}
+
+struct run run_take_one(const struct run *run, struct span *rest)
+{
+    struct run one = *run;
+    one.messages = messages_first(*rest, messages_prefix(*rest, 1, UINT64_MAX, &one.count));
+    one.last = NULL;
+    one.copy = NULL;
+    *rest = span_after(*rest, one.messages.size);
+    return one;
 }
 
 /* --- room and credit --- */
@@ -333,10 +344,28 @@ static bool is_unwanted_echo(const struct subscription *self, const struct run *
     return run->publisher == self->session && (self->no_echo || self->session->refuses_echo);
 }
 
+static __attribute__((noinline)) uint32_t offer_screened(struct subscription *self,
+                                                         const struct run *run)
+{
+    uint32_t taken = 0;
+    for (struct span rest = run->messages; rest.size != 0;) {
+        struct run one = run_take_one(run, &rest);
+        if (screen_allows(self->session, one.messages)) {
+            self->registration.exchange->counts.matched++;
+            taken += subscription_offer_slowly(self, &one);
+        }
+        run_release(&one);
+    }
+    return taken;
+}
+
 uint32_t subscription_offer(struct subscription *self, struct run *run)
 {
     if (is_unwanted_echo(self, run)) {
         return 0;
+    }
+    if (self->is_screened) {
+        return offer_screened(self, run);
     }
     self->registration.exchange->counts.matched += run->count;
     if (self->queue == NULL && self->credit == NULL &&
@@ -383,7 +412,8 @@ uint32_t subscription_take(struct subscription *self, struct run *run)
 {
     uint32_t put = 0;
     size_t size = 0;
-    if (!subscription_is_receiving(self) || is_unwanted_echo(self, run)) {
+    if (!subscription_is_receiving(self) || is_unwanted_echo(self, run) ||
+        (self->is_screened && !screen_allows(self->session, run->messages))) {
         return 0;
     }
     health_watch(self);

@@ -51,6 +51,7 @@ struct subscription_options {
     struct span group; /* copied */
     bool sticky_by_key;
     bool prefer_near;
+    bool is_screened; /* see screen.h */
     bool no_echo;
     unsigned policy; /* enum subscription_policy */
     uint32_t messages_max;
@@ -87,6 +88,8 @@ struct run {
     const uint8_t *last;       /* start of the last message; NULL: not known yet */
 };
 void run_release(struct run *run);
+/* Returns the first message of *rest as a run of its own, which must be released. */
+struct run run_take_one(const struct run *run, struct span *rest);
 /* Give a run to a subscription without a group. Returns how many of its messages were sent or
  * queued. Dropped messages are counted here, including older ones that were dropped to make
  * room. */

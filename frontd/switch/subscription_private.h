@@ -63,6 +63,7 @@ struct subscription {
     uint8_t policy; /* enum subscription_policy */
     uint8_t state;
     bool no_echo;
+    bool is_screened;
     char texts[]; /* the texts of the matchers and the group */
 };
 

@@ -361,6 +361,7 @@ void subscription_open(struct session *session, struct exchange *exchange,
     self->messages_max = options->messages_max;
     self->bytes_max = options->bytes_max;
     self->policy = (uint8_t) options->policy;
+    self->is_screened = options->is_screened;
     self->no_echo = options->no_echo;
     self->state = SUBSCRIPTION_REGISTERING;
     list_init(&self->of_session);

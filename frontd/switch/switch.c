@@ -83,17 +83,6 @@ static void switch_plain(struct frontd *frontd, struct exchange *exchange,
     }
 }
 
-/* Returns the first message of *rest as a run of its own, which must be released. */
-static struct run run_take_one(const struct run *run, struct span *rest)
-{
-    struct run one = *run;
-    one.messages = messages_first(*rest, messages_prefix(*rest, 1, UINT64_MAX, &one.count));
-    one.last = NULL;
-    one.copy = NULL;
-    *rest = span_after(*rest, one.messages.size);
-    return one;
-}
-
 /* The tags of the key's first word, of its first two words, and so on; each only once. */
 static size_t tags_of(struct span key, uint16_t tags[TOPIC_WORDS_MAX])
 {

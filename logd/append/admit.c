@@ -87,7 +87,8 @@ static uint64_t find_in_flight(struct stream *stream, struct key_hash hash)
 
 bool expect_is_by_key(const struct expect_view *expect)
 {
-    return expect->what_case == EXPECT__KEY_OFFSET || expect->key_offsets.count != 0;
+    return expect->what_case == EXPECT__KEY_OFFSET || expect->key_offsets.count != 0 ||
+           expect->new_key;
 }
 
 /* Set the offset and is_tombstone of the key's newest record, if it has one. */
@@ -123,6 +124,26 @@ static int find_in_stream(struct stream *stream, struct span key, bool needs_kin
     return error == ERR_AGAIN ? ERR_OVERLOADED : error;
 }
 
+/* `error` and `damaged` come from the search for `newest`. */
+static int judge(const struct stream *stream, int error, struct range damaged,
+                 struct key_record newest, uint64_t expected, struct answer_error *refusal)
+{
+    if (error == ERR_CORRUPT) {
+        refusal->detail = "a damaged record may have this key";
+        refusal->range_first = damaged.first;
+        refusal->range_last = damaged.last;
+    } else if (error == ERR_QUOTA && !stream->spec.table) {
+        refusal->detail = KEYS_LACK_ROOM;
+    }
+    if (error != 0 || expected == newest.offset || (expected == 0 && newest.is_tombstone)) {
+        return error;
+    }
+    refusal->has_key_offset = true;
+    refusal->key_offset = newest.offset;
+    refusal->next_offset = stream->next_offset;
+    return ERR_WRONG_OFFSET;
+}
+
 static int check_key(struct publish *publish, struct span key, uint64_t expected,
                      struct answer_error *refusal)
 {
@@ -139,20 +160,15 @@ static int check_key(struct publish *publish, struct span key, uint64_t expected
     }
     int error = stream->spec.table ? find_in_table(stream, &newest, &damaged)
                                    : find_in_stream(stream, key, expected == 0, &newest, &damaged);
-    if (error == ERR_CORRUPT) {
-        refusal->detail = "a damaged record may have this key";
-        refusal->range_first = damaged.first;
-        refusal->range_last = damaged.last;
-    } else if (error == ERR_QUOTA && !stream->spec.table) {
-        refusal->detail = KEYS_LACK_ROOM;
-    }
-    if (error != 0 || expected == newest.offset || (expected == 0 && newest.is_tombstone)) {
-        return error;
-    }
-    refusal->has_key_offset = true;
-    refusal->key_offset = newest.offset;
-    refusal->next_offset = stream->next_offset;
-    return ERR_WRONG_OFFSET;
+    return judge(stream, error, damaged, newest, expected, refusal);
+}
+
+static int check_filter(struct publish *publish, struct answer_error *refusal)
+{
+    struct key_record newest = {0};
+    struct range damaged = {0};
+    int error = newest_find(publish, &newest.offset, &damaged);
+    return judge(publish->stream, error, damaged, newest, publish->expect.key_offset, refusal);
 }
 
 static int check_conditions(struct publish *publish, struct answer_error *refusal)
@@ -170,10 +186,15 @@ static int check_conditions(struct publish *publish, struct answer_error *refusa
         return ERR_OVERLOADED; /* the wait must be short: its batches may be behind this one */
     }
     if (expect.key_offsets.count == 0) {
+        if (expect.has_filter) {
+            return check_filter(publish, refusal);
+        }
         if (!expect.has_key) {
             (void) batch_next_key(&rest, &key); /* the batch was checked */
         }
-        return check_key(publish, key, expect.key_offset, refusal);
+        return expect.what_case == EXPECT__KEY_OFFSET
+                   ? check_key(publish, key, expect.key_offset, refusal)
+                   : 0;
     }
     if (expect.key_offsets.count != publish->total || !publish->atomic || expect.what_case != 0) {
         refusal->detail = "expect.key_offsets needs an atomic publish, one offset for each record, "
@@ -193,6 +214,28 @@ static int check_conditions(struct publish *publish, struct answer_error *refusa
             refusal->has_record = error != 0;
             refusal->record = i;
         }
+    }
+    return error;
+}
+
+static int check_further(struct publish *publish, struct answer_error *refusal)
+{
+    const struct stream *stream = publish->stream;
+    struct span rest = publish->batch.bytes;
+    struct span key = {0};
+    if (!publish_check_further(publish)) {
+        bool is_settled = stream->next_proposed == stream->next_offset;
+        publish->held_for = is_settled ? 0 : stream->next_proposed - 1;
+        return is_settled ? ERR_WRONG_OFFSET : ERR_AGAIN;
+    }
+    if (!publish->expect.new_key) {
+        return 0;
+    }
+    (void) batch_next_key(&rest, &key); /* the batch was checked */
+    int error = check_key(publish, key, 0, refusal);
+    if (error == ERR_WRONG_OFFSET) {
+        refusal->detail = "expect.new_key: the key has a value";
+        return ERR_QUOTA;
     }
     return error;
 }
@@ -359,6 +402,7 @@ int publish_admit(struct append *self, struct publish *publish, const struct scr
         return error;
     }
     error = expect_is_by_key(&publish->expect) ? check_conditions(publish, refusal) : 0;
+    error = error == 0 && publish->expect_bytes.size != 0 ? check_further(publish, refusal) : error;
     if (error == 0 && (stream->spec.table || has_limits(stream)) && publish->forwarded.index == 0) {
         error = check_limits(publish, screening->batch.bytes, refusal);
     }

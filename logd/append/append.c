@@ -72,6 +72,7 @@ void publish_free(struct append *self, struct publish *publish)
     list_remove(&publish->link);
     slice_release(&publish->batch);
     buf_release(&publish->expect_bytes);
+    MEM_FREE(publish->newest);
     buf_release(&publish->picked);
     buf_release(&publish->exceptions);
     if (self->pooled < APPEND_POOL_MAX) {
@@ -357,7 +358,11 @@ static enum publish_step publish_propose(struct append *self, struct publish *pu
     if (refusal.error == ERR_AGAIN) {
         return PUBLISH_HELD;
     }
-    publish_refuse(self, publish, &refusal);
+    if (refusal.error == ERR_WRONG_OFFSET && !refusal.has_key_offset) {
+        publish_refuse_offset(self, publish);
+    } else {
+        publish_refuse(self, publish, &refusal);
+    }
     return PUBLISH_GONE;
 }
 

@@ -40,6 +40,12 @@ void publish_check_meta(const struct publish_meta *meta, const struct stream *st
     } else if (meta->expect.has_key && meta->expect.what_case != EXPECT__KEY_OFFSET) {
         *ret_error = (struct answer_error){.error = ERR_BAD_REQUEST,
                                            .detail = "expect.key needs expect.key_offset"};
+    } else if (meta->expect.has_filter &&
+               (meta->expect.has_key || meta->expect.what_case != EXPECT__KEY_OFFSET ||
+                meta->expect.filter.size == 0 || key_filter_check(meta->expect.filter) != NULL)) {
+        *ret_error = (struct answer_error){
+            .error = ERR_BAD_REQUEST,
+            .detail = "expect.filter must be valid, with expect.key_offset and without expect.key"};
     } else if (stream_is_other(stream, meta->ask.stream_id)) {
         *ret_error =
             (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)};
@@ -85,11 +91,11 @@ void publish_refuse_offset(struct append *self, struct publish *publish)
                                           .last_id = buf_span(&last_id)});
 }
 
-static bool publish_last_id_is(const struct publish *publish)
+static bool publish_last_id_is(const struct publish *publish, struct span id)
 {
     LOCAL_BUF(last_id);
     publish_read_last_id(publish->stream, &last_id);
-    return span_equal(publish->expect.last_id, buf_span(&last_id));
+    return span_equal(id, buf_span(&last_id));
 }
 
 bool publish_check_expect(const struct publish *publish)
@@ -104,10 +110,18 @@ bool publish_check_expect(const struct publish *publish)
     case EXPECT__STREAM_EXISTS:
         return expect->stream_exists != (next == 1);
     case EXPECT__LAST_ID:
-        return publish_last_id_is(publish);
+        return publish_last_id_is(publish, expect->last_id);
     default:
         return true;
     }
+}
+
+bool publish_check_further(const struct publish *publish)
+{
+    const struct expect_view *expect = &publish->expect;
+    return (!expect->has_and_next_offset ||
+            expect->and_next_offset == publish->stream->next_proposed) &&
+           (!expect->has_and_last_id || publish_last_id_is(publish, expect->and_last_id));
 }
 
 /* --- a batch that is not atomic: records above a limit are left out and reported --- */

@@ -4,6 +4,7 @@
 
 #include "common/base/list.h"
 #include "common/base/payload.h"
+#include "common/base/ranges.h"
 #include "common/base/wheel.h"
 #include "common/wire/hot.h"
 #include "common/wire/log.view.h"
@@ -41,6 +42,7 @@ struct publish {
     struct slice batch; /* once in flight: what was proposed */
     struct expect_view expect;
     struct buf expect_bytes; /* `expect` points into them */
+    struct newest *newest;   /* the search for expect.filter; NULL: it has not begun */
     struct growth growth;    /* the kept records of the stream grow by at most so much */
     struct growth grown;     /* once in flight: its growth, plus `grown` of the publish before it */
     bool needs_table;        /* as in batch_summary */
@@ -119,6 +121,8 @@ int publish_check_batch(struct logd *logd, struct publish *publish, uint32_t *re
 int publish_choose_form(struct publish *publish);
 /* Is the expectation met once everything in flight is committed? */
 bool publish_check_expect(const struct publish *publish);
+/* The same for and_next_offset and and_last_id. */
+bool publish_check_further(const struct publish *publish);
 /* Answer WRONG_OFFSET with the right offset; frees the publish. */
 void publish_refuse_offset(struct append *self, struct publish *publish);
 /* Add an exception. `exception->record` is the record's number in publish->batch. */
@@ -143,6 +147,12 @@ void screen_find_duplicates(struct append *self, struct publish *publish,
                             const struct origins_stored *stored);
 void screening_keep(struct publish *publish, struct screening *screening);
 void screening_undo(struct publish *publish, struct screening *screening);
+
+/* --- newest.c --- */
+
+/* Find the newest record that matches expect.filter; 0: there is none. Returns 0, ERR_AGAIN with
+ * `held_for`, ERR_OVERLOADED if it needs more turns, or an error of search_run. */
+int newest_find(struct publish *publish, uint64_t *ret_offset, struct range *ret_damaged);
 
 /* --- admit.c --- */
 bool expect_is_by_key(const struct expect_view *expect);

@@ -107,6 +107,7 @@ static bool count_match(struct scan *self, uint64_t offset)
 {
     struct search *search = self->search;
     search->first_match = search->matches++ == 0 ? offset : search->first_match;
+    search->last_match = offset;
     self->offset = offset + 1;
     if (search->found != NULL) {
         offset_set_add(search->found, offset, offset);
@@ -283,6 +284,12 @@ static int scan_narrow(struct scan *self, uint64_t *ret_corrupt_last)
     return error;
 }
 
+static bool counts_all(const struct search *self)
+{
+    return self->only_counts && self->matches == 0 && self->filter == NULL && self->key.size == 0 &&
+           !self->last_per_key && self->found == NULL;
+}
+
 int search_run(struct search *self, struct stream *stream, uint64_t *offset, uint32_t records_max,
                uint64_t bytes_max, struct pick *pick, uint64_t *ret_corrupt_last)
 {
@@ -295,6 +302,12 @@ int search_run(struct search *self, struct stream *stream, uint64_t *offset, uin
         return peaks_search(stream, self->wanted_ms, offset, end, pick, ret_corrupt_last);
     }
     int error = stream->spec.table ? table_get(stream, &scan.index) : 0;
+    if (error == 0 && counts_all(self) && !table_has_displaced(stream, *offset)) {
+        self->first_match = offset_set_skip(removal_hidden(stream), *offset);
+        self->matches = removal_kept(stream, *offset, end);
+        *offset = end;
+        return pick_finish(pick);
+    }
     if (error == ERR_QUOTA && !self->last_per_key) {
         error = 0; /* so the records of a table that is too large can still be removed */
     }

@@ -17,6 +17,7 @@ struct search {
     uint64_t wanted_ms; /* as in peaks_search */
     uint64_t matches;   /* with only_counts; the pick stays empty */
     uint64_t first_match;
+    uint64_t last_match;      /* only with a filter or a key */
     struct offset_set *found; /* NULL, or it gets the counted offsets: records_max in a call */
     uint64_t before;          /* not 0: the stream ends here at the latest */
     uint64_t scanned;         /* bytes, in all calls */

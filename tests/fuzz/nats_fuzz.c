@@ -3,6 +3,8 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/topic.h"
+#include "common/gateways/folded.h"
+#include "common/gateways/jet_message.h"
 #include "common/wire/es.h"
 
 #include "frontd/gateway/gateway.h"
@@ -16,7 +18,7 @@ static void check_headers(struct span block)
 {
     struct buf fields = {0};
     struct buf written = {0};
-    struct es_limits limits = es_limits_default();
+    struct es_limits limits = es_limits_accepted();
     struct es_message message;
     if (nats_headers_read(block, &fields) == NULL) {
         INVARIANT(es_message_read(buf_span(&fields), &limits, &message) == 0);
@@ -29,6 +31,36 @@ static void check_headers(struct span block)
     }
     buf_release(&fields);
     buf_release(&written);
+}
+
+static void check_wishes(const struct nats_message *message)
+{
+    struct jet_traits traits = {.is_table = true, .allows_rollup = true, .allows_ttl = true};
+    struct jet_wishes wishes = {0};
+    LOCAL_BUF(fields);
+    jet_headers_read(&wishes, &traits, span_of("s"), message->headers, message->payload, &fields);
+    INVARIANT((wishes.code != 0) == (wishes.problem.size != 0) && wishes.conditions <= 3);
+    (void) jet_level_is_too_low(message->headers);
+    buf_release(&wishes.problem);
+}
+
+/* A folded subject comes back, and reaches each subscription that matches it. */
+static void check_folding(struct span subject, struct span pattern)
+{
+    LOCAL_BUF(topic);
+    LOCAL_BUF(fields);
+    LOCAL_BUF(matcher);
+    nats_fold(subject, &topic, &fields);
+    INVARIANT(topic_check(buf_span(&topic)) == NULL);
+    struct es_message message = {.topic = buf_span(&topic), .raw = buf_span(&fields), .headers = 1};
+    struct span back = nats_unfold(&message);
+    if (topic_check_subject(subject) == NULL && jet_matcher_append(&matcher, pattern)) {
+        buf_reset(&matcher);
+        folded_matcher_append(&matcher, pattern);
+        INVARIANT(span_equal(back, subject) && topic_check_matcher(buf_span(&matcher)) == NULL);
+        INVARIANT(!nats_matches(pattern, subject) || subject.data[0] == '$' ||
+                  topic_matches(buf_span(&matcher), message.topic));
+    }
 }
 
 static void check_subscription(const struct nats_command *command)
@@ -61,6 +93,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         INVARIANT(result == ERR_INCOMPLETE && part.size == command.size);
         if (command.op == NATS_PUB) {
             check_headers(command.message.headers);
+            check_wishes(&command.message);
+            check_folding(command.message.subject, command.message.reply);
         } else if (command.op == NATS_SUB) {
             check_subscription(&command);
         } else if (command.op == NATS_CONNECT) {

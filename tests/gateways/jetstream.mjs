@@ -469,7 +469,7 @@ const tests = {
     await jsm.streams.add({ name: "up", subjects: ["up.>"], retention: "workqueue", max_msgs: 9 });
     const stranger = await login("stranger", "--role", "read", "--namespace", "strangers");
     const unheard = stranger.subscribe("$JS.EVENT.>");
-    const heard = nc.subscribe("$JS.EVENT.ADVISORY.>", { max: 2 });
+    const heard = subjects.map((subject) => nc.subscribe(subject, { max: 1 }));
     await Promise.all([nc.flush(), stranger.flush()]);
     const extra = headers();
     extra.set("Colour", "red");
@@ -484,7 +484,7 @@ const tests = {
     const waiting = take(worker, 1);
     const stored = await take(await durable("told", "c"), 2);
     const texts = [];
-    for await (const message of heard) texts.push(message.string());
+    for (const one of heard) for await (const message of one) texts.push(message.string());
     assert.deepEqual(texts.sort(), stored.map((message) => message.string()).sort());
     const told = stored.map((message) => JSON.parse(message.string()));
     assert.deepEqual(

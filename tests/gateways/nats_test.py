@@ -196,7 +196,7 @@ def test_no_echo_leaves_out_own_messages(node: Node) -> None:
 
 
 def test_refusals_keep_the_connection_and_malformed_input_ends_it(node: Node) -> None:
-    many = "NATS/1.0\r\n" + "a: b\r\n" * 33 + "\r\n"
+    many = "NATS/1.0\r\n" + "a:\r\n" * 200_001 + "\r\n"
     client = Raw(node)
     for text in (
         "PUB a..b 0\r\n\r\n",
@@ -222,7 +222,7 @@ def test_requests_cross_between_nats_and_native_clients(node: Node) -> None:
     client = Raw(node)
     request = "PUB native _INBOX.r.1 2\r\nhi\r\n"
     assert client.ask("SUB _INBOX.r.* 1\r\nSUB foreign 2\r\n" + request) == (
-        "HMSG _INBOX.r.1 1 16 16\r\nNATS/1.0 503\r\n\r\n\r\n"
+        "HMSG _INBOX.r.1 1 38 38\r\nNATS/1.0 503\r\nNats-Subject: native\r\n\r\n\r\n"
     )
     reply = node.command("reply", "native", "--text", "ho", "--count", "1")
     with subprocess.Popen(reply) as responder:

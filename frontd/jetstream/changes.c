@@ -1,0 +1,286 @@
+/* changes: announces what the catalogue and the streams' leaders report, whoever has caused it.
+ * All gateways learn of a change, so only the first one that can be reached announces it. Owns the
+ * elections and pauses whose ends it waits for. */
+#include "frontd/jetstream/private.h"
+
+#include "common/base/clock.h"
+#include "common/bus/presence.h"
+#include "common/gateways/jet_cluster.h"
+#include "common/wire/catalog.view.h"
+
+#include "frontd/catalog/peers.h"
+#include "frontd/neighbours/neighbours.h"
+#include "frontd/session/spec_rights.h"
+#include "frontd/stream/leaders.h"
+#include "frontd/stream/to_logd.h"
+
+enum { LOOK_MS = 100, QUORUM_LOST_MS = 10000 };
+
+struct election {
+    uint64_t log_group;
+    uint64_t since_ms;
+    enum leaders_news news;
+};
+
+struct pause {
+    uint64_t log_group;
+    uint64_t group_id;
+    uint64_t until_us;
+    char name[];
+};
+
+struct changes {
+    struct jetstream *shared;
+    struct frontd *frontd;
+    uint64_t started_us;
+    struct buf nodes; /* frontd->nodes when `gateways` was filled */
+    uint32_t gateways[CLUSTER_NODES_MAX];
+    size_t gateway_count;
+    struct hash64 *elections; /* by log group */
+    struct hash64 *pauses;    /* by the group's ID */
+    struct wheel_timer timer;
+};
+
+static uint64_t real_us(void)
+{
+    return timesource_real_us(timesource_system());
+}
+
+/* --- who announces --- */
+
+static void gateways_learn(struct changes *self)
+{
+    if (span_equal(buf_span(&self->nodes), buf_span(&self->frontd->nodes))) {
+        return;
+    }
+    buf_set(&self->nodes, buf_span(&self->frontd->nodes));
+    struct cluster_table *table = peers_load_nodes(buf_span(&self->nodes));
+    self->gateway_count = 0;
+    for (size_t i = 0; table != NULL && i < table->node_count; i++) {
+        if (table->nodes[i].nats[0] != '\0') {
+            self->gateways[self->gateway_count++] = table->nodes[i].node;
+        }
+    }
+    mem_free(table);
+}
+
+/* Is this node's gateway connected to us, or still awaited? */
+static bool may_run(struct frontd *frontd, uint32_t node)
+{
+    if (!reach_is_partial(to_logd_reach(frontd->logd)) &&
+        upstream_link(to_logd_at(frontd->logd, node)) == NULL) {
+        return false;
+    }
+    int number = numbers_get(&frontd->frontds, name_make(node, PRESENCE_GATEWAY));
+    return number >= 0 && (neighbours_is_up(frontd->neighbours, (unsigned) number) ||
+                           !neighbours_has_room(frontd->neighbours, (unsigned) number));
+}
+
+/* If the node `leader` has a gateway, it announces: in a large cluster, others may not know. */
+static bool is_our_turn(struct changes *self, uint32_t leader)
+{
+    gateways_learn(self);
+    for (size_t i = 0; i < self->gateway_count; i++) {
+        if (self->gateways[i] == leader) {
+            return leader == self->frontd->node;
+        }
+    }
+    for (size_t i = 0; i < self->gateway_count && self->gateways[i] != self->frontd->node; i++) {
+        if (may_run(self->frontd, self->gateways[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool is_shown(const struct catalog_stream *stream)
+{
+    return stream != NULL && !stream->is_mirror && !spec_is_dead_of_queue(stream);
+}
+
+/* --- pauses --- */
+
+static uint64_t pause_of(struct span spec)
+{
+    LOCAL_OBJECT(config);
+    jet_settings_read(&config, GATEWAY_GROUP, spec);
+    return jet_time_read(jet_text(&config, "pause_until"));
+}
+
+static void pause_announce(struct changes *self, struct jet_about about, uint64_t until_us)
+{
+    LOCAL_BUF(more);
+    if (is_our_turn(self, 0)) {
+        buf_printf(&more, "\"paused\":%s,\"pause_until\":\"",
+                   until_us > real_us() ? "true" : "false");
+        jet_time_append(&more, until_us);
+        buf_append_byte(&more, '"');
+        jet_announce(self->shared, about, "PAUSE", "pause", buf_text(&more));
+    }
+}
+
+static void pause_follow(struct changes *self, const struct catalog_event *event,
+                         struct jet_about about)
+{
+    const struct catalog_group *group = event->group;
+    uint64_t until_us = event->action != CATALOG_DELETED ? pause_of(group->spec) : 0;
+    mem_free(hash64_remove(self->pauses, group->group_id));
+    if (catalog_is_known(self->frontd->catalog) && until_us != pause_of(event->old_spec)) {
+        pause_announce(self, about, until_us);
+    }
+    if (until_us > real_us()) {
+        struct pause *one = mem_new(sizeof(*one) + group->name.size + 1);
+        *one = (struct pause){group->log_group, group->group_id, until_us};
+        span_copy(one->name, group->name);
+        (void) hash64_put(self->pauses, one->group_id, one); /* the key was removed */
+        loop_timer_ensure(self->frontd->loop, &self->timer, LOOK_MS);
+    }
+}
+
+static void pause_end(struct changes *self, const struct pause *one)
+{
+    const struct catalog_stream *stream =
+        catalog_find_log_group(self->frontd->catalog, one->log_group);
+    if (stream != NULL) {
+        pause_announce(self,
+                       (struct jet_about){stream->namespace_, stream->name, span_of(one->name)},
+                       one->until_us);
+    }
+    mem_free(hash64_remove(self->pauses, one->group_id));
+}
+
+/* --- leaders --- */
+
+static void replicas_append(struct buf *out, const struct leaders *leaders,
+                            const struct catalog_stream *stream, uint32_t leader)
+{
+    struct catalog_stream_view entry = catalog_stream_view(stream->message);
+    const char *comma = "";
+    buf_append_text(out, "\"replicas\":[");
+    VIEW_EACH (catalog_replica, replica,
+               entry.members.count != 0 ? entry.members : entry.founders) {
+        bool is_current =
+            leader != 0 && !leaders_is_behind(leaders, stream->log_group, replica.node);
+        buf_printf(out,
+                   "%s{\"name\":\"" NATS_SERVER_PREFIX "%" PRIu32 "\",\"current\":%s,\"active\":0}",
+                   comma, replica.node, is_current ? "true" : "false");
+        comma = ",";
+    }
+    buf_append_byte(out, ']');
+}
+
+/* A stream's leader also leads its consumers. `leader` is a node; 0: there is none. */
+static void leader_announce(struct changes *self, const struct catalog_stream *stream,
+                            uint32_t leader)
+{
+    struct jet_about about = {stream->namespace_, stream->name, span_of("")};
+    LOCAL_BUF(more);
+    if (!is_shown(stream) || !stream->is_replicated || !is_our_turn(self, leader)) {
+        return;
+    }
+    if (leader != 0) {
+        buf_printf(&more, "\"leader\":\"" NATS_SERVER_PREFIX "%" PRIu32 "\",", leader);
+    }
+    replicas_append(&more, self->frontd->leaders, stream, leader);
+    do {
+        jet_announce(self->shared, about, leader != 0 ? "LEADER_ELECTED" : "QUORUM_LOST",
+                     leader != 0 ? "leader_elected" : "quorum_lost", buf_text(&more));
+        const struct catalog_group *group =
+            catalog_next_group(self->frontd->catalog, about.namespace_, about.stream, about.group,
+                               about.stream, span_of(""));
+        about.group = group != NULL ? group->name : span_of("");
+    } while (about.group.size != 0);
+}
+
+/* Returns false while its outcome is open. A stream's first leader may come before its name. */
+static bool election_look(struct changes *self, const struct election *election)
+{
+    const struct frontd *frontd = self->frontd;
+    const struct catalog_stream *stream =
+        catalog_find_log_group(frontd->catalog, election->log_group);
+    const struct upstream *logd = leaders_find(frontd->leaders, election->log_group);
+    if (stream != NULL && logd != NULL) {
+        if (election->news == LEADERS_ELECTED ||
+            (election->news == LEADERS_FIRST && stream->created_us > self->started_us)) {
+            leader_announce(self, stream, to_logd_node(frontd, logd));
+        }
+        return true;
+    }
+    bool is_late = loop_now_ms(frontd->loop) >= election->since_ms + QUORUM_LOST_MS;
+    /* in a large cluster, a leader is also lost when the idle link to it is closed */
+    if (is_late && !reach_is_partial(to_logd_reach(frontd->logd)) && stream != NULL) {
+        leader_announce(self, stream, 0);
+    }
+    return is_late;
+}
+
+/* --- events --- */
+
+static void on_leader(void *ud, uint64_t log_group, enum leaders_news news)
+{
+    struct changes *self = ud;
+    struct election election = {log_group, loop_now_ms(self->frontd->loop), news};
+    mem_free(hash64_remove(self->elections, log_group));
+    if (!election_look(self, &election)) {
+        (void) hash64_put(self->elections, log_group, mem_copy(&election, sizeof(election)));
+        loop_timer_ensure(self->frontd->loop, &self->timer, LOOK_MS);
+    }
+}
+
+static void on_catalog(void *ud, const struct catalog_event *event)
+{
+    struct changes *self = ud;
+    struct jet_about about = {event->stream->namespace_, event->stream->name,
+                              event->group != NULL ? event->group->name : span_of("")};
+    if (!is_shown(event->stream)) {
+        return;
+    }
+    if (catalog_is_known(self->frontd->catalog) &&
+        (event->group == NULL || event->action != CATALOG_UPDATED) && is_our_turn(self, 0)) {
+        jet_announce_action(self->shared, about, event->action);
+    }
+    if (event->group != NULL) {
+        pause_follow(self, event, about);
+    }
+}
+
+static void on_timer(struct wheel_timer *timer, void *ud)
+{
+    struct changes *self = ud;
+    uint64_t now_us = real_us();
+    HASH64_EACH (const struct election, election, self->elections) {
+        if (election_look(self, election)) {
+            mem_free(hash64_remove(self->elections, election->log_group));
+        }
+    }
+    HASH64_EACH (const struct pause, one, self->pauses) {
+        if (one->until_us <= now_us) {
+            pause_end(self, one);
+        }
+    }
+    if (hash64_count(self->elections) + hash64_count(self->pauses) != 0) {
+        loop_timer_start(self->frontd->loop, timer, LOOK_MS);
+    }
+}
+
+static void on_end(void *ud)
+{
+    const struct changes *self = ud;
+    catalog_follow(self->frontd->catalog, NULL, NULL);
+    leaders_follow(self->frontd->leaders, NULL, NULL);
+}
+
+void jet_changes_follow(struct jetstream *shared, struct owner *owner)
+{
+    struct changes *self = OWNER_NEW(owner, struct changes);
+    self->shared = shared;
+    self->frontd = shared->frontd;
+    self->started_us = real_us();
+    self->elections = owner_hash64(owner, mem_free);
+    self->pauses = owner_hash64(owner, mem_free);
+    owner_buf(owner, &self->nodes);
+    owner_timer(owner, &self->timer, on_timer, self);
+    owner_on_end(owner, on_end, self);
+    catalog_follow(self->frontd->catalog, on_catalog, self);
+    leaders_follow(self->frontd->leaders, on_leader, self);
+}
