@@ -31,6 +31,7 @@ static void json_answer(struct jet_call *call, const struct jet_walk *walk)
     jet_time_append(out, walk->ts_us);
     buf_append_text(out, "\"}}");
     call->is_counted = false; /* no advisory may show a message */
+    buf_reset(&call->items);  /* it is no list */
     jet_info_done(call);
 }
 

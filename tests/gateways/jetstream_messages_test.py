@@ -74,6 +74,7 @@ def test_a_direct_get_answers_with_a_message_or_a_status(node: Node) -> None:
         body = json.dumps({name: dice.choice(values) for name in chosen})
         answer = peer.request("$JS.API.DIRECT.GET.odd", body)
         assert answer.payload == ("" if answer.status else "x"), body
+        assert {"error", "message"} & set(peer.api("STREAM.MSG.GET.odd", json.loads(body))), body
 
 
 def test_batches_begin_at_a_sequence_or_a_time(node: Node) -> None:
