@@ -17,10 +17,12 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/topic.h"
 #include "common/daemon/freshness.h"
 #include "common/bus/mesh.h"
 #include "common/bus/nodes.h"
 #include "common/daemon/report.h"
+#include "common/gateways/jet_domain.h"
 #include "common/run/address.h"
 #include "common/run/descriptors.h"
 #include "common/run/log.h"
@@ -68,6 +70,7 @@
 #include "frontd/kafka/libraries.h"
 #include "frontd/kafka_admin/kafka_admin.h"
 #include "frontd/nats/nats.h"
+#include "frontd/nats_monitor/monitor.h"
 #include "frontd/web/server.h"
 #include "frontd/api/health.h"
 #include "frontd/api/messaging.h"
@@ -98,9 +101,7 @@ static const struct gateway_module kafka_module = {
 
 /* The other protocols. */
 static const struct gateway_module *const gateway_modules[] = {
-    &kafka_module,
-    &nats_module,
-    NULL,
+    &kafka_module, &nats_module, &nats_monitor_module, &nats_websocket_module, NULL,
 };
 
 /* --- called by the parts --- */
@@ -373,6 +374,16 @@ static int frontd_check(const void *values, struct buf *problem)
     if (!kafka_libraries_are_valid(settings->kafka_fetch_codecs)) {
         buf_append_text(problem, "kafka.fetch_codecs: must be like librdkafka=lz4+zstd,*=none; "
                                  "the codecs are gzip, snappy, lz4 and zstd");
+        return ERR_BAD_CONFIG;
+    }
+    if (!jet_domain_is_valid(settings->nats_domain)) {
+        buf_append_text(problem, "nats.domain: must have " JET_DOMAIN_RULE);
+        return ERR_BAD_CONFIG;
+    }
+    if (settings->nats_api_prefix[0] != '\0' &&
+        topic_check(span_of(settings->nats_api_prefix)) != NULL) {
+        buf_append_text(problem,
+                        "nats.api_prefix: must be a subject without wildcards or a final dot");
         return ERR_BAD_CONFIG;
     }
     int result = web_check(settings, problem);

@@ -14,7 +14,10 @@
 
 enum { SCALE_FILE_MAX = 64 << 10 };
 
-const char *const scale_protocols[SCALE_PROTOCOLS] = {"nats", "kafka"};
+const char *const scale_protocols[SCALE_PROTOCOLS] = {"nats", "kafka", "nats_monitor",
+                                                      "nats_websocket"};
+const char *const scale_options[SCALE_PROTOCOLS] = {"nats", "kafka", "nats-monitor",
+                                                    "nats-websocket"};
 
 static const char scale_file[] = "scale.conf"; /* a file in DIR/etc */
 static const char state_file[] = "state";
@@ -87,6 +90,7 @@ static int counts_read(const config_t *config, struct scale *ret_scale, struct b
     text_read(config, "cluster_port", scale.cluster_port, SCALE_PORT_SIZE);
     text_read(config, "listen", scale.listen, SCALE_ADDRESS_SIZE);
     text_read(config, "zone", scale.zone, SCALE_ADDRESS_SIZE);
+    text_read(config, "nats_domain", scale.nats_domain, SCALE_ADDRESS_SIZE);
     for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
         text_read(config, scale_protocols[i], scale.gateway[i], SCALE_PORT_SIZE);
     }
@@ -136,9 +140,13 @@ int scale_write(const char *dir, const struct scale *scale)
     }
     for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
         if (scale->gateway[i][0] != '\0') {
-            buf_printf(&text, "# The last up --%s: \"on\", or a port.\n%s = \"%s\";\n",
-                       scale_protocols[i], scale_protocols[i], scale->gateway[i]);
+            buf_printf(&text, "# The last up --%s-port: \"on\", or a port.\n%s = \"%s\";\n",
+                       scale_options[i], scale_protocols[i], scale->gateway[i]);
         }
+    }
+    if (scale->nats_domain[0] != '\0') {
+        buf_printf(&text, "# The last up --nats-domain.\nnats_domain = \"%s\";\n",
+                   scale->nats_domain);
     }
     return file_write(dir, "etc/.", scale_file, &text);
 }

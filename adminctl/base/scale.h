@@ -12,7 +12,10 @@
 
 enum { SCALE_MAX = 16, SCALE_TEXT_MAX = 2048, SCALE_PORT_SIZE = 8, SCALE_ADDRESS_SIZE = 64 };
 
-enum { SCALE_PROTOCOLS = 2 };
+/* The ports of the gateway. The last two need the first. */
+enum { SCALE_NATS, SCALE_KAFKA, SCALE_NATS_MONITOR, SCALE_NATS_WEBSOCKET, SCALE_PROTOCOLS };
+/* Their names in options, and in settings and files. */
+extern const char *const scale_options[SCALE_PROTOCOLS];
 extern const char *const scale_protocols[SCALE_PROTOCOLS];
 
 struct scale {
@@ -28,11 +31,12 @@ struct scale {
     char zone[SCALE_ADDRESS_SIZE];  /* given with the last `up --zone`; "": none */
     /* for each of scale_protocols: "": off; "on": on, at the configured port; else the port */
     char gateway[SCALE_PROTOCOLS][SCALE_PORT_SIZE];
+    char nats_domain[SCALE_ADDRESS_SIZE]; /* given with the last `up --nats-domain`; "": none */
 };
 
 static inline bool scale_has_gateway(const struct scale *self)
 {
-    return self->gateway[0][0] != '\0' || self->gateway[1][0] != '\0';
+    return self->gateway[SCALE_NATS][0] != '\0' || self->gateway[SCALE_KAFKA][0] != '\0';
 }
 
 /* Read the wanted numbers; one of each if there is no file. Returns 0, ERR_IO, or ERR_BAD_FORMAT

@@ -140,7 +140,9 @@ static void child_exec(const struct child *self, const struct child_place *place
     (void) snprintf(part, sizeof(part), "%d", self->has_watchdog ? CHILD_ROUND_MS * 1000 : 0);
     (void) setenv("WATCHDOG_USEC", part, 1);
     (void) snprintf(instance, sizeof(instance), "%u", self->instance);
-    const char *arguments[18] = {program, "--config", config, "--instance", instance};
+    /* a setting has at least two bytes, and becomes two arguments */
+    const char *arguments[CHILD_SETTING_SIZE + 10] = {program, "--config", config, "--instance",
+                                                      instance};
     size_t count = 5;
     char *rest = NULL;
     (void) snprintf(set, sizeof(set), "%s", or_empty(setting));

@@ -17,6 +17,7 @@
 #include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/daemon/waiting.h"
+#include "common/gateways/jet_domain.h"
 #include "common/run/address.h"
 #include "common/run/descriptors.h"
 #include "common/run/log.h"
@@ -80,6 +81,18 @@ static int write_configs(const char *etc)
     return result;
 }
 
+static void remove_port_files(const char *dir, const char *prefix)
+{
+    char path[NODE_PATH_MAX];
+    for (unsigned i = 0; i < 2 * INSTANCES_MAX; i++) {
+        const char *part =
+            STR_FORMAT(48, "run/frontd-%u.%s%s", i / 2, prefix, i % 2 ? "port" : "address");
+        if (node_path(dir, part, path) == 0) {
+            (void) unlink(path);
+        }
+    }
+}
+
 /* Create the folders and files. Returns 0 or an exit code. */
 static int lay_out(const struct ctl *ctl, const char *dir)
 {
@@ -104,13 +117,9 @@ static int lay_out(const struct ctl *ctl, const char *dir)
     /* Remove the port and state of an earlier run, so that they are not mistaken for those of this
      * run. */
     scale_state_remove(dir);
-    for (unsigned i = 0; i < 6 * INSTANCES_MAX; i++) {
-        static const char *const prefixes[] = {"", "nats.", "kafka."};
-        const char *part = STR_FORMAT(48, "run/frontd-%u.%s%s", i / 6, prefixes[i / 2 % 3],
-                                      i % 2 ? "port" : "address");
-        if (node_path(dir, part, path) == 0) {
-            (void) unlink(path);
-        }
+    remove_port_files(dir, "");
+    for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
+        remove_port_files(dir, STR_FORMAT(32, "%s.", scale_protocols[i]));
     }
     return 0;
 }
@@ -286,7 +295,7 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
         return result;
     }
     if (scale_has_gateway(&options->scale)) {
-        tell_level(ctl, dir, options->scale.gateway[1][0] != '\0');
+        tell_level(ctl, dir, options->scale.gateway[SCALE_KAFKA][0] != '\0');
     }
     struct output *out = report_object(ctl);
     output_text(out, "node", span_of("ready"));
@@ -474,6 +483,7 @@ struct up_options {
     const char *listen;       /* NULL: use the last one */
     const char *zone;         /* NULL: use the last one */
     const char *peer;         /* NULL: none */
+    const char *nats_domain;  /* NULL: use the last one */
     uint64_t timeout_ms;      /* how long --detach waits */
     bool gateway[SCALE_PROTOCOLS];
     const char *gateway_port[SCALE_PROTOCOLS]; /* or "off"; NULL: use the last one */
@@ -481,8 +491,11 @@ struct up_options {
 
 static bool names_gateway(const struct up_options *up)
 {
-    return up->gateway[0] || up->gateway[1] || up->gateway_port[0] != NULL ||
-           up->gateway_port[1] != NULL;
+    bool is_named = up->nats_domain != NULL;
+    for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
+        is_named = is_named || up->gateway[i] || up->gateway_port[i] != NULL;
+    }
+    return is_named;
 }
 
 /* Returns 0 or an exit code. */
@@ -496,6 +509,19 @@ static int choose_gateway(const struct up_options *up, struct scale *wish)
         } else if (up->gateway[i] && wish->gateway[i][0] == '\0') {
             (void) snprintf(wish->gateway[i], SCALE_PORT_SIZE, "on");
         }
+    }
+    bool needs_nats = up->nats_domain != NULL && up->nats_domain[0] != '\0';
+    for (size_t i = SCALE_NATS_MONITOR; i <= SCALE_NATS_WEBSOCKET; i++) {
+        needs_nats = needs_nats || (up->gateway_port[i] != NULL && wish->gateway[i][0] != '\0');
+    }
+    if (needs_nats && wish->gateway[SCALE_NATS][0] == '\0') {
+        if (up->gateway_port[SCALE_NATS] != NULL) {
+            return ctl_usage("up: the other --nats options do not work with --nats-port off");
+        }
+        (void) snprintf(wish->gateway[SCALE_NATS], SCALE_PORT_SIZE, "on");
+    }
+    if (up->nats_domain != NULL) {
+        (void) snprintf(wish->nats_domain, sizeof(wish->nats_domain), "%s", up->nats_domain);
     }
     return check_gateway(wish);
 }
@@ -532,7 +558,7 @@ static int check_options(const struct ctl *ctl, const struct up_options *options
         if (text != NULL && strcmp(text, "off") != 0 &&
             (strlen(text) >= SCALE_PORT_SIZE || str_to_u64(span_of(text), &port) < 0 ||
              port > UINT16_MAX)) {
-            return ctl_usage("up: --%s-port is 0 to 65535, or off, not '%s'", scale_protocols[i],
+            return ctl_usage("up: --%s-port is 0 to 65535, or off, not '%s'", scale_options[i],
                              text);
         }
     }
@@ -542,6 +568,10 @@ static int check_options(const struct ctl *ctl, const struct up_options *options
                                     address_parse(options->listen, 0, &address, &size) != 0)) {
         return ctl_usage("up: --listen is an IPv4 or IPv6 address, such as 0.0.0.0, not '%s'",
                          options->listen);
+    }
+    if (options->nats_domain != NULL && !jet_domain_is_valid(options->nats_domain)) {
+        return ctl_usage("up: --nats-domain has " JET_DOMAIN_RULE ", not '%s'",
+                         options->nats_domain);
     }
     if (options->zone != NULL && !cluster_zone_is_valid(options->zone)) {
         return ctl_usage("up: --zone has at most 63 letters, digits, '.', '_' and '-', not '%s'",
@@ -695,12 +725,20 @@ static const struct option_spec up_specs[] = {
      "number of frontds, which share the port: 1 to 16 (default: as last time, at first 1)"},
     {"routerd", 0, OPTION_TEXT, &given_options.routerd, "N",
      "number of routerds: 1 to 16 (default: as last time, at first 1)"},
-    {"nats", 0, OPTION_FLAG, &given_options.gateway[0], NULL, "serve NATS clients, from now on"},
-    {"kafka", 0, OPTION_FLAG, &given_options.gateway[1], NULL, "serve Kafka clients, from now on"},
-    {"nats-port", 0, OPTION_TEXT, &given_options.gateway_port[0], "PORT",
+    {"nats", 0, OPTION_FLAG, &given_options.gateway[SCALE_NATS], NULL,
+     "serve NATS clients, from now on"},
+    {"kafka", 0, OPTION_FLAG, &given_options.gateway[SCALE_KAFKA], NULL,
+     "serve Kafka clients, from now on"},
+    {"nats-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_NATS], "PORT",
      "like --nats, at this port instead of 4222; 0: any free one; off: serve them no more"},
-    {"kafka-port", 0, OPTION_TEXT, &given_options.gateway_port[1], "PORT",
+    {"kafka-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_KAFKA], "PORT",
      "like --kafka, at this port instead of 9092; 0 and off as above"},
+    {"nats-monitor-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_NATS_MONITOR], "PORT",
+     "like --nats, with NATS's monitoring pages at this port, such as 8222; 0 and off as above"},
+    {"nats-websocket-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_NATS_WEBSOCKET],
+     "PORT", "like --nats, also over WebSocket at this port; 0 and off as above"},
+    {"nats-domain", 0, OPTION_TEXT, &given_options.nats_domain, "NAME",
+     "like --nats, with this JetStream domain (default: as last time, at first none)"},
     {"join", 0, OPTION_TEXT, &given_options.join, "TOKEN",
      "become a node of the cluster that made this token (`adminctl cluster token`)"},
     {"cluster-port", 0, OPTION_TEXT, &given_options.cluster_port, "PORT",
@@ -804,7 +842,9 @@ static int cmd_down(struct ctl *ctl)
 
 const struct command up_commands[] = {
     {.usage = "adminctl up [--dir DIR] [--port PORT] [--listen ADDRESS] [--frontd N] [--routerd N] "
-              "[--nats] [--kafka] [--nats-port PORT] [--kafka-port PORT] [--join TOKEN] "
+              "[--nats] [--kafka] [--nats-port PORT] [--kafka-port PORT] "
+              "[--nats-monitor-port PORT] [--nats-websocket-port PORT] [--nats-domain NAME] "
+              "[--join TOKEN] "
               "[--cluster-port PORT] [--zone NAME] [--peer HOST] [--detach] [--timeout TIME]",
      .summary = "start a node on this machine",
      .help = "Start a node on this machine: frontd, routerd, logd, tierd, raftd, pushd. Daemons "

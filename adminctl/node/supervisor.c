@@ -284,6 +284,9 @@ static const char *setting_of(const struct supervisor *self, const struct child 
                 buf_printf(&text, "%s.port=%s ", scale_protocols[i], wish);
             }
         }
+        if (self->options->scale.nats_domain[0] != '\0') {
+            buf_printf(&text, "nats.domain=%s", self->options->scale.nats_domain);
+        }
         (void) snprintf(out, CHILD_SETTING_SIZE, "%s", buf_text(&text));
         return out;
     }

@@ -26,6 +26,9 @@ storeMaxLag: ""
 # Serve NATS clients on port 4222, and Kafka clients on port 9092.
 nats: false
 kafka: false
+# With `nats`: its monitoring pages on port 8222, and WebSocket on port 8080. See docs/use/nats.md.
+natsMonitor: false
+natsWebsocket: false
 push:
   # Run pushd, for pushes and mirrors.
   # An upgrade with --reuse-values from a chart without it leaves it off.

@@ -9,8 +9,7 @@
 
 WEB_FILE(health_openapi, "frontd/api/health.json");
 
-/* Why a client on another machine is better off at another node; NULL: it is not. */
-static const char *problem_of(const struct frontd *frontd)
+const char *api_health_problem(const struct frontd *frontd)
 {
     static const struct session remote;
     if (frontd->is_draining || !frontd->is_ready) {
@@ -30,7 +29,7 @@ static const char *problem_of(const struct frontd *frontd)
 
 static void answer(struct web_call *call)
 {
-    const char *problem = problem_of(call->frontd);
+    const char *problem = api_health_problem(call->frontd);
     if (problem != NULL) {
         web_fail_as(call, 503, ERR_NO_QUORUM, problem);
     } else {

@@ -6,4 +6,7 @@
 
 extern const struct web_part api_health;
 
+/* Why a client on another machine is better off at another node; NULL: it is not. */
+const char *api_health_problem(const struct frontd *frontd);
+
 #endif

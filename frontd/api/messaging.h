@@ -13,4 +13,8 @@ extern const struct web_part api_topics;
 /* Answer BUS_TICKET. */
 void api_tickets_on_ask(struct frontd *frontd, const struct bus_message *message);
 
+/* Check the handshake of a WebSocket, and add the headers for web_upgrade. `protocol` is confirmed
+ * if the client offers it. Returns false after web_fail. */
+bool api_socket_accept(struct web_call *call, const char *protocol);
+
 #endif

@@ -228,8 +228,17 @@ static void socket_closed(void *ud)
 
 /* --- the handshake --- */
 
-static void add_accept(struct web_call *call, const char *key)
+bool api_socket_accept(struct web_call *call, const char *protocol)
 {
+    const char *key = web_header(call, "Sec-WebSocket-Key");
+    if (!web_header_has(call, "Upgrade", "websocket") ||
+        !web_header_has(call, "Connection", "upgrade") ||
+        !web_header_has(call, "Sec-WebSocket-Version", "13") || key == NULL ||
+        strlen(key) != KEY_SIZE) {
+        web_add_header(call, "Sec-WebSocket-Version", span_of("13"));
+        web_fail(call, ERR_BAD_REQUEST, "this path is for WebSocket, version 13");
+        return false;
+    }
     LOCAL_BUF(text);
     uint8_t hash[SHA_DIGEST_LENGTH];
     uint8_t accept[ACCEPT_SIZE + 1];
@@ -238,9 +247,10 @@ static void add_accept(struct web_call *call, const char *key)
     web_add_header(call, "Upgrade", span_of("websocket"));
     web_add_header(call, "Connection", span_of("Upgrade"));
     web_add_header(call, "Sec-WebSocket-Accept", span_make(accept, ACCEPT_SIZE));
-    if (web_header_has(call, "Sec-WebSocket-Protocol", "railgun")) {
-        web_add_header(call, "Sec-WebSocket-Protocol", span_of("railgun"));
+    if (web_header_has(call, "Sec-WebSocket-Protocol", protocol)) {
+        web_add_header(call, "Sec-WebSocket-Protocol", span_of(protocol));
     }
+    return true;
 }
 
 static void upgrade(struct web_call *call)
@@ -254,22 +264,15 @@ static void upgrade(struct web_call *call)
                                                   .ping = socket_ping,
                                                   .has_heartbeats = true,
                                                   .on_closed = socket_closed};
-    const char *key = web_header(call, "Sec-WebSocket-Key");
     const char *namespace_ = web_param(call, "namespace");
-    if (!web_header_has(call, "Upgrade", "websocket") ||
-        !web_header_has(call, "Connection", "upgrade") ||
-        !web_header_has(call, "Sec-WebSocket-Version", "13") || key == NULL ||
-        strlen(key) != KEY_SIZE) {
-        web_add_header(call, "Sec-WebSocket-Version", span_of("13"));
-        web_fail(call, ERR_BAD_REQUEST, "this path is for WebSocket, version 13");
+    if (!api_socket_accept(call, "railgun")) {
         return;
     }
     struct socket *self = MEM_NEW(struct socket);
     self->session = call->session;
-    self->codec = websocket_new();
+    self->codec = websocket_new(false);
     buf_append(&self->token, call->token);
     buf_append_text(&self->namespace_, or_empty(namespace_));
-    add_accept(call, key);
     if (web_upgrade(call, &protocol, &outlet, self) == NULL) {
         socket_closed(self);
     }

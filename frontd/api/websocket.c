@@ -1,5 +1,5 @@
 /* websocket: see the header. libwslay reads the frames. Must never collect a message: its limits
- * are those of the frames inside it, which socket.c enforces. */
+ * are those of the frames inside it, which the caller enforces. */
 #include "frontd/api/websocket.h"
 
 #include <wslay/wslay.h>
@@ -14,7 +14,8 @@ struct websocket {
     struct span input;  /* what libwslay has not taken yet */
     uint64_t position;  /* within the data of the current frame */
     bool is_in_message; /* a continuation frame is due */
-    unsigned status;    /* 0: open */
+    bool takes_text;
+    unsigned status; /* 0: open */
     uint8_t control[CONTROL_SIZE_MAX];
 };
 
@@ -31,12 +32,13 @@ static ssize_t take_input(uint8_t *to, size_t room, int flags, void *ud)
     return (ssize_t) size;
 }
 
-struct websocket *websocket_new(void)
+struct websocket *websocket_new(bool takes_text)
 {
     struct websocket *self = MEM_NEW(struct websocket);
     const struct wslay_frame_callbacks callbacks = {.recv_callback = take_input};
     int result = wslay_frame_context_init(&self->frames, &callbacks, self);
     INVARIANT(result == 0); /* no memory: as in MEM_NEW */
+    self->takes_text = takes_text;
     return self;
 }
 
@@ -54,9 +56,11 @@ static unsigned head_check(const struct websocket *self, const struct wslay_fram
     if (!part->mask || part->rsv != 0) {
         return WSLAY_CODE_PROTOCOL_ERROR;
     }
+    if (part->opcode == WSLAY_TEXT_FRAME && !self->takes_text) {
+        return WSLAY_CODE_UNSUPPORTED_DATA;
+    }
     switch (part->opcode) {
     case WSLAY_TEXT_FRAME:
-        return WSLAY_CODE_UNSUPPORTED_DATA;
     case WSLAY_BINARY_FRAME:
         return self->is_in_message ? WSLAY_CODE_PROTOCOL_ERROR : 0;
     case WSLAY_CONTINUATION_FRAME:

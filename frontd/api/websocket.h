@@ -11,7 +11,8 @@
 enum { WEBSOCKET_HEAD_SIZE_MAX = 10, WEBSOCKET_NORMAL = 1000 };
 
 struct websocket;
-struct websocket *websocket_new(void);
+/* `takes_text`: text messages count as binary ones. Otherwise they end the connection. */
+struct websocket *websocket_new(bool takes_text);
 void websocket_destroy(struct websocket **self);
 
 /* Replace the *size received bytes by the data that they carry, and set *size. Appends a Pong to

@@ -221,13 +221,15 @@ void certificates_renew(struct certificates *self)
     (void) advertise_parse(frontd->settings->listen_advertise, &advertised); /* it was checked */
     struct advertised nats;
     struct advertised kafka;
+    struct advertised websocket;
+    (void) advertise_parse(frontd->settings->nats_websocket.advertise, &websocket);
     (void) advertise_parse(frontd->settings->nats.advertise, &nats);
     (void) advertise_parse(frontd->settings->kafka.advertise, &kafka);
     const char *own = frontd->settings->listen_address;
     bool is_everywhere = own[strspn(own, "0.:")] == '\0';
     const char *names[] = {"localhost", "127.0.0.1",     "::1",
                            host,        advertised.host, is_everywhere ? "" : own,
-                           nats.host,   kafka.host};
+                           nats.host,   kafka.host,      websocket.host};
     pb_append_bytes(&meta, CATALOG_SIGN__PUBLIC_KEY, buf_span(&key));
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         if (names[i][0] != '\0') {

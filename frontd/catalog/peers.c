@@ -46,6 +46,9 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node)
             is_changed = is_changed || strcmp(address, other->client) != 0;
             is_changed = is_changed || strcmp(self->nats[self->count], other->nats) != 0;
             memcpy(self->nats[self->count], other->nats, sizeof(other->nats));
+            char *websocket = self->nats_websocket[self->count];
+            is_changed = is_changed || strcmp(websocket, other->nats_websocket) != 0;
+            memcpy(websocket, other->nats_websocket, sizeof(other->nats_websocket));
             memcpy(address, other->client, sizeof(other->client));
             self->count++;
         }

@@ -83,7 +83,7 @@ static void address_choose(struct listener *self, const union address *local)
     (void) advertise_parse(self->frontd->settings->listen_advertise, &given); /* it was checked */
     if (self->on_accepted == NULL) {
         given.port = 0;
-        if (self->gateway.settings->advertise[0] != '\0') {
+        if (or_empty(self->gateway.settings->advertise)[0] != '\0') {
             (void) advertise_parse(self->gateway.settings->advertise, &given);
         }
     }
@@ -170,7 +170,8 @@ static void listener_take(struct listener *self, int fd, const union address *ad
     int result = limits_enter(frontd->limits, &from);
     if (result != 0) {
         listener_note_refusal(self, result, text);
-        if (self->on_accepted == NULL || !limits_enter_surplus(frontd->limits, &from, result)) {
+        if ((self->on_accepted == NULL && !self->gateway.keeps_surplus) ||
+            !limits_enter_surplus(frontd->limits, &from, result)) {
             listener_refuse(self, fd, result);
             return;
         }
@@ -330,6 +331,7 @@ int listener_check(const struct settings *settings, struct buf *problem)
     }
     const char *keys[][2] = {{"listen", settings->listen_advertise},
                              {"nats", settings->nats.advertise},
+                             {"nats_websocket", settings->nats_websocket.advertise},
                              {"kafka", settings->kafka.advertise}};
     for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
         struct advertised advertised;
@@ -361,11 +363,15 @@ static int listener_start(struct listener *self, struct frontd *frontd,
     bool may_share = name == NULL || strcmp(name, "kafka") != 0; /* a node is one broker */
     if (port_is_taken(&address, size) &&
         !(may_share && run_files_share_port(&self->files, self->wanted_port))) {
+        char *option = STR_FORMAT(32, "%s%sport", or_empty(name), name != NULL ? "-" : "");
+        for (char *at = option; (at = strchr(at, '_')) != NULL;) {
+            *at = '-';
+        }
         log_error("the port is in use",
                   "address=%s port=%" PRIu64 " remedy=\"stop the other program, or choose another "
-                  "port: adminctl up --%s%sport, or %s.port\"",
-                  settings->listen_address, self->wanted_port, or_empty(name),
-                  name != NULL ? "-" : "", name != NULL ? name : "listen");
+                  "port: adminctl up --%s, or %s.port\"",
+                  settings->listen_address, self->wanted_port, option,
+                  name != NULL ? name : "listen");
         result = ERR_BAD_CONFIG;
         goto failed;
     }

@@ -31,6 +31,7 @@ struct listener_gateway {
     /* like listener_accepted_fn */
     bool (*on_accepted)(void *ud, int fd, const struct limits_address *address, const char *text);
     void *ud;
+    bool keeps_surplus; /* see limits_enter_surplus */
 };
 /* Like listener_open. The file is RUN_DIR/<name>.<protocol>.port. */
 int listener_open_gateway(struct frontd *frontd, const struct listener_gateway *gateway,

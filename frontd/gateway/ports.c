@@ -11,7 +11,7 @@
 #include "frontd/conn/listener.h"
 #include "frontd/rgp/frames.h"
 
-enum { PORT_COUNT = 2, KEEPALIVE_IDLE_S = 60, KEEPALIVE_STEP_S = 10, KEEPALIVE_PROBES = 3 };
+enum { PORT_COUNT = 4, KEEPALIVE_IDLE_S = 60, KEEPALIVE_STEP_S = 10, KEEPALIVE_PROBES = 3 };
 
 struct port {
     struct frontd *frontd;
@@ -46,9 +46,6 @@ static bool port_accepted(void *ud, int fd, const struct limits_address *address
 static int port_open(struct port *self, const struct gateway_module *const *modules,
                      const char *name, uint32_t field, const struct gateway_settings *settings)
 {
-    if (!settings->is_enabled) {
-        return 0;
-    }
     while (*modules != NULL && strcmp((*modules)->name, name) != 0) {
         modules++;
     }
@@ -57,10 +54,13 @@ static int port_open(struct port *self, const struct gateway_module *const *modu
         return ERR_BAD_CONFIG;
     }
     self->module = *modules;
-    self->state = self->module->start(self->frontd, self->frontd->ports->owner);
-    struct listener_gateway gateway = {name, settings, self->module->refusal, port_accepted, self};
+    if (self->module->start != NULL) {
+        self->state = self->module->start(self->frontd, self->frontd->ports->owner);
+    }
+    struct listener_gateway gateway = {name,          settings, self->module->refusal,
+                                       port_accepted, self,     self->module->is_http};
     int result = listener_open_gateway(self->frontd, &gateway, &self->listener);
-    if (result == 0) {
+    if (result == 0 && field != 0) {
         pb_append_bytes(&self->frontd->gateways, field, span_of(listener_address(self->listener)));
     }
     return result;
@@ -71,13 +71,27 @@ int ports_open(struct frontd *frontd, const struct gateway_module *const *module
     struct ports *self = MEM_NEW(struct ports);
     frontd->ports = self;
     self->owner = owner_new(frontd->loop);
-    self->all[0].frontd = frontd;
-    self->all[1].frontd = frontd;
-    int result =
-        port_open(&self->all[0], modules, "nats", CATALOG_WATCH__NATS, &frontd->settings->nats);
-    return result != 0 ? result
-                       : port_open(&self->all[1], modules, "kafka", CATALOG_WATCH__KAFKA,
-                                   &frontd->settings->kafka);
+    const struct settings *settings = frontd->settings;
+    const struct {
+        const char *name;
+        const struct gateway_settings *settings;
+        uint32_t field; /* tells raftd its address; 0: none */
+        bool needs_nats;
+    } rows[PORT_COUNT] = {
+        {"nats", &settings->nats, CATALOG_WATCH__NATS, false},
+        {"kafka", &settings->kafka, CATALOG_WATCH__KAFKA, false},
+        {"nats_websocket", &settings->nats_websocket, CATALOG_WATCH__NATS_WEBSOCKET, true},
+        {"nats_monitor", &settings->nats_monitor, 0, true},
+    };
+    int result = 0;
+    for (size_t i = 0; result == 0 && i < PORT_COUNT; i++) {
+        self->all[i].frontd = frontd;
+        if (rows[i].settings->is_enabled && (!rows[i].needs_nats || settings->nats.is_enabled)) {
+            result =
+                port_open(&self->all[i], modules, rows[i].name, rows[i].field, rows[i].settings);
+        }
+    }
+    return result;
 }
 
 const struct listener *ports_listener(const struct frontd *frontd, const char *name)

@@ -9,8 +9,9 @@ struct gateway_module {
     const char *name; /* "nats": in settings, files, metrics and lists of connections */
     /* Sent to a client beyond the limit of connections; may be NULL. */
     const char *refusal;
+    bool is_http; /* such a client is kept instead, and its request gets the refusal */
     /* Called if the protocol is enabled, before its port opens. Returns the module's state. The
-     * owner ends after all connections have closed. */
+     * owner ends after all connections have closed. May be NULL. */
     void *(*start)(struct frontd *frontd, struct owner *owner);
     /* A client has connected: allocate its struct, and call gateway_begin. */
     void (*begin)(void *state, struct session *session);

@@ -9,11 +9,14 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/topic.h"
+#include "common/gateways/jet_cluster.h"
+#include "common/gateways/jet_version.h"
 #include "common/wire/fields.h"
 #include "common/wire/client.view.h"
 
 #include "frontd/catalog/peers.h"
 #include "frontd/conn/listener.h"
+#include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/to_logd.h"
 
@@ -24,15 +27,12 @@ enum {
     STEPS_PER_TURN = 8192,
     PIECE_BYTES_MIN = 256, /* added to an incomplete command at once */
     KEPT_BYTES_MAX = 4096, /* a larger buffer is freed when it is empty */
-    PING_HEARTBEATS = 12,  /* two minutes, as clients expect */
-    PINGS_MAX = 2,
     OWN_NUMBER_MAX = JET_NUMBERS_FROM - 1,
 };
 
 static void send_text(struct nats_client *self, const char *text)
 {
-    struct span part = span_of(text);
-    conn_send(self->gateway.conn, &part, 1, NULL);
+    nats_write(self, span_of(text), span_of(""), NULL);
 }
 
 uint32_t nats_next_number(struct nats_client *self)
@@ -67,7 +67,7 @@ void nats_refuse(struct nats_client *self, const char *what, struct span subject
 
 /* Clients give up for good after most texts. So failures that pass are not reported: the client
  * then connects again. */
-static void client_last(void *self, int error, const char *detail)
+static void send_error(struct nats_client *self, int error, const char *detail)
 {
     LOCAL_BUF(line);
     const char *text = error == ERR_PROTOCOL         ? detail
@@ -83,53 +83,75 @@ static void client_last(void *self, int error, const char *detail)
     }
 }
 
+static void client_last(void *ud, int error, const char *detail)
+{
+    struct nats_client *self = ud;
+    self->figures.error = error != 0 || self->is_ended ? error : ERR_GOING_AWAY;
+    send_error(self, error, detail);
+    if (self->socket != NULL) {
+        nats_socket_close(self);
+    }
+}
+
 /* --- INFO and CONNECT --- */
 
 /* Would a token be refused unless it comes with TLS? */
-static bool token_needs_tls(const struct gateway_client *self)
+static bool token_needs_tls(const struct session *session)
 {
-    return !limits_address_is_loopback(&self->session->address) &&
-           !self->frontd->settings->insecure_listen;
+    return !limits_address_is_loopback(&session->address) &&
+           !session->frontd->settings->insecure_listen;
 }
 
 /* Would a login without a token be refused? */
-static bool needs_token(const struct gateway_client *self)
+static bool login_needs_token(const struct nats_client *self)
 {
-    return token_needs_tls(self) || self->session->is_proxy ||
-           strcmp(self->frontd->settings->listen_local, "none") == 0;
+    const struct session *session = self->gateway.session;
+    return self->needs_token || token_needs_tls(session) || session->is_proxy ||
+           strcmp(session->frontd->settings->listen_local, "none") == 0;
 }
 
 /* TLS is required or not offered: nats.js would use an optional one, and distrust it. */
-static bool needs_tls(const struct nats_client *self)
+bool nats_needs_tls(const struct session *session)
 {
-    return self->nats->frontd->settings->nats_needs_tls || token_needs_tls(&self->gateway);
+    return session->frontd->settings->nats_needs_tls || token_needs_tls(session);
 }
 
 static void send_info(struct nats_client *self)
 {
     const struct frontd *frontd = self->nats->frontd;
     const struct session *session = self->gateway.session;
+    const struct gateway_module *module =
+        self->socket != NULL ? &nats_websocket_module : &nats_module;
+    bool has_tls = nats_needs_tls(session) || conn_is_encrypted(session->conn);
+    uint64_t port = 0;
     LOCAL_BUF(line);
     buf_printf(&line,
-               "INFO {\"server_id\":\"%s\",\"server_name\":\"railgun-%" PRIu64 "\","
-               "\"version\":\"2.10.0\",\"proto\":1,\"go\":\"\",\"headers\":true,"
+               "INFO {\"server_id\":\"%s\",\"server_name\":\"" NATS_SERVER_PREFIX "%" PRIu64 "\","
+               "\"version\":\"" JET_VERSION "\",\"proto\":1,\"go\":\"\",\"headers\":true,"
                "\"jetstream\":true,"
                "\"max_payload\":%" PRIu64 ",\"client_id\":%" PRIu64 ",\"port\":%u,\"host\":",
                self->nats->id, frontd->node, self->nats->payload_max, session->publisher,
-               listener_port(ports_listener(frontd, nats_module.name)));
+               listener_port(ports_listener(frontd, module->name)));
     json_string(&line, span_of(frontd->settings->listen_address));
-    const char *from = session->address_text; /* IPv6 has brackets */
     buf_append_text(&line, ",\"client_ip\":");
-    json_string(&line, span_make(from + (from[0] == '['),
-                                 from[0] == '[' ? strcspn(from + 1, "]") : strcspn(from, ":")));
-    buf_append_text(&line, needs_token(&self->gateway) ? ",\"auth_required\":true" : "");
-    buf_append_text(&line, needs_tls(self) ? ",\"tls_required\":true" : "");
+    json_string(&line, nats_host_of(session->address_text, &port));
+    buf_printf(&line, ",\"api_lvl\":%d", JET_API_LEVEL);
+    if (frontd->peers->node_count > 1) {
+        buf_append_text(&line, ",\"cluster\":\"" NATS_CLUSTER_NAME "\"");
+    }
+    if (frontd->settings->nats_domain[0] != '\0') {
+        buf_printf(&line, ",\"domain\":\"%s\"", frontd->settings->nats_domain);
+    }
+    buf_append_text(&line, login_needs_token(self) ? ",\"auth_required\":true" : "");
+    buf_append_text(&line, has_tls ? ",\"tls_required\":true" : "");
     buf_append_text(&line, self->is_leaving ? ",\"ldm\":true" : "");
     buf_append_text(&line, ",\"connect_urls\":[");
     for (size_t i = 0; i < frontd->peers->count; i++) {
-        if (frontd->peers->nats[i][0] != '\0') {
+        const char *url =
+            self->socket != NULL ? frontd->peers->nats_websocket[i] : frontd->peers->nats[i];
+        if (url[0] != '\0') {
             buf_append_text(&line, line.data[line.size - 1] != '[' ? "," : "");
-            json_string(&line, span_of(frontd->peers->nats[i]));
+            json_string(&line, span_of(url));
         }
     }
     buf_append_text(&line, "]}\r\n");
@@ -145,18 +167,23 @@ static void log_in(struct nats_client *self, struct span text)
     buf_append(&json, text);
     if (!nats_options_read(&json, &options)) {
         conn_fail(self->gateway.conn, ERR_PROTOCOL, "Parser Error");
-    } else if (needs_tls(self) && !conn_is_encrypted(self->gateway.conn)) {
+    } else if (nats_needs_tls(self->gateway.session) && !conn_is_encrypted(self->gateway.conn)) {
         conn_fail(self->gateway.conn, ERR_PROTOCOL, "Secure Connection - TLS Required");
     } else if (options.has_signature) {
         conn_fail(self->gateway.conn, ERR_PROTOCOL,
                   "Authorization Violation: Railgun takes tokens, no NKeys or JWTs");
+    } else if (self->needs_token && options.token.size == 0) {
+        audit_refusal(self->gateway.session, "login refused", NULL,
+                      "no token, from a web page, proxy or host name that needs one");
+        conn_fail(self->gateway.conn, ERR_AUTH_FAILED, NULL);
     } else {
+        nats_figures_name(self, &options);
         gateway_put_hello(&hello, options.name.size != 0 ? options.name : options.language,
                           options.token.size != 0 ? &options.token : NULL);
         gateway_send(&self->gateway, 0, HELLO_CORR, BODY(HELLO), buf_span(&hello));
         buf_erase(&hello);
     }
-    options.token = options.name = options.language = (struct span){0};
+    options.token = options.name = options.language = options.version = (struct span){0};
     options.takes_no_responders &= options.takes_headers;
     self->options = options;
 }
@@ -189,12 +216,12 @@ static void client_tick(struct wheel_timer *timer, void *ud)
     if (!self->has_connected) {
         conn_fail(self->gateway.conn, self->gateway.is_waiting ? ERR_NO_QUORUM : ERR_HELLO_REQUIRED,
                   NULL);
-    } else if (self->pings++ > PINGS_MAX) {
+    } else if (self->pings++ > NATS_PINGS_MAX) {
         conn_fail(self->gateway.conn, ERR_HEARTBEAT_LOST, NULL);
     } else if (self->pings > 1) {
         client_ping(self);
     }
-    loop_timer_start(frontd->loop, timer, PING_HEARTBEATS * frontd->settings->heartbeat_ms);
+    loop_timer_start(frontd->loop, timer, NATS_PING_HEARTBEATS * frontd->settings->heartbeat_ms);
 }
 
 /* --- commands --- */
@@ -228,6 +255,9 @@ static bool take(struct nats_client *self, const struct nats_command *command)
         if (!nats_publish(self, &command->message)) {
             return false;
         }
+        self->figures.traffic.in_messages++;
+        self->figures.traffic.in_bytes +=
+            command->message.headers.size + command->message.payload.size;
         break;
     case NATS_SUB:
         nats_subscribe(self, command);
@@ -336,11 +366,9 @@ static bool client_step(void *ud, struct span *input)
     return gateway->is_woken;
 }
 
-static void client_input(void *ud, struct span *input, struct payload *owner)
+void nats_take_input(struct nats_client *self, struct span *input)
 {
-    struct nats_client *self = ud;
     struct gateway_client *gateway = &self->gateway;
-    (void) owner;
     bool waits = !gateway_work(gateway, input) || gateway->queued_bytes != 0 ||
                  (gateway->has_begun && gateway->partial.size != 0 && self->needed == 0);
     if (!conn_keep_input(gateway->conn, gateway->queued_bytes + gateway->partial.size)) {
@@ -349,6 +377,17 @@ static void client_input(void *ud, struct span *input, struct payload *owner)
     if (self->is_ended && !self->is_done && !waits) {
         self->is_done = true;
         conn_end_input(gateway->conn); /* the session may still hold the connection open */
+    }
+}
+
+static void client_input(void *ud, struct span *input, struct payload *owner)
+{
+    struct nats_client *self = ud;
+    (void) owner;
+    if (self->socket != NULL) {
+        nats_socket_input(self, input);
+    } else {
+        nats_take_input(self, input);
     }
 }
 
@@ -373,9 +412,10 @@ static void client_frame(void *ud, const struct gateway_answer *frame)
         gateway_send(gateway, 0, frame->corr, BODY(PONG), frame->body);
     } else if (frame->type == BODY(HELLO_OK)) {
         self->is_logged_in = true;
+        nats_figures_begin(self);
         self->jet = jet_new(self->nats->jetstream, gateway, &nats_jet_host);
     } else if (frame->corr == HELLO_CORR) { /* the session then finishes the connection */
-        client_last(self, frame->error, NULL);
+        send_error(self, frame->error, NULL);
     } else if (frame->channel >= JET_NUMBERS_FROM || frame->corr >= JET_NUMBERS_FROM) {
         jet_output(self->jet, frame);
     } else if (frame->channel != 0) {
@@ -400,6 +440,8 @@ static void client_closed(void *ud)
     self->gateway.session->is_dead = true; /* the outlet must not reach the client any more */
     wheel_cancel(loop_wheel(self->nats->frontd->loop), &self->timer);
     jet_destroy(&self->jet);
+    nats_figures_end(self);
+    nats_socket_destroy(&self->socket);
     nats_batches_free(self);
     nats_subscriptions_free(self);
     list_remove(&self->link);
@@ -407,7 +449,7 @@ static void client_closed(void *ud)
     gateway_free(&self->gateway);
 }
 
-static void nats_begin(void *state, struct session *session)
+void nats_client_begin(struct session *session, struct nats_socket *socket, bool needs_token)
 {
     static const struct gateway_protocol protocol = {
         .outlet = {GATEWAY_OUTLET("nats"), .checks_limits = true, .key_start = nats_key_start},
@@ -417,7 +459,10 @@ static void nats_begin(void *state, struct session *session)
         .on_frame = client_frame,
     };
     struct nats_client *self = MEM_NEW(struct nats_client);
-    self->nats = state;
+    self->nats = session->frontd->nats;
+    self->socket = socket;
+    self->needs_token = needs_token;
+    self->gateway.has_begun = socket != NULL;
     self->nats->connections++;
     list_push_back(&self->nats->clients, &self->link);
     self->options = (struct nats_options){.is_verbose = true, .has_echo = true};
@@ -437,6 +482,12 @@ static void nats_begin(void *state, struct session *session)
     }
 }
 
+static void nats_begin(void *state, struct session *session)
+{
+    (void) state;
+    nats_client_begin(session, NULL, false);
+}
+
 static void put_metrics(void *ud, const struct metrics_out *out)
 {
     const struct nats *self = ud;
@@ -452,6 +503,8 @@ static void *nats_start(struct frontd *frontd, struct owner *owner)
     struct metrics *metrics = daemon_metrics(frontd->context);
     struct uuid id = uuid_random();
     self->frontd = frontd;
+    frontd->nats = self;
+    self->history = nats_history_new(owner);
     self->jetstream = jetstream_new(frontd, owner);
     self->payload_max = frontd->settings->record_bytes_max;
     uuid_format(&id, self->id);

@@ -69,9 +69,8 @@ void nats_warn_if_isolated(struct nats_client *self, struct span subject)
 
 static uint64_t host_of(const struct nats_client *self)
 {
-    const char *address = self->gateway.session->address_text;
-    const char *port = strrchr(address, ':');
-    return hash_bytes(span_make(address, port != NULL ? (size_t) (port - address) : 0), 0);
+    uint64_t port = 0;
+    return hash_bytes(nats_host_of(self->gateway.session->address_text, &port), 0);
 }
 
 bool nats_is_turned_away(const struct nats_client *self)

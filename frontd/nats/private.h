@@ -1,5 +1,5 @@
 /* private: a NATS connection, shared by client.c (commands, login, errors), publish.c,
- * subscribe.c and isolated.c. */
+ * subscribe.c, isolated.c, socket.c and figures.c. */
 #ifndef FRONTD_NATS_PRIVATE_H
 #define FRONTD_NATS_PRIVATE_H
 
@@ -7,6 +7,7 @@
 
 #include "frontd/nats_wire/nats_wire.h"
 #include "frontd/jetstream/jetstream.h"
+#include "frontd/nats/figures.h"
 #include "frontd/nats/nats.h"
 
 /* What all connections share. */
@@ -20,6 +21,7 @@ struct nats {
     struct buf headers; /* headers on their way in */
     struct list clients;
     uint64_t connections;
+    struct nats_history *history;
     struct wheel_timer isolation_timer;
     uint64_t cut_off_ms;       /* since when most nodes are out of reach; 0: they are not */
     struct hash64 *departures; /* when each client and host was sent away; NULL: none is */
@@ -46,6 +48,11 @@ struct nats_client {
     struct wheel_timer timer;
     uint32_t last_number; /* corrs and channels come from one sequence */
 
+    struct nats_socket *socket; /* NULL: it uses no WebSocket */
+    bool needs_token;           /* because of its web page or proxy */
+    struct nats_figures figures;
+    struct list of_account;
+
     struct batch *batch; /* NULL: none is open */
     struct list batches; /* sent, and not answered yet */
 
@@ -60,11 +67,34 @@ struct nats_client {
 
 /* --- client.c --- */
 
+/* Takes `socket`, which may be NULL. */
+void nats_client_begin(struct session *session, struct nats_socket *socket, bool needs_token);
+/* As on_input of struct conn_protocol, for the bytes of commands. */
+void nats_take_input(struct nats_client *self, struct span *input);
+bool nats_needs_tls(const struct session *session);
 uint32_t nats_next_number(struct nats_client *self);
 /* Report a refusal in the only form after which clients stay connected. `what` is "Publish" or
  * "Subscription". */
 void nats_refuse(struct nats_client *self, const char *what, struct span subject,
                  struct span reason);
+
+/* --- socket.c --- */
+
+/* Like conn_send. All output takes this way. */
+void nats_write(struct nats_client *self, struct span first, struct span second,
+                const struct slice *tail);
+void nats_socket_input(struct nats_client *self, struct span *input);
+/* Send the last frame. */
+void nats_socket_close(struct nats_client *self);
+void nats_socket_destroy(struct nats_socket **self);
+
+/* --- figures.c --- */
+
+struct nats_history *nats_history_new(struct owner *owner);
+/* At CONNECT, after the login, and when the connection has closed. */
+void nats_figures_name(struct nats_client *self, const struct nats_options *options);
+void nats_figures_begin(struct nats_client *self);
+void nats_figures_end(struct nats_client *self);
 
 /* --- isolated.c --- */
 

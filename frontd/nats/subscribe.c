@@ -256,6 +256,17 @@ struct span nats_subject_of(const struct nats_client *self, struct span sid)
     return one != NULL ? one->subject : span_of("");
 }
 
+void nats_each_subscription(const struct nats_client *self, nats_interest_fn *visit, void *ud)
+{
+    HASH_EACH (const struct nats_subscription, one, self->by_sid) {
+        LOCAL_BUF(name);
+        foreign_name_decode(&name, buf_span(&one->group));
+        struct span words = span_of(buf_text(&name)); /* see name_group */
+        visit(ud, &(struct nats_interest){one->subject, str_take(&words, ' '), one->sid, one->sent,
+                                          one->max});
+    }
+}
+
 struct span nats_key_start(const struct session *session, uint32_t channel)
 {
     const struct nats_client *self = session->outlet_ud;
@@ -301,13 +312,12 @@ static void write_out(struct nats_client *self, struct span tail)
                               buf_span(out)};
         if (whole.owner != NULL) {
             *out = (struct buf){0};
-            conn_send(self->gateway.conn, NULL, 0, &whole);
+            nats_write(self, span_of(""), span_of(""), &whole);
             slice_release(&whole);
         }
     }
-    const struct span parts[] = {buf_span(out), tail};
     if (out->size + tail.size != 0) {
-        conn_send(self->gateway.conn, parts, 2, NULL);
+        nats_write(self, buf_span(out), tail, NULL);
     }
     buf_reset(out);
 }
@@ -334,6 +344,8 @@ static void write_message(struct nats_client *self, struct nats_subscription *on
     }
     buf_append(out, span_make("\r\n", 2));
     ++*self->nats->sent;
+    self->figures.traffic.out_messages++;
+    self->figures.traffic.out_bytes += headers.size + message->payload.size;
     if (++one->sent == one->max) {
         end(self, one);
     }

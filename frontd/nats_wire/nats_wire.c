@@ -154,6 +154,7 @@ bool nats_options_read(struct buf *json, struct nats_options *self)
         {"pass", NULL, &self->token},
         {"name", NULL, &self->name},
         {"lang", NULL, &self->language},
+        {"version", NULL, &self->version},
     };
     (void) buf_text(json); /* so that it has memory */
     struct parser parser = {json->data, json->data + json->size, NULL};

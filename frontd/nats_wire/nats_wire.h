@@ -40,6 +40,7 @@ struct nats_options {
     struct span token;
     struct span name;
     struct span language;
+    struct span version;
 };
 /* Change the options that this JSON names. It is overwritten. Returns false if it is malformed. */
 bool nats_options_read(struct buf *json, struct nats_options *self);

@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "common/base/err.h"
+#include "common/base/json_reader.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/wire/fields.h"
@@ -83,7 +84,7 @@ static bool count(struct web_client *self)
     unsigned flags = self->now.route->flags;
     struct limits_use use = web_find_client(self);
     int error = session->address.refusal;
-    if ((flags & WEB_PUBLIC) != 0 && error != ERR_OVERLOADED) {
+    if ((flags & WEB_PUBLIC) != 0 && (error != ERR_OVERLOADED || self->foreign != NULL)) {
         return true; /* a health check is about the node, not about its sender */
     }
     use.is_viewer = (flags & WEB_VIEWER) != 0 || web_param(call, "wait") != NULL ||
@@ -141,9 +142,11 @@ static void log_in(struct web_client *self)
 
 void web_use_credential(struct web_client *self)
 {
+    bool is_late = (self->now.route->flags & WEB_LATE_TOKEN) != 0;
     if (conn_state(self->gateway.conn) == CONN_DRAINING) {
         web_fail(&self->call, ERR_GOING_AWAY, NULL);
-    } else if (web_check_origin(self, self->token.size != 0)) {
+    } else if (web_check_origin(self, is_late || self->token.size != 0)) {
+        self->call.needs_token = is_late && web_needs_token(self);
         self->call.token = buf_span(&self->token);
         if ((self->now.route->flags & WEB_NO_LOGIN) != 0) {
             web_log_out(self);
@@ -176,6 +179,25 @@ static void redeem(struct web_client *self, const char *ticket)
     }
 }
 
+bool web_read_password(const char *header, struct buf *out)
+{
+    static const char scheme[] = "Basic ";
+    LOCAL_SECRET(quoted);
+    if (strncasecmp(header, scheme, strlen(scheme)) != 0) {
+        return false;
+    }
+    buf_printf(&quoted, "\"%s\"", header + strlen(scheme));
+    struct parser parser = {quoted.data, quoted.data + quoted.size, NULL};
+    struct text login = parser_base64(&parser);
+    if (parser.problem != NULL || parser.at != parser.end) {
+        return false;
+    }
+    struct span password = span_make(login.data, login.size);
+    struct span user = str_take(&password, ':');
+    buf_append(out, password.size != 0 ? password : user); /* as in http://TOKEN@host */
+    return true;
+}
+
 void web_admit(struct web_client *self)
 {
     static const char scheme[] = "Bearer ";
@@ -190,7 +212,10 @@ void web_admit(struct web_client *self)
         web_refuse(self, HTTP_STATUS_PRECONDITION_FAILED, ERR_UNSUPPORTED, problem);
     } else if ((self->now.route->flags & WEB_PUBLIC) != 0) {
         self->now.is_admitted = true;
-    } else if (ticket != NULL) {
+    } else if ((self->now.route->flags & WEB_LATE_TOKEN) != 0 ||
+               (self->foreign != NULL && web_read_password(or_empty(header), &self->token))) {
+        web_use_credential(self);
+    } else if (ticket != NULL && self->foreign == NULL) {
         redeem(self, ticket);
     } else if (header != NULL && strncasecmp(header, scheme, strlen(scheme)) != 0) {
         web_fail(call, ERR_AUTH_FAILED, "the header must be Authorization: Bearer TOKEN");

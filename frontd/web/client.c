@@ -257,6 +257,13 @@ static bool client_step(void *ud, struct span *input)
         (now->reading == READING_NOTHING && !may_begin(self))) {
         return false;
     }
+    if (self->foreign != NULL && gateway_begins_tls(&self->gateway, input)) {
+        return false;
+    }
+    if (self->gateway.partial.size != 0) { /* neither TLS nor HTTP */
+        conn_fail(self->gateway.conn, ERR_PROTOCOL, NULL);
+        return false;
+    }
     web_take_input(self, input);
     return true;
 }
@@ -377,7 +384,8 @@ static void client_tick(struct wheel_timer *timer, void *ud)
         }
     } else if (self->now.writing == WRITING_EVENTS && quiet_ms >= settings->heartbeat_ms) {
         web_write(&self->call, span_of(":\n\n"));
-    } else if (self->now.reading == READING_NOTHING && quiet_ms >= idle_ms) {
+    } else if (self->now.reading == READING_NOTHING &&
+               (quiet_ms >= idle_ms || self->now.since_ms == 0)) { /* or it has never asked */
         conn_finish(self->gateway.conn);
     }
 }
@@ -403,4 +411,22 @@ void web_client_begin(void *web, struct conn *conn)
     loop_timer_start(session->frontd->loop, &self->timer,
                      session->frontd->settings->hello_timeout_ms);
     gateway_begin(&self->gateway, session, &protocol);
+}
+
+void web_serve(struct session *session, const struct web_route *routes, void *state)
+{
+    web_client_begin(session->frontd->web, session->conn);
+    struct web_client *self = session->outlet_ud;
+    self->foreign = routes;
+    self->foreign_state = state;
+}
+
+struct gateway_client *web_gateway_of(struct web_call *call)
+{
+    return &client_of(call)->gateway;
+}
+
+struct web_call *web_call_of(struct gateway_client *gateway)
+{
+    return &((struct web_client *) gateway)->call;
 }

@@ -71,6 +71,23 @@ static bool is_listed(const struct web_client *self, struct span origin, bool ha
     return false;
 }
 
+static bool is_advertised(const char *setting, struct span name)
+{
+    struct advertised advertised;
+    return advertise_parse(setting, &advertised) == NULL && is_same(span_of(advertised.host), name);
+}
+
+static bool is_gateway_name(const struct settings *settings, struct span name)
+{
+    for (struct span rest = span_of(settings->tls_names); rest.size != 0;) {
+        if (is_same(str_trim(str_take(&rest, ',')), name)) {
+            return true;
+        }
+    }
+    return is_advertised(settings->nats.advertise, name) ||
+           is_advertised(settings->nats_websocket.advertise, name);
+}
+
 /* Is it impossible that a stranger's name server decides where this host is? */
 static bool host_is_safe(const struct web_client *self, const char *host)
 {
@@ -78,7 +95,6 @@ static bool host_is_safe(const struct web_client *self, const char *host)
     struct span name = span_make(host, strcspn(host, ":"));
     char text[ADVERTISE_HOST_SIZE];
     struct in_addr address;
-    struct advertised advertised;
     struct span item;
     if (host[0] == '[' || memchr(name.data, '.', name.size) == NULL) {
         return true;
@@ -95,8 +111,8 @@ static bool host_is_safe(const struct web_client *self, const char *host)
             return true;
         }
     }
-    return advertise_parse(settings->listen_advertise, &advertised) == NULL &&
-           is_same(span_of(advertised.host), name);
+    return is_advertised(settings->listen_advertise, name) ||
+           (self->foreign != NULL && is_gateway_name(settings, name));
 }
 
 /* Why a request without a token cannot count as a local one; NULL: it can. */
@@ -147,22 +163,39 @@ static void refuse_page(struct web_call *call, struct span origin, const char *h
     web_fail(call, ERR_DENIED, buf_text(&detail));
 }
 
+/* The URL of the page that has sent the request, or NULL. Images, scripts and links have no
+ * Origin. */
+static const char *page_of(const struct web_call *call)
+{
+    const char *origin = web_header(call, "Origin");
+    return origin != NULL ? origin : web_header(call, "Referer");
+}
+
+static bool page_is_allowed(const struct web_client *self, const char *host, bool has_token)
+{
+    const char *site = web_header(&self->call, "Sec-Fetch-Site");
+    const char *page = page_of(&self->call);
+    bool is_own = site == NULL || strcmp(site, "none") == 0 || strcmp(site, "same-origin") == 0;
+    if (page == NULL) {
+        return is_own;
+    }
+    struct span origin = origin_of(page);
+    return (is_own && host[0] != 0 && is_same(authority_of(origin), span_of(host))) ||
+           is_listed(self, origin, has_token);
+}
+
+bool web_needs_token(const struct web_client *self)
+{
+    const char *host = or_empty(web_header(&self->call, "Host"));
+    return !page_is_allowed(self, host, false) || host_problem(self, host) != NULL;
+}
+
 bool web_check_origin(struct web_client *self, bool has_token)
 {
     struct web_call *call = &self->call;
-    const char *host = web_header(call, "Host");
-    const char *site = web_header(call, "Sec-Fetch-Site");
-    const char *page = web_header(call, "Origin");
-    /* Images, scripts and links have no Origin. */
-    page = page != NULL ? page : web_header(call, "Referer");
-    host = host != NULL ? host : "";
-    bool is_allowed = site == NULL || strcmp(site, "none") == 0 || strcmp(site, "same-origin") == 0;
-    if (page != NULL) {
-        struct span origin = origin_of(page);
-        is_allowed = (is_allowed && host[0] != 0 && is_same(authority_of(origin), span_of(host))) ||
-                     is_listed(self, origin, has_token);
-    }
-    if (!is_allowed) {
+    const char *host = or_empty(web_header(call, "Host"));
+    if (!page_is_allowed(self, host, has_token)) {
+        const char *page = page_of(call);
         refuse_page(call, page != NULL ? origin_of(page) : span_of("this site"), host);
         return false;
     }

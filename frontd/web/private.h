@@ -68,6 +68,8 @@ struct web_client {
     struct gateway_call inner; /* has the memory of `call`, whose answers go to client_answer */
     struct web_call call;
     struct web *web;
+    const struct web_route *foreign; /* see web_serve; NULL: this is the client port */
+    void *foreign_state;
     struct progress now;
     http_parser parser;
     enum parsed parsed;
@@ -137,6 +139,8 @@ bool web_decode(struct buf *out, struct span text, bool is_query);
 
 /* For whom the request counts. Also sets the session's `address_text`. */
 struct limits_use web_find_client(struct web_client *self);
+/* Append the password in the value of "Authorization: Basic". Returns false for other values. */
+bool web_read_password(const char *header, struct buf *out);
 /* The route is known. These three lead to `is_admitted`, or refuse the request. */
 void web_admit(struct web_client *self);
 void web_use_credential(struct web_client *self); /* `token` is set */
@@ -148,6 +152,8 @@ void web_log_out(struct web_client *self);
 /* Check which page has sent the request, and add the headers of CORS. Returns false if the request
  * was refused. `has_token` is false if being on this machine would be its only credential. */
 bool web_check_origin(struct web_client *self, bool has_token);
+/* Would it refuse the request without a token? */
+bool web_needs_token(const struct web_client *self);
 /* Let the page read a refusal that comes before its credential is known, if it may call. */
 void web_allow_origin(struct web_client *self);
 

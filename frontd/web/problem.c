@@ -97,6 +97,18 @@ static void problem_send(struct web_client *self, unsigned status, bool is_fixed
     }
 }
 
+/* The clients of a foreign port may ignore the status, and would read JSON as a page of zeros. */
+static void problem_send_text(struct web_client *self, unsigned status, const char *detail)
+{
+    LOCAL_BUF(out);
+    ++*(status < 500 ? self->web->refused : self->web->failed);
+    if (status == HTTP_STATUS_UNAUTHORIZED) {
+        web_add_header(&self->call, "WWW-Authenticate", span_of("Basic realm=\"Railgun\""));
+    }
+    buf_printf(&out, "%s: %s\n", http_status_str((enum http_status) status), detail);
+    web_respond(&self->call, status, "text/plain; charset=utf-8", buf_span(&out));
+}
+
 /* `status` is 0 for that of the error. */
 static void problem_make(struct web_client *self, unsigned status, struct span message)
 {
@@ -124,6 +136,10 @@ static void problem_make(struct web_client *self, unsigned status, struct span m
     }
     bool is_fixed = status != 0;
     status = status != 0 ? status : status_of(info);
+    if (self->foreign != NULL) {
+        problem_send_text(self, status, error->detail != NULL ? error->detail : info->meaning);
+        return;
+    }
     buf_printf(&out, "{\"status\":%u,\"error\":\"%s\",\"code\":%d", status, info->name,
                info->number);
     buf_append_text(&out, ",\"title\":");

@@ -45,10 +45,11 @@ static bool read_params(struct web_client *self, struct span path, struct span q
 {
     const struct web_route *route = self->now.route;
     bool is_good = path_match(route->path, path, &self->params) == 1;
-    while (is_good && query.size != 0 && (route->flags & WEB_PUBLIC) == 0) {
+    while (is_good && query.size != 0 &&
+           (self->foreign != NULL || (route->flags & WEB_PUBLIC) == 0)) {
         struct span value = str_take(&query, '&');
         struct span name = str_take(&value, '=');
-        if (name.size != 0 && !text_is_among(name, route->query) &&
+        if (self->foreign == NULL && name.size != 0 && !text_is_among(name, route->query) &&
             !text_is_among(name, "namespace ticket")) {
             const char *detail =
                 STR_FORMAT(256, "unknown parameter %s; known: %s", STR_ESCAPE(64, name),
@@ -71,7 +72,8 @@ static void answer_other(struct web_client *self, struct span methods)
     const char *headers = web_header(call, "Access-Control-Request-Headers");
     if (methods.size == 0) {
         web_refuse(self, HTTP_STATUS_NOT_FOUND, ERR_NOT_FOUND,
-                   "no such path; /v1/openapi.json describes all");
+                   self->foreign != NULL ? "no such path"
+                                         : "no such path; /v1/openapi.json describes all");
         return;
     }
     web_add_header(call, "Allow", methods);
@@ -88,6 +90,21 @@ static void answer_other(struct web_client *self, struct span methods)
     }
 }
 
+static const struct web_route *routes_of(const struct web_client *self, size_t part)
+{
+    return self->foreign != NULL ? self->foreign : self->web->parts[part]->routes;
+}
+
+static bool route_fits(const struct web_route *route, struct span path, struct span query)
+{
+    bool fits = (route->flags & WEB_BY_QUERY) == 0;
+    while (!fits && query.size != 0) {
+        struct span value = str_take(&query, '&');
+        fits = text_is_among(str_take(&value, '='), route->query) && value.size != 0;
+    }
+    return fits && path_match(route->path, path, NULL) == 1;
+}
+
 bool web_find_route(struct web_client *self)
 {
     const struct web *web = self->web;
@@ -96,21 +113,20 @@ bool web_find_route(struct web_client *self)
     const char *host = target[0] != '/' ? strstr(target, "://") : NULL;
     struct span query = span_of(host != NULL ? host + 3 + strcspn(host + 3, "/") : target);
     struct span path = str_take(&query, '?');
+    size_t count = self->foreign != NULL ? 1 : web->part_count;
     LOCAL_BUF(methods);
-    for (size_t i = 0; i < web->part_count; i++) {
-        for (const struct web_route *route = web->parts[i]->routes; route->method != NULL;
-             route++) {
-            if (strcmp(route->method, method) == 0 && path_match(route->path, path, NULL) == 1) {
+    for (size_t i = 0; i < count; i++) {
+        for (const struct web_route *route = routes_of(self, i); route->method != NULL; route++) {
+            if (strcmp(route->method, method) == 0 && route_fits(route, path, query)) {
                 self->now.route = route;
-                self->call.part = web->states[i];
+                self->call.part = self->foreign != NULL ? self->foreign_state : web->states[i];
                 return read_params(self, path, query);
             }
         }
     }
-    for (size_t i = 0; i < web->part_count; i++) {
-        for (const struct web_route *route = web->parts[i]->routes; route->method != NULL;
-             route++) {
-            if (path_match(route->path, path, NULL) == 1) {
+    for (size_t i = 0; i < count; i++) {
+        for (const struct web_route *route = routes_of(self, i); route->method != NULL; route++) {
+            if (route_fits(route, path, span_of(""))) {
                 buf_printf(&methods, "%s%s%s", methods.size != 0 ? ", " : "", route->method,
                            strcmp(route->method, "GET") == 0 ? ", HEAD" : "");
             }

@@ -9,4 +9,10 @@ int web_check(const struct settings *settings, struct buf *problem);
 /* Serve the routes of these parts, the last of which is NULL. */
 struct web *web_new(struct frontd *frontd, const struct web_part *const *parts);
 
+/* Serve a new connection of a *foreign* port, which has only these routes. `state` becomes the
+ * `part` of its calls. Its clients were written for another server. So they may send unknown
+ * parameters, a token as their password, and any name in tls.names as Host. Errors are plain
+ * text. */
+void web_serve(struct session *session, const struct web_route *routes, void *state);
+
 #endif

@@ -73,6 +73,7 @@ struct web_call {
     void *part;              /* what web_part.open has returned */
     struct span token;       /* from the header or the ticket; empty: none */
     struct span body;        /* the whole body, unless the route has WEB_BODY_IN_PIECES */
+    bool needs_token;        /* WEB_LATE_TOKEN: being on this machine is not enough */
     /* set by the route: */
     const struct web_events *events;
     void *ud;
@@ -87,6 +88,8 @@ enum {
     WEB_VIEWER = 8,         /* it always waits for messages (conn/limits.h) */
     WEB_CREATES = 16,       /* it honours If-None-Match: *. Other conditions are refused */
     WEB_TAGS = 32,          /* it honours all of If-Match and If-None-Match */
+    WEB_LATE_TOKEN = 64,    /* with WEB_NO_LOGIN: the token comes later; see `needs_token` */
+    WEB_BY_QUERY = 128,     /* it serves only requests that have one of its parameters */
 };
 
 struct web_route {
@@ -175,10 +178,15 @@ void web_fail(struct web_call *call, int error, const char *detail);
 /* The same for an Error message. */
 void web_fail_with(struct web_call *call, struct span error);
 
+/* For a route that speaks to the session through another module, and the way back. */
+struct gateway_client *web_gateway_of(struct web_call *call);
+struct web_call *web_call_of(struct gateway_client *gateway);
+
 /* Answer 101 with the added headers, and give the connection to another protocol. Only in `start`.
  * Returns the session, whose outlet and outlet_ud are now these. Pass frames to session_frame
  * (rgp/frames.h), and write with conn_send. With WEB_NO_LOGIN, the first must be Hello. Returns
- * NULL if the connection is ending; then `protocol` gets no calls. */
+ * NULL if the connection is ending; then `protocol` gets no calls. A gateway passes NULL for all
+ * three, and calls gateway_begin at once. */
 struct session *web_upgrade(struct web_call *call, const struct conn_protocol *protocol,
                             const struct outlet *outlet, void *ud);
 

@@ -148,6 +148,9 @@ static void info_put_count(struct buf *item, struct logd *logd,
     if (!stream_leads(stream)) {
         if (is_any) {
             pb_append_varint(item, LIST_ITEM__BYTES, size_for_quota(stream));
+        } else if (question->own) {
+            VIEW_WRITE(item, list_item, WITH(records, info_records(stream)),
+                       WITH(bytes, size_shown(stream)));
         }
         return;
     }

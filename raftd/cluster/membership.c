@@ -31,6 +31,7 @@ struct membership {
     size_t known_count;               /* number of nodes that the bus knows */
     char nats[CLUSTER_CLIENT_SIZE];   /* as the gateways have told them */
     char kafka[CLUSTER_CLIENT_SIZE];
+    char websocket[CLUSTER_CLIENT_SIZE];
     struct wheel_timer forget;
     struct finder *finder;
     struct wheel_timer look; /* for addresses that have changed */
@@ -109,11 +110,13 @@ void membership_set_client(struct membership *self, const char *address)
     }
 }
 
-void membership_set_gateways(struct membership *self, const char *nats, const char *kafka)
+void membership_set_gateways(struct membership *self, const char *nats, const char *websocket,
+                             const char *kafka)
 {
     /* an address that is too long becomes empty */
     if (nats != NULL) {
         (void) str_copy(self->nats, sizeof(self->nats), span_of(nats));
+        (void) str_copy(self->websocket, sizeof(self->websocket), span_or_empty(websocket));
     }
     if (kafka != NULL) {
         (void) str_copy(self->kafka, sizeof(self->kafka), span_of(kafka));
@@ -137,6 +140,9 @@ void membership_announce(struct membership *self)
     if (catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_PLAN) {
         memcpy(node->nats, self->nats, sizeof(node->nats));
         memcpy(node->kafka, self->kafka, sizeof(node->kafka));
+    }
+    if (catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_SIZES) {
+        memcpy(node->nats_websocket, self->websocket, sizeof(node->nats_websocket));
     }
     const struct cluster_node *known = cluster_table_find(table, node->node);
     uint64_t drained = known != NULL ? known->drained : 0;
@@ -194,6 +200,7 @@ static void client_follow(struct membership *self, const char *former, const cha
     address_follow(self->identity.self.client, former, host);
     address_follow(self->nats, former, host);
     address_follow(self->kafka, former, host);
+    address_follow(self->websocket, former, host);
 }
 
 static void on_look(struct wheel_timer *timer, void *ud)

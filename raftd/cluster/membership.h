@@ -52,8 +52,9 @@ void membership_set_disk(struct membership *self, const struct uuid *disk);
 
 /* Where clients reach this node. */
 void membership_set_client(struct membership *self, const char *address);
-/* The same for NATS and Kafka clients. NULL: unchanged. */
-void membership_set_gateways(struct membership *self, const char *nats, const char *kafka);
+/* The same for NATS and Kafka clients. NULL: unchanged; but `websocket` changes with `nats`. */
+void membership_set_gateways(struct membership *self, const char *nats, const char *websocket,
+                             const char *kafka);
 
 /* Answer BUS_ADDRESSES. */
 void membership_give_addresses(const struct membership *self, uint64_t ticket);

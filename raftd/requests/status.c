@@ -57,6 +57,7 @@ static void put_node(struct raftd *raftd, const struct reports *reports,
                .drained = report->is_drained, .removing = node->is_removing);
     VIEW_WRITE(out, cluster_node_info, .zone = span_of(node->zone), .client = span_of(node->client),
                .nats = span_of(node->nats), .kafka = span_of(node->kafka),
+               .nats_websocket = span_of(node->nats_websocket),
                .version = span_of(report->version));
     pb_end(out, info);
 }

@@ -163,7 +163,8 @@ void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_me
         joining_set_everywhere(raftd_joining(self), request->everywhere);
     }
     if (error == 0 && (request->nats != NULL || request->kafka != NULL)) {
-        membership_set_gateways(raftd_membership(self), request->nats, request->kafka);
+        membership_set_gateways(raftd_membership(self), request->nats, request->nats_websocket,
+                                request->kafka);
     }
     if (error == 0) {
         error = handle_watch_lost(self, request->known);

@@ -1,7 +1,8 @@
 /* http_fuzz: any bytes as an HTTP request. What the parser accepts must be the same wherever reads
  * split it, and no header may contain a line end. The first byte is the size of the reads. Each
  * piece of the body is also expanded as gzip. The request comes from a trusted proxy, its
- * conditions are checked, and the value of each header is also read as a position or time. */
+ * conditions are checked, and the value of each header is also read as a position, a time and a
+ * password. */
 #include "common/base/invariant.h"
 #include "common/show/position.h"
 
@@ -38,6 +39,7 @@ static void note_head(struct web_client *client, struct buf *out)
     for (size_t at = 0; web_next_header(&client->call, &at, &name, &value);) {
         INVARIANT(at <= client->head.size && strpbrk(value, "\r\n") == NULL);
         buf_printf(out, "%s: %s\n", name, value);
+        buf_append_byte(out, web_read_password(value, out));
         buf_append_byte(out, position_parse(value, &position) == 0);
         buf_append_byte(out, api_tag_parse(span_of(value), &(struct api_tag){0}));
         buf_append_byte(out, api_put_ranges(out, 1, span_of(value)));

@@ -9,7 +9,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static unsigned decode(struct span input, size_t step, struct buf *out)
 {
-    struct websocket *codec = websocket_new();
+    struct websocket *codec = websocket_new(input.size % 2 != 0);
     struct buf answers = {0};
     unsigned status = 0;
     for (size_t at = 0; at < input.size && status == 0; at += step) {

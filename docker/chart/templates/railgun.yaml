@@ -27,6 +27,12 @@ spec:
     - {name: clients, port: 7470}
     {{- if $v.nats }}
     - {name: nats, port: 4222}
+    {{- if $v.natsMonitor }}
+    - {name: nats-monitor, port: 8222}
+    {{- end }}
+    {{- if $v.natsWebsocket }}
+    - {name: nats-websocket, port: 8080}
+    {{- end }}
     {{- end }}
     {{- if $v.kafka }}
     - {name: kafka, port: 9092}
@@ -199,6 +205,12 @@ spec:
             - --instance=gateway
             - --set=nats.enabled={{ $v.nats | default false }}
             - --set=kafka.enabled={{ $v.kafka | default false }}
+            {{- if $v.natsMonitor }}
+            - --set=nats_monitor.enabled=true
+            {{- end }}
+            {{- if $v.natsWebsocket }}
+            - --set=nats_websocket.enabled=true
+            {{- end }}
             # These clients compare the name of the service with the certificate.
             {{- $service := printf "%s.%s" $name $.Release.Namespace }}
             - --set=tls.names={{ $name }},{{ $service }},{{ $service }}.svc,{{ $service }}.svc.cluster.local
@@ -220,7 +232,15 @@ spec:
             - name: RAILGUN_FRONTD_LISTEN_ADVERTISE
               value: $(POD_NAME).{{ $name }}-nodes.$(POD_NAMESPACE).svc
           {{- if eq $role "gateway" }}
-          ports: [{containerPort: 4222}, {containerPort: 9092}]
+          ports:
+            - {containerPort: 4222}
+            - {containerPort: 9092}
+            {{- if $v.natsMonitor }}
+            - {containerPort: 8222}
+            {{- end }}
+            {{- if $v.natsWebsocket }}
+            - {containerPort: 8080}
+            {{- end }}
           # Kafka's clients wait for a gateway that hangs until it is killed.
           livenessProbe:
             httpGet: {path: /livez, port: 8620}

@@ -1,0 +1,14 @@
+/* survey: lets the monitoring port describe streams and consumers exactly as the API does. */
+#ifndef FRONTD_JETSTREAM_SURVEY_H
+#define FRONTD_JETSTREAM_SURVEY_H
+
+#include "frontd/jetstream/jetstream.h"
+
+/* Does JetStream leave this stream out of the lists for this client? */
+bool jet_survey_hides(const struct jet *self, const struct catalog_stream *stream);
+/* Send the information about a stream, or its group, to the subject `reply` of the host. The names
+ * are native; `group` may be empty. Counting subjects may read the whole stream. */
+void jet_survey_ask(struct jet *self, struct span stream, struct span group, struct span reply,
+                    bool counts_subjects);
+
+#endif

@@ -1,0 +1,111 @@
+/* nodes: what the pages say about the cluster. raftd asks all nodes for their state, so all calls
+ * share one answer. Must never let a page wait long for a node that hangs. */
+#include "frontd/nats_monitor/private.h"
+
+#include "common/wire/bus.pb-c.h"
+
+#include "frontd/base/upstream.h"
+#include "frontd/catalog/peers.h"
+#include "frontd/catalog/to_raftd.h"
+
+enum { FRESH_MS = 2000, WAIT_MS = 500 };
+
+static void on_status(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct monitor *self = ud;
+    self->is_asking = false;
+    buf_set(&self->status, outcome == BUS_OK && reply->status == 0 ? reply->meta : span_of(""));
+}
+
+void monitor_nodes_ask(struct monitor *self)
+{
+    const struct frontd *frontd = self->frontd;
+    uint64_t now_ms = loop_now_ms(frontd->loop);
+    LOCAL_BUF(body);
+    if (frontd->peers->node_count <= 1) {
+        buf_reset(&self->status);
+    } else if (!self->is_asking && now_ms >= self->asked_ms + FRESH_MS) {
+        VIEW_WRITE(&body, cluster, WITH(op, RAILGUN__CLUSTER__OP__STATUS));
+        struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER,
+                                   .meta = buf_span(&body)};
+        self->asked_ms = now_ms;
+        self->is_asking = true;
+        if (bus_request(upstream_link(to_raftd_upstream(frontd->raftd)), &out,
+                        frontd->settings->request_timeout_ms, on_status, self, NULL) != 0) {
+            on_status(self, BUS_FAILED, NULL);
+        }
+    }
+}
+
+bool monitor_nodes_are_due(const struct monitor *self)
+{
+    return self->is_asking && loop_now_ms(self->frontd->loop) < self->asked_ms + WAIT_MS;
+}
+
+static struct view_list nodes_of(const struct monitor *self)
+{
+    return cluster_ok_view(buf_span(&self->status)).nodes;
+}
+
+uint64_t monitor_leader(const struct monitor *self)
+{
+    VIEW_EACH (cluster_node_info, node, nodes_of(self)) {
+        if (node.leads_catalog) {
+            return node.node;
+        }
+    }
+    return self->frontd->peers->node_count <= 1 ? self->frontd->node : 0;
+}
+
+void monitor_put_meta(const struct monitor *self, struct buf *out, const char *name)
+{
+    uint64_t leader = monitor_leader(self);
+    if (self->frontd->peers->node_count <= 1) {
+        return;
+    }
+    page_json(out, name, "{");
+    page_text(out, "name", span_of(NATS_CLUSTER_NAME));
+    if (leader != 0) {
+        page_node(out, "leader", leader);
+    }
+    page_number(out, "cluster_size", self->frontd->peers->node_count);
+    page_json(out, "replicas", "[");
+    VIEW_EACH (cluster_node_info, node, nodes_of(self)) {
+        if (node.node != leader) {
+            page_json(out, NULL, "{");
+            page_node(out, "name", node.node);
+            page_json(out, "current", span_is(node.state, "up") ? "true" : "false");
+            page_json(out, "offline", span_is(node.state, "down") ? "true}" : "false}");
+        }
+    }
+    buf_append_text(out, "]}");
+}
+
+/* KEDA looks for the leader of a consumer among these hosts, so our own is one of them. */
+void monitor_put_urls(const struct monitor *self, struct buf *out)
+{
+    for (int is_socket = 0; self->status.size != 0 && is_socket <= 1; is_socket++) {
+        page_json(out, is_socket ? "ws_connect_urls" : "connect_urls", "[");
+        VIEW_EACH (cluster_node_info, node, nodes_of(self)) {
+            if (!span_is(node.state, "down")) {
+                page_text(out, NULL, is_socket ? node.nats_websocket : node.nats);
+            }
+        }
+        buf_append_byte(out, ']');
+    }
+}
+
+uint64_t monitor_put_routes(const struct monitor *self, struct buf *out)
+{
+    uint64_t count = 0;
+    VIEW_EACH (cluster_node_info, node, nodes_of(self)) {
+        if (node.node != self->frontd->node && span_is(node.state, "up")) {
+            page_json(out, NULL, "{");
+            page_number(out, "rid", node.node);
+            page_node(out, "remote_name", node.node);
+            buf_append_byte(out, '}');
+            count++;
+        }
+    }
+    return count;
+}
