@@ -90,7 +90,7 @@ const tests = {
   },
 
   async expiry() {
-    assert.equal((await jsm.getAccountInfo()).api.level, 1);
+    assert.equal((await jsm.getAccountInfo()).api.level, 4);
     const kv = await kvm.create("expiry", { history: 2, markerTTL: 1000 });
     await kv.put("deleted", "1");
     await kv.delete("deleted");
