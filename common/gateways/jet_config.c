@@ -7,7 +7,6 @@
 #include <time.h>
 
 #include "common/base/json.h"
-#include "common/base/json_reader.h"
 #include "common/base/label.h"
 #include "common/base/minmax.h"
 #include "common/base/text.h"
@@ -18,40 +17,19 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
-#define AT(name)        RAILGUN__START__AT__AT_##name
-#define RETENTION(name) RAILGUN__STREAM_SPEC__RETENTION__##name
+#define AT(name)         RAILGUN__START__AT__AT_##name
+#define RETENTION(name)  RAILGUN__STREAM_SPEC__RETENTION__##name
+#define STREAM_LIMIT_MAX (UINT64_C(1) << 60)
+#define DURATION_MS_MAX  (UINT64_C(100) * 365 * 24 * 3600 * 1000)
 
 enum { IN_FLIGHT_MAX = 1000000, DEDUP_MS = 120000, DEDUP_MS_MIN = 1000 };
+enum { DESCRIPTION_SIZE_MAX = 1024, RECORD_BYTES_MAX = 64 << 20, PER_KEY_MAX = INT32_MAX };
 enum { KEPT_SUBJECTS_SIZE_MAX = 4096 }; /* a longer list is kept only as matchers */
-
-/* --- objects --- */
-
-static bool is_absent(struct span json)
-{
-    return json.size == 0 || text_is_among(json, "null false 0 \"\" [] {}");
-}
-
-/* Clients send these values for features that they do not use. */
-static bool is_unused(struct span json)
-{
-    return is_absent(json) ||
-           text_is_among(json, "-1 \"none\" \"default\" \"0001-01-01T00:00:00Z\"");
-}
 
 static bool refuse(struct buf *problem, struct span name, const char *reason)
 {
     buf_printf(problem, "%s%s", STR_ESCAPE(64, name), reason);
     return false;
-}
-
-bool jet_object_has_only(const struct jet_object *self, const char *names, struct buf *problem)
-{
-    for (size_t i = 0; i < self->count; i++) {
-        if (!is_unused(self->members[i].json) && !text_is_among(self->members[i].name, names)) {
-            return refuse(problem, self->members[i].name, JET_UNSUPPORTED);
-        }
-    }
-    return true;
 }
 
 /* --- stored settings, subjects and times --- */
@@ -120,19 +98,15 @@ bool jet_matcher_append(struct buf *out, struct span subject)
 /* Append the matchers for a JSON array: a stream's with spaces, a filter's with commas. */
 static bool matchers_append(struct buf *out, struct span array, char separator)
 {
-    LOCAL_BUF(copy);
-    bool is_valid = true;
-    buf_append(&copy, array.size != 0 ? array : span_of("[]"));
-    struct parser parser = {copy.data, copy.data + copy.size, NULL};
-    (void) parser_expect(&parser, '[');
-    while (is_valid && parser.problem == NULL && !parser_take(&parser, ']')) {
-        struct text text = parser_text(&parser);
+    LOCAL_TEXTS(subjects);
+    bool is_valid = jet_texts_read(&subjects, array, false);
+    for (size_t i = 0; is_valid && i < subjects.count; i++) {
+        struct span text = subjects.items[i];
         buf_append(out, span_make(&separator, out->size != 0));
         is_valid = text.size != 0 && memchr(text.data, separator, text.size) == NULL &&
-                   matcher_append(out, span_make(text.data, text.size), separator == ' ');
-        (void) parser_take(&parser, ',');
+                   matcher_append(out, text, separator == ' ');
     }
-    return is_valid && parser.problem == NULL;
+    return is_valid;
 }
 
 /* Append matchers as a member with a JSON array of subjects. */
@@ -215,200 +189,29 @@ uint64_t jet_duration_ms(struct span text)
 
 /* --- settings --- */
 
-enum type { UNUSED, NUMBER, FLAG, TEXT, TEXTS, DURATIONS };
-
-struct setting {
-    const char *name;
-    enum type type;
-    const char *usual;   /* the default, as JSON; NULL: the member is left out */
-    const char *choices; /* NULL: any text */
-};
-
-static const struct setting stream_settings[] = {
-    {"max_msgs_per_subject", NUMBER, "-1", NULL},
-    {"name", TEXT, NULL, NULL},
-    {"description", TEXT, NULL, NULL},
-    {"subjects", TEXTS, NULL, NULL},
-    {"retention", TEXT, "\"limits\"", "limits interest workqueue"},
-    {"max_consumers", NUMBER, "-1", NULL},
-    {"max_msgs", NUMBER, "-1", NULL},
-    {"max_bytes", NUMBER, "-1", NULL},
-    {"max_age", NUMBER, "0", NULL},
-    {"max_msg_size", NUMBER, "-1", NULL},
-    {"discard", TEXT, "\"old\"", "old new"},
-    {"storage", TEXT, "\"file\"", "file memory"},
-    {"num_replicas", NUMBER, "1", NULL},
-    {"duplicate_window", NUMBER, "0", NULL},
-    {"compression", TEXT, "\"none\"", "none s2"},
-    {"allow_direct", FLAG, "false", NULL},
-    {"no_ack", FLAG, NULL, NULL},
-    {"deny_delete", FLAG, "false", NULL},
-    {"deny_purge", FLAG, "false", NULL},
-    {"metadata", TEXTS, NULL, NULL},
-    {"sealed", FLAG, "false", NULL},
-    {"mirror_direct", UNUSED, "false", NULL},
-    {"allow_rollup_hdrs", FLAG, "false", NULL},
-    {"allow_msg_ttl", FLAG, NULL, NULL},
-    {"subject_delete_marker_ttl", NUMBER, NULL, NULL},
-    {"discard_new_per_subject", FLAG, NULL, NULL},
-    {0},
-};
-
-static const struct setting group_settings[] = {
-    {"name", TEXT, NULL, NULL},
-    {"durable_name", TEXT, NULL, NULL},
-    {"description", TEXT, NULL, NULL},
-    {"deliver_policy", TEXT, "\"all\"",
-     "all last new by_start_sequence by_start_time last_per_subject"},
-    {"opt_start_seq", NUMBER, NULL, NULL},
-    {"opt_start_time", TEXT, NULL, NULL},
-    {"ack_policy", TEXT, "\"none\"", "none all explicit"},
-    {"ack_wait", NUMBER, "30000000000", NULL},
-    {"max_deliver", NUMBER, "-1", NULL},
-    {"backoff", DURATIONS, NULL, NULL},
-    {"filter_subject", TEXT, NULL, NULL},
-    {"filter_subjects", TEXTS, NULL, NULL},
-    {"replay_policy", TEXT, "\"instant\"", "instant"},
-    {"max_waiting", NUMBER, "512", NULL},
-    {"max_ack_pending", NUMBER, "1000", NULL},
-    {"flow_control", FLAG, NULL, NULL},
-    {"idle_heartbeat", NUMBER, NULL, NULL},
-    {"headers_only", FLAG, NULL, NULL},
-    {"max_batch", NUMBER, NULL, NULL},
-    {"max_expires", NUMBER, NULL, NULL},
-    {"max_bytes", NUMBER, NULL, NULL},
-    {"deliver_subject", TEXT, NULL, NULL},
-    {"deliver_group", TEXT, NULL, NULL},
-    {"inactive_threshold", NUMBER, NULL, NULL},
-    {"num_replicas", NUMBER, "0", NULL},
-    {"mem_storage", FLAG, NULL, NULL},
-    {"pause_until", TEXT, NULL, NULL},
-    {"metadata", TEXTS, NULL, NULL},
-    {0},
-};
-
-/* Write an array or an object of texts again. */
-static bool texts_append(struct buf *out, struct span json, bool is_object)
-{
-    LOCAL_BUF(copy);
-    const char *brackets = is_object ? "{}" : "[]";
-    buf_append(&copy, json);
-    struct parser parser = {copy.data, copy.data + copy.size, NULL};
-    (void) parser_expect(&parser, brackets[0]);
-    buf_append_byte(out, (uint8_t) brackets[0]);
-    size_t count = 0;
-    for (; parser.problem == NULL && !parser_take(&parser, brackets[1]); count++) {
-        char separator = is_object && count % 2 == 1 ? ':' : ',';
-        if (count != 0 && parser_expect(&parser, separator)) {
-            buf_append_byte(out, (uint8_t) separator);
-        }
-        struct text text = parser_text(&parser);
-        json_string(out, span_make(text.data, text.size));
-    }
-    buf_append_byte(out, (uint8_t) brackets[1]);
-    return parser.problem == NULL && (!is_object || count % 2 == 0);
-}
-
-/* Take the next number of a JSON array. Returns 0 at its end, and for anything else. */
-static uint64_t number_take(struct span *array)
-{
-    struct span item = str_take(array, ',');
-    uint64_t number = 0;
-    size_t begin = item.size != 0 && item.data[0] == '[';
-    size_t end = item.size - (item.size > begin && item.data[item.size - 1] == ']');
-    return item.size != 0 &&
-                   str_to_u64(str_trim(span_make(item.data + begin, end - begin)), &number) == 0
-               ? min_u64(number, INT64_MAX)
-               : 0;
-}
-
-uint64_t jet_backoff_ms(struct span array, uint64_t attempt)
-{
-    uint64_t ns = 0;
-    for (; attempt != 0 && array.size != 0; attempt--) {
-        ns = number_take(&array);
-    }
-    return (ns + JET_NS_PER_MS - 1) / JET_NS_PER_MS;
-}
-
-static bool durations_append(struct buf *out, struct span array)
-{
-    uint64_t ns = array.data[0] == '[';
-    for (char separator = '['; ns != 0 && array.size != 0; separator = ',') {
-        ns = number_take(&array);
-        buf_printf(out, "%c%" PRIu64, separator, ns);
-    }
-    buf_append_byte(out, ']');
-    return ns != 0;
-}
-
-static bool value_append(struct buf *out, const struct setting *setting,
-                         const struct jet_object *object)
-{
-    struct span json = jet_json(object, setting->name);
-    struct span text = jet_text(object, setting->name);
-    uint64_t number = jet_number(object, setting->name);
-    switch (setting->type) {
-    case NUMBER:
-        buf_printf(out, "%" PRId64, number != 0 ? (int64_t) number : -1);
-        return number != 0 || json.data[0] == '-';
-    case FLAG:
-        buf_append_text(out, "true");
-        return span_is(json, "true");
-    case TEXT:
-        json_string(out, text);
-        return text.size != 0 &&
-               (setting->choices == NULL || text_is_among(text, setting->choices));
-    case TEXTS:
-        return texts_append(out, json, strcmp(setting->name, "metadata") == 0);
-    case DURATIONS:
-        return durations_append(out, json);
-    case UNUSED:
-    default:
-        buf_append_text(out, setting->usual);
-        return is_unused(json);
-    }
-}
-
-/* Append the settings with their defaults, in the order of the table. */
-static bool settings_append(struct buf *out, const struct setting *table, struct span json,
-                            struct buf *problem)
-{
-    LOCAL_OBJECT(object);
-    LOCAL_BUF(names);
-    bool is_valid = jet_object_read(&object, json) || refuse(problem, span_of("invalid JSON"), "");
-    char separator = '{';
-    for (const struct setting *setting = table; setting->name != NULL; setting++) {
-        bool is_given = !is_absent(jet_json(&object, setting->name));
-        size_t size = out->size;
-        buf_printf(&names, "%s ", setting->name);
-        buf_printf(out, "%c\"%s\":", separator, setting->name);
-        if (is_given && value_append(out, setting, &object)) {
-            separator = ',';
-            continue;
-        }
-        out->size = size;
-        if (is_given && is_valid) {
-            buf_append_text(problem, setting->type != UNUSED ? "this value of " : "");
-            is_valid = refuse(problem, span_of(setting->name), JET_UNSUPPORTED);
-        }
-        if (setting->usual != NULL) {
-            buf_printf(out, "%c\"%s\":%s", separator, setting->name, setting->usual);
-            separator = ',';
-        }
-    }
-    buf_append_byte(out, '}');
-    return is_valid && jet_object_has_only(&object, buf_text(&names), problem);
-}
-
 /* Begin an object with the members of `json` and a name. Members that follow replace them. */
 static void object_begin(struct buf *out, struct span json, struct span name)
 {
-    json = str_trim(json);
-    bool is_empty = is_absent(json);
-    buf_append(out, is_empty ? span_of("{") : span_make(json.data, json.size - 1));
+    LOCAL_OBJECT(object);
+    bool is_empty = jet_object_read(&object, json) && object.count == 0;
+    const uint8_t *end = is_empty ? NULL : memrchr(json.data, '}', json.size);
+    buf_append(out, end != NULL ? span_make(json.data, (size_t) (end - json.data)) : span_of("{"));
     buf_printf(out, "%s\"name\":", is_empty ? "" : ",");
     json_string(out, name);
+}
+
+void jet_config_set(struct buf *json, const char *name, int64_t number)
+{
+    LOCAL_OBJECT(object);
+    (void) jet_object_read(&object, buf_span(json)); /* the caller has checked it */
+    buf_set(json, span_of("{"));
+    for (size_t i = 0; i < object.count; i++) {
+        json_string(json, object.members[i].name);
+        buf_append_byte(json, ':');
+        buf_append(json, object.members[i].json);
+        buf_append_byte(json, ',');
+    }
+    buf_printf(json, "\"%s\":%" PRId64 "}", name, number);
 }
 
 static void number_append(struct buf *out, const char *name, uint64_t number)
@@ -416,14 +219,52 @@ static void number_append(struct buf *out, const char *name, uint64_t number)
     buf_printf(out, ",\"%s\":%" PRIu64, name, number);
 }
 
+/* Native fields are coarser than some settings. A stored setting reads back as it was set, until
+ * somebody changes its field. */
+
+static uint64_t duration_ms(const struct jet_object *config, const char *name)
+{
+    return min_u64(jet_ms(config, name), DURATION_MS_MAX);
+}
+
+static void duration_append(struct buf *out, const struct jet_object *stored, const char *name,
+                            uint64_t ms)
+{
+    if (duration_ms(stored, name) != ms) {
+        number_append(out, name, ms * JET_NS_PER_MS);
+    }
+}
+
+static void limit_append(struct buf *out, const struct jet_object *stored, const char *name,
+                         uint64_t limit, uint64_t most)
+{
+    if (min_u64(jet_number(stored, name), most) != limit) {
+        number_append(out, name, limit);
+    }
+}
+
+static struct span description_of(const struct jet_object *config)
+{
+    struct span text = jet_text(config, "description");
+    return text.size <= DESCRIPTION_SIZE_MAX ? text : span_of("");
+}
+
+static void description_append(struct buf *out, const struct jet_object *stored, struct span native)
+{
+    if (!span_equal(description_of(stored), native)) {
+        buf_append_text(out, ",\"description\":");
+        json_string(out, native);
+    }
+}
+
 /* End the object, append its settings to `out`, and release it. */
-static bool object_end(struct buf *out, const struct setting *table, struct buf *object,
+static bool object_end(struct buf *out, enum gateway_kind kind, struct buf *object,
                        struct buf *problem)
 {
     LOCAL_BUF(ignored);
     buf_append_byte(object, '}');
-    bool is_valid =
-        settings_append(out, table, buf_span(object), problem != NULL ? problem : &ignored);
+    bool is_valid = jet_settings_append(out, kind, buf_span(object),
+                                        problem != NULL ? problem : &ignored) == JET_IS_VALID;
     buf_release(object);
     return is_valid;
 }
@@ -464,7 +305,7 @@ static bool is_native_stream(struct span spec)
  * settings. */
 static void removal_fields(struct buf *spec, const struct jet_object *config, struct span old)
 {
-    uint64_t per_key = jet_number(config, "max_msgs_per_subject");
+    uint64_t per_key = min_u64(jet_number(config, "max_msgs_per_subject"), PER_KEY_MAX);
     bool removes_acked = !span_is(jet_text(config, "retention"), "limits") &&
                          (!is_native_stream(old) || stream_spec_view(old).remove_acked);
     VIEW_WRITE(spec, stream_spec,
@@ -473,7 +314,7 @@ static void removal_fields(struct buf *spec, const struct jet_object *config, st
     if (stream_spec_view(old).table || per_key != 0 || jet_flag(config, "allow_rollup_hdrs") ||
         jet_flag(config, "allow_msg_ttl")) {
         VIEW_WRITE(spec, stream_spec, .table = true, WITH(per_key, per_key),
-                   WITH(tombstone_ms, jet_ms(config, "subject_delete_marker_ttl")));
+                   WITH(tombstone_ms, duration_ms(config, "subject_delete_marker_ttl")));
     }
 }
 
@@ -497,33 +338,53 @@ bool jet_stream_spec_lower(struct buf *spec, struct buf *problem)
     return true;
 }
 
+static uint64_t window_ns(const struct jet_object *config)
+{
+    uint64_t given = jet_number(config, "duplicate_window");
+    uint64_t age = jet_number(config, "max_age");
+    uint64_t usual = (uint64_t) DEDUP_MS * JET_NS_PER_MS;
+    return given != 0 ? given : age != 0 ? min_u64(age, usual) : usual;
+}
+
+static uint64_t window_ms(const struct jet_object *config)
+{
+    return max_u64((window_ns(config) + JET_NS_PER_MS - 1) / JET_NS_PER_MS, DEDUP_MS_MIN);
+}
+
+/* Does the window come from the stored settings? Otherwise a native client has chosen it. */
+static bool has_own_window(struct span spec)
+{
+    struct dedup_spec_view dedup = dedup_spec_view(stream_spec_view(spec).dedup);
+    LOCAL_OBJECT(stored);
+    jet_settings_read(&stored, GATEWAY_STREAM, spec);
+    return stored.count != 0 && dedup.mode != 0 && dedup.window_ms == window_ms(&stored);
+}
+
 static void stream_fields(struct buf *spec, const struct jet_object *config, struct span old)
 {
     struct span retention = jet_text(config, "retention");
     bool is_acked = !span_is(retention, "limits");
-    uint64_t age_ms = jet_ms(config, "max_age");
-    uint64_t window_ms = jet_ms(config, "duplicate_window");
-    VIEW_WRITE(spec, stream_spec,
-               WITH(replicas, (uint32_t) min_u64(jet_number(config, "num_replicas"), UINT32_MAX)),
-               WITH(max_age_ms, age_ms), WITH(max_bytes, jet_number(config, "max_bytes")),
-               WITH(max_records, jet_number(config, "max_msgs")),
-               WITH(record_max_bytes, jet_number(config, "max_msg_size")),
-               WITH(description, jet_text(config, "description")),
-               WITH(retention, span_is(retention, "interest") ? RETENTION(INTEREST) : is_acked));
+    uint64_t age_ms = duration_ms(config, "max_age");
+    uint64_t replicas = jet_real_replicas(jet_number(config, "num_replicas"));
+    VIEW_WRITE(
+        spec, stream_spec, WITH(replicas, (uint32_t) min_u64(replicas, UINT32_MAX)),
+        WITH(max_age_ms, age_ms),
+        WITH(max_bytes, min_u64(jet_number(config, "max_bytes"), STREAM_LIMIT_MAX)),
+        WITH(max_records, min_u64(jet_number(config, "max_msgs"), STREAM_LIMIT_MAX)),
+        WITH(record_max_bytes, min_u64(jet_number(config, "max_msg_size"), RECORD_BYTES_MAX)),
+        WITH(description, description_of(config)),
+        WITH(retention, span_is(retention, "interest") ? RETENTION(INTEREST) : is_acked));
     if (old.size == 0 || is_acked != (stream_spec_view(old).retention != 0)) {
         pb_append_varint(spec, STREAM_SPEC__RETENTION_FORCE, is_acked);
     }
-    if (old.size != 0 && window_ms == 0) {
+    if (old.size != 0 && jet_number(config, "duplicate_window") == 0 && !has_own_window(old)) {
         return;
     }
     size_t dedup = pb_begin(spec, STREAM_SPEC__DEDUP);
     uint64_t mode = dedup_spec_view(stream_spec_view(old).dedup).mode;
     pb_append_varint(spec, DEDUP_SPEC__MODE,
                      max_u64(mode, RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL));
-    if (window_ms == 0) {
-        window_ms = age_ms != 0 ? min_u64(age_ms, DEDUP_MS) : DEDUP_MS;
-    }
-    pb_append_varint(spec, DEDUP_SPEC__WINDOW_MS, max_u64(window_ms, DEDUP_MS_MIN));
+    pb_append_varint(spec, DEDUP_SPEC__WINDOW_MS, window_ms(config));
     pb_end(spec, dedup);
 }
 
@@ -595,12 +456,12 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
     LOCAL_BUF(subjects);
     (void) jet_object_read(&config, json);
     struct span list = jet_json(&config, "subjects");
-    bool has_subjects = is_absent(list) || matchers_append(&subjects, list, ' ');
+    bool has_subjects = matchers_append(&subjects, list, ' ');
     object_begin(&given, json, name);
     buf_append_text(&given, list.size > KEPT_SUBJECTS_SIZE_MAX ? ",\"subjects\":null" : "");
     implied_append(&given, &config);
     buf_release(&config.bytes);
-    bool is_valid = object_end(&kept, stream_settings, &given, problem);
+    bool is_valid = object_end(&kept, GATEWAY_STREAM, &given, problem);
     (void) jet_object_read(&config, buf_span(&kept));
     if (is_valid && (!has_subjects || (subjects.size == 0 && old.size == 0 &&
                                        !jet_matcher_append(&subjects, name)))) {
@@ -614,8 +475,8 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
     }
     size_t fields_size = spec->size;
     config_append(spec, GATEWAY_STREAM, buf_span(&kept), old);
-    if (is_native_stream(old) && jet_config_equal(jet_stream_config, name, buf_span(spec),
-                                                  span_make(spec->data, fields_size))) {
+    if (is_native_stream(old) && jet_config_same(jet_stream_config, name, buf_span(spec),
+                                                 span_make(spec->data, fields_size))) {
         spec->size = fields_size; /* the fields say everything, so the stream stays native */
     }
     buf_release(&config.bytes);
@@ -632,29 +493,34 @@ void jet_stream_config(struct buf *out, struct span name, struct span spec)
     struct buf all = {0};
     LOCAL_BUF(stored_subjects);
     object_begin(&all, jet_object_read(&stored, kept) ? kept : span_of(""), name);
-    buf_append_text(&all, ",\"description\":");
-    json_string(&all, native.description);
+    description_append(&all, &stored, native.description);
     if (!matchers_append(&stored_subjects, jet_json(&stored, "subjects"), ' ') ||
         !span_equal(buf_span(&stored_subjects), subjects)) {
         subjects_append(&all, "subjects", subjects, ' ');
     }
     buf_printf(&all, ",\"retention\":\"%s\"", retention_name(native.retention));
-    number_append(&all, "num_replicas", native.replicas);
-    number_append(&all, "max_msgs", native.max_records);
-    number_append(&all, "max_bytes", native.max_bytes);
-    number_append(&all, "max_msg_size", native.record_max_bytes);
-    number_append(&all, "max_age", native.max_age_ms * JET_NS_PER_MS);
-    number_append(&all, "duplicate_window", dedup.mode != 0 ? dedup.window_ms * JET_NS_PER_MS : 0);
-    number_append(&all, "max_msgs_per_subject", native.table ? native.per_key : 0);
-    number_append(&all, "subject_delete_marker_ttl",
-                  native.table ? native.tombstone_ms * JET_NS_PER_MS : 0);
+    if (jet_real_replicas(jet_number(&stored, "num_replicas")) != native.replicas) {
+        number_append(&all, "num_replicas", native.replicas);
+    }
+    limit_append(&all, &stored, "max_msgs", native.max_records, STREAM_LIMIT_MAX);
+    limit_append(&all, &stored, "max_bytes", native.max_bytes, STREAM_LIMIT_MAX);
+    limit_append(&all, &stored, "max_msg_size", native.record_max_bytes, RECORD_BYTES_MAX);
+    limit_append(&all, &stored, "max_msgs_per_subject", native.table ? native.per_key : 0,
+                 PER_KEY_MAX);
+    duration_append(&all, &stored, "max_age", native.max_age_ms);
+    duration_append(&all, &stored, "subject_delete_marker_ttl",
+                    native.table ? native.tombstone_ms : 0);
+    number_append(&all, "duplicate_window",
+                  has_own_window(spec) ? window_ns(&stored)
+                  : dedup.mode != 0    ? dedup.window_ms * JET_NS_PER_MS
+                                       : 0);
     if (native.refuse_when_full || has_limit(&native)) {
         buf_printf(&all, ",\"discard\":\"%s\"", native.refuse_when_full ? "new" : "old");
     }
     if (native.table && stored.count == 0) {
         buf_append_text(&all, ",\"allow_msg_ttl\":true,\"allow_rollup_hdrs\":true");
     }
-    (void) object_end(out, stream_settings, &all, NULL);
+    (void) object_end(out, GATEWAY_STREAM, &all, NULL);
 }
 
 /* --- consumers --- */
@@ -690,11 +556,21 @@ static bool start_append(struct buf *spec, const struct jet_object *config)
            (us != 0) == span_is(policy, "by_start_time");
 }
 
-/* The name of a setting that differs from the stored one, but cannot change; or NULL. */
-static const char *fixed_setting(const struct jet_object *config, struct span name, struct span old)
+/* Two times are the same in any time zone. */
+static bool is_same_value(const struct jet_object *one, const struct jet_object *other,
+                          const char *name)
+{
+    if (strcmp(name, "opt_start_time") == 0) { /* 1 is Go's zero time */
+        return max_u64(jet_time_read(jet_text(one, name)), 1) ==
+               max_u64(jet_time_read(jet_text(other, name)), 1);
+    }
+    return span_equal(jet_json(one, name), jet_json(other, name));
+}
+
+const char *jet_fixed_setting(const struct jet_object *config, struct span name, struct span old)
 {
     static const char *const fixed[] = {"deliver_policy", "opt_start_seq", "opt_start_time",
-                                        "ack_policy", "deliver_subject"};
+                                        "ack_policy",     "replay_policy", "deliver_subject"};
     LOCAL_OBJECT(stored);
     LOCAL_BUF(json);
     const char *changed = NULL;
@@ -704,7 +580,7 @@ static const char *fixed_setting(const struct jet_object *config, struct span na
         struct span was = jet_json(&stored, fixed[i]);
         struct span is = jet_json(config, fixed[i]);
         bool may_move = strcmp(fixed[i], "deliver_subject") == 0 && was.size != 0 && is.size != 0;
-        changed = span_equal(was, is) || may_move ? changed : fixed[i];
+        changed = is_same_value(&stored, config, fixed[i]) || may_move ? changed : fixed[i];
     }
     return changed;
 }
@@ -729,7 +605,7 @@ static void limits_append(struct buf *spec, const struct jet_object *config, str
     }
     VIEW_WRITE(spec, group_spec, WITH(max_in_flight, (uint32_t) in_flight),
                WITH(max_in_flight_member, (uint32_t) each), WITH(ack_wait_ms, wait_ms),
-               WITH(inactive_ttl_ms, jet_ms(config, "inactive_threshold")));
+               WITH(inactive_ttl_ms, duration_ms(config, "inactive_threshold")));
 }
 
 bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct span old,
@@ -744,9 +620,13 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
     if (jet_text(&config, "durable_name").size == 0 && jet_ms(&config, "inactive_threshold") == 0) {
         number_append(&given, "inactive_threshold", UINT64_C(5000) * JET_NS_PER_MS);
     }
-    uint64_t first_ms = jet_backoff_ms(jet_json(&config, "backoff"), 1);
-    if (first_ms != 0) {
-        number_append(&given, "ack_wait", first_ms * JET_NS_PER_MS);
+    uint64_t first_ns = jet_backoff_first_ns(jet_json(&config, "backoff"));
+    if (first_ns != 0) {
+        number_append(&given, "ack_wait", first_ns);
+    }
+    if (!span_is(jet_text(&config, "deliver_policy"), "by_start_time") &&
+        jet_is_unused(jet_json(&config, "opt_start_time"))) {
+        buf_append_text(&given, ",\"opt_start_time\":null");
     }
     buf_release(&config.bytes);
     if (old.size != 0) { /* only a pause request changes this */
@@ -755,10 +635,10 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
         json_string(&given, jet_text(&config, "pause_until"));
         buf_release(&config.bytes);
     }
-    bool is_valid = object_end(&kept, group_settings, &given, problem);
+    bool is_valid = object_end(&kept, GATEWAY_GROUP, &given, problem);
     (void) jet_object_read(&config, buf_span(&kept));
     struct span to = jet_text(&config, "deliver_subject");
-    const char *fixed = old.size != 0 ? fixed_setting(&config, name, old) : NULL;
+    const char *fixed = old.size != 0 ? jet_fixed_setting(&config, name, old) : NULL;
     if (is_valid && !filter_append(&filter, &config)) {
         is_valid = refuse(problem, span_of("the filter"), " has an invalid subject");
     } else if (is_valid && topic_check(to) != NULL) {
@@ -770,7 +650,7 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
                           " does not fit opt_start_seq and opt_start_time");
     }
     limits_append(spec, &config, name, old);
-    VIEW_WRITE(spec, group_spec, WITH(description, jet_text(&config, "description")),
+    VIEW_WRITE(spec, group_spec, WITH(description, description_of(&config)),
                WITH(filter, buf_span(&filter)));
     config_append(spec, GATEWAY_GROUP, buf_span(&kept), old);
     buf_release(&config.bytes);
@@ -793,20 +673,19 @@ void jet_group_config(struct buf *out, struct span name, struct span spec)
         buf_append_text(&all, ",\"durable_name\":");
         json_string(&all, name);
     }
-    buf_append_text(&all, ",\"description\":");
-    json_string(&all, native.description);
+    description_append(&all, &stored, native.description);
     if (wait_ms != 0) {
         number_append(&all, "ack_wait", wait_ms * JET_NS_PER_MS);
     }
     if (in_flight < IN_FLIGHT_MAX) {
         number_append(&all, "max_ack_pending", in_flight);
     }
-    number_append(&all, "inactive_threshold", native.inactive_ttl_ms * JET_NS_PER_MS);
+    duration_append(&all, &stored, "inactive_threshold", native.inactive_ttl_ms);
     if (!filter_append(&stored_filter, &stored) || !span_equal(buf_span(&stored_filter), filter)) {
         buf_append_text(&all, ",\"filter_subject\":null");
         subjects_append(&all, "filter_subjects", filter, ',');
     }
-    (void) object_end(out, group_settings, &all, NULL);
+    (void) object_end(out, GATEWAY_GROUP, &all, NULL);
 }
 
 bool jet_may_give_up(const struct jet_object *config)
@@ -832,7 +711,7 @@ void jet_group_pause(struct buf *spec, struct span name, struct span old, struct
     json.size--; /* the closing brace */
     buf_append_text(&json, ",\"pause_until\":");
     json_string(&json, until);
-    (void) object_end(&kept, group_settings, &json, NULL);
+    (void) object_end(&kept, GATEWAY_GROUP, &json, NULL);
     pb_append_without(spec, old, GROUP_SPEC__GATEWAY);
     config_append(spec, GATEWAY_GROUP, buf_span(&kept), old);
 }
@@ -845,11 +724,84 @@ void jet_group_until(struct buf *spec, struct span old, uint64_t until)
     gateway_settings_replace(GATEWAY_GROUP, old, JET_SETTING_UNTIL, buf_span(&line), spec);
 }
 
-bool jet_config_equal(jet_config_fn *show, struct span name, struct span spec, struct span other)
+/* --- comparing --- */
+
+/* nats-server adds such names by itself, so an exported configuration has them. */
+static void metadata_meaning(struct buf *out, struct span json)
 {
+    LOCAL_TEXTS(pairs);
+    (void) jet_texts_read(&pairs, json, true); /* it is in normal form */
+    jet_texts_sort(&pairs);
+    for (size_t i = 0; i + 1 < pairs.count; i += 2) {
+        if (!text_is_among(pairs.items[i], "_nats.ver _nats.level _nats.req.level")) {
+            json_string(out, pairs.items[i]);
+            json_string(out, pairs.items[i + 1]);
+        }
+    }
+}
+
+static void subjects_meaning(struct buf *out, const struct jet_field *member)
+{
+    LOCAL_TEXTS(subjects);
+    if (!jet_texts_read(&subjects, member->json, false) && !span_is(member->text, ">")) {
+        json_string(out, member->text);
+    }
+    jet_texts_sort(&subjects);
+    for (size_t i = 0; i < subjects.count; i++) {
+        json_string(out, subjects.items[i]);
+    }
+}
+
+/* Append a text that is the same for configurations with the same meaning. A pause is a state. */
+static void meaning_append(struct buf *out, struct span json, bool is_literal)
+{
+    LOCAL_OBJECT(config);
+    (void) jet_answer_read(&config, json); /* it is in normal form */
+    for (size_t i = 0; i < config.count; i++) {
+        const struct jet_field *member = &config.members[i];
+        /* earlier releases have stored the defaults of settings without an effect */
+        bool counts = jet_setting_applies(&config, member->name) ||
+                      (is_literal && !text_is_among(member->json, "30000000000 1000 512"));
+        if (span_is(member->name, "metadata")) {
+            metadata_meaning(out, member->json);
+        } else if (span_is(member->name, "opt_start_time")) {
+            buf_printf(out, "@%" PRIu64, jet_time_read(member->text));
+        } else if (!is_literal &&
+                   text_is_among(member->name, "subjects filter_subject filter_subjects")) {
+            subjects_meaning(out, member);
+        } else if (!is_literal && span_is(member->name, "sample_freq")) {
+            struct span percent = member->text;
+            percent = str_take(&percent, '%');
+            buf_append(out, span_is(percent, "0") ? span_of("") : percent);
+        } else if (!is_literal && text_is_among(member->name, "first_seq placement")) {
+            continue; /* only their defaults are accepted */
+        } else if (counts && !span_is(member->name, "pause_until")) {
+            buf_append(out, member->name);
+            buf_append(out, member->json);
+        }
+    }
+}
+
+static bool configs_match(jet_config_fn *show, struct span name, struct span spec,
+                          struct span other, bool is_literal)
+{
+    LOCAL_BUF(json);
     LOCAL_BUF(one);
     LOCAL_BUF(two);
-    show(&one, name, spec);
-    show(&two, name, other);
+    show(&json, name, spec);
+    meaning_append(&one, buf_span(&json), is_literal);
+    buf_reset(&json);
+    show(&json, name, other);
+    meaning_append(&two, buf_span(&json), is_literal);
     return span_equal(buf_span(&one), buf_span(&two));
+}
+
+bool jet_config_equal(jet_config_fn *show, struct span name, struct span spec, struct span other)
+{
+    return configs_match(show, name, spec, other, false);
+}
+
+bool jet_config_same(jet_config_fn *show, struct span name, struct span spec, struct span other)
+{
+    return configs_match(show, name, spec, other, true);
 }

@@ -11,12 +11,9 @@
 #include "common/base/str.h"
 #include "common/gateways/gateway_state.h"
 #include "common/gateways/jet_object.h"
+#include "common/gateways/jet_settings.h"
 
-#define JET_UNSUPPORTED " is not supported by Railgun"
 #define JET_NEEDS_LEVEL JET_UNSUPPORTED " below cluster level 4"
-
-/* Returns false, and appends the reason, if a member is set that is not in the list of words. */
-bool jet_object_has_only(const struct jet_object *self, const char *names, struct buf *problem);
 
 /* Read the settings that are kept in a specification. */
 void jet_settings_read(struct jet_object *self, enum gateway_kind kind, struct span spec);
@@ -32,9 +29,9 @@ void jet_time_append(struct buf *out, uint64_t us);
 uint64_t jet_time_read(struct span time);
 /* Read a duration as Go writes it, such as "1m2.5s". Returns 0 if it is malformed. */
 uint64_t jet_duration_ms(struct span text);
-/* The wait for an attempt (from 1 on) by the setting `backoff`; 0 if the array is empty. */
-uint64_t jet_backoff_ms(struct span array, uint64_t attempt);
 
+/* Set a number in a valid JSON object. */
+void jet_config_set(struct buf *json, const char *name, int64_t number);
 /* Append the StreamSpec or GroupSpec for a client's settings. `old` is the specification that it
  * replaces, or empty. Return false, and append the reason, if the settings are refused. */
 bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struct span old,
@@ -56,9 +53,19 @@ void jet_group_until(struct buf *spec, struct span old, uint64_t until);
 /* Append the settings of a stream or group as JSON. Native fields come before stored JSON. */
 void jet_stream_config(struct buf *out, struct span name, struct span spec);
 void jet_group_config(struct buf *out, struct span name, struct span spec);
-/* Would clients see the same settings for both specifications? */
+/* Do the settings of both specifications mean the same? */
 typedef void jet_config_fn(struct buf *out, struct span name, struct span spec);
 bool jet_config_equal(jet_config_fn *show, struct span name, struct span spec, struct span other);
+/* Are their subjects also written in the same way, so that an update would change nothing? */
+bool jet_config_same(jet_config_fn *show, struct span name, struct span spec, struct span other);
+/* A setting that cannot change, and that differs between a normal form and a GroupSpec; or NULL. */
+const char *jet_fixed_setting(const struct jet_object *config, struct span name, struct span old);
+
+/* A stream has an odd number of replicas, so an even number is rounded up. */
+static inline uint64_t jet_real_replicas(uint64_t num_replicas)
+{
+    return num_replicas | 1;
+}
 
 /* What a publish must know about its stream. */
 struct jet_traits {

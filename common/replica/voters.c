@@ -35,3 +35,11 @@ void replica_voters_read(const struct replica *self, struct replica_voters *ret_
         ret_voters->nodes[ret_voters->count++] = progress.member.id.node;
     }
 }
+
+uint64_t replica_silent_us(const struct replica *self, unsigned i)
+{
+    struct raft_progress progress;
+    bool is_known = raft_progress_read(self->core->raft, i, &progress) && !progress.asleep &&
+                    progress.contact != 0 && progress.contact < self->set->now;
+    return is_known ? self->set->now - progress.contact : 0;
+}

@@ -135,6 +135,8 @@ static const struct route {
     {"API.STREAM.INFO.", "stream_info", STREAM, jet_stream_info},
     {"API.STREAM.DELETE.", "stream_delete", STREAM, jet_stream_delete},
     {"API.STREAM.PURGE.", "stream_purge", STREAM, jet_stream_purge},
+    {"API.STREAM.LEADER.STEPDOWN.", "stream_leader_stepdown", STREAM, jet_step_down},
+    {"API.CONSUMER.LEADER.STEPDOWN.", "consumer_leader_stepdown", CONSUMER, jet_step_down},
     {"API.STREAM.MSG.GET.", "stream_msg_get", STREAM, get},
     {"API.STREAM.MSG.DELETE.", "stream_msg_delete", STREAM, jet_message_delete},
     {"API.DIRECT.GET.", "stream_msg_get", STREAM, get_direct},

@@ -89,8 +89,9 @@ static void create(struct jet_call *call, struct span json, struct span action, 
         buf_append(&call->spec, buf_span(&spec));
         jet_member_create_too(call, member);
     } else if (group != NULL || is_local) {
-        if (jet_config_equal(jet_group_config, buf_span(&name), buf_span(&spec),
-                             group != NULL ? group->spec : buf_span(&member->spec))) {
+        if ((may_update ? jet_config_same : jet_config_equal)(
+                jet_group_config, buf_span(&name), buf_span(&spec),
+                group != NULL ? group->spec : buf_span(&member->spec))) {
             jet_consumer_info(call, (struct span){0});
         } else if (span_is(action, "create")) {
             jet_refuse(call, JET_CONSUMER_EXISTS, "consumer already exists");
@@ -162,12 +163,16 @@ void jet_consumer_create(struct jet_call *call, struct span json)
         if (call->group.size == 0) {
             buf_printf(&call->group, "nats-%016" PRIx64, entropy_u64());
         }
+        LOCAL_BUF(settings);
+        if (!jet_consumer_allows(call, &request, &settings)) {
+            return;
+        }
         if (jet_retention_is_acked(call) && jet_may_give_up(&config) && may_consume(call) &&
             call->count++ == 0) {
             buf_append(&call->spec, json);
             jet_dead_ensure(call, false, dead_ensured);
         } else {
-            create(call, jet_json(&request, "config"), jet_text(&request, "action"),
+            create(call, buf_span(&settings), jet_text(&request, "action"),
                    may_be_in_memory(call, &config));
         }
     }

@@ -88,6 +88,10 @@ void jet_dead_ensure(struct jet_call *call, bool updates, jet_done_fn *done)
                   wanted.max_bytes != old.max_bytes || wanted.max_records != old.max_records;
         VIEW_WRITE(&body, stream_spec, WITH(max_age_ms, wanted.max_age_ms),
                    WITH(max_bytes, wanted.max_bytes), WITH(max_records, wanted.max_records));
+        if (dead != NULL && wanted.replicas > old.replicas) { /* it never gets fewer */
+            VIEW_WRITE(&body, stream_spec, .replicas = wanted.replicas);
+            differs = true;
+        }
     }
     if (!is_marked) {
         VIEW_WRITE(&body, stream_spec, .belongs_to_queue = true);

@@ -8,6 +8,7 @@
 #include "common/base/json.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/gateways/jet_cluster.h"
 
 enum { COUNTED_RECORDS_MAX = 100000, COUNTED_BYTES_MAX = 16 << 20 };
 
@@ -80,6 +81,7 @@ static void info_answer(struct jet_call *call, uint64_t pending)
                                           : 0);
     buf_append_text(out, "\",\"config\":");
     jet_group_config(out, buf_span(&name), spec_of(call));
+    jet_group_cluster_append(out, info.encoded, jet_is_clustered(call->jet));
     buf_printf(out,
                ",\"delivered\":{\"consumer_seq\":%" PRIu64 ",\"stream_seq\":%" PRIu64
                "},\"ack_floor\":{\"consumer_seq\":%" PRIu64 ",\"stream_seq\":%" PRIu64

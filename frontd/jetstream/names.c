@@ -23,10 +23,14 @@ struct span jet_spec_of(const struct jet *self, struct span stream)
     return found != NULL ? found->spec : span_of("");
 }
 
+bool jet_is_clustered(const struct jet *self)
+{
+    return self->frontd->peers->node_count > 1;
+}
+
 bool jet_has_level(const struct jet *self, uint32_t level)
 {
-    return catalog_mode(self->frontd->catalog)->level >= level ||
-           self->frontd->peers->node_count <= 1;
+    return catalog_mode(self->frontd->catalog)->level >= level || !jet_is_clustered(self);
 }
 
 bool jet_has_tables(const struct jet *self)

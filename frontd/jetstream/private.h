@@ -5,6 +5,7 @@
  *
  *   names index events advisory audit changes call wishes publish           this header
  *   records dead retention direct get remove subjects account               this header
+ *   checks replicas                                                         this header
  *   settings info copies deliver channel member acks                        member.h
  *   consumers streams api jetstream                                         the requests */
 #ifndef FRONTD_JETSTREAM_PRIVATE_H
@@ -148,6 +149,8 @@ struct jet_call {
         struct buf filter;
         struct jet_subject *current;
         size_t cursor;
+        uint64_t total;    /* of all subjects; 0: not known */
+        uint64_t until_ms; /* for all totals of a list */
     } census;
     bool wants_deleted; /* the request has deleted_details */
 };
@@ -195,6 +198,7 @@ const struct catalog_group *jet_find_group(const struct jet *self, struct span s
                                            struct span name);
 /* Empty if there is no such stream. */
 struct span jet_spec_of(const struct jet *self, struct span stream);
+bool jet_is_clustered(const struct jet *self);
 /* Has the cluster this level, or no other node? */
 bool jet_has_level(const struct jet *self, uint32_t level);
 /* Does the level allow tables and removing single records, or will it be raised for them? */
@@ -286,6 +290,8 @@ void jet_message_delete(struct jet_call *call, struct span json);
 /* --- subjects.c --- */
 /* Count the records of each subject that matches the request's subjects_filter. */
 void jet_subjects_count(struct jet_call *call, const struct jet_object *request, jet_done_fn *done);
+/* Find census.total for the StreamInfo in call->info. May call `done` at once. */
+void jet_subjects_total(struct jet_call *call, jet_done_fn *done);
 /* Append the wanted page as the last member of a stream's `state`, and close that object. */
 void jet_subjects_append(struct jet_call *call);
 
@@ -299,6 +305,26 @@ void jet_stream_delete(struct jet_call *call, struct span json);
 void jet_consumer_create(struct jet_call *call, struct span json);
 void jet_consumer_pause(struct jet_call *call, struct span json);
 void jet_consumer_delete(struct jet_call *call, struct span json);
+
+/* --- checks.c --- */
+bool jet_may_manage(const struct jet_call *call); /* its stream */
+/* These return false after a refusal. */
+bool jet_stream_allows(struct jet_call *call, struct span json, bool is_update);
+/* `config` gets the request's configuration, with the defaults that its stream gives. */
+bool jet_consumer_allows(struct jet_call *call, const struct jet_object *request,
+                         struct buf *config);
+
+/* --- replicas.c --- */
+struct jet_replicas {
+    uint32_t count;  /* for the StreamSpec */
+    bool is_lowered; /* to one */
+};
+/* Also sets the num_replicas that is to be stored. Returns false after a refusal. */
+bool jet_replicas_choose(struct jet_call *call, struct buf *config, bool is_update,
+                         struct jet_replicas *ret_replicas);
+void jet_stream_describe(struct jet_call *call, jet_done_fn *done);
+/* For a stream or a consumer, which have the same leader. */
+void jet_step_down(struct jet_call *call, struct span json);
 
 /* --- retention.c --- */
 /* Read the settings that are kept in the specification of the call's stream. */

@@ -2,6 +2,7 @@
 #include "frontd/jetstream/private.h"
 
 #include "common/base/err.h"
+#include "common/base/text.h"
 #include "common/base/topic.h"
 
 enum { RETRIES_MAX = 200, RETRY_MS = 25 };
@@ -103,10 +104,11 @@ void jet_stream_purge(struct jet_call *call, struct span json)
     uint64_t before = jet_number(&request, "seq");
     uint64_t keep = jet_number(&request, "keep");
     struct span subject = jet_text(&request, "filter");
+    struct span given = jet_json(&request, "filter");
     bool is_key = topic_check_subject(subject) == NULL;
     if (before != 0 && keep != 0) {
         jet_refuse(call, JET_BAD_REQUEST, "seq and keep exclude each other");
-    } else if (subject.size == 0 && jet_object_has_only(&request, "seq keep", &filter)) {
+    } else if (subject.size == 0 && (given.size == 0 || text_is_among(given, "null \"\""))) {
         call->has_dead = before + keep == 0 && jet_dead_exists(call->jet, buf_span(&call->stream));
         pb_append_bytes(&call->spec, PURGE__STREAM, buf_span(&call->stream));
         pb_append_varint(&call->spec, before != 0 ? PURGE__BEFORE : PURGE__KEEP, before + keep);

@@ -83,7 +83,10 @@ bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span o
     bool is_queue = span_is(jet_text(&settings, "retention"), "workqueue");
     const char *rivalry = is_queue ? rival_problem(call, filter) : NULL;
     if (is_queue && !span_is(jet_text(&config, "ack_policy"), "explicit")) {
-        jet_refuse(call, JET_QUEUE_NEEDS_ACKS, "a work queue needs the ack_policy explicit");
+        bool pulls_without = span_is(jet_text(&config, "ack_policy"), "none") &&
+                             jet_text(&config, "deliver_subject").size == 0;
+        jet_refuse(call, pulls_without ? JET_PULL_NEEDS_ACKS : JET_QUEUE_NEEDS_ACKS,
+                   "a work queue needs the ack_policy explicit");
     } else if (is_queue && !span_is(jet_text(&config, "deliver_policy"), "all")) {
         jet_refuse(call, JET_QUEUE_NEEDS_ALL, "a work queue needs the deliver_policy all");
     } else if (rivalry != NULL) {

@@ -1,15 +1,22 @@
 /* streams: the requests of the JetStream API about one stream. */
 #include "frontd/jetstream/private.h"
 
+#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
+#include "common/gateways/jet_cluster.h"
 
 #include "frontd/session/auth.h"
 
 #define STREAM_EXISTS "stream name already in use with a different configuration"
 
 enum { DELETED_MAX = 100000 };
+
+static bool has_type(const struct jet_call *call, const char *type)
+{
+    return call->type != NULL && strcmp(call->type, type) == 0;
+}
 
 static void count_append(struct buf *out, const char *name, uint64_t count)
 {
@@ -18,14 +25,27 @@ static void count_append(struct buf *out, const char *name, uint64_t count)
     }
 }
 
+static void subjects_counted(struct jet_call *call, const struct gateway_answer *answer)
+{
+    (void) answer; /* the number may be missing */
+    count_append(&call->data, "num_subjects", call->census.total);
+    jet_subjects_append(call);
+    jet_domain_append(&call->data, call->jet->frontd);
+    if (has_type(call, "stream_create")) {
+        buf_append_text(&call->data, ",\"did_create\":true");
+    } else if (has_type(call, "stream_info") &&
+               (call->scan.subjects == NULL || call->offset >= hash_count(call->scan.subjects))) {
+        buf_append_text(&call->data, ",\"total\":0,\"offset\":0,\"limit\":0");
+    }
+    buf_append_byte(&call->data, '}');
+    jet_info_done(call);
+}
+
 static void state_end(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (!jet_has_failed(call, answer)) {
         buf_append_text(&call->data, answer->type == BODY(READ_OK) ? "]" : ""); /* of "deleted" */
-        jet_subjects_append(call);
-        jet_domain_append(&call->data, call->jet->frontd);
-        buf_append_byte(&call->data, '}');
-        jet_info_done(call);
+        jet_subjects_total(call, subjects_counted);
     }
 }
 
@@ -47,6 +67,12 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     jet_show_name(&name, buf_span(&call->stream), false);
     buf_append_text(out, "{\"config\":");
     jet_stream_config(out, buf_span(&name), info.spec);
+    if (jet_is_clustered(call->jet) || has_type(call, "stream_info")) {
+        jet_cluster_append(out, info.encoded, jet_is_clustered(call->jet));
+    }
+    buf_append_text(out, ",\"ts\":\"");
+    jet_time_append(out, timesource_real_us(timesource_system()));
+    buf_append_byte(out, '"');
     buf_append_text(out, ",\"created\":\"");
     jet_time_append(out, info.created_us);
     buf_printf(out,
@@ -58,7 +84,7 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     jet_time_append(out, info.last_ts_us);
     buf_append_byte(out, '"');
     count_append(out, "num_deleted", last + 1 - min_u64(first + info.records, last + 1));
-    count_append(out, "num_subjects", info.keys);
+    buf_set(&call->info, info.encoded);
     if (call->wants_deleted && first + info.records <= last) {
         buf_append_text(out, ",\"deleted\":[");
         call->scan.gaps_left = min_u64(last + 1 - first - info.records, DELETED_MAX);
@@ -70,11 +96,8 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
 
 static void describe(struct jet_call *call, const struct gateway_answer *answer)
 {
-    LOCAL_BUF(body);
     if (!jet_has_failed(call, answer)) {
-        VIEW_WRITE(&body, describe, WITH(kind, RAILGUN__KIND__KIND_STREAM),
-                   WITH(name, buf_span(&call->stream)));
-        jet_ask(call, 0, BODY(DESCRIBE), buf_span(&body), described);
+        jet_stream_describe(call, described);
     }
 }
 
@@ -100,7 +123,10 @@ static void ensured(struct jet_call *call, const struct gateway_answer *answer)
     if (jet_has_failed(call, answer)) {
         return;
     }
-    if (result == RAILGUN__ENSURE_OK__RESULT__DIFFERS) {
+    struct span stream = buf_span(&call->stream); /* another client may just have created it */
+    if (result == RAILGUN__ENSURE_OK__RESULT__DIFFERS &&
+        !jet_config_equal(jet_stream_config, stream, buf_span(&call->spec),
+                          jet_spec_of(call->jet, stream))) {
         jet_refuse(call, JET_STREAM_EXISTS, STREAM_EXISTS);
     } else if (result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
         jet_refuse(call, JET_UNAVAILABLE, "the stream has just been changed by somebody else");
@@ -129,16 +155,6 @@ static bool fit_to_level(const struct jet *jet, struct buf *spec, struct buf *pr
            jet_stream_spec_lower(spec, problem) || jet_has_tables(jet);
 }
 
-/* A mirror's copy has the replicas of this site, but programs still ask for those of its source. */
-static void keep_replicas(struct buf *spec, struct span old)
-{
-    LOCAL_OBJECT(stored);
-    jet_settings_read(&stored, GATEWAY_STREAM, old);
-    if (jet_number(&stored, "num_replicas") == stream_spec_view(buf_span(spec)).replicas) {
-        VIEW_WRITE(spec, stream_spec, .replicas = stream_spec_view(old).replicas);
-    }
-}
-
 static void ensure(struct jet_call *call, struct span json, bool is_update)
 {
     const struct catalog_stream *old = jet_find_stream(call->jet, buf_span(&call->stream));
@@ -147,8 +163,16 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
     LOCAL_BUF(spec);
     LOCAL_BUF(problem);
     LOCAL_BUF(body);
+    LOCAL_BUF(config);
+    struct jet_replicas replicas;
     jet_show_name(&name, buf_span(&call->stream), false);
     is_update = is_update && old != NULL;
+    buf_append(&config, json);
+    if (!jet_stream_allows(call, json, is_update) ||
+        !jet_replicas_choose(call, &config, is_update, &replicas)) {
+        return;
+    }
+    json = buf_span(&config);
     if (reason != NULL) {
         buf_printf(&problem, "invalid stream name: %s", reason);
     }
@@ -159,11 +183,12 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
         jet_refuse(call, JET_REFUSED, buf_text(&problem));
         return;
     }
-    keep_replicas(&spec, jet_spec_of(call->jet, buf_span(&call->stream)));
+    VIEW_WRITE(&spec, stream_spec, .replicas = replicas.count);
     if (!is_update && jet_traits_of(buf_span(&spec)).is_sealed) {
         jet_refuse(call, JET_REFUSED, "a new stream cannot be sealed");
     } else if (old != NULL && !(is_update && renews_queue(call, buf_span(&spec), old)) &&
-               jet_config_equal(jet_stream_config, buf_span(&name), buf_span(&spec), old->spec)) {
+               (is_update ? jet_config_same : jet_config_equal)(jet_stream_config, buf_span(&name),
+                                                                buf_span(&spec), old->spec)) {
         jet_stream_info(call, (struct span){0});
     } else {
         VIEW_WRITE(&body, ensure, WITH(kind, RAILGUN__KIND__KIND_STREAM),
@@ -171,7 +196,9 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
                    WITH(version, old != NULL ? old->version + is_update : 1),
                    WITH(mode, is_update ? RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY
                                         : RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY),
-                   WITH(allow_data_loss, is_update), .stream = buf_span(&spec));
+                   WITH(allow_data_loss, is_update), .one_replica = replicas.is_lowered,
+                   .stream = buf_span(&spec));
+        buf_set(&call->spec, buf_span(&spec));
         jet_ask(call, 0, BODY(ENSURE), buf_span(&body), ensured);
     }
 }

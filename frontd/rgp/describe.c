@@ -90,13 +90,19 @@ static void describe_done(struct request *request, enum bus_outcome outcome,
                           const struct bus_message *reply)
 {
     if (request->session != NULL && outcome == BUS_OK && reply->status == 0) {
-        if (request->number == DESCRIBE_OK__STREAM) {
+        bool is_stream = request->number == DESCRIBE_OK__STREAM;
+        struct span numbers = reply->meta;
+        LOCAL_BUF(fewer);
+        if (is_stream || request->frontd->ports != NULL) {
             /* The leader is the logd that has answered. When the request began, the stream may have
              * had another leader, or none yet. */
-            pb_append_varint(&request->keep, STREAM_INFO__LEADER,
+            pb_append_varint(&request->keep, is_stream ? STREAM_INFO__LEADER : GROUP_INFO__LEADER,
                              to_logd_node(request->frontd, request->upstream));
+        } else {
+            pb_append_without(&fewer, numbers, GROUP_INFO__BEHIND);
+            numbers = buf_span(&fewer);
         }
-        describe_send(request, (uint32_t) request->number, reply->meta);
+        describe_send(request, (uint32_t) request->number, numbers);
     } else if (request->session != NULL && request->number == DESCRIBE_OK__STREAM &&
                (outcome != BUS_OK || reply->status == ERR_NO_QUORUM)) {
         refuse_with_nodes(request, outcome, reply);

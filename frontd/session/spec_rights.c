@@ -185,7 +185,9 @@ bool spec_rights_allow_change(struct session *session, const struct frame_view *
         return session_refuse(session, view, ERR_NO_QUORUM, "raftd is not reachable") != 0;
     }
     if (ensure->kind == RAILGUN__KIND__KIND_STREAM) {
-        problem = stream_problem(session_stream(session, wish.name), ensure->stream, version);
+        problem = ensure->one_replica
+                      ? "one_replica needs manage"
+                      : stream_problem(session_stream(session, wish.name), ensure->stream, version);
     } else if (ensure->kind == RAILGUN__KIND__KIND_GROUP) {
         wish.group = span_of(ensure->group);
         problem = group_problem(session, group_named(session, wish.name, wish.group),

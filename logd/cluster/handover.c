@@ -62,11 +62,16 @@ static unsigned against(const struct handover *self, uint32_t node, unsigned pro
            (hash64_get(self->drained, node) != NULL ? AGAINST_DRAINED : 0);
 }
 
+static bool steps_down(const struct stream *stream)
+{
+    return stream->ended_term != 0 && stream->ended_term == replica_term(stream->replica);
+}
+
 static unsigned against_own(const struct handover *self, const struct stream *stream)
 {
     return against(self, replica_id(stream->replica).node, fitness_problems(self->logd->fitness),
                    false) |
-           (stream_must_leave(stream) ? AGAINST_DRAINED : 0) |
+           (stream_must_leave(stream) || steps_down(stream) ? AGAINST_DRAINED : 0) |
            (self->leaves_since_ms != 0 ? AGAINST_ENDING : 0);
 }
 
@@ -185,10 +190,10 @@ static bool step(struct handover *self, struct stream *stream)
     bool has_problem = fitness_problems(self->logd->fitness) != 0;
     bool is_urgent = is_leaving || has_problem; /* then it does not give up */
     bool must_end = least != 0;
-    uint64_t acks_ms = has_problem  ? ACKS_PROBLEM_MS
-                       : is_leaving ? ACKS_LEAVE_MS
-                       : must_end   ? ACKS_DRAIN_MS
-                                    : ACKS_RETURN_MS;
+    uint64_t acks_ms = has_problem                       ? ACKS_PROBLEM_MS
+                       : is_leaving                      ? ACKS_LEAVE_MS
+                       : must_end && !steps_down(stream) ? ACKS_DRAIN_MS
+                                                         : ACKS_RETURN_MS;
     if (raft_id_equal(next, own) || (!is_urgent && now_ms < stream->stays_until_ms)) {
         self->is_waiting = self->is_waiting || !raft_id_equal(next, own);
         stay(stream);

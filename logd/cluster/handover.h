@@ -4,7 +4,7 @@
  * - when this node is drained, or this logd ends;
  * - when this logd has a problem (fitness.h) and another has a lesser one. Publishers do not wait
  *   for consumers then, so messages that these hold are delivered again;
- * - when the stream moves to other nodes;
+ * - when the stream moves to other nodes, or a user asks its leader to step down;
  * - when the node that should lead the stream is back, or the catalogue names another one. This is
  *   the first node of its placement. At level 2, the number of the stream decides. */
 #ifndef LOGD_CLUSTER_HANDOVER_H

@@ -154,6 +154,7 @@ void placed_read(struct span told, uint32_t node, const struct uuid *disk,
     take_replicas(ret_placed, &ret_placed->members, stream.members, node, disk);
     take_repair(&ret_placed->repair, stream.repair);
     ret_placed->is_settled = stream.settled;
+    ret_placed->ended_term = stream.ended_term;
     ret_placed->incarnation = stream.incarnation;
     if (!ret_placed->is_changed) {
         ret_placed->wanted = ret_placed->founders;
@@ -460,6 +461,11 @@ void place_begin(struct stream *stream, struct span told, uint32_t node)
         stream->first_node = placed.order[0];
         stream->stays_until_ms = 0;
         handover_look(logd->handover);
+    }
+    if (stream->ended_term != placed.ended_term) {
+        stream->ended_term = placed.ended_term;
+        stream->stays_until_ms = 0;
+        handover_hurry(logd->handover);
     }
     if (placed.is_changed || stream_is_damaged(stream)) {
         regroup_take(logd->regroup, stream->log_group, &placed);

@@ -49,6 +49,7 @@ struct placed {
     uint32_t incarnation;             /* the highest one that was given */
     uint32_t order[RAFT_MEMBERS_MAX]; /* the nodes of the wanted ones, as in the catalogue */
     struct raft_id own;               /* the replica that belongs to this disk; node 0: none */
+    uint64_t ended_term;              /* the leader of this term must hand over */
     struct placed_repair repair;
 };
 /* Read a CatalogStream. `disk` is this node's disk. It is used to find ret_placed->own, and may be

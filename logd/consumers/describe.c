@@ -4,6 +4,7 @@
 #include "logd/consumers/body.h"
 #include "logd/consumers/push_report.h"
 #include "logd/group/removed.h"
+#include "logd/readers/info.h"
 #include "logd/stream/producer_txns.h"
 #include "logd/stream/removal.h"
 
@@ -193,6 +194,7 @@ void groups_handle_info(const struct request *request)
     const struct log_group_ref_view *ref = request->fields;
     VIEW_WRITE(&self->meta, group_info,
                .position_pending = producer_txns_has_position(self->stream, ref->group_id));
+    info_put_behind(&self->meta, GROUP_INFO__BEHIND, self->stream);
     groups_answer(self, request->message->ticket, request->message->type, &self->meta);
 }
 

@@ -337,6 +337,14 @@ static bool is_worth_it(struct stream *stream, const struct key_query *query, ui
                                                      tail_find(&stream->tail, from) == NULL));
 }
 
+static int prepare(struct stream *stream, const struct key_query *query, uint64_t from)
+{
+    bool is_asked = summaries_of(stream)->is_asked || !query->is_census;
+    int error = key_search_prepare(stream, from);
+    stream->summaries->is_asked = is_asked;
+    return error;
+}
+
 int selection_get(struct stream *stream, struct key_query *query, uint64_t from,
                   const struct selection **ret_selection, uint64_t *ret_corrupt_last)
 {
@@ -344,7 +352,7 @@ int selection_get(struct stream *stream, struct key_query *query, uint64_t from,
     uint64_t gap_end = stream->next_offset;
     int error = 0;
     while (found == NULL && error == 0 && is_worth_it(stream, query, from)) {
-        error = query->last_count != 0 ? key_search_prepare(stream, from) : 0;
+        error = query->last_count != 0 ? prepare(stream, query, from) : 0;
         if (error != 0) {
             return error;
         }

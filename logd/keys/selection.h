@@ -13,6 +13,7 @@ struct key_query {
     const struct key_filter *filter; /* NULL: none */
     uint32_t last_count; /* not 0: only the last record of each key; about so many are wanted */
     bool fills_gaps;     /* otherwise all records of a gap are selected */
+    bool is_census;      /* it counts all keys, which is no reason to summarise each new record */
     uint64_t work;       /* rises by the cost, in bytes of a scan */
     uint64_t
         before; /* not 0: the last records as if the stream ended here; at most its stable offset */

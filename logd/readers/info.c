@@ -4,6 +4,7 @@
 #include "common/base/name.h"
 #include "common/bus/mesh.h"
 #include "common/bus/nodes.h"
+#include "common/replica/voters.h"
 #include "common/wire/cluster.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
@@ -48,7 +49,19 @@ static void info_put_shipping(struct buf *meta, const struct stream *stream)
     }
 }
 
-static void info_put_behind(struct buf *meta, const struct stream *stream)
+static bool is_caught_up(const struct replica *replica, uint32_t node)
+{
+    struct replica_voters voters;
+    replica_voters_read(replica, &voters);
+    for (unsigned i = 0; i < voters.count; i++) {
+        if (voters.nodes[i] == node) {
+            return (voters.caught_up >> i & 1) != 0;
+        }
+    }
+    return false;
+}
+
+void info_put_behind(struct buf *meta, uint32_t field, const struct stream *stream)
 {
     struct raft_id id;
     uint64_t entries;
@@ -56,13 +69,16 @@ static void info_put_behind(struct buf *meta, const struct stream *stream)
     for (unsigned i = 0;
          stream->replica != NULL && replica_behind(stream->replica, i, &id, &entries, &is_down);
          i++) {
-        size_t item = pb_begin(meta, STREAM_INFO__BEHIND);
+        size_t item = pb_begin(meta, field);
         VIEW_WRITE(meta, replica_behind, WITH(node, id.node), WITH(entries, entries));
         /* a node that others reach is not down, but behind a cut link */
         const struct bus *bus = stream->logd->bus;
         struct bus_way way = bus != NULL ? bus_mesh_way(bus, id.node) : (struct bus_way){0};
         bool is_cut = way.has_link && !way.link_works && way.next != 0;
         pb_append_varint(meta, REPLICA_BEHIND__DOWN, is_down && !is_cut);
+        VIEW_WRITE(meta, replica_behind,
+                   WITH(lags, is_down || !is_caught_up(stream->replica, id.node)),
+                   .silent_us = replica_silent_us(stream->replica, i));
         pb_end(meta, item);
     }
 }
@@ -121,7 +137,7 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
     VIEW_WRITE(
         meta, stream_info, WITH(term, stream->replica != NULL ? replica_term(stream->replica) : 0),
         WITH(commit_index, stream->replica != NULL ? replica_commit_index(stream->replica) : 0));
-    info_put_behind(meta, stream);
+    info_put_behind(meta, STREAM_INFO__BEHIND, stream);
     copy_append_info(stream, STREAM_INFO__COPY, meta);
     info_put_restored_from(meta, stream);
     logd->listeners->outputs_append_info(stream, meta);

@@ -4,10 +4,13 @@
 
 #include "logd/base/request.h"
 
+struct buf;
 struct stream;
 
 /* Returns how many records can be read. */
 uint64_t info_records(const struct stream *stream);
+/* Append this field, a ReplicaBehind, for each replica. */
+void info_put_behind(struct buf *meta, uint32_t field, const struct stream *stream);
 
 /* Answer BUS_LOG_STREAM_INFO with a StreamInfo, without name, id and specification, which the
  * sender knows. `pinned_bytes`: see release_pinned_bytes. */

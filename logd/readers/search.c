@@ -151,7 +151,8 @@ static int scan_select(struct scan *self, uint64_t *ret_corrupt_last)
     struct key_query query = {.key = buf_span(&search->key),
                               .filter = search->filter,
                               .last_count = needs_last ? wanted : 0,
-                              .fills_gaps = true};
+                              .fills_gaps = true,
+                              .is_census = search->only_counts && search->filter == NULL};
     if (search->last_per_key && search->key.size != 0) {
         query = (struct key_query){0}; /* scan_narrow has left one record */
     }

@@ -465,6 +465,7 @@ static void put_stream(struct catalog *self, const struct ensure_request *reques
         /* After a recovery, logd may have counted switches that the catalogue has lost. */
         spec_mirror_count_switch(&old->spec, self->mode.recoveries != 0 ? fresh->now_us : 0,
                                  &decision->effective);
+        old->is_lowered |= request->one_replica && old->spec.numbers[SPEC_STREAM_REPLICAS] > 1;
     }
     take_decision(self, decision, &stream->version, &stream->spec);
     if (old == NULL) {

@@ -197,7 +197,7 @@ static void catalog_placement_pack(const struct catalog_placement *self, struct 
         pack_replicas(out, CATALOG_STREAM__MEMBERS, self->members, self->member_count);
         VIEW_WRITE(out, catalog_stream, WITH(report, self->report),
                    WITH(incarnation, self->incarnation), WITH(settled, self->is_settled),
-                   .manual = self->is_manual);
+                   .manual = self->is_manual, .ended_term = self->ended_term);
         catalog_repair_pack(&self->repair, out);
     }
 }
@@ -213,7 +213,8 @@ int catalog_placement_from(const Railgun__CatalogStream *message,
                                           .report = message->report,
                                           .incarnation = message->incarnation,
                                           .is_settled = message->settled,
-                                          .is_manual = message->manual};
+                                          .is_manual = message->manual,
+                                          .ended_term = message->ended_term};
     if (catalog_replicas_from(message->placement, message->n_placement, &placement.wanted) != 0 ||
         catalog_repair_from(message->repair, &placement.repair) != 0 ||
         replicas_from(message->members, message->n_members, CATALOG_MEMBERS_MAX,
@@ -253,7 +254,7 @@ void catalog_stream_pack(const struct catalog_stream *self, struct buf *out)
     }
     pack_replicas(out, CATALOG_STREAM__FOUNDERS, self->founders.items, self->founders.count);
     VIEW_WRITE(out, catalog_stream, .grows = self->grows, .mirror_secret = secret,
-               .former_name = buf_span(&self->former_name));
+               .former_name = buf_span(&self->former_name), .lowered = self->is_lowered);
     catalog_placement_pack(self->placement, out);
 }
 

@@ -51,6 +51,7 @@ struct catalog_placement {
     uint32_t incarnation; /* highest one given to a replica so far */
     bool is_settled;      /* the members are the wanted ones, and all vote */
     bool is_manual;       /* an operator chose the nodes, so the stream is not balanced */
+    uint64_t ended_term;  /* the leader of this term must hand over */
     struct catalog_repair repair;
 };
 
@@ -67,6 +68,7 @@ struct catalog_stream {
     uint64_t locked;                  /* fields that an Ensure does not change, one bit each */
     struct catalog_replicas founders; /* empty: the stream began with one replica, on node 1 */
     bool grows; /* its one founder is not the user's choice: it gets more replicas when it can */
+    bool is_lowered; /* a user has taken replicas away, so `replicas: 1` means one */
     struct catalog_placement *placement; /* owned; NULL: its replicas are `founders` */
     struct spec spec;
     struct list groups; /* list of catalog_group.link */

@@ -59,7 +59,7 @@ const struct uuid *catalog_stream_sender(const struct catalog_stream *self)
 unsigned catalog_stream_replicas_due(const struct catalog_stream *self)
 {
     const struct catalog_placement *placement = self->placement;
-    if (self->spec.numbers[SPEC_STREAM_REPLICAS] > 1) {
+    if (self->spec.numbers[SPEC_STREAM_REPLICAS] > 1 || self->is_lowered) {
         return (unsigned) min_u64(self->spec.numbers[SPEC_STREAM_REPLICAS], CATALOG_REPLICAS_MAX);
     }
     if (self->grows) {

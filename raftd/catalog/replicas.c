@@ -161,9 +161,11 @@ static int place(const struct catalog *self, struct catalog_stream *stream,
         stream->placement = MEM_NEW(struct catalog_placement);
     }
     next.is_manual = message->has_manual ? message->manual != 0 : next.is_manual;
+    next.ended_term = message->has_ended_term ? message->ended_term : next.ended_term;
     *stream->placement = next;
     /* On its way from three replicas to five, or back, a stream has four. */
-    if (message->n_before == 0 || stream->spec.numbers[SPEC_STREAM_REPLICAS] == 1) {
+    if (message->n_before == 0 ||
+        (stream->spec.numbers[SPEC_STREAM_REPLICAS] == 1 && !stream->is_lowered)) {
         spec_set(&stream->spec, SPEC_STREAM_REPLICAS, count);
     }
     return 0;

@@ -56,6 +56,7 @@ int catalog_restore_stream(struct catalog *self, struct span bytes)
     stream->locked = locked;
     stream->founders = founders;
     stream->grows = message->grows;
+    stream->is_lowered = message->lowered;
     stream->placement = placement;
     struct spec spec;
     spec_from_stream(message->spec, &spec);

@@ -212,6 +212,21 @@ static bool draft_spread(struct draft *self, struct plan *plan, const struct pla
     return true;
 }
 
+/* The leader has all records, so nothing is copied. Returns like job_do. */
+static enum plan_wait keep_only_leader(struct plan *self, struct plan_stream *stream)
+{
+    const uint16_t leader = stream->leader;
+    if (!has_node(stream, leader) || !self->nodes[leader].is_well ||
+        self->nodes[leader].is_drained) {
+        return PLAN_WAIT_NO_TARGET;
+    }
+    if (!plan_may_change(self)) {
+        return PLAN_WAIT_QUEUED;
+    }
+    loads_change(self, stream, &leader, 1, stream->nodes[stream->nodes[0] == leader]);
+    return PLAN_WAITS;
+}
+
 /* Returns why the job cannot begin, or PLAN_WAITS. */
 static enum plan_wait job_do(struct plan *self, struct plan_stream *stream, struct job job)
 {
@@ -232,6 +247,9 @@ static enum plan_wait job_do(struct plan *self, struct plan_stream *stream, stru
     }
     if (self->searches == 0) {
         return PLAN_WAIT_QUEUED;
+    }
+    if (job.task == TASK_RESIZE && stream->due == 1) {
+        return keep_only_leader(self, stream);
     }
     if (job.task == TASK_RESIZE && stream->count > stream->due) {
         job.at = (uint8_t) find_worst(self, stream, &crowd);

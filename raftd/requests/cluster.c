@@ -152,6 +152,7 @@ static const struct {
     [RAILGUN__CLUSTER__OP__UPGRADE] = {.handle = handle_upgrade},
     [RAILGUN__CLUSTER__OP__RESUME] = {.handle = handle_resume},
     [RAILGUN__CLUSTER__OP__MOVE_STREAM] = {.handle = handle_move},
+    [RAILGUN__CLUSTER__OP__STEP_DOWN] = {.handle = handle_step_down},
     [RAILGUN__CLUSTER__OP__REPAIR_STREAM] = {.handle = handle_repair},
     [RAILGUN__CLUSTER__OP__AUTHORITIES] = {.handle = handle_authorities, .only_reads = true},
     [RAILGUN__CLUSTER__OP__ADD_AUTHORITY] = {.handle = handle_add_authority},

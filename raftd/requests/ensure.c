@@ -278,6 +278,9 @@ static void handle_ensure_limit_to_level(const struct raftd *self, Railgun__Ensu
     if (ensure != NULL && ensure->stream != NULL && level < CLUSTER_LEVEL_JOBS) {
         ensure->stream->has_restored_end = 0;
     }
+    if (ensure != NULL && level < CLUSTER_LEVEL_SIZES) {
+        ensure->has_one_replica = 0;
+    }
     if (ensure != NULL && level == CLUSTER_LEVEL_OLDEST) {
         ensure->has_origin = 0;
         ensure->origin.len = 0;

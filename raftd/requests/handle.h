@@ -77,6 +77,7 @@ handle_fn handle_status;
 handle_fn handle_stop_node;
 handle_fn handle_undrain;
 handle_fn handle_move;
+handle_fn handle_step_down;
 handle_fn handle_repair;
 handle_fn handle_upgrade;
 handle_fn handle_resume;

@@ -159,3 +159,52 @@ int handle_move(struct raftd *self, struct call *call)
                          span_of("replicas"));
     return 0;
 }
+
+/* --- another leader --- */
+
+static bool may_lead(struct raftd *self, const Railgun__Cluster *request, uint32_t number)
+{
+    const struct cluster_node *node =
+        cluster_table_find(catalog_nodes(raftd_catalog(self)), number);
+    return search_u32(request->nodes, request->n_nodes, number) && node != NULL &&
+           node->drained == 0 && !node->is_removing;
+}
+
+/* The successor comes first in the placement, so the stream does not return. The placement is
+ * rotated, so that each replica gets its turn. */
+int handle_step_down(struct raftd *self, struct call *call)
+{
+    const Railgun__Cluster *request = call->cluster;
+    const struct catalog *catalog = raftd_catalog(self);
+    const struct catalog_stream *stream = catalog_find_log_group(catalog, request->log_group);
+    uint32_t before[CATALOG_REPLICAS_MAX];
+    uint32_t nodes[CATALOG_REPLICAS_MAX];
+    int error = check_stream(catalog, stream, &call->detail);
+    error =
+        error != 0 ? error : level_check(self, CLUSTER_LEVEL_SIZES, "a step-down", &call->detail);
+    if (error != 0) {
+        return error;
+    }
+    unsigned count = stream_wanted_nodes(stream, before);
+    unsigned next = 0;
+    while (next < count && (count == 1 || !may_lead(self, request, before[next]))) {
+        next++;
+    }
+    if (next == count) {
+        return call_refuse(call, ERR_NO_QUORUM, "no other replica can lead now");
+    }
+    for (unsigned i = 0; i < count; i++) {
+        nodes[i] = before[(next + i) % count];
+    }
+    Railgun__CatalogReplicas replicas = {MESSAGE(catalog_replicas),
+                                         WITH(log_group, request->log_group),
+                                         WITH(ended_term, request->term),
+                                         .n_nodes = count,
+                                         .nodes = nodes,
+                                         .n_before = count,
+                                         .before = before};
+    /* if raftd_propose fails, it has answered with the error */
+    (void) raftd_propose(self, RAFTD_COMMAND(.replicas = &replicas), call->ticket,
+                         span_of("replicas"));
+    return 0;
+}

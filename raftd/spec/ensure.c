@@ -127,6 +127,7 @@ int ensure_read(const char *namespace_, const Railgun__Ensure *message,
         return ensure_refuse(ERR_BAD_REQUEST, problem, "version", "must be a number from 1");
     }
     request.allow_data_loss = message->has_allow_data_loss && message->allow_data_loss != 0;
+    request.one_replica = message->has_one_replica && message->one_replica != 0;
     request.has_origin = message->origin.len != 0;
     error = ensure_read_spec(message, &request, problem);
     if (error == 0) {
@@ -154,21 +155,23 @@ static char *ensure_value(const struct spec *spec, unsigned field)
 }
 
 /* "replicas: 1" asks for nothing special: it was the only value before there were clusters. */
-static bool is_default_replicas(const struct spec *wanted, unsigned field)
+static bool is_default_replicas(const struct ensure_request *request, unsigned field)
 {
+    const struct spec *wanted = &request->wanted;
     return wanted->kind == SPEC_STREAM && field == SPEC_STREAM_REPLICAS &&
-           wanted->numbers[field] == 1;
+           wanted->numbers[field] == 1 && !request->one_replica;
 }
 
 /* Returns true if a field that is not locked differs. */
-static bool ensure_compare(const struct spec *current, const struct spec *wanted, uint64_t locked,
-                           struct ensure_decision *decision)
+static bool ensure_compare(const struct spec *current, const struct ensure_request *request,
+                           uint64_t locked, struct ensure_decision *decision)
 {
+    const struct spec *wanted = &request->wanted;
     unsigned count;
     bool differs = false;
     const struct spec_field *fields = spec_fields(current->kind, &count);
     for (unsigned i = 0; i < count; i++) {
-        if (!spec_is_given(wanted, i) || is_default_replicas(wanted, i) ||
+        if (!spec_is_given(wanted, i) || is_default_replicas(request, i) ||
             spec_push_is_maker(wanted, i) || !spec_field_differs(current, wanted, i)) {
             continue;
         }
@@ -274,8 +277,7 @@ static void ensure_decide_higher(const struct ensure_request *request, const str
     spec_merge(&decision->effective, &request->wanted, ~locked);
     spec_push_merged(&decision->effective, current, &request->wanted);
     if (current->kind == SPEC_STREAM &&
-        (!request->may_change_replicas ||
-         is_default_replicas(&request->wanted, SPEC_STREAM_REPLICAS))) {
+        (!request->may_change_replicas || is_default_replicas(request, SPEC_STREAM_REPLICAS))) {
         spec_set(&decision->effective, SPEC_STREAM_REPLICAS,
                  current->numbers[SPEC_STREAM_REPLICAS]);
     }
@@ -312,7 +314,7 @@ void ensure_decide(const struct ensure_request *request, const struct spec *curr
     INVARIANT(current->kind == request->kind);
 
     decision->version = current_version;
-    bool differs = ensure_compare(current, &request->wanted, locked, decision);
+    bool differs = ensure_compare(current, request, locked, decision);
     struct ensure_diff *first = &decision->diffs[0];
     if (request->may_change_replicas && decision->diff_count != 0 &&
         strcmp(first->path, "replicas") == 0 && first->class_ != ENSURE_CLASS_LOCKED) {

@@ -2,6 +2,7 @@
  * must be JSON, and must be accepted when they send it back. Also as the description of an object. */
 #include "common/base/invariant.h"
 
+#include "common/gateways/jet_check.h"
 #include "common/gateways/jet_config.h"
 #include "common/gateways/jet_message.h"
 
@@ -19,6 +20,7 @@ static void check(struct span json, spec_fn *make, jet_config_fn *show)
     if (make(&spec, span_of("n"), json, span_of(""), &problem)) {
         show(&shown, span_of("n"), buf_span(&spec));
         INVARIANT(make(&again, span_of("n"), buf_span(&shown), buf_span(&spec), &problem));
+        INVARIANT(jet_config_equal(show, span_of("n"), buf_span(&spec), buf_span(&spec)));
     } else {
         INVARIANT(problem.size != 0);
     }
@@ -28,12 +30,27 @@ static void check(struct span json, spec_fn *make, jet_config_fn *show)
     buf_release(&problem);
 }
 
+static void check_refusals(struct span json)
+{
+    LOCAL_BUF(problem);
+    LOCAL_BUF(completed);
+    struct jet_check stream = {.name = span_of("n"), .json = json, .problem = &problem};
+    struct jet_check group = stream;
+    jet_check_stream(&stream);
+    INVARIANT((stream.code != 0) == (problem.size != 0));
+    buf_reset(&problem);
+    group.limits = span_of("{\"max_ack_pending\":5}");
+    jet_check_group(&group, &completed);
+    INVARIANT((group.code != 0) == (problem.size != 0));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size <= 4096) { /* longer settings do not fit into a specification */
         check(span_make(data, size), jet_stream_spec, jet_stream_config);
         check(span_make(data, size), jet_group_spec, jet_group_config);
     }
+    check_refusals(span_make(data, size));
     (void) jet_deletes_object(&(struct batch_record){
         .key = span_of("$O.a.M.a"), .payload = span_make(data, size), .replaces = true});
     return 0;

@@ -162,9 +162,9 @@ const tests = {
       await assert.rejects(jsm.streams.add({ name: "refused", ...more }), refused);
     }
     await assert.rejects(jsm.streams.add({ name: "a:b" }), /invalid stream name/);
-    await assert.rejects(durable("no", "c", { replay_policy: "original" }), refused);
+    await assert.rejects(durable("no", "c", { ack_policy: "flow_control" }), refused);
     const copies = jsm.streams.add({ name: "copies", num_replicas: 3 });
-    await assert.rejects(copies, /the specification is invalid: replicas/);
+    await assert.rejects(copies, { code: 10074 });
     for (const subject of ["NOTHING", "STREAM.CREATE.x", "CONSUMER.CREATE.no"]) {
       const answer = await nc.request(`$JS.API.${subject}`, "{[", { timeout: PATIENCE });
       assert.match(answer.string(), /"error"/);

@@ -1,0 +1,152 @@
+/* replicas: how many replicas a stream gets for its num_replicas, and requests for another leader.
+ * Must never take replicas away because of a client's default. */
+#include "frontd/jetstream/private.h"
+
+#include <inttypes.h>
+
+#include "common/base/minmax.h"
+#include "common/gateways/jet_cluster.h"
+
+#include "frontd/catalog/peers.h"
+
+enum { LOOK_MS = 50, LOOKS_MAX = 80 };
+
+/* --- num_replicas --- */
+
+static bool has_nodes(struct jet_call *call, uint64_t count)
+{
+    bool has = count <= max_u64(call->jet->frontd->peers->node_count, 1);
+    if (!has) {
+        jet_refuse(call, jet_is_clustered(call->jet) ? JET_TOO_FEW_NODES : JET_NOT_CLUSTERED,
+                   STR_FORMAT(64, "so many replicas need a cluster of %" PRIu64 " nodes", count));
+    }
+    return has;
+}
+
+/* The stored number is what clients have asked for. The stream may have another one: from an
+ * operator, from the growth of the cluster, or as a mirror's copy. Then programs go on sending their
+ * own number, and tools send back the one that they have read. Neither asks for a change. */
+bool jet_replicas_choose(struct jet_call *call, struct buf *config, bool is_update,
+                         struct jet_replicas *ret_replicas)
+{
+    LOCAL_OBJECT(given);
+    LOCAL_OBJECT(stored);
+    (void) jet_object_read(&given, buf_span(config)); /* it was checked */
+    jet_stream_settings(call, &stored);
+    uint32_t now = stream_spec_view(jet_spec_of(call->jet, buf_span(&call->stream))).replicas;
+    uint64_t before = max_u64(jet_number(&stored, "num_replicas"), 1);
+    if (before == now && jet_json(&stored, "consumer_limits").size == 0) {
+        before = 1; /* version 0.3.0 has also stored a number that was only sent back */
+    }
+    uint64_t wanted = jet_number(&given, "num_replicas");
+    wanted = wanted != 0 ? wanted : is_update ? before : 1;
+    bool is_as_asked = jet_real_replicas(before) == now;
+    bool is_exact =
+        is_update && jet_flag(&given, "pedantic") && jet_number(&given, "num_replicas") != 0;
+    if (now != 0 && ((wanted == before && !is_exact) || (wanted == now && !is_as_asked))) {
+        jet_config_set(config, "num_replicas", (int64_t) before);
+        *ret_replicas = (struct jet_replicas){.count = now};
+        return true;
+    }
+    *ret_replicas = (struct jet_replicas){
+        .count = (uint32_t) jet_real_replicas(wanted),
+        .is_lowered = is_update && wanted == 1 && now > 1 && (is_as_asked || is_exact) &&
+                      jet_has_level(call->jet, CLUSTER_LEVEL_SIZES) && jet_may_manage(call),
+    };
+    return ret_replicas->count == now || has_nodes(call, ret_replicas->count);
+}
+
+/* --- stepping down: call->offset is the old term, call->data the preferred server --- */
+
+void jet_stream_describe(struct jet_call *call, jet_done_fn *done)
+{
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, describe, WITH(kind, RAILGUN__KIND__KIND_STREAM),
+               WITH(name, buf_span(&call->stream)));
+    jet_ask(call, 0, BODY(DESCRIBE), buf_span(&body), done);
+}
+
+static jet_done_fn described;
+
+static void look(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (!jet_has_failed(call, answer)) {
+        jet_stream_describe(call, described);
+    }
+}
+
+static bool is_preferred(struct jet_call *call, uint32_t node)
+{
+    return call->data.size == 0 ||
+           span_is(buf_span(&call->data), STR_FORMAT(32, NATS_SERVER_PREFIX "%" PRIu32, node));
+}
+
+/* Returns false if no successor is current yet. Just after an election, none is. */
+static bool hand_over(struct jet_call *call, const struct stream_info_view *info)
+{
+    LOCAL_BUF(body);
+    bool has_follower = false;
+    VIEW_EACH (replica_behind, replica, info->behind) {
+        bool may_follow = replica.node != info->leader && is_preferred(call, replica.node);
+        has_follower = has_follower || may_follow;
+        if (may_follow && !replica.lags) {
+            pb_append_varint(&body, CLUSTER__NODES, replica.node);
+        }
+    }
+    if (!has_follower) {
+        jet_refuse(call, JET_TOO_FEW_NODES, "the preferred server is no follower of this stream");
+    }
+    if (body.size == 0) {
+        return !has_follower;
+    }
+    VIEW_WRITE(&body, cluster, WITH(op, RAILGUN__CLUSTER__OP__STEP_DOWN),
+               WITH(log_group, info->log_group), WITH(term, info->term));
+    call->offset = info->term;
+    if (jet_may_manage(call)) {
+        jet_ask_own(call, BODY(CLUSTER), buf_span(&body), look);
+    } else { /* the session refuses it, unless the user is an operator */
+        jet_ask(call, 0, BODY(CLUSTER), buf_span(&body), look);
+    }
+    return true;
+}
+
+static void described(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (call->offset == 0 && jet_has_failed(call, answer)) {
+        return;
+    }
+    struct stream_info_view info =
+        stream_info_view(answer->error == 0 ? describe_ok_view(answer->body).stream : span_of(""));
+    if (call->offset != 0 ? info.term > call->offset : info.behind.count <= 1) {
+        buf_set(&call->data, span_of("{\"success\":true}"));
+        jet_info_done(call);
+    } else if (++call->count > LOOKS_MAX) {
+        jet_refuse(call, JET_UNAVAILABLE, "no other replica has taken over yet");
+    } else if (call->offset != 0 || !hand_over(call, &info)) {
+        jet_pause(call, LOOK_MS, look);
+    }
+}
+
+void jet_step_down(struct jet_call *call, struct span json)
+{
+    LOCAL_OBJECT(request);
+    LOCAL_OBJECT(placement);
+    if (!jet_is_clustered(call->jet)) {
+        jet_refuse(call, JET_NEEDS_CLUSTER, "a step-down needs a cluster");
+    } else if (!jet_has_level(call->jet, CLUSTER_LEVEL_SIZES)) {
+        jet_refuse(call, JET_REFUSED, "a step-down" JET_UNSUPPORTED " below cluster level 5");
+    } else if (call->group.size != 0 &&
+               jet_find_group(call->jet, buf_span(&call->stream), buf_span(&call->group)) == NULL) {
+        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+    } else if (jet_request_read(call, &request, json, "placement") &&
+               jet_request_read(call, &placement, jet_json(&request, "placement"),
+                                "preferred cluster")) {
+        struct span cluster = jet_text(&placement, "cluster");
+        if (cluster.size != 0 && !span_is(cluster, NATS_CLUSTER_NAME)) {
+            jet_refuse(call, JET_TOO_FEW_NODES, "there is no such cluster");
+            return;
+        }
+        buf_append(&call->data, jet_text(&placement, "preferred"));
+        jet_stream_describe(call, described);
+    }
+}

@@ -1,0 +1,131 @@
+"""JetStream's replicas and leaders in a cluster of three nodes. Needs the ports 22000 to 22299."""
+
+import json
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from threading import Event
+from typing import Any
+
+from gateway_node import Node, main, wait_for
+from jetstream_peer import Peer
+from nats_test import Raw, token_of
+
+
+def cluster_of(peer: Peer, stream: str) -> Any:
+    return peer.api(f"STREAM.INFO.{stream}").get("cluster", {})
+
+
+def await_replicas(peer: Peer, stream: str, count: int) -> None:
+    def has_them() -> bool:
+        cluster = cluster_of(peer, stream)
+        states = [each["current"] for each in cluster.get("replicas", [])]
+        return "leader" in cluster and states == [True] * (count - 1)
+
+    wait_for(has_them)
+
+
+def update(peer: Peer, stream: str, count: int, **more: object) -> int:
+    """Return the num_replicas of the answer."""
+    answer = peer.api(f"STREAM.UPDATE.{stream}", {"num_replicas": count, **more})
+    assert "config" in answer, answer
+    return int(answer["config"]["num_replicas"])
+
+
+@contextmanager
+def publishing(node: Node, stream: str) -> Iterator[None]:
+    """Publish meanwhile. In the end, the stream must have each confirmed message once."""
+    peer, ended = Peer(node.address("nats")), Event()
+
+    def publish() -> int:
+        count = 0
+        while True:
+            answer = peer.request(stream, "", f"Nats-Msg-Id: {count}\r\n")
+            if seq := json.loads(answer.payload or "{}").get("seq"):
+                count += 1
+                assert seq == count
+                if ended.is_set():
+                    return count
+
+    with ThreadPoolExecutor() as pool:
+        published = pool.submit(publish)
+        try:
+            yield
+        finally:
+            ended.set()
+        assert published.result() == peer.api(f"STREAM.INFO.{stream}")["state"]["messages"]
+
+
+def check_defaults_take_no_replicas_away(peer: Peer) -> None:
+    await_replicas(peer, "grown", 3)
+    assert peer.api("STREAM.CREATE.grown")["config"]["num_replicas"] == 3
+    for step, count in enumerate((1, 0, 3, 1)):
+        assert update(peer, "grown", count, description=str(step)) == 3
+    assert update(peer, "grown", 1, pedantic=True) == 1
+    await_replicas(peer, "grown", 1)
+
+
+def check_replicas_change(peer: Peer) -> None:
+    assert update(peer, "s", 0, description="the same") == 2
+    assert peer.api("STREAM.UPDATE.s", {"num_replicas": 4})["error"]["err_code"] == 10005
+    for count in 1, 3:
+        assert update(peer, "s", count) == count
+        await_replicas(peer, "s", count)
+
+
+def check_leaders_step_down(peer: Peer) -> None:
+    peer.api("CONSUMER.CREATE.s.c", {"config": {"durable_name": "c"}})
+    first = cluster_of(peer, "s")["leader"]
+    assert peer.api("STREAM.LEADER.STEPDOWN.s")["success"]
+    assert cluster_of(peer, "s")["leader"] != first
+    wish = {"placement": {"preferred": first}}
+    assert peer.api("CONSUMER.LEADER.STEPDOWN.s.c", wish)["success"]
+    cluster = peer.api("CONSUMER.INFO.s.c")["cluster"]
+    assert (cluster["leader"], len(cluster["replicas"])) == (first, 2)
+    assert peer.api("STREAM.LEADER.STEPDOWN.s", wish)["error"]["err_code"] == 10005
+    assert peer.api("CONSUMER.LEADER.STEPDOWN.s.no")["error"]["err_code"] == 10014
+
+
+def check_both_need_manage(node: Node) -> None:
+    rules = "--rule", "allow ensure stream:s", "--rule", "allow sub topic:#"
+    client = Raw(node, auth_token=token_of(node, "app", *rules))
+    assert client.request("$JS.API.STREAM.LEADER.STEPDOWN.s")["error"]["err_code"] == 10003
+    answer = client.request("$JS.API.STREAM.UPDATE.s", {"num_replicas": 1})
+    assert answer["config"]["num_replicas"] == 3
+    limits = {"consumer_limits": {"inactive_threshold": 1}}
+    assert "manage" in client.request("$JS.API.STREAM.UPDATE.s", limits)["error"]["description"]
+    client = Raw(node, auth_token=token_of(node, "owner", "--role", "admin"))
+    assert client.request("$JS.API.STREAM.LEADER.STEPDOWN.s")["success"]
+
+
+def check_a_stopped_follower_is_shown(peer: Peer, third: Node) -> None:
+    third.adminctl("down")
+
+    def away() -> list[str]:
+        replicas = cluster_of(peer, "s").get("replicas", [])
+        return [each["name"] for each in replicas if each.get("offline") and not each["current"]]
+
+    wait_for(lambda: away() == ["railgun-3"])
+
+
+def test_replicas_and_leaders_are_shown_and_changed(first: Node) -> None:
+    peer = Peer(first.address("nats"))
+    peer.api("STREAM.CREATE.grown")
+    options = "--nats-port", "0", "--join", first.adminctl("cluster", "token").split()[0]
+    with ExitStack() as stack:
+        ports = "22100", "22200"
+        others = [stack.enter_context(Node(*options, "--cluster-port", port)) for port in ports]
+        first.adminctl("cluster", "status", "--wait")
+        check_defaults_take_no_replicas_away(peer)
+        for _ in range(2):
+            assert peer.api("STREAM.CREATE.s", {"num_replicas": 2})["config"]["num_replicas"] == 2
+        await_replicas(peer, "s", 3)
+        with publishing(others[0], "s"):
+            check_replicas_change(peer)
+            check_leaders_step_down(peer)
+        check_both_need_manage(first)
+        check_a_stopped_follower_is_shown(peer, others[1])
+
+
+if __name__ == "__main__":
+    main(globals(), "--nats-port", "0", "--cluster-port", "22000")
