@@ -385,7 +385,7 @@ const tests = {
 
   async retention() {
     await jsm.streams.add({ name: "wq", subjects: ["wq.>"], retention: "workqueue" });
-    await assert.rejects(durable("wq", "a", { ack_policy: "none" }), { code: 10098 });
+    await assert.rejects(durable("wq", "a", { ack_policy: "none" }), { code: 10084 });
     await assert.rejects(durable("wq", "a", { deliver_policy: "new" }), { code: 10101 });
     await durable("wq", "a", { filter_subject: "wq.a.>" });
     await durable("wq", "b", { filter_subjects: ["wq.a", "wq.b.*"] });

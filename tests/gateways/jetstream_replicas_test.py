@@ -94,7 +94,7 @@ def check_both_need_manage(node: Node) -> None:
     assert answer["config"]["num_replicas"] == 3
     limits = {"consumer_limits": {"inactive_threshold": 1}}
     assert "manage" in client.request("$JS.API.STREAM.UPDATE.s", limits)["error"]["description"]
-    client = Raw(node, auth_token=token_of(node, "owner", "--role", "admin"))
+    client = Raw(node, auth_token=token_of(node, "owner", "--role", "admin,read"))
     assert client.request("$JS.API.STREAM.LEADER.STEPDOWN.s")["success"]
 
 
