@@ -146,6 +146,7 @@ static const struct route {
     {"API.CONSUMER.DURABLE.CREATE.", "consumer_create", NEW_CONSUMER, jet_consumer_create},
     {"API.CONSUMER.INFO.", "consumer_info", CONSUMER, jet_consumer_info},
     {"API.CONSUMER.PAUSE.", "consumer_pause", CONSUMER, jet_consumer_pause},
+    {"API.CONSUMER.RESET.", "consumer_reset", CONSUMER, jet_consumer_reset},
     {"API.CONSUMER.DELETE.", "consumer_delete", CONSUMER, jet_consumer_delete},
 };
 

@@ -24,6 +24,7 @@ void jet_channel_close(struct jet_member *self, bool is_open)
     self->state = MEMBER_CLOSED;
     self->channel = 0;
     self->may_hold = false;
+    self->queued_pulls = 0;
     self->turn = TURN_UNKNOWN;
     self->pull_corr = 0;
     self->served = NULL;
@@ -40,6 +41,7 @@ bool jet_member_is_attached(struct jet_member *self)
     } else if (self->state >= MEMBER_OPEN && channel->attach_serial != self->attach_serial) {
         self->attach_serial = channel->attach_serial;
         self->may_have_more = true;
+        self->queued_pulls = 0;
         self->turn = TURN_UNKNOWN;
     }
     return self->state >= MEMBER_OPEN;
@@ -181,6 +183,9 @@ static void attached(struct jet_call *call, const struct gateway_answer *answer)
             jet_member_end(self, NULL);
             return;
         }
+    }
+    if (self->pace.replay_end == 0) {
+        self->pace.replay_end = ok.end_offset;
     }
     if (self->sequence == 0) {
         /* So an ordered client goes on after a reconnect, unless a gap tells of lost messages. */

@@ -17,7 +17,7 @@
 #include "common/base/mem.h"
 #include "common/wire/offset_set.h"
 
-enum { FLOW_BYTES = 1 << 20, ACKS_SIZE = 32 << 10, DELAY_MS_MAX = 7 * 24 * 3600 * 1000 };
+enum { FLOW_BYTES = 1 << 20, ACKS_SIZE = 32 << 10 };
 static const unsigned tag_bits[NUMBER_COUNT] = {
     [NUMBER_ATTEMPT] = 4, [NUMBER_OFFSET] = 3, [NUMBER_PENDING] = 3};
 
@@ -65,18 +65,29 @@ static void acknowledge(struct jet_member *self, uint64_t offset)
     self->ack_last = max_u64(self->ack_last, offset);
 }
 
-static void nack_append(struct buf *out, uint64_t offset, uint32_t field, uint64_t value)
-{
-    size_t begin = pb_begin(out, ACK__NACKS);
-    range_append(out, NACK__RANGE, offset, offset);
-    pb_append_varint(out, field, value);
-    pb_end(out, begin);
-}
-
 static void nack(struct jet_member *self, uint64_t offset, uint32_t field, uint64_t value)
 {
     acks_begin(self);
-    nack_append(&self->acks, offset, field, value);
+    size_t begin = pb_begin(&self->acks, ACK__NACKS);
+    range_append(&self->acks, NACK__RANGE, offset, offset);
+    pb_append_varint(&self->acks, field, value);
+    pb_end(&self->acks, begin);
+}
+
+static void postpone(struct jet_member *self, uint64_t offset, uint64_t ms)
+{
+    bool may_be_long = jet_has_level(self->jet, CLUSTER_LEVEL_SIZES);
+    nack(self, offset, NACK__DELAY_MS,
+         min_u64(ms, may_be_long ? JET_DELAY_MS_MAX : JET_SPEC_WAIT_MS_MAX));
+}
+
+static void give_back(struct jet_member *self, uint64_t offset)
+{
+    size_t begin = pb_begin(&self->returns, ACK__NACKS);
+    range_append(&self->returns, NACK__RANGE, offset, offset);
+    VIEW_WRITE(&self->returns, nack, .no_count = true, .unseen = self->is_numbered);
+    pb_end(&self->returns, begin);
+    self->is_giving_back = true; /* also the rest, to keep the order */
 }
 
 /* They go back together, and when the Pull has no credit left. So they keep their order. */
@@ -86,6 +97,21 @@ void jet_returns_flush(struct jet_member *self)
         acks_begin(self);
         buf_append(&self->acks, buf_span(&self->returns));
         buf_release(&self->returns);
+    }
+    if (self->unsent != 0) {
+        pb_append_varint(&self->acks, ACK__UNSENT, self->unsent);
+        self->unsent = 0;
+        jet_acks_flush(self);
+    }
+}
+
+void jet_pulls_report(struct jet_member *self)
+{
+    uint64_t queued = self->pull_count - (self->pull_count != 0 && self->pull_corr != 0);
+    if (self->state == MEMBER_OPEN && !self->is_pushing && queued != self->queued_pulls) {
+        self->queued_pulls = queued;
+        pb_append_varint(&self->acks, ACK__QUEUED_PULLS, queued);
+        jet_acks_flush(self);
     }
 }
 
@@ -102,19 +128,41 @@ static void terminate(struct jet_member *self, uint64_t offset, bool may_be_dead
     }
 }
 
+void jet_give_up(struct jet_member *self, uint64_t offset, uint64_t deliveries)
+{
+    jet_advise(self, &(struct jet_advisory){.offset = offset, .deliveries = deliveries});
+    terminate(self, offset, true);
+}
+
 /* --- deliveries --- */
+
+static void pull_tell(struct jet *jet, const struct jet_pull *pull, const char *status)
+{
+    LOCAL_BUF(text);
+    buf_append_text(&text, status);
+    if (!pull->is_push && strcmp(status, JET_DELETED) != 0 && strcmp(status, JET_DRY) != 0) {
+        buf_printf(&text, "\r\nNats-Pending-Messages: %" PRIu64 "\r\nNats-Pending-Bytes: %" PRIu64,
+                   pull->messages, pull->bytes);
+    }
+    jet_send_status(jet, buf_span(&pull->to), buf_text(&text));
+}
+
+/* It frees nothing, because a connection may fail in the middle of any other work. */
+void jet_shutdown(struct jet *self)
+{
+    HASH_EACH (struct jet_member, member, self->members) {
+        LIST_EACH (struct jet_pull, pull, &member->pulls, link) {
+            if (!pull->is_push) {
+                pull_tell(self, pull, "409 Server Shutdown");
+            }
+        }
+    }
+}
 
 void jet_pull_end(struct jet_member *member, struct jet_pull *pull, const char *status)
 {
-    LOCAL_BUF(text);
     if (status != NULL) {
-        buf_append_text(&text, status);
-        if (!pull->is_push) {
-            buf_printf(&text,
-                       "\r\nNats-Pending-Messages: %" PRIu64 "\r\nNats-Pending-Bytes: %" PRIu64,
-                       pull->messages, pull->bytes);
-        }
-        jet_send_status(member->jet, buf_span(&pull->to), buf_text(&text));
+        pull_tell(member->jet, pull, status);
     }
     member->served = member->served == pull ? NULL : member->served;
     member->pull_count--;
@@ -239,8 +287,34 @@ static bool backs_off(const struct jet_member *self, uint64_t attempt)
  * therefore returned with its delay at once, and its acknowledgement is a late one. */
 static void back_off(struct jet_member *self, uint64_t offset, uint64_t attempt)
 {
-    uint64_t ms = jet_backoff_ms(buf_span(&self->backoff), attempt);
-    nack(self, offset, NACK__DELAY_MS, min_u64(ms, DELAY_MS_MAX));
+    postpone(self, offset, jet_backoff_ms(buf_span(&self->backoff), attempt));
+}
+
+/* How many of its records have failed before. They do not count as pending. */
+static uint64_t count_repeated(const struct deliver_view *deliver)
+{
+    uint64_t count = 0;
+    VIEW_EACH (redelivered, again, deliver->redelivered) {
+        count += again.failed != 0 ? again.last - again.first + 1 : 0;
+    }
+    return count;
+}
+
+static void note_sent(struct jet_member *self, const struct jet_walk *walk, uint64_t attempt)
+{
+    self->sequence++;
+    self->unsent -= self->is_numbered;
+    self->last_offset = max_u64(self->last_offset, walk->offset);
+    if (self->policy == ACK_NONE) {
+        acknowledge(self, walk->offset);
+    } else {
+        self->may_hold = true;
+        self->since_us = min_u64(self->since_us, walk->ts_us);
+    }
+    if (self->policy != ACK_NONE && attempt > 1 && backs_off(self, attempt)) {
+        back_off(self, walk->offset, attempt);
+    }
+    jet_flow_check(self);
 }
 
 void jet_deliver(struct jet_member *self, struct deliver_view *deliver, struct jet_walk walk)
@@ -249,51 +323,45 @@ void jet_deliver(struct jet_member *self, struct deliver_view *deliver, struct j
     struct redelivered_view again = {0};
     struct nats_message message;
     self->is_giving_back |= !jet_member_is_current(self) || jet_member_pause_ms(self) != 0;
+    self->is_numbered = deliver->sequence != 0;
+    if (deliver->sequence > self->unsent && !jet_may_be_ordered(self)) {
+        self->sequence = deliver->sequence - self->unsent - 1;
+    }
+    self->unsent += self->is_numbered ? walk.count : 0;
+    uint64_t fresh = walk.count - count_repeated(deliver);
     while (jet_walk_next(&walk)) {
         while (again.last < walk.offset && view_next_bytes(&deliver->redelivered, &bytes)) {
             again = redelivered_view(bytes);
         }
         bool is_again = again.first <= walk.offset && walk.offset <= again.last;
         uint64_t attempt = is_again ? (uint64_t) again.failed + 1 : 1;
+        fresh -= attempt == 1;
         /* another member of a durable group may have given back an earlier offset */
         bool was_sent = self->policy == ACK_NONE && walk.offset <= self->last_offset &&
                         (self->is_in_memory || !is_again || attempt > 1);
-        bool is_spent =
-            self->policy != ACK_NONE && self->max_deliver != 0 && attempt > self->max_deliver;
-        if (is_spent) {
-            jet_advise(self,
-                       &(struct jet_advisory){.offset = walk.offset, .deliveries = attempt - 1});
+        if (self->policy != ACK_NONE && self->max_deliver != 0 && attempt > self->max_deliver) {
+            jet_give_up(self, walk.offset, attempt - 1);
+            continue;
         }
-        if (was_sent || is_spent || is_replaced(self, walk.offset)) {
-            terminate(self, walk.offset, is_spent);
+        if (was_sent || is_replaced(self, walk.offset)) {
+            terminate(self, walk.offset, false);
             continue;
         }
         /* If a counted record was displaced, the count stays above 0: its successor must come. */
         bool is_counted = walk.offset < self->counted_end && self->counted != 0;
-        uint64_t pending = deliver->remaining + walk.count - walk.taken;
+        uint64_t pending = deliver->remaining + fresh;
         pending = is_counted ? min_u64(pending, self->counted - 1) : pending;
         message_make(self, &walk, attempt, pending, &message);
-        if (self->is_giving_back || !message_send(self, &message)) {
-            self->is_giving_back = true; /* also the rest, to keep the order */
-            nack_append(&self->returns, walk.offset, NACK__NO_COUNT, 1);
+        if (self->is_giving_back || (jet_is_paced(self) && !jet_pace_allows(self, &walk)) ||
+            !message_send(self, &message)) {
+            give_back(self, walk.offset);
             continue;
         }
         if (self->copies) {
             jet_copies_add(self, &message);
         }
         self->counted = self->counted != 0 ? pending : 0;
-        self->sequence++;
-        self->last_offset = max_u64(self->last_offset, walk.offset);
-        if (self->policy == ACK_NONE) {
-            acknowledge(self, walk.offset);
-        } else {
-            self->may_hold = true;
-            self->since_us = min_u64(self->since_us, walk.ts_us);
-        }
-        if (self->policy != ACK_NONE && attempt > 1 && backs_off(self, attempt)) {
-            back_off(self, walk.offset, attempt);
-        }
-        jet_flow_check(self);
+        note_sent(self, &walk, attempt);
     }
 }
 
@@ -316,9 +384,8 @@ static void confirmed(struct jet_call *call, const struct gateway_answer *answer
 static uint64_t delay_ms_of(struct span text)
 {
     LOCAL_OBJECT(request);
-    uint64_t ms = jet_object_read(&request, text) ? jet_ms(&request, "delay")
-                                                  : jet_duration_ms(str_trim(text));
-    return min_u64(ms, DELAY_MS_MAX);
+    return jet_object_read(&request, text) ? jet_ms(&request, "delay")
+                                           : jet_duration_ms(str_trim(text));
 }
 
 static void extend(struct jet_member *self, uint64_t offset, struct span reply)
@@ -365,7 +432,7 @@ bool jet_ack_apply(struct jet_member *self, const uint64_t numbers[NUMBER_COUNT]
         jet_advise(self,
                    &(struct jet_advisory){
                        JET_NAKED, offset, numbers[NUMBER_ATTEMPT], numbers[NUMBER_SEQUENCE], {0}});
-        nack(self, offset, NACK__DELAY_MS, delay_ms_of(more));
+        postpone(self, offset, delay_ms_of(more));
     } else if (span_is(word, "+WPI")) {
         back_off(self, offset, max_u64(numbers[NUMBER_ATTEMPT], 1));
     } else if (span_is(word, "+TERM")) {

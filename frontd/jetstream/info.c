@@ -10,7 +10,9 @@
 #include "common/base/str.h"
 #include "common/gateways/jet_cluster.h"
 
-enum { COUNTED_RECORDS_MAX = 100000, COUNTED_BYTES_MAX = 16 << 20 };
+/* The matches of a filter are counted in a short backlog, and in a long one if that is quick. */
+enum { SHORT_RECORDS = 100000, LONG_RECORDS = 5000000, LONG_MS = 1000 };
+enum { COUNTED_BYTES_MAX = 16 << 20 };
 
 struct jet_member *jet_member_of(struct jet_call *call)
 {
@@ -59,6 +61,60 @@ void jet_pause_append(struct buf *out, struct span spec, bool is_group_paused)
                min_u64(left_us, INT64_MAX / JET_NS_PER_US) * JET_NS_PER_US);
 }
 
+struct group_counts_view jet_counts_of(const struct group_info_view *info,
+                                       const struct jet_member *member)
+{
+    uint64_t open = unacknowledged(info);
+    uint64_t sequence = member != NULL ? member->sequence : 0;
+    if (info->has_counts) {
+        return group_counts_view(info->counts);
+    }
+    return (struct group_counts_view){.sequence = sequence,
+                                      .offset = max_u64(info->next_offset, 1) - 1,
+                                      .floor_sequence = sequence - min_u64(open, sequence),
+                                      .floor_offset = info->floor,
+                                      .redelivered = min_u64(open, info->redelivered_total)};
+}
+
+static void position_append(struct buf *out, const char *name, uint64_t sequence, uint64_t offset,
+                            uint64_t active_us)
+{
+    buf_printf(out, ",\"%s\":{\"consumer_seq\":%" PRIu64 ",\"stream_seq\":%" PRIu64, name, sequence,
+               offset);
+    if (active_us != 0) {
+        buf_append_text(out, ",\"last_active\":\"");
+        jet_time_append(out, active_us);
+        buf_append_byte(out, '"');
+    }
+    buf_append_byte(out, '}');
+}
+
+static void counts_append(struct jet_call *call, const struct group_info_view *info,
+                          uint64_t pending)
+{
+    const struct jet_member *member = jet_member_of(call);
+    struct group_counts_view counts = jet_counts_of(info, member);
+    uint64_t open =
+        unacknowledged(info) - min_u64(unacknowledged(info), counts.unseen + counts.spent);
+    uint64_t pulls = max_u64(counts.pulls, member != NULL ? member->pull_count : 0);
+    LOCAL_OBJECT(config);
+    jet_settings_read(&config, GATEWAY_GROUP, spec_of(call));
+    if (span_is(jet_text(&config, "ack_policy"), "none")) { /* the gateway's own do not show */
+        counts.floor_sequence = counts.sequence;
+        counts.floor_offset = counts.offset;
+        open = counts.acked_us = counts.redelivered = 0;
+    }
+    position_append(&call->data, "delivered", counts.sequence, counts.offset,
+                    counts.sequence != 0 ? counts.delivered_us : 0);
+    position_append(&call->data, "ack_floor", counts.floor_sequence, counts.floor_offset,
+                    counts.acked_us);
+    buf_printf(&call->data,
+               ",\"num_ack_pending\":%" PRIu64 ",\"num_redelivered\":%" PRIu64
+               ",\"num_waiting\":%" PRIu64 ",\"num_pending\":%" PRIu64 ",\"push_bound\":%s",
+               open, counts.redelivered, jet_text(&config, "deliver_subject").size == 0 ? pulls : 0,
+               pending + counts.unseen, jet_is_bound(info->encoded, member) ? "true" : "false");
+}
+
 static void info_answer(struct jet_call *call, uint64_t pending)
 {
     const struct jet_member *member = jet_member_of(call);
@@ -66,8 +122,6 @@ static void info_answer(struct jet_call *call, uint64_t pending)
     struct group_info_view info = group_info_view(buf_span(&call->info));
     struct buf *out = &call->data;
     LOCAL_BUF(name);
-    uint64_t open = unacknowledged(&info);
-    uint64_t sequence = member != NULL ? member->sequence : 0;
     jet_show_name(&name, buf_span(&call->group), true);
     buf_append_byte(out, '{');
     jet_pause_append(out, spec_of(call), info.paused);
@@ -82,15 +136,13 @@ static void info_answer(struct jet_call *call, uint64_t pending)
     buf_append_text(out, "\",\"config\":");
     jet_group_config(out, buf_span(&name), spec_of(call));
     jet_group_cluster_append(out, info.encoded, jet_is_clustered(call->jet));
-    buf_printf(out,
-               ",\"delivered\":{\"consumer_seq\":%" PRIu64 ",\"stream_seq\":%" PRIu64
-               "},\"ack_floor\":{\"consumer_seq\":%" PRIu64 ",\"stream_seq\":%" PRIu64
-               "},\"num_ack_pending\":%" PRIu64 ",\"num_redelivered\":%" PRIu64
-               ",\"num_waiting\":%" PRIu64 ",\"num_pending\":%" PRIu64 ",\"push_bound\":%s}",
-               sequence, max_u64(info.next_offset, 1) - 1, sequence - min_u64(open, sequence),
-               info.floor, open, min_u64(open, info.redelivered_total),
-               member != NULL && member->deliver_subject.size == 0 ? member->pull_count : 0,
-               pending, jet_is_bound(info.encoded, member) ? "true" : "false");
+    counts_append(call, &info, pending);
+    if (call->is_reset) {
+        buf_printf(out, ",\"reset_seq\":%" PRIu64, call->offset);
+    }
+    buf_append_text(out, ",\"ts\":\"");
+    jet_time_append(out, timesource_real_us(timesource_system()));
+    buf_append_text(out, "\"}");
     jet_info_done(call);
 }
 
@@ -103,7 +155,12 @@ static uint64_t remaining(struct span bytes)
 
 static void counted(struct jet_call *call, const struct gateway_answer *answer)
 {
-    info_answer(call, answer->error == 0 ? call->scan.count : remaining(buf_span(&call->info)));
+    const struct jet_scan *scan = &call->scan;
+    uint64_t left = remaining(buf_span(&call->info));
+    if (scan->end > scan->from) {
+        left = min_u64(left, scan->count + scan->end - scan->from);
+    }
+    info_answer(call, answer->error == 0 ? scan->count : left);
 }
 
 static void described(struct jet_call *call, const struct gateway_answer *answer)
@@ -130,8 +187,13 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     bool is_table = stream_spec_view(jet_spec_of(call->jet, buf_span(&call->stream))).table;
     if (member != NULL && member->is_new && member->counted_end != 0) {
         info_answer(call, member->counted);
-    } else if (left != 0 && (next < until || (spec.filter.size != 0 &&
-                                              (is_table || left <= COUNTED_RECORDS_MAX)))) {
+    } else if (left != 0 &&
+               (next < until ||
+                (spec.filter.size != 0 &&
+                 (is_table ||
+                  left <= (call->describe_item != NULL ? SHORT_RECORDS : LONG_RECORDS))))) {
+        bool is_long = left > SHORT_RECORDS && !is_table && next >= until;
+        call->scan.until_ms = is_long ? loop_now_ms(call->jet->frontd->loop) + LONG_MS : 0;
         call->scan.only_counts = jet_has_level(call->jet, CLUSTER_LEVEL_JOBS);
         call->scan.keeps_offsets = call->scan.needs_one = false;
         call->scan.bytes_max = next < until ? 0 : COUNTED_BYTES_MAX;

@@ -143,7 +143,7 @@ bool jet_stores(struct jet *self, struct span subject)
 void jet_interest(struct jet *self, struct span subject)
 {
     HASH_EACH (struct jet_member, member, self->members) {
-        if (span_equal(buf_span(&member->deliver_subject), subject)) {
+        if (jet_member_sends_to(member, subject)) {
             jet_member_wake(member);
         }
     }

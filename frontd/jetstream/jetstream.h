@@ -47,6 +47,8 @@ struct jet;
 struct jet *jet_new(struct jetstream *shared, struct gateway_client *client,
                     const struct jet_host *host);
 void jet_destroy(struct jet **self); /* accepts NULL */
+/* The server is about to close the connection: tell the client that its pulls end. */
+void jet_shutdown(struct jet *self);
 
 enum jet_result {
     JET_NONE,   /* an ordinary message */

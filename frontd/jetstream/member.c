@@ -16,6 +16,7 @@ enum {
     PULL_MESSAGES = 4096,
     PULL_BYTES = 4 << 20,
     PUSH_MESSAGES = 1024,
+    PACED_MESSAGES = 32, /* most of them may have to go back */
     CONNECTION_PULLS_MAX = 16384,
     ACK_SUBJECT_SIZE_MIN = 40,
     IDLE_MS = 1000,
@@ -121,6 +122,14 @@ static void pull_add(struct jet_member *self, struct jet_pull wanted, struct spa
     self->jet->pull_count++;
 }
 
+bool jet_member_sends_to(const struct jet_member *self, struct span subject)
+{
+    return span_equal(buf_span(&self->deliver_subject), subject) ||
+           (self->pull_count != 0 &&
+            span_equal(buf_span(&LIST_ENTRY(self->pulls.next, struct jet_pull, link)->to),
+                       subject));
+}
+
 /* nats.js takes a heartbeat for the end of a list, so none may interrupt one. */
 static bool is_listing(const struct jet_member *self)
 {
@@ -134,6 +143,7 @@ static void pull_ask(struct jet_member *self, struct jet_pull *pull)
     uint64_t bytes = pull->bytes != 0 ? min_u64(pull->bytes, PULL_BYTES) : PULL_BYTES;
     uint64_t wait_ms = pull->expires_ms != 0 ? pull->expires_ms - jet_now(self) : PULL_WAIT_MS;
     wait_ms = is_listing(self) ? min_u64(wait_ms, LIST_WAIT_MS) : wait_ms;
+    messages = jet_is_paced(self) ? min_u64(messages, PACED_MESSAGES) : messages;
     self->pulled_ms = jet_now(self);
     self->is_last_pull = pull->is_no_wait && (!pull->needs_first || pull->has_got);
     if (pull->is_no_wait && !self->is_last_pull) {
@@ -309,6 +319,7 @@ void jet_member_run(struct jet_member *self)
     }
     due_ms = min_u64(due_ms, self->pull_count == 0 ? idle_until_ms(self) : UINT64_MAX);
     due_ms = min_u64(due_ms, channel_check(self));
+    jet_pulls_report(self);
     wheel_cancel(loop_wheel(jet->frontd->loop), &self->timer);
     if (due_ms != UINT64_MAX) {
         wheel_add(loop_wheel(jet->frontd->loop), &self->timer, due_ms);
@@ -323,17 +334,46 @@ static void delivered(struct jet_member *self, const struct gateway_answer *answ
     self->pull_bytes += answer->batch.size;
     self->empty_pulls = 0;
     self->may_have_more |= has_more;
+    self->has_backlog = has_more;
     self->may_not_fit = self->is_narrow && has_more;
     jet_deliver(self, &deliver, jet_walk_of(answer));
     jet_copies_flush(self->jet);
     if (self->pull_corr == 0) {
         jet_returns_flush(self);
-    } else if (self->is_giving_back || self->may_not_fit || self->pull_bytes > PULL_BYTES / 2) {
+    } else if (self->is_giving_back || self->unsent != 0 || self->may_not_fit ||
+               self->pull_bytes > PULL_BYTES / 2) {
         pull_end_now(session_find_channel(self->jet->session, self->channel));
     }
+    self->may_have_more |= self->is_giving_back;
+    jet_pulls_report(self);
     if (self->pull_count == 0) {
         jet_member_wake(self);
     }
+}
+
+/* What the member has not reported yet belongs to the old position. */
+static void group_moved(struct jet_member *self)
+{
+    self->last_offset = self->counted = self->sequence = self->unsent = self->ack_last = 0;
+    self->pace.ts_us = self->retry_ms = 0;
+    buf_reset(&self->returns);
+    buf_reset(&self->acks);
+    if (self->until != 0 && self->lasts.size == 0) { /* it may need them now */
+        jet_channel_close(self, true);
+    }
+}
+
+static void event_take(struct jet_member *self, struct group_event_view event)
+{
+    struct offset_range_view range = offset_range_view(event.range);
+    if (event.type == RAILGUN__GROUP_EVENT__TYPE__EVENT_SEEK) {
+        group_moved(self);
+    } else if (event.type == RAILGUN__GROUP_EVENT__TYPE__EVENT_SPENT) {
+        for (uint64_t offset = range.first; offset <= range.last; offset++) {
+            jet_give_up(self, offset, event.count);
+        }
+    }
+    jet_member_wake(self); /* the leader may be lost */
 }
 
 void jet_member_output(struct jet_member *self, const struct gateway_answer *answer)
@@ -344,13 +384,7 @@ void jet_member_output(struct jet_member *self, const struct gateway_answer *ans
     if (answer->type == BODY(DELIVER)) {
         delivered(self, answer);
     } else if (answer->type == BODY(GROUP_EVENT)) {
-        if (group_event_view(answer->body).type == RAILGUN__GROUP_EVENT__TYPE__EVENT_SEEK) {
-            self->last_offset = self->counted = 0;
-            if (self->until != 0 && self->lasts.size == 0) { /* it may need them now */
-                jet_channel_close(self, true);
-            }
-        }
-        jet_member_wake(self); /* the leader may be lost */
+        event_take(self, group_event_view(answer->body));
     } else if (answer->type == BODY(CANCEL)) {
         jet_channel_lost(self, -(int) cancel_view(answer->body).code, none, false);
     } else if (answer->type == BODY(CANCEL_OK) || (answer->error != 0 && corr == 0)) {
@@ -367,7 +401,7 @@ void jet_member_output(struct jet_member *self, const struct gateway_answer *ans
             self->retry_ms = jet_now(self) + JET_RETRY_MS;
         } else if (served != NULL && self->is_last_pull && jet_member_is_attached(self) &&
                    !self->may_have_more) {
-            jet_pull_end(self, served, served->has_got ? "408 Request Timeout" : "404 No Messages");
+            jet_pull_end(self, served, JET_DRY);
         } else if (self->pull_bytes == 0 && jet_member_is_attached(self)) {
             /* a leader that cannot read yet ends a pull only after a timeout */
             self->empty_pulls += jet_now(self) < self->pulled_ms + LIST_WAIT_MS + LOOK_MS;
@@ -376,15 +410,31 @@ void jet_member_output(struct jet_member *self, const struct gateway_answer *ans
     }
 }
 
-/* Returns NULL, or the status that refuses the request. */
-static const char *pull_read(const struct jet_member *self, struct span json, struct jet_pull *pull)
+/* Append a duration as Go writes it. */
+static void duration_append(struct buf *out, uint64_t ms)
+{
+    enum { SECOND_MS = 1000, MINUTE_MS = 60 * SECOND_MS, HOUR_MS = 60 * MINUTE_MS };
+    if (ms >= HOUR_MS) {
+        buf_printf(out, "%" PRIu64 "h", ms / HOUR_MS);
+    }
+    if (ms >= MINUTE_MS) {
+        buf_printf(out, "%" PRIu64 "m", ms % HOUR_MS / MINUTE_MS);
+    }
+    if (ms >= SECOND_MS) {
+        buf_printf(out, "%gs", (double) (ms % MINUTE_MS) / SECOND_MS);
+    } else {
+        buf_printf(out, "%" PRIu64 "ms", ms);
+    }
+}
+
+/* Appends a status if the request is refused. */
+static void pull_read(const struct jet_member *self, struct span json, struct jet_pull *pull,
+                      struct buf *status)
 {
     LOCAL_OBJECT(request);
-    LOCAL_BUF(problem);
+    json = str_trim(json);
     bool is_count = str_to_u64(json, &pull->messages) == 0;
-    bool is_valid =
-        jet_object_read(&request, is_count ? span_of("") : json) &&
-        jet_object_has_only(&request, "batch max_bytes expires no_wait idle_heartbeat", &problem);
+    bool is_valid = jet_object_read(&request, is_count ? span_of("") : json);
     uint64_t expires_ms = jet_ms(&request, "expires");
     pull->messages = max_u64(is_count ? pull->messages : jet_number(&request, "batch"), 1);
     pull->bytes = jet_number(&request, "max_bytes");
@@ -397,28 +447,40 @@ static const char *pull_read(const struct jet_member *self, struct span json, st
     pull->expires_ms = expires_ms != 0    ? jet_now(self) + whole_ms
                        : pull->is_no_wait ? jet_now(self) + NO_WAIT_MS
                                           : 0;
-    if (!is_valid) {
-        return "400 Bad Request";
-    }
     if (self->deliver_subject.size != 0) {
-        return "409 Consumer is push based";
+        buf_append_text(status, "409 Consumer is push based");
+    } else if (!is_valid) {
+        buf_append_text(status, "400 Bad Request - invalid JSON");
+    } else if (self->max_batch != 0 && pull->messages > self->max_batch) {
+        buf_printf(status, "409 Exceeded MaxRequestBatch of %" PRIu64, self->max_batch);
+    } else if (self->max_expires_ms != 0 && expires_ms > self->max_expires_ms) {
+        buf_append_text(status, "409 Exceeded MaxRequestExpires of ");
+        duration_append(status, self->max_expires_ms);
+    } else if (self->max_bytes != 0 && pull->bytes > self->max_bytes) {
+        buf_printf(status, "409 Exceeded MaxRequestMaxBytes of %" PRIu64, self->max_bytes);
+    } else if (jet_number(&request, "min_pending") != 0 ||
+               jet_number(&request, "min_ack_pending") != 0 || jet_text(&request, "id").size != 0) {
+        buf_append_text(status, "400 Bad Request - a priority group" JET_UNSUPPORTED);
     }
-    if (self->max_batch != 0 && pull->messages > self->max_batch) {
-        return "409 Exceeded MaxRequestBatch";
-    }
-    if (self->max_expires_ms != 0 && expires_ms > self->max_expires_ms) {
-        return "409 Exceeded MaxRequestExpires";
-    }
-    if (self->max_bytes != 0 && pull->bytes > self->max_bytes) {
-        return "409 Exceeded MaxRequestMaxBytes";
-    }
-    if (pull->is_no_wait && !pull->needs_first && self->pull_count != 0 &&
+}
+
+/* The status of a valid request that ends at once; or NULL. */
+static const char *pull_end_at_once(const struct jet_member *self, const struct jet_pull *pull)
+{
+    bool cannot_wait = pull->is_no_wait && !pull->needs_first;
+    if (cannot_wait && self->pull_count != 0 &&
         !LIST_ENTRY(self->pulls.previous, struct jet_pull, link)->is_no_wait) {
-        return "408 Requests Pending";
+        return self->has_backlog ? "408 Requests Pending" : JET_DRY;
     }
-    return self->pull_count >= self->max_waiting || self->jet->pull_count >= CONNECTION_PULLS_MAX
-               ? "409 Exceeded MaxWaiting"
-               : NULL;
+    if (cannot_wait && jet_member_pause_ms(self) != 0) {
+        return JET_DRY;
+    }
+    /* nats.js still counts on the request that was lost with its connection. It asks only for the
+     * rest of its 100 messages, and would then wait for two missed heartbeats. So end both. */
+    if (self->is_successor && pull->heartbeat_ms != 0 && pull->messages < 100) {
+        return "408 Request Timeout\r\nNats-Pending-Messages: 100\r\nNats-Pending-Bytes: 0";
+    }
+    return NULL;
 }
 
 void jet_pull_request(struct jet *jet, struct span key, struct span to, struct span json)
@@ -433,18 +495,18 @@ void jet_pull_request(struct jet *jet, struct span key, struct span to, struct s
         return;
     }
     (void) pulls_check(self);
-    const char *status =
-        to.size > TOPIC_SIZE_MAX ? "400 Bad Request" : pull_read(self, json, &pull);
-    /* nats.js still counts on the request that was lost with its connection. It asks only for the
-     * rest of its 100 messages, and would then wait for two missed heartbeats. So end both. */
-    if (status == NULL && self->is_successor && pull.heartbeat_ms != 0 && pull.messages < 100) {
-        status = "408 Request Timeout\r\nNats-Pending-Messages: 100\r\nNats-Pending-Bytes: 0";
-    }
+    LOCAL_BUF(refusal);
+    pull_read(self, json, &pull, &refusal);
+    const char *status = to.size > TOPIC_SIZE_MAX ? "400 Bad Request"
+                         : refusal.size != 0      ? buf_text(&refusal)
+                                                  : pull_end_at_once(self, &pull);
     self->is_successor = false;
     if (status != NULL) {
         jet_send_status(jet, to, status);
-    } else {
+    } else if (self->pull_count < self->max_waiting && jet->pull_count < CONNECTION_PULLS_MAX) {
         pull_add(self, pull, to);
+    } else if (pull.heartbeat_ms == 0) { /* else it misses heartbeats, and does not ask in a loop */
+        jet_send_status(jet, to, "409 Exceeded MaxWaiting");
     }
     jet_member_run(self);
 }

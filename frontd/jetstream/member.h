@@ -32,6 +32,8 @@
 
 #include "frontd/jetstream/private.h"
 
+#define JET_DRY "404 No Messages"
+
 enum { JET_RETRY_MS = 250 };
 
 /* What waits for messages: a pull request, or the subscription of a push consumer. */
@@ -112,10 +114,22 @@ struct jet_member {
     bool may_not_fit;        /* the last delivery may have stopped at that limit */
     bool may_have_more;      /* the open Pull may end short although there are messages */
     bool is_giving_back;     /* the rest of the open Pull */
+    bool has_backlog;        /* new messages remained after the last delivery */
+    bool is_numbered;        /* the group numbers its deliveries: see GroupCounts */
+    uint64_t unsent;         /* of those, for the next Ack.unsent */
+    uint64_t queued_pulls;   /* as the group knows them */
     uint64_t sequence;
     uint64_t last_offset;
     uint64_t flow_bytes;  /* sent since the last flow control request */
     uint64_t flow_number; /* of the request that has no answer; 0: none */
+    struct jet_pace {
+        uint64_t bits_per_second; /* 0: no limit */
+        bool is_original;         /* replay_policy */
+        uint64_t replay_end;      /* the stream's next offset when the member first attached */
+        uint64_t ts_us;           /* of the newest record that was sent */
+        uint64_t sent_us;         /* loop time at which that was due */
+        uint64_t paid_us;         /* loop time at which the rate has caught up with what was sent */
+    } pace;
     /* acknowledgements that are not sent yet */
     struct list acking;
     struct buf acks;
@@ -134,6 +148,18 @@ static inline void jet_member_wake(struct jet_member *self)
     loop_timer_start(self->jet->frontd->loop, &self->timer, 0);
 }
 
+/* Its client takes a gap in the consumer sequences for a loss, so the member counts by itself. */
+static inline bool jet_may_be_ordered(const struct jet_member *self)
+{
+    return self->policy == ACK_NONE && self->settings.inactive_ttl_ms != 0;
+}
+
+static inline bool jet_is_paced(const struct jet_member *self)
+{
+    return self->pace.bits_per_second != 0 ||
+           (self->pace.is_original && self->last_offset + 1 < self->pace.replay_end);
+}
+
 /* --- settings.c --- */
 void jet_member_set_spec(struct jet_member *self, struct span spec);
 /* Is its group the one that has this name now? Then it also takes the newest settings. */
@@ -146,6 +172,9 @@ struct jet_member *jet_member_of(struct jet_call *call);
 const struct catalog_group *jet_group_of(const struct jet_call *call);
 /* Does a subscription get the messages of the push consumer with this GroupInfo? */
 bool jet_is_bound(struct span info, const struct jet_member *member);
+/* The group's counts, or else an estimate. `member` may be NULL. */
+struct group_counts_view jet_counts_of(const struct group_info_view *info,
+                                       const struct jet_member *member);
 /* Append members that tell of a pause, and a comma. */
 void jet_pause_append(struct buf *out, struct span spec, bool is_group_paused);
 void jet_consumer_info(struct jet_call *call, struct span json);
@@ -158,12 +187,20 @@ bool jet_copies_has_turn(struct jet_member *self);
 void jet_copies_add(struct jet_member *self, const struct nats_message *message);
 void jet_copies_flush(struct jet *jet);
 
+/* --- pace.c --- */
+/* May this record be sent now? If not, it sets retry_ms. */
+bool jet_pace_allows(struct jet_member *member, const struct jet_walk *walk);
+
 /* --- deliver.c --- */
 /* The numbers in the subject of an acknowledgement. Clients compare NUMBER_SEQUENCE as a text. */
 enum { NUMBER_ATTEMPT, NUMBER_OFFSET, NUMBER_SEQUENCE, NUMBER_NS, NUMBER_PENDING, NUMBER_COUNT };
 void jet_pull_end(struct jet_member *member, struct jet_pull *pull, const char *status);
 bool jet_is_stalled(const struct jet_member *self);
 void jet_deliver(struct jet_member *self, struct deliver_view *deliver, struct jet_walk walk);
+/* Announce and terminate a message that has reached max_deliver. */
+void jet_give_up(struct jet_member *self, uint64_t offset, uint64_t deliveries);
+/* Tell the group how many requests wait, if that has changed. */
+void jet_pulls_report(struct jet_member *self);
 /* Give back the messages that nobody has taken. */
 void jet_returns_flush(struct jet_member *self);
 void jet_acks_flush(struct jet_member *self);
@@ -197,6 +234,8 @@ struct jet_member *jet_member_join(struct jet *jet, struct span stream, struct s
 struct jet_member *jet_member_join_key(struct jet *jet, struct span key);
 /* Create the call's group, and answer with its information. */
 void jet_member_create(struct jet_call *call, struct span spec, bool is_in_memory);
+/* Is this its deliver_subject, or the inbox of its first pull? */
+bool jet_member_sends_to(const struct jet_member *self, struct span subject);
 /* Do what is due. This may free the member. */
 void jet_member_run(struct jet_member *self);
 void jet_member_output(struct jet_member *self, const struct gateway_answer *answer);

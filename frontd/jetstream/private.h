@@ -6,7 +6,7 @@
  *   names index events advisory audit changes call wishes publish           this header
  *   records dead retention direct get remove subjects account               this header
  *   checks replicas                                                         this header
- *   settings info copies deliver channel member acks                        member.h
+ *   settings info reset copies pace samples deliver channel member acks     member.h
  *   consumers streams api jetstream                                         the requests */
 #ifndef FRONTD_JETSTREAM_PRIVATE_H
 #define FRONTD_JETSTREAM_PRIVATE_H
@@ -101,6 +101,7 @@ struct jet_call {
     uint32_t channel; /* of the member that waits for the end of this call */
     void (*describe_item)(struct jet_call *call, struct span json); /* NULL: it is no list */
     bool lists_groups;
+    bool is_reset;    /* of a consumer, to `offset` */
     bool is_direct;   /* the client takes any payload for a value, so errors are statuses */
     bool is_counted;  /* its answer counts as one of the API */
     struct buf audit; /* the advisory about it, up to the answer; empty: nobody wants it */
@@ -129,6 +130,7 @@ struct jet_call {
         uint64_t from;         /* of the open Read */
         uint64_t bytes;        /* of the matching records, or of `subjects` */
         uint64_t bytes_max;    /* beyond it, the scan fails; 0: no limit */
+        uint64_t until_ms;     /* then the scan fails; 0: never */
         uint64_t gaps_left;    /* not 0: it only lists so many removed offsets in `data` */
         uint32_t retries;
         uint32_t laps;    /* how often `end` has moved */
@@ -305,6 +307,9 @@ void jet_stream_delete(struct jet_call *call, struct span json);
 void jet_consumer_create(struct jet_call *call, struct span json);
 void jet_consumer_pause(struct jet_call *call, struct span json);
 void jet_consumer_delete(struct jet_call *call, struct span json);
+
+/* --- reset.c --- */
+void jet_consumer_reset(struct jet_call *call, struct span json);
 
 /* --- checks.c --- */
 bool jet_may_manage(const struct jet_call *call); /* its stream */

@@ -198,6 +198,7 @@ static void scanned(struct jet_call *call, const struct gateway_answer *answer)
     if (answer->error != 0 ||
         ((scan->keeps_offsets || scan->subjects != NULL) &&
          offsets_bytes(call->jet) + scan_memory(scan) > OFFSETS_BYTES_MAX) ||
+        (scan->until_ms != 0 && loop_now_ms(call->jet->frontd->loop) > scan->until_ms) ||
         (scan->bytes_max != 0 && scan->bytes > scan->bytes_max)) {
         scan->done(call, answer->error != 0 ? answer : &too_many);
         return;

@@ -2,6 +2,8 @@
 
 #include "common/wire/hot.h"
 #include "logd/consumers/body.h"
+#include "logd/group/counts.h"
+#include "logd/stream/body.h"
 #include "logd/stream/removal.h"
 
 static void answer(struct groups *self, const struct bus_message *message, int error,
@@ -67,9 +69,10 @@ static void nack_handle(struct groups *self, struct member *member, const struct
                               .is_unseen = said->unseen,
                               .has_delay = said->has_delay_ms,
                               .delay_ms = said->delay_ms};
-    if (!is_request && nack.delay_ms > GROUP_DELAY_MS_MAX) {
-        /* this nack gets no answer, so it cannot be refused: use the longest delay */
-        nack.delay_ms = GROUP_DELAY_MS_MAX;
+    if (!is_request || member->share.is_jetstream) {
+        /* this nack cannot be refused: use at most the longest delay */
+        nack.delay_ms =
+            min_u64(nack.delay_ms, group_replicated(member->hosted->group)->limits.delay_ms_max);
     }
     struct range range = range_of(said);
     group_blame(member->hosted->group, said->reason, span_of(member->name));
@@ -160,6 +163,15 @@ static void ack_walk(struct groups *self, struct member *member, const struct ac
     }
 }
 
+static void counts_take(struct member *member, const struct ack_view *ack)
+{
+    group_uncount(member->hosted->group, min_u64(ack->unsent, member->share.delivered));
+    member->queued_pulls = ack->has_queued_pulls ? ack->queued_pulls : member->queued_pulls;
+    if (ack->ranges.count != 0 || ack->has_up_to) {
+        member->hosted->acked_us = stream_wall_us(member->groups->stream);
+    }
+}
+
 void member_handle_ack(struct member *member, struct bus_message *message)
 {
     struct groups *self = member->groups;
@@ -192,6 +204,9 @@ void member_handle_ack(struct member *member, struct bus_message *message)
     groups_tick(self, member->hosted);
     ack_results_reset(&self->results);
     ack_walk(self, member, &ack, message->is_request);
+    if (member->share.is_jetstream) {
+        counts_take(member, &ack);
+    }
     group_blame(member->hosted->group, (struct span){0}, (struct span){0});
     group_check_distance(member->hosted->group);
     groups_dead_check(self, member->hosted);

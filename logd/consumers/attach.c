@@ -4,6 +4,7 @@
  * position in the same way. */
 
 #include "logd/consumers/body.h"
+#include "logd/group/counts.h"
 #include "logd/base/kinds.h"
 #include "logd/stream/removal.h"
 #include "logd/stream/table.h"
@@ -97,6 +98,9 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
                                                                   : attach->ask.counts_remaining;
     if (member->share.is_jetstream) { /* max_in_flight keeps the order during delays */
         group_count_delayed(hosted->group);
+        if (logd_has_level(logd, CLUSTER_LEVEL_SIZES)) {
+            group_begin_counting(hosted->group);
+        }
     }
     group_member_set_standing(hosted->group, &member->share, attach->ask.priority,
                               span_of(member->name[0] != 0 ? member->name : member->address));

@@ -67,7 +67,9 @@ struct hosted {
     unsigned away_count;    /* members that are away */
     unsigned awaited_count; /* those for which all deliveries wait */
     uint64_t check_errors;
-    uint64_t acked_total;    /* see ConsumeOk */
+    uint64_t acked_total;  /* see ConsumeOk */
+    uint64_t delivered_us; /* these two: see GroupCounts */
+    uint64_t acked_us;
     bool is_in_memory;       /* exists only in memory: never proposed or saved */
     struct list resting;     /* member of groups.memory_groups while the group has no members */
     uint64_t rests_until_ms; /* when the group ends if it gets no member */
@@ -295,7 +297,11 @@ int groups_deliver_with_gaps(struct groups *self, struct hosted *hosted,
 /* In pull.c: answer the requests to end credit, after an attempt to deliver. `is_idle`: the group
  * has nothing more to deliver now. */
 void groups_end_credits(struct groups *self, struct hosted *hosted, bool is_idle);
-/* Append Deliver.remaining to self->meta, if the member wants it. `next` follows the page. */
+/* Append GroupInfo.counts to self->meta, if the group counts. */
+void groups_append_delivery_counts(struct groups *self, struct hosted *hosted);
+/* Pass the messages that have no attempt left to a JetStream member. Returns when to go on. */
+uint64_t groups_hand_spent(struct groups *self, struct hosted *hosted);
+/* Append Deliver.remaining and .sequence to self->meta, if wanted. `next` follows the page. */
 void groups_append_remaining(struct groups *self, const struct group_page *page, uint64_t next);
 
 /* In keyed.c: scan a page for a keyed group. Returns false if there is nothing to scan. */

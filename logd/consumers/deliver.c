@@ -446,6 +446,9 @@ static bool visit(struct groups *self, struct hosted *hosted, unsigned *pages)
     expired_tell(self, hosted);
     hosted->item.at_ms = groups_exclusive_turn(self, hosted);
     hosted->item.at_ms = min_u64(hosted->item.at_ms, sweep_ms);
+    if (is_readable) {
+        hosted->item.at_ms = min_u64(hosted->item.at_ms, groups_hand_spent(self, hosted));
+    }
     groups_dead_check(self, hosted);
     uint64_t before = progress(self);
     (void) unwanted_pass(self, hosted); /* otherwise they are scanned */

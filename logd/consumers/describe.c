@@ -175,6 +175,7 @@ static void info_append(struct groups *self, struct hosted *hosted)
         groups_append_keys(self, hosted, numbers.keys_behind);
     }
     info_append_note(meta, group_note(hosted->group), numbers.floor - state->gap_records);
+    groups_append_delivery_counts(self, hosted);
     push_report_append_info(hosted->group, meta);
 }
 

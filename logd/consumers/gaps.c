@@ -3,6 +3,7 @@
  * delivery: a new leader may find skipped records among the pending ones. */
 
 #include "logd/consumers/body.h"
+#include "logd/group/counts.h"
 #include "logd/stream/pick.h"
 
 enum {
@@ -161,7 +162,8 @@ static void gathered_encode(const struct gathering *self, struct buf *out)
         for (uint64_t at = run.first, last = 0; at <= run.last; at = last + 1) {
             struct group_again again;
             (void) group_tries_of(self->group, at, run.last, &again, 1, &last); /* returns 1 */
-            if (again.tries.attempt > 0) {
+            /* a gateway must know what another member has given back unseen */
+            if (again.tries.attempt > 0 || group_next_sequence(self->group) != 0) {
                 groups_deliver_again(out, &again, last);
             }
         }

@@ -44,6 +44,7 @@ struct member {
      * before them */
     struct told *owed;
     unsigned owed_count;
+    uint32_t queued_pulls;   /* see Ack */
     bool knows_handover;     /* its frontd was told of a handover, and of no role since */
     bool comes_back;         /* it drains only to attach through another frontd */
     bool takes_skips;        /* its client can read deliveries with gaps */

@@ -19,6 +19,10 @@ void group_settle(struct group *self, uint64_t first, uint64_t last)
     if (ranges_count(self->delayed_new) > 0) {
         ranges_clear_range(self->delayed_new, first, last);
     }
+    if (group_is_counting(self)) {
+        group_tally_settle(&self->counting.tally, first, last);
+        ranges_clear_range(self->counting.unseen, first, last);
+    }
     suspects_forget(self, first, last);
     if (self->keys != NULL) {
         keys_go_on(self, first, last);
@@ -86,6 +90,7 @@ void group_count_try(struct group *self, uint64_t first, uint64_t last, int atte
         tries.attempt = saturated(tries.attempt, attempt);
         tries.failed = saturated(tries.failed, failed);
         ranges_set(self->tries, at, until, group_tries_pack(tries));
+        counts_tried(self, at, until, tries);
         at = until + 1;
     }
     ranges_set(self->tries_new, first, last, 0);
@@ -97,6 +102,7 @@ void group_make_ready(struct group *self, uint64_t first, uint64_t last, uint64_
     const uint64_t due_max = UINT64_MAX >> GROUP_AVOID_BITS;
     uint64_t value = min_u64(due_ms, due_max) << GROUP_AVOID_BITS | (avoid & GROUP_AVOID_MASK);
     ranges_set(self->ready, first, last, value);
+    counts_judge_later(self, first, last);
     group_dues_note(&self->ready_dues, self->ready, first);
     group_head_moved(self);
 }
@@ -279,7 +285,7 @@ void group_handle_nack(struct group *self, struct group_member *member,
                        const struct group_nack *nack, uint64_t first, uint64_t last,
                        struct ack_results *results)
 {
-    if (nack->has_delay && nack->delay_ms > GROUP_DELAY_MS_MAX) {
+    if (nack->has_delay && nack->delay_ms > self->state.limits.delay_ms_max) {
         ack_results_add(results, first, last, ERR_BAD_REQUEST);
         exclusive_after_return(self, member, self->cursor);
         return;

@@ -10,7 +10,7 @@ bool group_has_changes(const struct group *self)
     return self->is_started &&
            (group_changes_count(self) > 0 || self->cursor - 1 > self->delivered_proposed ||
             self->seek_new != 0 || self->paused_new || self->deaths.news.size > 0 ||
-            self->is_note_new || self->holders_new.size > 0);
+            self->is_note_new || self->holders_new.size > 0 || counts_have_changes(self));
 }
 
 bool group_changes_can_wait(const struct group *self)
@@ -154,6 +154,9 @@ void group_changes_encode(const struct group *self, struct buf *out, size_t byte
         group_behind_append(out, ENTRY_ACKS__OF_GROUP__BEHIND, self->keys->behind_new);
         changes.is_empty = false;
     }
+    changes.numbered_last = group_tally_append(
+        &self->counting.tally, out, ENTRY_ACKS__OF_GROUP__TALLY, self->counting.proposed, size_max);
+    changes.is_empty = changes.is_empty && changes.numbered_last == self->counting.proposed;
     changes.holders = holders_append(self, out, HOLDERS_BYTES);
     changes.is_all = changes.is_all && changes.holders == self->holders_new.size;
     changes.is_empty = changes.is_empty && changes.deaths + changes.holders == 0;
@@ -171,6 +174,7 @@ void group_changes_proposed(struct group *self, const struct group_changes *chan
     }
     ranges_clear_range(self->delayed_new, 0, changes->delayed_last);
     self->delivered_proposed = max_u64(self->delivered_proposed, changes->delivered);
+    self->counting.proposed = changes->numbered_last;
     deaths_proposed(self, changes->deaths, self->seek_new != 0);
     ranges_clear(self->resumed_new);
     buf_consume(&self->holders_new, changes->holders);

@@ -66,6 +66,7 @@ void group_seek(struct group *self, uint64_t floor)
     self->is_full = false;
     self->exclusive.order_next = 0;
     deaths_seek(self);
+    counts_seek(self);
     buf_release(&self->holders_new);
     suspects_release(self);
     if (self->keys != NULL) {

@@ -37,6 +37,7 @@ static void group_stop(struct group *self)
     group_dues_release(&self->ready_dues);
     group_dues_release(&self->delayed_dues);
     deaths_release(self);
+    counts_stop(self);
     if (self->keys != NULL) {
         keys_destroy(self);
     }
@@ -90,7 +91,7 @@ static void group_start_delayed(struct group *self)
         return; /* group_tick was not called yet */
     }
     RANGE_EACH (range, self->delayed) {
-        if (range.value > self->clock_ms + GROUP_DELAY_MS_MAX) {
+        if (range.value > self->clock_ms + self->state.limits.delay_ms_max) {
             ranges_set(self->delayed, range.first, range.last, self->clock_ms);
         }
     }
@@ -149,6 +150,7 @@ void group_start(struct group *self)
     if (self->state.limits.is_keyed) {
         keys_start(self);
     }
+    counts_start(self);
 }
 
 void group_rest(struct group *self)
@@ -261,6 +263,7 @@ void group_reconfigured(struct group *self, uint64_t ack_wait_ms_before)
 {
     self->deaths.expects_stream &= !self->state.limits.dlq.is_on; /* it has come */
     exclusive_reconfigured(self);
+    counts_judge_later(self, 1, GROUP_OFFSET_MAX);
     group_deadlines_changed(self, ack_wait_ms_before);
     MEMBER_EACH (self, member) {
         group_member_changed(self, member);
@@ -459,6 +462,7 @@ uint64_t group_delivered(struct group *self, const struct group_page *page, uint
     uint64_t last = page->first + count - 1;
     uint64_t again = page->is_again ? count_delivered(self, page->first, last) : 0;
     exclusive_check_delivery(self, member, page->first, last);
+    counts_delivering(self, page->first, last);
     if (page->is_again) {
         group_dues_clear_range(&self->ready_dues, self->ready, page->first, last);
         group_count_try(self, page->first, last, 1, 0);

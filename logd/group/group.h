@@ -222,7 +222,7 @@ enum group_verb {
 void group_handle_range(struct group *self, struct group_member *member, enum group_verb verb,
                         uint64_t first, uint64_t last, struct ack_results *results);
 /* A nack. The default delay is the group's back-off, or 0 if `no_count` is set. A further result:
- * BAD_REQUEST (a delay above 7 days). */
+ * BAD_REQUEST (a delay above the limit). */
 struct group_nack {
     bool no_count;
     bool is_unseen; /* with no_count and no delay: GROUP_UNSEEN */
@@ -282,6 +282,7 @@ struct group_changes {
     uint64_t acked_last;
     uint64_t tries_last;
     uint64_t delayed_last;
+    uint64_t numbered_last;
     uint64_t delivered; /* highest newly delivered offset; 0: nothing new */
     size_t holders;     /* bytes of news about holders */
     size_t deaths;      /* bytes of news about dead letters */

@@ -3,6 +3,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/gateways/jet_config.h"
 #include "common/gateways/kafka_share.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
@@ -22,6 +23,8 @@ static void limits_complete(struct group_limits *self)
     self->in_flight_max = or_default(self->in_flight_max, SPEC_GROUP_MAX_IN_FLIGHT_DEFAULT);
     self->member_in_flight_max = or_default(self->member_in_flight_max, self->in_flight_max);
     self->holes_max = or_default(self->holes_max, SPEC_GROUP_MAX_HOLES_DEFAULT);
+    self->dying_max = self->holes_max;
+    self->delay_ms_max = GROUP_DELAY_MS_MAX;
     self->delayed_max = or_default(self->delayed_max, SPEC_GROUP_MAX_DELAYED_DEFAULT);
     self->waiting_max = or_default(self->waiting_max, SPEC_GROUP_MAX_WAITING_DEFAULT);
     self->drain_timeout_ms = or_default(self->drain_timeout_ms, SPEC_GROUP_DRAIN_TIMEOUT_DEFAULT);
@@ -50,6 +53,36 @@ static void limits_read_backoff(struct group_limits *limits, struct view_list st
 {
     for (uint64_t ms; limits->backoff_count < GROUP_BACKOFF_MAX && view_next_number(&steps, &ms);) {
         limits->backoff_ms[limits->backoff_count++] = min_u64(ms, GROUP_DELAY_MS_MAX);
+    }
+}
+
+/* A JetStream consumer has only the limits of its own settings, which may be larger than a field of
+ * the specification can be. A limit that an operator has set to another value stays. */
+static void limits_lift(struct group_limits *self, struct span spec)
+{
+    LOCAL_OBJECT(config);
+    jet_settings_read(&config, GATEWAY_GROUP, spec);
+    struct span policy = jet_text(&config, "ack_policy");
+    if (policy.size == 0 || span_is(policy, "none")) {
+        return;
+    }
+    self->deliveries_max = jet_number(&config, "max_deliver");
+    self->delay_ms_max = JET_DELAY_MS_MAX;
+    if (self->holes_max == SPEC_GROUP_MAX_HOLES_DEFAULT) {
+        self->holes_max = JET_PENDING_MAX;
+    }
+    if (self->delayed_max == SPEC_GROUP_MAX_DELAYED_DEFAULT) {
+        self->delayed_max = JET_PENDING_MAX;
+    }
+    uint64_t pending = or_default(jet_number(&config, "max_ack_pending"), JET_PENDING_MAX);
+    if (self->in_flight_max == JET_SPEC_IN_FLIGHT_MAX && pending > self->in_flight_max) {
+        self->in_flight_max = min_u64(pending, JET_PENDING_MAX);
+        if (self->member_in_flight_max == JET_SPEC_IN_FLIGHT_MAX) {
+            self->member_in_flight_max = self->in_flight_max;
+        }
+    }
+    if (self->ack_wait_ms == JET_SPEC_WAIT_MS_MAX) {
+        self->ack_wait_ms = max_u64(self->ack_wait_ms, jet_ms(&config, "ack_wait"));
     }
 }
 
@@ -93,6 +126,7 @@ int group_limits_read(struct span spec, struct group_limits *ret_limits)
     limits.jitter_percent = limits.jitter_percent < 100 ? limits.jitter_percent : 100;
     limits_read_backoff(&limits, group.backoff_ms);
     limits_complete(&limits);
+    limits_lift(&limits, spec);
     *ret_limits = limits;
     return 0;
 }

@@ -6,7 +6,7 @@
 #include "common/base/span.h"
 
 enum { GROUP_BACKOFF_MAX = 16 }; /* number of steps; more are ignored */
-/* The longest delay: 7 days. */
+/* The longest delay, except in a JetStream consumer: 7 days. */
 #define GROUP_DELAY_MS_MAX (UINT64_C(7) * 24 * 3600 * 1000)
 
 struct group_dlq_limits {
@@ -35,7 +35,10 @@ struct group_limits {
     uint64_t in_flight_max;
     uint64_t member_in_flight_max;
     uint64_t holes_max;
+    uint64_t dying_max; /* ranges */
     uint64_t delayed_max;
+    uint64_t delay_ms_max;
+    uint64_t deliveries_max; /* JetStream's max_deliver; 0: none */
     uint64_t waiting_max;
     uint64_t ack_wait_ms; /* 0: no deadline */
     uint64_t backoff_ms[GROUP_BACKOFF_MAX];

@@ -14,6 +14,14 @@
 enum { GROUP_AVOID_BITS = 22, GROUP_RIPEN_MAX = 512 };
 #define GROUP_AVOID_MASK ((UINT64_C(1) << GROUP_AVOID_BITS) - 1)
 
+/* See counts.h. The maps are NULL unless the group is started and counts. */
+struct group_counting {
+    struct group_tally tally;
+    uint64_t proposed;       /* tally.firsts is proposed up to this offset */
+    struct ranges *unseen;   /* unsettled messages whose `attempt` is 0 */
+    struct ranges *unjudged; /* has all messages that are ready and spent */
+};
+
 struct group {
     struct group_state state;
 
@@ -71,6 +79,7 @@ struct group {
     struct group_exclusive exclusive;
     struct group_deaths deaths;
     struct group_suspects suspects;
+    struct group_counting counting;
 };
 
 /* Update whether `member` can take messages. */
@@ -129,6 +138,22 @@ void group_delay(struct group *self, struct group_member *member, bool count_fai
 void group_hold(struct group *self, struct group_member *member, uint64_t first, uint64_t last);
 void group_deadlines_changed(struct group *self, uint64_t wait_ms_before);
 
+/* In counts.c. They do nothing unless the group counts. */
+void counts_start(struct group *self);
+void counts_stop(struct group *self);
+void counts_seek(struct group *self);
+/* Call it before the delivery changes anything else. */
+void counts_delivering(struct group *self, uint64_t first, uint64_t last);
+void counts_tried(struct group *self, uint64_t first, uint64_t last, struct group_tries tries);
+/* These messages may be spent now. */
+void counts_judge_later(struct group *self, uint64_t first, uint64_t last);
+bool counts_have_changes(const struct group *self);
+
+static inline bool group_is_counting(const struct group *self)
+{
+    return self->counting.tally.firsts != NULL;
+}
+
 static inline uint64_t group_in_flight(const struct group *self)
 {
     return self->held - self->held_removed;
@@ -153,7 +178,7 @@ static inline bool group_has_gaps(const struct group *self)
 static inline bool group_holds_up_new(const struct group *self)
 {
     return ranges_total(self->delayed) >= self->state.limits.delayed_max ||
-           self->state.dead.dying.count >= self->state.limits.holes_max;
+           self->state.dead.dying.count >= self->state.limits.dying_max;
 }
 
 static inline uint64_t range_length(uint64_t first, uint64_t last)

@@ -26,6 +26,7 @@ void group_state_release(struct group_state *self)
     ranges_destroy(&self->acked);
     ranges_destroy(&self->attempts);
     ranges_destroy(&self->delayed);
+    ranges_destroy(&self->tally.firsts);
     buf_release(&self->spec);
     buf_release(&self->note);
     buf_release(&self->incoming);
@@ -75,6 +76,7 @@ void group_state_ack(struct group_state *self, uint64_t first, uint64_t last)
         ranges_clear_range(self->delayed, first, last);
     }
     group_dead_acked(&self->dead, first, last);
+    group_tally_settle(&self->tally, first, last);
     state_known(self, last);
     if (first > self->floor + 1) {
         ranges_set(self->acked, first, last, 0);
@@ -140,6 +142,11 @@ void group_state_delay(struct group_state *self, uint64_t first, uint64_t last, 
     state_known(self, last);
 }
 
+void group_state_number(struct group_state *self, uint64_t first, uint64_t last, uint64_t sequence)
+{
+    state_set_pending(self, self->tally.firsts, first, last, sequence - first);
+}
+
 void group_state_seek(struct group_state *self, uint64_t floor)
 {
     ranges_clear(self->acked);
@@ -147,6 +154,7 @@ void group_state_seek(struct group_state *self, uint64_t floor)
     ranges_clear(self->delayed);
     group_holders_release(&self->holders);
     group_dead_seek(&self->dead, floor);
+    group_tally_seek(&self->tally, floor);
     group_behind_release(&self->behind);
     self->floor = floor;
     self->delivered = floor;

@@ -17,6 +17,7 @@
 #include "logd/group/epoch.h"
 #include "logd/group/holders.h"
 #include "logd/group/limits.h"
+#include "logd/group/tally.h"
 
 /* Valid offsets are 1 to this; anything else is a damaged entry. Requests may name offsets only up
  * to INT64_MAX, but earlier releases let a stream begin there, and grow. */
@@ -51,6 +52,7 @@ struct group_state {
     uint64_t copied_sum;
     struct buf incoming;
     struct group_holders holders;
+    struct group_tally tally;
 };
 
 void group_state_init(struct group_state *self, uint64_t id);
@@ -68,6 +70,8 @@ void group_state_try(struct group_state *self, uint64_t first, uint64_t last,
                      struct group_tries tries);
 /* Delay the pending part of [first, last] until `due_ms`; 0: end its delay. */
 void group_state_delay(struct group_state *self, uint64_t first, uint64_t last, uint64_t due_ms);
+/* The first deliveries of the pending part of [first, last] had the numbers from `sequence` on. */
+void group_state_number(struct group_state *self, uint64_t first, uint64_t last, uint64_t sequence);
 /* Continue after `floor`: everything up to it counts as acknowledged, and everything above it as
  * never delivered. */
 void group_state_seek(struct group_state *self, uint64_t floor);

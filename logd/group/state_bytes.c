@@ -56,6 +56,7 @@ void group_state_encode(const struct group_state *self, struct buf *out)
     VIEW_WRITE(out, group_state, .note = buf_span(&self->note), .key_seed = self->key_seed,
                .copied_sum = self->copied_sum, .incoming = buf_span(&self->incoming));
     group_holders_append(&self->holders, out, GROUP_STATE__HOLDERS);
+    (void) group_tally_append(&self->tally, out, GROUP_STATE__TALLY, 0, SIZE_MAX); /* all */
 }
 
 /* --- reading --- */
@@ -128,6 +129,31 @@ static bool apply_behind(struct group_state *self, struct view_list list)
     return true;
 }
 
+static bool apply_tally(struct group_state *self, struct span bytes)
+{
+    struct tally_view tally;
+    if (bytes.size == 0) {
+        return true;
+    }
+    if (tally_view_read(bytes, &tally) != 0) {
+        return false;
+    }
+    if (self != NULL) {
+        self->tally = (struct group_tally){
+            self->tally.firsts != NULL ? self->tally.firsts : ranges_new(), tally.sequence,
+            tally.offset, tally.calm_sequence, tally.calm_offset};
+    }
+    VIEW_EACH (numbered, item, tally.firsts) {
+        if (!range_is_sound(item.first, item.last)) {
+            return false;
+        }
+        if (self != NULL) {
+            group_state_number(self, item.first, item.last, item.sequence);
+        }
+    }
+    return true;
+}
+
 /* The order matters: a counter ends the delay of its message, for example. */
 static bool apply_changes(struct group_state *self, const struct entry_acks__of_group_view *acks)
 {
@@ -137,7 +163,7 @@ static bool apply_changes(struct group_state *self, const struct entry_acks__of_
            apply_attempts(self, acks->attempts) && apply_delivered(self, acks->delivered) &&
            apply_delayed(self, acks->delayed) && group_dead_apply(self, acks) == 0 &&
            (!acks->has_epoch || group_epoch_apply(epoch, acks->epoch) == 0) &&
-           apply_behind(self, acks->behind) &&
+           apply_behind(self, acks->behind) && apply_tally(self, acks->tally) &&
            group_holders_apply(self != NULL ? &self->holders : NULL, acks->holders);
 }
 
@@ -187,14 +213,15 @@ int group_state_decode(struct group_state *self, struct span bytes)
     self->key_seed = state.key_seed;
     self->copied_sum = state.copied_sum;
     buf_append(&self->incoming, state.incoming);
-    bool is_valid =
-        error == 0 && state.group_id != 0 && state.floor <= GROUP_OFFSET_MAX &&
-        group_state_configure(self, state.name, state.spec) == 0 &&
-        apply_ranges(self, state.acked, group_state_ack) && apply_attempts(self, state.attempts) &&
-        apply_delivered(self, state.delivered) && apply_delayed(self, state.delayed) &&
-        group_dead_decode(&self->dead, &state) == 0 &&
-        (!state.has_epoch || group_epoch_apply(&self->epoch, state.epoch) == 0) &&
-        apply_behind(self, state.behind) && group_holders_apply(&self->holders, state.holders);
+    bool is_valid = error == 0 && state.group_id != 0 && state.floor <= GROUP_OFFSET_MAX &&
+                    group_state_configure(self, state.name, state.spec) == 0 &&
+                    apply_ranges(self, state.acked, group_state_ack) &&
+                    apply_attempts(self, state.attempts) &&
+                    apply_delivered(self, state.delivered) && apply_delayed(self, state.delayed) &&
+                    group_dead_decode(&self->dead, &state) == 0 &&
+                    (!state.has_epoch || group_epoch_apply(&self->epoch, state.epoch) == 0) &&
+                    apply_behind(self, state.behind) && apply_tally(self, state.tally) &&
+                    group_holders_apply(&self->holders, state.holders);
     if (!is_valid) {
         group_state_release(self);
         return ERR_BAD_FORMAT;

@@ -74,7 +74,8 @@ static void delay_until_deadline(struct group *self, struct group_member *member
         uint64_t passed_ms = self->now_ms - min_u64(held.value, self->now_ms);
         uint64_t wait_ms = self->state.limits.ack_wait_ms;
         if (passed_ms >= held_ms) {
-            uint64_t left_ms = min_u64(wait_ms - min_u64(passed_ms, wait_ms), GROUP_DELAY_MS_MAX);
+            uint64_t left_ms =
+                min_u64(wait_ms - min_u64(passed_ms, wait_ms), self->state.limits.delay_ms_max);
             group_delay(self, member, true, held.first, held.last, self->clock_ms + left_ms);
         }
     }

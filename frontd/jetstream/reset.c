@@ -1,0 +1,81 @@
+/* reset: moves a consumer to a sequence, or back to its first unacknowledged message. That is a
+ * seek of its group, and needs the same right. call->offset is the sequence. */
+#include "frontd/jetstream/member.h"
+
+static void moved(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (!jet_has_failed(call, answer)) {
+        call->is_reset = true;
+        jet_consumer_info(call, (struct span){0});
+    }
+}
+
+static void move(struct jet_call *call)
+{
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, group_control, WITH(stream, buf_span(&call->stream)),
+               WITH(group, buf_span(&call->group)), WITH(op, RAILGUN__GROUP_CONTROL__OP__SEEK),
+               WITH(on_gap, RAILGUN__CONSUME__ON_GAP__GAP_FIRST),
+               WITH_MESSAGE(to, start, WITH(at, RAILGUN__START__AT__AT_OFFSET),
+                            WITH(offset, call->offset), .allow_future = true));
+    jet_ask(call, 0, BODY(GROUP_CONTROL), buf_span(&body), moved);
+}
+
+static void start_found(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (jet_has_failed(call, answer)) {
+        return;
+    }
+    struct read_ok_view page = read_ok_view(answer->body);
+    if (call->offset < (page.count != 0 ? page.base_offset : page.next_offset)) {
+        jet_refuse(call, JET_BAD_RESET, "invalid reset: below start time");
+    } else {
+        move(call);
+    }
+}
+
+static void start_find(struct jet_call *call, uint64_t ts_us)
+{
+    LOCAL_BUF(body);
+    VIEW_WRITE(
+        &body, read, WITH(stream, buf_span(&call->stream)), .max_records = 1, .takes_skips = true,
+        WITH_MESSAGE(start, start, WITH(at, RAILGUN__START__AT__AT_TIMESTAMP), WITH(ts_us, ts_us)));
+    jet_ask_own(call, BODY(READ), buf_span(&body), start_found);
+}
+
+static void described(struct jet_call *call, const struct gateway_answer *answer)
+{
+    LOCAL_OBJECT(config);
+    if (jet_has_failed(call, answer)) {
+        return;
+    }
+    struct group_info_view info = group_info_view(describe_ok_view(answer->body).group);
+    jet_settings_read(&config, GATEWAY_GROUP, info.spec);
+    struct span policy = jet_text(&config, "deliver_policy");
+    if (call->offset == 0) {
+        call->offset = jet_counts_of(&info, NULL).floor_offset + 1;
+        move(call);
+    } else if (span_is(policy, "by_start_time")) {
+        start_find(call, jet_time_read(jet_text(&config, "opt_start_time")));
+    } else if (call->offset < jet_number(&config, "opt_start_seq")) {
+        jet_refuse(call, JET_BAD_RESET, "invalid reset: below start seq");
+    } else if (policy.size == 0 || span_is(policy, "all") || span_is(policy, "by_start_sequence")) {
+        move(call);
+    } else {
+        jet_refuse(call, JET_BAD_RESET, "invalid reset: not allowed");
+    }
+}
+
+void jet_consumer_reset(struct jet_call *call, struct span json)
+{
+    LOCAL_OBJECT(request);
+    if (!jet_request_read(call, &request, json, "seq")) {
+        return;
+    }
+    struct span seq = jet_json(&request, "seq");
+    if (seq.size != 0 && !span_is(seq, "null") && str_to_u64(seq, &call->offset) != 0) {
+        jet_refuse(call, JET_BAD_REQUEST, "invalid JSON: seq is no sequence");
+    } else {
+        jet_consumer_describe(call, described);
+    }
+}

@@ -1,0 +1,26 @@
+/* counts: what a JetStream consumer shows of its group, and the messages that have used up its
+ * max_deliver (they are *spent*). Keyed groups do not count. */
+#ifndef LOGD_GROUP_COUNTS_H
+#define LOGD_GROUP_COUNTS_H
+
+#include "common/wire/client.view.h"
+#include "logd/group/group.h"
+
+/* Number the deliveries from now on (tally.h). It needs a member, and level 5. */
+void group_begin_counting(struct group *self);
+/* The number that the next delivery gets; 0: the group does not count. */
+uint64_t group_next_sequence(const struct group *self);
+/* So many deliveries have not reached a program: their numbers are used again. */
+void group_uncount(struct group *self, uint64_t count);
+/* How many messages from `at` on are below the cursor, although no program has got them. */
+uint64_t group_unseen_from(const struct group *self, uint64_t at);
+/* All but the pulls and the times. Returns false if the group does not count. `clock_ms`: as in
+ * group_tick. Looks at all messages that have counters. */
+bool group_counts(struct group *self, uint64_t clock_ms, struct group_counts_view *ret_counts);
+
+/* Let the member hold at most `max` spent messages, so that it can give them up. That is no
+ * delivery, and takes no credit. Returns false if there are none. */
+bool group_hand_spent(struct group *self, struct group_member *member, uint64_t max,
+                      struct group_again *ret_spent);
+
+#endif
