@@ -102,6 +102,7 @@ static void counts_append(struct jet_call *call, const struct group_info_view *i
     if (span_is(jet_text(&config, "ack_policy"), "none")) { /* the gateway's own do not show */
         counts.floor_sequence = counts.sequence;
         counts.floor_offset = counts.offset;
+        counts.unseen = info->redelivery;
         open = counts.acked_us = counts.redelivered = 0;
     }
     position_append(&call->data, "delivered", counts.sequence, counts.offset,

@@ -5,6 +5,7 @@
 #include "common/base/minmax.h"
 
 enum { US_PER_MS = 1000, BIT_US_PER_BYTE = 8 * 1000 * 1000, CATCH_UP_US = 20000 };
+enum { LOOK_MS = 1000 }; /* the settings may change */
 
 /* How long so many bytes take at the member's rate. */
 static uint64_t sending_us(const struct jet_pace *self, uint64_t bytes)
@@ -26,7 +27,7 @@ bool jet_pace_allows(struct jet_member *member, const struct jet_walk *walk)
         due_us = max_u64(due_us, self->sent_us + walk->ts_us - self->ts_us);
     }
     if (due_us >= now_us + US_PER_MS) {
-        member->retry_ms = due_us / US_PER_MS;
+        member->retry_ms = min_u64(due_us / US_PER_MS, jet_now(member) + LOOK_MS);
         return false;
     }
     self->paid_us = paid_us;

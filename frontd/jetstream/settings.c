@@ -32,6 +32,7 @@ void jet_member_set_spec(struct jet_member *self, struct span spec)
     self->max_batch = jet_number(&config, "max_batch");
     self->max_expires_ms = jet_ms(&config, "max_expires");
     self->max_bytes = jet_number(&config, "max_bytes");
+    self->pace.paid_us = 0;
     self->pace.bits_per_second = jet_number(&config, "rate_limit_bps");
     self->pace.is_original = span_is(jet_text(&config, "replay_policy"), "original");
     self->has_flow_control = jet_flag(&config, "flow_control");

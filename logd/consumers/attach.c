@@ -135,7 +135,8 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
         VIEW_WRITE(meta, consume_ok, WITH(epoch, state->epoch.epoch), WITH(active, is_kept));
     }
     if (attach->ask.counts_remaining) {
-        pb_append_varint(meta, CONSUME_OK__ACKED_TOTAL, hosted->acked_total);
+        uint64_t next = state->limits.ack_wait_ms != 0 ? group_next_sequence(hosted->group) : 0;
+        pb_append_varint(meta, CONSUME_OK__ACKED_TOTAL, next != 0 ? next - 1 : hosted->acked_total);
     }
     groups_answer(self, attach->ticket, attach->type,
                   meta); /* if the link is lost, groups_link_down removes the member */

@@ -63,7 +63,7 @@ static int control_seek(struct groups *self, struct hosted *hosted, const struct
         return error;
     }
     group_seek(hosted->group, floor);
-    hosted->delivered_us = hosted->acked_us = 0;
+    hosted->delivered_us = hosted->acked_us = hosted->acked_total = 0;
     aways_tell_seek(self, hosted);
     return 0;
 }

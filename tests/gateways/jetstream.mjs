@@ -304,7 +304,7 @@ const tests = {
     await fill("pull", "a", "a", "a");
     const consumer = await durable("pull", "c", { ack_wait: 600 * SECOND });
     assert.deepEqual(await pull("pull.c", { batch: 9, max_bytes: 80 }), ["1", 409]);
-    assert.deepEqual(await pull("pull.c", { batch: 9, no_wait: true }), ["2", "3", 408]);
+    assert.deepEqual(await pull("pull.c", { batch: 9, no_wait: true }), ["2", "3", 404]);
     assert.deepEqual(await pull("pull.c", { no_wait: true }), [404]);
     const idle = await pull("pull.c", { expires: SECOND / 2, idle_heartbeat: SECOND / 10 });
     assert.deepEqual([idle[0], idle.at(-1)], [100, 408]);
@@ -603,7 +603,7 @@ const tests = {
 
   async readOn() {
     await until(async () => (await jsm.streams.info("news")).state.first_seq > 1);
-    assert.deepEqual(await pull("news.slow_1", { batch: 9, no_wait: true }), ["b", 408]);
+    assert.deepEqual(await pull("news.slow_1", { batch: 9, no_wait: true }), ["b", 404]);
   },
 
   async everybody() {

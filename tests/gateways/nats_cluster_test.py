@@ -90,10 +90,13 @@ def check_a_job_stays_with_its_worker_when_the_leader_hands_over(nodes: list[Nod
     nodes[0].adminctl("pub", "work", "at work")
     assert worker.answer(worker.pull("work.w", 1)[0], "-NAK") == ""
     (job,) = worker.pull("work.w", 1)
+    other.send("SUB open open\r\nPUB $JS.API.CONSUMER.MSG.NEXT.work.w open 0\r\n")
+    wait_for(lambda: admin.api("CONSUMER.INFO.work.w").get("num_waiting") == 1)
     nodes[0].adminctl("node", "drain", "3")
     wait_for(lambda: leader() in (1, 2))
     nodes[0].adminctl("pub", "work", "next")
-    assert [each.payload for each in other.pull("work.w", 1)] == ["next"]
+    served = other.receive("open")
+    assert (served.payload, served.delivery) == ("next", 3)
     wait_for(lambda: worker.answer(job, "-NAK") == "")
     assert [(each.payload, each.attempt) for each in other.pull("work.w", 1)] == [("at work", 3)]
     nodes[0].adminctl("node", "undrain", "3")

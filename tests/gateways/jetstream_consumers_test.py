@@ -1,0 +1,193 @@
+"""jetstream_consumers_test: the counts of consumers, resets, limits, and how pulls end."""
+
+import json
+import signal
+from typing import Any
+
+from gateway_node import Node, main, wait_for
+from jetstream_peer import SECOND, Message, Peer
+
+HOUR = 3600 * SECOND
+
+
+class Worker(Peer):
+    """A client of the consumer `c` of one stream."""
+
+    def __init__(self, node: Node, stream: str) -> None:
+        super().__init__(node.address("nats"))
+        self.stream = stream
+        self.key = f"{stream}.c"
+
+    def create(self, subjects: str, **more: object) -> "Worker":
+        """Create the stream with one message for each letter, and the consumer."""
+        self.api(f"STREAM.CREATE.{self.stream}", {"subjects": [f"{self.stream}.*"]})
+        for letter in subjects[:-1]:
+            self.send(f"PUB {self.stream}.{letter} 1\r\nx")
+        self.request(f"{self.stream}.{subjects[-1]}", "x")
+        config = {"durable_name": "c", "ack_policy": "explicit", "ack_wait": HOUR, **more}
+        info = self.api(f"CONSUMER.CREATE.{self.key}", {"config": config})
+        assert "error" not in info, info
+        return self
+
+    def take(self, count: int) -> list[Message]:
+        return self.pull(self.key, count)
+
+    def ask(self, inbox: str, **request: object) -> None:
+        """Send a pull request whose answers go to a subscription of their own."""
+        body = json.dumps(request)
+        self.send(f"SUB {inbox} {inbox}")
+        self.send(f"PUB $JS.API.CONSUMER.MSG.NEXT.{self.key} {inbox} {len(body)}\r\n{body}")
+
+    def info(self) -> Any:
+        return self.api(f"CONSUMER.INFO.{self.key}")
+
+    def counts(self) -> str:
+        """Return delivered, ack_floor, num_ack_pending, num_redelivered and num_pending."""
+        info = self.info()
+        if "error" in info:
+            return str(info)
+        pairs = (info["delivered"], info["ack_floor"])
+        words = [f"{pair['consumer_seq']}/{pair['stream_seq']}" for pair in pairs]
+        words += [str(info[f"num_{name}"]) for name in ("ack_pending", "redelivered", "pending")]
+        return " ".join(words)
+
+
+def test_counts_are_shared_by_connections_and_outlast_a_stop_that_ends_pulls(_: Node) -> None:
+    with Node("--nats-port", "0") as node:
+        one = Worker(node, "counts").create("babaabab", filter_subject="counts.a")
+        other, monitor = Worker(node, "counts"), Worker(node, "counts")
+        jobs = one.take(2)
+        assert monitor.counts() == "2/4 0/0 2 0 2"
+        one.answer(jobs[0], "-NAK")
+        jobs += other.take(3)
+        seen = [(job.seq, job.delivery, job.pending) for job in jobs]
+        assert seen == [(2, 1, 3), (4, 2, 2), (2, 3, 2), (5, 4, 1), (7, 5, 0)], seen
+        assert monitor.counts() == "5/7 0/0 4 1 0"
+        other.answer(jobs[2], "+ACK")
+        other.answer(jobs[4], "+ACK")
+        assert monitor.counts() == "5/7 1/3 2 0 0"
+        assert all("last_active" in monitor.info()[name] for name in ("delivered", "ack_floor"))
+        one.ask("open", batch=7, max_bytes=900)
+        wait_for(lambda: monitor.info()["num_waiting"] == 1)
+        node.adminctl("down")
+        assert one.receive("open").headers.split("\r\n")[:3] == [
+            "NATS/1.0 409 Server Shutdown",
+            "Nats-Pending-Messages: 7",
+            "Nats-Pending-Bytes: 900",
+        ]
+        node.up()
+        one = Worker(node, "counts")
+        wait_for(lambda: one.counts() == "5/7 1/3 2 0 0")
+        one.answer(jobs[1], "+ACK")
+        assert one.counts() == "5/7 3/4 1 0 0"
+
+
+def test_waiting_pulls_are_counted_and_outlast_a_restart_of_logd(node: Node) -> None:
+    one, other = Worker(node, "waits").create("a"), Worker(node, "waits")
+    monitor = Worker(node, "waits")
+    one.answer(one.take(1)[0], "+ACK")
+    for worker, inbox in (one, "w1"), (one, "w2"), (other, "w3"):
+        worker.ask(inbox)
+    wait_for(lambda: monitor.info()["num_waiting"] == 3)
+    node.kill("logd", signal.SIGKILL)
+    other.send("UNSUB w3")
+    wait_for(lambda: monitor.info().get("num_waiting") == 2)
+    monitor.request("waits.a", "x")
+    assert one.receive("w1").delivery == 2
+    wait_for(lambda: monitor.info()["num_waiting"] == 1)
+    monitor.api("CONSUMER.DELETE.waits.c")
+    assert one.receive("w2").headers == "NATS/1.0 409 Consumer Deleted\r\n\r\n"
+
+
+def test_a_message_that_does_not_fit_a_pull_is_not_counted(node: Node) -> None:
+    worker = Worker(node, "fits").create("aaaa")
+    worker.ask("small", batch=9, max_bytes=90)
+    assert [worker.receive("small").status for _ in range(2)] == ["", "409"]
+    wait_for(lambda: worker.counts() == "1/1 0/0 1 0 3")
+    (job,) = Worker(node, "fits").take(1)
+    assert (job.seq, job.attempt, job.delivery, job.pending) == (2, 1, 2, 2)
+    assert worker.counts() == "2/2 0/0 2 0 2"
+
+
+def test_a_refused_pull_is_told_the_limit(node: Node) -> None:
+    worker = Worker(node, "refuses").create("a", max_batch=5, max_expires=90 * SECOND, max_bytes=99)
+    for name, text in ("batch", "Batch of 5"), ("expires", "1m30s"), ("max_bytes", "Bytes of 99"):
+        worker.ask(name, **{name: HOUR})
+        assert worker.receive(name).headers.strip().endswith(text)
+
+
+def test_the_last_attempt_ends_without_a_pull(node: Node) -> None:
+    worker = Worker(node, "spent").create("a", max_deliver=2, ack_wait=SECOND // 5)
+    worker.send("SUB $JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.spent.c told")
+    assert [job.attempt for job in worker.take(2)] == [1, 2]
+    assert json.loads(worker.receive("told").payload)["deliveries"] == 2
+    assert worker.counts() == "2/1 2/1 0 0 0"
+    worker.request("spent.a", "x")
+    assert [job.delivery for job in worker.take(2)] == [3, 4]
+    worker.close()
+    worker.connect()
+    wait_for(lambda: worker.counts() == "4/2 4/2 0 0 0")
+
+
+def test_postponed_jobs_stop_no_others(node: Node) -> None:
+    worker = Worker(node, "later").create("a" * 20_101, max_ack_pending=-1)
+    for job in worker.take(20_100):
+        word = "-NAK 1h" if job.seq % 2 else "+ACK"
+        worker.send(f"PUB {job.reply} {len(word)}\r\n{word}")
+    assert [job.seq for job in worker.take(1)] == [20_101]
+
+
+def test_delays_and_ack_wait_may_be_longer_than_a_week(node: Node) -> None:
+    worker = Worker(node, "long").create("aa", ack_wait=900 * HOUR)
+    assert worker.info()["config"]["ack_wait"] == 900 * HOUR
+    assert worker.answer(worker.take(2)[0], "-NAK 800h") == ""
+    print(node.adminctl("group", "pending", "long", "c", "-o", "json"))
+
+
+def test_a_reset_moves_a_consumer_and_its_open_pulls(node: Node) -> None:
+    worker = Worker(node, "reset")
+    worker.create("aaaaaa", deliver_policy="by_start_sequence", opt_start_seq=2)
+    admin = Worker(node, "reset")
+    worker.answer(worker.take(5)[0], "+ACK")
+    worker.ask("open")
+    assert admin.api("CONSUMER.RESET.reset.c")["reset_seq"] == 3
+    job = worker.receive("open")
+    assert (job.seq, job.attempt, job.delivery) == (3, 1, 1)
+    assert admin.api("CONSUMER.RESET.reset.c", {"seq": 1})["error"]["err_code"] == 10204
+    assert "error" in admin.api("CONSUMER.RESET.reset.c", {"seq": -1})
+    for seq, counts in (9, "0/8 0/8 0 0 0"), (2, "0/1 0/1 0 0 5"):
+        assert admin.api("CONSUMER.RESET.reset.c", {"seq": seq})["reset_seq"] == seq
+        assert admin.counts() == counts
+
+
+def test_a_reset_does_not_go_before_the_start_time(node: Node) -> None:
+    worker = Worker(node, "timed")
+    worker.create("aa", deliver_policy="by_start_time", opt_start_time="2200-01-01T00:00:00Z")
+    assert worker.api("CONSUMER.RESET.timed.c", {"seq": 2})["error"]["err_code"] == 10204
+    assert worker.api("CONSUMER.RESET.timed.c", {"seq": 3})["reset_seq"] == 3
+
+
+def test_a_rate_limit_holds_messages_back_until_it_is_lifted(node: Node) -> None:
+    worker = Worker(node, "rate").create("a", deliver_subject="slow", rate_limit_bps=8)
+    for _ in range(2):
+        worker.request("rate.a", "x" * 700_000)
+    worker.send("SUB slow slow")
+    assert [worker.receive("slow").seq for _ in range(2)] == [1, 2]
+    wait_for(lambda: worker.counts() == "2/2 0/0 2 0 1")
+    config = worker.info()["config"] | {"rate_limit_bps": 0}
+    Worker(node, "rate").api("CONSUMER.CREATE.rate.c", {"config": config})
+    job = worker.receive("slow")
+    assert (job.seq, job.attempt, job.delivery) == (3, 1, 3)
+
+
+def test_acknowledgements_are_sampled(node: Node) -> None:
+    worker = Worker(node, "sampled").create("aa", sample_freq="100%")
+    worker.send("SUB $JS.EVENT.METRIC.CONSUMER.ACK.sampled.c told")
+    worker.send(f"PUB {worker.take(2)[1].reply} 0\r\n")
+    sample = json.loads(worker.receive("told").payload)
+    assert sample["type"] == "io.nats.jetstream.metric.v1.consumer_ack"
+    assert (sample["stream_seq"], sample["consumer_seq"], sample["deliveries"]) == (2, 2, 1)
+
+
+if __name__ == "__main__":
+    main(globals(), "--nats-port", "0")
