@@ -41,9 +41,10 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
 /* Below level 4: take the fields of that level out of a StreamSpec of jet_stream_spec. Returns
  * false, and appends the reason, if its settings need them. */
 bool jet_stream_spec_lower(struct buf *spec, struct buf *problem);
-/* The largest max_in_flight and ack_wait_ms of a GroupSpec. They stand for larger settings, too. */
-enum { JET_SPEC_IN_FLIGHT_MAX = 1000000, JET_SPEC_WAIT_MS_MAX = 7 * 24 * 3600 * 1000 };
-enum { JET_PENDING_MAX = 10000000 }; /* unacknowledged messages of a consumer */
+/* The largest ack_wait_ms of a GroupSpec. It stands for a longer ack_wait, too. */
+enum { JET_SPEC_WAIT_MS_MAX = 7 * 24 * 3600 * 1000 };
+/* Unacknowledged messages of a consumer. The state of more might not fit a mirror or a backup. */
+enum { JET_PENDING_MAX = 1000000 };
 #define JET_DELAY_MS_MAX (UINT64_C(100) * 365 * 24 * 3600 * 1000)
 /* Does this consumer need dead letters, if its stream removes what is acknowledged? */
 bool jet_may_give_up(const struct jet_object *config);

@@ -3,6 +3,8 @@
 
 #include "logd/group/private.h"
 
+enum { FIRSTS_MAX = 65536 }; /* ranges; for further ones, floor_sequence is an estimate */
+
 /* --- the leader's memory --- */
 
 static void counting_begin(struct group *self, struct group_tally tally)
@@ -58,8 +60,10 @@ void counts_seek(struct group *self)
 static void number_firsts(struct group_counting *self, uint64_t first, uint64_t last,
                           uint64_t value)
 {
-    ranges_set(self->tally.firsts, first, last, value);
-    self->proposed = min_u64(self->proposed, first - 1);
+    if (ranges_count(self->tally.firsts) < FIRSTS_MAX) {
+        ranges_set(self->tally.firsts, first, last, value);
+        self->proposed = min_u64(self->proposed, first - 1);
+    }
 }
 
 void counts_delivering(struct group *self, uint64_t first, uint64_t last)

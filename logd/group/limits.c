@@ -56,8 +56,8 @@ static void limits_read_backoff(struct group_limits *limits, struct view_list st
     }
 }
 
-/* A JetStream consumer has only the limits of its own settings, which may be larger than a field of
- * the specification can be. A limit that an operator has set to another value stays. */
+/* Only max_ack_pending stops a JetStream consumer, also one that an earlier release has made. A
+ * limit that an operator has set to another value stays. */
 static void limits_lift(struct group_limits *self, struct span spec)
 {
     LOCAL_OBJECT(config);
@@ -73,13 +73,6 @@ static void limits_lift(struct group_limits *self, struct span spec)
     }
     if (self->delayed_max == SPEC_GROUP_MAX_DELAYED_DEFAULT) {
         self->delayed_max = JET_PENDING_MAX;
-    }
-    uint64_t pending = or_default(jet_number(&config, "max_ack_pending"), JET_PENDING_MAX);
-    if (self->in_flight_max == JET_SPEC_IN_FLIGHT_MAX && pending > self->in_flight_max) {
-        self->in_flight_max = min_u64(pending, JET_PENDING_MAX);
-        if (self->member_in_flight_max == JET_SPEC_IN_FLIGHT_MAX) {
-            self->member_in_flight_max = self->in_flight_max;
-        }
     }
     if (self->ack_wait_ms == JET_SPEC_WAIT_MS_MAX) {
         self->ack_wait_ms = max_u64(self->ack_wait_ms, jet_ms(&config, "ack_wait"));

@@ -22,6 +22,10 @@ uint64_t group_tally_append(const struct group_tally *self, struct buf *out, uin
     for (struct range run; out->size < size_max && ranges_find_from(self->firsts, after + 1, &run);
          after = run.last) {
         uint64_t first = max_u64(run.first, after + 1);
+        /* what lies between these is settled, and is left out again when it is applied */
+        for (struct range next = run; range_next(self->firsts, &next) && next.value == run.value;) {
+            run.last = next.last;
+        }
         VIEW_WRITE(out, tally,
                    WITH_MESSAGE(firsts, numbered, .first = first, .last = run.last,
                                 .sequence = first + run.value));
