@@ -13,6 +13,7 @@
 enum {
     SNAPSHOT_PART_BYTES = 256 << 10,
     STORED_OUTPUTS_BYTES_MAX = 48 << 20, /* a head is read with one request */
+    STORED_BYTES_MAX = 63 << 20,
 };
 
 /* --- writing --- */
@@ -25,7 +26,18 @@ static int snapshot_put_group(void *ud, uint64_t group_id, bool dropped, struct 
     return 0;
 }
 
-static void make(struct snapshot *self, struct stream *stream, bool has_outputs)
+/* After a restore, its delayed messages come at once, and their attempts count from the start. */
+static int snapshot_put_short_group(void *ud, uint64_t group_id, bool dropped, struct span state)
+{
+    LOCAL_BUF(shorter);
+    LOCAL_BUF(shortest);
+    pb_append_without(&shorter, state, GROUP_STATE__DELAYED);
+    pb_append_without(&shortest, buf_span(&shorter), GROUP_STATE__ATTEMPTS);
+    return snapshot_put_group(ud, group_id, dropped, buf_span(&shortest));
+}
+
+static void make(struct snapshot *self, struct stream *stream, bool has_outputs,
+                 groups_save_fn *put_group)
 {
     buf_reset(&self->content);
     size_t state = pb_begin(&self->content, STATE_CONTENT__STREAM);
@@ -35,7 +47,7 @@ static void make(struct snapshot *self, struct stream *stream, bool has_outputs)
     size_save(stream, &self->content);
     groups_save_idle(stream->groups, &self->content);
     pb_end(&self->content, state);
-    int error = groups_visit(stream->groups, snapshot_put_group, &self->content);
+    int error = groups_visit(stream->groups, put_group, &self->content);
     INVARIANT(error == 0);
 
     self->stream = stream;
@@ -46,7 +58,7 @@ static void make(struct snapshot *self, struct stream *stream, bool has_outputs)
 
 void snapshot_make(struct snapshot *self, struct stream *stream)
 {
-    make(self, stream, true);
+    make(self, stream, true, snapshot_put_group);
     stream->state_bytes = self->content.size - min_u64(self->content.size, stream->outbox.bytes);
 }
 
@@ -57,7 +69,10 @@ bool snapshot_stores_outputs(const struct stream *stream)
 
 void snapshot_make_for_store(struct snapshot *self, struct stream *stream)
 {
-    make(self, stream, snapshot_stores_outputs(stream));
+    make(self, stream, snapshot_stores_outputs(stream), snapshot_put_group);
+    if (self->content.size > STORED_BYTES_MAX) {
+        make(self, stream, snapshot_stores_outputs(stream), snapshot_put_short_group);
+    }
     int error = groups_visit_unused(self->stream->groups, snapshot_put_group, &self->content);
     INVARIANT(error == 0);
     VIEW_WRITE(&self->content, state_content, WITH(saved_us, clocks_real_us(self->stream->logd)),

@@ -7,11 +7,13 @@
 #include "common/base/rand.h"
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/base/kinds.h"
 #include "logd/consumers/groups.h"
 #include "logd/recovery/release.h"
 #include "logd/recovery/database.h"
+#include "logd/recovery/snapshot.h"
 #include "logd/stream/trim.h"
 #include "logd/group/state.h"
 #include "tests/lib/test.h"
@@ -354,6 +356,33 @@ TEST_WITHIN(groups_are_the_same_after_files_were_released_with_and_without_the_d
         node_start(&node);
         check_states(&node, &states);
     }
+}
+
+TEST_WITHIN(a_head_leaves_out_delays_that_would_make_it_too_large_to_read, 120)
+{
+    const uint64_t floor = UINT64_C(1) << 60; /* long numbers need fewer messages */
+    struct node node CLOSED_BY(node_end);
+    struct snapshot snapshot = {0};
+    LOCAL_BUF(state);
+    small_files(&node);
+    node_start(&node);
+    struct stream *stream = node_stream(&node, NODE_STREAM);
+    VIEW_WRITE(&state, group_state, .group_id = 1, .floor = floor);
+    uint64_t last = floor;
+    while (state.size <= 64 << 20) {
+        last += 2;
+        group_attempt_append(&state, GROUP_STATE__ATTEMPTS, last, last,
+                             (struct group_tries){UINT32_MAX, UINT32_MAX});
+        group_delayed_append(&state, GROUP_STATE__DELAYED, last, last, last);
+    }
+    ck_assert_int_eq(groups_load(stream->groups, buf_span(&state)), 0);
+    snapshot_make_for_store(&snapshot, stream);
+    struct group_state_view kept =
+        group_state_view(view_last_bytes(state_content_view(buf_span(&snapshot.content)).groups));
+    ck_assert_uint_lt(snapshot.content.size, 1 << 20);
+    ck_assert(kept.floor == floor && kept.delivered == last && kept.acked.count == 0);
+    snapshot_drop(&snapshot);
+    groups_unload(stream->groups);
 }
 
 static bool has_snapshot(void *ud)
