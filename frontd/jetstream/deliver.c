@@ -76,7 +76,7 @@ static void nack(struct jet_member *self, uint64_t offset, uint32_t field, uint6
 
 static void postpone(struct jet_member *self, uint64_t offset, uint64_t ms)
 {
-    bool may_be_long = jet_has_level(self->jet, CLUSTER_LEVEL_SIZES);
+    bool may_be_long = catalog_mode(self->jet->frontd->catalog)->level >= CLUSTER_LEVEL_SIZES;
     nack(self, offset, NACK__DELAY_MS,
          min_u64(ms, may_be_long ? JET_DELAY_MS_MAX : JET_SPEC_WAIT_MS_MAX));
 }
@@ -147,7 +147,7 @@ static void pull_tell(struct jet *jet, const struct jet_pull *pull, const char *
     jet_send_status(jet, buf_span(&pull->to), buf_text(&text));
 }
 
-/* It frees nothing, because a connection may fail in the middle of any other work. */
+/* It frees nothing, because a connection may finish in the middle of other work. */
 void jet_shutdown(struct jet *self)
 {
     HASH_EACH (struct jet_member, member, self->members) {
@@ -326,6 +326,8 @@ void jet_deliver(struct jet_member *self, struct deliver_view *deliver, struct j
     self->is_numbered = deliver->sequence != 0;
     if (deliver->sequence > self->unsent && !jet_may_be_ordered(self)) {
         self->sequence = deliver->sequence - self->unsent - 1;
+        /* the group may have been reset while this member had no channel */
+        self->last_offset = self->sequence != 0 ? self->last_offset : 0;
     }
     self->unsent += self->is_numbered ? walk.count : 0;
     uint64_t fresh = walk.count - count_repeated(deliver);

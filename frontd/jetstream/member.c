@@ -16,7 +16,8 @@ enum {
     PULL_MESSAGES = 4096,
     PULL_BYTES = 4 << 20,
     PUSH_MESSAGES = 1024,
-    PACED_MESSAGES = 32, /* most of them may have to go back */
+    PACED_MESSAGES = 32,     /* most of them may have to go back */
+    MEMBER_PULLS_MAX = 1024, /* each request walks them */
     CONNECTION_PULLS_MAX = 16384,
     ACK_SUBJECT_SIZE_MIN = 40,
     IDLE_MS = 1000,
@@ -241,6 +242,7 @@ static void push_check(struct jet_member *self)
         jet_member_wake(self);
     } else if (self->state == MEMBER_OPEN && self->is_pushing) {
         self->state = MEMBER_DRAINING;
+        self->last_offset = 0; /* it may miss a reset from now on */
         jet_acks_flush(self);
         pb_append_varint(&body, CANCEL__DRAIN, 1);
         gateway_send(self->jet->client, self->channel, ++self->jet->client->corr, BODY(CANCEL),
@@ -503,9 +505,11 @@ void jet_pull_request(struct jet *jet, struct span key, struct span to, struct s
     self->is_successor = false;
     if (status != NULL) {
         jet_send_status(jet, to, status);
-    } else if (self->pull_count < self->max_waiting && jet->pull_count < CONNECTION_PULLS_MAX) {
+    } else if (self->pull_count < min_u64(self->max_waiting, MEMBER_PULLS_MAX) &&
+               jet->pull_count < CONNECTION_PULLS_MAX) {
         pull_add(self, pull, to);
-    } else if (pull.heartbeat_ms == 0) { /* else it misses heartbeats, and does not ask in a loop */
+    } else if (pull.heartbeat_ms == 0 || self->pull_count < self->max_waiting) {
+        /* as in nats-server, the others miss their heartbeats, and so do not ask in a loop */
         jet_send_status(jet, to, "409 Exceeded MaxWaiting");
     }
     jet_member_run(self);

@@ -2,6 +2,8 @@
  * seek of its group, and needs the same right. call->offset is the sequence. */
 #include "frontd/jetstream/member.h"
 
+#include "common/base/minmax.h"
+
 static void moved(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (!jet_has_failed(call, answer)) {
@@ -53,7 +55,7 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     jet_settings_read(&config, GATEWAY_GROUP, info.spec);
     struct span policy = jet_text(&config, "deliver_policy");
     if (call->offset == 0) {
-        call->offset = jet_counts_of(&info, NULL).floor_offset + 1;
+        call->offset = min_u64(jet_counts_of(&info, NULL).floor_offset, info.floor) + 1;
         move(call);
     } else if (span_is(policy, "by_start_time")) {
         start_find(call, jet_time_read(jet_text(&config, "opt_start_time")));

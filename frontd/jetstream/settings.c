@@ -5,8 +5,6 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 
-enum { MEMBER_PULLS_MAX = 1024 }; /* each request walks them */
-
 void jet_member_set_spec(struct jet_member *self, struct span spec)
 {
     LOCAL_OBJECT(config);
@@ -28,7 +26,8 @@ void jet_member_set_spec(struct jet_member *self, struct span spec)
     self->paused_until_us = jet_time_read(jet_text(&config, "pause_until"));
     self->heartbeat_ms = jet_ms(&config, "idle_heartbeat");
     self->max_deliver = jet_number(&config, "max_deliver");
-    self->max_waiting = min_u64(jet_number(&config, "max_waiting") - 1, MEMBER_PULLS_MAX - 1) + 1;
+    self->max_waiting = jet_number(&config, "max_waiting");
+    self->max_waiting = self->max_waiting != 0 ? self->max_waiting : UINT64_MAX;
     self->max_batch = jet_number(&config, "max_batch");
     self->max_expires_ms = jet_ms(&config, "max_expires");
     self->max_bytes = jet_number(&config, "max_bytes");

@@ -3,6 +3,7 @@
  * applied. An operator can also pause or seek a group that has no position. The group then gets its
  * position in the same way. */
 
+#include "common/wire/mode.h"
 #include "logd/consumers/body.h"
 #include "logd/group/counts.h"
 #include "logd/base/kinds.h"

@@ -187,7 +187,8 @@ bool group_counts(struct group *self, uint64_t clock_ms, struct group_counts_vie
     uint64_t open = numbers.in_flight + numbers.ready + numbers.delayed;
     open -= min_u64(open, counts.unseen + counts.spent);
     counts.floor_sequence = tally->sequence - min_u64(open, tally->sequence);
-    counts.floor_offset = counts.offset;
+    counts.floor_offset =
+        counts.unseen != 0 ? min_u64(counts.offset, numbers.floor) : counts.offset;
     if (open != 0) {
         if (ranges_lowest(tally->firsts, &oldest)) {
             counts.floor_sequence = min_u64(counts.floor_sequence, oldest.first + oldest.value - 1);

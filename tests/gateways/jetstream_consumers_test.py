@@ -2,6 +2,7 @@
 
 import json
 import signal
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from gateway_node import Node, main, wait_for
@@ -141,7 +142,9 @@ def test_delays_and_ack_wait_may_be_longer_than_a_week(node: Node) -> None:
     worker = Worker(node, "long").create("aa", ack_wait=900 * HOUR)
     assert worker.info()["config"]["ack_wait"] == 900 * HOUR
     assert worker.answer(worker.take(2)[0], "-NAK 800h") == ""
-    print(node.adminctl("group", "pending", "long", "c", "-o", "json"))
+    delayed, held = json.loads(node.adminctl("group", "pending", "long", "c", "-o", "json"))
+    assert datetime.fromisoformat(delayed["due"]) > datetime.now(UTC) + timedelta(days=30)
+    assert held["deadline_in"].startswith("37 d")
 
 
 def test_a_reset_moves_a_consumer_and_its_open_pulls(node: Node) -> None:
@@ -158,6 +161,15 @@ def test_a_reset_moves_a_consumer_and_its_open_pulls(node: Node) -> None:
     for seq, counts in (9, "0/8 0/8 0 0 0"), (2, "0/1 0/1 0 0 5"):
         assert admin.api("CONSUMER.RESET.reset.c", {"seq": seq})["reset_seq"] == seq
         assert admin.counts() == counts
+
+
+def test_a_reset_between_two_subscriptions_repeats_what_needed_no_ack(node: Node) -> None:
+    worker = Worker(node, "again")
+    worker.create("aa", ack_policy="none", ack_wait=0, deliver_subject="pushed")
+    for _ in range(2):
+        assert [job.seq for job in worker.listing("pushed")] == [1, 2]
+        wait_for(lambda: not worker.info().get("push_bound"))
+        assert worker.api("CONSUMER.RESET.again.c", {"seq": 1})["num_pending"] == 2
 
 
 def test_a_reset_does_not_go_before_the_start_time(node: Node) -> None:
