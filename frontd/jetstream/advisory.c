@@ -12,15 +12,20 @@
 
 enum { REASON_SIZE_MAX = 4096 };
 
-void jet_advisory_begin(struct buf *out, const struct frontd *frontd, const char *type)
+static void event_begin(struct buf *out, const struct frontd *frontd, const char *family,
+                        const char *type)
 {
-    buf_printf(out,
-               "{\"type\":\"io.nats.jetstream.advisory.v1.%s\",\"id\":\"%016" PRIx64
-               "\",\"timestamp\":\"",
-               type, entropy_u64());
+    buf_printf(
+        out, "{\"type\":\"io.nats.jetstream.%s.v1.%s\",\"id\":\"%016" PRIx64 "\",\"timestamp\":\"",
+        family, type, entropy_u64());
     jet_time_append(out, timesource_real_us(timesource_system()));
     buf_append_byte(out, '"');
     jet_domain_append(out, frontd);
+}
+
+void jet_advisory_begin(struct buf *out, const struct frontd *frontd, const char *type)
+{
+    event_begin(out, frontd, "advisory", type);
 }
 
 /* `key` is "STREAM" or "STREAM.CONSUMER", as shown. */
@@ -89,12 +94,18 @@ static const struct {
     [JET_SPENT] = {"MAX_DELIVERIES", "max_deliver"},
     [JET_TERMINATED] = {"MSG_TERMINATED", "terminated"},
     [JET_NAKED] = {"MSG_NAKED", "nak"},
+    [JET_SAMPLED] = {"ACK", "consumer_ack"},
 };
 
 static void text_append(struct buf *out, const struct jet_member *member,
                         const struct jet_advisory *advisory)
 {
-    jet_advisory_begin(out, member->jet->frontd, kinds[advisory->kind].type);
+    bool is_sample = advisory->kind == JET_SAMPLED;
+    event_begin(out, member->jet->frontd, is_sample ? "metric" : "advisory",
+                kinds[advisory->kind].type);
+    if (is_sample) {
+        buf_printf(out, ",\"ack_time\":%" PRIu64, advisory->ack_us * JET_NS_PER_US);
+    }
     names_append(out, buf_span(&member->key));
     if (advisory->kind != JET_SPENT) {
         buf_printf(out, ",\"consumer_seq\":%" PRIu64, advisory->sequence);
@@ -114,9 +125,10 @@ void jet_advise(struct jet_member *member, const struct jet_advisory *advisory)
     LOCAL_BUF(subject);
     LOCAL_BUF(text);
     LOCAL_BUF(body);
-    buf_printf(&subject, ADVISORY "CONSUMER.%s.%s", kinds[advisory->kind].word,
-               buf_text(&member->key));
-    if (advisory->kind == JET_NAKED &&
+    buf_printf(&subject, "%sCONSUMER.%s.%s",
+               advisory->kind == JET_SAMPLED ? "$JS.EVENT.METRIC." : ADVISORY,
+               kinds[advisory->kind].word, buf_text(&member->key));
+    if ((advisory->kind == JET_NAKED || advisory->kind == JET_SAMPLED) &&
         !jet_event_is_wanted(jet->shared, jet->session->namespace_, buf_span(&subject))) {
         return;
     }

@@ -66,6 +66,7 @@ void jet_member_end(struct jet_member *self, const char *status)
     for (size_t i = 0; i < sizeof(bufs) / sizeof(bufs[0]); i++) {
         buf_release(bufs[i]);
     }
+    ranges_destroy(&self->samples);
     mem_free(self);
 }
 

@@ -310,6 +310,7 @@ static void note_sent(struct jet_member *self, const struct jet_walk *walk, uint
     } else {
         self->may_hold = true;
         self->since_us = min_u64(self->since_us, walk->ts_us);
+        jet_sample_begin(self, walk->offset);
     }
     if (self->policy != ACK_NONE && attempt > 1 && backs_off(self, attempt)) {
         back_off(self, walk->offset, attempt);
@@ -431,20 +432,21 @@ bool jet_ack_apply(struct jet_member *self, const uint64_t numbers[NUMBER_COUNT]
         jet_acks_flush(self);
     }
     if (span_is(word, "-NAK")) {
-        jet_advise(self,
-                   &(struct jet_advisory){
-                       JET_NAKED, offset, numbers[NUMBER_ATTEMPT], numbers[NUMBER_SEQUENCE], {0}});
+        jet_advise(self, &(struct jet_advisory){JET_NAKED, offset, numbers[NUMBER_ATTEMPT],
+                                                .sequence = numbers[NUMBER_SEQUENCE]});
         postpone(self, offset, delay_ms_of(more));
     } else if (span_is(word, "+WPI")) {
         back_off(self, offset, max_u64(numbers[NUMBER_ATTEMPT], 1));
     } else if (span_is(word, "+TERM")) {
-        jet_advise(self, &(struct jet_advisory){JET_TERMINATED, offset, numbers[NUMBER_ATTEMPT],
-                                                numbers[NUMBER_SEQUENCE], str_trim(more)});
+        jet_advise(self,
+                   &(struct jet_advisory){JET_TERMINATED, offset, numbers[NUMBER_ATTEMPT],
+                                          numbers[NUMBER_SEQUENCE], .reason = str_trim(more)});
         terminate(self, offset, true);
         if (self->policy == ACK_ALL) {
             acknowledge(self, offset);
         }
     } else if (word.size == 0 || span_is(word, "+ACK") || span_is(word, "+OK") || is_next) {
+        jet_sample_end(self, numbers);
         acknowledge(self, offset);
     } else {
         jet_send_status(self->jet, reply, "503");

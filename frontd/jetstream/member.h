@@ -30,6 +30,8 @@
 #ifndef FRONTD_JETSTREAM_MEMBER_H
 #define FRONTD_JETSTREAM_MEMBER_H
 
+#include "common/base/ranges.h"
+
 #include "frontd/jetstream/private.h"
 
 #define JET_DRY "404 No Messages"
@@ -130,6 +132,8 @@ struct jet_member {
         uint64_t sent_us;         /* loop time at which that was due */
         uint64_t paid_us;         /* loop time at which the rate has caught up with what was sent */
     } pace;
+    uint64_t sample_percent;
+    struct ranges *samples; /* value: when the message was sent; NULL: none */
     /* acknowledgements that are not sent yet */
     struct list acking;
     struct buf acks;
@@ -213,6 +217,10 @@ uint64_t jet_numbers_read(struct span subject, uint64_t ret_numbers[NUMBER_COUNT
 /* Do what the payload "WORD MORE" asks for. Returns true if `more` is a pull request. */
 bool jet_ack_apply(struct jet_member *self, const uint64_t numbers[NUMBER_COUNT], struct span word,
                    struct span more, struct span reply);
+
+/* --- samples.c: call them when a message was sent, and when it is acknowledged --- */
+void jet_sample_begin(struct jet_member *self, uint64_t offset);
+void jet_sample_end(struct jet_member *self, const uint64_t numbers[NUMBER_COUNT]);
 
 /* --- channel.c --- */
 void jet_channel_open(struct jet_member *self, struct jet_call *call);

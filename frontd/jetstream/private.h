@@ -399,11 +399,12 @@ void jet_announce_action(struct jetstream *shared, struct jet_about about,
 /* The same, if the member is a consumer that the catalogue does not have. */
 void jet_advise_member(const struct jet_member *member, enum catalog_action action);
 struct jet_advisory {
-    enum { JET_SPENT /* by max_deliver */, JET_TERMINATED, JET_NAKED } kind;
+    enum { JET_SPENT /* by max_deliver */, JET_TERMINATED, JET_NAKED, JET_SAMPLED } kind;
     uint64_t offset;
     uint64_t deliveries;
     uint64_t sequence;
     struct span reason;
+    uint64_t ack_us; /* JET_SAMPLED: from the delivery to the acknowledgement */
 };
 void jet_advise(struct jet_member *member, const struct jet_advisory *advisory);
 

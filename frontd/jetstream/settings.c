@@ -2,7 +2,6 @@
 #include "frontd/jetstream/member.h"
 
 #include "common/base/clock.h"
-#include "common/base/minmax.h"
 #include "common/base/str.h"
 
 void jet_member_set_spec(struct jet_member *self, struct span spec)
@@ -31,6 +30,10 @@ void jet_member_set_spec(struct jet_member *self, struct span spec)
     self->max_batch = jet_number(&config, "max_batch");
     self->max_expires_ms = jet_ms(&config, "max_expires");
     self->max_bytes = jet_number(&config, "max_bytes");
+    struct span share = jet_text(&config, "sample_freq");
+    if (str_to_u64(str_take(&share, '%'), &self->sample_percent) != 0) {
+        self->sample_percent = 0;
+    }
     self->pace.paid_us = 0;
     self->pace.bits_per_second = jet_number(&config, "rate_limit_bps");
     self->pace.is_original = span_is(jet_text(&config, "replay_policy"), "original");

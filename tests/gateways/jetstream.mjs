@@ -749,7 +749,7 @@ const tests = {
     assert.ok((await pull("crash.batch", { batch: 9, no_wait: true })).includes("2"));
     assert.deepEqual(await pull("crash.new", { batch: 9, no_wait: true, expires: 60 * SECOND }), [
       "2",
-      408,
+      404,
     ]);
     assert.equal((await worker.next()).value.seq, 2);
     assert.equal((await reader.next()).value.seq, 2);
