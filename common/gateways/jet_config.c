@@ -604,7 +604,8 @@ static void limits_append(struct buf *spec, const struct jet_object *config, str
         each = in_flight == was.max_in_flight ? was.max_in_flight_member : each;
     }
     VIEW_WRITE(spec, group_spec, WITH(max_in_flight, (uint32_t) in_flight),
-               WITH(max_in_flight_member, (uint32_t) each), WITH(ack_wait_ms, min_u64(wait_ms, JET_SPEC_WAIT_MS_MAX)),
+               WITH(max_in_flight_member, (uint32_t) each),
+               WITH(ack_wait_ms, min_u64(wait_ms, JET_SPEC_WAIT_MS_MAX)),
                WITH(inactive_ttl_ms, duration_ms(config, "inactive_threshold")));
 }
 
@@ -674,7 +675,8 @@ void jet_group_config(struct buf *out, struct span name, struct span spec)
         json_string(&all, name);
     }
     description_append(&all, &stored, native.description);
-    if (wait_ms != 0 && (wait_ms != JET_SPEC_WAIT_MS_MAX || jet_ms(&stored, "ack_wait") < wait_ms)) {
+    if (wait_ms != 0 &&
+        (wait_ms != JET_SPEC_WAIT_MS_MAX || jet_ms(&stored, "ack_wait") < wait_ms)) {
         number_append(&all, "ack_wait", wait_ms * JET_NS_PER_MS);
     }
     if (in_flight < IN_FLIGHT_MAX) {

@@ -87,6 +87,9 @@ static void client_last(void *ud, int error, const char *detail)
 {
     struct nats_client *self = ud;
     self->figures.error = error != 0 || self->is_ended ? error : ERR_GOING_AWAY;
+    if (error == 0 && self->jet != NULL && !self->is_ended) { /* a failure may be inside a send */
+        jet_shutdown(self->jet);
+    }
     send_error(self, error, detail);
     if (self->socket != NULL) {
         nats_socket_close(self);
