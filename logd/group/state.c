@@ -153,8 +153,8 @@ void group_state_seek(struct group_state *self, uint64_t floor)
     ranges_clear(self->attempts);
     ranges_clear(self->delayed);
     group_holders_release(&self->holders);
-    group_dead_seek(&self->dead, floor);
     group_tally_seek(&self->tally, floor);
+    group_dead_seek(&self->dead, floor);
     group_behind_release(&self->behind);
     self->floor = floor;
     self->delivered = floor;

@@ -50,7 +50,7 @@ class Differs(Enum):
     LOWER_LIMIT = "If you lower `max_ack_pending`"
     ACK_ALL = "held by another open connection"
     READER = "keeps the record for about 4 s"
-    SEQUENCES = "its own consumer sequence numbers"
+    SEQUENCES = "A consumer sequence may repeat"
     PENDING = "the pending count"
     FLOOR = "`ack_floor` and `delivered`"
     FAR_PURGE = "Purging beyond the last sequence"
