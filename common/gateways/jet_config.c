@@ -677,7 +677,7 @@ void jet_group_config(struct buf *out, struct span name, struct span spec)
     description_append(&all, &stored, native.description);
     if (wait_ms != 0 &&
         (wait_ms != JET_SPEC_WAIT_MS_MAX || jet_ms(&stored, "ack_wait") < wait_ms)) {
-        number_append(&all, "ack_wait", wait_ms * JET_NS_PER_MS);
+        duration_append(&all, &stored, "ack_wait", wait_ms);
     }
     if (in_flight < IN_FLIGHT_MAX) {
         number_append(&all, "max_ack_pending", in_flight);

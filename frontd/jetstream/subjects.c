@@ -84,6 +84,7 @@ void jet_subjects_total(struct jet_call *call, jet_done_fn *done)
     buf_append(&counter->stream, buf_span(&call->stream));
     counter->offset = call->corr;
     counter->scan.only_counts = true;
+    counter->scan.until_ms = call->census.until_ms;
     jet_scan(counter, 0, span_of(""), true, total_counted);
     jet_call_leave(counter);
 }

@@ -6,14 +6,14 @@ from gateway_node import Node, main, wait_for
 from jetstream_peer import SECOND, Peer
 
 Config = dict[str, Any]
-FUTURE = {"later": {"mode": "none", "parts": [{"size": 0, "on": False}], "note": ""}, "most": -1}
+FUTURE: Config = {"later": {"mode": "none", "parts": [{"size": 0, "on": False}], "a": ""}, "b": -1}
 
 
 def code(answer: Config) -> int:
     return int(answer.get("error", {}).get("err_code", 0))
 
 
-def consumer(peer: Peer, path: str, config: Config, **request: object) -> Any:
+def consumer(peer: Peer, path: str, config: Config, **request: Any) -> Any:
     config = {"durable_name": path.partition(".")[2], "ack_policy": "explicit", **config}
     return peer.api(f"CONSUMER.CREATE.{path}", {"config": config, **request})
 
@@ -21,9 +21,10 @@ def consumer(peer: Peer, path: str, config: Config, **request: object) -> Any:
 def test_empty_settings_ask_for_nothing(node: Node) -> None:
     peer = Peer(node.address("nats"))
     plain = peer.api("STREAM.CREATE.empty")["config"]
-    empty = {"placement": {"cluster": "", "tags": []}, "consumer_limits": {"max_ack_pending": 0}}
-    more = {"subject_transform": {"src": "", "dest": ""}, "persist_mode": "default", **FUTURE}
-    assert peer.api("STREAM.CREATE.empty", {**empty, **more, "pedantic": True})["config"] == plain
+    empty: Config = {"placement": {"cluster": "", "tags": []}, "consumer_limits": {"later": 0}}
+    more: Config = {"subject_transform": {"src": "", "dest": ""}, "persist_mode": "default"}
+    more["pedantic"] = True
+    assert peer.api("STREAM.CREATE.empty", empty | more | FUTURE)["config"] == plain
     assert '"error"' not in peer.request("$JS.API.STREAM.CREATE.empty", " { }\n").payload
     plain = consumer(peer, "empty.c", {})["config"]
     never = "0001-01-01T00:00:00Z"
@@ -52,6 +53,7 @@ def test_settings_read_back_although_native_fields_are_coarser(node: Node) -> No
     stream |= {"max_msgs": 2**63 - 1}
     assert stream.items() <= peer.api("STREAM.CREATE.back", stream)["config"].items()
     config = both | {"inactive_threshold": 2**63 - 1, "max_ack_pending": 2 * 10**6}
+    config |= {"ack_wait": SECOND + 1}
     assert config.items() <= consumer(peer, "back.c", config)["config"].items()
     assert peer.api("STREAM.UPDATE.back", both)["config"]["duplicate_window"] == 120 * SECOND
     node.adminctl("stream", "set", "back", "--description", "native")

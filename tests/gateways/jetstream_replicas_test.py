@@ -25,7 +25,7 @@ def await_replicas(peer: Peer, stream: str, count: int) -> None:
     wait_for(has_them)
 
 
-def update(peer: Peer, stream: str, count: int, **more: object) -> int:
+def update(peer: Peer, stream: str, count: int, **more: Any) -> int:
     """Return the num_replicas of the answer."""
     answer = peer.api(f"STREAM.UPDATE.{stream}", {"num_replicas": count, **more})
     assert "config" in answer, answer
