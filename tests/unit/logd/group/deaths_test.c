@@ -402,7 +402,7 @@ TEST(a_group_waits_while_dead_letters_cannot_be_moved_or_are_too_many)
     expect_nothing(group, 11);
     group_block_dead(group, false);
     expect_page(group, 11, 1, 10);
-    group_replicated(group)->limits.holes_max = 2;
+    group_replicated(group)->limits.dying_max = 2;
     ck_assert_int_eq(handle(group, &a, GROUP_REJECT, 1, 1), 0);
     ck_assert_int_eq(handle(group, &a, GROUP_ACK, 2, 2), 0);
     ck_assert_int_eq(handle(group, &a, GROUP_REJECT, 3, 3), 0);
