@@ -63,6 +63,7 @@ struct nats_client {
     struct list ended;   /* subscriptions whose channel is still open */
     uint64_t unconfirmed;
     uint64_t unconfirmed_inboxes;
+    uint64_t unconfirmed_watchers; /* of subjects below `$JS.`; all messages wait for them */
 };
 
 /* --- client.c --- */

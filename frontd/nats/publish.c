@@ -241,7 +241,8 @@ const struct jet_host nats_jet_host = {
  * no route, and a confirmation takes seconds while a node hangs. */
 static bool must_wait(struct nats_client *self, struct span subject)
 {
-    return self->unconfirmed != 0 && !screen_is_request(subject) &&
+    return self->unconfirmed != 0 &&
+           (self->unconfirmed_watchers != 0 || !screen_is_request(subject)) &&
            (self->unconfirmed != self->unconfirmed_inboxes || !jet_stores(self->jet, subject));
 }
 

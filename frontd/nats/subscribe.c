@@ -85,6 +85,7 @@ static void confirm(struct nats_client *self, struct nats_subscription *one)
     if (!one->is_confirmed) {
         one->is_confirmed = true;
         self->unconfirmed--;
+        self->unconfirmed_watchers -= span_begins_with(one->subject, span_of("$JS."));
         self->unconfirmed_inboxes -= span_begins_with(one->subject, span_of(TOPIC_INBOX));
     }
 }
@@ -233,6 +234,7 @@ void nats_subscribe(struct nats_client *self, const struct nats_command *command
         }
         index_add(self, one);
         self->unconfirmed++;
+        self->unconfirmed_watchers += span_begins_with(subject, span_of("$JS."));
         self->unconfirmed_inboxes += span_begins_with(subject, span_of(TOPIC_INBOX));
         send_subscribe(self, one, buf_span(&matchers));
         jet_interest(self->jet, subject);

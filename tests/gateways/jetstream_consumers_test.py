@@ -192,6 +192,13 @@ def test_a_rate_limit_holds_messages_back_until_it_is_lifted(node: Node) -> None
     assert (job.seq, job.attempt, job.delivery) == (3, 1, 3)
 
 
+def test_an_acknowledgement_does_not_overtake_a_subscription_to_it(node: Node) -> None:
+    worker = Worker(node, "watched").create("a")
+    (job,) = worker.take(1)
+    worker.send(f"SUB {job.reply} seen\r\nPUB {job.reply} 4\r\n+ACK")
+    assert worker.receive("seen").payload == "+ACK"
+
+
 def test_acknowledgements_are_sampled(node: Node) -> None:
     worker = Worker(node, "sampled").create("aa", sample_freq="100%")
     worker.send("SUB $JS.EVENT.METRIC.CONSUMER.ACK.sampled.c told")
