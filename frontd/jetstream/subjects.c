@@ -5,7 +5,7 @@
 #include "common/base/minmax.h"
 
 enum { PAGE = 100000, FEW_SUBJECTS_BYTES = 256 << 10 };
-enum { TOTAL_RECORDS_MAX = 100000, TOTAL_BYTES_MAX = 64 << 20, TOTAL_MS = 500 };
+enum { TOTAL_RECORDS_MAX = 10000, TOTAL_BYTES_MAX = 64 << 20, TOTAL_MS = 500 };
 
 /* Let logd count the records of one subject after the other, so that none is read. */
 static void count_next(struct jet_call *call, const struct gateway_answer *answer)
