@@ -22,6 +22,9 @@ enum {
     BATCH_MESSAGES_MAX = 1000, /* their routes must fit into the smallest route cache */
 };
 
+static const char TOO_MANY_HEADERS[] =
+    "more than 32 headers, or 16 KiB of them, need cluster level 5";
+
 struct batch {
     struct list of_client;
     uint32_t corr;
@@ -190,10 +193,7 @@ static const char *headers_read(const struct nats_client *self, struct span bloc
     }
     struct es_limits limits = es_limits_default();
     struct es_message message;
-    return es_message_read(buf_span(fields), &limits, &message) != 0
-               ? "subscribers get more than 32 headers, or 16 KiB of them, only from cluster level "
-                 "5 on"
-               : NULL;
+    return es_message_read(buf_span(fields), &limits, &message) != 0 ? TOO_MANY_HEADERS : NULL;
 }
 
 static void publish(struct nats_client *self, const struct nats_message *message, bool is_stored)
@@ -208,7 +208,8 @@ static void publish(struct nats_client *self, const struct nats_message *message
         problem = route(self, message, buf_span(headers), is_stored);
     }
     buf_reset(headers);
-    if (problem != NULL) {
+    /* a client would take this refusal for that of the stream, which stores the message */
+    if (problem != NULL && !(is_stored && problem == TOO_MANY_HEADERS)) {
         nats_refuse(self, "Publish", message->subject, span_of(problem));
     }
 }

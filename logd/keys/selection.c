@@ -238,15 +238,32 @@ static void choose_in_summary(struct choice *self)
     choose_by_keys(self);
 }
 
+/* Some bytes with which all matching keys begin, also folded ones. */
+static struct span common_start(const struct key_filter *filter)
+{
+    struct span text = str_trim(key_filter_text(filter));
+    if (text.size == 0 || span_find(text, ',') != text.size) {
+        return span_of("");
+    }
+    size_t plain = min_u64(span_find(text, '*'), span_find(text, '#'));
+    plain -= plain != 0; /* the dot: `#` may match no word */
+    return span_make(text.data, min_u64(plain, SUMMARY_PLAIN_BYTES));
+}
+
 static void choose_in_draft(struct choice *self, const struct draft *draft)
 {
     size_t at;
     SEARCH_SORTED(at, draft->count, draft->first + draft->records[at].after < self->made->first);
     size_t end = min_u64(at + window_of(self), draft->count);
     self->made->end = end < draft->count ? draft->first + draft->records[end].after : draft->end;
+    struct span start = common_start(self->query->filter);
     for (; at < end; at++) {
         uint64_t offset = draft->first + draft->records[at].after;
         struct span key = draft_key(draft, draft->records[at].key);
+        if (!span_begins_with(key, start)) {
+            self->query->work += KEY_WORK / 4;
+            continue;
+        }
         if (may_match(self, key) &&
             (self->query->last_count == 0 || !has_later(self, key, offset + 1))) {
             choose(self->made, offset);
