@@ -15,7 +15,8 @@ OF_SUBJECT = "Nats-Expected-Last-Subject-Sequence"
 
 def with_stream(node: Node, name: str, **config: object) -> Peer:
     peer = Peer(node.address("nats"))
-    info = peer.api(f"STREAM.CREATE.{name}", {"subjects": [f"{name}.>"], **config})
+    usual: dict[str, object] = {"subjects": [f"{name}.>"]}
+    info = peer.api(f"STREAM.CREATE.{name}", usual | config)
     assert "error" not in info, info
     return peer
 
