@@ -27,6 +27,7 @@ enum {
     OPEN_MAX = 64,
     LOOK_MS = 10,
     SCANNED_BYTES_MAX = 16 << 20, /* of the streams whose subjects are counted for one request */
+    SCAN_COST_BYTES = 64 << 10,   /* a smaller stream counts as this much */
 };
 
 /* A stream, which its consumers follow. */
@@ -262,7 +263,7 @@ static void stream_count(struct census *self, const struct catalog_stream *strea
     }
     item_add(self, stream->name, none);
     if (self->scanned_bytes + counts->bytes <= SCANNED_BYTES_MAX) {
-        self->scanned_bytes += counts->bytes;
+        self->scanned_bytes += max_u64(counts->bytes, SCAN_COST_BYTES);
         self->items[self->count - 1].counts_subjects = true;
     }
     const struct catalog_group *group = NULL;
