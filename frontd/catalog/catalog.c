@@ -108,21 +108,15 @@ static void group_tell(const struct catalog *self, const struct group *group,
     tell(self, &(struct catalog_event){action, &group->of->view, &group->view, {0}});
 }
 
-/* Its groups go before it. After an undelete, they come after it. */
+/* Its groups go with it in silence. After an undelete, they come again. */
 static void stream_tell(const struct catalog *self, const struct stream *stream,
                         enum catalog_action action)
 {
-    struct catalog_event event = {.action = action, .stream = &stream->view};
-    if (action != CATALOG_DELETED) {
-        tell(self, &event);
-    }
-    if (action != CATALOG_UPDATED) {
+    tell(self, &(struct catalog_event){.action = action, .stream = &stream->view});
+    if (action == CATALOG_CREATED) {
         HASH_EACH (const struct group, group, stream->groups) {
             group_tell(self, group, action);
         }
-    }
-    if (action == CATALOG_DELETED) {
-        tell(self, &event);
     }
 }
 

@@ -56,7 +56,7 @@ def test_each_change_is_announced_once_whoever_makes_it(node: Node) -> None:
         assert heard(client, f"CONSUMER.DELETED.s.{name}") == [f"CONSUMER.CREATED.s.{name}"]
     node.adminctl("stream", "set", "s", "--subjects", "t")
     peer.api("STREAM.DELETE.s")
-    assert heard(client, "STREAM.DELETED.s") == ["STREAM.UPDATED.s", "CONSUMER.DELETED.s.c"]
+    assert heard(client, "STREAM.DELETED.s") == ["STREAM.UPDATED.s"]
 
 
 def test_only_operators_see_requests_and_nobody_hears_of_a_denied_stream(node: Node) -> None:
