@@ -175,6 +175,7 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
     json = buf_span(&config);
     if (reason != NULL) {
         buf_printf(&problem, "invalid stream name: %s", reason);
+        buf_append_text(&problem, strstr(reason, "'.'") != NULL ? " (write '.' as '~')" : "");
     }
     if (reason != NULL ||
         !jet_stream_spec(&spec, buf_span(&name), json, is_update ? old->spec : span_of(""),
