@@ -328,7 +328,7 @@ void jet_member_run(struct jet_member *self)
     }
 }
 
-/* logd waits if the next record does not fit the bytes that are left. So a Pull is ended before. */
+/* An older logd waits if the next record does not fit the bytes left. So a Pull ends before. */
 static void delivered(struct jet_member *self, const struct gateway_answer *answer)
 {
     struct deliver_view deliver = deliver_view(answer->body);

@@ -110,6 +110,14 @@ def test_a_message_that_does_not_fit_a_pull_is_not_counted(node: Node) -> None:
     assert worker.counts() == "2/2 0/0 2 0 2"
 
 
+def test_a_worker_that_holds_a_job_is_told_that_the_next_one_is_too_large(node: Node) -> None:
+    worker = Worker(node, "large").create("a")
+    worker.take(1)
+    worker.request("large.a", "x" * 1000)
+    worker.ask("small", batch=3, max_bytes=500)
+    assert "409 Message Size Exceeds MaxBytes" in worker.receive("small").headers
+
+
 def test_a_refused_pull_is_told_the_limit(node: Node) -> None:
     worker = Worker(node, "refuses").create("a", max_batch=5, max_expires=90 * SECOND, max_bytes=99)
     for name, text in ("batch", "Batch of 5"), ("expires", "1m30s"), ("max_bytes", "Bytes of 99"):
