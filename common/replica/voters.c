@@ -41,5 +41,11 @@ uint64_t replica_silent_us(const struct replica *self, unsigned i)
     struct raft_progress progress;
     bool is_known = raft_progress_read(self->core->raft, i, &progress) && !progress.asleep &&
                     progress.contact != 0 && progress.contact < self->set->now;
-    return is_known ? self->set->now - progress.contact : 0;
+    if (!is_known) {
+        return 0;
+    }
+    /* while the group slept, the session with the member's node was the sign of life */
+    bool has_slept =
+        progress.contact < self->core->woke_at && core_follower_answers(self->core, &progress);
+    return self->set->now - (has_slept ? self->core->woke_at : progress.contact);
 }

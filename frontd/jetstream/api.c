@@ -9,6 +9,7 @@
 #include "common/base/str.h"
 
 #include "frontd/session/auth.h"
+#include "frontd/stream/to_logd.h"
 
 enum { NAMES_PAGE = 1024, LIST_PAGE = 256 };
 
@@ -51,6 +52,16 @@ static struct span name_after(const struct jet_call *call, struct span name, str
     return stream != NULL ? stream->name : none;
 }
 
+/* Is its only replica out of reach? No election mends that, so a list does not wait for it. */
+static bool is_offline(const struct jet *jet, struct span name)
+{
+    const struct to_logd *logd = jet->frontd->logd;
+    const struct catalog_stream *stream = jet_find_stream(jet, name);
+    return stream != NULL && jet_is_clustered(jet) && !to_logd_reaches(logd, stream) &&
+           stream_spec_view(stream->spec).replicas == 1 && !reach_is_partial(to_logd_reach(logd)) &&
+           !to_logd_reaches_all(logd) && !to_logd_is_cut_off(logd);
+}
+
 static void list_page(struct jet_call *call, uint64_t offset, struct span matcher, bool has_infos)
 {
     uint64_t limit = has_infos ? LIST_PAGE : NAMES_PAGE;
@@ -58,9 +69,15 @@ static void list_page(struct jet_call *call, uint64_t offset, struct span matche
     struct span name = {0};
     LOCAL_BUF(names);
     LOCAL_BUF(shown);
+    LOCAL_BUF(missing);
     call->lists_groups = call->stream.size != 0;
     call->describe_item = call->lists_groups ? jet_consumer_info : jet_stream_info;
-    for (; (name = name_after(call, name, matcher)).size != 0; total++) {
+    while ((name = name_after(call, name, matcher)).size != 0) {
+        if (has_infos && !call->lists_groups && is_offline(call->jet, name)) {
+            buf_append_text(&missing, missing.size == 0 ? "\"missing\":[\"" : "\",\"");
+            jet_show_name(&missing, name, false);
+            continue; /* clients ask for pages until they have `total` items */
+        }
         if (total >= offset && total - offset < limit && has_infos) {
             buf_append(&call->items, name);
             buf_append_byte(&call->items, ' ');
@@ -70,15 +87,17 @@ static void list_page(struct jet_call *call, uint64_t offset, struct span matche
             json_string(&names, buf_span(&shown));
             buf_append_byte(&names, ',');
         }
+        total++;
     }
+    buf_append_text(&missing, missing.size != 0 ? "\"]," : "");
     if (total == 0 && matcher.size != 0 && call->jet->host->is_isolated(call->jet->client)) {
         jet_refuse(call, JET_NO_STREAM, ""); /* it is sent as "unavailable" */
         return;
     }
     buf_printf(&call->data,
-               "{\"total\":%" PRIu64 ",\"offset\":%" PRIu64 ",\"limit\":%" PRIu64 ",\"%s\":[%s",
-               total, offset, limit, call->lists_groups ? "consumers" : "streams",
-               buf_text(&names));
+               "{%s\"total\":%" PRIu64 ",\"offset\":%" PRIu64 ",\"limit\":%" PRIu64 ",\"%s\":[%s",
+               buf_text(&missing), total, offset, limit,
+               call->lists_groups ? "consumers" : "streams", buf_text(&names));
     jet_info_done(call);
 }
 

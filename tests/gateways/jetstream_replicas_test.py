@@ -99,6 +99,9 @@ def check_both_need_manage(node: Node) -> None:
 
 
 def check_a_stopped_follower_is_shown(peer: Peer, third: Node) -> None:
+    peer.api("STREAM.CREATE.single")
+    third.adminctl("stream", "move", "single", "--to", "3")
+    wait_for(lambda: cluster_of(peer, "single") == {"name": "railgun", "leader": "railgun-3"})
     third.adminctl("down")
 
     def away() -> list[str]:
@@ -106,6 +109,8 @@ def check_a_stopped_follower_is_shown(peer: Peer, third: Node) -> None:
         return [each["name"] for each in replicas if each.get("offline") and not each["current"]]
 
     wait_for(lambda: away() == ["railgun-3"])
+    listed = peer.api("STREAM.LIST")
+    assert "single" in listed["missing"] and listed["total"] == len(listed["streams"]) > 0
 
 
 def test_replicas_and_leaders_are_shown_and_changed(first: Node) -> None:
