@@ -138,6 +138,8 @@ static struct choice choose(struct web_call *call)
         web_fail(call, ERR_BAD_REQUEST, "sort: no such order");
     } else if (!self.has_open && !self.has_closed) {
         web_fail(call, ERR_BAD_REQUEST, "state: must be open, closed or all");
+    } else if (self.has_open && (span_is(sort, "stop") || span_is(sort, "reason"))) {
+        web_fail(call, ERR_BAD_REQUEST, "sort: this order needs state=closed");
     } else if (is_operator(call)) {
         nats_each_connection(call->frontd->nats, choice_visit, &self);
     }

@@ -75,7 +75,8 @@ void monitor_put_meta(const struct monitor *self, struct buf *out, const char *n
             page_json(out, NULL, "{");
             page_node(out, "name", node.node);
             page_json(out, "current", span_is(node.state, "up") ? "true" : "false");
-            page_json(out, "offline", span_is(node.state, "down") ? "true}" : "false}");
+            bool answers = span_is(node.state, "up") || node.node == self->frontd->node;
+            page_json(out, "offline", answers ? "false}" : "true}");
         }
     }
     buf_append_text(out, "]}");

@@ -3,6 +3,7 @@
 import base64
 import http.client
 import json
+import os
 import socket
 import ssl
 import subprocess
@@ -111,6 +112,8 @@ def test_wrong_requests_are_refused(node: Node) -> None:
     assert monitor.ask("v1/streams") == (404, b"Not Found: no such path\n")  # it is no JSON
     assert Monitor(node, Origin="https://x.example").status("varz") == 403
     assert Monitor(node, Host="x.example").status("varz") == 403
+    assert Monitor(node, Host="nats.shop.svc:8222").status("varz") == 200
+    assert monitor.status("connz?sort=stop") == 400
     assert Monitor(node, Host="x.example").ask("healthz") == (200, b'{"status":"ok"}')
 
 
@@ -181,6 +184,10 @@ def test_each_node_of_a_cluster_reports_on_itself(_: Node) -> None:
             (consumer,) = monitor.streams("consumers=1")["$G/three"]["consumer_detail"]
             return bool(consumer["cluster"]["leader"] == monitor.page("varz")["server_name"])
 
+        def offline() -> list[str]:
+            replicas = monitors[0].page("jsz")["meta_cluster"]["replicas"]
+            return [replica["name"] for replica in replicas if replica["offline"]]
+
         wait_for(lambda: count("streams=1") == ["$G/one"] + ["$G/three"] * 3)
         wait_for(lambda: count("streams=1&stream-leader-only=1") == ["$G/one", "$G/three"])
         wait_for(lambda: sum(map(leads, monitors)) == 1)
@@ -191,8 +198,10 @@ def test_each_node_of_a_cluster_reports_on_itself(_: Node) -> None:
             wait_for(lambda: monitors[0].page("jsz?streams=1").get("unavailable"))
             assert monitors[0].page("jsz")["messages"] == 1
             assert monitors[0].page("varz")["server_name"] == "railgun-1"
+            wait_for(lambda: offline() == ["railgun-2", "railgun-3"])
 
 
 if __name__ == "__main__" and enter_network():
     run("sh", "-ec", f"ip link set lo up; ip addr add {REMOTE}/32 dev lo")
+    os.environ["RAILGUN_FRONTD_TLS_NAMES"] = "nats.shop.svc"
     main(globals(), *OPTIONS)
