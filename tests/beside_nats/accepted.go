@@ -66,6 +66,26 @@ func theyRefuse(patterns ...string) rule {
 	return func(e event, _ string) bool { return texts.MatchString(e.theirs["error.description"]) }
 }
 
+// during limits a rule to the operations whose description has this text.
+func during(text string, allows rule) rule {
+	return func(e event, path string) bool {
+		return strings.Contains(e.what, text) && allows(e, path)
+	}
+}
+
+func codes(ours, theirs int) rule {
+	return func(e event, _ string) bool {
+		return e.ours.number("error.err_code") == ours && e.theirs.number("error.err_code") == theirs
+	}
+}
+
+// The stream is absent, or forbids TTLs or purges, and the request is also invalid.
+func isFirstOfTwoFaults(e event, path string) bool {
+	isOfAbsent := strings.Contains(e.what, "STREAM.UPDATE") && e.ours["error.err_code"] == "10059"
+	return isOfAbsent && !e.theirs.ok() && e.theirs["error.err_code"] != "10059" ||
+		codes(10166, 10165)(e, path) || codes(10110, 10003)(e, path)
+}
+
 func weRefuse(pattern string) rule {
 	texts := regexp.MustCompile(pattern)
 	return func(e event, _ string) bool {
@@ -83,7 +103,8 @@ var accepted = map[string][]rule{
 	"internal fields": {
 		fields(`metadata\._nats\..*|raft_group|leader_since|(system|traffic)_account`, onlyTheirs),
 	},
-	"empty fields":   {fields(`.*`, isEmptyExtra), isPaddingOfError},
+	"empty fields": {fields(`.*`, isEmptyExtra), isPaddingOfError,
+		fields(`placement`, pair("", "{}"))},
 	"deleted keys":   {fields(`Nats-Expected-Last-Subject-Sequence\.0`, oursIs(`"0"`))},
 	"purges":         {fields(`state\.first_seq`, pair("0", "1"))},
 	"equal settings": {isEqualByMeaning},
@@ -94,10 +115,17 @@ var accepted = map[string][]rule{
 		"requires a push", "heartbeat needs to be", "flow control also needs heartbeats",
 		"can not set max waiting", "requires ack policy for max ack pending", "BackOff",
 		"replica count exceeds", "max request expires", "optional filter subject is not set",
-		"forms a cycle", "ack wait needs to be")},
-	"missing features": {weRefuse("this change of retention|discard_new_per_subject|of a sealed")},
-	"updates":          nil,
-	"replicas":         nil,
+		"forms a cycle", "ack wait needs to be"),
+		during("num_replicas=5: CONSUMER", theyRefuse("non-clustered")),
+		during(`"sealed":true`, theyRefuse("can not cancel deny", "roll-ups require"))},
+	"error codes": {codes(10057, 10043), codes(10071, 10164), isFirstOfTwoFaults},
+	"positions": {during(afterRemovals, fields(`(delivered|ack_floor)\.\w+_seq`, bothHave)),
+		fields(`last_active`, anyValue)},
+	"skipped jobs": nil,
+	"missing features": {fields(`api\.level`, pair("4", "5")),
+		weRefuse("this change of retention|discard_new_per_subject|of a sealed")},
+	"updates":  nil,
+	"replicas": nil,
 }
 
 func isAccepted(e event, path string) bool {

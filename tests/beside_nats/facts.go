@@ -86,6 +86,8 @@ func plain(value string) string {
 	switch {
 	case err == nil && at.After(began) && time.Until(at) < time.Second:
 		return "(during the run)"
+	case err == nil:
+		return at.Format(time.RFC3339Nano)
 	case value == "" || json.Valid([]byte(value)):
 		return strconv.Quote(value)
 	case len(value) > 200:

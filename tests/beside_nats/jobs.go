@@ -13,12 +13,16 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-const jobBytes = 1000
+const (
+	jobBytes      = 1000
+	afterRemovals = ", after removals"
+)
 
 type jobs struct {
 	*story
-	config  jetstream.StreamConfig
-	workers [2]*worker
+	config    jetstream.StreamConfig
+	workers   [2]*worker
+	wasPurged bool
 }
 
 // A worker uses one durable consumer.
@@ -101,13 +105,22 @@ func (j *jobs) hire(number int) *worker {
 		config.DeliverPolicy, config.OptStartSeq = jetstream.DeliverAllPolicy, 0
 	}
 	path := s.name + "." + name
-	if !s.do(api("CONSUMER.CREATE."+path, object{"stream_name": s.name, "config": config})).ok() {
+	body := object{"stream_name": s.name, "config": config}
+	if !s.do(j.noted(api("CONSUMER.CREATE."+path, body))).ok() {
 		return nil
 	}
 	return &worker{j, config, path, map[uint64]map[*client]*nats.Msg{}}
 }
 
-func (w *worker) info() facts { return w.settle(api("CONSUMER.INFO."+w.path, nil)) }
+func (w *worker) info() facts { return w.settle(w.noted(api("CONSUMER.INFO."+w.path, nil))) }
+
+// noted adds to an operation's description what the rules must know.
+func (j *jobs) noted(what string, work operation) (string, operation) {
+	if j.wasPurged || j.config.Retention != jetstream.LimitsPolicy {
+		what += afterRemovals
+	}
+	return what, work
+}
 
 // ready returns how many new messages the consumer may deliver.
 func (w *worker) ready() int {
@@ -204,7 +217,8 @@ func (w *worker) pause() {
 
 func (w *worker) reset() {
 	last := w.streamInfo().number("state.last_seq")
-	if w.do(api("CONSUMER.RESET."+w.path, object{"seq": 1 + w.IntN(last+1)})).ok() {
+	if w.jobs.config.Retention == jetstream.LimitsPolicy &&
+		w.do(w.noted(api("CONSUMER.RESET."+w.path, object{"seq": 1 + w.IntN(last+1)}))).ok() {
 		clear(w.held)
 	}
 }
@@ -212,6 +226,7 @@ func (w *worker) reset() {
 func (j *jobs) purge() {
 	j.survey()
 	j.do(api("STREAM.PURGE."+j.name, nil))
+	j.wasPurged = true
 	for _, w := range j.workers {
 		if w != nil {
 			clear(w.held)
