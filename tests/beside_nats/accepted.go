@@ -75,7 +75,8 @@ func during(text string, allows rule) rule {
 
 func codes(ours, theirs int) rule {
 	return func(e event, _ string) bool {
-		return e.ours.number("error.err_code") == ours && e.theirs.number("error.err_code") == theirs
+		return e.ours.number("error.err_code") == ours &&
+			e.theirs.number("error.err_code") == theirs
 	}
 }
 
