@@ -5,8 +5,9 @@ folder=$(mktemp -d -t rg-XXXXXX)
 trap 'rm -rf "$folder"' EXIT
 
 # Where namespaces are allowed, a command has its own network, and a disk in memory. Linux shares
-# the processors among sessions, so the command gets one of its own, as each node does.
-namespaces=(unshare --map-root-user --net --mount-proc --pid --kill-child sh -c
+# the processors among sessions, so the command gets one of its own, as each node does. unshare
+# ignores SIGTERM, so it is killed when this script ends.
+namespaces=(setpriv --pdeathsig KILL unshare --map-root-user --net --mount-proc --pid --kill-child sh -c
     'PATH=$PATH:/usr/sbin; ip link set lo up && mount -t tmpfs -o mode=0700 none "$0" && setsid -w "$@"; exit $?' "$folder")
 "${namespaces[@]}" true 2> /dev/null || namespaces=()
 apart() { "${namespaces[@]}" "$@"; }
