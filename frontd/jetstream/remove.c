@@ -64,10 +64,12 @@ static void remove_begin(struct jet_call *call, jet_done_fn *done)
 
 /* --- purges --- */
 
-static void purge_answer(struct jet_call *call, uint64_t count)
+static void purge_answer(struct jet_call *call, const struct gateway_answer *answer)
 {
-    buf_printf(&call->data, "{\"success\":true,\"purged\":%" PRIu64 "}", count);
-    jet_info_done(call);
+    if (!jet_has_failed(call, answer)) {
+        buf_printf(&call->data, "{\"success\":true,\"purged\":%" PRIu64 "}", call->scan.count);
+        jet_info_done(call);
+    }
 }
 
 static void purged(struct jet_call *call, const struct gateway_answer *answer)
@@ -77,19 +79,13 @@ static void purged(struct jet_call *call, const struct gateway_answer *answer)
         LOCAL_BUF(body);
         VIEW_WRITE(&body, purge, WITH(stream, buf_span(&call->stream)), WITH(before, end));
         jet_ask(call, 0, BODY(PURGE), buf_span(&body), purged);
-    } else if (answer->error == 0 && call->has_dead) {
-        call->has_dead = false;
-        call->scan.count = purge_ok_view(answer->body).purged;
-        jet_dead_remove(call, BODY(PURGE), purged);
     } else if (!jet_has_failed(call, answer)) {
-        purge_answer(call, call->scan.count + purge_ok_view(answer->body).purged);
-    }
-}
-
-static void subjects_purged(struct jet_call *call, const struct gateway_answer *answer)
-{
-    if (!jet_has_failed(call, answer)) {
-        purge_answer(call, call->scan.count);
+        call->scan.count = purge_ok_view(answer->body).purged;
+        if (call->has_dead) { /* as in the stream's info, its dead letters do not count */
+            jet_dead_remove(call, BODY(PURGE), purge_answer);
+        } else {
+            purge_answer(call, answer);
+        }
     }
 }
 
@@ -119,7 +115,7 @@ void jet_stream_purge(struct jet_call *call, struct span json)
     } else {
         pb_append_bytes(&call->spec, is_key ? REMOVE__KEY : REMOVE__FILTER, buf_span(&filter));
         VIEW_WRITE(&call->spec, remove, .before = before, .keep = keep);
-        remove_begin(call, subjects_purged);
+        remove_begin(call, purge_answer);
     }
 }
 

@@ -518,7 +518,9 @@ const tests = {
     (await waiting)[0].term();
     await until(async () => (await jsm.streams.info("up")).state.first_seq === 5);
     assert.equal((await jsm.streams.getMessage("up", { seq: 4 }))?.string(), "4");
-    assert.equal((await jsm.streams.purge("up")).purged, 1);
+    const { messages: shown } = (await jsm.streams.info("up")).state;
+    assert.deepEqual([shown, (await jsm.streams.purge("up")).purged], [0, 0]);
+    assert.equal(await jsm.streams.getMessage("up", { seq: 4 }), null);
     await jsm.streams.delete("up");
     await assert.rejects(limit(), { code: 10059 });
 
