@@ -3,7 +3,9 @@
 #include "raftd/spec/gateway.h"
 
 #include "common/base/err.h"
+#include "common/base/label.h"
 #include "common/gateways/gateway_state.h"
+#include "common/gateways/jet_config.h"
 #include "common/wire/mode.h"
 #include "raftd/spec/mirror.h"
 
@@ -21,6 +23,18 @@ int spec_gateway_check(uint32_t level, const struct spec *wanted, struct buf *pr
     }
     buf_append_text(problem, "the fields of gateways need a newer frontd: use an upgraded node");
     return ERR_UNSUPPORTED;
+}
+
+bool spec_gateway_waits_long(const struct spec *self)
+{
+    if (self->kind != SPEC_GROUP || self->numbers[SPEC_GROUP_ACK_WAIT] != JET_SPEC_WAIT_MS_MAX) {
+        return false;
+    }
+    LOCAL_OBJECT(config);
+    struct gateway_state state =
+        gateway_state_of_labels(GATEWAY_GROUP, span_of(spec_text(self, SPEC_GROUP_LABELS)));
+    return jet_object_read(&config, label_of(state.settings, JET_SETTING_CONFIG)) &&
+           jet_ms(&config, "ack_wait") > JET_SPEC_WAIT_MS_MAX;
 }
 
 static void move_labels_to_fields(struct spec *self)

@@ -8,6 +8,10 @@
  * gateways' fields below level 5. Only an older frontd passes such a request on. */
 int spec_gateway_check(uint32_t level, const struct spec *wanted, struct buf *problem);
 
+/* Is it a JetStream consumer whose ack_wait version 0.3.0 would shorten? Only for levels below 5,
+ * where its configuration is a label. */
+bool spec_gateway_waits_long(const struct spec *self);
+
 /* spec_mirror_decide, with the state in the form of the level. From level 5 on, old labels count as
  * fields, and the object's next change stores them so. */
 void spec_gateway_decide(uint32_t level, const struct ensure_request *request,
