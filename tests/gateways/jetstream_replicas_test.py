@@ -86,6 +86,21 @@ def check_leaders_step_down(peer: Peer) -> None:
     assert peer.api("CONSUMER.LEADER.STEPDOWN.s.no")["error"]["err_code"] == 10014
 
 
+def check_a_pull_outlasts_step_downs(peer: Peer) -> None:
+    peer.api("STREAM.CREATE.jobs", {"num_replicas": 3})
+    peer.api("CONSUMER.CREATE.jobs.c", {"config": {"durable_name": "c", "ack_policy": "explicit"}})
+    worker = Peer(peer.address)
+    worker.send("SUB open open\r\nPUB $JS.API.CONSUMER.MSG.NEXT.jobs.c open 1\r\n2")
+    for step_down in "STREAM.LEADER.STEPDOWN.jobs", "CONSUMER.LEADER.STEPDOWN.jobs.c":
+        wait_for(lambda: peer.api("CONSUMER.INFO.jobs.c").get("num_waiting") == 1)
+        assert peer.api(step_down)["success"]
+        peer.request("jobs", step_down)
+        job = worker.receive("open")
+        assert (job.status, job.payload) == ("", step_down)
+        worker.answer(job, "+ACK")
+    peer.api("STREAM.DELETE.jobs")
+
+
 def check_both_need_manage(node: Node) -> None:
     rules = "--rule", "allow ensure stream:s", "--rule", "allow sub topic:#"
     client = Raw(node, auth_token=token_of(node, "app", *rules))
@@ -128,6 +143,7 @@ def test_replicas_and_leaders_are_shown_and_changed(first: Node) -> None:
         with publishing(others[0], "s"):
             check_replicas_change(peer)
             check_leaders_step_down(peer)
+        check_a_pull_outlasts_step_downs(peer)
         check_both_need_manage(first)
         check_a_stopped_follower_is_shown(peer, others[1])
 
