@@ -45,6 +45,32 @@ static void start_find(struct jet_call *call, uint64_t ts_us)
     jet_ask_own(call, BODY(READ), buf_span(&body), start_found);
 }
 
+static void first_job_found(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (jet_has_failed(call, answer)) {
+        return;
+    }
+    if (call->offset > (call->scan.count != 0 ? call->scan.first : call->scan.end)) {
+        jet_refuse(call, JET_BAD_RESET,
+                   "invalid reset: a work queue would lose the skipped jobs; purge them first");
+    } else {
+        move(call);
+    }
+}
+
+/* What a group skips counts as acknowledged. But a work queue of nats-server keeps it. */
+static void move_without_loss(struct jet_call *call, const struct group_info_view *info)
+{
+    LOCAL_OBJECT(stream);
+    jet_stream_settings(call, &stream);
+    if (span_is(jet_text(&stream, "retention"), "workqueue") && call->offset > info->floor + 1) {
+        call->scan.only_counts = call->scan.needs_one = true;
+        jet_scan(call, info->floor + 1, group_spec_view(info->spec).filter, false, first_job_found);
+    } else {
+        move(call);
+    }
+}
+
 static void described(struct jet_call *call, const struct gateway_answer *answer)
 {
     LOCAL_OBJECT(config);
@@ -62,7 +88,7 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     } else if (call->offset < jet_number(&config, "opt_start_seq")) {
         jet_refuse(call, JET_BAD_RESET, "invalid reset: below start seq");
     } else if (policy.size == 0 || span_is(policy, "all") || span_is(policy, "by_start_sequence")) {
-        move(call);
+        move_without_loss(call, &info);
     } else {
         jet_refuse(call, JET_BAD_RESET, "invalid reset: not allowed");
     }

@@ -7,6 +7,7 @@ from typing import Any
 
 from gateway_node import Node, main, wait_for
 from jetstream_peer import SECOND, Message, Peer
+from operate_test import level, with_old_data
 
 HOUR = 3600 * SECOND
 
@@ -155,6 +156,14 @@ def test_delays_and_ack_wait_may_be_longer_than_a_week(node: Node) -> None:
     assert held["deadline_in"].startswith("37 d")
 
 
+def test_an_ack_wait_above_a_week_raises_a_lone_level(_: Node) -> None:
+    with with_old_data("--nats-port", "0") as node:
+        Worker(node, "week").create("a", ack_wait=168 * HOUR)
+        assert level(node) < 5
+        Worker(node, "longer").create("a", ack_wait=169 * HOUR)
+        assert level(node) == 5
+
+
 def test_a_reset_moves_a_consumer_and_its_open_pulls(node: Node) -> None:
     worker = Worker(node, "reset")
     worker.create("aaaaaa", deliver_policy="by_start_sequence", opt_start_seq=2)
@@ -178,6 +187,26 @@ def test_a_reset_between_two_subscriptions_repeats_what_needed_no_ack(node: Node
         assert [job.seq for job in worker.listing("pushed")] == [1, 2]
         wait_for(lambda: not worker.info().get("push_bound"))
         assert worker.api("CONSUMER.RESET.again.c", {"seq": 1})["num_pending"] == 2
+
+
+def test_a_reset_loses_no_job_of_a_work_queue(node: Node) -> None:
+    for name, subject in ("whole", ""), ("part", "part.a"):
+        worker = Worker(node, name)
+        worker.api(f"STREAM.CREATE.{name}", {"subjects": [f"{name}.*"], "retention": "workqueue"})
+        worker.create("aabaa", filter_subject=subject)
+        reset = f"CONSUMER.RESET.{worker.key}"
+        (job,) = worker.take(1)
+        assert worker.api(reset, {"seq": 2})["error"]["err_code"] == 10204
+        worker.answer(job, "+ACK")
+        for seq in [2] if subject else [2, 3]:
+            assert worker.api(f"STREAM.MSG.DELETE.{name}", {"seq": seq})["success"]
+        assert worker.api(reset, {"seq": 5})["error"]["err_code"] == 10204
+        assert worker.api(reset, {"seq": 4})["num_pending"] == 2
+        for job in worker.take(2):
+            worker.answer(job, "+ACK")
+        assert worker.api(reset, {"seq": 7})["error"]["err_code"] == 10204
+    wait_for(lambda: worker.api("STREAM.INFO.part")["state"]["messages"] == 1)
+    assert worker.api("STREAM.MSG.GET.part", {"seq": 3})["message"]["subject"] == "part.b"
 
 
 def test_a_reset_does_not_go_before_the_start_time(node: Node) -> None:
