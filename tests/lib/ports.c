@@ -39,17 +39,23 @@ static int hold_block(unsigned first)
 uint16_t ports_take(void)
 {
     static int holders[BLOCKS_KEPT];
+    static unsigned firsts[BLOCKS_KEPT];
     static size_t taken;
     unsigned start = (unsigned) (entropy_u64() % BLOCKS);
     for (unsigned i = 0; i < BLOCKS; i++) {
         unsigned first = PORT_MIN + (start + i) % BLOCKS * (PORTS_IN_BLOCK + 1);
-        int holder = hold_block(first);
+        bool is_ours = false; /* its socket may be in a network that the test has left */
+        for (size_t kept = 0; kept < BLOCKS_KEPT; kept++) {
+            is_ours = is_ours || firsts[kept] == first;
+        }
+        int holder = is_ours ? -1 : hold_block(first);
         if (holder < 0) {
             continue;
         }
         if (taken >= BLOCKS_KEPT) {
             (void) close(holders[taken % BLOCKS_KEPT]);
         }
+        firsts[taken % BLOCKS_KEPT] = first;
         holders[taken++ % BLOCKS_KEPT] = holder;
         return (uint16_t) first;
     }
