@@ -224,7 +224,9 @@ static void step_deliver(struct model *model)
     }
     uint64_t held = model_held(model, index, false);
     int64_t credit = page.member->credit_bytes;
-    bool fits = bytes <= (uint64_t) credit || (held == 0 && count == 1);
+    /* JetStream's gateway needs a record that is too large, to end the pull with a status. */
+    bool takes_one = held == 0 || page.member->is_jetstream;
+    bool fits = bytes <= (uint64_t) credit || (takes_one && count == 1);
     AGREE_EQ(group_page_fits(model->group, &page, count, bytes), fits);
     if (!fits) {
         return;
