@@ -55,8 +55,8 @@ def records(values: list[bytes], numbers: Iterable[bytes] = ()) -> bytes:
 
 def wrap(attributes: int, content: bytes, count: int = 4, at: int = 1000,
          producer: tuple[int, int, int] = (-1, -1, -1)) -> bytes:
-    """The header's last offset and highest time are wrong: the broker must not rely on them."""
-    checked = struct.pack(">hiqqqhii", attributes, 99, at, 7, *producer, count) + content
+    """The header's highest time is wrong: the broker must not rely on it."""
+    checked = struct.pack(">hiqqqhii", attributes, count - 1, at, 7, *producer, count) + content
     return struct.pack(">qiibI", 0, len(checked) + 9, 0, 2, util.calc_crc32c(checked)) + checked
 
 

@@ -18,6 +18,7 @@
 #include "logd/stream/table.h"
 #include "logd/txn/outputs.h"
 #include "logd/handlers.h"
+#include "logd/readers/info.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/read_rate.h"
 #include "logd/stream/read_index.h"
@@ -150,6 +151,13 @@ bool logd_has_level(const struct logd *self, uint32_t level)
 {
     (void) self;
     return fake.level == 0 || level <= fake.level;
+}
+
+void info_put_behind(struct buf *meta, uint32_t field, const struct stream *stream)
+{
+    (void) meta; /* this stream has no replicas */
+    (void) field;
+    (void) stream;
 }
 
 bool stream_leads(const struct stream *self)
