@@ -257,20 +257,39 @@ static bool message_send(struct jet_member *self, const struct nats_message *mes
     return false;
 }
 
-static int offset_compare(const void *a, const void *b)
+/* How many of `lasts` are below the offset. */
+static size_t lasts_below(const struct jet_member *self, uint64_t offset)
 {
-    const uint64_t *one = a;
-    const uint64_t *other = b;
-    return (*one > *other) - (*one < *other);
+    size_t low = 0;
+    for (size_t high = self->lasts.size / sizeof(offset); low < high;) {
+        size_t middle = low + (high - low) / 2;
+        uint64_t last;
+        memcpy(&last, self->lasts.data + middle * sizeof(last), sizeof(last));
+        if (last < offset) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
 }
 
 /* Had a newer record of its subject been stored when a consumer with last_per_subject began? */
 static bool is_replaced(const struct jet_member *self, uint64_t offset)
 {
-    return offset < self->until &&
-           (self->lasts.size == 0 ||
-            bsearch(&offset, self->lasts.data, self->lasts.size / sizeof(offset), sizeof(offset),
-                    offset_compare) == NULL);
+    return offset < self->until && lasts_below(self, offset) == lasts_below(self, offset + 1);
+}
+
+/* logd's count after `offset` includes the replaced records. The result may lack records that are
+ * newer than the consumer, but it is 0 only if logd's count is. */
+static uint64_t without_replaced(const struct jet_member *self, uint64_t offset, uint64_t pending)
+{
+    if (offset >= self->until) {
+        return pending;
+    }
+    uint64_t listed = lasts_below(self, self->until) - lasts_below(self, offset + 1);
+    uint64_t newer = pending - min_u64(pending, self->until - 1 - offset);
+    return listed != 0 ? min_u64(pending, listed + newer) : pending;
 }
 
 /* The attempt whose failure makes a dead letter must not be returned early. */
@@ -353,7 +372,11 @@ void jet_deliver(struct jet_member *self, struct deliver_view *deliver, struct j
         /* If a counted record was displaced, the count stays above 0: its successor must come. */
         bool is_counted = walk.offset < self->counted_end && self->counted != 0;
         uint64_t pending = deliver->remaining + fresh;
-        pending = is_counted ? min_u64(pending, self->counted - 1) : pending;
+        if (is_counted) {
+            pending = min_u64(pending, self->counted - 1);
+        } else {
+            pending = without_replaced(self, max_u64(walk.offset, self->last_offset), pending);
+        }
         message_make(self, &walk, attempt, pending, &message);
         if (self->is_giving_back || (jet_is_paced(self) && !jet_pace_allows(self, &walk)) ||
             !message_send(self, &message)) {

@@ -315,10 +315,17 @@ static bool group_may_begin_new(struct group *self)
 static bool group_next_ready(struct group *self, struct range *ret_again, bool *ret_waits)
 {
     *ret_waits = exclusive_waits(self);
-    if (!exclusive_is_strict(self)) {
-        return group_dues_next(&self->ready_dues, self->ready, ret_again);
+    if (exclusive_is_strict(self)) {
+        return !*ret_waits && ranges_lowest(self->ready, ret_again);
     }
-    return !*ret_waits && ranges_lowest(self->ready, ret_again);
+    if (!group_dues_next(&self->ready_dues, self->ready, ret_again)) {
+        return false;
+    }
+    /* To a JetStream client, a message that the gateway returned is new. Older ones go first. */
+    struct range unseen;
+    bool is_new =
+        group_is_counting(self) && ranges_find(self->counting.unseen, ret_again->first, &unseen);
+    return !is_new || ranges_lowest(self->ready, ret_again);
 }
 
 bool group_may_deliver(const struct group *self)

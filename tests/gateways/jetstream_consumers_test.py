@@ -111,12 +111,31 @@ def test_a_message_that_does_not_fit_a_pull_is_not_counted(node: Node) -> None:
     assert worker.counts() == "2/2 0/0 2 0 2"
 
 
+def test_a_redelivery_goes_before_a_message_that_did_not_fit(node: Node) -> None:
+    worker = Worker(node, "turn").create("aaaa")
+    worker.ask("small", batch=9, max_bytes=90)
+    job = worker.receive("small")
+    assert worker.receive("small").status == "409"
+    wait_for(lambda: worker.counts() == "1/1 0/0 1 0 3")
+    worker.request("turn.a", "x")
+    worker.answer(job, "-NAK")
+    assert [(job.seq, job.attempt) for job in worker.take(3)] == [(1, 2), (2, 1), (3, 1)]
+
+
 def test_a_worker_that_holds_a_job_is_told_that_the_next_one_is_too_large(node: Node) -> None:
     worker = Worker(node, "large").create("a")
     worker.take(1)
     worker.request("large.a", "x" * 1000)
     worker.ask("small", batch=3, max_bytes=500)
     assert "409 Message Size Exceeds MaxBytes" in worker.receive("small").headers
+
+
+def test_replaced_messages_are_not_pending(node: Node) -> None:
+    worker = Worker(node, "lasts")
+    worker.create("aabbccdd", deliver_policy="last_per_subject", filter_subject="lasts.*")
+    assert [(job.seq, job.pending) for job in worker.take(2)] == [(2, 3), (4, 2)]
+    worker.request("lasts.a", "x")
+    assert [(job.seq, job.pending) for job in worker.take(3)] == [(6, 2), (8, 1), (9, 0)]
 
 
 def test_a_refused_pull_is_told_the_limit(node: Node) -> None:
