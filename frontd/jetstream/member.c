@@ -378,6 +378,15 @@ static void event_take(struct jet_member *self, struct group_event_view event)
     jet_member_wake(self); /* the leader may be lost */
 }
 
+/* For a request with no_wait. nats-server has another status after replicated deliveries. */
+static const char *dry_status(const struct jet_member *self, const struct jet_pull *pull)
+{
+    bool is_replicated =
+        self->policy != ACK_NONE && jet_is_clustered(self->jet) &&
+        stream_spec_view(jet_spec_of(self->jet, buf_span(&self->stream))).replicas != 1;
+    return pull->has_got && is_replicated ? "408 Request Timeout" : JET_DRY;
+}
+
 void jet_member_output(struct jet_member *self, const struct gateway_answer *answer)
 {
     uint64_t corr = answer->corr;
@@ -403,7 +412,7 @@ void jet_member_output(struct jet_member *self, const struct gateway_answer *ans
             self->retry_ms = jet_now(self) + JET_RETRY_MS;
         } else if (served != NULL && self->is_last_pull && jet_member_is_attached(self) &&
                    !self->may_have_more) {
-            jet_pull_end(self, served, JET_DRY);
+            jet_pull_end(self, served, dry_status(self, served));
         } else if (self->pull_bytes == 0 && jet_member_is_attached(self)) {
             /* a leader that cannot read yet ends a pull only after a timeout */
             self->empty_pulls += jet_now(self) < self->pulled_ms + LIST_WAIT_MS + LOOK_MS;

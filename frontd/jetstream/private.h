@@ -102,6 +102,7 @@ struct jet_call {
     void (*describe_item)(struct jet_call *call, struct span json); /* NULL: it is no list */
     bool lists_groups;
     bool is_reset;    /* of a consumer, to `offset` */
+    bool is_repeated; /* the stream to be created existed already */
     bool is_direct;   /* the client takes any payload for a value, so errors are statuses */
     bool is_counted;  /* its answer counts as one of the API */
     struct buf audit; /* the advisory about it, up to the answer; empty: nobody wants it */

@@ -32,7 +32,8 @@ static void subjects_counted(struct jet_call *call, const struct gateway_answer 
     jet_subjects_append(call);
     jet_domain_append(&call->data, call->jet->frontd);
     if (has_type(call, "stream_create")) {
-        buf_append_text(&call->data, ",\"did_create\":true");
+        bool is_new = !call->is_repeated || !jet_is_clustered(call->jet); /* as in nats-server */
+        buf_append_text(&call->data, is_new ? ",\"did_create\":true" : "");
     } else if (has_type(call, "stream_info") &&
                (call->scan.subjects == NULL || call->offset >= hash_count(call->scan.subjects))) {
         buf_append_text(&call->data, ",\"total\":0,\"offset\":0,\"limit\":0");
@@ -167,6 +168,7 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
     struct jet_replicas replicas;
     jet_show_name(&name, buf_span(&call->stream), false);
     is_update = is_update && old != NULL;
+    call->is_repeated = old != NULL;
     buf_append(&config, json);
     if (!jet_stream_allows(call, json, is_update) ||
         !jet_replicas_choose(call, &config, is_update, &replicas)) {

@@ -87,7 +87,7 @@ def check_leaders_step_down(peer: Peer) -> None:
 
 
 def check_a_pull_outlasts_step_downs(peer: Peer) -> None:
-    peer.api("STREAM.CREATE.jobs", {"num_replicas": 3})
+    assert peer.api("STREAM.CREATE.jobs", {"num_replicas": 3})["did_create"]
     peer.api("CONSUMER.CREATE.jobs.c", {"config": {"durable_name": "c", "ack_policy": "explicit"}})
     worker = Peer(peer.address)
     worker.send("SUB open open\r\nPUB $JS.API.CONSUMER.MSG.NEXT.jobs.c open 1\r\n2")
@@ -98,6 +98,16 @@ def check_a_pull_outlasts_step_downs(peer: Peer) -> None:
         job = worker.receive("open")
         assert (job.status, job.payload) == ("", step_down)
         worker.answer(job, "+ACK")
+
+
+def check_answers_are_those_of_a_cluster(peer: Peer) -> None:
+    again = peer.api("STREAM.CREATE.jobs", {"num_replicas": 3})
+    assert "config" in again and "did_create" not in again
+    peer.request("jobs", "x")
+    pull = "$JS.API.CONSUMER.MSG.NEXT.jobs.c", '{"batch":3,"no_wait":true}'
+    assert peer.request(*pull).payload == "x"
+    assert "408 Request Timeout\r\nNats-Pending-Messages: 2" in peer.receive("inbox").headers
+    assert peer.request(*pull).status == "404"
     peer.api("STREAM.DELETE.jobs")
 
 
@@ -144,6 +154,7 @@ def test_replicas_and_leaders_are_shown_and_changed(first: Node) -> None:
             check_replicas_change(peer)
             check_leaders_step_down(peer)
         check_a_pull_outlasts_step_downs(peer)
+        check_answers_are_those_of_a_cluster(peer)
         check_both_need_manage(first)
         check_a_stopped_follower_is_shown(peer, others[1])
 
