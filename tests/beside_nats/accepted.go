@@ -80,10 +80,11 @@ func codes(ours, theirs int) rule {
 	}
 }
 
-// The stream is absent, or forbids TTLs or purges, and the request is also invalid.
+// The request is invalid. Also, its object is absent, or the stream forbids TTLs or purges.
 func isFirstOfTwoFaults(e event, path string) bool {
 	isOfAbsent := strings.Contains(e.what, "STREAM.UPDATE") && e.ours["error.err_code"] == "10059"
-	return isOfAbsent && !e.theirs.ok() && e.theirs["error.err_code"] != "10059" ||
+	isOfAbsent = isOfAbsent || e.ours["error.err_code"] == "10149"
+	return isOfAbsent && !e.theirs.ok() && e.theirs["error.err_code"] != e.ours["error.err_code"] ||
 		codes(10166, 10165)(e, path) || codes(10110, 10003)(e, path)
 }
 

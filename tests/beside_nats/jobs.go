@@ -209,6 +209,9 @@ func (w *worker) answer() {
 }
 
 func (w *worker) pause() {
+	if w.round.nodes > 1 && w.jobs.config.Replicas == 1 {
+		return // nats-server would announce the consumer's creation again
+	}
 	w.do(api("CONSUMER.PAUSE."+w.path, object{"pause_until": "2100-01-01T00:00:00Z"}))
 	w.info()
 	w.pull(1, object{"expires": 50 * time.Millisecond})

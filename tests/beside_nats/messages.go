@@ -124,7 +124,8 @@ func (m *messages) getBatch() {
 		object{"batch": batch, "seq": m.sequence(), "next_by_subj": m.filter()},
 		object{"batch": batch, "start_time": m.anyTime(), "next_by_subj": m.filter()},
 		object{"multi_last": filters},
-		object{"multi_last": filters, "up_to_seq": m.sequence(), "batch": batch}), 100)
+		// Beyond the last sequence, nats-server would find nothing.
+		object{"multi_last": filters, "up_to_seq": min(m.sequence(), m.last), "batch": batch}), 100)
 }
 
 func (m *messages) remove() {
@@ -142,8 +143,9 @@ func (m *messages) remove() {
 }
 
 func (m *messages) details() {
+	deleted := object{"deleted_details": m.last > 0} // else nats-server would list the sequence 0
 	m.settle(api("STREAM.INFO."+m.name,
-		pick(m.story, object{"subjects_filter": m.filter()}, object{"deleted_details": true})))
+		pick(m.story, object{"subjects_filter": m.filter()}, deleted)))
 }
 
 func (m *messages) readInOrder() {
