@@ -17,7 +17,8 @@ enum {
     PULL_BYTES = 4 << 20,
     PUSH_MESSAGES = 1024,
     PACED_MESSAGES = 32,     /* most of them may have to go back */
-    MEMBER_PULLS_MAX = 1024, /* each request walks them */
+    MEMBER_PULLS_MAX = 1024, /* each run walks them */
+    FEW_PULLS = 32,          /* with more, a burst of requests shares one run */
     CONNECTION_PULLS_MAX = 16384,
     ACK_SUBJECT_SIZE_MIN = 40,
     IDLE_MS = 1000,
@@ -494,6 +495,12 @@ static const char *pull_end_at_once(const struct jet_member *self, const struct 
     return NULL;
 }
 
+static bool has_room_for_pull(const struct jet_member *self)
+{
+    return self->pull_count < min_u64(self->max_waiting, MEMBER_PULLS_MAX) &&
+           self->jet->pull_count < CONNECTION_PULLS_MAX;
+}
+
 void jet_pull_request(struct jet *jet, struct span key, struct span to, struct span json)
 {
     struct jet_member *self = hash_get(jet->members, key);
@@ -505,21 +512,26 @@ void jet_pull_request(struct jet *jet, struct span key, struct span to, struct s
         jet_send_status(jet, to, "503"); /* as if nobody listened: clients then look again */
         return;
     }
-    (void) pulls_check(self);
     LOCAL_BUF(refusal);
     pull_read(self, json, &pull, &refusal);
+    if (self->pull_count <= FEW_PULLS || pull.is_no_wait || !has_room_for_pull(self)) {
+        (void) pulls_check(self);
+    }
     const char *status = to.size > TOPIC_SIZE_MAX ? "400 Bad Request"
                          : refusal.size != 0      ? buf_text(&refusal)
                                                   : pull_end_at_once(self, &pull);
     self->is_successor = false;
     if (status != NULL) {
         jet_send_status(jet, to, status);
-    } else if (self->pull_count < min_u64(self->max_waiting, MEMBER_PULLS_MAX) &&
-               jet->pull_count < CONNECTION_PULLS_MAX) {
+    } else if (has_room_for_pull(self)) {
         pull_add(self, pull, to);
     } else if (pull.heartbeat_ms == 0 || self->pull_count < self->max_waiting) {
         /* as in nats-server, the others miss their heartbeats, and so do not ask in a loop */
         jet_send_status(jet, to, "409 Exceeded MaxWaiting");
     }
-    jet_member_run(self);
+    if (self->pull_count <= FEW_PULLS) {
+        jet_member_run(self);
+    } else {
+        jet_member_wake(self);
+    }
 }
