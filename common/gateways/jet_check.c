@@ -22,6 +22,27 @@ static bool is_other_name(struct span given, struct span name)
     return given.size != 0 && !span_equal(given, name);
 }
 
+const char *jet_setting_of_level_5(const struct jet_object *config)
+{
+    struct span sampling = jet_text(config, "sample_freq");
+    uint64_t percent = 0;
+    if (sampling.size != 0 && str_to_u64(str_take(&sampling, '%'), &percent) == 0 && percent != 0) {
+        return "sample_freq";
+    }
+    return !jet_is_unused(jet_json(config, "consumer_limits"))      ? "consumer_limits"
+           : jet_number(config, "rate_limit_bps") != 0              ? "rate_limit_bps"
+           : span_is(jet_text(config, "replay_policy"), "original") ? "this replay_policy"
+                                                                    : NULL;
+}
+
+static void check_level(struct jet_check *self, const struct jet_object *config)
+{
+    const char *setting = self->has_level ? NULL : jet_setting_of_level_5(config);
+    if (setting != NULL) {
+        refuse_if(self, true, JET_REFUSED, STR_FORMAT(128, "%s" NEEDS_LEVEL, setting));
+    }
+}
+
 /* Check each setting by itself, and read the normal form. */
 static void check_values(struct jet_check *self, enum gateway_kind kind,
                          const struct jet_object *given, struct jet_object *ret_config)
@@ -54,8 +75,7 @@ void jet_check_stream(struct jet_check *self)
               "the subject of the request names another stream");
     refuse_if(self, jet_number(&config, "num_replicas") > REPLICAS_MAX, JET_REFUSED,
               "a stream has at most 5 replicas");
-    refuse_if(self, !self->has_level && !jet_is_unused(jet_json(&config, "consumer_limits")),
-              JET_REFUSED, "consumer_limits" NEEDS_LEVEL);
+    check_level(self, &config);
     if (self->is_pedantic) {
         uint64_t age_ms = jet_ms(&config, "max_age");
         refuse_if(self,
@@ -165,10 +185,7 @@ static void check_delivery(struct jet_check *self, const struct jet_object *conf
               JET_BAD_SAMPLING, "sample_freq is no percentage");
     refuse_if(self, has_rate && jet_text(config, "deliver_subject").size == 0, JET_PULL_WITH_RATE,
               "rate_limit_bps is only for push consumers");
-    refuse_if(self, !self->has_level && has_rate, JET_REFUSED, "rate_limit_bps" NEEDS_LEVEL);
-    refuse_if(self, !self->has_level && percent != 0, JET_REFUSED, "sample_freq" NEEDS_LEVEL);
-    refuse_if(self, !self->has_level && span_is(jet_text(config, "replay_policy"), "original"),
-              JET_REFUSED, "this replay_policy" NEEDS_LEVEL);
+    check_level(self, config);
 }
 
 /* Each of a stream's consumer_limits is also the default of its consumers. */

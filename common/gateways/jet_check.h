@@ -25,4 +25,7 @@ void jet_check_stream(struct jet_check *self);
 /* Also appends the configuration with the defaults of `limits` to the empty buffer `out`. */
 void jet_check_group(struct jet_check *self, struct buf *out);
 
+/* Names a setting of this configuration that version 0.3.0 would ignore; NULL: it has none. */
+const char *jet_setting_of_level_5(const struct jet_object *config);
+
 #endif

@@ -219,8 +219,9 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
     if (error == 0 && spec_has_crash_rules(&request->wanted)) {
         error = need(self, CLUSTER_LEVEL_SIZES, "on_crash or isolate", problem);
     }
-    if (error == 0 && spec_gateway_waits_long(&request->wanted)) {
-        error = need(self, CLUSTER_LEVEL_SIZES, "an ack_wait above 7 days", problem);
+    const char *setting = spec_gateway_new_setting(&request->wanted);
+    if (error == 0 && setting != NULL) {
+        error = need(self, CLUSTER_LEVEL_SIZES, setting, problem);
     }
     if (error == 0 && spec_uses_labels(&request->wanted)) {
         error =

@@ -5,7 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/label.h"
 #include "common/gateways/gateway_state.h"
-#include "common/gateways/jet_config.h"
+#include "common/gateways/jet_check.h"
 #include "common/wire/mode.h"
 #include "raftd/spec/mirror.h"
 
@@ -25,16 +25,25 @@ int spec_gateway_check(uint32_t level, const struct spec *wanted, struct buf *pr
     return ERR_UNSUPPORTED;
 }
 
-bool spec_gateway_waits_long(const struct spec *self)
+const char *spec_gateway_new_setting(const struct spec *wanted)
 {
-    if (self->kind != SPEC_GROUP || self->numbers[SPEC_GROUP_ACK_WAIT] != JET_SPEC_WAIT_MS_MAX) {
-        return false;
+    bool is_group = wanted->kind == SPEC_GROUP;
+    if (wanted->kind == SPEC_EXCHANGE) {
+        return NULL;
     }
+    struct gateway_state state = gateway_state_of_labels(
+        is_group ? GATEWAY_GROUP : GATEWAY_STREAM,
+        span_of(spec_text(wanted, is_group ? SPEC_GROUP_LABELS : SPEC_STREAM_LABELS)));
     LOCAL_OBJECT(config);
-    struct gateway_state state =
-        gateway_state_of_labels(GATEWAY_GROUP, span_of(spec_text(self, SPEC_GROUP_LABELS)));
-    return jet_object_read(&config, label_of(state.settings, JET_SETTING_CONFIG)) &&
-           jet_ms(&config, "ack_wait") > JET_SPEC_WAIT_MS_MAX;
+    if (!jet_object_read(&config, label_of(state.settings, JET_SETTING_CONFIG))) {
+        return NULL;
+    }
+    if (is_group && wanted->numbers[SPEC_GROUP_ACK_WAIT] == JET_SPEC_WAIT_MS_MAX &&
+        jet_ms(&config, "ack_wait") > JET_SPEC_WAIT_MS_MAX) {
+        return "an ack_wait above 7 days";
+    }
+    /* a mirror must not stop because of the others */
+    return spec_uses_mirrors(wanted) ? NULL : jet_setting_of_level_5(&config);
 }
 
 static void move_labels_to_fields(struct spec *self)

@@ -8,9 +8,8 @@
  * gateways' fields below level 5. Only an older frontd passes such a request on. */
 int spec_gateway_check(uint32_t level, const struct spec *wanted, struct buf *problem);
 
-/* Is it a JetStream consumer whose ack_wait version 0.3.0 would shorten? Only for levels below 5,
- * where its configuration is a label. */
-bool spec_gateway_waits_long(const struct spec *self);
+/* Names a setting of JetStream in the labels that needs level 5; NULL: there is none. */
+const char *spec_gateway_new_setting(const struct spec *wanted);
 
 /* spec_mirror_decide, with the state in the form of the level. From level 5 on, old labels count as
  * fields, and the object's next change stores them so. */
