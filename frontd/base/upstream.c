@@ -31,6 +31,7 @@ struct upstream {
     struct queued general;
     struct queued of_session; /* requests that are bound to the session */
     uint64_t unknown_count;
+    uint64_t away_ms;         /* when the last link was lost, or the first one was wanted */
     bool is_closed;           /* the bus is */
     struct wheel_timer timer; /* the deadline of the first request in the queue */
 };
@@ -41,6 +42,7 @@ struct upstream *upstream_new(const struct upstream_options *options)
 {
     struct upstream *self = MEM_NEW(struct upstream);
     self->options = *options;
+    self->away_ms = loop_now_ms(options->loop);
     list_init(&self->queue);
     list_init(&self->in_flight);
     wheel_timer_init(&self->timer, upstream_timer_fire, self);
@@ -69,6 +71,7 @@ void upstream_rest(struct upstream *self)
 void upstream_wake(struct upstream *self)
 {
     if (!self->is_closed) {
+        self->away_ms = loop_now_ms(self->options.loop);
         self->peer = bus_connect_node(self->options.bus, self->options.node, self->options.daemon);
     }
 }
@@ -166,6 +169,12 @@ uint32_t upstream_node(const struct upstream *self)
 struct bus_link *upstream_link(const struct upstream *self)
 {
     return self->peer != NULL ? bus_peer_link(self->peer) : NULL;
+}
+
+bool upstream_is_away(const struct upstream *self, uint64_t ms)
+{
+    return !upstream_rests(self) && self->link == NULL &&
+           upstream_now_ms(self) >= self->away_ms + ms;
 }
 
 bool upstream_is(const struct upstream *self, const struct bus_link *link)
@@ -373,6 +382,7 @@ void upstream_down(struct upstream *self)
 {
     struct list due;
     self->link = NULL;
+    self->away_ms = upstream_now_ms(self);
     list_init(&due);
     LIST_EACH (struct request, request, &self->queue, of_queue) {
         if (request->is_session_bound) {

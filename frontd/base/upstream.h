@@ -37,6 +37,8 @@ void upstream_use_node(struct upstream *self, uint32_t node);
 void upstream_rest(struct upstream *self);
 void upstream_wake(struct upstream *self);
 bool upstream_rests(const struct upstream *self);
+/* Has a link been wanted in vain for so long? */
+bool upstream_is_away(const struct upstream *self, uint64_t ms);
 /* Call when the bus is closed: no link and no sent requests are left. */
 void upstream_bus_closed(struct upstream *self);
 /* Queued requests end with BUS_FAILED, sent ones with BUS_UNKNOWN. */

@@ -8,10 +8,11 @@
 #include "common/base/json.h"
 #include "common/base/str.h"
 
+#include "frontd/jetstream/offline.h"
 #include "frontd/session/auth.h"
-#include "frontd/stream/to_logd.h"
 
 enum { NAMES_PAGE = 1024, LIST_PAGE = 256 };
+enum { LIST_WAIT_MS = 4000, LOOK_MS = 200 }; /* clients usually wait for 5 s */
 
 /* --- lists --- */
 
@@ -52,14 +53,21 @@ static struct span name_after(const struct jet_call *call, struct span name, str
     return stream != NULL ? stream->name : none;
 }
 
-/* Is its only replica out of reach? No election mends that, so a list does not wait for it. */
-static bool is_offline(const struct jet *jet, struct span name)
+/* The stream that this item of the list is, or belongs to. */
+static struct span stream_of(const struct jet_call *call, struct span name)
 {
-    const struct to_logd *logd = jet->frontd->logd;
-    const struct catalog_stream *stream = jet_find_stream(jet, name);
-    return stream != NULL && jet_is_clustered(jet) && !to_logd_reaches(logd, stream) &&
-           stream_spec_view(stream->spec).replicas == 1 && !reach_is_partial(to_logd_reach(logd)) &&
-           !to_logd_reaches_all(logd) && !to_logd_is_cut_off(logd);
+    return call->lists_groups ? buf_span(&call->stream) : name;
+}
+
+/* May a restart or an election soon bring back an item? */
+static bool awaits_leader(const struct jet_call *call, struct span matcher)
+{
+    bool awaits = false;
+    for (struct span name = {0}; (name = name_after(call, name, matcher)).size != 0;) {
+        awaits |= jet_lacks_leader(call->jet, stream_of(call, name)) &&
+                  !jet_lacks_majority(call->jet, stream_of(call, name), LIST_WAIT_MS);
+    }
+    return awaits;
 }
 
 static void list_page(struct jet_call *call, uint64_t offset, struct span matcher, bool has_infos)
@@ -70,12 +78,11 @@ static void list_page(struct jet_call *call, uint64_t offset, struct span matche
     LOCAL_BUF(names);
     LOCAL_BUF(shown);
     LOCAL_BUF(missing);
-    call->lists_groups = call->stream.size != 0;
     call->describe_item = call->lists_groups ? jet_consumer_info : jet_stream_info;
     while ((name = name_after(call, name, matcher)).size != 0) {
-        if (has_infos && !call->lists_groups && is_offline(call->jet, name)) {
+        if (has_infos && jet_lacks_leader(call->jet, stream_of(call, name))) {
             buf_append_text(&missing, missing.size == 0 ? "\"missing\":[\"" : "\",\"");
-            jet_show_name(&missing, name, false);
+            jet_show_name(&missing, name, call->lists_groups);
             continue; /* clients ask for pages until they have `total` items */
         }
         if (total >= offset && total - offset < limit && has_infos) {
@@ -101,18 +108,30 @@ static void list_page(struct jet_call *call, uint64_t offset, struct span matche
     jet_info_done(call);
 }
 
+static jet_done_fn list_again;
+
 static void list(struct jet_call *call, struct span json, bool has_infos)
 {
     LOCAL_OBJECT(request);
     LOCAL_BUF(matcher);
+    call->lists_groups = call->stream.size != 0;
     if (jet_request_read(call, &request, json, "offset subject")) {
         struct span subject = jet_text(&request, "subject");
         if (subject.size != 0 && !jet_matcher_append(&matcher, subject)) {
             jet_refuse(call, JET_BAD_REQUEST, "invalid subject");
+        } else if (has_infos && call->count++ < LIST_WAIT_MS / LOOK_MS &&
+                   awaits_leader(call, buf_span(&matcher))) {
+            jet_pause(call, LOOK_MS, list_again);
         } else {
             list_page(call, jet_number(&request, "offset"), buf_span(&matcher), has_infos);
         }
     }
+}
+
+static void list_again(struct jet_call *call, const struct gateway_answer *answer)
+{
+    (void) answer; /* of a pause */
+    list(call, buf_span(&call->spec), true);
 }
 
 static void list_names(struct jet_call *call, struct span json)
@@ -122,6 +141,7 @@ static void list_names(struct jet_call *call, struct span json)
 
 static void list_infos(struct jet_call *call, struct span json)
 {
+    buf_set(&call->spec, json);
     list(call, json, true);
 }
 
@@ -175,6 +195,13 @@ static void route_fail(struct jet_call *call, int error, const char *detail)
                           &(struct gateway_answer){.error = error, .detail = span_of(detail)});
 }
 
+static bool works_offline(const struct route *route)
+{
+    return route->start == list_names || route->start == list_infos ||
+           route->start == jet_stream_delete || route->start == jet_consumer_delete ||
+           route->start == jet_consumer_pause;
+}
+
 static void route_start(struct jet_call *call, const struct route *route, struct span rest,
                         struct span json)
 {
@@ -193,7 +220,7 @@ static void route_start(struct jet_call *call, const struct route *route, struct
         route_fail(call, ERR_NOT_FOUND, "");
     } else if (route->names == CONSUMER && call->group.size == 0) {
         jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
-    } else {
+    } else if (works_offline(route) || !jet_refuse_offline(call)) {
         route->start(call, json);
     }
 }

@@ -6,6 +6,8 @@
 #include "common/base/mem.h"
 #include "common/base/str.h"
 
+#include "frontd/jetstream/offline.h"
+
 /* --- frames and calls --- */
 
 static void pause_end(struct wheel_timer *timer, void *ud)
@@ -113,6 +115,7 @@ static int status_of(enum jet_code code)
         {404, {JET_NO_STREAM, JET_NO_CONSUMER, JET_NO_MESSAGE}},
         {412, {JET_LEVEL_TOO_LOW}},
         {500, {JET_NOT_DELETED, JET_NOT_PURGED, JET_NO_ROLLUP, JET_REFUSED, 10012, 10074}},
+        {500, {JET_STREAM_OFFLINE, JET_CONSUMER_OFFLINE}},
         {503, {JET_UNAVAILABLE, JET_NOT_STORED, 10010}},
     };
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
@@ -207,8 +210,26 @@ void jet_refuse(struct jet_call *call, enum jet_code code, const char *text)
     }
 }
 
+bool jet_refuse_offline(struct jet_call *call)
+{
+    struct span stream = buf_span(&call->stream);
+    if (stream.size == 0 || !jet_is_offline(call->jet, stream)) {
+        return false;
+    }
+    if (call->group.size != 0 &&
+        jet_find_group(call->jet, stream, buf_span(&call->group)) != NULL) {
+        jet_refuse(call, JET_CONSUMER_OFFLINE, "consumer is offline");
+    } else {
+        jet_refuse(call, JET_STREAM_OFFLINE, "stream is offline");
+    }
+    return true;
+}
+
 bool jet_has_failed(struct jet_call *call, const struct gateway_answer *answer)
 {
+    if (answer->error == ERR_NO_QUORUM && jet_refuse_offline(call)) {
+        return true;
+    }
     if (answer->error != 0 && call->is_direct) {
         jet_send_status(call->jet, buf_span(&call->reply),
                         answer->error == ERR_DENIED ? "403 no permission" : "503");

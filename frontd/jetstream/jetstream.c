@@ -6,6 +6,8 @@
 #include "common/base/str.h"
 
 #include "frontd/catalog/to_raftd.h"
+#include "frontd/jetstream/offline.h"
+#include "frontd/session/auth.h"
 
 enum { CALLS_MAX = 1024 };
 
@@ -49,6 +51,14 @@ static bool gets_from_table(struct jet *self, struct span rest)
     return stream_spec_view(jet_spec_of(self, buf_span(&self->text))).table;
 }
 
+static bool pulls_offline(struct jet *self, struct span rest)
+{
+    buf_reset(&self->text);
+    jet_stream_name(&self->text, str_take(&rest, '.'));
+    return jet_is_offline(self, buf_span(&self->text)) &&
+           auth_sees(self->session, buf_span(&self->text));
+}
+
 static enum jet_result api_publish(struct jet *self, struct span rest,
                                    const struct nats_message *message)
 {
@@ -72,7 +82,9 @@ static enum jet_result api_publish(struct jet *self, struct span rest,
         self->catalog_mark = 0;
         jet_flush(self);
         jet_trace(self, message);
-        if (is_pull) {
+        if (is_pull && pulls_offline(self, rest)) {
+            jet_send_status(self, message->reply, "503");
+        } else if (is_pull) {
             jet_pull_request(self, rest, message->reply, message->payload);
         } else {
             jet_api(self, rest, message);
@@ -116,6 +128,15 @@ enum jet_result jet_publish(struct jet *self, const struct nats_message *message
     }
     if (stream.size == 0) {
         return JET_NONE;
+    }
+    /* A message that gets no answer still waits: its sender would not try again. */
+    if (!is_api && message->reply.size != 0 && !self->traits.is_silent &&
+        jet_is_offline(self, stream)) {
+        if (auth_may(self->session, &(struct rules_wish){ACCESS_PUB, RULES_TOPIC, rest, {0}})) {
+            return JET_NONE; /* only subscribers can respond */
+        }
+        jet_send_status(self, message->reply, "503");
+        return JET_TAKEN;
     }
     size_t calls = hash64_count(self->client->asked);
     if (calls >= CALLS_MAX ||

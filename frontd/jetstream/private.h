@@ -35,6 +35,7 @@ struct jetstream {
     struct wheel_timer timer;
     struct jet_events *events;
     struct hash *api_counts; /* by namespace: see audit.c */
+    uint64_t linked_ms;      /* at this time, no logd was away */
     /* The index. Its keys are a namespace, a space, and a subject. */
     uint64_t pushes_revision;
     uint64_t groups_sum; /* of the hashes of the groups that were looked at */
@@ -184,6 +185,8 @@ enum jet_code jet_code_of(int error, struct span detail, struct buf *text);
 void jet_refuse(struct jet_call *call, enum jet_code code, const char *text);
 /* If the answer is an Error, tell the client. */
 bool jet_has_failed(struct jet_call *call, const struct gateway_answer *answer);
+/* Refuses the request and returns true, if its stream is offline. */
+bool jet_refuse_offline(struct jet_call *call);
 /* Answer with call->data, or go on with the next item of a list. */
 void jet_info_done(struct jet_call *call);
 void jet_deleted(struct jet_call *call, const struct gateway_answer *answer);

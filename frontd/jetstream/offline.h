@@ -1,0 +1,15 @@
+/* offline: which streams of a cluster are not worth waiting for. */
+#ifndef FRONTD_JETSTREAM_OFFLINE_H
+#define FRONTD_JETSTREAM_OFFLINE_H
+
+#include "frontd/jetstream/private.h"
+
+/* Have all its replicas been away for longer than a request would wait? */
+bool jet_is_offline(struct jet *jet, struct span name);
+
+/* Has it no leader that can be asked now? In a large cluster, this begins to connect. */
+bool jet_lacks_leader(struct jet *jet, struct span name);
+/* Have so many replicas been away for `ms` that the others cannot elect one? */
+bool jet_lacks_majority(struct jet *jet, struct span name, uint64_t ms);
+
+#endif
