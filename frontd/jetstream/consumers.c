@@ -72,6 +72,19 @@ static bool has_room(const struct jet_call *call)
     return max == 0 || stream == NULL || stream->group_count < max;
 }
 
+/* Comparisons ignore a push consumer's max_waiting of 512, which version 0.3.0 has stored unasked.
+ * So only a user who may make any update changes it. */
+static bool changes_waiting(const struct jet_call *call, struct span spec, struct span old)
+{
+    LOCAL_OBJECT(wanted);
+    LOCAL_OBJECT(stored);
+    jet_settings_read(&wanted, GATEWAY_GROUP, spec);
+    jet_settings_read(&stored, GATEWAY_GROUP, old);
+    return stored.count != 0 &&
+           jet_number(&wanted, "max_waiting") != jet_number(&stored, "max_waiting") &&
+           jet_may_manage(call);
+}
+
 static void create(struct jet_call *call, struct span json, struct span action, bool is_in_memory)
 {
     const struct catalog_group *group = jet_group_of(call);
@@ -89,7 +102,9 @@ static void create(struct jet_call *call, struct span json, struct span action, 
         buf_append(&call->spec, buf_span(&spec));
         jet_member_create_too(call, member);
     } else if (group != NULL || is_local) {
-        if ((may_update ? jet_config_same : jet_config_equal)(
+        bool is_exact = group != NULL && span_is(action, "update");
+        if (!(is_exact && changes_waiting(call, buf_span(&spec), group->spec)) &&
+            (may_update ? jet_config_same : jet_config_equal)(
                 jet_group_config, buf_span(&name), buf_span(&spec),
                 group != NULL ? group->spec : buf_span(&member->spec))) {
             jet_consumer_info(call, (struct span){0});

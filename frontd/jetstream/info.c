@@ -135,7 +135,7 @@ static void info_answer(struct jet_call *call, uint64_t pending)
                          : member != NULL ? member->created_us
                                           : 0);
     buf_append_text(out, "\",\"config\":");
-    jet_group_config(out, buf_span(&name), spec_of(call));
+    jet_consumer_config(call, buf_span(&name), spec_of(call));
     jet_group_cluster_append(out, info.encoded, jet_is_clustered(call->jet));
     counts_append(call, &info, pending);
     if (call->is_reset) {

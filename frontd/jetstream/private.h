@@ -331,6 +331,10 @@ struct jet_replicas {
 /* Also sets the num_replicas that is to be stored. Returns false after a refusal. */
 bool jet_replicas_choose(struct jet_call *call, struct buf *config, bool is_update,
                          struct jet_replicas *ret_replicas);
+/* The num_replicas that a consumer of the call's stream shows for this stored one. */
+uint64_t jet_consumer_replicas(const struct jet_call *call, uint64_t stored);
+/* Append its configuration to call->data, with that number. */
+void jet_consumer_config(struct jet_call *call, struct span name, struct span spec);
 void jet_stream_describe(struct jet_call *call, jet_done_fn *done);
 /* For a stream or a consumer, which have the same leader. */
 void jet_step_down(struct jet_call *call, struct span json);

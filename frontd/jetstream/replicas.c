@@ -6,8 +6,10 @@
 
 #include "common/base/minmax.h"
 #include "common/gateways/jet_cluster.h"
+#include "common/wire/catalog.view.h"
 
 #include "frontd/catalog/peers.h"
+#include "frontd/session/audit.h"
 
 enum { LOOK_MS = 50, LOOKS_MAX = 80 };
 
@@ -54,6 +56,32 @@ bool jet_replicas_choose(struct jet_call *call, struct buf *config, bool is_upda
                       jet_has_level(call->jet, CLUSTER_LEVEL_SIZES) && jet_may_manage(call),
     };
     return ret_replicas->count == now || has_nodes(call, ret_replicas->count);
+}
+
+/* A stream that never had more than one replica takes any number, and clients compare it. */
+uint64_t jet_consumer_replicas(const struct jet_call *call, uint64_t stored)
+{
+    const struct catalog_stream *stream = jet_find_stream(call->jet, buf_span(&call->stream));
+    uint64_t real = stream != NULL ? stream_spec_view(stream->spec).replicas : 0;
+    return real > 1 || (real == 1 && catalog_stream_view(stream->message).lowered)
+               ? min_u64(stored, real)
+               : stored;
+}
+
+void jet_consumer_config(struct jet_call *call, struct span name, struct span spec)
+{
+    LOCAL_BUF(json);
+    LOCAL_OBJECT(config);
+    jet_group_config(&json, name, spec);
+    (void) jet_answer_read(&config, buf_span(&json)); /* it is in normal form */
+    struct span number = jet_json(&config, "num_replicas");
+    size_t start = number.size != 0 ? (size_t) (number.data - config.bytes.data) : 0;
+    if (start != 0) {
+        buf_append(&call->data, span_make(json.data, start));
+        buf_printf(&call->data, "%" PRIu64,
+                   jet_consumer_replicas(call, jet_number(&config, "num_replicas")));
+    }
+    buf_append(&call->data, span_after(buf_span(&json), start + number.size));
 }
 
 /* --- stepping down: call->offset is the old term, call->data the preferred server --- */
@@ -104,8 +132,13 @@ static bool hand_over(struct jet_call *call, const struct stream_info_view *info
     call->offset = info->term;
     if (jet_may_manage(call)) {
         jet_ask_own(call, BODY(CLUSTER), buf_span(&body), look);
-    } else { /* the session refuses it, unless the user is an operator */
+    } else if ((call->jet->session->who.verbs & ACCESS_OPERATE) != 0) {
         jet_ask(call, 0, BODY(CLUSTER), buf_span(&body), look);
+    } else {
+        struct rules_wish wish = {ACCESS_MANAGE, RULES_STREAM, buf_span(&call->stream), {0}};
+        audit_denial(call->jet->session, &wish, "a step-down needs manage");
+        jet_refuse(call, JET_BAD_REQUEST,
+                   "no permission: a step-down needs manage, which the role admin has");
     }
     return true;
 }

@@ -68,9 +68,14 @@ def check_defaults_take_no_replicas_away(peer: Peer) -> None:
 def check_replicas_change(peer: Peer) -> None:
     assert update(peer, "s", 0, description="the same") == 2
     assert peer.api("STREAM.UPDATE.s", {"num_replicas": 4})["error"]["err_code"] == 10005
+    first = {"durable_name": "three", "num_replicas": 3, "description": '"num_replicas":7'}
+    peer.api("CONSUMER.CREATE.s.three", {"config": first})
     for count in 1, 3:
         assert update(peer, "s", count) == count
         await_replicas(peer, "s", count)
+        for config in first, peer.api("CONSUMER.INFO.s.three")["config"]:
+            answer = peer.api("CONSUMER.CREATE.s.three", {"config": config, "action": "create"})
+            assert answer["config"]["num_replicas"] == count
 
 
 def check_leaders_step_down(peer: Peer) -> None:
@@ -114,7 +119,8 @@ def check_answers_are_those_of_a_cluster(peer: Peer) -> None:
 def check_both_need_manage(node: Node) -> None:
     rules = "--rule", "allow ensure stream:s", "--rule", "allow sub topic:#"
     client = Raw(node, auth_token=token_of(node, "app", *rules))
-    assert client.request("$JS.API.STREAM.LEADER.STEPDOWN.s")["error"]["err_code"] == 10003
+    error = client.request("$JS.API.STREAM.LEADER.STEPDOWN.s")["error"]
+    assert error["err_code"] == 10003 and "needs manage" in error["description"]
     answer = client.request("$JS.API.STREAM.UPDATE.s", {"num_replicas": 1})
     assert answer["config"]["num_replicas"] == 3
     limits = {"consumer_limits": {"inactive_threshold": 1}}
