@@ -777,6 +777,10 @@ static void meaning_append(struct buf *out, struct span json, bool is_literal)
             buf_append(out, span_is(percent, "0") ? span_of("") : percent);
         } else if (!is_literal && text_is_among(member->name, "first_seq placement")) {
             continue; /* only their defaults are accepted */
+        } else if (counts && span_is(member->name, "ack_wait") &&
+                   (!is_literal || jet_json(&config, "backoff").size != 0)) {
+            /* version 0.3.0 has stored it rounded, from backoff or with a pause */
+            buf_printf(out, "ack_wait%" PRIu64, jet_ms(&config, "ack_wait"));
         } else if (counts && !span_is(member->name, "pause_until")) {
             buf_append(out, member->name);
             buf_append(out, member->json);

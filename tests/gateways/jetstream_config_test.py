@@ -126,6 +126,13 @@ def test_an_update_changes_max_waiting_of_a_push_consumer(node: Node) -> None:
         assert answer["config"].get("max_waiting", 0) == count
 
 
+def test_a_creation_is_repeated_although_the_stored_ack_wait_is_rounded(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    peer.api("STREAM.CREATE.round")
+    for wait, outcome in (SECOND, 0), (SECOND - 7, 0), (2 * SECOND, 10148):
+        assert code(consumer(peer, "round.c", {"ack_wait": wait}, action="create")) == outcome
+
+
 def test_a_plain_stream_counts_its_subjects(node: Node) -> None:
     peer = Peer(node.address("nats"))
     peer.api("STREAM.CREATE.count", {"subjects": ["count.*"]})
