@@ -95,20 +95,6 @@ static bool has_own_names(struct jet_call *call, const struct jet_object *reques
     return false;
 }
 
-/* A client that sends back the number that it has read asks for no change. */
-static void keep_replicas(const struct jet_call *call, struct buf *config, struct span old)
-{
-    LOCAL_OBJECT(wanted);
-    LOCAL_OBJECT(stored);
-    (void) jet_object_read(&wanted, buf_span(config)); /* it was checked */
-    jet_settings_read(&stored, GATEWAY_GROUP, old);
-    uint64_t before = jet_number(&stored, "num_replicas");
-    uint64_t shown = jet_consumer_replicas(call, before);
-    if (shown != before && shown == jet_number(&wanted, "num_replicas")) {
-        jet_config_set(config, "num_replicas", (int64_t) before);
-    }
-}
-
 bool jet_consumer_allows(struct jet_call *call, const struct jet_object *request,
                          struct buf *config)
 {
@@ -130,9 +116,6 @@ bool jet_consumer_allows(struct jet_call *call, const struct jet_object *request
         .problem = &problem,
     };
     jet_check_group(&check, config);
-    if (check.code == 0 && old != NULL) {
-        keep_replicas(call, config, old->spec);
-    }
     /* earlier releases have stored consumers with two names */
     return (old != NULL || has_own_names(call, request)) && is_allowed(call, &check);
 }

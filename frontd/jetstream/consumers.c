@@ -102,7 +102,10 @@ static void create(struct jet_call *call, struct span json, struct span action, 
         buf_append(&call->spec, buf_span(&spec));
         jet_member_create_too(call, member);
     } else if (group != NULL || is_local) {
-        bool is_exact = group != NULL && span_is(action, "update");
+        LOCAL_OBJECT(given);
+        (void) jet_object_read(&given, json); /* it was checked */
+        bool is_exact =
+            may_update && (span_is(action, "update") || jet_json(&given, "max_waiting").size != 0);
         if (!(is_exact && changes_waiting(call, buf_span(&spec), group->spec)) &&
             (may_update ? jet_config_same : jet_config_equal)(
                 jet_group_config, buf_span(&name), buf_span(&spec),
@@ -155,6 +158,21 @@ static bool may_be_in_memory(const struct jet_call *call, const struct jet_objec
            str_to_u64(span_make(end + 1, (size_t) (name.data + name.size - end) - 1), &serial) == 0;
 }
 
+/* A client that sends back the number that it has read asks for no change. */
+static void keep_replicas(struct jet_call *call, struct buf *config)
+{
+    const struct catalog_group *old = jet_group_of(call);
+    LOCAL_OBJECT(wanted);
+    LOCAL_OBJECT(stored);
+    (void) jet_object_read(&wanted, buf_span(config)); /* it was checked */
+    jet_settings_read(&stored, GATEWAY_GROUP, old != NULL ? old->spec : span_of(""));
+    uint64_t before = jet_number(&stored, "num_replicas");
+    uint64_t shown = jet_consumer_replicas(call, before);
+    if (shown != before && shown == jet_number(&wanted, "num_replicas")) {
+        jet_config_set(config, "num_replicas", (int64_t) before);
+    }
+}
+
 static void dead_ensured(struct jet_call *call, const struct gateway_answer *answer)
 {
     struct buf json = call->spec;
@@ -187,6 +205,7 @@ void jet_consumer_create(struct jet_call *call, struct span json)
             buf_append(&call->spec, json);
             jet_dead_ensure(call, false, dead_ensured);
         } else {
+            keep_replicas(call, &settings);
             create(call, buf_span(&settings), jet_text(&request, "action"),
                    may_be_in_memory(call, &config));
         }

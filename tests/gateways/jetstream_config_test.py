@@ -120,7 +120,7 @@ def test_an_existing_consumer_may_keep_filters_that_overlap(node: Node) -> None:
 def test_an_update_changes_max_waiting_of_a_push_consumer(node: Node) -> None:
     peer = Peer(node.address("nats"))
     peer.api("STREAM.CREATE.push")
-    for action, count in ("create", 512), ("update", 0), ("update", 512):
+    for action, count in ("create", 512), ("update", 0), ("update", 512), ("", 0):
         config = {"deliver_subject": "to", "max_waiting": count}
         answer = consumer(peer, "push.c", config, action=action)
         assert answer["config"].get("max_waiting", 0) == count
