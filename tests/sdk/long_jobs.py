@@ -75,6 +75,7 @@ class LongJobs:
     def __init__(self, nodes: list[Node], teams: list[Team]) -> None:
         self.nodes, self.teams, self.job = nodes, teams, 0
         nodes[0].adminctl("stream", "ensure", STREAM)
+        nodes[0].adminctl("group", "ensure", STREAM, "marker")
 
     def leader_and_other(self) -> tuple[Node, Node]:
         """Return the leader's node and another one, once the cluster is well."""
@@ -92,6 +93,8 @@ class LongJobs:
         for team in self.teams:
             team.begin(leader if is_own_node else other, other, self.job)
         self.teams[0].rival.poll("shared")
+        # The log learns of a new member a moment later. It has when a later entry is committed.
+        other.adminctl("group", "pause" if self.job % 2 else "resume", STREAM, "marker")
         fault(leader)
         for team in self.teams:
             team.finish(self.job)
