@@ -94,6 +94,9 @@ def test_streams_and_consumers_have_the_figures_of_the_api(node: Node) -> None:
         assert len(peer.pull("jobs.a:b", 5)) == 5
         info = peer.api("STREAM.INFO.jobs")
         stream = monitor.streams("acc=%24G&consumers=true&config=true")["$G/jobs"]
+    for each in stream, info:  # a busy node leaves this number out
+        assert each["state"].pop("num_subjects", 2) == 2
+    wait_for(lambda: monitor.streams()["$G/jobs"]["state"].get("num_subjects") == 2)
     assert pick(stream, "config state created") == pick(info, "config state created")
     lags = {it["name"]: pick(it, "num_pending num_ack_pending") for it in stream["consumer_detail"]}
     assert lags == {"a:b": [30, 5]} | {f"c{i}": [70, 0] for i in range(70)}
