@@ -325,7 +325,7 @@ def test_a_producer_above_its_quota_is_told_how_long_to_wait(node: Node) -> None
 def test_a_rate_quota_counts_a_compressed_batch_with_its_plain_size(node: Node) -> None:
     node.adminctl("-N", "zip", "stream", "ensure", "t")
     node.adminctl("quota", "set", "zip", "--publish-rate", "20K")
-    client = Client(node).log_in(node.adminctl("-N", "zip", "user", "add", "u", "--role", "write"))
+    client = Client(node).log_in(node.adminctl("-N", "zip", "user", "add", "z", "--role", "write"))
     records = packed(1, gzip.compress(batch(os.urandom(8000) + bytes(900_000))[61:]))
     assert len(records) < 20_000
     client.send(produce.ProduceRequest[7](None, -1, 1000, [("t", [(0, records)])]))

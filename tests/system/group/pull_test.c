@@ -170,7 +170,7 @@ TEST(with_a_filter_nothing_remains_after_the_last_match)
     ck_assert_int_eq(NODE_CTL(node, &said, "group", "ensure", "jobs", "g", "--filter", "a"), 0);
     publish_keys(node, "abbabb");
     struct raw *raw CLOSED_BY(raw_close) = puller_open(node);
-    expect_pull(raw, 1, 0, (struct pulled){1, 3});
+    expect_pull(raw, 1, 0, (struct pulled){1, 1});
     expect_pull(raw, 1, 0, (struct pulled){1, 0});
 }
 

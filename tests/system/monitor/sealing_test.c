@@ -37,6 +37,6 @@ TEST_WITHIN(a_journal_that_stays_too_large_for_five_minutes_makes_a_node_degrade
     cluster_wait_ok(&cluster, 0);
     ck_assert(SHELL(METRIC "0'"));
     /* Threads with logd's own priority have caught up. */
-    ck_assert(SHELL("P=$($A -o json status | jq '.daemons[] | select(.name == \"logd-0\").pid'); "
-                    "ps -L -o ni=,comm= -p $P | grep \" $(nice) seal-urgent\""));
+    pid_t logd = cluster_pid(&cluster, 0, "logd-0");
+    ck_assert(SHELL("ps -L -o ni=,comm= -p %d | grep -w -- \"$(nice) seal-urgent\"", (int) logd));
 }
