@@ -62,6 +62,14 @@ static struct member *attach_member(struct groups *self, struct attach *attach,
     return member;
 }
 
+/* A new member numbers its deliveries from here on. */
+static uint64_t last_sequence(const struct hosted *hosted)
+{
+    bool has_deadline = group_replicated(hosted->group)->limits.ack_wait_ms != 0;
+    uint64_t next = has_deadline ? group_next_sequence(hosted->group) : 0;
+    return next != 0 ? next - 1 : hosted->acked_total;
+}
+
 static void attach_join(struct groups *self, struct attach *attach, struct hosted *hosted)
 {
     struct logd *logd = stream_logd(self->stream);
@@ -136,8 +144,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
         VIEW_WRITE(meta, consume_ok, WITH(epoch, state->epoch.epoch), WITH(active, is_kept));
     }
     if (attach->ask.counts_remaining) {
-        uint64_t next = state->limits.ack_wait_ms != 0 ? group_next_sequence(hosted->group) : 0;
-        pb_append_varint(meta, CONSUME_OK__ACKED_TOTAL, next != 0 ? next - 1 : hosted->acked_total);
+        pb_append_varint(meta, CONSUME_OK__ACKED_TOTAL, last_sequence(hosted));
     }
     groups_answer(self, attach->ticket, attach->type,
                   meta); /* if the link is lost, groups_link_down removes the member */
