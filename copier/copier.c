@@ -49,6 +49,8 @@ struct source_list {
     const Railgun__MirrorSpec *spec;
     struct hash *entries; /* by name */
     struct buf problem;   /* of the last round */
+    struct buf remarks;   /* of the last list */
+    uint64_t asked_us;
     struct outcomes outcomes;
     pthread_mutex_t lock;
     pthread_cond_t has_work;
@@ -151,8 +153,24 @@ void source_list_add(struct source_list *list, const struct source_item *item)
 {
     if (source_list_wants(list, item->name) && pb_is_text(span_of(item->name))) {
         struct entry *entry = entry_get(list, span_of(item->name));
-        entry->source = (struct source_item){entry->name, item->end, item->change};
+        entry->source = *item;
+        entry->source.name = entry->name;
     }
+}
+
+const char *source_list_matchers(const struct source_list *list)
+{
+    return list->mirror.filter != NULL ? list->spec->streams : "#";
+}
+
+uint64_t source_list_asked_us(const struct source_list *list)
+{
+    return list->asked_us;
+}
+
+struct buf *source_list_remarks(struct source_list *list)
+{
+    return &list->remarks;
 }
 
 struct round {
@@ -305,6 +323,7 @@ static void round_run(struct source_list *self, struct round *round)
     LOCAL_BUF(listed);
     bool has_work = list_home(self, round, &listed);
     round->since_us = client_now_us();
+    buf_reset(&self->remarks);
     const char *secret = self->spec->secret != NULL ? self->spec->secret : "";
     if (has_work &&
         (mirror->source != NULL ||

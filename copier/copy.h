@@ -77,6 +77,7 @@ struct copy {
     uint64_t read_all_us; /* then it lacked at most positions and open transactions */
     bool is_behind;
     bool has_diverged;
+    bool starts_anew;  /* with has_diverged: delete the copy, so that the stream is copied again */
     unsigned failures; /* turns in a row */
     struct buf why;    /* the last turn has failed */
 };

@@ -135,6 +135,7 @@ void source_state_release(struct source_state *self)
 {
     offset_set_release(&self->removed);
     buf_release(&self->groups);
+    buf_release(&self->remarks);
     *self = (struct source_state){0};
 }
 

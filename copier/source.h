@@ -13,6 +13,7 @@
 #include "common/base/buf.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/offset_set.h"
+#include "copier/remarks.h"
 
 enum { SOURCE_TIMEOUT_MS = 5000 };
 
@@ -24,11 +25,23 @@ struct source_item {
     const char *name;
     uint64_t end;    /* as in source_info, and asked for in this call; 0: not known now */
     uint64_t change; /* optional: a number that changes with its identity or settings */
+    /* Optional: a number that changes with all that `state` returns. While it stays, `state` is
+     * called only if a command of the operator asks for it. */
+    uint64_t activity;
+    const char *problem; /* not NULL: why this stream cannot be copied; the others go on */
 };
 struct source_list;
 /* Does the mirror copy this stream? Only these need an item. */
 bool source_list_wants(const struct source_list *list, const char *name);
 void source_list_add(struct source_list *list, const struct source_item *item);
+/* Matchers, with commas between them, that choose at least all wanted streams. Never empty. Without
+ * `*` and `#` they are plain names, and the source need not ask for any others. */
+const char *source_list_matchers(const struct source_list *list);
+/* When a command of the operator last asked for news, in CLOCK_MONOTONIC; 0: never. Names and
+ * remarks must have been asked for after that. Otherwise they may be a minute old. */
+uint64_t source_list_asked_us(const struct source_list *list);
+/* For remarks that belong to no single stream. It is empty before each `list`. */
+struct buf *source_list_remarks(struct source_list *list);
 
 struct source_info {
     struct buf id;    /* at most 16 bytes that a new stream of this name would not have, or none */
@@ -38,7 +51,8 @@ struct source_info {
     uint64_t end;     /* the offset of the next record, also beyond open transactions */
     /* A copy that lags longer may miss tombstones (delete.retention.ms); 0: no limit. */
     uint64_t lag_max_ms;
-    struct buf copy; /* only Railgun: its CopyInfo */
+    struct buf copy;    /* only Railgun: its CopyInfo */
+    struct buf remarks; /* on its settings */
 };
 
 /* The offsets from `from` to before `next`. Those without a record are gone for good. */
@@ -67,6 +81,7 @@ struct source_state {
     struct buf groups;
     uint64_t frozen;       /* only Railgun: as in SourceState */
     uint64_t epochs_above; /* the same */
+    struct buf remarks;    /* on its groups and clients, always in the same order */
 };
 
 struct rg_client;
@@ -80,8 +95,8 @@ struct source_type {
      * source lives as long as the process, and reconnects by itself. */
     int (*connect)(const char *from, const char *secret, struct source **ret_source,
                    struct buf *why);
-    /* List the streams, about three times a second; the names may be 10 s old. It must fail if the
-     * system cannot be reached, but not because of one stream. */
+    /* List the streams, about three times a second. It must fail if the system cannot be reached,
+     * but not because of one stream. */
     int (*list)(struct source *source, struct source_list *list, struct buf *why);
     /* Only Railgun: the connection of the last `list`, and its whole ListOk. */
     struct rg_client *(*listed)(struct source *source, struct span *ret_list);

@@ -130,7 +130,8 @@ static int railgun_list(struct source *self, struct source_list *list, struct bu
             strcmp(name, KAFKA_TXN_TABLE) != 0 && strcmp(name, KAFKA_BROKER_STREAM) != 0) {
             uint64_t change = hash_bytes(item.stream_id, item.version) +
                               (item.waits_for.size == 0 ? item.frozen : 0);
-            source_list_add(list, &(struct source_item){name, item.next_offset, change});
+            source_list_add(list, &(struct source_item){
+                                      .name = name, .end = item.next_offset, .change = change});
         }
         mem_free(name);
     }
