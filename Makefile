@@ -162,9 +162,18 @@ define copier_rule
 $(B)/bin/$(call copier,$(1)): $(call objects,copier/$(1)) $(call archive,copier) $(COMMON_LIBS)
 	@mkdir -p $$(@D)
 	$$(call say,link,$$(@F))
-	$(Q)$(CC) -pie $(LDFLAGS_ALL) -o $$@ $$^ $(LIBS) $(LIBS_$(1))
+	$(Q)$(CC) -pie $(LDFLAGS_ALL) -o $$@ $$^ $(LIBS) $(LIBS_$(1)) $$(RUNPATH)
 endef
 $(foreach s,$(SOURCES),$(eval $(call copier_rule,$(s))))
+
+# The copier for Kafka prefers a newer librdkafka in lib/railgun. LIBRDKAFKA=system fetches none.
+$(B)/bin/railgun-copier-kafka: private RUNPATH := -Wl,-rpath,'$$ORIGIN/../lib/railgun'
+programs: $(if $(LIBRDKAFKA),,$(if $(filter kafka,$(SOURCES)),$(B)/lib/railgun/librdkafka.so.1))
+build/librdkafka/librdkafka.so.1: mk/librdkafka.sh
+	@MACHINE=$(MACHINE) sh $< $(@D)
+$(B)/lib/railgun/librdkafka.so.1: build/librdkafka/librdkafka.so.1
+	@mkdir -p $(@D)
+	@[ ! -e $< ] || install -m 644 $(<D)/librdkafka.* $(@D)
 
 # The public library: only rg_* is visible. It is linked only with common/base, wire and tls.
 # nodelete: a thread that waits for a name server still runs after rg_close, so dlclose must not remove its code.

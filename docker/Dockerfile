@@ -5,7 +5,7 @@ ARG DEBIAN=docker.io/library/debian:bookworm-slim
 FROM $DEBIAN AS build
 WORKDIR /src
 COPY tests/lib/deps.sh tests/lib/
-RUN apt-get update && apt-get install -y --no-install-recommends make librdkafka-dev libnats-dev && sh tests/lib/deps.sh build
+RUN apt-get update && apt-get install -y --no-install-recommends make python3-pip librdkafka-dev libnats-dev && sh tests/lib/deps.sh build
 COPY . .
 RUN make -j2 BUILD=release programs
 
@@ -42,6 +42,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends librdkafka1 '^l
     && rm -rf /var/lib/apt/lists/* /var/cache/apt /var/log/*.log /var/log/apt
 USER 7470:7470
 COPY --from=build /src/build/release/bin/pushd /src/build/release/bin/railgun-copier* /usr/bin/
+COPY --from=build /src/build/release/lib/railgun /usr/lib/railgun
 ENTRYPOINT ["pushd"]
 
 # adminctl drains or removes the node before Kubernetes stops it, and adds users.

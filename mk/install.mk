@@ -24,6 +24,8 @@ install: ## into $(DESTDIR)$(PREFIX): programs, library, header, pkg-config, con
 	install -d $(TO)/bin $(LIB_TO)/pkgconfig $(TO)/include $(DESTDIR)$(unitdir) $(TO)/lib/sysusers.d \
 	    $(TO)/share/railgun/monitoring $(DESTDIR)$(sysconfdir)/railgun
 	install -m 755 $(addprefix build/release/bin/,$(PROGRAMS) $(call copier,$(SOURCES))) $(TO)/bin
+	install -d $(TO)/lib/railgun
+	for f in build/release/lib/railgun/*; do [ ! -e "$$f" ] || install -m 644 $$f $(TO)/lib/railgun || exit 1; done
 	install -m 644 client/railgun.h $(TO)/include
 	install -m 644 build/release/lib/librailgun.a $(LIB_TO)
 	install -m 755 build/release/lib/librailgun.so $(LIB_TO)/librailgun.so.0
@@ -44,7 +46,7 @@ uninstall: ## remove what install put there; configuration and data stay
 	rm -f $(PROGRAMS:%=$(TO)/bin/%) $(TO)/bin/railgun-copier* $(TO)/include/railgun.h $(LIB_TO)/librailgun.a $(LIB_TO)/librailgun.so $(LIB_TO)/librailgun.so.0 \
 	    $(LIB_TO)/pkgconfig/railgun.pc $(UNITS:%=$(DESTDIR)$(unitdir)/%) $(TO)/lib/sysusers.d/railgun.conf
 	rm -f $(PAGES:%=$(TO)/share/%)
-	rm -rf $(TO)/share/doc/railgun $(TO)/share/railgun
+	rm -rf $(TO)/share/doc/railgun $(TO)/share/railgun $(TO)/lib/railgun
 	@[ -n "$(DESTDIR)" ] || [ "$$(id -u)" -ne 0 ] || PATH="$$PATH:/usr/sbin:/sbin" ldconfig
 	@echo 'left in place: $(DESTDIR)$(sysconfdir)/railgun'
 

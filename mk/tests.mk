@@ -90,8 +90,6 @@ $(B)/tests/fuzz/matcher_fuzz $(B)/fuzz/matcher_fuzz: $(call archive,routerd)
 $(B)/tests/fuzz/store_fuzz $(B)/fuzz/store_fuzz: $(call archive,tierd)
 $(foreach t,copied_group summary txn,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call archive,logd)
 $(foreach t,raft raft_packet,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call objects,examples/raft)
-$(B)/tests/fuzz/kafka_login_fuzz $(B)/fuzz/kafka_login_fuzz: $(B)/copier/kafka/login.o
-$(B)/tests/fuzz/kafka_login_fuzz $(B)/fuzz/kafka_login_fuzz: LIBS += -lrdkafka
 $(B)/tests/fuzz/nats_source_fuzz $(B)/fuzz/nats_source_fuzz: $(B)/copier/nats/login.o $(B)/copier/nats/api.o
 $(B)/tests/fuzz/nats_source_fuzz $(B)/fuzz/nats_source_fuzz: LIBS += -lnats
 $(B)/tests/fuzz/push_fuzz $(B)/fuzz/push_fuzz: $(call archive,pushd)
@@ -208,6 +206,10 @@ kafka-frameworks: ## kill nodes, Kafka Streams, Connect and Flink, and check the
 	@$(BUILD_NOW) all
 	@$(call for_seeds,1) /usr/bin/python3 -B tests/gateways/kafka_frameworks.py $(B) \
 	        $(or $(FAULTS),12) $(done)
+.PHONY: kafka-move
+kafka-move: ## follow the manual's move from a real Kafka, and try each kind of login (needs Java); T=word: some tests
+	@sh tests/lib/deps.sh check && $(BUILD_NOW) programs
+	@jars=$$(sh tests/lib/jars.sh kafka) && KAFKA_JARS=$$jars /usr/bin/python3 -B tests/gateways/kafka_move.py $(B) $(T)
 jetstream-compare: ## do the same random operations on nats-server and on a node: SEEDS (300)
 	@$(BUILD_NOW) all
 	@echo SEED=$(FIRST); SEED=$(FIRST) JETSTREAM_RUNS=$(or $(SEEDS),300) \

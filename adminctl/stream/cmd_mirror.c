@@ -15,7 +15,7 @@
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/namespaces.h"
-#include "adminctl/base/node_conf.h"
+#include "adminctl/stream/mirror_secret.h"
 #include "adminctl/base/parallel.h"
 #include "adminctl/spec/ensure.h"
 
@@ -288,11 +288,10 @@ static int mirror_ensure(struct ctl *ctl)
     LOCAL_SECRET(secret);
     LOCAL_MESSAGE(Railgun__EnsureOk, stored);
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
-    int result = given_secret_file != NULL
-                     ? node_conf_secret("--secret-file", given_secret_file, &secret)
-                     : 0;
-    if (result != 0 || (given_secret_file != NULL && secret.size == 0)) {
-        return result != 0 ? result : ctl_usage("the file of --secret-file is empty");
+    int result =
+        given_secret_file != NULL ? mirror_secret_read(given.from, given_secret_file, &secret) : 0;
+    if (result != 0) {
+        return result;
     }
     given.secret = given_secret_file != NULL ? borrowed(buf_text(&secret)) : NULL;
     given.has_max_lag_ms = given.max_lag_ms != 0;

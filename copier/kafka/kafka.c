@@ -22,7 +22,7 @@ static void on_error(rd_kafka_t *client, int error, const char *text, void *ud)
     (void) client;
     (void) ud;
     if (error != RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) {
-        (void) snprintf(cause, sizeof(cause), "%s", text);
+        login_explain(text, cause);
     }
 }
 

@@ -4,8 +4,8 @@
 set -eu
 packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libhttp-parser-dev libwslay-dev libc-ares-dev libxxhash-dev libssl-dev libcurl4-openssl-dev libhiredis-dev libzstd-dev liblz4-dev libsnappy-dev libpcre2-dev zlib1g-dev"
 check="mold check libsubunit-dev strace procps iproute2 curl ca-certificates openssl jq xz-utils libjansson-dev librdkafka-dev libnats-dev kcat"
-check="$check python3 python3-dev python3-cryptography python3-websockets python3-zstandard python3-kafka python3-lz4 python3-snappy python3-confluent-kafka"
-tests="$check btrfs-progs prometheus unbound chromium git python3-pip python3-pytest python3-gevent python3-venv nginx haproxy nats-server"
+check="$check python3 python3-pip python3-dev python3-cryptography python3-websockets python3-zstandard python3-kafka python3-lz4 python3-snappy python3-confluent-kafka"
+tests="$check btrfs-progs prometheus unbound chromium git python3-pytest python3-gevent python3-venv nginx haproxy nats-server"
 tests="$tests golang-go golang-github-nats-io-go-nats-dev golang-github-shopify-sarama-dev"
 case ${1:-build} in
 build) ;;
@@ -14,7 +14,7 @@ sdk) packages="$packages python3 python3-dev" ;;
 check) packages="$packages $check" ;;
 check-all) packages="$packages $tests" ;;
 lint) packages="$packages $tests clang clang-format clang-tidy cppcheck shellcheck mypy node-typescript" ;;
-deb) packages="$packages build-essential debhelper dpkg-dev fakeroot po-debconf librdkafka-dev libnats-dev" ;;
+deb) packages="$packages build-essential debhelper dpkg-dev fakeroot po-debconf python3-pip librdkafka-dev libnats-dev" ;;
 packages) packages="mmdebstrap systemd-container lintian iproute2 gcc libc6-dev kcat libnats-dev" ;;
 pods) packages="podman iptables openssl python3 python3-yaml unbound buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns gcc libc6-dev kcat libnats-dev" ;;
 java) packages="default-jdk-headless maven" ;;
