@@ -24,6 +24,7 @@
 #include "logd/consumers/groups.h"
 #include "logd/consumers/inactive.h"
 #include "logd/consumers/member.h"
+#include "logd/consumers/news.h"
 #include "logd/consumers/start.h"
 #include "logd/stream/stream.h"
 
@@ -81,6 +82,7 @@ struct hosted {
     struct agenda_item item;
     struct offset_set unjudged; /* newly acknowledged offsets: see finished.h */
     struct dead_progress progress;
+    struct group_news news;
     /* since when the group gets no messages although it could; 0: it gets messages */
     uint64_t still_since_ms;
     uint64_t choose_at_ms; /* no member becomes active before this time (exclusive.c); 0: at once */
@@ -172,6 +174,7 @@ struct groups {
     struct finished finished;
     struct inactive inactive;
     struct txns txns;
+    struct news news;
     struct hash64 *unused; /* see unused.c; NULL: none */
     struct hash64 *leases; /* members with a lease, by its number; NULL: there was none yet */
     size_t attach_count;

@@ -111,7 +111,7 @@ void ids_replay(struct ids *self, const struct journal_entry *entry, uint64_t fr
 int ids_apply(struct ids *self, const struct journal_entry *entry);
 /* Apply an EntryIds only to the IDs in the database. Recovery needs this while it replays control
  * entries, before ids_recover loads the IDs in memory. */
-void ids_apply_cold(struct ids *self, struct span payload);
+void ids_apply_cold(struct ids *self, const struct journal_entry *entry);
 /* Forget the IDs of records below this offset, for a purge that asks for it. */
 void ids_forget_below(struct ids *self, uint64_t offset);
 

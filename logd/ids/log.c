@@ -124,9 +124,9 @@ int ids_apply(struct ids *self, const struct journal_entry *entry)
     return error;
 }
 
-void ids_apply_cold(struct ids *self, struct span payload)
+void ids_apply_cold(struct ids *self, const struct journal_entry *entry)
 {
-    struct entry_ids_view view = entry_ids_view(payload); /* the same entry was applied before */
+    struct entry_ids_view view = entry_ids_view(entry->payload.bytes); /* it was applied before */
     uint64_t below = view.has_below ? view.below : UINT64_MAX;
     for (struct span id; view_next_bytes(&view.forget, &id);) {
         struct ids_key key = ids_key_make(self->of.id, id);

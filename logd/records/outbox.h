@@ -70,6 +70,8 @@ struct outbox {
     uint64_t bytes;
     uint64_t *node_bytes; /* of all outboxes */
     uint64_t dropped;     /* records whose targets were removed */
+    /* By log group: the offset after the newest output or dead letter there. NULL: none. */
+    struct ranges *fed;
 };
 
 void outbox_init(struct outbox *self, uint64_t *node_bytes);
@@ -77,7 +79,7 @@ void outbox_clear(struct outbox *self);
 
 /* Apply the outputs of an EntryTxn. Returns 0 or ERR_BAD_FORMAT. */
 int outbox_apply_txn(struct outbox *self, uint64_t index, const struct slice *entry);
-/* Apply `forwarded` of an EntryAcks. */
+/* Apply `forwarded` of an EntryAcks, and note where its dead letters went. */
 void outbox_apply_forwarded(struct outbox *self, struct span entry);
 /* The group was deleted. Its outputs stay. */
 void outbox_forget_group(struct outbox *self, uint64_t group_id);

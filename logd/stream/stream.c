@@ -351,7 +351,7 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         /* During recovery, change only the IDs in the database. Those in memory are loaded later,
          * by ids_recover. */
         if (self->ids != NULL && self->replica == NULL) {
-            ids_apply_cold(self->ids, entry->payload.bytes);
+            ids_apply_cold(self->ids, entry);
         } else if (self->ids != NULL) {
             error = ids_apply(self->ids, entry);
             ids_applied(self->ids, entry->index);
