@@ -140,6 +140,17 @@ static void give_up(struct supervisor *self, const struct child *child, int code
     self->exit = CTL_FAILED;
 }
 
+static bool is_frontd(const struct child *child)
+{
+    return strcmp(child->daemon, "frontd") == 0;
+}
+
+static bool is_gateway(const struct supervisor *self, const struct child *child)
+{
+    return is_frontd(child) && child->instance == PRESENCE_GATEWAY &&
+           scale_has_gateway(&self->options->scale);
+}
+
 /* An additional instance never becomes ready: report why, and continue. */
 static void mark_failing(struct supervisor *self, struct child *child, int code)
 {
@@ -152,7 +163,9 @@ static void mark_failing(struct supervisor *self, struct child *child, int code)
               "daemon=%s exit=%d action=\"the node runs without it and tries again\"", child->name,
               code);
     failing_text(self, child, why, sizeof(why));
-    report(self, STR_FORMAT(SCALE_TEXT_MAX + 64, "%s; the node runs without it\n", why));
+    report(self,
+           STR_FORMAT(SCALE_TEXT_MAX + 96, "%s; the node runs without it%s\n", why,
+                      is_gateway(self, child) ? ", so it serves no NATS or Kafka clients" : ""));
 }
 
 static void child_ended(struct supervisor *self, struct child *child, int status)
@@ -210,17 +223,6 @@ static void reap(struct supervisor *self)
 }
 
 /* --- daemons to run --- */
-
-static bool is_frontd(const struct child *child)
-{
-    return strcmp(child->daemon, "frontd") == 0;
-}
-
-static bool is_gateway(const struct supervisor *self, const struct child *child)
-{
-    return is_frontd(child) && child->instance == PRESENCE_GATEWAY &&
-           scale_has_gateway(&self->options->scale);
-}
 
 static void want(struct supervisor *self, const struct scale *scale)
 {

@@ -4,7 +4,8 @@
 
 #include "common/base/topic.h"
 
-#define NEEDS_LEVEL JET_UNSUPPORTED " below cluster level 5"
+#define NEEDS_LEVEL   JET_UNSUPPORTED " below cluster level 5"
+#define WINDOW_MS_MAX (UINT64_C(30) * 24 * 3600 * 1000)
 
 enum { DESCRIPTION_SIZE_MAX = 4096, REPLICAS_MAX = 5, WINDOW_MS = 120000 };
 enum { COMPARED_BYTES_MAX = 16 << 20 };
@@ -28,6 +29,10 @@ const char *jet_setting_of_level_5(const struct jet_object *config)
     uint64_t percent = 0;
     if (sampling.size != 0 && str_to_u64(str_take(&sampling, '%'), &percent) == 0 && percent != 0) {
         return "sample_freq";
+    }
+    if (jet_flag(config, "discard_new_per_subject") &&
+        jet_number(config, "max_msgs_per_subject") > 1) {
+        return "discard_new_per_subject above 1";
     }
     return !jet_is_unused(jet_json(config, "consumer_limits"))      ? "consumer_limits"
            : jet_number(config, "rate_limit_bps") != 0              ? "rate_limit_bps"
@@ -62,30 +67,33 @@ static void check_values(struct jet_check *self, enum gateway_kind kind,
     }
 }
 
-void jet_check_stream(struct jet_check *self)
+void jet_check_stream(struct jet_check *self, struct jet_object *config)
 {
     LOCAL_OBJECT(given);
-    LOCAL_OBJECT(config);
     (void) jet_object_read(&given, self->json); /* check_values refuses it */
     self->is_pedantic = jet_flag(&given, "pedantic");
     refuse_if(self, span_begins_with(jet_json(&given, "num_replicas"), span_of("-")),
               JET_NEGATIVE_REPLICAS, "num_replicas is negative");
-    check_values(self, GATEWAY_STREAM, &given, &config);
-    refuse_if(self, is_other_name(jet_text(&config, "name"), self->name), JET_OTHER_STREAM,
+    check_values(self, GATEWAY_STREAM, &given, config);
+    refuse_if(self, is_other_name(jet_text(config, "name"), self->name), JET_OTHER_STREAM,
               "the subject of the request names another stream");
-    refuse_if(self, jet_number(&config, "num_replicas") > REPLICAS_MAX, JET_REFUSED,
+    refuse_if(self, jet_number(config, "num_replicas") > REPLICAS_MAX, JET_REFUSED,
               "a stream has at most 5 replicas");
-    check_level(self, &config);
+    refuse_if(self, jet_ms(config, "duplicate_window") > WINDOW_MS_MAX, JET_REFUSED,
+              "a duplicate_window above 30 days" JET_UNSUPPORTED);
+    refuse_if(self, !self->has_level && jet_name_is_foreign(self->name), JET_REFUSED,
+              "a name with other signs than '_', '-' and '~'" NEEDS_LEVEL);
+    check_level(self, config);
     if (self->is_pedantic) {
-        uint64_t age_ms = jet_ms(&config, "max_age");
+        uint64_t age_ms = jet_ms(config, "max_age");
         refuse_if(self,
-                  age_ms != 0 && age_ms < WINDOW_MS && jet_ms(&config, "duplicate_window") == 0,
+                  age_ms != 0 && age_ms < WINDOW_MS && jet_ms(config, "duplicate_window") == 0,
                   JET_PEDANTIC, "the default duplicate_window is longer than max_age");
-        refuse_if(
-            self,
-            jet_number(&config, "subject_delete_marker_ttl") != 0 &&
-                !(jet_flag(&config, "allow_msg_ttl") && jet_flag(&config, "allow_rollup_hdrs")),
-            JET_REFUSED, "subject_delete_marker_ttl needs allow_msg_ttl and allow_rollup_hdrs");
+        refuse_if(self,
+                  jet_number(config, "subject_delete_marker_ttl") != 0 &&
+                      !(jet_flag(config, "allow_msg_ttl") && jet_flag(config, "allow_rollup_hdrs")),
+                  JET_REFUSED,
+                  "subject_delete_marker_ttl needs allow_msg_ttl and allow_rollup_hdrs");
     }
 }
 
@@ -150,7 +158,9 @@ static void check_subjects(struct jet_check *self, const struct jet_object *conf
 {
     struct span to = jet_text(config, "deliver_subject");
     struct span list = jet_json(config, "filter_subjects");
-    bool is_reader = jet_text(config, "durable_name").size == 0 && /* programs make it anew */
+    /* Earlier releases have accepted overlaps. Stored consumers keep theirs, and so do ordered
+     * consumers and watchers, which a program creates at each start. */
+    bool is_reader = jet_text(config, "durable_name").size == 0 &&
                      span_is(jet_text(config, "ack_policy"), "none");
     LOCAL_TEXTS(filters);
     (void) jet_texts_read(&filters, list, false); /* it is in normal form */

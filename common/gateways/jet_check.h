@@ -21,7 +21,8 @@ struct jet_check {
     enum jet_code code; /* 0: it is valid */
     struct buf *problem;
 };
-void jet_check_stream(struct jet_check *self);
+/* Also reads the normal form into `config`. */
+void jet_check_stream(struct jet_check *self, struct jet_object *config);
 /* Also appends the configuration with the defaults of `limits` to the empty buffer `out`. */
 void jet_check_group(struct jet_check *self, struct buf *out);
 

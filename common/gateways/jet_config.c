@@ -39,6 +39,13 @@ void jet_settings_read(struct jet_object *self, enum gateway_kind kind, struct s
     (void) jet_object_read(self, gateway_setting(kind, spec, JET_SETTING_CONFIG));
 }
 
+bool jet_claims_memory(struct span spec)
+{
+    LOCAL_OBJECT(config);
+    jet_settings_read(&config, GATEWAY_STREAM, spec);
+    return span_is(jet_text(&config, "storage"), "memory");
+}
+
 void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct span bytes)
 {
     pb_append_without(out, spec, number);
@@ -219,14 +226,13 @@ static void number_append(struct buf *out, const char *name, uint64_t number)
     buf_printf(out, ",\"%s\":%" PRIu64, name, number);
 }
 
-/* Native fields are coarser than some settings. A stored setting reads back as it was set, until
- * somebody changes its field. */
-
 static uint64_t duration_ms(const struct jet_object *config, const char *name)
 {
     return min_u64(jet_ms(config, name), DURATION_MS_MAX);
 }
 
+/* A native field may have a rounded or capped form of the stored setting. This function and the next
+ * ones show the field only if it has another value, which a native client must have set. */
 static void duration_append(struct buf *out, const struct jet_object *stored, const char *name,
                             uint64_t ms)
 {
@@ -289,8 +295,9 @@ struct jet_traits jet_traits_of(struct span spec)
         .may_be_full = native.refuse_when_full && has_limit(&native),
         .allows_rollup = native.table && (is_native || jet_flag(&config, "allow_rollup_hdrs")),
         .allows_ttl = native.table && (is_native || jet_flag(&config, "allow_msg_ttl")),
-        .refuses_known_subjects = jet_flag(&config, "discard_new_per_subject"),
+        .refuses_full_subjects = jet_flag(&config, "discard_new_per_subject"),
         .has_markers = native.tombstone_ms != 0,
+        .per_subject = native.per_key,
         .max_age_ms = native.max_age_ms,
         .message_bytes_max = native.record_max_bytes,
     };
@@ -395,13 +402,15 @@ static const char *retention_name(uint64_t retention)
                                               : "workqueue";
 }
 
-/* Only `interest` may become `limits`. Other changes would remove records, or let in consumers that
- * a work queue refuses. */
+/* As in nats-server, a work queue is one for life. A native stream or Kafka topic never becomes an
+ * interest stream: it has readers that are no consumers. */
 static bool may_have_retention(struct span wanted, struct span old)
 {
     uint64_t was = stream_spec_view(old).retention;
     return span_is(wanted, retention_name(was)) ||
-           (was == RETENTION(INTEREST) && span_is(wanted, "limits"));
+           (was == RETENTION(INTEREST) && span_is(wanted, "limits")) ||
+           (was == RETENTION(LIMITS) && span_is(wanted, "interest") && !is_native_stream(old) &&
+            !jet_traits_of(old).is_sealed);
 }
 
 /* Append the settings that others imply, as nats-server does. */
@@ -438,10 +447,10 @@ static bool stream_check(const struct jet_object *config, struct span old, struc
         return refuse(problem, span_of("deny_purge"), " excludes rollups and delete markers");
     }
     if (jet_flag(config, "discard_new_per_subject") &&
-        (jet_number(config, "max_msgs_per_subject") != 1 ||
+        (jet_number(config, "max_msgs_per_subject") == 0 ||
          !span_is(jet_text(config, "discard"), "new"))) {
         return refuse(problem, span_of("discard_new_per_subject"),
-                      " without discard new and max_msgs_per_subject 1" JET_UNSUPPORTED);
+                      " needs discard new and max_msgs_per_subject");
     }
     return old.size == 0 || may_have_retention(jet_text(config, "retention"), old) ||
            refuse(problem, span_of("this change of retention"), JET_UNSUPPORTED);
@@ -776,7 +785,7 @@ static void meaning_append(struct buf *out, struct span json, bool is_literal)
             percent = str_take(&percent, '%');
             buf_append(out, span_is(percent, "0") ? span_of("") : percent);
         } else if (!is_literal && text_is_among(member->name, "first_seq placement")) {
-            continue; /* only their defaults are accepted */
+            continue; /* the accepted values have no effect */
         } else if (counts && span_is(member->name, "ack_wait") &&
                    (!is_literal || jet_json(&config, "backoff").size != 0)) {
             /* version 0.3.0 has stored it rounded, from backoff or with a pause */

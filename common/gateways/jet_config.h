@@ -17,6 +17,8 @@
 
 /* Read the settings that are kept in a specification. */
 void jet_settings_read(struct jet_object *self, enum gateway_kind kind, struct span spec);
+/* Has a client asked for `storage: memory`? Only statistics tell such a stream from others. */
+bool jet_claims_memory(struct span spec);
 /* Append a specification in which one field has other bytes. */
 void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct span bytes);
 /* Can a longer topic than this one be valid? If not, `>` at its end is the same as `*`. */
@@ -80,8 +82,9 @@ struct jet_traits {
     bool may_be_full; /* discard new with a limit */
     bool allows_rollup;
     bool allows_ttl;
-    bool refuses_known_subjects; /* discard_new_per_subject */
-    bool has_markers;            /* by default, tombstones do not live for max_age_ms */
+    bool refuses_full_subjects; /* discard_new_per_subject */
+    bool has_markers;           /* by default, tombstones do not live for max_age_ms */
+    uint64_t per_subject;
     uint64_t max_age_ms;
     uint64_t message_bytes_max; /* of headers and payload; 0: only max_payload applies */
 };

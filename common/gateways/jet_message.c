@@ -6,6 +6,8 @@
 #include "common/base/foreign_name.h"
 #include "common/base/json_reader.h"
 #include "common/base/minmax.h"
+#include "common/base/name.h"
+#include "common/base/topic.h"
 #include "common/gateways/jet_version.h"
 
 #define TTL_MS_MAX (UINT64_C(100) * 365 * 24 * 3600 * 1000)
@@ -19,9 +21,30 @@ static void append_replacing(struct buf *out, struct span name, uint8_t from, ui
     }
 }
 
+/* Names go into subjects and JSON as they are. */
+bool jet_name_is_foreign(struct span shown)
+{
+    bool is_foreign = false;
+    for (size_t i = 0; i < shown.size; i++) {
+        uint8_t byte = shown.data[i];
+        if (name_byte_is_allowed(byte) || byte == '~') {
+            continue;
+        }
+        if (byte <= ' ' || strchr(".*>/\\\"\x7f", byte) != NULL) {
+            return false;
+        }
+        is_foreign = true;
+    }
+    return is_foreign && topic_check(shown) == NULL && pb_is_text(shown);
+}
+
 void jet_stream_name(struct buf *out, struct span shown)
 {
-    append_replacing(out, shown, '~', '.');
+    if (jet_name_is_foreign(shown)) {
+        foreign_name_encode(out, shown);
+    } else {
+        append_replacing(out, shown, '~', '.');
+    }
 }
 
 void jet_group_name(struct buf *out, struct span shown)
@@ -33,13 +56,22 @@ void jet_group_name(struct buf *out, struct span shown)
     }
 }
 
+/* A native name may look encoded by chance. */
+static bool is_stream_name_of(struct span name, struct span shown)
+{
+    LOCAL_BUF(again);
+    jet_stream_name(&again, shown);
+    return span_equal(buf_span(&again), name);
+}
+
 void jet_show_name(struct buf *out, struct span name, bool is_group)
 {
     LOCAL_BUF(given);
-    if (is_group) {
+    if (span_begins_with(name, span_of("_"))) {
         foreign_name_decode(&given, name);
+        name = is_group || is_stream_name_of(name, buf_span(&given)) ? buf_span(&given) : name;
     }
-    append_replacing(out, is_group ? buf_span(&given) : name, '.', '~');
+    append_replacing(out, name, '.', '~');
 }
 
 static struct span id_of(struct span value, uint8_t hash[SHA256_DIGEST_LENGTH])
@@ -97,11 +129,10 @@ static void ttl_read(struct jet_wishes *self, const struct jet_traits *traits, s
 
 static void rollup_read(struct jet_wishes *self, const struct jet_traits *traits, struct span value)
 {
-    self->extras.replaces = str_is_any_case(value, "sub");
+    self->rolls_up_all = str_is_any_case(value, "all");
+    self->extras.replaces = self->rolls_up_all || str_is_any_case(value, "sub");
     if (!traits->allows_rollup) {
         jet_wish_refuse(self, JET_NO_ROLLUP, span_of("rollup"), " not permitted");
-    } else if (str_is_any_case(value, "all")) {
-        jet_wish_refuse(self, JET_REFUSED, span_of("Nats-Rollup: all"), JET_UNSUPPORTED);
     } else if (!self->extras.replaces) {
         jet_wish_refuse(self, JET_NO_ROLLUP, span_of("rollup"), " value invalid");
     }

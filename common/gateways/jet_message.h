@@ -73,8 +73,11 @@ enum jet_code {
     JET_NO_FAST_BATCHES = 10205,
 };
 
+/* Append the native name. `~` stands for a dot, and a name with other signs is encoded. */
 void jet_stream_name(struct buf *out, struct span shown);
 void jet_group_name(struct buf *out, struct span shown);
+/* Is this a valid name of a stream, but only in its encoded form? */
+bool jet_name_is_foreign(struct span shown);
 /* Append the name of a stream or group as it is shown. */
 void jet_show_name(struct buf *out, struct span name, bool is_group);
 
@@ -87,6 +90,7 @@ struct jet_wishes {
     size_t header_count;
     size_t header_bytes;    /* of names and values */
     bool needs_new_subject; /* the condition comes from discard_new_per_subject */
+    bool rolls_up_all;
     struct batch_record extras;
     enum jet_code code; /* not 0: the message is refused */
     struct buf problem; /* the caller releases it */

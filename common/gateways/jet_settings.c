@@ -11,7 +11,6 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
-#include "common/gateways/jet_cluster.h"
 
 #define ZERO_TIME "0001-01-01T00:00:00Z"
 
@@ -299,15 +298,24 @@ static bool consumer_limits_append(struct buf *out, struct span json)
     return is_valid && jet_object_has_only(&limits, "inactive_threshold max_ack_pending", &members);
 }
 
-/* Every stream is in this cluster. */
 static bool placement_append(struct buf *out, struct span json)
 {
     LOCAL_OBJECT(placement);
     LOCAL_BUF(ignored);
-    buf_append_text(out, "{\"cluster\":\"" NATS_CLUSTER_NAME "\"}");
-    return jet_object_read(&placement, json) &&
-           span_is(jet_text(&placement, "cluster"), NATS_CLUSTER_NAME) &&
-           jet_object_has_only(&placement, "cluster", &ignored);
+    bool is_valid = jet_object_read(&placement, json);
+    struct span cluster = jet_text(&placement, "cluster");
+    struct span tags = jet_json(&placement, "tags");
+    buf_append_byte(out, '{');
+    if (cluster.size != 0) {
+        buf_append_text(out, "\"cluster\":");
+        json_string(out, cluster);
+    }
+    if (!jet_is_unused(tags)) {
+        buf_printf(out, "%s\"tags\":", cluster.size != 0 ? "," : "");
+        is_valid = texts_append(out, tags, false) && is_valid;
+    }
+    buf_append_byte(out, '}');
+    return is_valid && jet_object_has_only(&placement, "cluster tags", &ignored);
 }
 
 static enum jet_validity value_append(struct buf *out, const struct setting *setting,

@@ -12,9 +12,16 @@
 
 static void pause_end(struct wheel_timer *timer, void *ud)
 {
-    const struct jet_call *call = ud;
+    struct jet_call *call = ud;
+    struct gateway_answer answer = {.corr = call->corr};
     (void) timer;
-    gateway_deliver(call->jet->client, &(struct gateway_answer){.corr = call->corr});
+    if (call->is_in_vain) {
+        call->is_in_vain = false;
+        answer.type = BODY(ERROR);
+        answer.error = ERR_NO_QUORUM;
+        answer.detail = span_of(JET_TOO_FEW);
+    }
+    gateway_deliver(call->jet->client, &answer);
 }
 
 static void on_answer(struct gateway_call *inner, void *note, const struct gateway_answer *answer)
@@ -51,32 +58,50 @@ void jet_call_leave(struct jet_call *call)
         jet_advise_member(member, CATALOG_CREATED);
         jet_member_wake(member);
     }
-    struct buf *bufs[] = {&call->reply,     &call->stream,       &call->group,
-                          &call->items,     &call->data,         &call->info,
-                          &call->scan.read, &call->scan.offsets, &call->spec};
+    struct buf *bufs[] = {&call->reply, &call->stream,        &call->group,     &call->items,
+                          &call->data,  &call->info,          &call->scan.read, &call->scan.offsets,
+                          &call->spec,  &call->census.filter, &call->audit};
     for (size_t i = 0; i < sizeof(bufs) / sizeof(bufs[0]); i++) {
         buf_release(bufs[i]);
     }
     hash_destroy_all(&call->scan.subjects);
-    buf_release(&call->census.filter);
-    buf_release(&call->audit);
     list_remove(&call->link);
     wheel_cancel(loop_wheel(call->jet->frontd->loop), &call->timer);
     gateway_call_end(&call->inner);
     mem_free(call);
 }
 
+/* A frame would wait longer than the client of the API does. */
+static bool is_in_vain(struct jet_call *call, uint32_t type)
+{
+    bool is_for_catalog = type == BODY(ENSURE) || type == BODY(DELETE);
+    return call->type != NULL &&
+           (is_for_catalog ? jet_is_cut_off(call->jet)
+                           : jet_is_unavailable(call->jet, buf_span(&call->stream)));
+}
+
+static void ask(struct jet_call *call, uint32_t channel, uint64_t marks, uint32_t type,
+                struct span body, jet_done_fn *done)
+{
+    call->is_in_vain = is_in_vain(call, type);
+    if (call->is_in_vain) {
+        jet_note_miss(call->jet);
+        jet_pause(call, 0, done);
+    } else {
+        call->done = done;
+        (void) gateway_ask(&call->inner, channel, marks, type, body);
+    }
+}
+
 void jet_ask(struct jet_call *call, uint32_t channel, uint32_t type, struct span body,
              jet_done_fn *done)
 {
-    call->done = done;
-    (void) gateway_ask(&call->inner, channel, 0, type, body);
+    ask(call, channel, 0, type, body, done);
 }
 
 void jet_ask_own(struct jet_call *call, uint32_t type, struct span body, jet_done_fn *done)
 {
-    call->done = done;
-    (void) gateway_ask(&call->inner, 0, SESSION_CORR_OWN, type, body);
+    ask(call, 0, SESSION_CORR_OWN, type, body, done);
 }
 
 void jet_pause(struct jet_call *call, uint64_t ms, jet_done_fn *done)
@@ -114,9 +139,9 @@ static int status_of(enum jet_code code)
     } rows[] = {
         {404, {JET_NO_STREAM, JET_NO_CONSUMER, JET_NO_MESSAGE}},
         {412, {JET_LEVEL_TOO_LOW}},
-        {500, {JET_NOT_DELETED, JET_NOT_PURGED, JET_NO_ROLLUP, JET_REFUSED, 10012, 10074}},
-        {500, {JET_STREAM_OFFLINE, JET_CONSUMER_OFFLINE}},
-        {503, {JET_UNAVAILABLE, JET_NOT_STORED, 10010}},
+        {500, {JET_NOT_DELETED, JET_NOT_PURGED, JET_NO_ROLLUP, JET_REFUSED}},
+        {500, {JET_FIXED_SETTING, JET_NOT_CLUSTERED, JET_STREAM_OFFLINE, JET_CONSUMER_OFFLINE}},
+        {503, {JET_UNAVAILABLE, JET_NOT_STORED, JET_NEEDS_CLUSTER}},
     };
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         for (size_t k = 0; k < sizeof(rows[i].codes) / sizeof(int); k++) {
@@ -133,6 +158,7 @@ static void error_append(struct buf *out, struct jet *self, enum jet_code code, 
 {
     if ((code == JET_NO_STREAM || code == JET_NO_CONSUMER) &&
         self->host->is_isolated(self->client)) {
+        jet_note_miss(self);
         code = JET_UNAVAILABLE;
         text = "this node is cut off or outdated, and does not know the name";
     }
@@ -159,6 +185,10 @@ enum jet_code jet_code_of(int error, struct span detail, struct buf *text)
     if (error == ERR_NOT_FOUND || error == ERR_ENSURE_FIRST || error == ERR_STREAM_DELETED) {
         buf_append_text(text, "stream not found");
         return JET_NO_STREAM;
+    }
+    if (error == ERR_BAD_CONFIG && span_begins_with(detail, span_of("gateway: has "))) {
+        buf_append_text(text, "a configuration above 8 KiB, with its metadata," JET_UNSUPPORTED);
+        return JET_REFUSED;
     }
     gateway_error_text(text, error, detail);
     if (error == ERR_BAD_CONFIG || error == ERR_IMMUTABLE) {

@@ -2,6 +2,7 @@
 #include "frontd/jetstream/private.h"
 
 #include "common/gateways/jet_check.h"
+#include "common/gateways/jet_cluster.h"
 
 #include "frontd/session/auth.h"
 
@@ -28,12 +29,8 @@ static uint64_t limit_of(const struct jet_object *stream, const char *name)
 
 static bool has_consumer_above(const struct jet_call *call, const char *name, uint64_t limit)
 {
-    const struct span none = {0};
-    struct span stream = buf_span(&call->stream);
     const struct catalog_group *group = NULL;
-    while ((group = catalog_next_group(call->jet->frontd->catalog, call->jet->session->namespace_,
-                                       group != NULL ? stream : none,
-                                       group != NULL ? group->name : none, stream, none)) != NULL) {
+    while ((group = jet_next_group(call->jet, buf_span(&call->stream), group)) != NULL) {
         LOCAL_OBJECT(config);
         jet_settings_read(&config, GATEWAY_GROUP, group->spec);
         if (jet_number(&config, name) > limit) {
@@ -43,22 +40,56 @@ static bool has_consumer_above(const struct jet_call *call, const char *name, ui
     return false;
 }
 
-/* The consumers of other users inherit these limits, and inactive_threshold deletes them. */
-static bool allows_limit(struct jet_call *call, struct span json, const char *name)
+static bool refuse(struct jet_call *call, enum jet_code code, const char *text)
 {
-    LOCAL_OBJECT(wanted);
-    LOCAL_OBJECT(stored);
-    (void) jet_object_read(&wanted, json); /* it was checked */
-    jet_stream_settings(call, &stored);
-    bool is_lower = limit_of(&wanted, name) < limit_of(&stored, name);
-    if (is_lower && !jet_may_manage(call)) {
-        jet_refuse(call, JET_BAD_REQUEST, "no permission: lower consumer_limits need manage");
-    } else if (is_lower && has_consumer_above(call, name, limit_of(&wanted, name))) {
-        jet_refuse(call, JET_NOT_UPDATED, "a consumer exceeds these consumer_limits");
-    } else {
+    jet_refuse(call, code, text);
+    return false;
+}
+
+/* The consumers of other users inherit these limits, and inactive_threshold deletes them. */
+static bool allows_limit(struct jet_call *call, const struct jet_object *wanted,
+                         const struct jet_object *stored, const char *name)
+{
+    if (limit_of(wanted, name) >= limit_of(stored, name)) {
         return true;
     }
-    return false;
+    if (!jet_may_manage(call)) {
+        return refuse(call, JET_BAD_REQUEST, "no permission: lower consumer_limits need manage");
+    }
+    return !has_consumer_above(call, name, limit_of(wanted, name)) ||
+           refuse(call, JET_NOT_UPDATED, "a consumer exceeds these consumer_limits");
+}
+
+/* A consumer of a stream with limits has no dead letters, so what it gives up would be lost. */
+static bool allows_retention(struct jet_call *call, const struct jet_object *wanted)
+{
+    const struct catalog_group *group = NULL;
+    bool is_new =
+        span_is(jet_text(wanted, "retention"), "interest") && !jet_retention_is_acked(call);
+    while (is_new && (group = jet_next_group(call->jet, buf_span(&call->stream), group)) != NULL) {
+        LOCAL_OBJECT(config);
+        jet_settings_read(&config, GATEWAY_GROUP, group->spec);
+        if (jet_may_give_up(&config)) {
+            return refuse(call, JET_REFUSED,
+                          "a change of retention while a consumer has max_deliver" JET_UNSUPPORTED);
+        }
+    }
+    return true;
+}
+
+/* As in nats-server, a lone node ignores a placement. A stream keeps it when the cluster grows. */
+static bool allows_placement(struct jet_call *call, const struct jet_object *wanted,
+                             const struct jet_object *stored)
+{
+    LOCAL_OBJECT(placement);
+    struct span json = jet_json(wanted, "placement");
+    (void) jet_object_read(&placement, json); /* it is in normal form */
+    return !jet_is_clustered(call->jet) || placement.count == 0 ||
+           (placement.count == 1 && span_is(jet_text(&placement, "cluster"), NATS_CLUSTER_NAME)) ||
+           span_equal(json, jet_json(stored, "placement")) ||
+           refuse(call, JET_TOO_FEW_NODES,
+                  "no suitable peers for placement: nodes have no tags, and the only cluster "
+                  "is " NATS_CLUSTER_NAME);
 }
 
 bool jet_stream_allows(struct jet_call *call, struct span json, bool is_update)
@@ -70,10 +101,14 @@ bool jet_stream_allows(struct jet_call *call, struct span json, bool is_update)
                               .json = json,
                               .has_level = jet_has_level(call->jet, CLUSTER_LEVEL_SIZES),
                               .problem = &problem};
-    jet_check_stream(&check);
-    return is_allowed(call, &check) &&
-           (!is_update || (allows_limit(call, json, "inactive_threshold") &&
-                           allows_limit(call, json, "max_ack_pending")));
+    LOCAL_OBJECT(wanted);
+    LOCAL_OBJECT(stored);
+    jet_check_stream(&check, &wanted);
+    jet_stream_settings(call, &stored);
+    return is_allowed(call, &check) && allows_placement(call, &wanted, &stored) &&
+           (!is_update || (allows_retention(call, &wanted) &&
+                           allows_limit(call, &wanted, &stored, "inactive_threshold") &&
+                           allows_limit(call, &wanted, &stored, "max_ack_pending")));
 }
 
 /* Does the request name the same stream and consumer as its subject? */

@@ -3,7 +3,6 @@
 
 #include "common/base/err.h"
 #include "common/base/json.h"
-#include "common/base/json_reader.h"
 #include "common/base/minmax.h"
 #include "common/base/topic.h"
 
@@ -136,17 +135,13 @@ static void subject_add(struct jet_call *call, struct span subject)
 /* Returns false if it is no array of texts. */
 static bool subjects_read(struct jet_call *call, struct span array)
 {
-    LOCAL_BUF(copy);
-    buf_append(&copy, array);
-    struct parser parser = {copy.data, copy.data + copy.size, NULL};
-    (void) parser_expect(&parser, '[');
-    while (parser.problem == NULL && !parser_take(&parser, ']')) {
-        struct text text = parser_text(&parser);
+    LOCAL_TEXTS(subjects);
+    bool is_valid = jet_texts_read(&subjects, array, false);
+    for (size_t i = 0; i < subjects.count; i++) {
         call->get->kind = GET_MULTI;
-        subject_add(call, span_make(text.data, text.size));
-        (void) parser_take(&parser, ',');
+        subject_add(call, subjects.items[i]);
     }
-    return parser.problem == NULL;
+    return is_valid;
 }
 
 /* Check the type of a member, and take the subjects of multi_last. */

@@ -117,6 +117,22 @@ bool jet_subject_map(const struct frontd *frontd, struct span subject, struct bu
     return true;
 }
 
+static enum jet_result refuse_unavailable(struct jet *self, struct span stream,
+                                          const struct nats_message *message)
+{
+    struct rules_wish wish = {ACCESS_PUB, RULES_TOPIC, message->subject, {0}};
+    if (!jet_is_offline(self, stream)) {
+        jet_note_miss(self);
+        jet_refuse_publish(self, message->reply, stream, JET_UNAVAILABLE, JET_TOO_FEW);
+        return JET_STORED;
+    }
+    if (auth_may(self->session, &wish)) {
+        return JET_NONE; /* only subscribers can respond */
+    }
+    jet_send_status(self, message->reply, "503");
+    return JET_TAKEN;
+}
+
 enum jet_result jet_publish(struct jet *self, const struct nats_message *message)
 {
     struct span rest = message->subject;
@@ -131,12 +147,8 @@ enum jet_result jet_publish(struct jet *self, const struct nats_message *message
     }
     /* A message that gets no answer still waits: its sender would not try again. */
     if (!is_api && message->reply.size != 0 && !self->traits.is_silent &&
-        jet_is_offline(self, stream)) {
-        if (auth_may(self->session, &(struct rules_wish){ACCESS_PUB, RULES_TOPIC, rest, {0}})) {
-            return JET_NONE; /* only subscribers can respond */
-        }
-        jet_send_status(self, message->reply, "503");
-        return JET_TAKEN;
+        jet_is_unavailable(self, stream)) {
+        return refuse_unavailable(self, stream, message);
     }
     size_t calls = hash64_count(self->client->asked);
     if (calls >= CALLS_MAX ||
@@ -187,6 +199,7 @@ struct jetstream *jetstream_new(struct frontd *frontd, struct owner *owner)
     struct jetstream *self = jet_index_new(frontd, owner, push_attach);
     self->events = jet_events_new(self, owner);
     self->api_counts = owner_hash(owner, mem_free);
+    self->totals = jet_totals_new(owner);
     jet_changes_follow(self, owner);
     return self;
 }
@@ -212,6 +225,24 @@ struct jet *jet_new(struct jetstream *shared, struct gateway_client *client,
     list_init(&self->trials);
     list_init(&self->acking);
     return self;
+}
+
+bool jet_is_busy(const struct jet *self)
+{
+    return self->rollups != 0;
+}
+
+void jet_abandon(struct jet *self)
+{
+    HASH64_EACH (const struct gateway_frame, open, self->client->asked) {
+        struct jet_call *call = (struct jet_call *) open->call;
+        if (call->type != NULL) {
+            jet_refuse(call, JET_UNAVAILABLE, JET_CLOSING);
+            buf_reset(&call->reply);
+        } else {
+            jet_store_abandon(call);
+        }
+    }
 }
 
 void jet_destroy(struct jet **self)

@@ -24,6 +24,8 @@ struct jet_host {
     bool (*is_bound)(struct gateway_client *client, struct span subject, struct span queue);
     /* May this node's catalogue lack streams and consumers, so that waiting does not help? */
     bool (*is_isolated)(struct gateway_client *client);
+    /* A request has failed because this node is cut off. Another node might serve it. */
+    void (*miss)(struct gateway_client *client);
     /* Report that a PUB without a reply subject has failed. */
     void (*refuse)(struct gateway_client *client, struct span subject, const char *reason);
 };
@@ -49,6 +51,10 @@ struct jet *jet_new(struct jetstream *shared, struct gateway_client *client,
 void jet_destroy(struct jet **self); /* accepts NULL */
 /* The server is about to close the connection: tell the client that its pulls end. */
 void jet_shutdown(struct jet *self);
+/* The same for its other open requests. */
+void jet_abandon(struct jet *self);
+/* Would a message lose a part of its effect if the connection ended now? */
+bool jet_is_busy(const struct jet *self);
 
 enum jet_result {
     JET_NONE,   /* an ordinary message */

@@ -17,6 +17,15 @@ const struct catalog_group *jet_find_group(const struct jet *self, struct span s
     return found != NULL ? catalog_find_group(self->frontd->catalog, found, name) : NULL;
 }
 
+const struct catalog_group *jet_next_group(const struct jet *self, struct span stream,
+                                           const struct catalog_group *last)
+{
+    const struct span none = {0};
+    return catalog_next_group(self->frontd->catalog, self->session->namespace_,
+                              last != NULL ? stream : none, last != NULL ? last->name : none,
+                              stream, none);
+}
+
 struct span jet_spec_of(const struct jet *self, struct span stream)
 {
     const struct catalog_stream *found = jet_find_stream(self, stream);

@@ -4,7 +4,7 @@
  * A file calls only the files that come before it in this list:
  *
  *   names index events advisory audit changes call wishes publish           this header
- *   records dead retention direct get remove subjects account               this header
+ *   records dead retention direct get remove subjects totals account        this header
  *   checks replicas                                                         this header
  *   settings info reset copies pace samples deliver channel member acks     member.h
  *   consumers streams api jetstream                                         the requests */
@@ -21,6 +21,8 @@
 #define JET_PUSHER    "nats push" /* begins the name of a member that serves a subscription */
 #define JET_IN_USE    "consumer name already in use"
 #define JET_IS_SEALED "invalid operation on sealed stream"
+#define JET_TOO_FEW   "too many nodes are down or out of reach"
+#define JET_CLOSING   "the server closes this connection; the request may still take effect"
 
 enum { JET_NS_PER_US = 1000 };
 
@@ -35,7 +37,8 @@ struct jetstream {
     struct wheel_timer timer;
     struct jet_events *events;
     struct hash *api_counts; /* by namespace: see audit.c */
-    uint64_t linked_ms;      /* at this time, no logd was away */
+    struct jet_totals *totals;
+    uint64_t linked_ms; /* at this time, no logd was away */
     /* The index. Its keys are a namespace, a space, and a subject. */
     uint64_t pushes_revision;
     uint64_t groups_sum; /* of the hashes of the groups that were looked at */
@@ -65,6 +68,7 @@ struct jet {
     uint64_t pull_count;     /* of all members */
     struct list batches;     /* calls that collect records */
     unsigned batch_count;
+    unsigned rollups;        /* messages whose stream is not purged yet */
     struct list trials;      /* batches that were sent, and that may be split: see publish.c */
     struct hash *members;    /* by "STREAM.CONSUMER", as shown */
     struct hash64 *channels; /* the same by channel */
@@ -90,6 +94,7 @@ struct jet_call {
     const char *type;  /* of the answer: "stream_info" */
     struct wheel_timer timer;
     uint64_t corr;    /* of a pause */
+    bool is_in_vain;  /* the pause stands for a frame that no leader would get */
     struct buf reply; /* the subject for the answer; empty: none */
     struct buf stream;
     struct buf group;
@@ -114,6 +119,8 @@ struct jet_call {
         enum jet_kind { JET_PLAIN, JET_TOMBSTONES, JET_LIMITED, JET_CONDITIONAL, JET_ALONE } kind;
         struct hash64 *keys;   /* JET_CONDITIONAL: their hashes, until it is sent */
         struct list followers; /* of a trial: the later batches for its stream */
+        bool rolls_up;         /* its one record replaces all earlier ones */
+        struct uuid stream_id; /* for that purge */
     } batch;
     struct jet_scan {
         jet_done_fn *done;
@@ -202,6 +209,9 @@ struct jet_member *jet_member_find(struct jet *jet, struct span stream, struct s
 const struct catalog_stream *jet_find_stream(const struct jet *self, struct span name);
 const struct catalog_group *jet_find_group(const struct jet *self, struct span stream,
                                            struct span name);
+/* The stream's group after `last`, or its first one if that is NULL. */
+const struct catalog_group *jet_next_group(const struct jet *self, struct span stream,
+                                           const struct catalog_group *last);
 /* Empty if there is no such stream. */
 struct span jet_spec_of(const struct jet *self, struct span stream);
 bool jet_is_clustered(const struct jet *self);
@@ -232,6 +242,8 @@ void jet_store(struct jet *self, struct span stream, const struct nats_message *
 void jet_store_flush(struct jet *self);
 /* Must this message wait for an answer to earlier ones? */
 bool jet_store_is_blocked(struct jet *self, struct span stream, const struct nats_message *message);
+/* If the call is a batch, tell the client that it gets no acknowledgements. */
+void jet_store_abandon(struct jet_call *call);
 /* The connection ends: no batch waits any longer. */
 void jet_store_end(struct jet *self);
 
@@ -293,11 +305,14 @@ void jet_get(struct jet_call *call, struct span json, struct span subject);
 void jet_stream_purge(struct jet_call *call, struct span json);
 void jet_message_delete(struct jet_call *call, struct span json);
 
+/* --- totals.c --- */
+struct jet_totals *jet_totals_new(struct owner *owner);
+/* Find census.total for the StreamInfo in call->info. May call `done` at once. */
+void jet_total_find(struct jet_call *call, jet_done_fn *done);
+
 /* --- subjects.c --- */
 /* Count the records of each subject that matches the request's subjects_filter. */
 void jet_subjects_count(struct jet_call *call, const struct jet_object *request, jet_done_fn *done);
-/* Find census.total for the StreamInfo in call->info. May call `done` at once. */
-void jet_subjects_total(struct jet_call *call, jet_done_fn *done);
 /* Append the wanted page as the last member of a stream's `state`, and close that object. */
 void jet_subjects_append(struct jet_call *call);
 
@@ -335,6 +350,8 @@ bool jet_replicas_choose(struct jet_call *call, struct buf *config, bool is_upda
 uint64_t jet_consumer_replicas(const struct jet_call *call, uint64_t stored);
 /* Append its configuration to call->data, with that number. */
 void jet_consumer_config(struct jet_call *call, struct span name, struct span spec);
+/* Append a comma and the member "cluster" to call->data. */
+void jet_replicas_append(struct jet_call *call, const struct stream_info_view *info);
 void jet_stream_describe(struct jet_call *call, jet_done_fn *done);
 /* For a stream or a consumer, which have the same leader. */
 void jet_step_down(struct jet_call *call, struct span json);

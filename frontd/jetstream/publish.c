@@ -133,6 +133,35 @@ static void stored(struct jet_call *call, const struct gateway_answer *answer)
     }
 }
 
+/* --- Nats-Rollup: all. The acknowledgement waits in call->spec for a purge. --- */
+
+static void rollup_end(struct jet_call *call, const struct gateway_answer *answer)
+{
+    call->jet->rollups--;
+    gateway_wake(call->jet->client);
+    stored(call, answer);
+}
+
+static void rollup_purged(struct jet_call *call, const struct gateway_answer *answer)
+{
+    struct gateway_answer kept = gateway_answer_of(BODY(PUBLISH_OK), buf_span(&call->spec));
+    rollup_end(call, answer->error != 0 ? answer : &kept);
+}
+
+static void rollup_stored(struct jet_call *call, const struct gateway_answer *answer)
+{
+    struct publish_ok_view ok = publish_ok_view(answer->body);
+    LOCAL_BUF(body);
+    if (answer->error != 0 || ok.exceptions.count != 0) {
+        rollup_end(call, answer);
+        return;
+    }
+    buf_set(&call->spec, answer->body);
+    VIEW_WRITE(&body, purge, WITH(stream, buf_span(&call->stream)), WITH(before, ok.base_offset),
+               .stream_id = uuid_span(&call->batch.stream_id));
+    jet_ask(call, 0, BODY(PURGE), buf_span(&body), rollup_purged);
+}
+
 /* --- sending --- */
 
 static struct jet_call *batch_new(struct jet *self, struct span stream, enum jet_kind kind)
@@ -154,6 +183,8 @@ static struct jet_call *batch_find(struct list *batches, struct span stream)
     return NULL;
 }
 
+static jet_done_fn tried;
+
 static void batch_ask(struct jet_call *call, jet_done_fn *done)
 {
     LOCAL_BUF(body);
@@ -165,13 +196,11 @@ static void batch_ask(struct jet_call *call, jet_done_fn *done)
     }
     VIEW_WRITE(&body, publish, WITH(stream, buf_span(&call->stream)), WITH(atomic, is_conditional),
                .expect = buf_span(&call->info), .batch = buf_span(&call->data));
-    if (done == stored) {
+    if (done != tried) {
         buf_release(&call->data);
     }
     jet_ask(call, 0, BODY(PUBLISH), buf_span(&body), done);
 }
-
-static jet_done_fn tried;
 
 static void batch_send(struct jet_call *call)
 {
@@ -187,7 +216,7 @@ static void batch_send(struct jet_call *call)
     }
     call->jet->collected -= call->data.size;
     hash64_destroy(&call->batch.keys);
-    batch_ask(call, is_trial ? tried : stored);
+    batch_ask(call, is_trial ? tried : call->batch.rolls_up ? rollup_stored : stored);
 }
 
 static void batches_send(struct list *batches)
@@ -229,6 +258,27 @@ void jet_store_flush(struct jet *self)
     self->batch_count = 0;
 }
 
+static void items_abandon(struct jet_call *call)
+{
+    struct item item;
+    for (struct span rest = buf_span(&call->items); item_next(&rest, &item);) {
+        if (item.is_reply) {
+            jet_refuse_publish(call->jet, item.subject, buf_span(&call->stream), JET_UNAVAILABLE,
+                               JET_CLOSING);
+        }
+    }
+}
+
+void jet_store_abandon(struct jet_call *call)
+{
+    if (call->done == stored || call->done == tried || call->batch.rolls_up) {
+        items_abandon(call);
+        LIST_EACH (struct jet_call, follower, &call->batch.followers, link) {
+            items_abandon(follower);
+        }
+    }
+}
+
 void jet_store_end(struct jet *self)
 {
     jet_store_flush(self);
@@ -250,6 +300,9 @@ static enum jet_kind kind_of(const struct jet *self, const struct jet_wishes *wi
                              const struct nats_message *message)
 {
     bool may_be_tried = message->reply.size != 0 && message->payload.size <= TRIAL_PAYLOAD_MAX;
+    if (wishes->rolls_up_all) {
+        return JET_ALONE;
+    }
     if (wishes->conditions != 0) {
         return may_be_tried && wishes->expect.has_key_offset && wishes->expect.key.size == 0 &&
                        wishes->conditions == 1 && wishes->expect.filter.size == 0 &&
@@ -308,6 +361,11 @@ void jet_store(struct jet *self, struct span stream, const struct nats_message *
         size_t size = call->data.size;
         if (kind == JET_ALONE) {
             expect_view_write(&call->info, &wishes.expect);
+        }
+        if (wishes.rolls_up_all) {
+            call->batch.rolls_up = true;
+            call->batch.stream_id = jet_find_stream(self, stream)->id;
+            self->rollups++;
         }
         batch_append(&call->data, message->payload, wishes.id, message->subject,
                      buf_span(&self->headers));

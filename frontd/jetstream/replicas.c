@@ -10,6 +10,7 @@
 
 #include "frontd/catalog/peers.h"
 #include "frontd/session/audit.h"
+#include "frontd/stream/to_logd.h"
 
 enum { LOOK_MS = 50, LOOKS_MAX = 80 };
 
@@ -20,14 +21,17 @@ static bool has_nodes(struct jet_call *call, uint64_t count)
     bool has = count <= max_u64(call->jet->frontd->peers->node_count, 1);
     if (!has) {
         jet_refuse(call, jet_is_clustered(call->jet) ? JET_TOO_FEW_NODES : JET_NOT_CLUSTERED,
-                   STR_FORMAT(64, "so many replicas need a cluster of %" PRIu64 " nodes", count));
+                   STR_FORMAT(128,
+                              "this num_replicas needs a cluster of %" PRIu64
+                              " nodes: a stream has 1, 3 or 5 replicas",
+                              count));
     }
     return has;
 }
 
 /* The stored number is what clients have asked for. The stream may have another one: from an
- * operator, from the growth of the cluster, or as a mirror's copy. Then programs go on sending their
- * own number, and tools send back the one that they have read. Neither asks for a change. */
+ * operator, from the growth of the cluster, or as a mirror's copy. Then programs go on sending
+ * their own number, and tools send back the one that they have read. Neither asks for a change. */
 bool jet_replicas_choose(struct jet_call *call, struct buf *config, bool is_update,
                          struct jet_replicas *ret_replicas)
 {
@@ -82,6 +86,35 @@ void jet_consumer_config(struct jet_call *call, struct span name, struct span sp
                    jet_consumer_replicas(call, jet_number(&config, "num_replicas")));
     }
     buf_append(&call->data, span_after(buf_span(&json), start + number.size));
+}
+
+static bool has_replica(const struct stream_info_view *info, uint32_t node)
+{
+    VIEW_EACH (replica_behind, replica, info->behind) {
+        if (replica.node == node) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Nodes get new replicas only while they are up. If the stream needs all nodes, it is known before
+ * which ones will follow. */
+void jet_replicas_append(struct jet_call *call, const struct stream_info_view *info)
+{
+    const struct frontd *frontd = call->jet->frontd;
+    bool needs_all = stream_spec_view(info->spec).replicas >= frontd->peers->node_count;
+    LOCAL_BUF(whole);
+    buf_append(&whole, info->encoded);
+    for (size_t i = 0; needs_all && i < frontd->peers->node_count; i++) {
+        uint32_t node = frontd->peers->nodes[i];
+        if (!has_replica(info, node)) {
+            VIEW_WRITE(&whole, stream_info,
+                       WITH_MESSAGE(behind, replica_behind, .node = node, .lags = true,
+                                    .down = upstream_is_away(to_logd_at(frontd->logd, node), 0)));
+        }
+    }
+    jet_cluster_append(&call->data, buf_span(&whole), jet_is_clustered(call->jet));
 }
 
 /* --- stepping down: call->offset is the old term, call->data the preferred server --- */

@@ -39,14 +39,10 @@ static bool filters_overlap(struct span one, struct span other, int64_t *bytes_l
 /* Why the filter does not fit those of the other consumers of a work queue, or NULL. */
 static const char *rival_problem(const struct jet_call *call, struct span filter)
 {
-    struct span stream = buf_span(&call->stream);
-    struct span none = span_of("");
     const struct catalog_group *group = NULL;
     int64_t bytes_left = COMPARED_BYTES_MAX;
     do {
-        group = catalog_next_group(call->jet->frontd->catalog, call->jet->session->namespace_,
-                                   group != NULL ? stream : none,
-                                   group != NULL ? group->name : none, stream, none);
+        group = jet_next_group(call->jet, buf_span(&call->stream), group);
     } while (group != NULL &&
              (span_equal(group->name, buf_span(&call->group)) ||
               !filters_overlap(filter, group_spec_view(group->spec).filter, &bytes_left)));
@@ -94,7 +90,7 @@ bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span o
     } else {
         is_allowed = true;
     }
-    if (dead_letters.size == 0 && jet_retention_is_acked(call) && jet_may_give_up(&config)) {
+    if (dead_letters.size == 0 && jet_may_give_up(&config)) {
         jet_dead_append(spec, buf_span(&call->stream));
     }
     return is_allowed;

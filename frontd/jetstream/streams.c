@@ -5,9 +5,6 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
-#include "common/gateways/jet_cluster.h"
-
-#include "frontd/session/auth.h"
 
 #define STREAM_EXISTS "stream name already in use with a different configuration"
 
@@ -46,7 +43,7 @@ static void state_end(struct jet_call *call, const struct gateway_answer *answer
 {
     if (!jet_has_failed(call, answer)) {
         buf_append_text(&call->data, answer->type == BODY(READ_OK) ? "]" : ""); /* of "deleted" */
-        jet_subjects_total(call, subjects_counted);
+        jet_total_find(call, subjects_counted);
     }
 }
 
@@ -69,12 +66,11 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     buf_append_text(out, "{\"config\":");
     jet_stream_config(out, buf_span(&name), info.spec);
     if (jet_is_clustered(call->jet) || has_type(call, "stream_info")) {
-        jet_cluster_append(out, info.encoded, jet_is_clustered(call->jet));
+        jet_replicas_append(call, &info);
     }
     buf_append_text(out, ",\"ts\":\"");
     jet_time_append(out, timesource_real_us(timesource_system()));
-    buf_append_byte(out, '"');
-    buf_append_text(out, ",\"created\":\"");
+    buf_append_text(out, "\",\"created\":\"");
     jet_time_append(out, info.created_us);
     buf_printf(out,
                "\",\"state\":{\"messages\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"first_seq\":%" PRIu64
@@ -111,13 +107,6 @@ void jet_stream_info(struct jet_call *call, struct span json)
     }
 }
 
-static void dead_ensured(struct jet_call *call, const struct gateway_answer *answer)
-{
-    if (!jet_has_failed(call, answer)) {
-        jet_stream_info(call, (struct span){0});
-    }
-}
-
 static void ensured(struct jet_call *call, const struct gateway_answer *answer)
 {
     uint64_t result = ensure_ok_view(answer->body).result;
@@ -132,7 +121,7 @@ static void ensured(struct jet_call *call, const struct gateway_answer *answer)
     } else if (result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
         jet_refuse(call, JET_UNAVAILABLE, "the stream has just been changed by somebody else");
     } else if (jet_dead_exists(call->jet, buf_span(&call->stream))) {
-        jet_dead_ensure(call, result == RAILGUN__ENSURE_OK__RESULT__UPDATED, dead_ensured);
+        jet_dead_ensure(call, result == RAILGUN__ENSURE_OK__RESULT__UPDATED, describe);
     } else {
         jet_stream_info(call, (struct span){0});
     }
@@ -145,8 +134,7 @@ static bool renews_queue(const struct jet_call *call, struct span spec,
     struct stream_spec_view was = stream_spec_view(old->spec);
     return stream_spec_view(spec).remove_acked && !was.remove_acked &&
            gateway_setting(GATEWAY_STREAM, old->spec, JET_SETTING_CONFIG).size != 0 &&
-           auth_may(call->jet->session,
-                    &(struct rules_wish){ACCESS_MANAGE, RULES_STREAM, old->name, {0}});
+           jet_may_manage(call);
 }
 
 /* A node that is alone raises its level only for settings that need that. */
@@ -156,10 +144,21 @@ static bool fit_to_level(const struct jet *jet, struct buf *spec, struct buf *pr
            jet_stream_spec_lower(spec, problem) || jet_has_tables(jet);
 }
 
+static bool name_is_valid(const struct jet_call *call, struct buf *problem)
+{
+    const char *reason = name_check(buf_span(&call->stream));
+    if (reason != NULL && strstr(reason, "character") != NULL) {
+        reason = "it must be UTF-8 without white space and . * > / \\ \", and not just #";
+    }
+    if (reason != NULL) {
+        buf_printf(problem, "invalid stream name: %s", reason);
+    }
+    return reason == NULL;
+}
+
 static void ensure(struct jet_call *call, struct span json, bool is_update)
 {
     const struct catalog_stream *old = jet_find_stream(call->jet, buf_span(&call->stream));
-    const char *reason = name_check(buf_span(&call->stream));
     LOCAL_BUF(name);
     LOCAL_BUF(spec);
     LOCAL_BUF(problem);
@@ -175,11 +174,7 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
         return;
     }
     json = buf_span(&config);
-    if (reason != NULL) {
-        buf_printf(&problem, "invalid stream name: %s", reason);
-        buf_append_text(&problem, strstr(reason, "'.'") != NULL ? " (write '.' as '~')" : "");
-    }
-    if (reason != NULL ||
+    if (!name_is_valid(call, &problem) ||
         !jet_stream_spec(&spec, buf_span(&name), json, is_update ? old->spec : span_of(""),
                          &problem) ||
         !fit_to_level(call->jet, &spec, &problem)) {

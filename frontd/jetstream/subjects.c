@@ -5,7 +5,6 @@
 #include "common/base/minmax.h"
 
 enum { PAGE = 100000, FEW_SUBJECTS_BYTES = 256 << 10 };
-enum { TOTAL_RECORDS_MAX = 10000, TOTAL_BYTES_MAX = 64 << 20, TOTAL_MS = 500 };
 
 /* Let logd count the records of one subject after the other, so that none is read. */
 static void count_next(struct jet_call *call, const struct gateway_answer *answer)
@@ -52,41 +51,6 @@ void jet_subjects_count(struct jet_call *call, const struct jet_object *request,
         call->census.done = done;
         jet_scan(call, 0, buf_span(filter), lists_first, lists_first ? listed : done);
     }
-}
-
-/* counter->offset is the pause of the call that waits, unless that has ended. */
-static void total_counted(struct jet_call *counter, const struct gateway_answer *answer)
-{
-    const struct gateway_frame *pause = hash64_get(counter->jet->client->asked, counter->offset);
-    if (pause != NULL) {
-        struct jet_call *call = (struct jet_call *) pause->call;
-        call->census.total = answer->error == 0 ? counter->scan.count : 0;
-        loop_timer_start(call->jet->frontd->loop, &call->timer, 0);
-    }
-}
-
-/* Only a table knows the number. For other streams logd counts, and may need the object store for
- * that. So another call asks, and this one waits only for a while. */
-void jet_subjects_total(struct jet_call *call, jet_done_fn *done)
-{
-    struct stream_info_view info = stream_info_view(buf_span(&call->info));
-    uint64_t now_ms = loop_now_ms(call->jet->frontd->loop);
-    call->census.until_ms = call->census.until_ms != 0 ? call->census.until_ms : now_ms + TOTAL_MS;
-    call->census.total = info.keys;
-    if (info.has_keys || info.records == 0 || info.records > TOTAL_RECORDS_MAX ||
-        info.bytes > TOTAL_BYTES_MAX || now_ms >= call->census.until_ms ||
-        !jet_has_level(call->jet, CLUSTER_LEVEL_SIZES)) {
-        done(call, &(struct gateway_answer){0});
-        return;
-    }
-    struct jet_call *counter = jet_call_new(call->jet, span_of(""));
-    jet_pause(call, call->census.until_ms - now_ms, done);
-    buf_append(&counter->stream, buf_span(&call->stream));
-    counter->offset = call->corr;
-    counter->scan.only_counts = true;
-    counter->scan.until_ms = call->census.until_ms;
-    jet_scan(counter, 0, span_of(""), true, total_counted);
-    jet_call_leave(counter);
 }
 
 static int subject_compare(const void *a, const void *b)

@@ -9,12 +9,12 @@ bool jet_survey_hides(const struct jet *self, const struct catalog_stream *strea
 }
 
 void jet_survey_ask(struct jet *self, struct span stream, struct span group, struct span reply,
-                    bool counts_subjects)
+                    uint64_t until_ms)
 {
     struct jet_call *call = jet_call_new(self, reply);
     buf_append(&call->stream, stream);
     buf_append(&call->group, group);
-    call->census.until_ms = counts_subjects ? 0 : 1; /* a time that has passed */
+    call->census.until_ms = until_ms;
     call->type = group.size != 0 ? "consumer_info" : "stream_info";
     if (group.size != 0) {
         jet_consumer_info(call, (struct span){0});

@@ -3,6 +3,7 @@
 
 #include "common/base/topic.h"
 
+#include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 
 static void wildcards_read(struct jet_wishes *self, struct jet *jet)
@@ -52,8 +53,8 @@ static void key_wishes_finish(struct jet_wishes *self, struct jet *jet)
     if (self->conditions > 1) {
         conditions_combine(expect);
     }
-    if (traits->refuses_known_subjects && !self->extras.replaces && !expects_new) {
-        expect->new_key = self->conditions++ != 0;
+    if (traits->refuses_full_subjects && !self->extras.replaces && !expects_new) {
+        expect->new_key = self->conditions++ != 0 || traits->per_subject > 1;
         self->needs_new_subject = !expect->new_key;
         expect->has_key_offset |= self->needs_new_subject;
     }
@@ -94,6 +95,12 @@ void jet_wishes_read(struct jet_wishes *self, struct jet *jet, struct span strea
     sizes_check(self, jet, message);
     if (is_fast_batch(message->reply)) {
         jet_wish_refuse(self, JET_NO_FAST_BATCHES, span_of("a fast batch"), JET_UNSUPPORTED);
+    }
+    struct rules_wish purge = {ACCESS_MANAGE, RULES_STREAM, stream, {0}};
+    if (self->rolls_up_all && self->code == 0 && !auth_may(jet->session, &purge)) {
+        audit_denial(jet->session, &purge, "Nats-Rollup: all needs manage");
+        jet_wish_refuse(self, JET_NO_ROLLUP, span_of("no permission"),
+                        ": Nats-Rollup: all needs manage, like a purge");
     }
     if (jet->traits.is_sealed) {
         jet_wish_refuse(self, JET_SEALED, span_of(JET_IS_SEALED), "");

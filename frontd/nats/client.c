@@ -89,6 +89,7 @@ static void client_last(void *ud, int error, const char *detail)
     self->figures.error = error != 0 || self->is_ended ? error : ERR_GOING_AWAY;
     if (error == 0 && self->jet != NULL && !self->is_ended) { /* a failure may be inside a send */
         jet_shutdown(self->jet);
+        jet_abandon(self->jet);
     }
     send_error(self, error, detail);
     if (self->socket != NULL) {
@@ -237,7 +238,8 @@ static bool must_wait(struct nats_client *self, const struct nats_command *comma
     }
     nats_flush(self);
     jet_flush(self->jet);
-    return !list_is_empty(&self->batches) || (command->op == NATS_PING && self->unconfirmed != 0);
+    return !list_is_empty(&self->batches) ||
+           (command->op == NATS_PING && (self->unconfirmed != 0 || jet_is_busy(self->jet)));
 }
 
 /* Returns false if the command must wait. */
@@ -377,7 +379,8 @@ void nats_take_input(struct nats_client *self, struct span *input)
     if (!conn_keep_input(gateway->conn, gateway->queued_bytes + gateway->partial.size)) {
         conn_fail(gateway->conn, ERR_OVERLOADED, "too much is being received at once");
     }
-    if (self->is_ended && !self->is_done && !waits) {
+    if (self->is_ended && !self->is_done && !waits &&
+        (self->jet == NULL || !jet_is_busy(self->jet))) {
         self->is_done = true;
         conn_end_input(gateway->conn); /* the session may still hold the connection open */
     }
@@ -427,7 +430,7 @@ static void client_frame(void *ud, const struct gateway_answer *frame)
         nats_published(self, frame);
     } else if (frame->type == BODY(PEERS) && peers_view(frame->body).cut_off.count != 0 &&
                to_logd_is_cut_off(gateway->frontd->logd)) {
-        conn_finish(gateway->conn); /* it waits for a stream, and moves only if it has to */
+        self->has_missed = true;
     } else if ((frame->type == BODY(GO_AWAY) || frame->type == BODY(PEERS)) &&
                self->options.takes_info) {
         self->is_leaving |= frame->type == BODY(GO_AWAY);

@@ -4,9 +4,11 @@
  * An outdated node knows that others are better, so it closes all connections and lets nobody in.
  * A node that reaches no others cannot tell whether it is cut off or they are down. It closes each
  * client's connection once. One that comes back after a while has found no other node, and may
- * stay. Must never let a plain publish pass in silence that a new stream might have stored. */
+ * stay. If it needs streams that are out of reach, it is sent to look again from time to time.
+ * Must never let a plain publish pass in silence that a new stream might have stored. */
 #include "frontd/nats/private.h"
 
+#include "common/base/text.h"
 #include "common/base/topic.h"
 #include "common/daemon/freshness.h"
 #include "common/run/log.h"
@@ -19,9 +21,17 @@ enum {
     CUT_OFF_MS = 1000, /* sessions that begin or restart take less */
     VISIT_MS = 2000,   /* a new client learns the other addresses, and a short program finishes */
     AWAY_MS = 500,     /* some clients try the same node first */
+    RETRY_MS = 10000,  /* nats.js usually does, and may take so long if it is busy */
+    STAY_MS = 15000,   /* of a client that misses streams */
     RETURN_MS = 60000, /* a client may wait 20 s for each node that does not answer */
     WARN_MS = 1000,    /* between two warnings for one client */
     DEPARTURES_MAX = 1 << 20,
+};
+
+/* Of a client, or of the last client of a host. */
+struct departure {
+    uint64_t at_ms;
+    uint64_t retries; /* of a host: so many connections are expected before other nodes are tried */
 };
 
 static uint64_t now_of(const struct nats *self)
@@ -76,33 +86,57 @@ static uint64_t host_of(const struct nats_client *self)
 bool nats_is_turned_away(const struct nats_client *self)
 {
     const struct nats *nats = self->nats;
-    const uint64_t *left_ms =
+    struct departure *host =
         nats->departures != NULL ? hash64_get(nats->departures, host_of(self)) : NULL;
-    return is_closed(nats) || (left_ms != NULL && now_of(nats) < *left_ms + AWAY_MS);
+    if (host == NULL) {
+        return is_closed(nats);
+    }
+    uint64_t until_ms = host->at_ms + (host->retries != 0 ? RETRY_MS : AWAY_MS);
+    host->retries -= host->retries != 0;
+    return is_closed(nats) || now_of(nats) < until_ms;
 }
 
-static void departure_note(struct nats *self, uint64_t key)
+static void departure_note(struct nats *self, uint64_t key, bool will_retry)
 {
-    uint64_t now_ms = now_of(self);
-    if (hash64_count(self->departures) < DEPARTURES_MAX) {
-        mem_free(hash64_put(self->departures, key, mem_copy(&now_ms, sizeof(now_ms))));
+    struct departure *one = hash64_get(self->departures, key);
+    if (one == NULL && hash64_count(self->departures) < DEPARTURES_MAX) {
+        one = MEM_NEW(struct departure);
+        (void) hash64_put(self->departures, key, one); /* the key is new */
+    }
+    if (one != NULL) {
+        *one = (struct departure){now_of(self), one->retries + will_retry};
     }
 }
 
-static void send_away_once(struct nats *self, struct nats_client *client)
+/* Its next connection has the same host and the same first subscription. */
+static uint64_t key_of(const struct nats_client *self)
 {
-    /* its next connection has the same host and the same first subscription */
-    uint64_t key = hash_bytes(nats_subject_of(client, span_of("1")), host_of(client));
+    return hash_bytes(nats_subject_of(self, span_of("1")), host_of(self));
+}
+
+static void send_away(struct nats *self, struct nats_client *client)
+{
+    departure_note(self, host_of(client),
+                   text_is_among(span_of(client->figures.language), "nats.js nats.ws nats.deno"));
+    conn_finish(client->gateway.conn);
+}
+
+static void look_at(struct nats *self, struct nats_client *client)
+{
     uint64_t since_ms = client->gateway.session->greeted_ms;
-    const uint64_t *left_ms = hash64_get(self->departures, key);
-    bool is_known = left_ms != NULL && since_ms < *left_ms + RETURN_MS;
-    client->has_had_turn = true;
-    if (!is_known) {
-        departure_note(self, key);
-    }
-    if (!is_known || since_ms < *left_ms) {
-        departure_note(self, host_of(client));
-        conn_finish(client->gateway.conn);
+    if (!client->has_had_turn && now_of(self) >= since_ms + VISIT_MS) {
+        const struct departure *last = hash64_get(self->departures, key_of(client));
+        bool is_known = last != NULL && since_ms < last->at_ms + RETURN_MS;
+        client->has_had_turn = true;
+        if (!is_known) {
+            departure_note(self, key_of(client), false);
+        }
+        if (!is_known || since_ms < last->at_ms) {
+            send_away(self, client);
+        }
+    } else if (client->has_missed && now_of(self) >= since_ms + STAY_MS) {
+        departure_note(self, key_of(client), false);
+        send_away(self, client);
     }
 }
 
@@ -135,9 +169,8 @@ void nats_isolation_look(struct wheel_timer *timer, void *ud)
         client->has_had_turn &= was_isolated;
         if (is_closed(self)) {
             conn_finish(client->gateway.conn);
-        } else if (client->is_logged_in && !client->has_had_turn &&
-                   now_of(self) >= client->gateway.session->greeted_ms + VISIT_MS) {
-            send_away_once(self, client);
+        } else if (client->is_logged_in && conn_state(client->gateway.conn) < CONN_CLOSING) {
+            look_at(self, client);
         }
     }
 }

@@ -43,7 +43,8 @@ struct nats_client {
     bool is_done;      /* and all that it has sent was passed on */
     bool is_leaving;   /* it was told to use another server */
     bool has_had_turn; /* this isolated node has sent it away, or lets it stay */
-    uint64_t warn_ms;  /* no warning about that before this time */
+    bool has_missed;   /* it has needed a stream that this isolated node does not reach */
+    uint64_t warn_ms;  /* no warning about the isolation before this time */
     unsigned pings;    /* sent since the last command */
     struct wheel_timer timer;
     uint32_t last_number; /* corrs and channels come from one sequence */

@@ -94,8 +94,12 @@ static bool may_be_mapped(const struct nats_client *self, struct span subject)
 
 static const char *reply_problem(const struct nats_client *self, struct span subject)
 {
+    bool is_topic = topic_check(subject) == NULL;
+    if (!is_topic && topic_check_subject(subject) == NULL) {
+        return "a reply subject over 255 bytes or 16 words" JET_UNSUPPORTED;
+    }
     /* an answer must not acknowledge a message of JetStream */
-    if (topic_check(subject) != NULL || span_begins_with(subject, span_of("$JS.ACK."))) {
+    if (!is_topic || span_begins_with(subject, span_of("$JS.ACK."))) {
         return "the reply subject is not valid";
     }
     return reply_subject_is_allowed(self->gateway.session, subject)
@@ -231,10 +235,16 @@ static bool host_is_isolated(struct gateway_client *client)
     return nats_is_isolated(((struct nats_client *) client)->nats);
 }
 
+static void host_miss(struct gateway_client *client)
+{
+    ((struct nats_client *) client)->has_missed = true;
+}
+
 const struct jet_host nats_jet_host = {
     .send = host_send,
     .is_bound = nats_is_bound,
     .is_isolated = host_is_isolated,
+    .miss = host_miss,
     .refuse = host_refuse,
 };
 

@@ -26,8 +26,7 @@ enum {
     PAGE_STREAMS = 1000,
     OPEN_MAX = 64,
     LOOK_MS = 10,
-    SCANNED_BYTES_MAX = 16 << 20, /* of the streams whose subjects are counted for one request */
-    SCAN_COST_BYTES = 64 << 10,   /* a smaller stream counts as this much */
+    SUBJECTS_MS = 500, /* for counting the subjects of all streams */
 };
 
 /* A stream, which its consumers follow. */
@@ -35,7 +34,6 @@ struct item {
     char *stream;
     char *group;     /* "": it is the stream */
     struct buf json; /* its members on the page; empty: it is left out */
-    bool counts_subjects;
 };
 
 struct census {
@@ -45,7 +43,6 @@ struct census {
     struct wheel_timer step;
     struct wheel_timer patience;
     uint64_t began_ms;
-    uint64_t scanned_bytes;
     struct buf own;        /* the namespace of the login */
     struct buf namespaces; /* with a space after each */
     struct span rest;      /* those that have not had their turn */
@@ -243,10 +240,7 @@ static void stream_count(struct census *self, const struct catalog_stream *strea
     struct census_sums *sums = &self->sums;
     struct span none = span_of("");
     const struct to_logd *logd = self->call->frontd->logd;
-    LOCAL_OBJECT(config);
-    jet_settings_read(&config, GATEWAY_STREAM, stream->spec);
-    struct census_space *space =
-        span_is(jet_text(&config, "storage"), "memory") ? &sums->memory : &sums->file;
+    struct census_space *space = jet_claims_memory(stream->spec) ? &sums->memory : &sums->file;
     sums->streams++;
     sums->consumers += stream->group_count;
     sums->replicated += spec.replicas > 1 ? 1 + stream->group_count : 0;
@@ -262,10 +256,6 @@ static void stream_count(struct census *self, const struct catalog_stream *strea
         return;
     }
     item_add(self, stream->name, none);
-    if (self->scanned_bytes + counts->bytes <= SCANNED_BYTES_MAX) {
-        self->scanned_bytes += max_u64(counts->bytes, SCAN_COST_BYTES);
-        self->items[self->count - 1].counts_subjects = true;
-    }
     const struct catalog_group *group = NULL;
     while (self->wish.consumers &&
            (group = catalog_next_group(self->call->frontd->catalog, stream->namespace_,
@@ -381,7 +371,7 @@ static void step(struct wheel_timer *timer, void *ud)
             const char *reply = STR_FORMAT(24, "%zu", self->asked);
             const struct item *item = &self->items[self->asked++];
             jet_survey_ask(self->jet, span_of(item->stream), span_of(item->group), span_of(reply),
-                           item->counts_subjects);
+                           self->began_ms + SUBJECTS_MS);
         }
         return;
     }
@@ -445,10 +435,9 @@ void census_begin(struct web_call *call, const struct census_wish *wish)
     self->jet = jet_new(nats_jetstream(call->frontd->nats), gateway, &host);
     gateway->corr = max_u64(gateway->corr, corr); /* earlier calls have used the lower ones */
     buf_append(&self->own, call->session->namespace_);
-    size_t count = 0;
+    size_t count = 0; /* only operators get other namespaces than their own */
     struct list_item_view *all = wish->only_nodes ? NULL : namespaces_find(call->session, &count);
-    for (size_t i = 0; all != NULL && i < count;
-         i++) { /* only operators get others than their own */
+    for (size_t i = 0; all != NULL && i < count; i++) {
         buf_append(&self->namespaces, all[i].name);
         buf_append_byte(&self->namespaces, ' ');
     }

@@ -218,6 +218,14 @@ static int check_conditions(struct publish *publish, struct answer_error *refusa
     return error;
 }
 
+static bool has_room_for_value(struct stream *stream, struct span key)
+{
+    struct key_record newest = {.hash = table_hash(stream, key)};
+    struct range damaged;
+    return stream->spec.table && find_in_table(stream, &newest, &damaged) == 0 &&
+           newest.count < stream->spec.per_key;
+}
+
 static int check_further(struct publish *publish, struct answer_error *refusal)
 {
     const struct stream *stream = publish->stream;
@@ -233,8 +241,12 @@ static int check_further(struct publish *publish, struct answer_error *refusal)
     }
     (void) batch_next_key(&rest, &key); /* the batch was checked */
     int error = check_key(publish, key, 0, refusal);
+    if (error == ERR_WRONG_OFFSET && has_room_for_value(publish->stream, key)) {
+        *refusal = (struct answer_error){0};
+        return 0;
+    }
     if (error == ERR_WRONG_OFFSET) {
-        refusal->detail = "expect.new_key: the key has a value";
+        refusal->detail = "expect.new_key: the key has no room for another value";
         return ERR_QUOTA;
     }
     return error;

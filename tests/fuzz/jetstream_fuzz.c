@@ -30,13 +30,23 @@ static void check(struct span json, spec_fn *make, jet_config_fn *show)
     buf_release(&problem);
 }
 
+static void check_name(struct span shown)
+{
+    LOCAL_BUF(name);
+    LOCAL_BUF(again);
+    jet_stream_name(&name, shown);
+    jet_show_name(&again, buf_span(&name), false);
+    INVARIANT(!jet_name_is_foreign(shown) || span_equal(buf_span(&again), shown));
+}
+
 static void check_refusals(struct span json)
 {
     LOCAL_BUF(problem);
     LOCAL_BUF(completed);
     struct jet_check stream = {.name = span_of("n"), .json = json, .problem = &problem};
     struct jet_check group = stream;
-    jet_check_stream(&stream);
+    LOCAL_OBJECT(normal);
+    jet_check_stream(&stream, &normal);
     INVARIANT((stream.code != 0) == (problem.size != 0));
     buf_reset(&problem);
     group.limits = span_of("{\"max_ack_pending\":5}");
@@ -51,6 +61,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check(span_make(data, size), jet_group_spec, jet_group_config);
     }
     check_refusals(span_make(data, size));
+    check_name(span_make(data, size));
     (void) jet_deletes_object(&(struct batch_record){
         .key = span_of("$O.a.M.a"), .payload = span_make(data, size), .replaces = true});
     return 0;

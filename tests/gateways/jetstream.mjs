@@ -157,11 +157,12 @@ const tests = {
       { sources: [{ name: "no" }] },
       { republish: { src: "x", dest: "y" } },
       { subject_transform: { src: "x", dest: "y" } },
-      { discard_new_per_subject: true, max_msgs_per_subject: 2 },
+      { duplicate_window: 31 * 86400 * SECOND },
+      { metadata: { long: "x".repeat(9000) } },
     ]) {
       await assert.rejects(jsm.streams.add({ name: "refused", ...more }), refused);
     }
-    await assert.rejects(jsm.streams.add({ name: "a:b" }), /invalid stream name/);
+    await assert.rejects(jsm.streams.add({ name: 'a"b' }), /invalid stream name/);
     await assert.rejects(durable("no", "c", { ack_policy: "flow_control" }), refused);
     const copies = jsm.streams.add({ name: "copies", num_replicas: 3 });
     await assert.rejects(copies, { code: 10074 });
@@ -422,6 +423,7 @@ const tests = {
     await until(async () => (await jsm.streams.info("int")).state.messages === 0);
 
     await fill("history", "a");
+    await durable("history", "gives-up", { max_deliver: 2 });
     for (const retention of ["workqueue", "interest"]) {
       const change = /** @type {object} */ ({ retention });
       await assert.rejects(jsm.streams.update("history", change), /change of retention/);

@@ -4,6 +4,7 @@ from typing import Any
 
 from gateway_node import Node, main, wait_for
 from jetstream_peer import SECOND, Peer
+from nats_test import Raw, token_of
 from operate_test import level, with_old_data
 
 Config = dict[str, Any]
@@ -37,7 +38,7 @@ def test_a_missing_feature_is_named(node: Node) -> None:
     peer = Peer(node.address("nats"))
     features = {"mirror": {"name": "default"}, "sources": [{"name": "none"}], "allow_atomic": True}
     features |= {"allow_msg_counter": True, "allow_msg_schedules": True, "later": {"a": [0, 1]}}
-    features |= {"placement": {"tags": ["default"]}, "consumer_limits": {"a": 1}, "first_seq": 2}
+    features |= {"placement": {"preferred": "a"}, "consumer_limits": {"a": 1}, "first_seq": 2}
     for name, value in features.items():
         error = peer.api("STREAM.CREATE.named", {name: value})["error"]
         assert error["err_code"] == 10052 and f"{name} is not supported" in error["description"]
@@ -143,6 +144,47 @@ def test_a_plain_stream_counts_its_subjects(node: Node) -> None:
     details = {"deleted_details": True}
     wait_for(lambda: peer.api("STREAM.INFO.count", details)["state"].get("num_subjects") == 2)
     assert peer.api("STREAM.INFO.count", details)["state"]["deleted"] == [2]
+    peer.send("\r\n".join(f"PUB count.{n % 500} 0\r\n" for n in range(20_000)))
+    peer.request("count.last", "")
+    wait_for(lambda: peer.api("STREAM.INFO.count")["state"].get("num_subjects") == 503)
+
+
+def test_a_lone_node_takes_any_placement(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    peer.api("STREAM.CREATE.placed")
+    for wish in {"tags": ["default"]}, {"cluster": "east"}, {"cluster": "a", "tags": ["b", "c"]}:
+        assert peer.api("STREAM.UPDATE.placed", {"placement": wish})["config"]["placement"] == wish
+
+
+def test_a_name_may_have_other_signs(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    for name in "a:b", "$x@y=1~z,%s", "größe", "_b64-YWJj":
+        assert code(peer.api(f"STREAM.CREATE.{name}", {"retention": "workqueue"})) == 0
+        assert peer.api("STREAM.NAMES", {"subject": name})["streams"] == [name]
+        assert consumer(peer, f"{name}.c", {"max_deliver": 1})["stream_name"] == name
+        assert f'"stream":"{name}","seq":1' in peer.request(name, "job").payload
+        job = peer.pull(f"{name}.c", 1)[0]
+        assert job.reply.startswith(f"$JS.ACK.{name}.c.") and peer.answer(job, "+TERM") == ""
+        assert peer.api(f"STREAM.MSG.GET.{name}", {"seq": 1})["message"]["subject"] == name
+        assert peer.api(f"STREAM.DELETE.{name}")["success"]
+
+
+def test_limits_become_interest(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    interest = {"retention": "interest"}
+    peer.api("STREAM.CREATE.turn")
+    consumer(peer, "turn.c", {})
+    for word in "abc":
+        peer.request("turn", word)
+    peer.answer(peer.pull("turn.c", 2)[1], "+ACK")
+    rules = "--rule", "allow ensure stream:turn", "--rule", "allow sub topic:#"
+    client = Raw(node, auth_token=token_of(node, "app", *rules))
+    assert "manage" in client.request("$JS.API.STREAM.UPDATE.turn", interest)["error"]["description"]
+    assert peer.api("STREAM.UPDATE.turn", interest)["config"]["retention"] == "interest"
+    details = {"deleted_details": True}
+    wait_for(lambda: peer.api("STREAM.INFO.turn", details)["state"].get("deleted") == [2])
+    node.adminctl("stream", "ensure", "log")
+    assert code(peer.api("STREAM.UPDATE.log", interest)) == 10052
 
 
 def test_only_settings_with_a_new_effect_raise_a_lone_level(_: Node) -> None:

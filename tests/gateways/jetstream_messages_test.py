@@ -5,7 +5,7 @@ import random
 import re
 from typing import Any
 
-from gateway_node import SEED, Node, main
+from gateway_node import SEED, Node, main, wait_for
 from jetstream_peer import Message, Peer
 from nats_test import INBOX, Raw, token_of
 from operate_test import level, with_old_data
@@ -143,6 +143,38 @@ def test_combined_guards_must_all_hold_and_raise_a_lone_level(_: Node) -> None:
             lines = f"Nats-Expected-Last-Sequence: {last}", f"Nats-Expected-Last-Msg-Id: {last_id}"
             assert publish(peer, subject, guard("c.a", of_a), *lines) == outcome
         assert level(node) == 5
+
+
+def test_a_full_subject_refuses_messages(node: Node) -> None:
+    limits = {"max_msgs_per_subject": 3, "discard": "new", "discard_new_per_subject": True}
+    peer = with_stream(node, "few", **limits, max_msgs=4)
+    peer.send("\r\n".join([f"PUB few.a {peer.inbox}.r 0\r\n"] * 5))
+    assert [json.loads(peer.receive("inbox").payload)["seq"] for _ in range(5)] == [1, 2, 3, 0, 0]
+    assert publish(peer, "few.a") == "maximum messages per subject exceeded"
+    assert [publish(peer, "few.b") for _ in range(2)] == [4, "maximum messages exceeded"]
+    peer.api("STREAM.MSG.DELETE.few", {"seq": 2})
+    assert publish(peer, "few.a") == 5
+
+
+def test_a_rollup_replaces_all_messages(node: Node) -> None:
+    peer, rollup = with_stream(node, "roll", allow_rollup_hdrs=True), "Nats-Rollup: all"
+    block = f"NATS/1.0\r\n{rollup}\r\n\r\n"
+    plain = f"HPUB roll.plain {len(block)} {len(block)}\r\n{block}"
+
+    def kept() -> list[int]:
+        return get_all(peer, "roll", seq=1, batch=9)[0]
+
+    assert [publish(peer, f"roll.{word}", f"Nats-Msg-Id: {word}") for word in "ab"] == [1, 2]
+    assert publish(peer, "roll.c", rollup, "Nats-Msg-Id: b") == 2
+    assert publish(peer, "roll.c", rollup, guard("roll.a", 7)) == "wrong last sequence: 1"
+    writer = Raw(node, auth_token=token_of(node, "roller", "--role", "write"))
+    assert "needs manage" in writer.ask(f"{plain}\r\n") and kept() == [1, 2]
+    assert publish(peer, "roll.c", rollup) == 3 and kept() == [3]
+    hasty = Peer(peer.address)
+    hasty.send(f"{plain}\r\nPUB roll.later 0\r\n")
+    hasty.close()
+    wait_for(lambda: kept() == [4, 5])
+    assert Raw(node).ask(f"{plain}\r\n") == "" and kept() == [6]
 
 
 def test_what_is_missing_is_named(node: Node) -> None:

@@ -108,6 +108,8 @@ def check_a_pull_outlasts_step_downs(peer: Peer) -> None:
 def check_answers_are_those_of_a_cluster(peer: Peer) -> None:
     again = peer.api("STREAM.CREATE.jobs", {"num_replicas": 3})
     assert "config" in again and "did_create" not in again
+    tagged = peer.api("STREAM.CREATE.tagged", {"placement": {"tags": ["ssd"]}})
+    assert tagged["error"]["err_code"] == 10005
     peer.request("jobs", "x")
     pull = "$JS.API.CONSUMER.MSG.NEXT.jobs.c", '{"batch":3,"no_wait":true}'
     assert peer.request(*pull).payload == "x"
@@ -133,6 +135,8 @@ def check_a_stopped_follower_is_shown(peer: Peer, third: Node) -> None:
     peer.api("STREAM.CREATE.single")
     third.adminctl("stream", "move", "single", "--to", "3")
     wait_for(lambda: cluster_of(peer, "single") == {"name": "railgun", "leader": "railgun-3"})
+    third.adminctl("stream", "move", "grown", "--to", "1")
+    wait_for(lambda: cluster_of(peer, "grown") == {"name": "railgun", "leader": "railgun-1"})
     third.adminctl("down")
 
     def away() -> list[str]:
@@ -142,6 +146,10 @@ def check_a_stopped_follower_is_shown(peer: Peer, third: Node) -> None:
     wait_for(lambda: away() == ["railgun-3"])
     listed = peer.api("STREAM.LIST")
     assert "single" in listed["missing"] and listed["total"] == len(listed["streams"]) > 0
+    assert update(peer, "grown", 3) == 3
+    coming = cluster_of(peer, "grown")["replicas"]
+    states = [(each["name"], each["current"], "offline" in each) for each in coming]
+    assert states == [("railgun-2", False, False), ("railgun-3", False, True)]
 
 
 def test_replicas_and_leaders_are_shown_and_changed(first: Node) -> None:

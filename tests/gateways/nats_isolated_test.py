@@ -1,12 +1,15 @@
 """NATS clients of a node whose catalogue is outdated, or that is cut off from the other two."""
 
+import signal
 import subprocess
+import time
 from contextlib import ExitStack, suppress
 
 from gateway_cluster import Cluster, enter_network
 from gateway_node import Node, Skipped, node_command, wait_for
 from nats_test import Raw
 
+BUSY_SECONDS = 1
 NEWS = "MSG news 1 0\r\n\r\n"
 
 
@@ -51,7 +54,10 @@ def check_all_serve_without_a_leader_of_the_catalogue(cluster: Cluster) -> None:
 def check_a_cut_off_node_serves_only_those_who_come_back(cluster: Cluster) -> None:
     third = cluster.nodes[2]
     client = subscriber(third)
+    assert "config" in Raw(third).request("$JS.API.STREAM.CREATE.wide", {"num_replicas": 3})
+    publisher = Raw(third)
     with cluster.cut(2, 0, 1):
+        assert publisher.request("wide")["error"]["err_code"] == 10008
         read_to_the_end(client)
         wait_for(lambda: is_let_in(third))
         client = subscriber(third)
@@ -60,6 +66,9 @@ def check_a_cut_off_node_serves_only_those_who_come_back(cluster: Cluster) -> No
         assert NEWS in said and 'Publish to "news": this node is cut off' in said, said
         for subject, body in ("INFO.new", {}), ("NAMES", {"subject": "new"}):
             assert client.request(f"$JS.API.STREAM.{subject}", body)["error"]["code"] == 503
+        for subject in "INFO.wide", "CREATE.new", "DELETE.wide", "LIST", "PURGE.wide":
+            assert client.request(f"$JS.API.STREAM.{subject}")["error"]["err_code"] == 10008
+        assert client.request("wide")["error"]["err_code"] == 10008
     wait_for(lambda: is_let_in(third) and Raw(third).ask("PUB nobody 0\r\n\r\n") == "")
 
 
@@ -68,7 +77,12 @@ def check_nats_js_leaves_a_cut_off_node(cluster: Cluster) -> None:
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
         try:
             assert client.stdout and client.stdout.readline() == "ready\n"
+            witness = subscriber(cluster.nodes[2])
+            client.send_signal(signal.SIGSTOP)  # a busy program is late with its first attempt
             with cluster.cut(2, 0, 1):
+                read_to_the_end(witness)
+                time.sleep(BUSY_SECONDS)
+                client.send_signal(signal.SIGCONT)
                 assert client.stdout.readline().strip() != cluster.nodes[2].address("nats")
                 assert "hi" in cluster.nodes[0].adminctl("req", "echo", "hi", "--timeout", "60s")
         finally:
