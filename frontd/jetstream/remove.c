@@ -93,8 +93,7 @@ void jet_stream_purge(struct jet_call *call, struct span json)
 {
     LOCAL_OBJECT(request);
     LOCAL_BUF(filter);
-    if (!jet_request_read(call, &request, json, "seq keep filter") ||
-        !may_remove(call, "deny_purge", JET_NOT_PURGED, "stream purge not permitted")) {
+    if (!jet_request_read(call, &request, json, "seq keep filter")) {
         return;
     }
     uint64_t before = jet_number(&request, "seq");
@@ -104,7 +103,12 @@ void jet_stream_purge(struct jet_call *call, struct span json)
     bool is_key = topic_check_subject(subject) == NULL;
     if (before != 0 && keep != 0) {
         jet_refuse(call, JET_BAD_REQUEST, "seq and keep exclude each other");
-    } else if (subject.size == 0 && (given.size == 0 || text_is_among(given, "null \"\""))) {
+        return;
+    }
+    if (!may_remove(call, "deny_purge", JET_NOT_PURGED, "stream purge not permitted")) {
+        return;
+    }
+    if (subject.size == 0 && (given.size == 0 || text_is_among(given, "null \"\""))) {
         call->has_dead = before + keep == 0 && jet_dead_exists(call->jet, buf_span(&call->stream));
         pb_append_bytes(&call->spec, PURGE__STREAM, buf_span(&call->stream));
         pb_append_varint(&call->spec, before != 0 ? PURGE__BEFORE : PURGE__KEEP, before + keep);

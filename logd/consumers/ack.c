@@ -167,7 +167,11 @@ static void counts_take(struct member *member, const struct ack_view *ack)
 {
     group_uncount(member->hosted->group, min_u64(ack->unsent, member->share.delivered));
     member->queued_pulls = ack->has_queued_pulls ? ack->queued_pulls : member->queued_pulls;
-    if (ack->ranges.count != 0 || ack->has_up_to) {
+    bool settles = ack->ranges.count != 0 || ack->has_up_to;
+    VIEW_EACH (nack, nack, ack->nacks) {
+        settles |= nack.reject;
+    }
+    if (settles) {
         member->hosted->acked_us = stream_wall_us(member->groups->stream);
     }
 }

@@ -5,6 +5,7 @@
 #include "logd/group/counts.h"
 #include "logd/stream/body.h"
 #include "logd/stream/pick.h"
+#include "logd/stream/read_rate.h"
 #include "logd/stream/removal.h"
 
 enum {
@@ -61,6 +62,7 @@ static uint64_t matches_from(struct groups *self, struct hosted *hosted, uint64_
     uint64_t matches = 0;
     uint64_t bytes = 0;
     at = offset_set_skip(removal_hidden(self->stream), at);
+    read_rate_lend(self->stream, true); /* programs wait for the count 0 */
     for (unsigned i = 0; i < LOOK_AHEAD_PAGES && !is_done && at < end; i++) {
         struct stream_page read = {0};
         uint64_t corrupt_last;
@@ -83,6 +85,7 @@ static uint64_t matches_from(struct groups *self, struct hosted *hosted, uint64_
         at = offset_set_skip(removal_hidden(self->stream), at);
         stream_page_release(&read);
     }
+    read_rate_lend(self->stream, false);
     return matches + removal_kept(self->stream, at, end);
 }
 

@@ -150,8 +150,8 @@ static bool is_spent(const struct group *self, struct group_tries tries)
     return max != 0 && tries.failed >= max && !self->state.limits.is_exclusive;
 }
 
-/* Also lowers counts->offset if the last messages were not seen. */
-static void count_tries(const struct group *self, uint64_t clock_ms,
+/* Also lowers counts->offset if the last messages, up to `highest`, were not seen. */
+static void count_tries(const struct group *self, uint64_t clock_ms, uint64_t highest,
                         struct group_counts_view *counts)
 {
     const struct ranges *delayed = self->is_started ? self->delayed : self->state.delayed;
@@ -167,7 +167,7 @@ static void count_tries(const struct group *self, uint64_t clock_ms,
         if (tries.attempt == 0) {
             counts->unseen += open;
             unseen_from = unseen_from != 0 ? unseen_from : run.first;
-            counts->offset = run.last == counts->offset ? unseen_from - 1 : counts->offset;
+            counts->offset = run.last >= highest ? unseen_from - 1 : counts->offset;
         }
     }
 }
@@ -183,7 +183,7 @@ bool group_counts(struct group *self, uint64_t clock_ms, struct group_counts_vie
     bool has_filter = self->state.filter != NULL;
     struct group_counts_view counts = {WITH(sequence, tally->sequence),
                                        .offset = has_filter ? tally->offset : numbers.cursor - 1};
-    count_tries(self, clock_ms, &counts);
+    count_tries(self, clock_ms, min_u64(tally->offset, counts.offset), &counts);
     uint64_t open = numbers.in_flight + numbers.ready + numbers.delayed;
     open -= min_u64(open, counts.unseen + counts.spent);
     counts.floor_sequence = tally->sequence - min_u64(open, tally->sequence);

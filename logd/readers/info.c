@@ -49,6 +49,8 @@ static void info_put_shipping(struct buf *meta, const struct stream *stream)
     }
 }
 
+enum { FIRST_ANSWER_MS = 2000 }; /* a follower may take so long to answer a new leader */
+
 static bool is_caught_up(const struct replica *replica, uint32_t node)
 {
     struct replica_voters voters;
@@ -66,6 +68,7 @@ void info_put_behind(struct buf *meta, uint32_t field, const struct stream *stre
     struct raft_id id;
     uint64_t entries;
     bool is_down;
+    bool is_new_leader = loop_now_ms(stream->logd->loop) - stream->leads_since_ms < FIRST_ANSWER_MS;
     for (unsigned i = 0;
          stream->replica != NULL && replica_behind(stream->replica, i, &id, &entries, &is_down);
          i++) {
@@ -75,10 +78,12 @@ void info_put_behind(struct buf *meta, uint32_t field, const struct stream *stre
         const struct bus *bus = stream->logd->bus;
         struct bus_way way = bus != NULL ? bus_mesh_way(bus, id.node) : (struct bus_way){0};
         bool is_cut = way.has_link && !way.link_works && way.next != 0;
-        pb_append_varint(meta, REPLICA_BEHIND__DOWN, is_down && !is_cut);
+        uint64_t silent_us = replica_silent_us(stream->replica, i);
+        bool is_awaited = is_new_leader && silent_us == 0 && way.next != 0;
+        pb_append_varint(meta, REPLICA_BEHIND__DOWN, is_down && !is_cut && !is_awaited);
         VIEW_WRITE(meta, replica_behind,
                    WITH(lags, is_down || !is_caught_up(stream->replica, id.node)),
-                   .silent_us = replica_silent_us(stream->replica, i));
+                   .silent_us = silent_us);
         pb_end(meta, item);
     }
 }

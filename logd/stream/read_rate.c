@@ -10,6 +10,7 @@ struct read_rate {
     struct logd *logd;
     struct list waiting; /* streams with readers or groups that need older records */
     struct stream *turn; /* may read although others wait; NULL: none */
+    bool is_lending;
     struct wheel_timer timer;
     uint64_t new_ms;    /* when the last records were committed */
     uint64_t new_bytes; /* committed since `filled_ms` */
@@ -90,7 +91,8 @@ int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct strea
     bool is_old = offset < stream->next_offset && tail_find(&stream->tail, offset) == NULL &&
                   !offset_set_has(removal_hidden(stream), offset);
     bool is_paced = is_old && is_limited(self);
-    if (is_paced && (!has_left(self) || (!list_is_empty(&self->waiting) && self->turn != stream))) {
+    if (is_paced && !self->is_lending &&
+        (!has_left(self) || (!list_is_empty(&self->waiting) && self->turn != stream))) {
         list_push_once(&self->waiting, &stream->read_rate_link);
         return ERR_AGAIN;
     }
@@ -126,6 +128,11 @@ int read_rate_scan(struct stream *stream, uint64_t offset, uint32_t records_max,
     struct stream_ask ask = {
         .offset = offset, .records_max = records_max, .bytes_max = bytes_max, .is_scan = true};
     return read_rate_read_as(stream, ask, ret_page, ret_corrupt_last);
+}
+
+void read_rate_lend(struct stream *stream, bool is_lending)
+{
+    stream->logd->read_rate->is_lending = is_lending;
 }
 
 void read_rate_begin_turn(struct read_rate *self)

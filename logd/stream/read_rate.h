@@ -5,6 +5,7 @@
 #ifndef LOGD_STREAM_READ_RATE_H
 #define LOGD_STREAM_READ_RATE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct logd;
@@ -35,6 +36,10 @@ int read_rate_scan(struct stream *stream, uint64_t offset, uint32_t records_max,
 /* The same for stream_read_as. */
 int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct stream_page *ret_page,
                       uint64_t *ret_corrupt_last);
+
+/* While it lends, no read waits for its turn: later ones wait longer instead. That is for a few
+ * reads that complete a delivery. */
+void read_rate_lend(struct stream *stream, bool is_lending);
 
 /* Call these before and after the readers and groups of all dirty streams are woken. */
 void read_rate_begin_turn(struct read_rate *self);

@@ -101,6 +101,23 @@ def test_waiting_pulls_are_counted_and_outlast_a_restart_of_logd(node: Node) -> 
     assert one.receive("w2").headers == "NATS/1.0 409 Consumer Deleted\r\n\r\n"
 
 
+def test_delivered_stays_before_a_large_message_that_a_deleted_one_follows(node: Node) -> None:
+    worker = Worker(node, "holes").create("aa")
+    for size in 1000, 1, 1000:
+        worker.request("holes.a", "x" * size)
+    worker.api("STREAM.MSG.DELETE.holes", {"seq": 4})
+    worker.take(2)
+    worker.ask("small", batch=3, max_bytes=500)
+    assert worker.receive("small").status == "409"
+    wait_for(lambda: worker.counts() == "2/2 0/0 2 0 2")
+
+
+def test_a_termination_is_an_activity(node: Node) -> None:
+    worker = Worker(node, "ended").create("a", max_deliver=5)
+    worker.answer(worker.take(1)[0], "+TERM")
+    assert "last_active" in worker.info()["ack_floor"]
+
+
 def test_a_message_that_does_not_fit_a_pull_is_not_counted(node: Node) -> None:
     worker = Worker(node, "fits").create("aaaa")
     worker.ask("small", batch=9, max_bytes=90)

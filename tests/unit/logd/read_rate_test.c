@@ -58,6 +58,18 @@ TEST(new_records_are_read_at_once_while_older_ones_must_wait)
     ck_assert_int_eq(read_from(node_stream(&node, OTHER_STREAM), 1), ERR_AGAIN);
 }
 
+TEST(reads_that_complete_a_delivery_do_not_wait)
+{
+    struct node node CLOSED_BY(node_end);
+    begin(&node);
+    struct stream *stream = node_stream(&node, NODE_STREAM);
+    read_all_allowed(stream);
+    read_rate_lend(stream, true);
+    ck_assert_int_eq(read_from(stream, 1), 0);
+    read_rate_lend(stream, false);
+    ck_assert_int_eq(read_from(stream, 1), ERR_AGAIN);
+}
+
 TEST(pages_of_older_records_grow_with_the_rate_of_new_ones)
 {
     struct node node CLOSED_BY(node_end);

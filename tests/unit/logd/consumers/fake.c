@@ -336,6 +336,12 @@ int read_rate_scan(struct stream *self, uint64_t offset, uint32_t records_max, u
     return read_rate_read(self, offset, records_max, bytes_max, ret_page, ret_corrupt_last);
 }
 
+void read_rate_lend(struct stream *stream, bool is_lending)
+{
+    (void) stream;
+    (void) is_lending;
+}
+
 int stream_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint64_t bytes_max,
                 struct stream_page *ret_page, uint64_t *ret_corrupt_last)
 {
