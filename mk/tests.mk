@@ -173,7 +173,7 @@ laws: ## check five laws with drawn settings on real daemons; MINUTES=n: with ne
 beside-kafka: ## give the same drawn operations to Apache Kafka and to Railgun; MINUTES=n: with new seeds; also NODES, ROUND, STORY, TRACE=1, KEEP_GOING=1, BIN=folder
 	@$(if $(BIN),,sh tests/lib/deps.sh check && $(BUILD_NOW) all)
 	@bash tests/beside_kafka/run.sh $(or $(BIN),$(B)/bin) $(if $(MINUTES)$(SEED),$(FIRST),1) $(or $(MINUTES),0)
-beside-nats: ## the same with nats-server; MINUTES=n: with new seeds; also NODES, STORY, TRACE=1, KEEP_GOING=1, BIN=folder, NATS_SERVER=program
+beside-nats: ## the same with nats-server; MINUTES=n: with new seeds; also NODES, STORY, TRACE=1, BIN=folder, NATS_SERVER=program
 	@$(if $(BIN),,sh tests/lib/deps.sh check && $(BUILD_NOW) all)
 	@bash tests/beside_nats/run.sh $(or $(BIN),$(B)/bin) $(if $(MINUTES)$(SEED),$(FIRST),1) $(or $(MINUTES),0)
 kills: ## kill the leader of a stream with three replicas KILLS (1000) times while it is used, and show how long programs wait

@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	manual = "docs/reference/nats-differences.md"
-	noTime = "0001-01-01T00:00:00Z"
+	manual      = "docs/reference/nats-differences.md"
+	whileAbsent = ", while it is absent"
+	noTime      = "0001-01-01T00:00:00Z"
 )
 
 // A rule says whether the sides may differ in a field of their answers.
@@ -49,6 +50,8 @@ func isPaddingOfError(e event, path string) bool {
 		slices.Contains([]string{"0", "false", "null", noTime}, e.theirs[path])
 }
 
+var isOffline = fields(`replicas\.\d\.offline`, anyValue)
+
 var emptySetting = regexp.MustCompile(`^sources=|:\[\]|placement|pause_until`)
 
 func isEqualByMeaning(e event, _ string) bool {
@@ -73,19 +76,26 @@ func during(text string, allows rule) rule {
 	}
 }
 
-func codes(ours, theirs int) rule {
-	return func(e event, _ string) bool {
-		return e.ours.number("error.err_code") == ours &&
-			e.theirs.number("error.err_code") == theirs
+// codes accepts another error code, and the status that belongs to it.
+func codes(ours int, theirs ...int) rule {
+	return func(e event, path string) bool {
+		return strings.HasPrefix(path, "error.") && e.ours.number("error.err_code") == ours &&
+			slices.Contains(theirs, e.theirs.number("error.err_code"))
 	}
 }
 
-// The request is invalid. Also, its object is absent, or the stream forbids TTLs or purges.
-func isFirstOfTwoFaults(e event, path string) bool {
-	isOfAbsent := strings.Contains(e.what, "STREAM.UPDATE") && e.ours["error.err_code"] == "10059"
-	isOfAbsent = isOfAbsent || e.ours["error.err_code"] == "10149"
-	return isOfAbsent && !e.theirs.ok() && e.theirs["error.err_code"] != e.ours["error.err_code"] ||
-		codes(10166, 10165)(e, path) || codes(10110, 10003)(e, path)
+// The stream or consumer is absent, and nats-server refuses the settings first.
+func isInvalidUpdate(e event, path string) bool {
+	theirs := e.theirs.number("error.err_code")
+	return theirs != 0 && theirs != 10059 && theirs != 10149 &&
+		(during("STREAM.UPDATE", codes(10059, theirs))(e, path) ||
+			during(`"action":"update"`, codes(10149, theirs))(e, path))
+}
+
+// nats-server may answer a change before it has moved the replicas, or knows their leader.
+func isRegrouping(e event, path string) bool {
+	return strings.HasPrefix(path, "cluster.") && e.theirs.has("cluster") &&
+		(e.theirs.has("cluster.desired") || !e.theirs.has("cluster.leader"))
 }
 
 func weRefuse(pattern string) rule {
@@ -101,9 +111,12 @@ var accepted = map[string][]rule{
 		fields(`error\.description|id|nuid|pause_remaining`, bothHave),
 		fields(`cluster\.(name|leader|replicas\.\d\.(name|peer|active))`, bothHave),
 		fields(`replicas\.\d\.(current|lag)`, anyValue),
+		// On a busy machine, a replica may be silent for a while. These requests cannot wait.
+		during(".CREATE.", isOffline), during(".UPDATE.", isOffline), during(".RESET.", isOffline),
 	},
 	"internal fields": {
 		fields(`metadata\._nats\..*|raft_group|leader_since|(system|traffic)_account`, onlyTheirs),
+		during(".UPDATE.", isRegrouping), during(".CREATE.", isRegrouping),
 	},
 	"empty fields": {fields(`.*`, isEmptyExtra), isPaddingOfError,
 		fields(`placement`, pair("", "{}"))},
@@ -117,15 +130,22 @@ var accepted = map[string][]rule{
 		"requires a push", "heartbeat needs to be", "flow control also needs heartbeats",
 		"can not set max waiting", "requires ack policy for max ack pending", "BackOff",
 		"replica count exceeds", "max request expires", "optional filter subject is not set",
-		"forms a cycle", "ack wait needs to be"),
+		"forms a cycle", "ack wait needs to be", "length of backoff values"),
 		during("num_replicas=5: CONSUMER", theyRefuse("non-clustered")),
 		during(`"sealed":true`, theyRefuse("can not cancel deny", "roll-ups require"))},
-	"error codes": {codes(10057, 10043), codes(10071, 10164), isFirstOfTwoFaults},
-	"positions": {during(afterRemovals, fields(`(delivered|ack_floor)\.\w+_seq`, bothHave)),
-		fields(`last_active`, anyValue)},
-	"skipped jobs": nil,
+	"error codes": {during("MSG.DELETE", codes(10057, 10043)),
+		during("Nats-TTL:[soon]", codes(10166, 10165)),
+		during("Nats-TTL:[1ms]", codes(10166, 10165)),
+		during(whileAbsent, isInvalidUpdate)},
+	"positions":         {isSamePlace},
+	"last activity":     {isVagueTime},
+	"pending counts":    nil,
+	"acknowledging all": nil,
+	"new leaders":       nil,
+	"full streams":      nil,
+	"skipped jobs":      nil,
 	"missing features": {fields(`api\.level`, pair("4", "5")),
-		weRefuse("this change of retention|discard_new_per_subject|of a sealed")},
+		weRefuse("this change of retention|of a sealed")},
 	"updates":  nil,
 	"replicas": nil,
 }

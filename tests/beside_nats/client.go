@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -18,6 +20,7 @@ type client struct {
 	timeout    time.Duration
 	ctx        context.Context // of the current operation
 	advisories chan *nats.Msg
+	readers    int // the ordered consumers so far
 }
 
 func (c *client) connect(url, stream string) {
@@ -56,16 +59,16 @@ func apiMessage(subject string, body any) *nats.Msg {
 
 func (c *client) api(subject string, body any) facts { return c.request(apiMessage(subject, body)) }
 
-// gather sends a request, and takes answers until it has a status or `most` of them.
-func (c *client) gather(subject string, body any, most int) ([]*nats.Msg, error) {
+// ask sends a request that may have several answers.
+func (c *client) ask(subject string, body any) *nats.Subscription {
 	m := apiMessage(subject, body)
 	m.Reply = nats.NewInbox()
 	inbox := must(c.nc.SubscribeSync(m.Reply))
-	defer inbox.Unsubscribe()
 	check(c.nc.PublishMsg(m))
-	return c.take(inbox, most)
+	return inbox
 }
 
+// take ends after a status, or after `most` answers.
 func (c *client) take(inbox *nats.Subscription, most int) (got []*nats.Msg, err error) {
 	for len(got) < most && (got == nil || got[len(got)-1].Header.Get("Status") == "") {
 		m, err := inbox.NextMsg(c.timeout)
@@ -75,6 +78,19 @@ func (c *client) take(inbox *nats.Subscription, most int) (got []*nats.Msg, err 
 		got = append(got, m)
 	}
 	return got, nil
+}
+
+// takeOvertaken completes the answers to a pull. nats-server sends the status at once, and the
+// messages when their delivery is replicated.
+func (c *client) takeOvertaken(inbox *nats.Subscription, got []*nats.Msg,
+	batch int) ([]*nats.Msg, error) {
+	last := len(got) - 1
+	unsent, err := strconv.Atoi(got[last].Header.Get("Nats-Pending-Messages"))
+	if err != nil {
+		return got, nil
+	}
+	late, err := c.take(inbox, batch-unsent-last)
+	return slices.Insert(got, last, late...), err
 }
 
 func received(messages []*nats.Msg, err error) facts {

@@ -13,16 +13,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-const (
-	jobBytes      = 1000
-	afterRemovals = ", after removals"
-)
+const jobBytes = 1000
 
 type jobs struct {
 	*story
-	config    jetstream.StreamConfig
-	workers   [2]*worker
-	wasPurged bool
+	config   jetstream.StreamConfig
+	workers  [2]*worker
+	subjects []string // of all that was published
 }
 
 // A worker uses one durable consumer.
@@ -31,6 +28,7 @@ type worker struct {
 	config jetstream.ConsumerConfig
 	path   string                           // STREAM.CONSUMER
 	held   map[uint64]map[*client]*nats.Msg // by stream sequence
+	course course
 }
 
 func jobStory(s *story) {
@@ -38,22 +36,36 @@ func jobStory(s *story) {
 	j.config.Retention = pick(s, jetstream.LimitsPolicy, jetstream.LimitsPolicy,
 		jetstream.InterestPolicy, jetstream.WorkQueuePolicy)
 	s.do(api("STREAM.CREATE."+s.name, j.config))
+	s.afterRestart = j.noteNewLeader
 	s.wander(j.survey, j.publish, j.work, j.work, j.work)
+}
+
+func (j *jobs) hired() []*worker {
+	return slices.DeleteFunc(slices.Clone(j.workers[:]), func(w *worker) bool { return w == nil })
+}
+
+func (j *jobs) noteNewLeader() {
+	for _, w := range j.hired() {
+		w.course.isDeliveryVague, w.course.isAckVague = true, true
+	}
 }
 
 func (j *jobs) survey() {
 	j.streamInfo()
-	for _, w := range j.workers {
-		if w != nil {
-			w.info()
-		}
+	for _, w := range j.hired() {
+		w.info()
 	}
 	j.checkAdvisories()
 }
 
 func (j *jobs) publish() {
 	for range 1 + j.IntN(5) {
-		j.store(j.subject(), pick(j.story, nil, nats.Header{"Colour": {"red"}}), jobBytes)
+		subject := j.subject()
+		j.store(subject, pick(j.story, nil, nats.Header{"Colour": {"red"}}), jobBytes)
+		j.subjects = append(j.subjects, subject)
+		for _, w := range j.hired() {
+			w.course.notePublish(w.wants(subject))
+		}
 	}
 }
 
@@ -78,7 +90,7 @@ func (j *jobs) work() {
 // hire returns nil if the consumer is refused.
 func (j *jobs) hire(number int) *worker {
 	name := fmt.Sprint("durable", number)
-	s, last := j.story, j.streamInfo().number("state.last_seq")
+	s, last := j.story, len(j.subjects)
 	config := jetstream.ConsumerConfig{Durable: name, AckWait: time.Hour,
 		MaxDeliver: pick(s, -1, 100), MaxAckPending: pick(s, 0, 4)}
 	config.FilterSubjects = pick(s, nil, []string{s.filter()},
@@ -104,23 +116,20 @@ func (j *jobs) hire(number int) *worker {
 		config.AckPolicy = jetstream.AckExplicitPolicy
 		config.DeliverPolicy, config.OptStartSeq = jetstream.DeliverAllPolicy, 0
 	}
-	path := s.name + "." + name
-	body := object{"stream_name": s.name, "config": config}
-	if !s.do(j.noted(api("CONSUMER.CREATE."+path, body))).ok() {
+	w := &worker{j, config, s.name + "." + name, map[uint64]map[*client]*nats.Msg{},
+		course{isReplicated: j.config.Replicas > 1}}
+	w.course.isLoose = w.course.isReplicated || j.config.Retention != jetstream.LimitsPolicy ||
+		config.DeliverPolicy == jetstream.DeliverLastPolicy
+	w.begin()
+	info := w.locate(s.do, "CREATE", object{"stream_name": s.name, "config": config})
+	if !info.ok() {
 		return nil
 	}
-	return &worker{j, config, path, map[uint64]map[*client]*nats.Msg{}}
+	w.course.start = info.number("delivered.stream_seq")
+	return w
 }
 
-func (w *worker) info() facts { return w.settle(w.noted(api("CONSUMER.INFO."+w.path, nil))) }
-
-// noted adds to an operation's description what the rules must know.
-func (j *jobs) noted(what string, work operation) (string, operation) {
-	if j.wasPurged || j.config.Retention != jetstream.LimitsPolicy {
-		what += afterRemovals
-	}
-	return what, work
-}
+func (w *worker) info() facts { return w.locate(w.settle, "INFO", nil) }
 
 // ready returns how many new messages the consumer may deliver.
 func (w *worker) ready() int {
@@ -133,7 +142,13 @@ func (w *worker) ready() int {
 
 func (w *worker) hold(c *client, got []*nats.Msg) {
 	for _, m := range got {
-		if meta, err := m.Metadata(); err == nil && w.config.AckPolicy != jetstream.AckNonePolicy {
+		meta, err := m.Metadata()
+		if err != nil {
+			continue
+		}
+		w.course.delivered = max(w.course.delivered, int(meta.Sequence.Stream))
+		w.course.isDeliveryVague = false
+		if w.config.AckPolicy != jetstream.AckNonePolicy {
 			if w.held[meta.Sequence.Stream] == nil {
 				w.held[meta.Sequence.Stream] = map[*client]*nats.Msg{}
 			}
@@ -149,6 +164,7 @@ func (w *worker) receive() {
 	case ready == 0 && (len(w.held) > 0 || w.oneIn(2)):
 		w.pull(batch, object{"expires": 50 * time.Millisecond})
 	case ready > 2 && w.oneIn(3):
+		w.course.isLoose = true
 		w.pull(3, object{"max_bytes": w.IntN(3)*jobBytes + jobBytes/2})
 	case ready > 0 && (w.config.MaxAckPending > 0 || w.oneIn(2)):
 		w.pull(min(batch, ready), object{"expires": time.Hour})
@@ -160,7 +176,12 @@ func (w *worker) receive() {
 func (w *worker) pull(batch int, body object) {
 	body["batch"] = batch
 	w.do("pull "+w.path+" "+text(body), func(c *client) facts {
-		got, err := c.gather("CONSUMER.MSG.NEXT."+w.path, body, batch)
+		inbox := c.ask("CONSUMER.MSG.NEXT."+w.path, body)
+		defer inbox.Unsubscribe()
+		got, err := c.take(inbox, batch)
+		if err == nil && c == w.theirs && w.course.isReplicated {
+			got, err = c.takeOvertaken(inbox, got, batch)
+		}
 		w.hold(c, got)
 		return received(got, err)
 	})
@@ -190,6 +211,9 @@ func (w *worker) answer() {
 	ready, sequence := w.ready(), pick(w.story, slices.Sorted(maps.Keys(w.held))...)
 	word := pick(w.story, "+ACK", "+ACK", "", "+TERM", "+TERM no use", "+WPI", "-NAK", "-NAK",
 		`-NAK {"delay":3600000000000}`)
+	if word == "-NAK" && w.config.AckPolicy == jetstream.AckAllPolicy {
+		word = "+WPI" // the row "acknowledging all"
+	}
 	w.do(fmt.Sprintf("%s says %q to %d", w.path, word, sequence), func(c *client) facts {
 		return c.request(&nats.Msg{Subject: w.held[sequence][c].Reply, Data: []byte(word)})
 	})
@@ -201,6 +225,7 @@ func (w *worker) answer() {
 			w.pull(1, object{})
 		}
 	case "+ACK", "", "+TERM", "+TERM no use":
+		w.course.isAckVague = false
 		maps.DeleteFunc(w.held, func(other uint64, _ map[*client]*nats.Msg) bool {
 			isCovered := other < sequence && w.config.AckPolicy == jetstream.AckAllPolicy
 			return other == sequence || isCovered
@@ -219,21 +244,25 @@ func (w *worker) pause() {
 }
 
 func (w *worker) reset() {
-	last := w.streamInfo().number("state.last_seq")
-	if w.jobs.config.Retention == jetstream.LimitsPolicy &&
-		w.do(w.noted(api("CONSUMER.RESET."+w.path, object{"seq": 1 + w.IntN(last+1)}))).ok() {
+	if w.jobs.config.Retention != jetstream.LimitsPolicy {
+		return
+	}
+	before := w.course
+	w.begin()
+	w.course.start = 0
+	if w.locate(w.do, "RESET", object{"seq": 1 + w.IntN(len(w.subjects)+1)}).ok() {
 		clear(w.held)
+	} else {
+		w.course = before
 	}
 }
 
 func (j *jobs) purge() {
 	j.survey()
 	j.do(api("STREAM.PURGE."+j.name, nil))
-	j.wasPurged = true
-	for _, w := range j.workers {
-		if w != nil {
-			clear(w.held)
-		}
+	for _, w := range j.hired() {
+		clear(w.held)
+		w.course.notePurge()
 	}
 }
 
@@ -243,6 +272,7 @@ func (w *worker) stepDown() {
 		kind, name = "CONSUMER", w.path
 	}
 	if w.do(api(kind+".LEADER.STEPDOWN."+name, nil)).ok() {
+		w.noteNewLeader()
 		hasty := &client{nc: w.theirs.nc, timeout: time.Second} // without a leader, it is silent
 		until(startLimit, func() bool {
 			return hasty.api(kind+".INFO."+name, nil).has("cluster.leader")

@@ -1,5 +1,5 @@
 // Gives the same drawn operations to nats-server and to Railgun, and compares the answers.
-// Usage: beside-nats NATS_SERVER PROGRAMS SEED FOLDER LOGS
+// Usage: beside-nats NATS_SERVER PROGRAMS SEED FOLDER LOGS. Without them, it checks the manual.
 // The environment may have NODES, STORY, TRACE, ATTEMPTS, and PATIENCE in seconds.
 package main
 
@@ -24,7 +24,7 @@ var (
 
 	// How long the sides may take to agree.
 	patience    = time.Duration(option("PATIENCE", "30")) * time.Second
-	attemptsMax = option("ATTEMPTS", "4")
+	attemptsMax = option("ATTEMPTS", "5")
 	compared    atomic.Int64
 )
 
@@ -79,37 +79,41 @@ func chosenStories() (names []string) {
 }
 
 // judge plays all stories on so many nodes. nats-server has races of its own, so a story that
-// differs is played again. It fails if nats-server repeats its answer, whatever Railgun does then.
+// differs is played again. A difference stands until nats-server gives that answer of Railgun, too.
 func judge(nodes int) (passed bool) {
-	passed = true
-	earlier := map[string]*story{}
-	for attempt, names := 1, chosenStories(); names != nil; attempt++ {
+	open, names := map[string][]*story{}, chosenStories()
+	for attempt := 1; attempt <= attemptsMax && names != nil; attempt++ {
 		stories := playRound(nodes, attempt, names)
 		names = nil
 		for _, s := range stories {
-			before := earlier[s.name]
-			switch {
-			case before != nil && s.confirms(before):
-				before.report("DIFFERENT")
-				passed = false
-			case s.differences != nil && attempt == attemptsMax:
-				s.report("UNDECIDED")
-				passed = false
-			case s.differences != nil:
-				earlier[s.name] = s
+			for _, earlier := range open[s.name] {
+				if s.acquits(earlier) {
+					fmt.Printf("nats-server was unsteady: %s: %.60s: %.200s\n", s,
+						earlier.history[len(earlier.history)-1].what, earlier.differences)
+				}
+			}
+			open[s.name] = slices.DeleteFunc(open[s.name], s.acquits)
+			if s.differences != nil {
+				open[s.name] = append(open[s.name], s)
+			}
+			if len(open[s.name]) > 0 {
 				names = append(names, s.name)
-			case before != nil:
-				fmt.Printf("nats-server was unsteady: %s: %.300s\n", s, before.differences[0])
 			}
 		}
 	}
-	return passed
+	for _, name := range names {
+		open[name][0].report()
+	}
+	return names == nil
 }
 
 func main() {
+	if len(os.Args) == 1 {
+		checkManual()
+		return
+	}
 	natsServer, programs, folder, logs = os.Args[1], os.Args[2], os.Args[4], os.Args[5]
 	seed = must(strconv.Atoi(os.Args[3]))
-	checkManual()
 	var failed atomic.Bool
 	together(strings.Split(cmp.Or(os.Getenv("NODES"), "1,3"), ","), func(nodes string) {
 		if !judge(must(strconv.Atoi(nodes))) {

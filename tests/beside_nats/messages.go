@@ -15,6 +15,8 @@ type messages struct {
 	*story
 	config jetstream.StreamConfig
 	last   int
+	large  int
+	isFull bool
 	ids    []string
 }
 
@@ -35,7 +37,11 @@ func messageStory(s *story) {
 
 func (m *messages) sequence() int { return max(1, m.last+1-m.IntN(8)) }
 
-func (m *messages) info() { m.last = m.streamInfo().number("state.last_seq") }
+func (m *messages) info() {
+	info := m.streamInfo()
+	m.last = info.number("state.last_seq")
+	m.isFull = info.number("state.messages") == int(m.config.MaxMsgs)
+}
 
 func (s *story) streamInfo() facts { return s.settle(api("STREAM.INFO."+s.name, nil)) }
 
@@ -68,7 +74,7 @@ func (m *messages) headers() nats.Header {
 			h.Set(jetstream.ExpectedLastSubjSeqSubjHeader, m.filter())
 		}
 	case 8:
-		h.Set(jetstream.MsgRollup, pick(m.story, "sub", "sub", "other"))
+		h.Set(jetstream.MsgRollup, pick(m.story, "sub", "sub", "all", "other"))
 	case 9:
 		h.Set(jetstream.MsgTTLHeader, pick(m.story, "1h", "3600", "never", "soon", "1ms"))
 	}
@@ -85,7 +91,17 @@ func (s *story) store(subject string, headers nats.Header, size int) {
 func (m *messages) publish() {
 	headers, size := m.headers(), pick(m.story, 0, 10, 10, 1000)
 	if len(headers) == 0 && m.oneIn(5) {
-		size = pick(m.story, 2000, 2001, 100000)
+		size = pick(m.story, 2000, 2001)
+		if m.large < 2 && m.oneIn(3) { // the row "pending counts"
+			size = 100000
+			m.large++
+		}
+	}
+	refusesAll := m.config.Discard == jetstream.DiscardNew && m.config.Replicas > 1
+	if m.isFull && (headers.Get(jetstream.MsgRollup) != "" ||
+		refusesAll && m.config.MaxMsgsPerSubject > 0) {
+		m.remove() // the row "full streams"
+		return
 	}
 	m.store(m.subject(), headers, size)
 	m.info()
@@ -106,7 +122,9 @@ func (m *messages) get() { m.read(api("STREAM.MSG.GET."+m.name, m.query())) }
 func (m *messages) direct(suffix string, body any, most int) {
 	subject := "DIRECT.GET." + m.name + suffix
 	m.read(subject+" "+text(body), func(c *client) facts {
-		return received(c.gather(subject, body, most))
+		inbox := c.ask(subject, body)
+		defer inbox.Unsubscribe()
+		return received(c.take(inbox, most))
 	})
 }
 
@@ -155,8 +173,9 @@ func (m *messages) readInOrder() {
 		jetstream.OrderedConsumerConfig{DeliverPolicy: jetstream.DeliverByStartSequencePolicy,
 			OptStartSeq: uint64(m.sequence())})
 	config.FilterSubjects, config.HeadersOnly = []string{m.filter()}, m.oneIn(4)
-	config.NamePrefix = fmt.Sprint("reader", len(m.history))
 	m.read("read in order "+text(config), func(c *client) facts {
+		c.readers++
+		config.NamePrefix = fmt.Sprint("reader", c.readers)
 		return outcome(c.readInOrder(m.name, config))
 	})
 }
@@ -167,7 +186,8 @@ func (c *client) readInOrder(stream string, config jetstream.OrderedConsumerConf
 		return nil, err
 	}
 	info, seen := consumer.CachedInfo(), []object{}
-	defer c.js.DeleteConsumer(c.ctx, stream, info.Name)
+	// nats.go replaces the consumer if its first pull comes too early for a cluster of nats-server.
+	defer func() { c.api("CONSUMER.DELETE."+stream+"."+consumer.CachedInfo().Name, nil) }()
 	if info.NumPending == 0 {
 		return seen, nil
 	}
@@ -181,8 +201,10 @@ func (c *client) readInOrder(stream string, config jetstream.OrderedConsumerConf
 		if err != nil {
 			return nil, err
 		}
+		meta := must(m.Metadata())
+		meta.Consumer = strings.TrimPrefix(meta.Consumer, config.NamePrefix)
 		seen = append(seen, object{"subject": m.Subject(), "data": string(m.Data()),
-			"headers": m.Headers(), "meta": must(m.Metadata())})
+			"headers": m.Headers(), "meta": meta})
 	}
 	return seen, nil
 }

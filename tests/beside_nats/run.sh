@@ -6,6 +6,7 @@ set -eu
 programs=$(realpath "$1") judge=build/beside-nats/judge
 go build -o $judge ./tests/beside_nats ||
     { echo "this needs the Go version and the modules of go.mod" >&2; exit 1; }
+$judge
 server=${NATS_SERVER:-$(PYTHONPATH=bench python3 -Bc 'import peer_programs as p; print(p.nats_server())')}
 version=$("$server" --version)
 echo "$version"

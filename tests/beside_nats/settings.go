@@ -93,7 +93,10 @@ func (s *story) streamConfig() jetstream.StreamConfig {
 
 // configure says whether both sides have taken a configuration. If only one has, and a rule accepts
 // that, the deletion makes them equal again.
-func (s *story) configure(what string, work operation, deletion string) bool {
+func (s *story) configure(what string, work operation, exists bool, deletion string) bool {
+	if !exists {
+		what += whileAbsent
+	}
 	s.do(what, work)
 	e := s.history[len(s.history)-1]
 	if e.ours.ok() != e.theirs.ok() {
@@ -105,11 +108,15 @@ func (s *story) configure(what string, work operation, deletion string) bool {
 
 func streamSettings(s *story) {
 	config := asSent(s.streamConfig())
-	info := func() { s.read(api("STREAM.INFO."+s.name, nil)) }
+	exists := false
+	info := func() { exists = s.read(api("STREAM.INFO."+s.name, nil)).ok() }
 	send := func(verb string) {
 		changed, what := s.vary(config, streamValues)
+		if verb == "UPDATE" && s.round.nodes > 1 {
+			delete(changed, "placement") // even for an empty one, nats-server would move the stream
+		}
 		request, work := api("STREAM."+verb+"."+s.name, changed)
-		if s.configure(what+": "+request, work, "STREAM.DELETE."+s.name) {
+		if s.configure(what+": "+request, work, exists, "STREAM.DELETE."+s.name) {
 			config = changed
 		}
 		info()
@@ -148,12 +155,13 @@ func streamSettings(s *story) {
 func consumerSettings(s *story) {
 	s.do(api("STREAM.CREATE."+s.name, s.streamConfig()))
 	config, name := asSent(jetstream.ConsumerConfig{Durable: "durable"}), s.name+".durable"
-	info := func() { s.read(api("CONSUMER.INFO."+name, nil)) }
+	exists := false
+	info := func() { exists = s.read(api("CONSUMER.INFO."+name, nil)).ok() }
 	send := func() {
 		changed, what := s.vary(config, consumerValues)
 		request, work := api("CONSUMER.CREATE."+name, object{"stream_name": s.name,
 			"config": changed, "action": pick(s, "", "", "create", "update")})
-		if s.configure(what+": "+request, work, "CONSUMER.DELETE."+name) {
+		if s.configure(what+": "+request, work, exists, "CONSUMER.DELETE."+name) {
 			config = changed
 		}
 		info()
@@ -169,6 +177,10 @@ func consumerSettings(s *story) {
 	absent := func() {
 		verb := pick(s, "INFO.", "DELETE.", "PAUSE.")
 		s.read(api("CONSUMER."+verb+pick(s, s.name, "absent")+".absent", nil))
+	}
+	s.afterRestart = func() { // nats-server answers its first update with the old settings
+		s.theirs.api("CONSUMER.CREATE."+name,
+			object{"stream_name": s.name, "config": config, "action": "update"})
 	}
 	s.wander(info, send, send, send, replace, replace, replace, list, absent)
 }

@@ -11,7 +11,10 @@ import (
 	"time"
 )
 
-const stepsOfAHalf = 40
+const (
+	stepsOfAHalf = 40
+	stillWriting = 10164 // nats-server checks no sequence while it finishes the previous write
+)
 
 type operation func(*client) facts
 
@@ -23,6 +26,8 @@ type story struct {
 	name         string
 	ours, theirs *client
 	hasRestarted bool
+	afterRestart func()
+	asked        course // of the consumer that the current operation describes
 	history      []event
 	differences  []string
 }
@@ -30,12 +35,13 @@ type story struct {
 type event struct {
 	what         string
 	ours, theirs facts
+	course       course
 }
 
 func newStory(r *round, name string) *story {
 	salt := crc32.ChecksumIEEE(fmt.Append(nil, name, r.nodes))
 	return &story{Rand: rand.New(rand.NewPCG(uint64(seed), uint64(salt))), round: r, name: name,
-		ours: &client{}, theirs: &client{}}
+		ours: &client{}, theirs: &client{}, afterRestart: func() {}}
 }
 
 func (s *story) String() string {
@@ -90,6 +96,7 @@ func (s *story) wander(survey func(), steps ...func()) {
 	<-s.round.restarted
 	s.history = append(s.history, event{what: "restart"})
 	s.connect()
+	s.afterRestart()
 	half()
 }
 
@@ -116,11 +123,17 @@ func (s *story) compare(what string, work operation, again ...*client) facts {
 			answers[c] = c.run(work)
 		}
 		asked = again
-		s.differences = differences(event{what, answers[s.ours], answers[s.theirs]})
-		return s.differences == nil || again == nil
+		s.differences = differences(event{what, answers[s.ours], answers[s.theirs], s.asked})
+		if again != nil && slices.ContainsFunc(s.differences, isAboutReplicas) {
+			asked = []*client{s.ours, s.theirs} // they change in the background
+		}
+		if answers[s.theirs].number("error.err_code") == stillWriting {
+			asked = []*client{s.theirs}
+		}
+		return s.differences == nil || asked == nil
 	})
 	compared.Add(1)
-	s.history = append(s.history, event{what, answers[s.ours], answers[s.theirs]})
+	s.history = append(s.history, event{what, answers[s.ours], answers[s.theirs], s.asked})
 	if os.Getenv("TRACE") != "" {
 		fmt.Printf("%s, %d ms: %s\n    %v\n", s.name, time.Since(start).Milliseconds(), what,
 			answers[s.theirs])
@@ -131,26 +144,26 @@ func (s *story) compare(what string, work operation, again ...*client) facts {
 	return answers[s.theirs]
 }
 
-// confirms says whether nats-server has repeated an answer for which an earlier play has ended.
-func (s *story) confirms(earlier *story) bool {
+func isAboutReplicas(line string) bool { return strings.Contains(line, "cluster.replicas.") }
+
+// acquits says whether nats-server has now given the answer for which Railgun's earlier play ended.
+func (s *story) acquits(earlier *story) bool {
 	last := len(earlier.history) - 1
 	if last >= len(s.history) {
 		return false
 	}
 	then, now := earlier.history[last], s.history[last]
 	then.theirs = now.theirs
-	return then.what == now.what && slices.ContainsFunc(differences(then), func(line string) bool {
-		return slices.Contains(earlier.differences, line)
-	})
+	return then.what == now.what && differences(then) == nil
 }
 
-func (s *story) report(verdict string) {
+func (s *story) report() {
 	var all []byte
 	for _, e := range s.history {
 		all = fmt.Appendf(all, "%s\n    Railgun %v\n    NATS    %v\n", e.what, e.ours, e.theirs)
 	}
 	check(os.WriteFile(fmt.Sprintf("%s/%s-on-%d.txt", logs, s.name, s.round.nodes), all, 0o600))
-	fmt.Printf("%s: %s\n  %.500s\n    %s\n", verdict, s, s.history[len(s.history)-1].what,
+	fmt.Printf("DIFFERENT: %s\n  %.500s\n    %s\n", s, s.history[len(s.history)-1].what,
 		strings.Join(s.differences[:min(len(s.differences), 12)], "\n    "))
 }
 

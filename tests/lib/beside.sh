@@ -13,7 +13,7 @@ namespaces=(setpriv --pdeathsig KILL unshare --map-root-user --net --mount-proc 
 apart() { "${namespaces[@]}" "$@"; }
 
 play_seeds() { # TARGET SEED MINUTES
-    local seed=$2 until=$((SECONDS + 60 * $3)) passed=0 failed=0 logs
+    local seed=$2 until=$((SECONDS + 60 * $3)) passed=0 failed=() logs
     while true; do
         logs=build/$1/$seed
         rm -rf "$logs" "${folder:?}"/* && mkdir -p "$logs"
@@ -21,13 +21,13 @@ play_seeds() { # TARGET SEED MINUTES
             passed=$((passed + 1))
             rm -r "$logs"
         else
-            failed=$((failed + 1))
-            echo "FAILED make $1 SEED=$seed   # the logs are in $logs"
-            [ -n "${KEEP_GOING:-}" ] || break
+            failed+=("FAILED make $1 SEED=$seed   # the logs are in $logs")
+            echo "${failed[-1]}"
         fi
-        [ $SECONDS -lt $until ] || break
+        [[ $SECONDS -lt $until && ${#failed[@]} -lt 100 ]] || break
         seed=$((seed + 1))
     done
-    echo "$passed passed, $failed failed"
-    [ $failed -eq 0 ]
+    [ "$seed" -eq "$2" ] || printf '%s\n' "the seeds were $2 to $seed" "${failed[@]}"
+    echo "$passed passed, ${#failed[@]} failed"
+    [ ${#failed[@]} -eq 0 ]
 }

@@ -26,7 +26,7 @@ for target in sim search life mesh plan kills damage partitions jetstream-compar
 done
 step laws release SEED="$FIRST" MINUTES=60 KEEP_GOING=1
 step beside-kafka release SEED="$FIRST" MINUTES=60 KEEP_GOING=1
-step beside-nats release SEED="$FIRST" MINUTES=60 KEEP_GOING=1
+step beside-nats release SEED="$FIRST" MINUTES=60
 # With other seeds, a short test may miss its bug.
 step planted debug SEED=1
 step mutants debug SEED=1
